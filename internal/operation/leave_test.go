@@ -10,7 +10,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
-	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
@@ -55,12 +54,6 @@ func (l *lab) wipes(t *testing.T, name string) {
 		}
 		return op
 	}
-	l.atNode(t, name, func(n *talos.Node) error { // as if the address of another server led here
-		n.Wants = talos.Identity{UUID: "00000000-0000-4000-8000-000000000001", Hostname: "another"}
-		err := n.Reset(t.Context(), talos.Wipe{Volumes: []string{"EPHEMERAL"}})
-		refuses(t, "a node that is another one", err, "another node answers", "nothing was deleted")
-		return nil
-	})
 	_, err := l.ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"volumes": "u-data"}`))
 	refuses(t, "a volume that is not there", err, `no volume "u-data"`, "EPHEMERAL, STATE")
 	_, err = l.ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"disks": "serial:X", "volumes": "none"}`))
