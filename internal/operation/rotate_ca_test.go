@@ -99,14 +99,18 @@ func TestAClusterGetsOtherAuthorities(t *testing.T) {
 		}
 		talosconfig, kubeconfig := l.files(t)
 		f, err := l.ops.Foresee(t.Context(), verb.RotateCA.Kind, "prod", nil)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "1 that the manager has handed out") {
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In its middle, when the new one begins to issue certificates, the files that open it today stop working: 1 that") {
 			t.Fatalf("it asks %q: %v, %v; %s", f.Question.Text, err, f.Problem, fleet.HintOf(f.Problem))
 		}
 
 		op := l.rotates(t, "test", `{"yes": true}`)
 		l.rebootedBetween(t, op)
+		workflowtest.Await(t, l.store, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "restart pods that remember the old one" })
+		if ofTalos, ofKubernetes := l.opens(t, talosconfig, kubeconfig, "control-plane-1"); ofTalos == nil || ofKubernetes == nil {
+			t.Errorf("old files work longer than the question says: %v, %v", ofTalos, ofKubernetes)
+		}
 		op = l.succeeds(t, op.ID)
-		l.says(t, op, "that are void now: 1.", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
+		l.says(t, op, "files that people have stop working now", "that are void now: 1.", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
 		for _, name := range []string{"control-plane-1", "control-plane-3"} {
 			if ofTalos, ofKubernetes := l.opens(t, talosconfig, kubeconfig, name); ofTalos == nil || ofKubernetes == nil {
 				t.Errorf("%s still opens for old files: %v, %v", name, ofTalos, ofKubernetes)

@@ -17,7 +17,7 @@ import (
 
 // The nodes of a cluster go from one certificate authority to the next in three rounds, and pods restart before the last one:
 //
-//	all believe both → the new one issues → pods restart → all forget the old one
+//	all believe both → the new one issues → pods restart → workers forget the old one → control planes do
 //
 // What each node is to have, the record of the cluster says: see fleet.Cluster.Accepts. So a node that is installed meanwhile gets the right config,
 // and whoever goes on after the program died finds out from the record and from the nodes how far it was.
@@ -38,11 +38,12 @@ func (o *Operations) rotateWork() operation.Work {
 }
 
 const (
-	restartStep = "restart pods that remember the old one"
-	restartKey  = "restart"
+	restartStep      = "restart pods that remember the old one"
+	restartKey       = "restart"
+	workersForgotKey = "workers forgot"
 
 	rotateLook = 5 * time.Second
-	// rotatePatience is how long a person may take to bring back a node. Meanwhile nothing is lost: all access goes on.
+	// rotatePatience is how long a person may take to bring back a node. Meanwhile no node is locked out.
 	rotatePatience = 2 * time.Hour
 	podsTime       = rotatePatience // that pods have to restart
 	publishTime    = time.Hour      // until Kubernetes tells pods of another authority
@@ -145,7 +146,8 @@ func (o *Operations) askRotate(ctx context.Context, in operation.Order) (q fleet
 		}
 	}
 	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(of, " and "), in.Cluster.Name), Answers: []string{in.Cluster.Name}}
-	q.Text = fmt.Sprintf("%s At its end, no file that opens it today does so any more: %d that the manager has handed out, and all others.", q.Title, files)
+	q.Text = fmt.Sprintf("%s In its middle, when the new one begins to issue certificates, the files that open it today stop working: %d that the manager has handed out, and all others. "+
+		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newFiles(in))
 	if slices.Contains(options.Of(), fleet.KubernetesAPI) {
 		q.Text += " The API servers and the kubelets restart three times."
 		switch options.Restart {
@@ -156,6 +158,19 @@ func (o *Operations) askRotate(ctx context.Context, in operation.Order) (q fleet
 		}
 	}
 	return q, nil
+}
+
+// newFiles are the commands that replace what an exchange makes void.
+func newFiles(in operation.Order) string {
+	var commands []string
+	for _, api := range in.Options.(verb.RotateCAOptions).Of() {
+		command := "cluster talosconfig"
+		if api == fleet.KubernetesAPI {
+			command = "cluster kubeconfig"
+		}
+		commands = append(commands, fleet.Do(command, in.Cluster.Name, "--merge").Command)
+	}
+	return strings.Join(commands, ", ")
 }
 
 func (o *Operations) lookBeforeRotation(ctx context.Context, run *workflow.Run) error {
@@ -194,7 +209,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	options := in.Options.(verb.RotateCAOptions)
-	if !slices.Contains(options.Of(), fleet.KubernetesAPI) || options.Restart == "none" {
+	if !rotatesKubernetes(in) || options.Restart == "none" {
 		return nil
 	}
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
@@ -260,6 +275,7 @@ func (o *Operations) issueAnew(ctx context.Context, run *workflow.Run) error {
 		if err := o.Store.SetAuthorities(ctx, was, in.Cluster); err != nil {
 			return err
 		}
+		run.Warn(ctx, "files that people have stop working now. For new ones: %s", newFiles(in))
 	}
 	return o.tellAuthorities(ctx, run)
 }
@@ -270,10 +286,17 @@ func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if was := in.Cluster; len(was.Accepts) > 0 {
-		if _, issues, err := machineconfig.Exchanged(&was); err != nil || !issues {
-			return fleet.Errorf(fleet.Internal, "the new authorities do not issue certificates yet: %w", err)
-		}
+	was := in.Cluster
+	if half, issues, err := machineconfig.Exchanged(&was); err != nil {
+		return err
+	} else if len(half) > 0 && !issues {
+		return fleet.Errorf(fleet.Refused, "another exchange has begun since, and its authorities issue no certificates yet").
+			WithHint("finish that: %s", operation.FinishExchange(was, half))
+	}
+	if err := o.forgetOnWorkers(ctx, run, in); err != nil {
+		return err
+	}
+	if len(was.Accepts) > 0 {
 		in.Cluster.Accepts = nil
 		if err := o.Store.SetAuthorities(ctx, was, in.Cluster); err != nil {
 			return err
@@ -295,7 +318,6 @@ func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s, %s", ended,
-		fleet.Do("cluster talosconfig", in.Cluster.Name, "--merge"), fleet.Do("cluster kubeconfig", in.Cluster.Name, "--merge"))
+	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s", ended, newFiles(in))
 	return nil
 }

@@ -23,10 +23,56 @@ func (o *Operations) tellAuthorities(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	if err := o.TakePlace(ctx, run, in.Cluster); err != nil { // an exchange that had failed lost it
+	if err := o.holdNodes(ctx, run, in.Cluster); err != nil {
 		return err
 	}
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: in.Cluster.ID, IncludeMissing: true, WithoutFacts: true})
+	planes, err := o.updatePlanes(ctx, run, in)
+	if err != nil {
+		return err
+	}
+	workers, err := o.updateWorkers(ctx, run, in.Cluster)
+	if err != nil || !rotatesKubernetes(in) {
+		return err
+	}
+	return o.awaitKubelets(ctx, run, in.Cluster, "told", slices.Concat(planes, workers))
+}
+
+// forgetOnWorkers has the workers forget the old authorities while all API servers still accept them. A kubelet keeps its certificate for as long as
+// its own node accepts the authority (refreshKubeletCerts in Talos), so an API server that forgot first would refuse it. The record keeps both
+// meanwhile: a control plane that gets the settings from somebody else does not forget too early.
+func (o *Operations) forgetOnWorkers(ctx context.Context, run *workflow.Run, in operation.Order) error {
+	var done bool
+	if _, err := run.Get(workersForgotKey, &done); err != nil || done {
+		return err
+	}
+	if err := o.holdNodes(ctx, run, in.Cluster); err != nil {
+		return err
+	}
+	after := in.Cluster
+	after.Accepts = nil
+	workers, err := o.updateWorkers(ctx, run, after)
+	if err != nil {
+		return err
+	}
+	if rotatesKubernetes(in) && len(workers) > 0 {
+		if err := o.awaitKubelets(ctx, run, in.Cluster, "workers told", workers); err != nil {
+			return err
+		}
+		run.Log(ctx, "the kubelets of all workers log in by the new authority: the control planes follow")
+	}
+	return run.Set(ctx, workersForgotKey, true)
+}
+
+func rotatesKubernetes(in operation.Order) bool {
+	return slices.Contains(in.Options.(verb.RotateCAOptions).Of(), fleet.KubernetesAPI)
+}
+
+// holdNodes keeps others from taking a control plane away, and waits for servers that are becoming nodes.
+func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
+	if err := o.TakePlace(ctx, run, c); err != nil { // an exchange that had failed lost it
+		return err
+	}
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
@@ -45,43 +91,47 @@ func (o *Operations) tellAuthorities(ctx context.Context, run *workflow.Run) err
 		return o.await(run, "the install of "+s.Name+", which runs as a node already, to be finished", rotatePatience).
 			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.Again(run))
 	}
+	return nil
+}
 
-	kubernetes := slices.Contains(in.Options.(verb.RotateCAOptions).Of(), fleet.KubernetesAPI)
+// updatePlanes gives the control planes the authorities of the cluster, one after the other, and returns them when all work with these.
+func (o *Operations) updatePlanes(ctx context.Context, run *workflow.Run, in operation.Order) ([]fleet.Server, error) {
 	planes, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for _, s := range planes {
 		why, err := o.takesAuthorities(ctx, &in.Cluster, s)
-		if err == nil && why == "" && kubernetes {
+		if err == nil && why == "" && rotatesKubernetes(in) {
 			why, err = o.unrenewed(ctx, in.Cluster, s)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		if why != "" {
-			return o.awaitNode(run, in.Cluster, s, why)
+			return nil, o.awaitNode(run, in.Cluster, s, why)
 		}
 	}
+	return planes, nil
+}
 
-	workers, err := o.workers(ctx, in.Cluster)
+// updateWorkers gives all workers the authorities of c at the same time, and returns them when all have these.
+func (o *Operations) updateWorkers(ctx context.Context, run *workflow.Run, c fleet.Cluster) ([]fleet.Server, error) {
+	workers, err := o.workers(ctx, c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	against, failed := make([]string, len(workers)), make([]error, len(workers))
-	operation.Each(len(workers), func(i int) { against[i], failed[i] = o.takesAuthorities(ctx, &in.Cluster, workers[i]) })
+	operation.Each(len(workers), func(i int) { against[i], failed[i] = o.takesAuthorities(ctx, &c, workers[i]) })
 	for i, s := range workers {
 		if failed[i] != nil {
-			return failed[i]
+			return nil, failed[i]
 		}
 		if against[i] != "" {
-			return o.awaitNode(run, in.Cluster, s, against[i])
+			return nil, o.awaitNode(run, c, s, against[i])
 		}
 	}
-	if !kubernetes {
-		return nil
-	}
-	return o.awaitKubelets(ctx, run, in.Cluster, slices.Concat(planes, workers))
+	return workers, nil
 }
 
 // awaitNode waits for a node for as long as a person may take to bring it back: without it, the exchange does not go on.
@@ -199,8 +249,8 @@ func soft(err error) (string, error) {
 }
 
 // awaitKubelets waits until all kubelets have told Kubernetes of themselves since all nodes have their authorities. A node stays Ready for a while that
-// cannot do so any more.
-func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fleet.Cluster, nodes []fleet.Server) error {
+// cannot do so any more. name tells the waits of one step apart.
+func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fleet.Cluster, name string, nodes []fleet.Server) error {
 	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
 		return err
@@ -210,7 +260,7 @@ func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fle
 	if err != nil {
 		return err
 	}
-	key := fmt.Sprintf("told %d", run.StepStarted().UnixMilli())
+	key := fmt.Sprintf("%s %d", name, run.StepStarted().UnixMilli())
 	var told time.Time // by the clocks of the nodes
 	if known, err := run.Get(key, &told); err != nil {
 		return err

@@ -1,8 +1,11 @@
 package kubeapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -132,7 +135,34 @@ func (l *kubelet) ready() {
 
 // reaches says whether the kubelet can talk to an API that can write.
 func (l *kubelet) reaches() bool {
-	return (l.conf.Endpoint == nil || l.conf.Endpoint()) && l.answers()
+	return (l.conf.Endpoint == nil || l.conf.Endpoint()) && l.answers() && !l.refused()
+}
+
+// refused reports whether API servers run, and none of them accepts the authority of the kubelet's certificate.
+func (l *kubelet) refused() bool {
+	l.mu2.Lock()
+	defer l.mu2.Unlock()
+	accepts := func(s *server) bool { return bytes.Contains(s.conf.Accepts, l.conf.Authority) }
+	return len(l.servers) > 0 && !slices.ContainsFunc(l.servers, accepts)
+}
+
+// Refused names the nodes whose kubelets get "Unauthorized" from every API server of their cluster.
+func (k *Kubernetes) Refused() (nodes []string) {
+	k.mu.Lock()
+	clusters := slices.Collect(maps.Values(k.clusters))
+	k.mu.Unlock()
+	for _, c := range clusters {
+		c.mu2.Lock()
+		kubelets := slices.Collect(maps.Values(c.kubelets))
+		c.mu2.Unlock()
+		for _, l := range kubelets {
+			if l.refused() {
+				nodes = append(nodes, l.conf.Node)
+			}
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
 }
 
 // down says whether the node goes down on purpose: then nothing makes it Ready again in this life.

@@ -46,3 +46,23 @@ func (k *kubernetes) credentials() resources.Credentials {
 	c.of, c.Version, c.Manager = of, c.Version+1, string(bytes.TrimSpace(text))
 	return c.Credentials
 }
+
+// kubeletAuthority is the authority of the client certificate that the kubelet starts with. Talos keeps that certificate while the node's config
+// accepts its authority. Otherwise the kubelet gets a new one from a control plane (talos controllers/k8s/kubelet_service.go, refreshKubeletCerts).
+func (k *kubernetes) kubeletAuthority() []byte {
+	const file = "kubelet-authority"
+	n := k.node
+	if n.config().K8sAPIServerCAConfig() == nil {
+		return nil
+	}
+	if kept := n.file(ephemeral, file); len(kept) > 0 && bytes.Contains(n.kubeRoots(), kept) {
+		return kept
+	}
+	plane, _ := n.env.Clusters.apiServer(n)
+	if plane == nil {
+		return nil
+	}
+	issuer := plane.config().K8sAPIServerCAConfig().IssuingCA().Crt
+	_ = n.setFile(ephemeral, file, issuer) // without a disk, it asks again at its next start
+	return issuer
+}

@@ -157,6 +157,7 @@ func (k *kubernetes) conf(key string) world.Kubelet {
 	conf := world.Kubelet{
 		Node: k.nodeName(), BootID: n.bootID, Version: k.kubeletStarts(), StaticPods: k.images, Credentials: k.parts.credentials, TalosVersion: n.info.Version, Arch: n.machine.Arch,
 		ControlPlane: n.controlPlane(), Addresses: n.kubeletAddresses(), Cores: n.machine.Cores, MemoryBytes: n.machine.MemoryBytes,
+		Authority: k.kubeletAuthority(),
 		Endpoint: func() bool {
 			other, now := n.env.Clusters.apiServer(n)
 			return other != nil && now == key
@@ -249,7 +250,7 @@ func (k *kubernetes) serve(ctx context.Context) {
 		cancel()
 	})
 	n.env.Kubernetes.ServeAPI(ctx, e.kube, l, world.APIServer{
-		Node: k.nodeName(), Version: k.program(), TLS: conf, Roots: n.rootCA(),
+		Node: k.nodeName(), Version: k.program(), TLS: conf, Roots: n.rootCA(), Accepts: n.kubeRoots(),
 		HasQuorum: func() bool { return n.env.Clusters.writes(e, m) },
 	})
 	l.Close()

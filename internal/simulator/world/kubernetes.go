@@ -29,6 +29,7 @@ type APIServer struct {
 	Version   string      // v1.36.3
 	TLS       *tls.Config // server certificate, and ClientCAs = the Kubernetes CA
 	Roots     []byte      // authorities in PEM that pods are told to believe
+	Accepts   []byte      // authorities in PEM whose kubelets it lets in
 	HasQuorum func() bool // etcd of the cluster can write
 }
 
@@ -43,6 +44,7 @@ type Kubelet struct {
 	BootID       string            // of the kernel, another one after each boot; default: made up
 	UUID         string            // SMBIOS system UUID; default: made from the name
 	ServingCSR   bool              // rotate-server-certificates: asks for a serving certificate, which somebody approves
+	Authority    []byte            // that signed its client certificate, in PEM; nil: every API server lets it in
 	Addresses    []netip.Addr      // internal addresses
 	Labels       map[string]string // from the machine config; Talos adds them seconds later
 	Taints       map[string]string // key -> "value:Effect"

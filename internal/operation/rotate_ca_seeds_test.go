@@ -1,0 +1,115 @@
+package operation_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// In the last round of an exchange of authorities, API servers hang and nodes lose their power. One person cancels the exchange; another one
+// applies the settings to control planes, or begins anew. The API servers never refuse a worker, nor more than one control plane.
+func TestAnExchangeOfAuthoritiesShutsNoKubeletOut(t *testing.T) {
+	t.Parallel()
+	for _, seed := range seeds(1) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				e := &exchange{rand: rand.New(rand.NewPCG(seed, 6)), names: []string{"control-plane-1", "worker-1"}}
+				if seed%2 == 0 { // which costs more
+					e.names = append(e.names, "control-plane-2")
+				}
+				e.lab = ofKubernetes(t, workflow.Options{}, e.names...)
+				e.id = e.rotates(t, "test", exchangeOptions).ID
+				e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.Step == "forget the old ones" })
+				for range 1 + e.rand.IntN(2) {
+					e.disturb(t)
+					e.watch(t, time.Duration(e.rand.IntN(30))*time.Second, nil)
+				}
+				e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.State.Final() })
+				e.succeeds(t, e.id)
+				if t.Failed() {
+					t.Logf("to repeat it: %s=%d go test -run '^TestAnExchangeOfAuthoritiesShutsNoKubeletOut$' ./internal/operation", seedsVariable, seed)
+				}
+			})
+		})
+	}
+}
+
+const exchangeOptions = `{"yes": true, "api": "kubernetes", "restart": "none"}`
+
+// exchange is an exchange of authorities that a seed disturbs.
+type exchange struct {
+	*lab
+	rand  *rand.Rand
+	names []string
+	id    string // of the newest operation
+}
+
+// watch looks who is refused, each second of the world, until the time is over or the operation is as wanted.
+func (e *exchange) watch(t *testing.T, most time.Duration, done func(fleet.Operation) bool) {
+	t.Helper()
+	for passed := time.Duration(0); passed < most; passed += time.Second {
+		if refused := e.sim.Kubernetes.Refused(); len(refused) > 1 || slices.Contains(refused, "worker-1") {
+			t.Fatalf("all API servers refuse the kubelets of %v", refused)
+		}
+		if done != nil {
+			op, err := e.store.Operation(t.Context(), e.id)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if done(op) {
+				return
+			}
+		}
+		time.Sleep(e.sim.World.Real(time.Second))
+	}
+}
+
+func (e *exchange) disturb(t *testing.T) {
+	t.Helper()
+	name, lasts := e.names[e.rand.IntN(len(e.names))], time.Duration(30+e.rand.IntN(120))*time.Second
+	switch m := e.machine(t, name); e.rand.IntN(3) {
+	case 0:
+		t.Logf("the API server of %s is slow", name)
+		m.Fault(func(f *world.Faults) { f.APIServerTime = lasts })
+		e.watch(t, lasts, nil)
+		m.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
+	case 1:
+		t.Logf("%s loses its power", name)
+		m.PowerCut()
+		e.watch(t, lasts, nil)
+		m.PowerOn()
+		e.isBack(t, name)
+	default:
+		e.interrupt(t)
+	}
+}
+
+// interrupt cancels the exchange, applies the settings to the control planes, and goes on with it or orders it again.
+func (e *exchange) interrupt(t *testing.T) {
+	t.Helper()
+	if err := e.ops.Cancel(t.Context(), "test", e.id); err != nil {
+		return // it is over
+	}
+	t.Log("it is cancelled")
+	for _, name := range e.names {
+		if name != "worker-1" {
+			op, err := e.ops.Start(t.Context(), "test", verb.Apply.Kind, name, []byte(`{"yes": true}`))
+			t.Logf("%s gets the settings: %s %v", name, op.ID, err)
+			e.watch(t, time.Minute, nil)
+		}
+	}
+	if e.rand.IntN(2) == 0 {
+		e.id = e.rotates(t, "test", exchangeOptions).ID
+	} else if err := e.ops.Retry(t.Context(), "test", e.id); err != nil {
+		t.Fatal(err)
+	}
+}
