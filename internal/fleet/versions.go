@@ -6,7 +6,14 @@ import "cmp"
 func (c Cluster) NextTalos() string { return cmp.Or(c.WantedTalos, c.TalosVersion) }
 
 // NextKubernetes is the Kubernetes that is wanted. Servers that are installed before the cluster has it join with what runs.
-func (c Cluster) NextKubernetes() string { return cmp.Or(c.WantedKubernetes, c.KubernetesVersion) }
+// Once API servers are at the next minor, that stays wanted: Kubernetes cannot go back.
+func (c Cluster) NextKubernetes() string {
+	next, begun := cmp.Or(c.WantedKubernetes, c.KubernetesVersion), c.KubernetesAhead.Version
+	if begun != "" && !sameMinor(begun, c.KubernetesVersion) && !sameMinor(begun, next) {
+		return begun
+	}
+	return next
+}
 
 // Form is the Talos version in whose form the cluster's machine configs and patches are written.
 func (c Cluster) Form() string { return cmp.Or(c.ConfigForm, c.TalosVersion) }
@@ -32,4 +39,12 @@ func Versions(runs, wanted string) string {
 		return wanted + " wanted"
 	}
 	return runs + ", " + wanted + " wanted"
+}
+
+// KubernetesVersions is Versions with the text of Cluster.KubernetesProgress.
+func KubernetesVersions(runs, wanted, progress string) string {
+	if progress == "" {
+		return Versions(runs, wanted)
+	}
+	return Versions(runs, wanted) + " (" + progress + ")"
 }

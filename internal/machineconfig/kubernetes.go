@@ -93,6 +93,15 @@ func OldestFor(talos, kubernetes string) string {
 	}
 }
 
+// CheckWayBack refuses a Kubernetes of a minor before the one that an upgrade has begun to give to the API servers of a cluster.
+func CheckWayBack(c fleet.Cluster, version string) error {
+	if begun := c.KubernetesAhead.Version; Later(begun, version) {
+		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, begun).
+			WithHint("go on: %s", fleet.Do("cluster kubernetes", c.Name))
+	}
+	return nil
+}
+
 // goAhead gives parts of Kubernetes the later version that an upgrade has come to. It comes after the patches of people: their images keep their
 // names, whoever serves them.
 func (in *Input) goAhead(d *documents) {

@@ -98,6 +98,11 @@ func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, 
 }
 
 func changedCluster(now *store.Records, c fleet.Cluster, change ClusterChange) (fleet.Cluster, error) {
+	if change.KubernetesVersion != nil {
+		if err := mayWantKubernetes(c, cmp.Or(machineconfig.Release(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
+			return c, err
+		}
+	}
 	talos, kubernetes := &c.TalosVersion, &c.KubernetesVersion
 	if !c.BootstrappedAt.IsZero() {
 		talos, kubernetes = &c.WantedTalos, &c.WantedKubernetes
@@ -119,6 +124,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change ClusterChange) (
 	if c.WantedKubernetes == c.KubernetesVersion {
 		c.WantedKubernetes = ""
 	}
+	c.KubernetesAhead = c.WantedAhead()
 	if c.ConfigForm == c.TalosVersion {
 		c.ConfigForm = ""
 	}
@@ -153,6 +159,22 @@ func changedCluster(now *store.Records, c fleet.Cluster, change ClusterChange) (
 		c.VSwitchID = *change.VSwitch
 	}
 	return c, checkCluster(c)
+}
+
+// mayWantKubernetes refuses another target while an upgrade of Kubernetes is half done. Within a minor, the version that runs gives the upgrade up.
+func mayWantKubernetes(c fleet.Cluster, version string) error {
+	begun := c.KubernetesAhead.Version
+	if begun == "" || version == begun || version == c.NextKubernetes() {
+		return nil
+	}
+	if err := machineconfig.CheckWayBack(c, version); err != nil {
+		return err
+	}
+	if version == c.KubernetesVersion {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "Kubernetes of %s is %s: only an upgrade can give it another target", c.Name, c.KubernetesProgress(nil)).
+		WithHint("%s", fleet.Do("cluster kubernetes", c.Name, "--to="+version))
 }
 
 // mayChangeVersions refuses a cluster that has begun and does not run yet, and one that is getting a new node: the image of a node and its

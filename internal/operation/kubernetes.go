@@ -150,7 +150,7 @@ func (o *Operations) EndpointProblem(ctx context.Context, cluster fleet.Cluster)
 // servers of both versions answer.
 func (o *Operations) RunsKubernetes(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
-	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesAhead.Version == version { // an upgrade notes itself how far it is
+	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesAhead.Involves(version) { // an upgrade notes itself how far it is
 		return err
 	}
 	was := cluster.KubernetesVersion

@@ -18,6 +18,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/version"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
 const (
@@ -72,6 +75,32 @@ func (n *smallNode) ready() bool {
 	return time.Since(n.heard) < n.c.world.Real(unheard)
 }
 
+// kubernetes is the version of a part of Kubernetes in the config that the node runs. The mutex is held.
+func (n *smallNode) kubernetes(part string) string {
+	switch c := n.running; {
+	case c == nil || part != fleet.Kubelet && !c.Machine().Type().IsControlPlane():
+		return smallKubernetes
+	case part == fleet.APIServer:
+		return machineconfig.ImageVersion(c.K8sAPIServerConfig().Image())
+	case part == fleet.ControllerManager:
+		return machineconfig.ImageVersion(c.K8sControllerManagerConfig().Image())
+	case part == fleet.Scheduler:
+		return machineconfig.ImageVersion(c.K8sSchedulerConfig().Image())
+	default:
+		return machineconfig.ImageVersion(c.K8sKubeletConfig().Image())
+	}
+}
+
+// versionAt is the version of the API server at an address. The mutex is held.
+func (c *small) versionAt(address string) string {
+	for _, n := range c.nodes {
+		if strings.HasPrefix(address, n.m.IPv4.String()+":") {
+			return n.kubernetes(fleet.APIServer)
+		}
+	}
+	return smallKubernetes
+}
+
 func (n *smallNode) object() corev1.Node {
 	o := corev1.Node{TypeMeta: metav1.TypeMeta{Kind: "Node", APIVersion: "v1"}}
 	o.Name, o.UID, o.ResourceVersion, o.Annotations = n.name, types.UID(n.name), strconv.Itoa(n.version), map[string]string{}
@@ -79,7 +108,7 @@ func (n *smallNode) object() corev1.Node {
 		o.Annotations[heldBy] = n.holder
 	}
 	o.Spec.Unschedulable = n.cordoned
-	o.Status.NodeInfo = corev1.NodeSystemInfo{BootID: n.known, KubeletVersion: smallKubernetes, OSImage: "Talos (" + n.runs + ")"}
+	o.Status.NodeInfo = corev1.NodeSystemInfo{BootID: n.known, KubeletVersion: n.kubernetes(fleet.Kubelet), OSImage: "Talos (" + n.runs + ")"}
 	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionUnknown, Reason: "NodeStatusUnknown", Message: "Kubelet stopped posting node status."}
 	if n.ready() {
 		ready.Status = corev1.ConditionTrue
@@ -109,7 +138,7 @@ func (c *small) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	last := parts[len(parts)-1]
 	switch {
 	case last == "version":
-		say(w, version.Info{GitVersion: smallKubernetes})
+		say(w, version.Info{GitVersion: c.versionAt(r.Host)})
 	case last == "nodes":
 		l := corev1.NodeList{TypeMeta: metav1.TypeMeta{Kind: "NodeList", APIVersion: "v1"}}
 		for _, n := range c.nodes {

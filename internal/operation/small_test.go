@@ -497,7 +497,7 @@ func (v *smallState) List(in *v1alpha1.ListRequest, out grpc.ServerStreamingServ
 			pod := k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+name+"-"+v.n.name)
 			pod.TypedSpec().PodStatus = map[string]any{
 				"conditions":        []any{map[string]any{"type": "Ready", "status": "True"}},
-				"containerStatuses": []any{map[string]any{"name": name, "image": "registry.k8s.io/" + name + ":" + smallKubernetes}},
+				"containerStatuses": []any{map[string]any{"name": name, "image": "registry.k8s.io/" + name + ":" + v.n.kubernetes(name)}},
 			}
 			all = append(all, pod)
 		}

@@ -14,10 +14,12 @@ const clusterColumns = `id, name, endpoint, talos_version, kubernetes_version, c
 	wanted_talos, wanted_kubernetes, config_form, kubernetes_ahead, accepts, former`
 
 func (s *Store) scanCluster(r row) (c fleet.Cluster, err error) {
-	return c, r.Scan(&c.ID, &c.Name, &c.Endpoint, &c.TalosVersion, &c.KubernetesVersion, optional{&c.ConfigID}, optional{&c.SchematicID},
+	err = r.Scan(&c.ID, &c.Name, &c.Endpoint, &c.TalosVersion, &c.KubernetesVersion, optional{&c.ConfigID}, optional{&c.SchematicID},
 		optional{&c.VSwitchID}, s.sealed(&c.Secrets, "clusters", "secrets", &c.ID), moment{&c.CreatedAt}, &c.BootstrapServerID, moment{&c.BootstrappedAt},
 		&c.PrivateNetwork, &c.PrivateMTU, &c.DiskPolicy, &c.Issuer, document{&c.Health},
 		&c.WantedTalos, &c.WantedKubernetes, &c.ConfigForm, document{&c.KubernetesAhead}, s.sealed(&c.Accepts, "clusters", "accepts", &c.ID), &c.Former)
+	c.KubernetesAhead = c.WantedAhead() // earlier releases left parts ahead when an upgrade was given up
+	return c, err
 }
 
 // CreateCluster writes a new cluster; it fills in ID and CreatedAt where they are empty. A cluster that was
@@ -65,16 +67,16 @@ func (s *Store) ChangeCluster(ctx context.Context, was, is fleet.Cluster) error 
 	})
 }
 
-// clusterChanges are the columns that a change of a cluster may write: all but the secrets, who bootstraps, and how far an upgrade of Kubernetes is.
+// clusterChanges are the columns that a change of a cluster may write: all but the secrets and who bootstraps.
 var clusterChanges = []string{
 	"name", "endpoint", "talos_version", "kubernetes_version", "config_id", "schematic_id", "vswitch_id", "private_network", "private_mtu", "disk_policy", "issuer",
-	"wanted_talos", "wanted_kubernetes", "config_form",
+	"wanted_talos", "wanted_kubernetes", "config_form", "kubernetes_ahead",
 }
 
 func clusterFields(c fleet.Cluster) []any {
 	return []any{
 		c.Name, c.Endpoint, c.TalosVersion, c.KubernetesVersion, ref(c.ConfigID), ref(c.SchematicID), ref(c.VSwitchID), c.PrivateNetwork, c.PrivateMTU, c.DiskPolicy, c.Issuer,
-		c.WantedTalos, c.WantedKubernetes, c.ConfigForm,
+		c.WantedTalos, c.WantedKubernetes, c.ConfigForm, encodeAhead(c.KubernetesAhead),
 	}
 }
 

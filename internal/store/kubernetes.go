@@ -7,16 +7,13 @@ import (
 )
 
 // SetKubernetes notes which Kubernetes a cluster has, which is wanted, and which parts are ahead. fleet.Conflict when somebody else has noted
-// another version since was was read.
+// or wanted another version since was was read.
 func (s *Store) SetKubernetes(ctx context.Context, was fleet.Cluster, version, wanted string, ahead fleet.Ahead) error {
-	parts := ""
-	if ahead.Version != "" {
-		parts = encode(ahead)
-	}
 	return s.write(ctx, "note the Kubernetes of cluster "+was.Name, func(t *tx) error {
 		n, err := affected(t.ExecContext(ctx, `
 			UPDATE clusters SET kubernetes_version = $3, wanted_kubernetes = $4, kubernetes_ahead = $5
-			WHERE id = $1 AND kubernetes_version = $2`, was.ID, was.KubernetesVersion, version, wanted, parts))
+			WHERE id = $1 AND kubernetes_version = $2 AND wanted_kubernetes = $6`,
+			was.ID, was.KubernetesVersion, version, wanted, encodeAhead(ahead), was.WantedKubernetes))
 		if err != nil {
 			return err
 		}
@@ -26,4 +23,11 @@ func (s *Store) SetKubernetes(ctx context.Context, was fleet.Cluster, version, w
 		t.changed("clusters", was.ID)
 		return nil
 	})
+}
+
+func encodeAhead(a fleet.Ahead) string {
+	if a.Version == "" {
+		return ""
+	}
+	return encode(a)
 }

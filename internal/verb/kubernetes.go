@@ -16,14 +16,14 @@ var Kubernetes = Verb{
 		"If a node fails, no other is begun before you have said how to go on.",
 		"You can pause it, stop it after the node that is under way, and leave out workers.",
 	},
-	Cancelled: []Leaves{{nil, "what was upgraded keeps the new version. The others run the one before: both work together."}},
-	Resumes:   "What runs the new version by now is left alone.",
+	Cancelled: []Leaves{{nil, "what was upgraded keeps the new version. The others run the one before: both work together. The settings keep what it has begun: the next apply gives that to the other nodes. To give it up within a minor, upgrade to the version before."}},
+	Resumes:   "What runs the new version by now is left alone. It is refused if the cluster is to run another version by now.",
 }
 
 // KubernetesOptions are what Kubernetes is upgraded to, and how.
 type KubernetesOptions struct {
 	Sure
-	To     string `json:"to,omitempty" doc:"Kubernetes version to upgrade to, as v1.37.0. By default the one that the cluster is to run, or else the newest that its Talos brings"`
+	To     string `json:"to,omitempty" doc:"Kubernetes version to upgrade to, as v1.37.0; within a minor, also an earlier one. By default the one that the cluster is to run, or else the newest that its Talos brings"`
 	Prune  bool   `json:"prune,omitempty" doc:"delete the objects that Talos has made for an earlier machine config, and that it does not have any more"`
 	AtOnce string `json:"atOnce,omitempty" default:"1" doc:"how many workers may restart their kubelet at the same time: a number, or a share of the nodes as 20%. They are in one location"`
 }

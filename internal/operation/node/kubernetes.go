@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -47,14 +48,6 @@ type kubernetesUpgrade struct {
 	To   string `json:"to"`
 }
 
-func kubernetesIn(run *workflow.Run) (u kubernetesUpgrade, err error) {
-	known, err := run.Get(kubernetesKey, &u)
-	if err == nil && !known {
-		err = fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.Again(run))
-	}
-	return u, err
-}
-
 // kubernetesSeries gives each node the machine config of the settings.
 func (o *Operations) kubernetesSeries() series {
 	return series{
@@ -84,7 +77,11 @@ func (o *Operations) noteKubernetes(ctx context.Context, run *workflow.Run) erro
 	if c.NextKubernetes() == u.To {
 		return nil
 	}
-	if err := o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, u.To, c.KubernetesAhead); err != nil {
+	next := c
+	if next.WantedKubernetes = u.To; u.To == c.KubernetesVersion {
+		next.WantedKubernetes = ""
+	}
+	if err := o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedAhead()); err != nil {
 		return err
 	}
 	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" is to run Kubernetes "+u.To)
@@ -94,6 +91,10 @@ func (o *Operations) noteKubernetes(ctx context.Context, run *workflow.Run) erro
 // then is not begun anew by the gates of the cluster, which want to be asked again and again.
 func (o *Operations) upgradePart(part string) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
+		in, u, err := o.wantedUpgrade(ctx, run)
+		if err != nil {
+			return err
+		}
 		begun, rolled := "", ""
 		if _, err := run.Get(rolledKey, &rolled); err != nil || rolled == part {
 			return err
@@ -102,7 +103,7 @@ func (o *Operations) upgradePart(part string) func(context.Context, *workflow.Ru
 			return err
 		}
 		if begun != part {
-			if err := o.beginPart(ctx, run, part); err != nil {
+			if err := o.beginPart(ctx, run, in, u, part); err != nil {
 				return err
 			}
 		}
@@ -114,17 +115,9 @@ func (o *Operations) upgradePart(part string) func(context.Context, *workflow.Ru
 }
 
 // beginPart has the machine configs name the new version of a part, and finds the nodes that it changes.
-func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, part string) error {
-	in, err := o.Ordered(ctx, run)
-	if err != nil {
-		return err
-	}
-	u, err := kubernetesIn(run)
-	if err != nil {
-		return err
-	}
+func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operation.Order, u kubernetesUpgrade, part string) error {
 	parts := fleet.KubernetesParts()
-	if err := o.awaitPlanes(ctx, run, in, parts[:slices.Index(parts, part)]); err != nil {
+	if err := o.awaitPlanes(ctx, run, in, u.To, parts[:slices.Index(parts, part)]); err != nil {
 		return err
 	}
 	if err := o.notePart(ctx, in.Cluster, u, part); err != nil {
@@ -156,19 +149,20 @@ func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, part stri
 
 // notePart has the machine configs of a cluster name the new version of a part. The kubelets are last: then all parts have it.
 func (o *Operations) notePart(ctx context.Context, c fleet.Cluster, u kubernetesUpgrade, part string) error {
+	ahead := c.KubernetesAhead
 	switch {
-	case c.KubernetesVersion == u.To:
-		return nil
-	case part == fleet.Kubelet:
+	case part == fleet.Kubelet && (ahead.Version != "" || c.KubernetesVersion != u.To):
 		return o.Store.SetKubernetes(ctx, c, u.To, "", fleet.Ahead{})
-	case c.KubernetesAhead.Version == u.To && c.KubernetesAhead.Has(part):
+	case c.KubernetesVersion == u.To, ahead.Version == u.To && ahead.Has(part):
 		return nil
 	}
-	return o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, u.To, fleet.Ahead{Version: u.To, Parts: both(c.KubernetesAhead.Parts, []string{part})})
+	ahead = ahead.Toward(u.To)
+	ahead.Parts = both(ahead.Parts, []string{part})
+	return o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, u.To, ahead)
 }
 
 // awaitPlanes waits until all control planes run the parts that come before another one: one of them may have been left out.
-func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in operation.Order, parts []string) error {
+func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in operation.Order, version string, parts []string) error {
 	if len(parts) == 0 {
 		return nil
 	}
@@ -178,7 +172,10 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 	}
 	behind := make([]string, len(planes))
 	operation.Each(len(planes), func(i int) {
-		why, err := o.KubernetesBehind(ctx, in.Cluster, planes[i], parts)
+		why, err := o.configBehind(ctx, planes[i], version, parts)
+		if err == nil && why == "" {
+			why, err = o.KubernetesBehind(ctx, in.Cluster, planes[i], parts)
+		}
 		if err != nil {
 			why = operation.Plainly(err)
 		}
@@ -194,17 +191,28 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 	return ctx.Err()
 }
 
+// configBehind says which part has another version in the machine config that a node runs, "" if none has.
+func (o *Operations) configBehind(ctx context.Context, s fleet.Server, version string, parts []string) (string, error) {
+	config, err := o.RunningConfig(ctx, s)
+	if err != nil {
+		return "", err
+	}
+	images, err := machineconfig.KubernetesImages(config)
+	for _, part := range parts {
+		if has := machineconfig.ImageVersion(images[part]); images[part] != "" && has != version {
+			return fmt.Sprintf("its machine config has %s %s (%s)", part, has, fleet.Do("server apply", s.Name).Command), nil
+		}
+	}
+	return "", err
+}
+
 // checkKubernetesRuns ends an upgrade when all control planes run it, and says whose kubelet does not.
 func (o *Operations) checkKubernetesRuns(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, u, err := o.wantedUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}
-	u, err := kubernetesIn(run)
-	if err != nil {
-		return err
-	}
-	if err := o.awaitPlanes(ctx, run, in, []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler}); err != nil {
+	if err := o.awaitPlanes(ctx, run, in, u.To, []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler}); err != nil {
 		return err
 	}
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
@@ -248,6 +256,11 @@ func (o *Operations) checkKubernetesRuns(ctx context.Context, run *workflow.Run)
 func (o *Operations) kubernetesAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
 	if !begun(op, noteKubernetesStep) { // nobody has agreed to it
 		return "", nil, nil
+	}
+	if op.Step != noteKubernetesStep {
+		if err := o.checkStillWanted(ctx, op); err != nil {
+			return "", nil, err
+		}
 	}
 	return "", operation.Forget(partKey, rolledKey, operation.RolloutKey), o.ForgetPause(ctx, op.ID)
 }

@@ -29,8 +29,7 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 	c := in.Cluster
 	u.From = c.KubernetesVersion
 	asked := in.Options.(verb.KubernetesOptions).To
-	if u.To = cmp.Or(asked, c.KubernetesAhead.Version, c.WantedKubernetes); u.To == "" {
-		u.To = u.From
+	if u.To = cmp.Or(asked, c.NextKubernetes()); asked+c.WantedKubernetes+c.KubernetesAhead.Version == "" {
 		if next := machineconfig.KubernetesOf(c.TalosVersion); machineconfig.Older(u.From, next) {
 			u.To = next
 		}
@@ -39,9 +38,8 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 	if strings.Count(u.To, ".") < 2 {
 		return u, fleet.Errorf(fleet.Invalid, "%s is no release of Kubernetes", u.To).WithHint("write all of it: --to %s", machineconfig.DefaultKubernetes())
 	}
-	if begun := c.KubernetesAhead.Version; machineconfig.Older(u.To, begun) {
-		return u, fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back", c.Name, begun).
-			WithHint("go on: %s", fleet.Do(verb.Kubernetes.Command(), c.Name))
+	if err := machineconfig.CheckWayBack(c, u.To); err != nil {
+		return u, err
 	}
 	return u, machineconfig.CheckWanted(c.TalosVersion, c.NextTalos(), u.From, u.To) // what each node runs is looked at later
 }
@@ -183,11 +181,7 @@ var imagesOfKubernetes = []string{
 
 // checkKubernetes waits until the cluster is ready for the upgrade.
 func (o *Operations) checkKubernetes(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
-	if err != nil {
-		return err
-	}
-	u, err := kubernetesIn(run)
+	in, u, err := o.wantedUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -22,11 +22,7 @@ const (
 // fetchKubernetes has every node fetch the images of the new Kubernetes before anything restarts. A version that does not exist is found out here, and
 // little waits for a registry later: Talos deletes the image of the kubelet after an hour if the node's turn has not come by then, and fetches it again.
 func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
-	if err != nil {
-		return err
-	}
-	u, err := kubernetesIn(run)
+	in, u, err := o.wantedUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}

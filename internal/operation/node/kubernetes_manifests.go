@@ -162,7 +162,7 @@ func (o *Operations) onTheWay(ctx context.Context, in operation.Order) ([]operat
 
 // applyManifests brings the objects up to date.
 func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, _, err := o.wantedUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 	if err != nil {
 		return q, err
 	}
-	if u.From == u.To {
+	if u.From == u.To && in.Cluster.KubernetesAhead.Version == "" {
 		due, _, err := o.scan(ctx, in, o.kubernetesSeries())
 		if err != nil || len(due) == 0 {
 			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", in.Cluster.Name, u.To)}, err
@@ -30,7 +30,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 	}
 	planes := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
 
-	q = fleet.Question{Title: fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", in.Cluster.Name, u.From, u.To), Answers: []string{in.Cluster.Name}}
+	q = fleet.Question{Title: kubernetesTitle(in.Cluster, u), Answers: []string{in.Cluster.Name}}
 	text := []string{
 		q.Title, "All nodes fetch the images first.",
 		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.Some(serverNames(planes), mostInOrder)),
@@ -62,6 +62,14 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 	}
 	q.Text = strings.Join(text, " ")
 	return q, nil
+}
+
+// kubernetesTitle asks whether to go to a version, forward or back.
+func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
+	if machineconfig.Older(u.To, u.From) || u.To == u.From && c.KubernetesAhead.Version != "" {
+		return fmt.Sprintf("Take Kubernetes of %s back to %s?", c.Name, u.To)
+	}
+	return fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", c.Name, u.From, u.To)
 }
 
 // removedFor names the objects that somebody still writes by a version of an API which the new Kubernetes does not serve, "" if there are none.

@@ -22,11 +22,7 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 	if err := o.upgradePart(fleet.Proxy)(ctx, run); err != nil {
 		return err
 	}
-	in, err := o.Ordered(ctx, run)
-	if err != nil {
-		return err
-	}
-	u, err := kubernetesIn(run)
+	in, u, err := o.wantedUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -67,10 +68,11 @@ func wantedKubernetes(in operation.Order) string {
 	case "":
 		return ""
 	case verb.Newest:
-		if to := machineconfig.KubernetesOf(in.Cluster.NextTalos()); machineconfig.Older(in.Cluster.KubernetesVersion, to) {
+		has := cmp.Or(in.Cluster.KubernetesAhead.Version, in.Cluster.KubernetesVersion)
+		if to := machineconfig.KubernetesOf(in.Cluster.NextTalos()); machineconfig.Older(has, to) {
 			return to
 		}
-		return in.Cluster.KubernetesVersion
+		return has
 	default:
 		return "v" + strings.TrimPrefix(version, "v")
 	}
@@ -86,8 +88,8 @@ func legOf(in operation.Order, to string) operation.Order {
 // mayGoTheWay refuses a Kubernetes that the Talos does not run which the cluster has then.
 func (o *Operations) mayGoTheWay(ctx context.Context, in operation.Order, talos string) error {
 	to := wantedKubernetes(in)
-	if machineconfig.Older(to, in.Cluster.KubernetesVersion) {
-		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, in.Cluster.KubernetesVersion, in.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back")
+	if machineconfig.Later(in.Cluster.KubernetesVersion, to) {
+		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, in.Cluster.KubernetesVersion, in.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
 	}
 	if err := machineconfig.CheckVersions(talos, to); err != nil {
 		return err

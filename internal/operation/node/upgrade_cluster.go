@@ -23,6 +23,9 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 		Verb: verb.UpgradeCluster, OnCancel: cancelEach, Writes: o.onTheWay,
 		Retry: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
 			if op.Step == wayBefore.step || op.Step == wayAfter.step {
+				if err := o.checkLegStillWanted(ctx, op); err != nil {
+					return "", nil, err
+				}
 				return "", operation.Forget(wayBefore.key, wayAfter.key), o.ForgetPause(ctx, op.ID)
 			}
 			return o.rolloutAgain(sr)(ctx, op, s)
