@@ -49,6 +49,7 @@ type Server struct {
 	Facts              *Facts      `json:"facts,omitempty" doc:"its hardware, read in the rescue system; not in lists"`
 	Changes            []Change    `json:"changes,omitempty" doc:"changes of its hardware, newest first; not in lists"`
 	Installed          *Installed  `json:"installed,omitempty" doc:"what an install wrote last; not in lists"`
+	Lost               *Lost       `json:"lost,omitempty" doc:"that it was given up as lost, and has not been installed since; not in lists"`
 	UUIDOverride       string      `json:"uuidOverride,omitempty" doc:"UUID that META gives to Talos in place of the board's"`
 	RanAs              string      `json:"ranAs,omitempty" doc:"UUID by which its Talos was last seen to run"`
 	TalosVersion       string      `json:"talosVersion,omitempty" doc:"that its node was last seen to run"`
@@ -72,6 +73,14 @@ func (s *Server) Address() string {
 		return s.IPv4
 	}
 	return s.IPv6
+}
+
+// Lost says what a server was when its cluster gave it up. Nothing on its disks was deleted.
+type Lost struct {
+	At       time.Time `json:"at"`
+	Cluster  string    `json:"cluster,omitempty" doc:"its name; absent: it is deleted, or not known"`
+	Role     string    `json:"role" enum:"controlplane,worker"`
+	Hostname string    `json:"hostname" doc:"of its node"`
 }
 
 // AtReboot is which settings wait for the next boot of a node.

@@ -18,6 +18,13 @@ func (a *api) installed(ctx context.Context, s fleet.Server, out *client.Server)
 	if i := s.Installed; !i.At.IsZero() {
 		out.Installed = &client.Installed{Disk: i.Disk, Serial: i.Serial, Cluster: i.Cluster, At: i.At}
 	}
+	if s.IsLost() {
+		n, err := a.store.ClusterNames(ctx)
+		if err != nil {
+			return err
+		}
+		out.Lost = &client.Lost{At: s.Lost.At, Cluster: n[s.Lost.ClusterID], Role: string(s.Lost.Role), Hostname: s.Lost.Hostname}
+	}
 	changes, err := a.store.Events(ctx, store.EventFilter{Verb: "server.changed", Subject: "server", TargetID: s.ID, Limit: changesShown})
 	for _, e := range changes {
 		out.Changes = append(out.Changes, client.Change{At: e.At, Text: e.Text})

@@ -17,6 +17,9 @@ func describeFacts(t *table, s client.Server) {
 	if i := s.Installed; i != nil {
 		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", first(i.Serial, i.Disk), first(i.Cluster, "unknown"), t.ago(i.At)))
 	}
+	if l := s.Lost; l != nil {
+		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, first(l.Cluster, "an unknown cluster"), t.ago(l.At)))
+	}
 	t.field("UUID for Talos", s.UUIDOverride)
 	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != first(s.UUIDOverride, f.UUID)) {
 		t.field("Talos ran as", s.RanAs)

@@ -59,7 +59,12 @@ func OfCluster(c fleet.Cluster, nodes []Node, latest ...fleet.Operation) Cluster
 }
 
 // Despite is how a cluster does that has troubles, the urgent first: with an urgent one it is not healthy, though its nodes are Ready.
+// A lost server that runs again comes before everything else, because it may be the cause.
 func (c Cluster) Despite(troubles []fleet.Trouble) Cluster {
+	if len(troubles) > 0 && troubles[0].Check == fleet.TroubleReturned {
+		c.Condition = Condition{Broken, Degraded, "Degraded", fleet.Capital(troubles[0].Why), troubles[0].Since}
+		return c
+	}
 	if c.Code != Healthy || len(troubles) == 0 || !troubles[0].Urgent {
 		return c
 	}

@@ -51,6 +51,7 @@ const (
 	CodeNoControlPlane Code = "no-control-plane"
 	CodeEtcd           Code = "etcd"
 	CodeEtcdMember     Code = "etcd-member"
+	CodeLost           Code = "lost"
 	CodeAPISilent      Code = "api-silent"
 	CodeEndpointSilent Code = "endpoint-silent"
 	CodeTokens         Code = "tokens"
@@ -94,6 +95,7 @@ var meanings = map[Code]string{
 	CodeNoControlPlane: "no control plane of the cluster answers",
 	CodeEtcd:           "etcd does not come up",
 	CodeEtcdMember:     "etcd still counts it as a member",
+	CodeLost:           "a server that was given up as lost would harm the cluster",
 	CodeAPISilent:      "the Kubernetes API does not answer",
 	CodeEndpointSilent: "nothing answers at the endpoint of the cluster",
 	CodeTokens:         "pods would lose their tokens",

@@ -91,6 +91,7 @@ type Server struct {
 	// only, whatever the board says after an exchange. "": it never ran.
 	RanAs     string
 	Installed Installed
+	Lost      Loss
 	// TalosVersion and KubernetesVersion are what its node was last seen to run; "": nobody looked yet.
 	TalosVersion, KubernetesVersion string
 	// ConfigForm is the Talos version in whose form the machine config of its node is written, if that is a later one than its cluster has: somebody
@@ -108,6 +109,11 @@ func (s *Server) Address() string {
 		return s.IPv4
 	}
 	return s.IPv6
+}
+
+// HasAddress reports whether an IP address is one of the server's, public or private.
+func (s *Server) HasAddress(ip string) bool {
+	return ip != "" && (ip == s.IPv4 || ip == s.IPv6 || ip == s.Assignment.PrivateIP)
 }
 
 // RescueAddress is where its rescue system is reached. That of a cloud server without IPv4 has the second address of the

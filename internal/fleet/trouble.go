@@ -8,6 +8,8 @@ import (
 
 // What of a cluster is looked at, as troubles have it.
 const (
+	TroubleReturned    = "returned" // a server that was given up as lost runs again
+	TroubleAddress     = "address"  // Kubernetes has a node at the address of another server
 	TroubleEtcd        = "etcd"
 	TroubleAPI         = "kubernetes"
 	TroubleEndpoint    = "endpoint"
@@ -24,6 +26,19 @@ const (
 	TroubleAccess      = "access" // of a person, or the authorities by which people log in
 )
 
+// TroubleStage is how far a trouble has come. Stages are stored.
+type TroubleStage string
+
+// The stages of a trouble, in order. It may end at any of them.
+const (
+	// Expected is a trouble that an operation explains, such as a reboot. It is shown nowhere, and forgotten when it ends.
+	Expected TroubleStage = "expected"
+	// Seen is a trouble that is in the cluster's history, but that nobody is told of: it may be over at the next look.
+	Seen TroubleStage = "seen"
+	// Confirmed is a trouble that needs a person.
+	Confirmed TroubleStage = ""
+)
+
 // Trouble is something that is not well with a cluster or a node of it, from the moment when it was first seen until it was gone.
 type Trouble struct {
 	ID        string
@@ -34,6 +49,7 @@ type Trouble struct {
 	Why       string
 	Urgent    bool // the cluster or the node does not work as it should; else it will not for long
 	Hint      Advice
+	Stage     TroubleStage
 	Since     time.Time
 	Until     time.Time // zero: it is there still
 	// Causes are the ids of the servers that together explain it, as some that reboot, if that is not the server itself. They are not written down.

@@ -69,18 +69,6 @@ func (o *Operations) VotesWithout(ctx context.Context, in Order) (Votes, error) 
 	return look.without(in.Server), err
 }
 
-// lookAround looks at etcd of a cluster, and asks the server of an order as well, whatever our records call it.
-func (o *Operations) lookAround(ctx context.Context, in Order) (EtcdLook, error) {
-	planes, err := o.ControlPlanes(ctx, in.Cluster, NodeStates...)
-	if err != nil {
-		return EtcdLook{}, err
-	}
-	if !in.Server.IsNode() {
-		planes = append(planes, in.Server)
-	}
-	return o.LookAtEtcd(ctx, in.Cluster, planes), ctx.Err()
-}
-
 func (l EtcdLook) without(s fleet.Server) Votes {
 	v := Votes{Why: l.Why, Apart: l.Apart(s)}
 	for _, m := range l.Members {
@@ -176,7 +164,7 @@ func (o *Operations) AwaitTurn(ctx context.Context, run *workflow.Run, in Order,
 	if _, taken := errors.AsType[*workflow.Pause](against); against != nil && !taken {
 		return against
 	}
-	look, err := o.lookAround(ctx, in) // with the place: what was seen without it may have changed
+	look, err := o.lookAnew(ctx, in) // with the lock: what was seen without it may have changed
 	if err != nil {
 		return err
 	}

@@ -54,13 +54,16 @@ func (o *Operations) ControlPlanes(ctx context.Context, cluster fleet.Cluster, s
 
 // NoMember refuses to wipe a control plane that etcd of its running cluster counts as a member: etcd would wait for it
 // for ever, and lose its quorum the sooner. It is asked before the machine is rebooted: two members without one of them
-// answer no more.
+// answer no more. It also refuses while the server could join the wrong etcd: see MayJoinEtcd.
 func (o *Operations) NoMember(ctx context.Context, s fleet.Server) error {
 	if s.Assignment.Role != fleet.ControlPlane {
 		return nil
 	}
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil || cluster.BootstrappedAt.IsZero() {
+		return err
+	}
+	if err := o.MayJoinEtcd(ctx, cluster, s); err != nil {
 		return err
 	}
 

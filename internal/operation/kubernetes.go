@@ -90,7 +90,9 @@ func (o *Operations) Kubernetes(ctx context.Context, clusterID string) (*kube.Cl
 	}
 	var others []string
 	for _, s := range planes {
-		others = append(others, net.JoinHostPort(s.Address(), APIPort))
+		if !s.IsLost() { // its API server would answer from the old etcd
+			others = append(others, net.JoinHostPort(s.Address(), APIPort))
+		}
 	}
 	return kube.Open(config, o.Dial, others...)
 }

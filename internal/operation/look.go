@@ -27,6 +27,7 @@ type ClusterLook struct {
 	Nodes      []NodeLook // of servers that run as nodes by our records, by hostname
 	Members    []EtcdMember
 	Kubernetes KubernetesLook
+	Lost       []LostServer
 	off        map[string]bool // servers that are off on purpose, by id; only a checkup knows them
 }
 
@@ -70,6 +71,8 @@ type KubeNode struct {
 	Cordoned bool
 	HeldBy   string // the operation that cordoned it and will uncordon it, by id; "": none of ours
 	Server   string // id of the server whose node has the name, "" if none of ours has
+
+	addresses []string
 }
 
 const (
@@ -94,14 +97,15 @@ func (o *Operations) LookAtCluster(ctx context.Context, ref string) (ClusterLook
 	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Hostname(), b.Hostname()) })
 	bounded, cancel := context.WithTimeout(ctx, lookTime)
 	defer cancel()
-	var kubernetes sync.WaitGroup
-	kubernetes.Go(func() { l.Kubernetes = o.lookAtKubernetes(bounded, cluster, servers) })
+	var others sync.WaitGroup
+	others.Go(func() { l.Kubernetes = o.lookAtKubernetes(bounded, cluster, servers) })
+	others.Go(func() { l.Lost, err = o.LostServers(ctx, cluster) })
 	turns := inTurn(servers)
 	Each(len(turns), func(i int) { l.Nodes[turns[i]] = o.LookAtNode(bounded, &cluster, servers[turns[i]]) })
-	kubernetes.Wait()
+	others.Wait()
 	l.Members = o.membersOf(ctx, cluster, l.Nodes)
 	l.Took = time.Since(begun)
-	return l, ctx.Err()
+	return l, cmp.Or(err, ctx.Err())
 }
 
 // inTurn are the places of servers in a list, in the order in which they are asked: first the control planes, which tell of the whole cluster, and last
@@ -256,7 +260,7 @@ func (o *Operations) lookAtKubernetes(ctx context.Context, cluster fleet.Cluster
 }
 
 func kubeNode(n kube.Node, servers []fleet.Server) KubeNode {
-	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, HeldBy: n.HeldBy}
+	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, HeldBy: n.HeldBy, addresses: n.InternalIPs}
 	for _, s := range servers {
 		if s.Hostname() == n.Name {
 			out.Server = s.ID

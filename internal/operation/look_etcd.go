@@ -44,6 +44,8 @@ type EtcdMember struct {
 	Address  string
 	SeenBy   []string // hostnames of the control planes that list it
 	Missed   []string // of those that list members, but not this one
+
+	confirmed bool // a control plane lists it that was not given up as lost
 }
 
 // Name is what a person calls it by.
@@ -54,7 +56,7 @@ func (m EtcdMember) Of(s fleet.Server) bool {
 	if m.Hostname != "" || m.Server != "" {
 		return m.Hostname == s.Hostname() || m.Server == s.ID
 	}
-	return m.Address != "" && slices.Contains([]string{s.IPv4, s.IPv6, s.Assignment.PrivateIP}, m.Address)
+	return s.HasAddress(m.Address)
 }
 
 // Apart says that a control plane runs an etcd of its own, with nobody else in it, while the others count on it. That happens to one that stops in
@@ -129,6 +131,7 @@ type etcdWord struct {
 	status  talos.EtcdStatus
 	err     error
 	heard   bool // its Talos answers, whatever its etcd does
+	lost    bool // the cluster has given it up
 }
 
 func (o *Operations) etcdOf(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (w etcdWord) {
@@ -151,7 +154,7 @@ func (o *Operations) etcdOf(ctx context.Context, cluster *fleet.Cluster, s fleet
 
 // askEtcd asks a control plane for its own member, and for the others if they have a leader: the list hangs without one.
 func askEtcd(ctx context.Context, node *talos.Node, s fleet.Server) etcdWord {
-	w := etcdWord{by: s.Hostname(), server: s.ID}
+	w := etcdWord{by: s.Hostname(), server: s.ID, lost: s.IsLost() && s.Lost.ClusterID == s.Assignment.ClusterID}
 	if w.status, w.err = node.EtcdStatus(ctx); w.err != nil || w.status.Learner || w.status.Leader == 0 {
 		return w
 	}
@@ -164,6 +167,7 @@ func askEtcd(ctx context.Context, node *talos.Node, s fleet.Server) etcdWord {
 // etcdFrom puts together what control planes say. Without a quorum etcd lists no members: they are those of before then, as far as they
 // run. One of no server here is asked itself.
 func (o *Operations) etcdFrom(ctx context.Context, cluster fleet.Cluster, said []etcdWord) EtcdLook {
+	said = withoutOldEtcd(cluster, said)
 	members := listed(said)
 	if members == nil {
 		for _, m := range cluster.Health.Members {
@@ -210,6 +214,7 @@ func listed(said []etcdWord) []EtcdMember {
 				i, all = len(all), append(all, EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Address: m.Address})
 			}
 			all[i].SeenBy = append(all[i].SeenBy, w.by)
+			all[i].confirmed = all[i].confirmed || !w.lost
 		}
 	}
 

@@ -72,12 +72,12 @@ func (l ClusterLook) KubeNodeOf(serverID string) *KubeNode {
 	return nil
 }
 
-// Problems says in sentences what is not well, the most urgent first: etcd, the Kubernetes API, then node by node. None:
-// all that was asked answered, and is well.
+// Problems says in sentences what is not well, the most urgent first: lost servers that run, etcd, the Kubernetes API, then node by node.
+// None: all that was asked answered, and is well.
 func (l ClusterLook) Problems() (all []string) {
 	for _, t := range l.Troubles() {
 		text := t.String()
-		if t.Check == fleet.TroubleVote {
+		if slices.Contains([]string{fleet.TroubleVote, fleet.TroubleReturned, fleet.TroubleAddress}, t.Check) {
 			text += ". " + fleet.Capital(t.Hint.Text)
 		}
 		all = append(all, text)
@@ -87,7 +87,7 @@ func (l ClusterLook) Problems() (all []string) {
 
 // Troubles are the problems, each with what helps.
 func (l ClusterLook) Troubles() []fleet.Trouble {
-	all := l.etcdTroubles()
+	all := append(l.lostTroubles(), l.etcdTroubles()...)
 	if l.Kubernetes.Problem != "" {
 		t := l.trouble(fleet.TroubleAPI, l.Kubernetes.Problem, fleet.Advise("look at its control planes: %s", fleet.Do("etcd status", l.Cluster)))
 		if l.unwritable() { // else enough of them run, and should answer
@@ -160,6 +160,9 @@ func (l ClusterLook) nodeTroubles(n NodeLook) (all []fleet.Trouble) {
 
 	switch {
 	case n.Problem == "" || n.Unasked || l.unreached(n) && l.shutOut(): // it is well, nobody knows, or it is said of all
+	case n.Server.IsLost():
+		add(fleet.TroubleTalos, "it was given up as lost", fleet.Advise("give it a successor: %s. Without one: %s",
+			fleet.Do("server replace", name, "--with="+fleet.Any, "--lost"), fleet.Do("server leave", name, "--lost")))
 	case l.unreached(n):
 		add(fleet.TroubleTalos, n.Problem,
 			fleet.Advise("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Do("server show", name)))

@@ -15,9 +15,11 @@ const unapprovedCheck = fleet.TroubleCertificate + " request"
 func (l ClusterLook) Tells(t fleet.Trouble) bool {
 	check, _, _ := strings.Cut(t.Check, " ")
 	switch {
+	case check == fleet.TroubleReturned:
+		return true
 	case t.Check == unapprovedCheck:
 		return l.Kubernetes.Problem == "" && !l.Kubernetes.unread
-	case slices.Contains([]string{fleet.TroubleNode, fleet.TroubleCordon, fleet.TroubleEndpoint}, check):
+	case slices.Contains([]string{fleet.TroubleNode, fleet.TroubleCordon, fleet.TroubleAddress, fleet.TroubleEndpoint}, check):
 		return l.Kubernetes.Problem == ""
 	case check == fleet.TroubleDatabase:
 		i := slices.IndexFunc(l.Members, func(m EtcdMember) bool { return m.Name() == t.Node })

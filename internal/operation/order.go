@@ -15,6 +15,8 @@ type Order struct {
 	Server  fleet.Server  // that it is done to; none if it is done to a cluster
 	Cluster fleet.Cluster // that it is done to, or that the server belongs to; none if it belongs to none
 	Options any           // as the description has them
+
+	etcd *etcdCache // nil: etcd is asked each time
 }
 
 func (in Order) name() string {
@@ -83,7 +85,7 @@ func (o *Operations) Foresee(ctx context.Context, kind, ref string, options []by
 
 // order reads what an operation is to be done to, and how.
 func (o *Operations) order(ctx context.Context, kind, ref string, options []byte) (w Work, in Order, err error) {
-	w, in.Kind = o.workOf(kind), kind
+	w, in.Kind, in.etcd = o.workOf(kind), kind, &etcdCache{}
 	if w.Steps == nil || w.ByHand {
 		return w, in, fleet.Errorf(fleet.NotFound, "there is no operation %s to order in this way", kind)
 	}

@@ -9,17 +9,25 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
 const (
-	checkupEvery   = time.Minute
+	// checkupEvery is a little less than a minute, so that a round that comes a moment early is not missed.
+	checkupEvery = 55 * time.Second
+	// checkupSoon is the interval while something urgent or new is wrong: its end is to be known to the round.
+	checkupSoon    = 10 * time.Second
 	checkupPerNode = 300 * time.Millisecond // so that it costs the same at any size
+	// restartTime is how long an operation may keep a node away before that is written into the history.
+	restartTime = 5 * time.Minute
 )
 
-// checkedUp is what was found of a cluster last.
-type checkedUp struct {
-	at    time.Time
-	first []fleet.Trouble // seen once: what is gone at the next look was a restart
+// checkup is what is remembered of the last check of a cluster.
+type checkup struct {
+	next     time.Time // when the next one is due
+	earliest time.Time // when one may follow if something has changed
+	// worse are the troubles that were urgent for the first time then.
+	worse []fleet.Trouble
 }
 
 // CheckUp looks at each cluster that runs as "cluster health" does, and writes down what began and what is over. It changes nothing else.
@@ -31,7 +39,7 @@ func (r *Reconciler) CheckUp(ctx context.Context) error {
 	problems := make([]error, len(clusters))
 	var all sync.WaitGroup
 	for i, c := range clusters {
-		if !c.BootstrappedAt.IsZero() && r.checkupDue(c) {
+		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
 			all.Go(func() { problems[i] = r.checkUp(ctx, c) })
 		}
 	}
@@ -39,22 +47,34 @@ func (r *Reconciler) CheckUp(ctx context.Context) error {
 	return errors.Join(problems...)
 }
 
-// checkupDue says whether it is time to look at a cluster.
-func (r *Reconciler) checkupDue(c fleet.Cluster) bool {
+func (r *Reconciler) lastCheckup(clusterID string) checkup {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.Now().Before(r.checked[c.ID].at)
+	return r.checked[clusterID]
 }
 
-// checkUp notes the troubles of a cluster. Those that come from servers that operations work on neither begin, change nor end: they may only reboot. Nor
-// does what nobody could ask.
+// checkUpSoon has a cluster checked without waiting for the next round, because one of its nodes has come or gone.
+func (r *Reconciler) checkUpSoon(clusterID string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last, ok := r.checked[clusterID]; ok {
+		last.next = last.earliest
+		r.checked[clusterID] = last
+	}
+	select {
+	case r.wakeCheckup <- struct{}{}:
+	default:
+	}
+}
+
+// checkUp notes the troubles of a cluster. A trouble that nobody could ask about does not end.
 func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	begun := r.Now()
 	found, look, err := r.Operations.Checkup(ctx, c)
 	if err != nil {
 		return err
 	}
-	open, err := r.Store.Troubles(ctx, c.ID, time.Time{})
+	open, err := r.Store.OpenTroubles(ctx, c.ID)
 	if err != nil {
 		return err
 	}
@@ -62,53 +82,88 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	if err != nil {
 		return err
 	}
-	busy := func(t fleet.Trouble, serverID string) bool { // an operation may ask all night, and hides nothing urgent meanwhile
-		return standing.Busy(serverID) && (!t.Urgent || standing.Latest(serverID).State != fleet.Asking)
-	}
-	held := func(t fleet.Trouble) bool {
-		works := func(serverID string) bool { return busy(t, serverID) }
-		return slices.ContainsFunc(t.Of(), works) && t.OnlyOf(func(serverID string) bool { return works(serverID) || look.SwitchedOff(serverID) })
-	}
-	in := func(all []fleet.Trouble, t fleet.Trouble) int { return slices.IndexFunc(all, t.Same) }
-	unknown := func(t fleet.Trouble) bool { return in(found, t) < 0 && !look.Tells(t) }
 
-	r.mu.Lock()
-	before := r.checked[c.ID].first
-	var fresh, changed []fleet.Trouble
-	first := slices.DeleteFunc(slices.Clone(before), func(t fleet.Trouble) bool { return !unknown(t) })
+	wasWorse := r.lastCheckup(c.ID).worse
+	var fresh, changed, worse []fleet.Trouble
+	soon := false
 	for _, t := range found {
-		i := in(open, t)
-		switch {
-		case held(t):
-		case i >= 0:
-			if t.Urgent && !open[i].Urgent && in(before, t) < 0 { // a server that was off may just start
-				first = append(first, t)
-				t.Urgent = false
-			}
-			if t.ID = open[i].ID; open[i].Why != t.Why || open[i].Urgent != t.Urgent {
-				changed = append(changed, t)
-			}
-		default:
-			if j := in(before, t); j >= 0 {
-				t.Since = before[j].Since
-				fresh = append(fresh, t)
-				continue
-			}
-			t.Since = begun
-			first = append(first, t)
+		expected := explained(t, standing, look)
+		i := slices.IndexFunc(open, t.Same)
+		if i < 0 {
+			t.Since, t.Stage = begun, firstStage(t, expected)
+			fresh, soon = append(fresh, t), true
+			continue
 		}
+
+		was := open[i]
+		if expected && was.Stage == fleet.Confirmed { // it stays as people know it: the node may only reboot
+			continue
+		}
+		if t.Urgent && !was.Urgent && was.Stage == fleet.Confirmed && !slices.ContainsFunc(wasWorse, t.Same) { // a server that was off may just start
+			worse = append(worse, t)
+			t.Urgent = false
+		}
+		t.ID, t.Stage = was.ID, nextStage(was, expected, begun)
+		if t.Why != was.Why || t.Urgent != was.Urgent || t.Hint.Text != was.Hint.Text || t.Stage != was.Stage {
+			changed = append(changed, t)
+		}
+		soon = soon || t.Urgent || t.Stage != fleet.Confirmed
 	}
-	if r.checked == nil {
-		r.checked = map[string]checkedUp{}
-	}
-	r.checked[c.ID] = checkedUp{at: begun.Add(max(checkupEvery, time.Duration(len(look.Nodes))*checkupPerNode)), first: first}
-	r.mu.Unlock()
 
 	var over []string
 	for _, t := range open {
-		if in(found, t) < 0 && !unknown(t) && !busy(t, t.ServerID) {
+		if !slices.ContainsFunc(found, t.Same) && (look.Tells(t) || t.Stage == fleet.Expected) {
 			over = append(over, t.ID)
 		}
 	}
+	r.noteCheckup(c.ID, begun, len(look.Nodes), soon, worse)
 	return r.Store.NoteTroubles(ctx, c.ID, fresh, changed, over)
+}
+
+func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon bool, worse []fleet.Trouble) {
+	cost := time.Duration(nodes) * checkupPerNode
+	last := checkup{next: at.Add(max(checkupEvery, cost)), earliest: at.Add(cost), worse: worse}
+	if soon {
+		last.next = at.Add(max(checkupSoon, cost))
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.checked == nil {
+		r.checked = map[string]checkup{}
+	}
+	r.checked[clusterID] = last
+}
+
+// explained reports whether a trouble comes only from servers that operations work on, or that are off on purpose beside those.
+// An operation that asks may do so all night, and explains nothing urgent meanwhile.
+func explained(t fleet.Trouble, standing manage.Standing, look operation.ClusterLook) bool {
+	busy := func(serverID string) bool {
+		return standing.Busy(serverID) && (!t.Urgent || standing.Latest(serverID).State != fleet.Asking)
+	}
+	return slices.ContainsFunc(t.Of(), busy) && t.OnlyOf(func(serverID string) bool { return busy(serverID) || look.SwitchedOff(serverID) })
+}
+
+// firstStage returns the stage at which a trouble begins.
+func firstStage(t fleet.Trouble, expected bool) fleet.TroubleStage {
+	switch {
+	case expected:
+		return fleet.Expected
+	case t.Check == fleet.TroubleReturned: // it is no restart, and does not pass by itself
+		return fleet.Confirmed
+	}
+	return fleet.Seen
+}
+
+// nextStage returns the stage of a trouble that is found again. While an operation explains it, nobody is told: the operation
+// says so itself if it gives up.
+func nextStage(t fleet.Trouble, expected bool, now time.Time) fleet.TroubleStage {
+	lasted := now.Sub(t.Since)
+	switch {
+	case t.Stage == fleet.Expected && (!expected || lasted >= restartTime):
+		return fleet.Seen
+	case t.Stage == fleet.Seen && !expected && lasted >= checkupEvery:
+		return fleet.Confirmed
+	}
+	return t.Stage
 }

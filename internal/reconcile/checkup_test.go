@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // checkups gives a look at a cluster a minute after the last, and what was not well within the hour.
@@ -45,8 +46,8 @@ func TestTroublesAreRememberedFromTheirBeginningToTheirEnd(t *testing.T) {
 		worker := l.machine(t, "worker-1")
 		worker.Fault(func(f *world.Faults) { f.DiskUsed = 91 })
 		began := l.Now().Add(time.Minute)
-		if all := look(); len(all) > 0 {
-			t.Errorf("seen once, it may be over: %+v", all)
+		if all := look(); len(all) != 1 || len(l.confirmed(t)) > 0 {
+			t.Errorf("seen once, it is history, and nobody is told: %+v", all)
 		}
 		all := look()
 		if len(all) != 1 || all[0].String() != "node worker-1: /var is 91 % full" || all[0].Urgent || !all[0].Since.Equal(began.Truncate(time.Microsecond)) || len(all[0].Hint.Ways) != 1 {
@@ -69,6 +70,129 @@ func TestTroublesAreRememberedFromTheirBeginningToTheirEnd(t *testing.T) {
 			if all := look(); len(all) != 1 || !all[0].Until.IsZero() {
 				t.Errorf("while %s works on it: %+v", op.Kind, all)
 			}
+		}
+	})
+}
+
+// confirmed are the troubles that people are told of.
+func (l *lab) confirmed(t *testing.T) []fleet.Trouble {
+	t.Helper()
+	all, err := l.Store.Troubles(t.Context(), "", time.Time{})
+	must(t, err)
+	return all
+}
+
+// The history has short outages, and those that an operation prolongs. Neither wakes anybody, and each ends when it is over.
+func TestTheHistoryHasWhatWasShortAndWhatAnOperationProlonged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		c := l.running(t)
+		look := l.checkups(t, c)
+		must(t, l.app.Engine.Stop(t.Context())) // operations are only written down here
+		worker := l.machine(t, "worker-1")
+		fill := func(percent int) { worker.Fault(func(f *world.Faults) { f.DiskUsed = percent }) }
+
+		fill(97)
+		look()
+		fill(0)
+		if all := look(); len(all) != 1 || all[0].Until.IsZero() {
+			t.Fatalf("what was seen once: %+v", all)
+		}
+
+		l.begins(t, "server.apply", "worker-1", "{}")
+		fill(97)
+		look()
+		fill(0)
+		if all := look(); len(all) != 1 {
+			t.Fatalf("what an operation explains, and is over soon: %+v", all)
+		}
+
+		fill(97)
+		began := l.Now().Add(time.Minute).Truncate(time.Microsecond)
+		for range 5 {
+			look()
+		}
+		if all := look(); len(all) != 2 || !all[0].Since.Equal(began) || !all[0].Until.IsZero() || len(l.confirmed(t)) > 0 {
+			t.Fatalf("what lasts longer than a restart: %+v", all)
+		}
+		fill(0)
+		if all := look(); len(all) != 2 || all[0].Until.IsZero() {
+			t.Errorf("it is over, though the operation is not: %+v", all)
+		}
+	})
+}
+
+// The advice follows what is known, also where the text before it stays the same.
+func TestTheHintOfATroubleIsRenewed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		c := l.running(t)
+		look := l.checkups(t, c)
+		l.machine(t, "worker-1").Fault(func(f *world.Faults) { f.DiskUsed = 91 })
+		look()
+		was := look()[0]
+		old := was
+		old.Hint = fleet.Advise("what held before")
+		must(t, l.Store.NoteTroubles(t.Context(), c.ID, nil, []fleet.Trouble{old}, nil))
+		if is := look()[0]; is.Hint.Text != was.Hint.Text {
+			t.Errorf("the hint is %q", is.Hint)
+		}
+	})
+}
+
+// Without a quorum Kubernetes says nothing of nodes. Their Talos does: the dead ones are down at the first look, and only they.
+func TestDeadServersAreNotReadyWithoutAQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		l.running(t, "control-plane-2", "control-plane-3")
+		must(t, l.LookAtNodes(t.Context()))
+		l.machine(t, "control-plane-2").PowerCut()
+		l.machine(t, "control-plane-3").PowerCut()
+		if err := l.LookAtNodes(t.Context()); err == nil {
+			t.Fatal("Kubernetes answers without a quorum")
+		}
+		for name, want := range map[string]fleet.State{"control-plane-1": fleet.Ready, "control-plane-2": fleet.Unhealthy, "control-plane-3": fleet.Unhealthy, "worker-1": fleet.Ready} {
+			if s := l.server(t, name); s.State != want {
+				t.Errorf("%s is %s: %s", name, s.State, s.StateWhy)
+			}
+		}
+	})
+}
+
+// A lost control plane that comes back is the first thing that is wrong, from the first look on. Once it has joined anew, it is lost no more.
+func TestALostControlPlaneThatReturnsIsNamedFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		c := l.running(t, "control-plane-2")
+		look := l.checkups(t, c)
+		does := func(kind, name, options string) {
+			t.Helper()
+			op, err := l.app.Operations.Start(t.Context(), "test", kind, name, []byte(options))
+			must(t, err)
+			if op = workflowtest.Await(t, l.Store, op.ID, time.Hour, workflowtest.Final); op.State != fleet.Succeeded {
+				t.Fatalf("%s is %s at %q: %s", kind, op.State, op.Step, op.Error)
+			}
+		}
+		must(t, l.LookAtNodes(t.Context()))
+		lost := l.machine(t, "control-plane-2")
+		lost.PowerCut()
+		time.Sleep(5 * time.Second)
+		does("cluster.recover", "prod", `{"yes": true, "lost": "control-plane-2"}`)
+
+		lost.PowerOn()
+		l.machine(t, "worker-1").Fault(func(f *world.Faults) { f.DiskUsed = 97 })
+		look()
+		look()
+		all := l.confirmed(t)
+		if len(all) < 2 || all[0].Check != fleet.TroubleReturned || all[0].Hint.Ways[0].Command != "talos-manager server power control-plane-2 off" {
+			t.Fatalf("its troubles are %+v", all)
+		}
+
+		does("server.renew-etcd", "control-plane-2", `{"yes": true, "pods": "stop"}`)
+		must(t, l.LookAtNodes(t.Context()))
+		look()
+		if s, all := l.server(t, "control-plane-2"), l.confirmed(t); s.IsLost() || all[0].Check == fleet.TroubleReturned {
+			t.Errorf("after it has joined anew: %+v, %+v", s.Lost, all)
 		}
 	})
 }

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,24 +25,9 @@ const (
 // as Ready for 40 seconds and more; its Talos tells at once. One that was never heard may be behind a firewall, and says
 // nothing. So may be one whose kubelet still tells of itself.
 func (r *Reconciler) dark(ctx context.Context, k *kube.Cluster, servers []fleet.Server, byName map[string]kube.Node) map[string]error {
-	var mu sync.Mutex
-	silent := map[string]error{}
-	var all sync.WaitGroup
-	turns := make(chan struct{}, knocks)
 	before := sync.OnceValue(func() signs { return signsOf(ctx, k) })
-	for _, s := range servers {
-		if !byName[s.Hostname()].Ready || s.Address() == "" {
-			continue
-		}
-		all.Go(func() {
-			if err := r.knock(ctx, s, turns, before); err != nil {
-				mu.Lock()
-				silent[s.ID] = err
-				mu.Unlock()
-			}
-		})
-	}
-	all.Wait()
+	ready := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return !byName[s.Hostname()].Ready })
+	silent, _ := r.probeAll(ctx, ready, func() time.Time { return before().at })
 	if len(silent) == 0 {
 		return nil
 	}
@@ -54,6 +40,43 @@ func (r *Reconciler) dark(ctx context.Context, k *kube.Cluster, servers []fleet.
 		}
 	}
 	return silent
+}
+
+// darkWithoutAPI is dark while Kubernetes does not answer. If no Talos answers either, it finds none: we may be the ones who are cut off.
+func (r *Reconciler) darkWithoutAPI(ctx context.Context, servers []fleet.Server) map[string]error {
+	ctx, cancel := context.WithTimeout(ctx, darkFor+4*knockTime)
+	defer cancel()
+	if _, answered := r.probeAll(ctx, servers, func() time.Time { return time.Time{} }); answered == 0 { // one try each
+		return nil
+	}
+	silent, _ := r.probeAll(ctx, servers, sync.OnceValue(time.Now))
+	return silent
+}
+
+// probeAll probes servers at the same time. It returns why those are silent that have answered before, and how many answer now.
+func (r *Reconciler) probeAll(ctx context.Context, servers []fleet.Server, since func() time.Time) (silent map[string]error, answered int) {
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	silent = map[string]error{}
+	turns := make(chan struct{}, knocks)
+	for _, s := range servers {
+		if s.Address() == "" {
+			continue
+		}
+		all.Go(func() {
+			answers, err := r.knock(ctx, s, turns, since)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				silent[s.ID] = err
+			}
+			if answers {
+				answered++
+			}
+		})
+	}
+	all.Wait()
+	return silent, answered
 }
 
 // signs are when the kubelets of a cluster have last told of themselves, as it was known at a moment.
@@ -70,22 +93,22 @@ func signsOf(ctx context.Context, k *kube.Cluster) signs {
 	return signs{time.Now(), all}
 }
 
-// knock tries the port of a server's Talos API, again and again before it says that nobody answers. Meanwhile, a kubelet that runs tells of itself:
-// before is what was known of that at the first silence.
-func (r *Reconciler) knock(ctx context.Context, s fleet.Server, turns chan struct{}, before func() signs) error {
+// knock tries the port of a server's Talos API, again and again before it says that nobody answers. since returns the time of the first
+// silence. Without an answer and without an error, nothing is known.
+func (r *Reconciler) knock(ctx context.Context, s fleet.Server, turns chan struct{}, since func() time.Time) (answers bool, _ error) {
 	for {
 		turns <- struct{}{}
 		err := r.runs(ctx, s)
 		<-turns
 		if err == nil {
 			r.hears(s.ID, true)
-			return nil
+			return true, nil
 		}
 		if !r.heard(s) || ctx.Err() != nil {
-			return nil
+			return false, nil
 		}
-		if time.Since(before().at) > darkFor {
-			return err
+		if time.Since(since()) > darkFor {
+			return false, err
 		}
 
 		select {

@@ -52,7 +52,8 @@ func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
 	etcd := make(chan operation.EtcdLook, 1)
 	go func() { etcd <- r.etcd(ctx, c, servers) }()
 	k, nodes, err := r.nodes(ctx, c)
-	noted := r.health(ctx, c, <-etcd, err)
+	members := <-etcd
+	noted := errors.Join(r.health(ctx, c, members, err), r.clearLosses(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
 		return errors.Join(err, noted, r.noAnswer(context.WithoutCancel(ctx), c, servers))
 	}
@@ -136,14 +137,18 @@ func (r *Reconciler) versions(ctx context.Context, c fleet.Cluster, servers []fl
 // maxSilent is how many rounds without an answer are taken for a restart of the API, or a fault on the way to it.
 const maxSilent = 3
 
-// noAnswer notes, after some rounds, that nobody knows how a cluster's nodes are.
+// noAnswer notes how the nodes are of a cluster whose Kubernetes API is silent. Those whose Talos is silent too are down at once. Of the others
+// nobody knows, which is noted after some rounds.
 func (r *Reconciler) noAnswer(ctx context.Context, c fleet.Cluster, servers []fleet.Server) error {
-	if !r.silentFor(c.ID, apiOf) {
-		return nil
-	}
-	lost := make([]loss, len(servers))
-	for i, s := range servers {
-		lost[i] = loss{Server: s, why: "the Kubernetes API of " + c.Name + " does not answer"}
+	dark := r.darkWithoutAPI(ctx, servers)
+	var lost []loss
+	for _, s := range servers {
+		switch {
+		case dark[s.ID] != nil:
+			lost = append(lost, loss{Server: s, why: notReady(s, kube.Node{}, dark[s.ID])})
+		case r.silentFor(c.ID, apiOf):
+			lost = append(lost, loss{Server: s, why: "the Kubernetes API of " + c.Name + " does not answer"})
+		}
 	}
 	return r.lose(ctx, lost)
 }
@@ -176,7 +181,10 @@ func (r *Reconciler) set(ctx context.Context, s fleet.Server, state fleet.State,
 	if fleet.KindOf(err) == fleet.Conflict {
 		return false, nil // an operation was faster
 	}
-	return err == nil && s.State != state, err
+	if changed = err == nil && s.State != state; changed {
+		r.checkUpSoon(s.Assignment.ClusterID)
+	}
+	return changed, err
 }
 
 func (r *Reconciler) tellState(ctx context.Context, s fleet.Server, state fleet.State, why string) error {

@@ -31,32 +31,39 @@ type Reconciler struct {
 
 	mu        sync.Mutex
 	compared  map[string]compared  // by server
-	checked   map[string]checkedUp // by cluster
+	checked   map[string]checkup   // by cluster
 	silent    map[string]int       // rounds in a row in which something of a cluster did not answer
 	answered  map[string]bool      // servers whose Talos API was heard
 	askPower  map[string]time.Time // servers whose nodes are not Ready: when their providers are asked again whether they are on
 	asked     map[string]time.Time // servers that are not installed: when they were asked whether they run all the same
 	unheard   int                  // servers in a row that were assigned and did not answer
 	unheardAt time.Time
+
+	wakeCheckup chan struct{} // nil while the loops do not run
 }
 
 // Run runs until ctx ends. The first rounds come at once.
 func (r *Reconciler) Run(ctx context.Context) {
+	wake := make(chan struct{}, 1)
+	r.mu.Lock()
+	r.wakeCheckup = wake
+	r.mu.Unlock()
+
 	var all sync.WaitGroup
-	all.Go(func() { r.every(ctx, r.SyncEvery, "sync", r.SyncDue) })
-	all.Go(func() { r.every(ctx, r.LookEvery, "look for nodes that run already", r.LookForNodes) })
-	all.Go(func() { r.every(ctx, r.LookEvery, "compare machine configs", r.CompareConfigs) })
-	all.Go(func() { r.every(ctx, r.LookEvery, "check clusters up", r.CheckUp) })
-	all.Go(func() { r.every(ctx, r.LookEvery, "keep clusters current", r.KeepCurrent) })
-	all.Go(func() { r.every(ctx, r.LookEvery, "back up clusters", r.BackUp) })
-	all.Go(func() { r.every(ctx, r.LookEvery, "tell people", r.Notify) })
-	all.Go(func() { r.every(ctx, time.Hour, "delete what is long over", r.Prune) })
-	r.every(ctx, r.LookEvery, "look at nodes", r.LookAtNodes)
+	all.Go(func() { r.every(ctx, r.SyncEvery, nil, "sync", r.SyncDue) })
+	all.Go(func() { r.every(ctx, r.LookEvery, nil, "look for nodes that run already", r.LookForNodes) })
+	all.Go(func() { r.every(ctx, r.LookEvery, nil, "compare machine configs", r.CompareConfigs) })
+	all.Go(func() { r.every(ctx, r.LookEvery, wake, "check clusters up", r.CheckUp) })
+	all.Go(func() { r.every(ctx, r.LookEvery, nil, "keep clusters current", r.KeepCurrent) })
+	all.Go(func() { r.every(ctx, r.LookEvery, nil, "back up clusters", r.BackUp) })
+	all.Go(func() { r.every(ctx, r.LookEvery, nil, "tell people", r.Notify) })
+	all.Go(func() { r.every(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
+	r.every(ctx, r.LookEvery, nil, "look at nodes", r.LookAtNodes)
 	all.Wait()
 }
 
-// every calls f again and again, an interval apart. A failure is logged and the next round comes anyway.
-func (r *Reconciler) every(ctx context.Context, interval time.Duration, what string, f func(context.Context) error) {
+// every calls f again and again, an interval apart or when it is woken. A failure is logged and the next round comes anyway.
+func (r *Reconciler) every(ctx context.Context, interval time.Duration, wake <-chan struct{}, what string, f func(context.Context) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -66,6 +73,7 @@ func (r *Reconciler) every(ctx context.Context, interval time.Duration, what str
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
+		case <-wake:
 		}
 	}
 }

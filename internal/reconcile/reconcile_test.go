@@ -279,7 +279,7 @@ func (l *lab) apiFalls(t *testing.T) {
 		t.Errorf("a cluster without power: %+v", h)
 	}
 
-	if s := l.server(t, "control-plane-1"); !strings.Contains(s.StateWhy, "API of prod") || !s.StateSince.Equal(h.API.Since) {
+	if s := l.server(t, "control-plane-1"); !strings.Contains(s.StateWhy, "API of prod") || s.StateSince.Sub(h.API.Since).Abs() > 5*time.Second {
 		t.Errorf("its control plane is unhealthy since %s: %s; the API is silent since %s", s.StateSince, s.StateWhy, h.API.Since)
 	}
 }

@@ -14,7 +14,8 @@ const serverColumns = `id, account_id, provider, provider_id, name, product, loc
 	talos_version, kubernetes_version,
 	CASE WHEN state_of = state THEN state_since ELSE 0 END, CASE WHEN state_of = state THEN state_why ELSE '' END,
 	CASE WHEN ` + runsAsNode + ` THEN differs ELSE 0 END, CASE WHEN ` + runsAsNode + ` THEN differs_since ELSE 0 END,
-	runs, CASE WHEN ` + runsAsNode + ` THEN waits ELSE '' END, CASE WHEN ` + runsAsNode + ` THEN config_form ELSE '' END`
+	runs, CASE WHEN ` + runsAsNode + ` THEN waits ELSE '' END, CASE WHEN ` + runsAsNode + ` THEN config_form ELSE '' END,
+	lost_at, lost_cluster_id, lost_role, lost_hostname`
 
 // runsAsNode is the condition of servers that run as nodes: what was seen of others before says nothing.
 const runsAsNode = `state IN ('configured', 'ready', 'unhealthy')`
@@ -45,6 +46,8 @@ func serverFields(v *fleet.Server) []any {
 		&v.Runs,
 		document{&v.AtReboot},
 		&v.ConfigForm,
+		moment{&v.Lost.At},
+		&v.Lost.ClusterID, &v.Lost.Role, &v.Lost.Hostname,
 	}
 }
 
@@ -102,7 +105,8 @@ func choose(all []fleet.Server, ref string) (fleet.Server, error) {
 type ServerFilter struct {
 	AccountID      string
 	ClusterID      string
-	Unassigned     bool // only servers without a cluster
+	Unassigned     bool   // only servers without a cluster
+	LostFrom       string // only servers that the cluster with this id has given up as lost
 	IDs            []string
 	Role           fleet.Role
 	Location       string
@@ -120,7 +124,12 @@ type ServerFilter struct {
 func (o ServerFilter) filter() filter {
 	f := filter{}
 	for _, equal := range []struct{ column, value string }{
-		{"account_id", o.AccountID}, {"cluster_id", o.ClusterID}, {"role", string(o.Role)}, {"location", o.Location}, {"power", string(o.Power)},
+		{"account_id", o.AccountID},
+		{"cluster_id", o.ClusterID},
+		{"role", string(o.Role)},
+		{"location", o.Location},
+		{"power", string(o.Power)},
+		{"lost_cluster_id", o.LostFrom},
 	} {
 		if equal.value != "" {
 			f.and(equal.column+" = $?", equal.value)
@@ -233,7 +242,10 @@ func (s *Store) SetInstalled(ctx context.Context, id string, what fleet.Installe
 	return s.write(ctx, "note what was installed on server "+id, func(t *tx) error {
 		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL WHERE id = $1`, id, encode(what)))
 		t.changed("servers", id) // the config of a server that installs itself says where to
-		return one(n, err, "server", id)
+		if err := one(n, err, "server", id); err != nil {
+			return err
+		}
+		return setLost(ctx, t, id, fleet.Loss{}) // the old system is gone
 	})
 }
 
@@ -268,6 +280,9 @@ func (s *Store) setState(ctx context.Context, t *tx, id string, from, to fleet.S
 		return s.elsewhere(ctx, t, id, from, to)
 	}
 	t.told("servers", id)
+	if from == fleet.Installing && to == fleet.Configured { // also where Talos has installed itself
+		return setLost(ctx, t, id, fleet.Loss{})
+	}
 	return nil
 }
 

@@ -10,7 +10,7 @@ var Power = Verb{
 		"One that is switched on is done when its node is Ready.",
 	},
 	Takes:     "what its system has not written to disk, if it ran. Its pods stop without warning, and none is moved.",
-	Guards:    guardsOfAway[1:],
+	Guards:    append([]string{"A control plane that was given up as lost is not switched on: it has the old etcd."}, guardsOfAway[1:]...),
 	Cancelled: []Leaves{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider does it all the same, once it was told to."}},
 	Resumes:   "It begins anew, unless the node came back.",
 }

@@ -194,6 +194,10 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 		return err
 	}
 
+	if err := o.takeBack(ctx, planes); err != nil {
+		return err
+	}
+
 	words := o.askAll(ctx, &cluster, planes)
 	first := slices.IndexFunc(words, func(w word) bool {
 		return w.server.ID == r.First || r.Told.IsZero() && w.err == nil && awaitsData(w.etcd)
@@ -211,6 +215,9 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 		return o.awaitRuin(run, r, fmt.Sprintf("etcd on %s to wait for its data (it is %s)", w.server.Name, w.etcd.State))
 	}
 
+	if err := o.stillRuined(ctx, run, true); err != nil { // the lost ones may be back, with the quorum of the old etcd
+		return err
+	}
 	run.Log(ctx, "etcd starts on %s from revision %d, as %s had it", w.server.Name, snapshot.Revision, snapshot.Source)
 	r.First, r.Told = w.server.ID, o.Now()
 	if err := run.Set(ctx, recoveryKey, r); err != nil {

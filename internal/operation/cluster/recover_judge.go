@@ -151,7 +151,8 @@ func (r ruins) refuseWell() *fleet.Error {
 }
 
 // stillRuined refuses to delete more data once etcd has its quorum again. To fetch a snapshot may take long, and before the first deletion nothing is
-// lost yet: so it also refuses to begin where somebody is back who was said to be lost, and may have what is newest.
+// lost yet: so it also refuses to begin where somebody is back who was said to be lost, and may have what is newest. If
+// nobody is, the lost ones are given up.
 func (o *Operations) stillRuined(ctx context.Context, run *workflow.Run, begun bool) error {
 	in, err := o.Ordered(ctx, run)
 	if err != nil {
@@ -171,8 +172,11 @@ func (o *Operations) stillRuined(ctx context.Context, run *workflow.Run, begun b
 		return slices.ContainsFunc(now.answer, func(w word) bool { return w.server.Name == name })
 	}
 	i := slices.IndexFunc(lost, back)
-	if i < 0 || begun {
+	if begun {
 		return nil
+	}
+	if i < 0 {
+		return o.giveUp(ctx, run, now, lost)
 	}
 	name := lost[i]
 	options.Lost = strings.Join(slices.DeleteFunc(lost, back), ",")
@@ -194,7 +198,8 @@ func (r ruins) lost(in operation.Order) error {
 
 	var left []string
 	for name := range r.silent {
-		if !slices.Contains(named, name) {
+		givenUp := slices.ContainsFunc(r.Servers, func(s fleet.Server) bool { return s.Name == name && s.IsLost() })
+		if !slices.Contains(named, name) && !givenUp {
 			left = append(left, name)
 		}
 	}

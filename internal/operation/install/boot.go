@@ -18,6 +18,9 @@ func (o *Operations) Boot(ctx context.Context, actor, ref string) (fleet.Operati
 	if err != nil {
 		return fleet.Operation{}, err
 	}
+	if err := o.MayBootFromDisk(ctx, s); err != nil {
+		return fleet.Operation{}, err
+	}
 	session, err := o.openLastRescue(ctx, s)
 	if err != nil {
 		return fleet.Operation{}, err
@@ -42,6 +45,9 @@ func (o *Operations) bootWork() operation.Work {
 func (o *Operations) leaveForDisks(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.Server(ctx, run)
 	if err != nil {
+		return err
+	}
+	if err := o.MayBootFromDisk(ctx, s); err != nil { // it may have been given up since this was ordered
 		return err
 	}
 	session, err := o.openLastRescue(ctx, s)

@@ -33,6 +33,9 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 	if uuid, err = mayRecover(s, uuid); err != nil {
 		return fleet.Operation{}, err
 	}
+	if err := o.MayBootFromDisk(ctx, s); err != nil {
+		return fleet.Operation{}, err
+	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recovery{uuid}})
 	if err != nil {
 		return op, err

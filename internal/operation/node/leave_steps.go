@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
@@ -105,11 +106,11 @@ func (o *Operations) free(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	left := ""
+	var lost time.Time
 	if isLost(in) {
-		left = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
+		lost = o.Now()
 	}
-	err = manage.Free(ctx, o.layers, run.Operation().Actor, in.Server.ID, left)
+	err = manage.Free(ctx, o.layers, run.Operation().Actor, in.Server.ID, lost)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return workflow.Wait("the record of "+in.Server.Name+" to be left alone", o.Paced(bootLook))
 	}

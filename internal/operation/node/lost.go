@@ -44,7 +44,12 @@ func (o *Operations) stillLost(ctx context.Context, in operation.Order) error {
 
 // unasked says what may become of a lost server, of which nothing is asked.
 func unasked(s fleet.Server) string {
-	text := "Its Talos does not answer, so nothing on it is deleted. If it still runs, so do its pods, while Kubernetes starts them on other nodes: two may write to the same data. If it comes back, it joins the cluster again."
+	text := "Its Talos does not answer, so nothing on it is deleted. If it still runs, so do its pods, while Kubernetes starts them on other nodes: two may write to the same data. "
+	if s.Assignment.Role == fleet.ControlPlane {
+		text += "It must never start from its disks again: it has the old etcd."
+	} else {
+		text += "If it comes back, it joins the cluster again."
+	}
 	if s.Provider != fleet.Manual {
 		text += fmt.Sprintf(" To be sure, switch it off first: %s.", fleet.Do("server power", s.Name, "off"))
 	}

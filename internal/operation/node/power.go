@@ -39,7 +39,13 @@ func (o *Operations) maySwitch(ctx context.Context, in operation.Order) error {
 	case s.Provider == fleet.Manual:
 		return fleet.Errorf(fleet.Refused, "server %s has no provider that could switch it", s.Name).
 			Because(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("press its button yourself")
-	case options.State == "on" || options.LoseQuorum:
+	}
+	if !options.StaysOff() {
+		if err := o.MayBootFromDisk(ctx, s); err != nil {
+			return err
+		}
+	}
+	if options.State == "on" || options.LoseQuorum {
 		return nil
 	}
 	return o.MayTakeAway(ctx, in, lossAccepted(in))
@@ -53,7 +59,10 @@ func (o *Operations) askSwitch(ctx context.Context, in operation.Order) (q fleet
 	}
 	q = fleet.Question{Title: fmt.Sprintf("Cut the power of server %s?", s.Name), Answers: []string{s.Name}}
 	text := "It runs no Talos of a cluster here."
-	if s.IsNode() {
+	switch {
+	case s.IsLost():
+		text = "It was given up as lost: its cluster goes on without it."
+	case s.IsNode():
 		if text, err = o.parting(ctx, in); err != nil {
 			return q, err
 		}
@@ -68,6 +77,11 @@ func (o *Operations) switchServer(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 	state := in.Options.(verb.PowerOptions).State
+	if state != "off" {
+		if err := o.MayBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
+			return err
+		}
+	}
 	if state == "on" && in.Server.IsNode() {
 		if _, silent := o.BootID(ctx, in.Server); silent == nil {
 			run.Log(ctx, "%s is on: Talos answers", in.Server.Name)

@@ -40,6 +40,9 @@ func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
 		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: only its provider can reboot it", s.Name).WithHint("%s", hard)
 	}
 
+	if err := o.MayBootFromDisk(ctx, s); err != nil {
+		return err
+	}
 	if !options.Hard {
 		if _, err := o.BootID(ctx, s); err != nil {
 			return silentTalos(s, err)
@@ -60,7 +63,10 @@ func silentTalos(s fleet.Server, err error) error {
 
 // byForce is how a server is rebooted that does not answer.
 func byForce(s fleet.Server) fleet.Advice {
-	if s.Provider == fleet.Manual {
+	switch {
+	case s.IsLost():
+		return fleet.Advise("it was given up as lost, so leave it off")
+	case s.Provider == fleet.Manual:
 		return fleet.Advise("reboot it yourself")
 	}
 	return fleet.Advise("let its provider reboot it: %s", fleet.Do("server reboot", s.Name, "--hard"))
@@ -85,6 +91,9 @@ func (o *Operations) askReboot(ctx context.Context, in operation.Order) (fleet.Q
 func (o *Operations) reboot(ctx context.Context, run *workflow.Run) error {
 	in, err := o.Ordered(ctx, run)
 	if err != nil {
+		return err
+	}
+	if err := o.MayBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
 		return err
 	}
 	hard := in.Options.(verb.RebootOptions).Hard

@@ -41,6 +41,9 @@ func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Order) error
 // stuckMember finds the members of etcd that a node has, to remove them: none if somebody has done that.
 func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look operation.EtcdLook, err error) {
 	s, status := in.Server, fleet.Do("etcd status", in.Cluster.Name)
+	if err := o.MayJoinEtcd(ctx, in.Cluster, s); err != nil {
+		return look, err
+	}
 	planes, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
 	if err != nil {
 		return look, err

@@ -122,7 +122,7 @@ func (o *Operations) scan(ctx context.Context, in operation.Order, sr series) (d
 	bounded, cancel := context.WithTimeout(ctx, compareTime)
 	defer cancel()
 	operation.Each(len(servers), func(i int) {
-		p := planned{in: operation.Order{Kind: sr.each.Kind, Server: servers[i], Cluster: in.Cluster, Options: sr.order(in.Options)}}
+		p := planned{in: in.Part(sr.each.Kind, servers[i], sr.order(in.Options))}
 		if p.glimpse, p.err = sr.foresee(bounded, in.Options, p.in); p.err != nil && bounded.Err() != nil {
 			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
 		}

@@ -1,0 +1,48 @@
+package operation_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// A dry run judges one moment of etcd, however many of its parts want to know.
+func TestACheckAsksEtcdOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newCalm(t)
+		var dials atomic.Int64
+		other := a.small.node("control-plane-3").m.IPv4.String() + ":50000"
+		a.unlucky.Store(func(addr string) bool {
+			if addr == other {
+				dials.Add(1)
+			}
+			return false
+		})
+		if _, err := a.ops.Kubernetes(t.Context(), a.prod.ID); err != nil { // fetches the kubeconfig, which is kept
+			t.Fatal(err)
+		}
+		synctest.Wait()
+
+		for _, tc := range []struct {
+			verb.Verb
+			name, options string
+		}{
+			{verb.Reboot, "control-plane-2", `{}`},
+			{verb.Leave, "control-plane-2", `{}`},
+			{verb.Replace, "control-plane-2", `{"with": "spare-1"}`},
+		} {
+			dials.Store(0)
+			f, err := a.ops.Foresee(t.Context(), tc.Kind, tc.name, []byte(tc.options))
+			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In etcd") {
+				t.Fatalf("%s: %v, %v: %s", tc.Kind, err, f.Problem, f.Question.Text)
+			}
+			if n := dials.Load(); n != 1 {
+				t.Errorf("the dry run of %s asks another control plane %d times", tc.Kind, n)
+			}
+		}
+	})
+}

@@ -1,0 +1,50 @@
+package operation
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// lostTroubles names the servers that were given up as lost and run again, and the nodes that they have taken over.
+func (l ClusterLook) lostTroubles() (all []fleet.Trouble) {
+	etcd := EtcdLook{Members: l.Members}
+	for _, s := range l.Lost {
+		if !s.Returned || etcd.Confirms(s.Server) {
+			continue
+		}
+		hint := switchOff(s.Server)
+		if s.IsNode() {
+			hint = fleet.Advise("%s. Or have it join the new etcd: %s", hint, fleet.Do("server renew-etcd", s.Name))
+		}
+		t := l.trouble(fleet.TroubleReturned, fmt.Sprintf("server %s was given up as lost, and runs again: %s", s.Name, s.Harm), hint)
+		t.ServerID = s.ID
+		all = append(all, t)
+	}
+
+	for _, n := range l.Nodes {
+		all = append(all, l.takenOver(n.Server)...)
+	}
+	return all
+}
+
+// takenOver names a node that has the address of a lost server in Kubernetes. It can stay so after that server is off again.
+func (l ClusterLook) takenOver(owner fleet.Server) []fleet.Trouble {
+	node := l.KubeNodeOf(owner.ID)
+	if node == nil || slices.ContainsFunc(node.addresses, owner.HasAddress) {
+		return nil
+	}
+	for _, s := range l.Lost {
+		i := slices.IndexFunc(node.addresses, s.HasAddress)
+		if i < 0 {
+			continue
+		}
+		t := l.trouble(fleet.TroubleAddress,
+			fmt.Sprintf("Kubernetes has it at %s, which is the address of lost server %s, not of %s", node.addresses[i], s.Name, owner.Name),
+			fleet.Advise("see that %s is off. Then: %s", s.Name, fleet.Do("node service", owner.Name, "restart", "kubelet")))
+		t.Node, t.ServerID = node.Name, owner.ID
+		return []fleet.Trouble{t}
+	}
+	return nil
+}

@@ -1,0 +1,180 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// A node that was given up as lost keeps its disks. A control plane still has the old etcd on them, and two such servers are its quorum.
+// Any node takes over its successor's node in Kubernetes if that has its name.
+
+// MayBootFromDisk refuses to start the old system of a server that was given up as lost, if that would harm its cluster.
+func (o *Operations) MayBootFromDisk(ctx context.Context, s fleet.Server) error {
+	harm, err := o.HarmOfReturn(ctx, s)
+	if err != nil || harm == "" {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and must not start from its disks: %s", s.Name, harm).
+		Because(fleet.Cause{Code: fleet.CodeLost}).
+		WithHint("to look at its disks: %s. To use it again: %s", fleet.Do("server rescue", s.Name), reuse(s))
+}
+
+// HarmOfReturn says what a lost server does to its cluster when it runs; "" if nothing.
+func (o *Operations) HarmOfReturn(ctx context.Context, s fleet.Server) (string, error) {
+	if !s.IsLost() {
+		return "", nil
+	}
+	name := "its old cluster"
+	var nodes []fleet.Server
+	if s.Lost.ClusterID != "" {
+		cluster, err := o.Store.Cluster(ctx, s.Lost.ClusterID)
+		if fleet.KindOf(err) == fleet.NotFound {
+			return "", nil
+		}
+		if err != nil {
+			return "", err
+		}
+		name = "cluster " + cluster.Name
+		if nodes, err = o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true, WithoutFacts: true}); err != nil {
+			return "", err
+		}
+	}
+
+	var harms []string
+	if s.Lost.Role == fleet.ControlPlane {
+		harms = append(harms, "it has the old etcd of "+name+", which could split it")
+	}
+	if i := slices.IndexFunc(nodes, func(n fleet.Server) bool { return n.ID != s.ID && n.Hostname() == s.Lost.Hostname }); i >= 0 {
+		harms = append(harms, fmt.Sprintf("it takes node %s away from server %s", s.Lost.Hostname, nodes[i].Name))
+	}
+	return strings.Join(harms, "; "), nil
+}
+
+// reuse advises how a lost server becomes a node again.
+func reuse(s fleet.Server) fleet.Advice {
+	install := fleet.Do("server install", s.Name)
+	assign := fleet.Do("server assign", s.Name, "--cluster", fleet.Any)
+	switch {
+	case s.IsNode():
+		return fleet.Advise("%s, then %s, then %s", fleet.Do("server leave", s.Name, "--lost"), assign, install)
+	case !s.Assignment.Assigned():
+		return fleet.Advise("%s, then %s", assign, install)
+	}
+	return fleet.Advise("%s", install)
+}
+
+// switchOff advises how a server is stopped that must not run.
+func switchOff(s fleet.Server) fleet.Advice {
+	if s.Provider == fleet.Manual {
+		return fleet.Advise("switch it off yourself, and keep it off until its disks are wiped")
+	}
+	return fleet.Advise("switch it off: %s", fleet.Do("server power", s.Name, "off"))
+}
+
+// LostServer is a server that a cluster has given up as lost.
+type LostServer struct {
+	fleet.Server
+	Harm     string // what it does to the cluster when it runs; "" if nothing
+	Returned bool   // it does harm, and its Talos answers with the cluster's certificates
+}
+
+// LostServers lists the servers that a cluster has given up, and probes those that must not run.
+func (o *Operations) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{LostFrom: cluster.ID, IncludeMissing: true})
+	if err != nil {
+		return nil, err
+	}
+	all := make([]LostServer, len(servers))
+	for i, s := range servers {
+		all[i].Server = s
+		if all[i].Harm, err = o.HarmOfReturn(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+
+	Each(len(all), func(i int) {
+		s := &all[i]
+		s.Returned = s.Harm != "" && s.State != fleet.Installing && o.answersAs(ctx, cluster, s.Server)
+	})
+	return all, nil
+}
+
+// answersAs reports whether a server runs Talos with the certificates of a cluster. Its address may be its successor's by now, so
+// a machine with another UUID does not count.
+func (o *Operations) answersAs(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
+	if s.Address() == "" || !o.Door(ctx, s).Configured {
+		return false
+	}
+	node, err := o.Node(ctx, &cluster, s)
+	if err != nil {
+		return false
+	}
+	defer node.Close()
+
+	var is talos.Identity
+	err = talos.Look(ctx, func(ctx context.Context) error {
+		if _, err := node.Version(ctx); err != nil {
+			return err
+		}
+		is, _ = node.Identity(ctx) // a machine that does not say counts as the lost one
+		return nil
+	})
+	known := slices.DeleteFunc([]string{s.RanAs, s.NodeUUID()}, func(uuid string) bool { return uuid == "" })
+	return err == nil && (is.UUID == "" || len(known) == 0 || slices.Contains(known, is.UUID))
+}
+
+// MayJoinEtcd refuses to have a control plane join etcd while another one runs that was given up as lost: Talos joins whichever
+// etcd answers, and that may be the old one.
+func (o *Operations) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
+	all, err := o.LostServers(ctx, cluster)
+	if err != nil {
+		return err
+	}
+	for _, s := range all {
+		if !s.Returned || s.Lost.Role != fleet.ControlPlane || s.ID == joiner.ID {
+			continue
+		}
+		look, err := o.lookAround(ctx, Order{Server: joiner, Cluster: cluster})
+		if err != nil {
+			return err
+		}
+		if look.Confirms(s.Server) {
+			continue
+		}
+		return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and runs again: %s could join its old etcd", s.Name, joiner.Name).
+			Because(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOff(s.Server))
+	}
+	return nil
+}
+
+// Confirms reports whether a server runs a member of etcd that is listed by a control plane which was not given up. A lost server for
+// which that holds has joined the cluster anew.
+func (l EtcdLook) Confirms(s fleet.Server) bool {
+	return slices.ContainsFunc(l.Members, func(m EtcdMember) bool { return m.Server == s.ID && m.Running && m.confirmed })
+}
+
+// withoutOldEtcd drops the answers of lost control planes whose member is not in the cluster's etcd: they describe the etcd from
+// before a recovery. Without a quorum nobody lists members, so the recorded ones count.
+func withoutOldEtcd(cluster fleet.Cluster, said []etcdWord) []etcdWord {
+	current := map[uint64]bool{}
+	for _, w := range said {
+		if w.lost {
+			continue
+		}
+		for _, m := range w.members {
+			current[m.ID] = true
+		}
+	}
+	if len(current) == 0 {
+		for _, m := range cluster.Health.Members {
+			current[m.ID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(said), func(w etcdWord) bool { return w.lost && w.err == nil && !current[w.status.ID] })
+}

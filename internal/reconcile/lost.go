@@ -1,0 +1,22 @@
+package reconcile
+
+import (
+	"context"
+	"errors"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+)
+
+// clearLosses takes back the loss of servers that are proper nodes again, however they came to be: by renew-etcd, by adoption, or by
+// an install of an earlier release.
+func (r *Reconciler) clearLosses(ctx context.Context, c fleet.Cluster, servers []fleet.Server, etcd operation.EtcdLook) error {
+	var problems []error
+	for _, s := range servers {
+		elsewhere := s.Lost.ClusterID != c.ID || s.Assignment.Role == fleet.Worker
+		if s.IsLost() && (etcd.Confirms(s) || elsewhere && s.State == fleet.Ready) {
+			problems = append(problems, r.Store.SetLost(ctx, s.ID, fleet.Loss{}))
+		}
+	}
+	return errors.Join(problems...)
+}
