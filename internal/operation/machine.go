@@ -1,6 +1,8 @@
 package operation
 
 import (
+	"cmp"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -9,7 +11,54 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
 )
+
+// Addresses move between servers, so a machine is asked who it is right before anything that cannot be undone:
+//
+//	                    Cloud server   dedicated                 added by hand
+//	rescue system       its number     host keys from Robot      the given host key, else the first one
+//	maintenance mode    its number, and for all: UUID, network cards and disks (AnotherMachine)
+//	node                its number     UUID (verifyNode)         UUID
+
+// CheckSerial refuses a machine that does not report the id of a Cloud server as its SMBIOS serial number. Other servers pass.
+// Source: cloud-init's DataSourceHetzner.py, which makes the same comparison.
+func CheckSerial(s fleet.Server, serial string) error {
+	switch {
+	case s.Provider != fleet.HetznerCloud || serial == s.ProviderID:
+		return nil
+	case serial == "":
+		return fleet.Errorf(fleet.Refused, "the machine that answers at %s does not say its number, so it may not be Cloud server %s (%s)", s.Address(), s.Name, s.ProviderID).
+			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+			WithHint("nothing was changed on it. Check whose address this is; if it is the server's, tell Hetzner that its SMBIOS serial number is empty")
+	}
+	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: its number is %s, not %s", s.Address(), s.Name, serial, s.ProviderID).
+		Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+		WithHint("nothing was changed on it. The address may have moved: %s, then try again", fleet.Do("server sync", ""))
+}
+
+// verifyNode refuses a node that does not run on the server.
+func (o *Operations) verifyNode(ctx context.Context, s fleet.Server, is talos.Identity) error {
+	if s.Provider == fleet.HetznerCloud {
+		return CheckSerial(s, is.Serial)
+	}
+	uuid := cmp.Or(s.NodeUUID(), s.RanAs)
+	if uuid == "" || strings.EqualFold(uuid, is.UUID) {
+		return nil
+	}
+
+	// A new mainboard brings another UUID. The name alone is not enough: a successor may have taken it over.
+	owners, err := o.Store.ServersByUUID(ctx, is.UUID)
+	if err != nil {
+		return err
+	}
+	taken := slices.ContainsFunc(owners, func(other fleet.Server) bool { return other.ID != s.ID })
+	if name, _, _ := strings.Cut(s.Hostname(), "."); !taken && (is.Hostname == name || is.Hostname == s.Hostname()) {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "another node answers at %s: %s with UUID %s, and not %s with UUID %s", s.Address(), is.Hostname, is.UUID, s.Hostname(), uuid).
+		Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check whose address this is")
+}
 
 // AnotherMachine refuses a machine that is not the server by what is known of that, and says what differs.
 func AnotherMachine(s fleet.Server, is fleet.Facts) error {
@@ -26,7 +75,7 @@ func AnotherMachine(s fleet.Server, is fleet.Facts) error {
 		}
 	}
 	if len(differs) == 0 {
-		return nil
+		return CheckSerial(s, is.Serial)
 	}
 	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: %s", s.Address(), s.Name, strings.Join(differs, "; ")).
 		Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).

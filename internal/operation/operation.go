@@ -120,7 +120,7 @@ func (o *Operations) Server(ctx context.Context, run *workflow.Run) (fleet.Serve
 	return s, d, err
 }
 
-// Node opens the Talos API of a configured server.
+// Node opens the Talos API of a configured server. Calls that delete, write or stop something are refused if another machine answers.
 func (o *Operations) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
 	config, err := o.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.Accepts))), o.Now(), func() ([]byte, error) {
 		return machineconfig.Talosconfig(cluster, []string{s.Address()})
@@ -130,7 +130,7 @@ func (o *Operations) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.S
 	}
 	node, err := talos.Open(ctx, config, s.Address(), o.Dial)
 	if err == nil {
-		node.Wants = talos.Identity{UUID: s.NodeUUID(), Hostname: s.Hostname()}
+		node.Verify = func(ctx context.Context, is talos.Identity) error { return o.verifyNode(ctx, s, is) }
 	}
 	return node, err
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 	configs "github.com/siderolabs/talos/pkg/machinery/resources/config"
+	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 	"google.golang.org/grpc"
@@ -464,6 +465,10 @@ func (v *smallState) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.
 	switch {
 	case strings.EqualFold(in.GetType(), configs.MachineConfigType) && held != nil:
 		found = configs.NewMachineConfigWithID(held, in.GetId())
+	case strings.EqualFold(in.GetType(), hardware.SystemInformationType):
+		info := hardware.NewSystemInformation(hardware.SystemInformationID)
+		info.TypedSpec().UUID, info.TypedSpec().SerialNumber = v.n.m.UUID, v.n.m.Serial
+		found = info
 	case strings.EqualFold(in.GetType(), runtime.MachineStatusType):
 		found = v.n.stage()
 	case strings.EqualFold(in.GetType(), runtime.MetaKeyType) && back != nil:

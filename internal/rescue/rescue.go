@@ -47,6 +47,12 @@ func (s *Session) Facts(ctx context.Context) (fleet.Facts, error) {
 	return facts, nil
 }
 
+// Serial reads the machine's SMBIOS serial number; "" if it has none.
+func (s *Session) Serial(ctx context.Context) (string, error) {
+	out, err := s.run(ctx, "cat /sys/class/dmi/id/product_serial 2>/dev/null || true", nil)
+	return strings.TrimSpace(out), err
+}
+
 // isRescue looks at three things that an installed system does not have together: the hostname, and the
 // overlay root over NFS or the greeting.
 func (s *Session) isRescue(sections map[string]string) error {

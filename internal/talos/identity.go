@@ -2,20 +2,67 @@ package talos
 
 import (
 	"context"
-	"strings"
+	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/client"
+	"google.golang.org/grpc"
 )
 
-// isItself refuses a node that is neither the machine nor has the name that whoever opened it wants: addresses move, and what is deleted is gone.
+// verified are the calls that delete, write or stop something. Addresses move between machines, and all nodes of a cluster take
+// the same credentials, so the node is asked who it is right before each of them.
+var verified = []string{
+	machine.MachineService_ApplyConfiguration_FullMethodName,
+	machine.MachineService_Bootstrap_FullMethodName,
+	machine.MachineService_EtcdRecover_FullMethodName,
+	machine.MachineService_MetaWrite_FullMethodName,
+	machine.MachineService_Reboot_FullMethodName,
+	machine.MachineService_Reset_FullMethodName,
+	machine.MachineService_Rollback_FullMethodName,
+	machine.MachineService_Shutdown_FullMethodName,
+	machine.MachineService_Upgrade_FullMethodName,
+	machine.LifecycleService_Upgrade_FullMethodName,
+}
+
+// unverified is the error of a call that was not made. Node.fail passes the reason on as it is.
+type unverified struct{ error }
+
+// isItself runs Node.Verify.
 func (n *Node) isItself(ctx context.Context) error {
-	if n.Wants.UUID == "" {
+	if n.Verify == nil {
 		return nil
 	}
 	is, err := n.Identity(ctx)
-	if err != nil || strings.EqualFold(is.UUID, n.Wants.UUID) || is.Hostname == n.Wants.Hostname { // its board may have been exchanged
+	if err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "another node answers at %s: %s, and not %s", n.Address, is.Hostname, n.Wants.Hostname).
-		WithHint("nothing was deleted. Check whose address this is")
+	return n.Verify(ctx, is)
+}
+
+// verify runs Node.Verify if the method needs it.
+func (n *Node) verify(ctx context.Context, method string) error {
+	if !slices.Contains(verified, method) {
+		return nil
+	}
+	if err := n.isItself(ctx); err != nil {
+		return unverified{err}
+	}
+	return nil
+}
+
+// verifyOption puts verify before every call of the client.
+func (n *Node) verifyOption() client.OptionFunc {
+	unary := func(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
+		if err := n.verify(ctx, method); err != nil {
+			return err
+		}
+		return call(ctx, method, in, out, conn, options...)
+	}
+	stream := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, call grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+		if err := n.verify(ctx, method); err != nil {
+			return nil, err
+		}
+		return call(ctx, desc, conn, method, options...)
+	}
+	return client.WithGRPCDialOptions(grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream))
 }

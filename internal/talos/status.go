@@ -101,6 +101,7 @@ func serviceOf(s *machine.ServiceInfo) Service {
 // Identity is what tells machines apart.
 type Identity struct {
 	UUID     string // SMBIOS, lower case; with Talos' META override if there is one
+	Serial   string // SMBIOS; of a Cloud server its id
 	Hostname string
 	MACs     []string // of physical links, lower case
 }
@@ -112,7 +113,7 @@ func (n *Node) Identity(ctx context.Context) (Identity, error) {
 	if err != nil {
 		return out, n.fail("system information", err)
 	}
-	out.UUID = strings.ToLower(info.TypedSpec().UUID)
+	out.UUID, out.Serial = strings.ToLower(info.TypedSpec().UUID), info.TypedSpec().SerialNumber
 	links, err := safe.StateListAll[*network.LinkStatus](ctx, n.c.COSI)
 	if err != nil {
 		return out, n.fail("links", err)

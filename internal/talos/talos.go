@@ -28,8 +28,10 @@ type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
 // Node is a connection to one machine that runs Talos. Close it.
 type Node struct {
-	Address  string   // as it was opened, without port
-	Wants    Identity // who it is to be before data is deleted there; without a UUID: anybody
+	Address string // as it was opened, without port
+	// Verify gets the node's identity right before each call that deletes, writes or stops something. If it returns an error, the
+	// call is not made. nil accepts any node.
+	Verify   func(context.Context, Identity) error
 	c        *client.Client
 	stranger atomic.Bool // another certificate than the pinned one was presented
 }
@@ -40,11 +42,11 @@ func Open(ctx context.Context, talosconfig []byte, address string, dial Dialer) 
 	if err != nil {
 		return nil, fmt.Errorf("talosconfig: %w", err)
 	}
-	c, err := client.New(ctx, append(dialOptions(dial), client.WithConfig(config), client.WithEndpoints(address))...)
-	if err != nil {
+	n := &Node{Address: address}
+	if n.c, err = client.New(ctx, append(dialOptions(dial), n.verifyOption(), client.WithConfig(config), client.WithEndpoints(address))...); err != nil {
 		return nil, fmt.Errorf("node %s: %w", address, err)
 	}
-	return &Node{Address: address, c: c}, nil
+	return n, nil
 }
 
 // OpenMaintenance connects to a node that has no config yet. Its certificate is signed by nobody: pin is its
@@ -151,6 +153,9 @@ var notNow = regexp.MustCompile(`\byet\b|already in progress|is rebooting`)
 func (n *Node) fail(what string, err error) error {
 	if err == nil {
 		return nil
+	}
+	if u, ok := errors.AsType[unverified](err); ok {
+		return u.error
 	}
 	if n.stranger.Load() {
 		return fleet.Errorf(fleet.Refused, "%w", &failed{what, n.Address, err}).

@@ -201,7 +201,7 @@ const planKey = "plan"
 func (p *plan) installs(tag string) bool { return machineconfig.Tag(p.TalosVersion) == tag }
 
 func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, driver, err := o.Server(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -213,7 +213,13 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 	if err := cmp.Or(o.installable(s), o.reachableBy(s, options.Delivery)); err != nil { // what was true when it was ordered may not be any more
 		return err
 	}
-	if err := cmp.Or(o.NoMember(ctx, s), o.noLiveNode(ctx, s)); err != nil {
+	if s, err = o.refreshAddresses(ctx, run, s, driver); err != nil {
+		return err
+	}
+	if err := o.NoMember(ctx, s); err != nil {
+		return err
+	}
+	if err := o.noLiveNode(ctx, s); err != nil {
 		return err
 	}
 

@@ -179,6 +179,9 @@ func (o *Operations) runningRescue(ctx context.Context, s fleet.Server, driver p
 }
 
 func (o *Operations) arm(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, b boot) (boot, error) {
+	if _, err := o.refreshAddresses(ctx, run, s, driver); err != nil {
+		return b, err
+	}
 	replaced, err := driver.ArmRescue(ctx, s.ProviderID, o.Key.PublicKey())
 	if err != nil {
 		return b, o.Busy(err, "server "+s.Name+" to be free")
@@ -347,6 +350,12 @@ func (o *Operations) trustFirst(ctx context.Context, run *workflow.Run, s fleet.
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
 		return o.pin(ctx, run, s, b, session, []string{session.HostKey})
+	case fleet.CauseOf(err).Code == fleet.CodeOtherMachine:
+		moved, failed := o.refreshAddresses(ctx, run, s, driver)
+		if failed != nil || moved.Address() == s.Address() {
+			return cmp.Or(failed, err)
+		}
+		return workflow.Wait("the rescue system to answer at "+moved.RescueAddress(), o.Paced(nextLook[s.Provider]))
 	case kind == fleet.Unauthorized, kind == fleet.Refused && !errors.Is(err, rescue.ErrHostKey):
 		missed, failed := o.missed(ctx, run, s, driver)
 		if failed != nil {
@@ -400,11 +409,6 @@ const handLook = 5 * time.Second
 
 func (o *Operations) rescueOptions(s fleet.Server, pins []string) rescue.Options {
 	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, Pins: pins, AnyMake: s.Provider == fleet.Manual, Dial: o.Dial}
-}
-
-// open connects to a server's rescue system.
-func (o *Operations) open(ctx context.Context, s fleet.Server, pins []string) (*rescue.Session, error) {
-	return rescue.Open(ctx, o.rescueOptions(s, pins))
 }
 
 // session connects to the rescue system this operation booted, and to no other.

@@ -278,3 +278,10 @@ func parseKey(text string) ssh.PublicKey {
 	}
 	return k
 }
+
+// SwapAddresses is a customer who switches two servers off and assigns each the Primary IPs of the other. They stay off.
+func (cl *Cloud) SwapAddresses(a, b *world.Machine) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	a.SwapAddresses(b)
+}
