@@ -134,7 +134,7 @@ func (a *App) build(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	renderer := patches.NewRenderer(a.Store, factory, patches.RenderedBytes)
-	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: d, Factory: factory, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
+	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: d, Factory: factory, Images: a.Settings.Images, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
 	if a.Images, err = a.images(ctx, o); err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&n.Endpoint, "endpoint", "", "https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane")
-	f.StringVar(&n.TalosVersion, "talos-version", "", "Talos version; the default is the newest the manager knows")
+	f.StringVar(&n.TalosVersion, "talos-version", "", "Talos version; the default is that of TALOS_AMD64_IMAGE_URL, else the newest the manager knows")
 	f.StringVar(&n.KubernetesVersion, "kubernetes-version", "", "Kubernetes version; the default is the one that the Talos version brings")
 	f.StringVar(&n.Config, "config", "", "config of its servers")
 	f.StringVar(&n.Schematic, "schematic", "", "schematic of its servers")

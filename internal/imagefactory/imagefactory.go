@@ -33,7 +33,8 @@ type Client struct {
 	http *http.Client
 	api  *client.Client
 
-	lists lists
+	lists  lists
+	images imageVersions
 }
 
 // New makes a client; it does not connect. An empty address is DefaultURL; a nil http.Client a plain one.

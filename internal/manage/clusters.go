@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// NewCluster is what a cluster is made from. An empty Talos version is the newest, an empty Kubernetes version the one that
+// NewCluster is what a cluster is made from. An empty Talos version is DefaultTalos, an empty Kubernetes version the one that
 // the Talos version brings.
 type NewCluster struct {
 	Name              string
@@ -54,7 +54,10 @@ func (m *Manager) newCluster(ctx context.Context, n NewCluster) (fleet.Cluster, 
 	if n.Runs {
 		c.BootstrappedAt = m.Now()
 	}
-	c.TalosVersion = machineconfig.Release(cmp.Or(n.TalosVersion, machineconfig.NewestTalos()))
+	if n.TalosVersion == "" {
+		n.TalosVersion = m.DefaultTalos(ctx)
+	}
+	c.TalosVersion = machineconfig.Release(n.TalosVersion)
 	c.KubernetesVersion = machineconfig.Release(cmp.Or(n.KubernetesVersion, machineconfig.KubernetesOf(c.TalosVersion)))
 	if err := checkCluster(c); err != nil {
 		return c, err
@@ -79,6 +82,20 @@ func (m *Manager) newCluster(ctx context.Context, n NewCluster) (fleet.Cluster, 
 	}
 
 	return c, err
+}
+
+// DefaultTalos returns the Talos version of a new cluster: that of the image that the settings name, because no other can be
+// installed from it, else the newest known.
+func (m *Manager) DefaultTalos(ctx context.Context) string {
+	for _, arch := range []fleet.Architecture{fleet.AMD64, fleet.ARM64} {
+		if m.Images[arch] == "" {
+			continue
+		}
+		if version := m.Factory.ImageVersion(ctx, m.Images[arch]); machineconfig.CheckTalos(version) == nil {
+			return version
+		}
+	}
+	return machineconfig.NewestTalos()
 }
 
 func checkCluster(c fleet.Cluster) error {

@@ -22,6 +22,8 @@ type Manager struct {
 	Factory         *imagefactory.Client
 	Log             *slog.Logger
 	Now             func() time.Time
+	// Images are the disk images that the settings name instead of the factory's, by architecture.
+	Images map[fleet.Architecture]string
 	// Sync lists a new account at once, so that its servers are there when its owner looks; nil: the next sync does.
 	Sync func(ctx context.Context, accountID string) error
 	// Assigned looks at a server that was just assigned: it may run as a node of its cluster already; nil: somebody finds out later.

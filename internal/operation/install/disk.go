@@ -30,6 +30,9 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	if _, err := run.Get(planKey, &p); err != nil {
 		return err
 	}
+	if err := o.checkPlannedVersion(ctx, run, s, p); err != nil {
+		return err
+	}
 
 	v, policy, err := o.judge(ctx, run, s, p)
 	if err == nil && v.Question.Choice() {

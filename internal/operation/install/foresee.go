@@ -71,6 +71,8 @@ func (o *Operations) foresee(ctx context.Context, s fleet.Server, options Option
 			return nil, nil, ctx.Err()
 		}
 		refused(err)
+	} else if err := o.checkVersion(ctx, s, maintenance || options.Boot == fleet.BootKexec); err != nil {
+		refused(err)
 	}
 
 	if err := o.mayKexec(s); err != nil && options.Boot == fleet.BootKexec && !maintenance {

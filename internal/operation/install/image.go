@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -75,6 +76,9 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 		}
 		p.Plain = false
 	}
+	if p.PlainVersion = o.imageVersion(ctx, s); p.Plain && p.PlainVersion == "" {
+		run.Warn(ctx, "neither the address nor the beginning of the image in %s tells its Talos version: the install fails in the end unless it is %s", imageVariable(s), p.TalosVersion)
+	}
 
 	from := p.Image
 	if p.Image, err = o.handOut(ctx, from, options.ImageSHA256, via); err != nil {
@@ -83,7 +87,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 	if from = fleet.ShownURL(from); via {
 		from += ", which the machine gets from us"
 	}
-	run.Log(ctx, "Talos %s from %s", p.TalosVersion, from)
+	run.Log(ctx, "Talos %s from %s", cmp.Or(p.PlainVersion, p.TalosVersion), from)
 	return nil
 }
 

@@ -69,6 +69,11 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 			return fleet.Operation{}, err
 		}
 	}
+	if s.Provider != fleet.Manual { // else it may be in maintenance mode, and need no image: "choose the disk" knows
+		if err := o.checkVersion(ctx, s, options.Boot == fleet.BootKexec); err != nil {
+			return fleet.Operation{}, err
+		}
+	}
 
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Install.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: options})
 	if err != nil {
@@ -177,6 +182,7 @@ type plan struct {
 	// Architecture is what Image is for; "": begun by a version that did not note it.
 	Architecture fleet.Architecture `json:"architecture,omitempty"`
 	Plain        bool               `json:"plain,omitempty"`  // an image of our settings, not the factory's
+	PlainVersion string             `json:"plainVersion,omitempty"` // of Talos in a plain image; "": unknown
 	Sector       int                `json:"sector,omitempty"` // bytes, of the disks that the image is for; 0: unknown
 	Disk         fleet.Disk         `json:"disk,omitzero"`
 	Writing      bool               `json:"writing,omitempty"` // from here on the disk holds what we wrote
@@ -243,6 +249,11 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 
 	if err := o.chooseFiles(ctx, run, s, made, options, &p); err != nil {
 		return err
+	}
+	if s.Provider != fleet.Manual {
+		if err := p.checkVersion(s, made, false); err != nil {
+			return err
+		}
 	}
 	p.Attempt = fleet.NewID()
 	if err := run.Set(ctx, planKey, p); err != nil {

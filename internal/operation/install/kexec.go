@@ -50,7 +50,7 @@ func (o *Operations) kexecSteps() []workflow.Step {
 func (o *Operations) mayKexec(s fleet.Server) error {
 	switch f := s.Facts; {
 	case o.Images[s.Architecture] != "":
-		return fleet.Errorf(fleet.Invalid, "server %s: TALOS_%s_IMAGE_URL names an image; kexec needs the image factory's kernel", s.Name, strings.ToUpper(string(s.Architecture))).
+		return fleet.Errorf(fleet.Invalid, "server %s: %s names an image; kexec needs the image factory's kernel", s.Name, imageVariable(s)).
 			Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Do("server install", s.Name, "--boot", "image"))
 	case f.SecureBoot:
 		return fleet.Errorf(fleet.Refused, "server %s has Secure Boot on: its rescue system starts no other kernel", s.Name).

@@ -71,7 +71,8 @@ func (s PreviewScript) Line() string {
 }
 
 // DryRunInstall says what an install of the server would do. Nothing is changed by it, and nobody is asked: not its
-// provider, nor the image factory. Of a server that was added by hand it is looked whether a Talos in maintenance mode answers.
+// provider, nor the image factory. Of a server that was added by hand it is looked whether a Talos in maintenance mode answers,
+// and the beginning of an image that the settings name is read.
 func (o *Operations) DryRunInstall(ctx context.Context, ref string, options Options) (Preview, error) {
 	if err := options.Check(); err != nil {
 		return Preview{}, err

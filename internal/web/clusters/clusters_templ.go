@@ -332,7 +332,7 @@ func newCluster(d clustersData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = offeredField(page.Field{Form: "cluster", Name: "talos", Label: "Talos", Placeholder: newestOf(d.Offers.Talos), Hint: "Empty: " + newestOf(d.Offers.Talos) + ". " + offersHint(d.Offers)}, d.Offers.Talos).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = offeredField(page.Field{Form: "cluster", Name: "talos", Label: "Talos", Placeholder: d.Talos, Hint: "Empty: " + d.Talos + ". " + offersHint(d.Offers)}, d.Offers.Talos).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -109,7 +109,8 @@ func (s *Site) wizardClusters(ctx context.Context, d *wizardClusterData) error {
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "From the cluster"}); err != nil {
 		return err
 	}
-	d.New.Talos, d.New.Kubernetes, d.New.Suggested = machineconfig.NewestTalos(), machineconfig.DefaultKubernetes(), records.SuggestEndpoint(d.Servers)
+	d.New.Talos = s.Manager.DefaultTalos(ctx)
+	d.New.Kubernetes, d.New.Suggested = machineconfig.KubernetesOf(d.New.Talos), records.SuggestEndpoint(d.Servers)
 	if d.New.Suggested == "" && d.Servers[0].IPv4 != "" {
 		d.New.Suggested = "https://" + d.Servers[0].IPv4 + ":6443"
 	}

@@ -848,7 +848,7 @@ func wizardCreateCluster(d wizardClusterData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "wizard-new", Name: "talos", Label: "Talos", Placeholder: d.New.Talos, Hint: "Empty: " + d.New.Talos + ", the newest known."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: "wizard-new", Name: "talos", Label: "Talos", Placeholder: d.New.Talos, Hint: "Empty: " + d.New.Talos + "."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
