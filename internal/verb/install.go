@@ -37,7 +37,7 @@ func InstallPhases() []Phase {
 		{Name: PhaseWrite, From: []string{"choose the disk", "release the disk", "write the image", "write the boot data", "load Talos' kernel", "clear the way for the boot"}},
 		{Name: PhaseBoot, From: []string{"boot Talos", "start Talos' kernel", "hand over the config"}},
 		{Name: PhaseNode, From: []string{"wait for the control plane", "check the node"}},
-		{Name: PhaseJoin, From: []string{"wait for Kubernetes", "label the node"}},
+		{Name: PhaseJoin, From: []string{"wait for Kubernetes", "upgrade the installed Talos", "label the node"}},
 	}
 }
 

@@ -10,11 +10,21 @@ import (
 
 // overwriteQuestion asks whether these losses may be. The answer names every disk that is touched.
 func overwriteQuestion(s fleet.Server, disk fleet.Disk, losses []Loss) fleet.Question {
-	q := fleet.Question{Title: fmt.Sprintf("Installing server %s on disk %s changes what this program did not write", s.Name, fleet.DescribeDisks([]fleet.Disk{disk})), All: true}
+	does := "hides what would boot from other disks"
+	if slices.Contains(Names(losses), AnswerName(disk)) {
+		does = "overwrites what is on it"
+	}
+	title := fmt.Sprintf("Installing server %s on disk %s %s", s.Name, fleet.DescribeDisks([]fleet.Disk{disk}), does)
+	return diskListQuestion(title, s.Facts, AnswerName(disk), losses)
+}
+
+// diskListQuestion lists what becomes of some disks, and wants all their names. overwritten names the disk that loses everything, if any.
+func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []Loss) fleet.Question {
+	q := fleet.Question{Title: title, All: true}
 	var b strings.Builder
 	b.WriteString(q.Title + ":\n")
 	for _, l := range losses {
-		asked := fleet.AskedDisk{Name: l.Name, Disk: diskCalled(s.Facts, l.Name), Lost: l.Name == AnswerName(disk), Becomes: l.Lines}
+		asked := fleet.AskedDisk{Name: l.Name, Disk: diskCalled(f, l.Name), Lost: l.Name == overwritten, Becomes: l.Lines}
 		q.Disks, q.Answers = append(q.Disks, asked), append(q.Answers, l.Name)
 		lost := ""
 		if asked.Lost {

@@ -1,6 +1,7 @@
 package verdict
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -62,5 +63,15 @@ func TestAChoiceOfDisksOffersThoseThatCanBeInstalledOn(t *testing.T) {
 	}
 	if _, ok := diskQuestion(fleet.Server{}, fleet.Errorf(fleet.Refused, "no disk")); ok {
 		t.Error("it asks although there is nothing to choose")
+	}
+}
+
+func TestTheTitleOfAQuestionSaysWhatHappens(t *testing.T) {
+	f := twoDisks()
+	s := fleet.Server{Name: "db-1", Facts: f}
+	for disk, want := range map[string]string{"S64G NX0T": "overwrites what is on it", "eui.02": "hides what would boot from other disks"} {
+		if q := overwriteQuestion(s, f.Disks[0], []Loss{{Name: disk}}); !strings.HasSuffix(q.Title, want) {
+			t.Errorf("a change of disk %s has the title %q", disk, q.Title)
+		}
 	}
 }

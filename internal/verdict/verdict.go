@@ -19,7 +19,7 @@ type Case struct {
 	Cluster string           // name of its cluster
 	Policy  fleet.DiskPolicy // that the install goes by
 	Image   Image
-	// Maintenance says that a Talos in maintenance mode answers: it installs itself.
+	// Maintenance says that a Talos in maintenance mode answers: it installs itself, unless it is installed already.
 	Maintenance bool
 	// LastID is what Talos itself calls the cluster of the server's last install, OwnID the one of this; "" if that is not
 	// known, or does not matter.
@@ -51,11 +51,16 @@ type Verdict struct {
 	// Provided is the system of the provider's own image on the chosen disk, if nobody has worked with it; "" if there is
 	// none.
 	Provided string
+	// Installed says that the Talos in maintenance mode is installed on Disk already, and stays there.
+	Installed bool
 }
 
 // Of decides a case.
 func Of(c Case) (v Verdict) {
 	f := c.Server.Facts
+	if system, ok := SystemDisk(f); ok && c.Maintenance {
+		return c.ofInstalled(system)
+	}
 	disk, err := InstallDisk(c.Server)
 	if err != nil {
 		var ok bool

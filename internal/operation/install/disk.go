@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v4"
 
@@ -48,6 +49,12 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 		return v.Refusals[0]
 	}
 
+	hadUpgrade := p.Installer != ""
+	if p.Installer = ""; v.Installed {
+		if p.Installer, err = o.chooseInstaller(ctx, run, s); err != nil {
+			return err
+		}
+	}
 	if err := mayOverwrite(ctx, run, v, policy, &p); err != nil {
 		return err
 	}
@@ -57,11 +64,17 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 
 	p.Disk, p.Rivals, p.Firmware = disk, v.Rivals, s.Facts.Firmware
-	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
-	warnOfBootCode(ctx, run, s.Facts, disk)
 	if err := run.Set(ctx, planKey, p); err != nil {
 		return err
 	}
+	if hadUpgrade != v.Installed { // the list of steps is another one now
+		return workflow.Wait("the steps that follow", time.Millisecond)
+	}
+	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
+	if v.Installed {
+		run.Log(ctx, "%s", v.Text)
+	}
+	warnOfBootCode(ctx, run, s.Facts, disk)
 	return o.pinDisk(ctx, run, s, disk)
 }
 
@@ -145,7 +158,7 @@ func (o *Operations) pinDisk(ctx context.Context, run *workflow.Run, s fleet.Ser
 	return err
 }
 
-// mayOverwrite asks before data is lost that this program did not write, and before something is hidden on another disk.
+// mayOverwrite asks before data is lost that the policy does not cover, and before something is hidden on another disk.
 // The answer names every disk that is touched by its serial number.
 func mayOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict, policy fleet.DiskPolicy, p *plan) error {
 	for _, note := range v.Notes {

@@ -105,10 +105,30 @@ func (o *Operations) foresee(ctx context.Context, s fleet.Server, options Option
 	for _, err := range v.Refusals {
 		refused(err)
 	}
+	if v.Installed {
+		if err := o.foreseeUpgrade(ctx, s); err != nil {
+			refused(err)
+		}
+	}
 	if v.Question.Text != "" {
 		questions = []string{v.Question.Text}
 	}
 	return problems, questions, err
+}
+
+// foreseeUpgrade is checkUpgradable for the Talos that answers in maintenance mode now. What cannot be found out is left to the install.
+func (o *Operations) foreseeUpgrade(ctx context.Context, s fleet.Server) error {
+	made, err := o.Renderer.MachineConfig(ctx, s)
+	if err != nil {
+		return nil //nolint:nilerr // one of the problems already
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookBriefly)
+	defer cancel()
+	version, facts, err := o.ask(ctx, s, "")
+	if _, installed := verdict.SystemDisk(facts); err != nil || !installed {
+		return nil //nolint:nilerr // it does not say, or was wiped since its facts were read
+	}
+	return checkUpgradable(s, made, version.Tag)
 }
 
 // lookBriefly is how long a machine has to answer that somebody only wants to know of what an install would do to it.

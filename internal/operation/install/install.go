@@ -138,7 +138,11 @@ func (o *Operations) stepsOfInstall(run *workflow.Run) ([]workflow.Step, error) 
 	if _, err := run.Get(planKey, &p); err != nil {
 		return nil, err
 	}
-	return o.installSteps(bootMethod(options, p)), nil
+	steps := o.installSteps(bootMethod(options, p))
+	if p.Installer != "" {
+		steps = o.withUpgrade(steps)
+	}
+	return steps, nil
 }
 
 // installSteps lists what an install does, in order. Nothing is lost before "write the image", or "load Talos' kernel";
@@ -181,9 +185,9 @@ type plan struct {
 	Image        string `json:"image"`
 	// Architecture is what Image is for; "": begun by a version that did not note it.
 	Architecture fleet.Architecture `json:"architecture,omitempty"`
-	Plain        bool               `json:"plain,omitempty"`  // an image of our settings, not the factory's
+	Plain        bool               `json:"plain,omitempty"`        // an image of our settings, not the factory's
 	PlainVersion string             `json:"plainVersion,omitempty"` // of Talos in a plain image; "": unknown
-	Sector       int                `json:"sector,omitempty"` // bytes, of the disks that the image is for; 0: unknown
+	Sector       int                `json:"sector,omitempty"`       // bytes, of the disks that the image is for; 0: unknown
 	Disk         fleet.Disk         `json:"disk,omitzero"`
 	Writing      bool               `json:"writing,omitempty"` // from here on the disk holds what we wrote
 	Failed       int                `json:"failed,omitempty"`  // writes that failed
@@ -196,6 +200,8 @@ type plan struct {
 	Initramfs   string           `json:"initramfs,omitempty"`
 	CommandLine string           `json:"commandLine,omitempty"`
 	NoKexec     bool             `json:"noKexec,omitempty"` // the machine cannot start another kernel: the next attempt decides anew
+	// Installer is the image to upgrade to if a Talos in maintenance mode is installed already; "" otherwise.
+	Installer string `json:"installer,omitempty"`
 	// Rivals are what on other disks would win over Talos, Agreed is the question that was answered with yes.
 	Rivals []verdict.Rival `json:"rivals,omitempty"`
 	Agreed string          `json:"agreed,omitempty"`

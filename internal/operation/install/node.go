@@ -162,6 +162,7 @@ func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talo
 	}
 
 	switch {
+	case p.Installer != "": // it is upgraded once it has joined
 	case !p.installs(version.Tag) && b.Maintenance != "":
 		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s, and installs %s", version.Tag, p.TalosVersion)
 	case !p.installs(version.Tag):

@@ -188,6 +188,9 @@ func (o *Operations) previewDisk(ctx context.Context, s fleet.Server, options Op
 	}
 	v, policy, err := o.foreseen(ctx, s, options, p.Maintenance)
 	p.Disk, p.Contents, p.Policy, p.Verdict, p.Question = v.Disk, v.Disk.Contents, policy, v.Text, v.Question.Text
+	if v.Installed {
+		p.Contents, p.Steps = nil, slices.Insert(p.Steps, len(p.Steps)-1, stepUpgrade)
+	}
 	return err
 }
 

@@ -42,7 +42,7 @@ func (o *Operations) delivery(run *workflow.Run) (fleet.Delivery, error) {
 }
 
 // inRescueOnly leaves out a step that works in the rescue system when a Talos in maintenance mode does instead of one.
-// It installs itself by the config's install section.
+// It installs itself by the config's install section, or is upgraded later.
 func (o *Operations) inRescueOnly(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
 		var b boot
@@ -195,7 +195,7 @@ func (o *Operations) recognise(ctx context.Context, run *workflow.Run, s fleet.S
 	if _, err := run.Get(bootKey, &b); err != nil {
 		return err
 	}
-	if !p.installs(version.Tag) && b.Maintenance == "" { // where nothing was written, any Talos installs the one that is wanted
+	if !p.installs(version.Tag) && b.Maintenance == "" { // where nothing was written, any Talos installs the wanted one, or is upgraded to it
 		return otherTalos(s, version.Tag, p.TalosVersion)
 	}
 	run.Log(ctx, "Talos %s runs on %s in maintenance mode with certificate %s: its UUID, network cards and disks are the server's", version.Tag, s.Name, pin)

@@ -68,6 +68,8 @@ func (o *Operations) retryInstall(ctx context.Context, op fleet.Operation, s fle
 	}
 	values = operation.Forget(rebootKey, talosOrdersKey, pushKey, bootKey, keptKey)
 	switch op.Step {
+	case stepUpgrade:
+		return "", operation.Forget(operation.EndedBootKey), nil
 	case stepWaitKubernetes, stepLabel:
 		return "", nil, o.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":
@@ -93,7 +95,7 @@ func (o *Operations) retryInstall(ctx context.Context, op fleet.Operation, s fle
 // sameInstall refuses to go on with an install that another one overtook, or whose server is to be something else now.
 func (o *Operations) sameInstall(ctx context.Context, op fleet.Operation, s fleet.Server) error {
 	// It joined meanwhile: what is left of the install harms no node.
-	last := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepWaitKubernetes, stepLabel}
+	last := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepWaitKubernetes, stepUpgrade, stepLabel}
 	joined := s.IsNode() && slices.Contains(last, op.Step)
 	if err := o.installable(s); err != nil && !joined {
 		return err

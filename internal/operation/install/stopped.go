@@ -30,6 +30,9 @@ func (o *Operations) installStopped(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 
+	if run.Operation().Step == stepUpgrade { // it has joined, and stays a node with the Talos that it has
+		return nil
+	}
 	to := fleet.Broken
 	if !p.Writing {
 		to = fleet.Known // the machine has what it had

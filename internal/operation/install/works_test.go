@@ -29,7 +29,7 @@ func TestDescriptionsAndWorksAgree(t *testing.T) {
 		var steps []string
 		if w.Kind == verb.Install.Kind {
 			for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
-				for _, s := range o.installSteps(boot) {
+				for _, s := range o.withUpgrade(o.installSteps(boot)) {
 					steps = append(steps, s.Name)
 				}
 			}
