@@ -1,8 +1,8 @@
 // Package install puts Talos on servers and brings them into their clusters: rescue system, disks, image, config, first boot. What it
 // shares with other operations is package operation's.
 //
-// What it promises: nothing of a disk is lost before "write the image"; a machine config goes to the machine that it is for, and to no
-// other.
+// What it promises: nothing of a disk is lost before "write the image"; an image and a machine config go to the machine that they are
+// for, and to no other.
 package install
 
 import (

@@ -22,6 +22,9 @@ type DiskOutcome struct {
 	Notes  []string   // why a disk is not taken for one that an install of ours wrote
 	// Provided is the system that the provider put on the disk, if nobody has worked with it; "" if there is none.
 	Provided string
+	// Installed says that a Talos in maintenance mode is installed on the disk already: nothing is deleted, and Losses is old data
+	// that stays.
+	Installed bool
 }
 
 // DiskLoss is what happens to one disk.
@@ -97,7 +100,7 @@ func problemOf(s fleet.Server, v verdict.Verdict) string {
 }
 
 func outcome(policy fleet.DiskPolicy, v verdict.Verdict) DiskOutcome {
-	c := DiskOutcome{Policy: policy, Asks: verdict.Names(v.Asked), Notes: v.Notes, Provided: v.Provided}
+	c := DiskOutcome{Policy: policy, Asks: verdict.Names(v.Asked), Notes: v.Notes, Provided: v.Provided, Installed: v.Installed}
 	for _, l := range v.Losses {
 		c.Losses = append(c.Losses, DiskLoss{Disk: l.Name, Lines: l.Lines})
 	}

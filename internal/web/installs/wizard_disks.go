@@ -199,6 +199,10 @@ func verdict(l install.DiskOutlook, p fleet.DiskPolicy) consequence {
 		also = " " + page.Upper(strings.Join(others, " and ")) + " changes, too."
 	}
 	switch {
+	case c.Installed && len(c.Asks) > 0:
+		return consequence{page.Attention, "Asks", "Talos is installed on it already, with the data of an earlier node. It asks before the node starts with that."}
+	case c.Installed:
+		return consequence{page.Ok, "Nothing is lost", "Talos is installed on it already. The node is upgraded if its version or schematic differs."}
 	case len(c.Losses) == 0 && l.Disk.Earlier:
 		return consequence{page.Ok, "Nothing is lost", "The disk was blank before the last install, which wrote another one."}
 	case len(c.Losses) == 0:
