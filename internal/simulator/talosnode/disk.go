@@ -1,18 +1,15 @@
 package talosnode
 
-import (
-	"github.com/siderolabs/talos/pkg/machinery/cel/celenv"
-
-	"github.com/talos-manager/talos-manager/internal/simulator/world"
-)
+import "github.com/talos-manager/talos-manager/internal/simulator/world"
 
 // Files that a node keeps on its partitions. What they hold survives reboots and power cuts.
 const (
 	stateLabel = "STATE"
 	ephemeral  = "EPHEMERAL"
+	etcdLabel  = "ETCD"
 
 	configFile = "config.yaml" // on STATE
-	etcdFile   = "etcd.json"   // on EPHEMERAL: which member of which etcd this is
+	etcdFile   = "etcd.json"   // on ETCD, or else on EPHEMERAL: which member of which etcd this is
 )
 
 // systemDisk finds the disk that the machine boots from. Only where several look like it are they read.
@@ -80,6 +77,10 @@ func (n *node) provision() error {
 	if err := world.EnsureState(d, false); err != nil {
 		return err
 	}
+	if n.config() == nil { // its first config is about to be written: the boot makes the others as that says
+		return nil
+	}
+	n.provisionDeclared(d) // before EPHEMERAL takes the rest of its disk
 	if n.holder(ephemeral) != nil {
 		return nil
 	}
@@ -93,21 +94,8 @@ func (n *node) ephemeralDisk(system *world.Disk) *world.Disk {
 	if cfg == nil {
 		return system
 	}
-	v, ok := cfg.Volumes().ByName(ephemeral)
-	if !ok {
-		return system
-	}
-	match, ok := v.Provisioning().DiskSelector().Get()
-	if !ok || match.IsZero() {
-		return system
-	}
-	for _, d := range n.machine.Disks {
-		yes, err := match.EvalBool(celenv.DiskLocator(), map[string]any{"disk": diskSpec(d), "system_disk": d == system})
-		if err == nil && yes {
-			return d
-		}
-	}
-	return system
+	v, _ := cfg.Volumes().ByName(ephemeral)
+	return n.selectDisk(v.Provisioning(), system)
 }
 
 // setMeta writes a META value, or deletes it.

@@ -19,7 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// etcdData is what EPHEMERAL holds of an etcd member.
+// etcdData is what the disk holds of an etcd member.
 type etcdData struct {
 	Etcd   uint64 `json:"etcd"`
 	Member uint64 `json:"member"`
@@ -67,7 +67,7 @@ func (s *etcdService) asked(id string) bool {
 }
 
 func (s *etcdService) data() *etcdData {
-	raw := s.node.file(ephemeral, etcdFile)
+	raw := s.node.file(s.node.etcdVolume(), etcdFile)
 	if len(raw) == 0 {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (s *etcdService) keep(e *etcd, m *member) error {
 	if err != nil {
 		return err
 	}
-	return s.node.setFile(ephemeral, etcdFile, raw)
+	return s.node.setFile(s.node.etcdVolume(), etcdFile, raw)
 }
 
 // prepare finds out which member this node is.
@@ -323,7 +323,7 @@ func (s *etcdService) leaveForGood(ctx context.Context) error {
 		return err
 	}
 	s.node.services.stop(ctx, "etcd")
-	return s.node.setFile(ephemeral, etcdFile, nil)
+	return s.node.setFile(s.node.etcdVolume(), etcdFile, nil)
 }
 
 // peerAddresses are the URLs other members use.

@@ -210,7 +210,7 @@ func (v *server) EtcdLeaveCluster(ctx context.Context, _ *machine.EtcdLeaveClust
 		return nil, err
 	}
 	v.node.services.stop(ctx, "etcd")
-	if err := v.node.setFile(ephemeral, etcdFile, nil); err != nil {
+	if err := v.node.setFile(v.node.etcdVolume(), etcdFile, nil); err != nil {
 		return nil, err
 	}
 	return &machine.EtcdLeaveClusterResponse{Messages: []*machine.EtcdLeaveCluster{{}}}, nil

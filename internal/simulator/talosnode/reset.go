@@ -118,14 +118,15 @@ func (n *node) busy(ctx context.Context) error {
 	return nil
 }
 
-// wipeDisk wipes the system disk, if the whole of it is wanted.
+// wipeDisk wipes the system disks, if the whole of them is wanted.
 func (n *node) wipeDisk(whole bool) func(context.Context) error {
 	return func(ctx context.Context) error {
-		d := n.disk()
-		if err := n.busy(ctx); err != nil || d == nil || !whole {
+		if err := n.busy(ctx); err != nil || n.disk() == nil || !whole {
 			return err
 		}
-		d.Discard(0, d.SizeBytes)
+		for _, d := range n.systemDisks() {
+			d.Discard(0, d.SizeBytes)
+		}
 		n.etcd.forget()
 		return nil
 	}
@@ -137,8 +138,8 @@ func (n *node) wipeLabels(labels []string) func(context.Context) error {
 		if err := n.busy(ctx); err != nil {
 			return err
 		}
-		for _, label := range labels {
-			d := n.holder(label)
+		for _, id := range labels {
+			d, label := n.locate(id)
 			if d == nil {
 				return fmt.Errorf("failed wiping partition %s: no such device", label)
 			}
@@ -146,7 +147,7 @@ func (n *node) wipeLabels(labels []string) func(context.Context) error {
 				return err
 			}
 		}
-		if slices.Contains(labels, ephemeral) {
+		if slices.Contains(labels, n.etcdVolume()) {
 			n.etcd.forget()
 		}
 		if slices.Contains(labels, stateLabel) && !slices.Contains(labels, "META") && n.metaValue(stateEncryption) != "" {

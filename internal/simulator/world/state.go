@@ -1,6 +1,7 @@
 package world
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ func EnsurePartition(d *Disk, label string, size int64) (bool, error) {
 	if g.Find(label) != nil {
 		return false, nil
 	}
+	_, _ = rand.Read(sum[:]) // a partition that is made again is another one
 	p, err := g.Add(d.SizeBytes, label, TypeLinux, guidFrom(sum[:]), size)
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", d.Name, err)

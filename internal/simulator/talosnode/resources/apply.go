@@ -38,9 +38,14 @@ func with[T typed.DeepCopyable[T], E typed.Extension](r *typed.Resource[T, E], s
 
 // Apply makes the resources say what v says. Resources it does not know are left alone.
 func (s *Store) Apply(ctx context.Context, v View) error {
-	want := v.resources()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.atBoot == nil && v.Machine != nil {
+		s.atBoot = filesystems(v.Machine)
+	}
+	v.atBoot = s.atBoot
+
+	want := v.resources()
 	keep := make(map[pointer]bool, len(want.all))
 	for _, o := range want.all {
 		keep[o.pointer()] = true

@@ -138,6 +138,7 @@ func (v View) volume(w *wanted, d Volume) {
 	}
 	if i := slices.IndexFunc(v.Discovered, func(p DiscoveredVolume) bool { return "/dev/"+p.Name == d.Location }); i >= 0 {
 		s.PartitionIndex, s.PartitionUUID = int(v.Discovered[i].PartitionIndex), v.Discovered[i].UUID
+		s.UUID = v.atBoot[s.PartitionUUID]
 	}
 
 	if d.Type == block.VolumeTypeDirectory {

@@ -29,7 +29,7 @@ func Discover(m *world.Machine) []DiscoveredVolume {
 				Name: partition(d.Name, p.Index), Disk: d.Name, Bytes: uint64(p.Size), Offset: uint64(p.Start),
 				PartitionLabel: p.Label, PartitionIndex: uint(p.Index), UUID: p.GUID,
 			}
-			v.Found, v.Label, _ = world.Signature(d, p.Start)
+			v.Found, v.Label, v.Filesystem = world.Signature(d, p.Start)
 			if v.Found == "" && p.Label == constants.MetaPartitionLabel {
 				v.Found = "talosmeta"
 			}
@@ -37,6 +37,15 @@ func Discover(m *world.Machine) []DiscoveredVolume {
 		}
 	}
 
+	return all
+}
+
+// filesystems returns the UUIDs of the file systems on a machine, by the UUIDs of their partitions.
+func filesystems(m *world.Machine) map[string]string {
+	all := map[string]string{}
+	for _, d := range Discover(m) {
+		all[d.UUID] = d.Filesystem
+	}
 	return all
 }
 
@@ -61,7 +70,7 @@ func partition(disk string, n int) string {
 }
 
 // systemVolumes are META, STATE and EPHEMERAL as the disks show them. META and STATE are looked for on the system
-// disk; EPHEMERAL, which only a node with a configuration has, may be on another one.
+// disk; EPHEMERAL, which only a node with a configuration has, may be on another one. What the config declares follows them.
 func (v View) systemVolumes() []Volume {
 	all := []Volume{
 		v.systemVolume(constants.MetaPartitionLabel, "", v.SystemDisk),
@@ -69,6 +78,11 @@ func (v View) systemVolumes() []Volume {
 	}
 	if v.configured() {
 		all = append(all, v.systemVolume(constants.EphemeralPartitionLabel, constants.EphemeralMountPoint, ""))
+		for _, d := range Declared(v.Running) {
+			one := v.systemVolume(d.Label, "", strings.TrimPrefix(d.Device, "/dev/"))
+			one.ID = d.ID
+			all = append(all, one)
+		}
 	}
 	return all
 }

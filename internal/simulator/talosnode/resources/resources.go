@@ -36,6 +36,9 @@ type Store struct {
 
 	mu      sync.Mutex
 	applied map[pointer]owned // what Apply made and did not destroy
+	// atBoot has the UUIDs of the file systems that the first Apply found, by partition. Talos reads them when it locates a volume, so it
+	// tells none for a volume that it formats in this boot. Source: talos controllers/block/internal/volumes/locate.go.
+	atBoot map[string]string
 }
 
 // pointer names a resource.

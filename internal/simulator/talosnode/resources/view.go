@@ -60,6 +60,8 @@ type View struct {
 	StaticPods             []StaticPod
 	Credentials            Credentials // of the static pods
 	Peers                  []Peer      // KubeSpan; empty when it is off
+
+	atBoot map[string]string // see Store.atBoot
 }
 
 // Platform is where the node runs.
@@ -152,6 +154,7 @@ type DiscoveredVolume struct {
 	PartitionIndex uint
 	Offset         uint64
 	UUID           string
+	Filesystem     string // UUID of a partition's file system
 }
 
 // Member of the cluster as discovery knows it.
