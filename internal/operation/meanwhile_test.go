@@ -64,7 +64,7 @@ func (a *tale) hasData(t *testing.T, names ...string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, name := range names {
-		if n := a.small.node(name); n.made != [2]int{} || n.empty {
+		if n := a.small.node(name); n.made != [4]int{} || n.empty {
 			t.Errorf("the data of %s was deleted", name)
 		}
 	}

@@ -4,14 +4,18 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/cosi-project/runtime/api/v1alpha1"
 	"github.com/cosi-project/runtime/pkg/resource"
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -25,18 +29,30 @@ type smallData struct {
 	thrown bool                  // its data is of a member that etcd has thrown out: with that, it never joins
 	broken bool                  // its etcd has failed, with all its data
 	locked bool                  // somebody has encrypted its EPHEMERAL, which the settings do not say
+	noWipe bool                  // it refuses resets
 	sent   int                   // size of the snapshot that it was sent to begin from
-	made   [2]int                // how often its volumes were made
+	made   [4]int                // how often each of smallVolumes was made anew
+	fresh  [4]int                // in which of the machine's boots they were made
 	wipe   *machine.ResetRequest // that it does before it reboots
 }
 
-// volumes are those of Talos, each with a mark that changes when it is made anew.
+// smallVolumes are those of Talos, a partition of machine.disks, and swap.
+var smallVolumes = []string{"EPHEMERAL", "STATE", "/dev/sdb-1", "s-swap"}
+
+// volumes each get another partition when they are made anew. The UUID of a file system is told only from the next boot on.
 func (n *smallNode) volumes() (all []resource.Resource) {
-	for i, name := range []string{"EPHEMERAL", "STATE"} {
+	for i, name := range smallVolumes {
 		v := block.NewVolumeStatus(block.NamespaceName, name)
-		v.TypedSpec().Location, v.TypedSpec().PartitionUUID = "/dev/sda", fmt.Sprint(name, n.made[i])
-		if n.locked && i == 0 {
-			v.TypedSpec().EncryptionProvider = block.EncryptionProviderLUKS2
+		s := v.TypedSpec()
+		s.Location, s.ParentLocation, s.PartitionUUID, s.Filesystem = "/dev/sda1", "/dev/sda", fmt.Sprint(name, n.made[i]), block.FilesystemTypeXFS
+		if name == "/dev/sdb-1" {
+			s.Location, s.ParentLocation = "/dev/sdb1", "/dev/sdb"
+		}
+		if n.m.Boots() > max(n.fresh[i], 1) {
+			s.UUID = "xfs-" + s.PartitionUUID
+		}
+		if n.locked && name == "EPHEMERAL" {
+			s.EncryptionProvider = block.EncryptionProviderLUKS2
 		}
 		all = append(all, v)
 	}
@@ -49,9 +65,25 @@ func (n *smallNode) locks() {
 	n.locked = true
 }
 
+func (n *smallNode) refusesResets(yes bool) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.noWipe = yes
+}
+
 // Reset has a node wipe itself before it reboots.
 func (v *smallTalos) Reset(_ context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
-	if v.n.stops(world.Reboot) {
+	v.n.c.mu.Lock()
+	refuses := v.n.noWipe
+	v.n.c.mu.Unlock()
+	if refuses {
+		return nil, status.Error(codes.Unknown, "failed to reset: volume is not located")
+	}
+	halt := world.PowerOff
+	if in.GetReboot() {
+		halt = world.Reboot
+	}
+	if v.n.stops(halt) {
 		v.n.c.mu.Lock()
 		v.n.wipe = in
 		v.n.c.mu.Unlock()
@@ -83,11 +115,13 @@ func (n *smallNode) wipes() {
 	}
 	if goes("EPHEMERAL") {
 		n.empty, n.thrown, n.broken, n.locked = true, false, false, false
-		n.made[0]++
 	}
-	if goes("STATE") {
-		n.blank = true
-		n.made[1]++
+	n.blank = goes("STATE")
+	for i, name := range smallVolumes {
+		if goes(name) {
+			n.made[i]++
+			n.fresh[i] = n.m.Boots() + 1
+		}
 	}
 }
 
@@ -96,23 +130,35 @@ func (n *smallNode) waitsForConfig(ctx context.Context) world.Halt {
 	w := n.c.world
 	w.Net.Up(n.m.Addresses()...)
 	defer w.Net.Down(n.m.Addresses()...)
-	l := tls.NewListener(n.listen("50000"), &tls.Config{Certificates: []tls.Certificate{n.c.cert}, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}})
+	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{n.c.cert}, MinVersion: tls.VersionTLS13})))
+	v1alpha1.RegisterStateServer(s, blankState{uuid: n.m.UUID})
+	l := n.listen("50000")
 	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			_, _ = io.CopyN(io.Discard, conn, 1) // until whoever knocked has seen the certificate, or wants more
-			conn.Close()
-		}
-	}()
+	go func() { defer close(done); _ = s.Serve(l) }()
 	<-ctx.Done()
-	l.Close()
+	s.Stop()
 	<-done
 	return world.PowerOff
+}
+
+// blankState is what a machine in maintenance mode tells: its UUID.
+type blankState struct {
+	v1alpha1.UnimplementedStateServer
+	uuid string
+}
+
+func (v blankState) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
+	if !strings.EqualFold(in.GetType(), hardware.SystemInformationType) {
+		return nil, status.Error(codes.NotFound, "resource doesn't exist")
+	}
+	info := hardware.NewSystemInformation(hardware.SystemInformationID)
+	info.TypedSpec().UUID = v.uuid
+	out, err := marshalled(info)
+	return &v1alpha1.GetResponse{Resource: out}, err
+}
+
+func (blankState) List(*v1alpha1.ListRequest, grpc.ServerStreamingServer[v1alpha1.ListResponse]) error {
+	return nil
 }
 
 // finds waits until a control plane without data of etcd finds an etcd that takes it in. One that was thrown out waits for ever.

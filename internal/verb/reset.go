@@ -44,10 +44,9 @@ func (o ResetOptions) LeavesPods() bool { return o.Pods == "leave" }
 // LosesQuorum says whether it is accepted that etcd has no quorum.
 func (o ResetOptions) LosesQuorum() bool { return o.LoseQuorum }
 
-// LeavesEtcd says whether its member of etcd does not come back as it was.
-func (o ResetOptions) LeavesEtcd() bool {
-	return o.Forgets() || slices.Contains(o.Named(), "EPHEMERAL") || slices.Contains(o.Named(), "ETCD")
-}
+// LeavesEtcd says whether its member of etcd goes for certain. Other resets remove it if they delete the volume with its data, which only
+// the node knows.
+func (o ResetOptions) LeavesEtcd() bool { return o.Forgets() }
 
 // Named are the volumes that were chosen.
 func (o ResetOptions) Named() []string { return listOf(o.Volumes) }

@@ -28,8 +28,8 @@ const (
 // plight is how a control plane stands that is to be empty.
 type plight struct {
 	word
-	boot string // id of its boot, "" if it does not answer
-	mark string // of the volume with its data of etcd
+	boot   string       // id of its boot, "" if it does not answer
+	volume talos.Volume // with its data of etcd
 }
 
 func (p ruin) next(now plight, told bool) step {
@@ -39,12 +39,14 @@ func (p ruin) next(now plight, told bool) step {
 		return isEmpty
 	case now.boot == "" || now.err != nil, p.Boot == now.boot && told:
 		return isAwaited
-	case !back || operation.HasEtcdData(now.etcd) || p.Mark != "" && now.mark == p.Mark:
+	case !back || operation.HasEtcdData(now.etcd):
 		return isTold
-	case awaitsData(now.etcd):
+	case !awaitsData(now.etcd): // until then, its volumes may not all be found
+		return isAwaited
+	case p.Mark == "" && !now.volume.Told, now.volume.NewSince(p.Mark): // before Talos 1.8, only the service tells
 		return isEmpty
 	}
-	return isAwaited
+	return isTold
 }
 
 // emptyAll has Talos delete the data of etcd on all control planes. One that comes back with its data is told again.
@@ -79,7 +81,7 @@ func (o *Operations) emptyAll(ctx context.Context, run *workflow.Run) error {
 			if p.Boot != "" {
 				run.Warn(ctx, "%s still has its data of etcd: it is told once more", name)
 			}
-			p.Boot, p.Mark, p.Ordered = now.boot, now.mark, o.Now()
+			p.Boot, p.Mark, p.Ordered = now.boot, now.volume.Mark(), o.Now()
 			order = append(order, now.server)
 		}
 	}
@@ -110,49 +112,44 @@ func (o *Operations) plights(ctx context.Context, cluster *fleet.Cluster, planes
 	all := make([]plight, len(planes))
 	var asked sync.WaitGroup
 	for i, s := range planes {
-		asked.Go(func() {
-			all[i].boot, _ = o.BootID(ctx, s)
-			if all[i].boot != "" {
-				all[i].mark = o.markOf(ctx, *cluster, s)
-			}
-		})
+		asked.Go(func() { all[i].boot, _ = o.BootID(ctx, s) })
 	}
-	for i, w := range o.askAll(ctx, cluster, planes) {
-		all[i].word = w
-	}
+	words := o.askAll(ctx, cluster, planes)
 	asked.Wait()
+
+	// The volumes are asked for last: an etcd that waits for its data has them all.
+	operation.Each(len(all), func(i int) {
+		if all[i].word = words[i]; all[i].err == nil {
+			all[i].volume, all[i].err = o.etcdVolume(ctx, *cluster, planes[i])
+		}
+	})
 	return all
 }
 
-// markOf is the mark of the volume with a node's data of etcd, "" if the node does not say.
-func (o *Operations) markOf(ctx context.Context, cluster fleet.Cluster, s fleet.Server) string {
-	var volumes []talos.Volume
-	err := o.at(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
-		return talos.Look(ctx, func(ctx context.Context) (err error) {
-			volumes, err = node.Volumes(ctx)
+// etcdVolume returns the volume with a node's data of etcd.
+func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (v talos.Volume, err error) {
+	err = o.at(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
+		return talos.Look(ctx, func(ctx context.Context) error {
+			all, err := node.Volumes(ctx)
+			v, _ = talos.FindVolume(all, talos.EtcdVolume(all))
 			return err
 		})
 	})
-	if err != nil {
-		return ""
-	}
-	for _, name := range []string{"ETCD", "EPHEMERAL"} {
-		if i := slices.IndexFunc(volumes, func(v talos.Volume) bool { return v.Name == name }); i >= 0 {
-			return volumes[i].Mark
-		}
-	}
-	return ""
+	return v, err
 }
 
+// emptyThese tells control planes to delete their data of etcd.
 func (o *Operations) emptyThese(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
 	failed := make([]error, len(planes))
-	var all sync.WaitGroup
+	operation.Each(len(planes), func(i int) {
+		failed[i] = o.at(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.Look(ctx, node.WipeEtcd) })
+	})
 	for i, s := range planes {
-		all.Go(func() {
-			failed[i] = o.at(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error { return talos.Look(ctx, node.WipeEtcd) })
-		})
-		run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
+		if failed[i] == nil {
+			run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
+		} else {
+			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, operation.Plainly(talos.Reason(failed[i])))
+		}
 	}
-	all.Wait()
 	return cmp.Or(failed...)
 }

@@ -47,14 +47,17 @@ func (o *Operations) returning() []workflow.Step {
 
 // leaving are the steps before a node goes.
 func (o *Operations) leaving(moves bool) []workflow.Step {
-	steps := []workflow.Step{{Name: firstStep, Do: o.lookFirst}, {Name: "wait for its turn", Do: o.takeTurn}}
+	steps := []workflow.Step{{Name: firstStep, Do: o.lookFirst}, {Name: turnStep, Do: o.takeTurn}}
 	if !moves {
 		return steps
 	}
 	return append(append(steps, workflow.Step{Name: "hand over etcd's leadership", Do: o.handOver}), o.emptying()...)
 }
 
-const firstStep = "look at the node"
+const (
+	firstStep = "look at the node"
+	turnStep  = "wait for its turn"
+)
 
 // away is what is remembered of a node that is taken away.
 type away struct {
@@ -116,8 +119,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operat
 		return err
 	}
 	loses := in.Options.(taking).LosesQuorum()
-	leaver, ok := in.Options.(interface{ LeavesEtcd() bool })
-	leaves := ok && leaver.LeavesEtcd()
+	leaves, _ := o.leavesEtcd(ctx, in) // in doubt it stays a member, for which the others need more votes
 	err := o.AwaitTurn(ctx, run, in, lossAccepted(in), func(v operation.Votes) bool {
 		return loses || leaves && v.Lost() && v.GoesOn() // of two members, one can go on alone
 	})

@@ -6,6 +6,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // Some cheap disks and virtual ones all have one serial number.
@@ -19,6 +21,36 @@ func TestADiskIsWipedOnlyIfItsNameIsItsOwn(t *testing.T) {
 	}
 	if paths, err = chosenDisks(fleet.Server{Name: "db-1"}, []string{"serial:own"}, all); err != nil || len(paths) != 1 || paths[0] != "/dev/sdd" {
 		t.Errorf("it wipes %q, %v", paths, err)
+	}
+}
+
+func TestAWipeLosesNothingThatNobodyNamed(t *testing.T) {
+	t.Parallel()
+	volumes := []talos.Volume{{Name: "EPHEMERAL", Disk: "/dev/sdb"}, {Name: "STATE", Disk: "/dev/sda"}, {Name: "u-data", Disk: "/dev/sdc", Locked: true}}
+	others := []fleet.Disk{{Name: "sdb", Serial: "B", Partitions: []fleet.Partition{{Name: "sdb1", Label: "EPHEMERAL"}, {Name: "sdb2", Label: "ceph"}}}, {Name: "sdc"}}
+	for _, tc := range []struct {
+		why  string
+		wipe talos.Wipe
+		want string // in the refusal, or else in the question
+	}{
+		{"Talos wipes the disk of EPHEMERAL with its own", talos.Wipe{Whole: true}, "and with it sdb2: keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks serial:B"},
+		{"both disks are named", talos.Wipe{Whole: true, Disks: []string{"/dev/sdb", "/dev/sdc"}}, "itself included: EPHEMERAL, STATE, u-data."},
+		{"the key of a volume is on STATE", talos.Wipe{Volumes: []string{"EPHEMERAL", "STATE"}}, "server reset db-1 --volumes=EPHEMERAL,STATE,u-data"},
+		{"a volume goes with its disk", talos.Wipe{Disks: []string{"/dev/sdc"}}, "Talos deletes u-data. It wipes the disks /dev/sdc. These volumes stay: EPHEMERAL, STATE."},
+	} {
+		p := wipePlan{Wipe: tc.wipe, volumes: volumes, others: others}
+		got := p.String()
+		if err := p.check(operation.Order{Server: fleet.Server{Name: "db-1"}}); err != nil {
+			got = err.Error() + ": " + fleet.HintOf(err)
+		}
+		if !strings.Contains(got, tc.want) {
+			t.Errorf("%s: %s", tc.why, got)
+		}
+	}
+
+	l := insight{volumes: volumes, changes: []diff.Disk{{Volume: "STATE", Why: "it is not encrypted"}}}
+	if err := (&Operations{}).mayBecome(t.Context(), operation.Order{}, l); err == nil || !strings.Contains(err.Error(), "it has the key of u-data") {
+		t.Errorf("encrypting STATE anew deletes %q: %v", l.anew(), err)
 	}
 }
 

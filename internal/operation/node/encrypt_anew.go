@@ -123,8 +123,7 @@ func (o *Operations) stageDisks(ctx context.Context, in operation.Order, node *t
 
 // hasEtcd says whether the data of etcd is on one of some volumes.
 func hasEtcd(some []string, all []talos.Volume) bool {
-	own := slices.ContainsFunc(all, func(v talos.Volume) bool { return v.Name == "ETCD" })
-	return slices.Contains(some, "ETCD") || !own && slices.Contains(some, ephemeral)
+	return slices.Contains(some, talos.EtcdVolume(all))
 }
 
 // losesEtcd says whether a control plane loses its copy of etcd with these volumes, and can leave etcd before.

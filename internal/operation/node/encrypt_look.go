@@ -99,12 +99,7 @@ func (l *insight) anew() (all []string) {
 			all = append(all, c.Volume)
 		}
 	}
-	for _, v := range l.volumes { // its key is on STATE
-		if v.Locked && slices.Contains(all, stateful) && !slices.Contains(all, v.Name) {
-			all = append(all, v.Name)
-		}
-	}
-	return all
+	return append(all, lockedOut(all, l.volumes)...)
 }
 
 // keys is how often the node has to get other keys.
@@ -173,18 +168,21 @@ func (o *Operations) mayBecome(ctx context.Context, in operation.Order, l insigh
 	}
 
 	anew := l.anew()
+	if err := refuseOthersVolumes(s, anew, l.volumes); err != nil {
+		return err
+	}
 	if slices.Contains(anew, stateful) {
 		if err := o.mayForget(in, l); err != nil {
 			return err
 		}
 	}
-	if slices.Contains(anew, ephemeral) && operation.HasVote(in) {
+	if hasEtcd(anew, l.volumes) && operation.HasVote(in) {
 		others, err := o.otherPlanes(ctx, in)
 		if err != nil {
 			return err
 		}
 		if len(others) == 0 {
-			return fleet.Errorf(fleet.Refused, "volume %s of %s has the only copy of etcd: without it, cluster %s and all its data are lost", ephemeral, s.Name, in.Cluster.Name).
+			return fleet.Errorf(fleet.Refused, "volume %s of %s has the only copy of etcd: without it, cluster %s and all its data are lost", talos.EtcdVolume(l.volumes), s.Name, in.Cluster.Name).
 				Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).
 				WithHint("add two control planes first: %s", fleet.Do("server assign", fleet.Any, "--cluster", in.Cluster.Name, "--role", string(fleet.ControlPlane)))
 		}
@@ -192,10 +190,23 @@ func (o *Operations) mayBecome(ctx context.Context, in operation.Order, l insigh
 	return nil
 }
 
+// refuseOthersVolumes refuses to make STATE anew if it has the key of a volume with people's data.
+func refuseOthersVolumes(s fleet.Server, anew []string, all []talos.Volume) error {
+	others := slices.DeleteFunc(slices.Clone(anew), talos.IsSystemVolume)
+	if len(others) == 0 {
+		return nil
+	}
+	system, _ := chosenVolumes(s, nil, all)
+	return fleet.Errorf(fleet.Refused, "volume STATE of node %s cannot be made anew: it has the key of %s, whose data would be lost", s.Hostname(), strings.Join(others, ", ")).
+		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		WithHint("copy what you need from it, and delete both: %s. Then: %s",
+			fleet.Do("server reset", s.Name, "--volumes="+strings.Join(append(system, others...), ",")), fleet.Do("server install", s.Name))
+}
+
 // mayForget refuses to delete the machine config of a node that would get another one from elsewhere, or more than other disks with it.
 func (o *Operations) mayForget(in operation.Order, l insight) error {
 	s := in.Server
-	if l.source != "" && (o.URL == "" || !strings.HasPrefix(l.source, o.URL+"/config?")) {
+	if l.source != "" && !o.isOwnSource(l.source) {
 		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be made anew: its Talos would ask %s for its machine config, and not this program", stateful, s.Hostname(), l.source).
 			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Do("server reset", s.Name), fleet.Do("server install", s.Name))

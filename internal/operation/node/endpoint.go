@@ -36,14 +36,6 @@ func (o *Operations) movingEndpoint() workflow.Step {
 	return workflow.Step{Name: "move the endpoint", Do: o.moveEndpoint}
 }
 
-// moveOwnEndpoint moves it before a server goes that nobody succeeds.
-func (o *Operations) moveOwnEndpoint(ctx context.Context, run *workflow.Run) error {
-	if err := o.rememberEndpoint(ctx, run); err != nil {
-		return err
-	}
-	return o.moveEndpoint(ctx, run)
-}
-
 func (o *Operations) rememberEndpoint(ctx context.Context, run *workflow.Run) error {
 	var next succession
 	if _, err := run.Get(successionKey, &next); err != nil || next.Endpoint != "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -21,10 +22,33 @@ func (o *Operations) leaveWork() operation.Work {
 			if options.Lost {
 				return slices.Concat([]workflow.Step{{Name: firstStep, Do: o.lookIfLost}}, o.forgetting(), []workflow.Step{o.movingEndpoint()}), err
 			}
-			move := workflow.Step{Name: o.movingEndpoint().Name, Do: o.moveOwnEndpoint}
-			return slices.Concat(slices.Insert(o.leaving(options.MovesPods()), 1, move), o.wiping(), o.forgetting()), err
+			move := workflow.Step{Name: o.movingEndpoint().Name, Do: o.moveEndpointFirst}
+			steps := slices.Concat(slices.Insert(o.leavingForGood(options.MovesPods()), 1, move), o.wiping(), o.forgetting())
+			steps[len(steps)-1].Do = o.freeAndMoveEndpoint
+			return steps, err
 		},
 	}
+}
+
+// moveEndpointFirst moves the endpoint away from a node while that still runs. Every node has to take the new endpoint, and a wiped one cannot:
+// there it moves once the server is free.
+func (o *Operations) moveEndpointFirst(ctx context.Context, run *workflow.Run) error {
+	if err := o.rememberEndpoint(ctx, run); err != nil {
+		return err
+	}
+	return o.unlessWiped(o.moveEndpoint)(ctx, run)
+}
+
+// freeAndMoveEndpoint frees the server, and moves the endpoint if moveEndpointFirst could not.
+func (o *Operations) freeAndMoveEndpoint(ctx context.Context, run *workflow.Run) error {
+	s, _, err := o.Server(ctx, run)
+	if err == nil && s.Assignment.ClusterID == run.Operation().ClusterID {
+		err = o.free(ctx, run)
+	}
+	if err != nil {
+		return err
+	}
+	return o.moveEndpoint(ctx, run)
 }
 
 // mayLeave refuses what is no node, what is not as the order says, and what the cluster cannot do without.
@@ -35,7 +59,11 @@ func (o *Operations) mayLeave(ctx context.Context, in operation.Order) error {
 	}
 	well := fleet.Advise("have it leave in good order: %s", fleet.Do("server leave", s.Name))
 	gone := fleet.Advise("If the server is lost for good: %s", fleet.Do("server leave", s.Name, "--lost"))
-	if err := o.goesAsSaid(ctx, s, lost, well, gone); err != nil {
+	err := o.goesAsSaid(ctx, s, lost, well, gone)
+	if !lost {
+		err = o.mayWipe(ctx, in, err)
+	}
+	if err != nil {
 		return err
 	}
 	return o.mayLeaveEtcd(ctx, in)
@@ -109,8 +137,8 @@ func (o *Operations) askLeave(ctx context.Context, in operation.Order) (fleet.Qu
 		q.Text = q.Title + " " + unasked(s) + etcd
 		return q, nil
 	}
-	pods, err := o.farewell(ctx, in)
-	q.Text = q.Title + " " + pods + etcd
+	lost, err := o.farewell(ctx, in)
+	q.Text = q.Title + " " + lost + etcd
 	return q, err
 }
 
@@ -126,13 +154,29 @@ func (o *Operations) etcdWithout(ctx context.Context, in operation.Order) (strin
 	return fmt.Sprintf(" It is a control plane. In etcd, %s.", v.Remaining()), nil
 }
 
-// farewell says what becomes of the pods of a node that does not come back, and of what they keep on it.
+// farewell says which volumes of a node go and which stay, and what becomes of its pods.
 func (o *Operations) farewell(ctx context.Context, in operation.Order) (string, error) {
-	if !o.moves(in) {
-		return "Its pods stop, and none is moved first. What they keep on its disk is lost.", nil
+	p, err := o.planWipe(ctx, in)
+	if err != nil && o.isWiped(ctx, in) {
+		return "It is wiped already: its Talos has no machine config any more. Nothing is deleted on it, and no pod is moved.", nil
 	}
-	pods, err := o.foretell(ctx, in)
-	return pods + " What pods keep on its disk is lost.", err
+	if err != nil {
+		return "", err
+	}
+
+	text := []string{p.String(), "Its pods stop, and none is moved first."}
+	if o.moves(in) {
+		if text[1], err = o.foretell(ctx, in); err != nil {
+			return "", err
+		}
+	}
+	if slices.Contains(p.Deleted(p.volumes), ephemeral) {
+		text = append(text, "What pods keep on its disk is lost.")
+	}
+	if source := o.foreignSource(ctx, in.Server, p); source != "" {
+		text = append(text, fmt.Sprintf("Once wiped, its Talos asks %s for a machine config: make sure that it gets none there, or it joins the cluster again.", source))
+	}
+	return strings.Join(text, " "), nil
 }
 
 // leaveAgain goes on with a server that is wiped, or lost. Else it begins anew: the node takes pods again since it stopped.

@@ -109,7 +109,10 @@ func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 		defer node.Close()
+		if err := talos.Look(ctx, node.WipeEtcd); err != nil {
+			return err
+		}
 		run.Log(ctx, "Talos was told to delete the data of etcd and to reboot")
-		return talos.Look(ctx, node.WipeEtcd)
+		return nil
 	})
 }

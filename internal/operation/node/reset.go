@@ -5,11 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -17,11 +15,16 @@ import (
 func (o *Operations) resetWork() operation.Work {
 	return operation.Work{
 		Verb: verb.Reset, May: o.mayReset, Ask: o.askReset, Retry: o.resetAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
+		Skips: map[string]workflow.Skipping{waitQuiet: {NotDone: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)
+			wiping := o.wiping()
+			if options.WholeDisk {
+				wiping = append(wiping, workflow.Step{Name: waitQuiet, Do: o.waitQuiet})
+			}
 			if options.Forgets() {
-				return slices.Concat(o.leaving(options.MovesPods()), o.wiping(), o.unknowing(), []workflow.Step{{Name: "note that it is wiped", Do: o.noteWiped}}), err
+				return slices.Concat(o.leavingForGood(options.MovesPods()), wiping, o.unknowing(), []workflow.Step{{Name: "note that it is wiped", Do: o.noteWiped}}), err
 			}
 			return slices.Concat(o.around(options.MovesPods(), workflow.Step{Name: resetStep, Do: o.resetNode}), []workflow.Step{{Name: lookEmpty, Do: o.lookEmpty}}), err
 		},
@@ -34,78 +37,72 @@ func (o *Operations) mayReset(ctx context.Context, in operation.Order) error {
 	if !s.IsNode() {
 		return noNode(in, fleet.Advise("an install deletes what is on it: %s", fleet.Do("server install", s.Name)))
 	}
-	if _, err := o.BootID(ctx, s); err != nil {
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, operation.Plainly(err)).
+	_, silent := o.BootID(ctx, s)
+	if silent != nil {
+		silent = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, operation.Plainly(silent)).
 			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s", byForce(s))
 	}
-	if _, _, err := o.toWipe(ctx, in); err != nil {
+	if err := o.mayWipe(ctx, in, silent); err != nil {
 		return err
 	}
 
+	leaves, err := o.leavesEtcd(ctx, in)
 	switch {
-	case options.LoseQuorum:
-		return nil
-	case options.LeavesEtcd():
+	case err != nil || options.LoseQuorum:
+		return err
+	case leaves:
 		return o.mayLeaveEtcd(ctx, in)
 	}
 	return o.MayTakeAway(ctx, in, lossAccepted(in))
+}
+
+// mayWipe refuses what a node cannot delete as it is ordered. silent is the refusal of a node that does not answer, nil if it does. It does not
+// apply to one that is wiped already.
+func (o *Operations) mayWipe(ctx context.Context, in operation.Order, silent error) error {
+	if silent == nil {
+		_, err := o.planWipe(ctx, in)
+		return err
+	}
+
+	s := in.Server
+	switch blank := o.identifyBlank(ctx, s, o.Door(ctx, s), beforeReset{}); {
+	case blank == blankNobody:
+		return silent
+	case blank != blankItself:
+		return fleet.Errorf(fleet.Refused, "a Talos without a machine config answers at %s, and is not known to be server %s", s.Address(), s.Name).
+			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Do("server leave", s.Name, "--lost"))
+	case choosesVolumes(in):
+		return fleet.Errorf(fleet.Refused, "Talos on %s has no machine config any more, and deletes nothing in maintenance mode", s.Name).
+			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Do("server leave", s.Name))
+	}
+	return nil
 }
 
 // askReset names what is deleted.
 func (o *Operations) askReset(ctx context.Context, in operation.Order) (fleet.Question, error) {
 	s, options := in.Server, in.Options.(verb.ResetOptions)
 	q := fleet.Question{Title: fmt.Sprintf("Delete data of server %s?", s.Name), Answers: []string{s.Name}}
-	w, all, err := o.toWipe(ctx, in)
+	lost, err := o.farewell(ctx, in)
+	if err != nil {
+		return q, err
+	}
+	leaves, err := o.leavesEtcd(ctx, in)
 	if err != nil {
 		return q, err
 	}
 
-	pods, err := o.farewell(ctx, in)
-	if err != nil {
-		return q, err
-	}
 	etcd := ""
-	if options.LeavesEtcd() {
+	if leaves {
 		if etcd, err = o.etcdWithout(ctx, in); err != nil {
 			return q, err
 		}
 	}
-	q.Text = q.Title + " " + whatGoes(w, all) + " " + pods + etcd
+	q.Text = q.Title + " " + lost + etcd
 	if options.Forgets() {
 		q.Text += " It is no node afterwards, until you install it again."
 	}
 	return q, nil
-}
-
-// whatGoes says in sentences what a reset deletes, and what it leaves.
-func whatGoes(w talos.Wipe, all []talos.Volume) string {
-	var goes, stays []string
-	for _, v := range all {
-		name := v.Name
-		if v.Size != "" {
-			name += " (" + v.Size + ")"
-		}
-		if w.Whole || slices.Contains(w.Volumes, v.Name) {
-			goes = append(goes, name)
-		} else {
-			stays = append(stays, name)
-		}
-	}
-
-	var text []string
-	switch {
-	case w.Whole:
-		text = append(text, "Talos deletes its whole disk, itself included: "+strings.Join(goes, ", ")+". The server does not boot from it any more.")
-	case len(goes) > 0:
-		text = append(text, "Talos deletes "+strings.Join(goes, ", ")+".")
-	}
-	if len(w.Disks) > 0 {
-		text = append(text, "It wipes the disks "+strings.Join(w.Disks, ", ")+".")
-	}
-	if len(stays) > 0 {
-		text = append(text, "These volumes stay: "+strings.Join(stays, ", ")+".")
-	}
-	return strings.Join(text, " ")
 }
 
 // noteWiped has the records say that the server is no node any more. Its place in the cluster stays.
@@ -122,56 +119,6 @@ func (o *Operations) noteWiped(ctx context.Context, run *workflow.Run) error {
 		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Do("server install", s.Name), fleet.TakeOut(s.Name))
 	}
 	return err
-}
-
-const lookEmpty = "look if its volumes are new"
-
-// lookEmpty makes sure that the volumes of a node that came back are others than before.
-func (o *Operations) lookEmpty(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
-	if err != nil {
-		return err
-	}
-	var before map[string]string
-	if _, err := run.Get(wipedKey, &before); err != nil {
-		return err
-	}
-	all, err := o.volumesOf(ctx, in.Server) // one that a person has made may not be there again yet
-	if err != nil {
-		return err
-	}
-
-	var old []string
-	for _, v := range all {
-		if mark := before[v.Name]; mark != "" && mark == v.Mark {
-			old = append(old, v.Name)
-		}
-	}
-	if len(old) > 0 {
-		return unwiped(in.Server, "it has rebooted with the old data of "+strings.Join(old, ", "))
-	}
-	switch {
-	case len(before) == 0:
-		run.Log(ctx, "%s is back", in.Server.Name)
-	case !slices.ContainsFunc(all, func(v talos.Volume) bool { return v.Mark != "" }):
-		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: look if its data is gone", in.Server.Name)
-	default:
-		run.Log(ctx, "%s is back with empty volumes", in.Server.Name)
-	}
-	return nil
-}
-
-func (o *Operations) volumesOf(ctx context.Context, s fleet.Server) (all []talos.Volume, err error) {
-	node, err := o.OwnNode(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		all, err = node.Volumes(ctx)
-		return err
-	})
-	return all, err
 }
 
 // resetAgain goes on with a server that is wiped. Else it begins anew.

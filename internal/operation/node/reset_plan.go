@@ -1,0 +1,183 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// wipePlan is what a reset, a leave or a replacement deletes on a node, and what the node has.
+type wipePlan struct {
+	talos.Wipe
+	volumes []talos.Volume
+	others  []fleet.Disk // beside the system disk; read only if one of them is wiped
+}
+
+// planWipe asks a node for its volumes, and chooses those that an order deletes. An order that names none deletes the system volumes.
+func (o *Operations) planWipe(ctx context.Context, in operation.Order) (p wipePlan, err error) {
+	options, _ := in.Options.(verb.ResetOptions)
+	node, err := o.OwnNode(ctx, in.Server)
+	if err != nil {
+		return p, err
+	}
+	defer node.Close()
+
+	p.Whole = options.WholeDisk
+	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+		if p.volumes, err = node.Volumes(ctx); err == nil && (options.Disks != "" || len(p.WholeDisks(p.volumes)) > 1) {
+			p.others, err = node.OtherDisks(ctx)
+		}
+		return err
+	})
+	if err != nil {
+		return p, err
+	}
+
+	if p.Disks, err = chosenDisks(in.Server, options.NamedDisks(), p.others); err != nil {
+		return p, err
+	}
+	if !p.Whole {
+		if p.Volumes, err = chosenVolumes(in.Server, options.Named(), p.volumes); err != nil {
+			return p, err
+		}
+	}
+	return p, p.check(in)
+}
+
+// chosenVolumes finds volumes by name. If none is named, it returns the system volumes.
+func chosenVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string, error) {
+	var has []string
+	for _, v := range all {
+		has = append(has, v.Name)
+	}
+	switch {
+	case len(named) == 0:
+		return slices.DeleteFunc(has, func(name string) bool { return !talos.IsSystemVolume(name) }), nil
+	case len(named) == 1 && named[0] == "none":
+		return nil, nil
+	}
+
+	for _, name := range named {
+		if !slices.Contains(has, name) {
+			return nil, fleet.Errorf(fleet.Invalid, "node %s has no volume %q of its own", s.Hostname(), name).WithHint("it has %s", strings.Join(has, ", "))
+		}
+	}
+	return named, nil
+}
+
+// chosenDisks finds disks by what they are, and gives their names of this boot.
+func chosenDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []string, err error) {
+	for _, id := range named {
+		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.Called(id) })
+		if len(found) == 0 {
+			var has []string
+			for _, d := range all {
+				has = append(has, d.ID())
+			}
+			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("beside its system disk it has: %s", strings.Join(has, ", "))
+		}
+		if len(found) > 1 {
+			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: nobody can tell which one is meant", s.Name, len(found), id).
+				Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
+				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Do("server rescue", s.Name))
+		}
+		paths = append(paths, "/dev/"+found[0].Name)
+	}
+	return paths, nil
+}
+
+// check refuses a plan that deletes nothing, and one that loses data which nobody has named.
+func (p wipePlan) check(in operation.Order) error {
+	s := in.Server
+	if !p.Whole && len(p.Volumes)+len(p.Disks) == 0 {
+		return fleet.Errorf(fleet.Invalid, "nothing is chosen to be deleted on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
+	}
+
+	for _, d := range p.wipedOthers() {
+		i := slices.IndexFunc(d.Partitions, func(part fleet.Partition) bool { return !talos.IsSystemVolume(part.Label) })
+		if i >= 0 && !slices.Contains(p.Disks, "/dev/"+d.Name) {
+			return fleet.Errorf(fleet.Refused, "Talos on %s would also wipe disk %s, which has one of its own volumes, and with it %s", s.Name, d.Name, d.Partitions[i].Name).
+				WithHint("keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks %s", d.ID())
+		}
+	}
+
+	deleted := p.Deleted(p.volumes)
+	locked := lockedOut(deleted, p.volumes)
+	if len(locked) == 0 {
+		return nil
+	}
+	refused := fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be opened without STATE: its key is there", locked[0], s.Hostname())
+	reset := fleet.Do("server reset", s.Name, "--volumes="+strings.Join(append(deleted, locked...), ","))
+	if in.Kind == verb.Reset.Kind {
+		return refused.WithHint("copy what you need from it, and delete both: %s", reset)
+	}
+	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.TakeOut(s.Name))
+}
+
+// lockedOut returns the volumes that stay, but can never be opened again, when others are deleted.
+func lockedOut(deleted []string, all []talos.Volume) (names []string) {
+	for _, v := range all {
+		if v.Locked && slices.Contains(deleted, stateful) && !slices.Contains(deleted, v.Name) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}
+
+// wipedOthers returns the disks that are wiped beside the system disk.
+func (p wipePlan) wipedOthers() []fleet.Disk {
+	wiped := p.WholeDisks(p.volumes)
+	return slices.DeleteFunc(slices.Clone(p.others), func(d fleet.Disk) bool { return !slices.Contains(wiped, "/dev/"+d.Name) })
+}
+
+// String says in sentences what is deleted, and what stays.
+func (p wipePlan) String() string {
+	var goes, stays, disks []string
+	deleted := p.Deleted(p.volumes)
+	for _, v := range p.volumes {
+		name := v.Name
+		if v.Size != "" {
+			name += " (" + v.Size + ")"
+		}
+		if slices.Contains(deleted, v.Name) {
+			goes = append(goes, name)
+		} else {
+			stays = append(stays, name)
+		}
+	}
+	for _, d := range p.wipedOthers() {
+		disks = append(disks, "/dev/"+d.Name)
+	}
+
+	var text []string
+	switch {
+	case p.Whole:
+		text = append(text, fmt.Sprintf("Talos deletes its whole disk, itself included: %s. The server does not boot from it any more.", strings.Join(goes, ", ")))
+	case len(goes) > 0:
+		text = append(text, "Talos deletes "+strings.Join(goes, ", ")+".")
+	}
+	if len(disks) > 0 {
+		text = append(text, "It wipes the disks "+strings.Join(disks, ", ")+".")
+	}
+	if len(stays) > 0 {
+		text = append(text, "These volumes stay: "+strings.Join(stays, ", ")+".")
+	}
+	return strings.Join(text, " ")
+}
+
+// leavesEtcd reports whether the server of an order gives up its member of etcd. If the node keeps its machine config, that depends on
+// which volume has the data of etcd.
+func (o *Operations) leavesEtcd(ctx context.Context, in operation.Order) (bool, error) {
+	if options, ok := in.Options.(verb.ResetOptions); ok && !options.Forgets() && operation.HasVote(in) {
+		p, err := o.planWipe(ctx, in)
+		return err == nil && hasEtcd(p.Deleted(p.volumes), p.volumes), err
+	}
+	leaver, ok := in.Options.(interface{ LeavesEtcd() bool })
+	return ok && leaver.LeavesEtcd(), nil
+}
