@@ -3,8 +3,10 @@ package kube
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -75,6 +77,40 @@ func (c *Cluster) Restart(ctx context.Context, namespace string, since time.Time
 		}
 	}
 	return left, byHand, nil
+}
+
+// DeleteDaemonPods deletes the pods of a namespace's DaemonSets that a Restart at since has not replaced yet. Kubernetes replaces them one by one,
+// and stops at a node that is down: its pod counts as unavailable for ever. except are DaemonSets to leave alone, as namespace/name.
+func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since time.Time, except []string) error {
+	call, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	pods, err := c.core.Pods(namespace).List(call, metav1.ListOptions{})
+	if err != nil {
+		return c.explain(call, err, "list the pods of namespace %s", namespace)
+	}
+
+	for _, p := range pods.Items {
+		owner := metav1.GetControllerOf(&p)
+		if owner == nil || owner.Kind != "DaemonSet" || p.DeletionTimestamp != nil || slices.Contains(except, namespace+"/"+owner.Name) {
+			continue
+		}
+		if told, _ := time.Parse(time.RFC3339, p.Annotations[restartedAt]); told.Before(since.Truncate(time.Second)) {
+			if err := c.deleteDaemonPod(ctx, namespace, p.Name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *Cluster) deleteDaemonPod(ctx context.Context, namespace, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	err := c.core.Pods(namespace).Delete(ctx, name, metav1.DeleteOptions{})
+	if err == nil || apierrors.IsNotFound(err) {
+		return nil
+	}
+	return c.explain(ctx, err, "delete pod %s/%s", namespace, name)
 }
 
 func (c *Cluster) workloads(ctx context.Context, namespace, kind string) (all []workload, err error) {

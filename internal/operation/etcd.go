@@ -156,10 +156,22 @@ func (o *Operations) TakeOutMember(ctx context.Context, cluster *fleet.Cluster, 
 			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Do("etcd status", cluster.Name))
 	}
 	err := o.AtMember(ctx, cluster, look.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
-	if fleet.KindOf(err) == fleet.NotFound { // somebody was faster
-		return nil
+	if err != nil && fleet.KindOf(err) != fleet.NotFound { // else somebody was faster
+		return err
 	}
-	return err
+	look.Members = slices.DeleteFunc(slices.Clone(look.Members), func(m EtcdMember) bool { return m.ID == id })
+	return o.NoteMembers(ctx, cluster.ID, look)
+}
+
+// NoteMembers records the members of etcd after an operation has changed them. If the quorum is lost before the next look at the cluster,
+// this record is all that is known of them.
+func (o *Operations) NoteMembers(ctx context.Context, clusterID string, look EtcdLook) error {
+	cluster, err := o.Store.Cluster(ctx, clusterID)
+	if err != nil {
+		return err
+	}
+	cluster.Health.Members = look.Records()
+	return o.Store.SetClusterHealth(ctx, clusterID, cluster.Health)
 }
 
 // Lives says why a member that does not answer may be alive all the same, "" if it is dead: this program may be the one that is cut off.

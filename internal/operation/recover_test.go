@@ -5,12 +5,14 @@ import (
 	"compress/gzip"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -75,7 +77,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 		}
 		l.asksFor(t, op.ID, "control-plane-4") // whose data would be deleted
 		l.says(t, l.survives(t, op.ID), "the data of etcd on control-plane-4 is given up", "is kept as", "etcd starts on control-plane-", "control-plane-4 still has its data of etcd: it is told once more",
-			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost")
+			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost", "the pods of kube-system restart", "programs in other namespaces")
 		l.members(t, "control-plane-2", "control-plane-4")
 		k, err := l.ops.Kubernetes(t.Context(), c.ID)
 		if err != nil {
@@ -90,11 +92,28 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 		if err != nil || !strings.Contains(strings.Join(names, " "), "worker-1") {
 			t.Errorf("Kubernetes has the nodes %q, %v", names, err)
 		}
+		l.restartedDaemons(t, k, "worker-1")
 		l.beginsWithWhatIsKept(t, order)
 		l.members(t, "control-plane-2", "control-plane-4")
 		l.isWholeAgain(t)
 		l.goesOnAlone(t, order)
 	})
+}
+
+// restartedDaemons checks that kube-proxy on a node was made anew after the restore, though the DaemonSet has pods on lost nodes.
+func (l *lab) restartedDaemons(t *testing.T, k *kube.Cluster, node string) {
+	t.Helper()
+	time.Sleep(2 * time.Second)
+	pods, err := k.Objects(t.Context(), kube.Which{Kind: "v1/Pod", Namespace: "kube-system"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(pods, func(p map[string]any) bool {
+		text := fmt.Sprint(p)
+		return strings.Contains(text, "name:kube-proxy") && strings.Contains(text, "nodeName:"+node) && strings.Contains(text, "restartedAt")
+	}) {
+		t.Errorf("kube-proxy on %s has the tables of before the restore", node)
+	}
 }
 
 // takesOnlyWhatFits sends files that a cluster cannot be recovered from.

@@ -24,12 +24,13 @@ import (
 func (o *Operations) recoverWork() operation.Work {
 	return operation.Work{Verb: verb.Recover, May: o.mayRecover, Ask: o.askRecover, Retry: o.recoverAgain, Steps: operation.Always(
 		workflow.Step{Name: firstLook, Do: o.lookAtRuins},
-		workflow.Step{Name: "keep a snapshot", Do: o.keepSnapshot, Long: transferTime},
-		workflow.Step{Name: "delete the data of etcd", Do: o.emptyAll},
-		workflow.Step{Name: "start etcd from the snapshot", Do: o.startFromSnapshot, Long: transferTime},
+		workflow.Step{Name: "keep a snapshot", Do: unlessRunning(o.keepSnapshot), Long: transferTime},
+		workflow.Step{Name: "delete the data of etcd", Do: unlessRunning(o.emptyAll)},
+		workflow.Step{Name: "start etcd from the snapshot", Do: unlessRunning(o.startFromSnapshot), Long: transferTime},
 		workflow.Step{Name: "wait for etcd", Do: o.awaitMembers},
 		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitAPI},
 		workflow.Step{Name: "restart the kubelets", Do: o.restartKubelets},
+		workflow.Step{Name: restartSystem, Do: o.restartSystemPods},
 		workflow.Step{Name: "wait for the nodes", Do: o.awaitNodes},
 	)}
 }
@@ -37,6 +38,7 @@ func (o *Operations) recoverWork() operation.Work {
 const (
 	firstLook   = "look at the control planes"
 	recoveryKey = "recovery"
+	retriedKey  = "retried"
 
 	recoverLook  = 2 * time.Second
 	emptyTime    = 30 * time.Minute // for pods to stop, and for boards that start slowly
@@ -55,6 +57,7 @@ type recovery struct {
 	Started  bool      `json:"started,omitempty"`  // etcd has run since the snapshot was made: what control planes have now is newer
 	First    string    `json:"first,omitempty"`    // id of the server on which etcd starts
 	Told     time.Time `json:"told,omitzero"`      // just before it was told to: from then on it is no other one
+	Running  bool      `json:"running,omitempty"`  // etcd had a leader when it was tried again: nothing is deleted or restored
 }
 
 // ruin is a control plane that gets empty.
@@ -115,37 +118,19 @@ func (o *Operations) lookAtRuins(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
+	if running, err := o.resumeIfRunning(ctx, run, in, was); running || err != nil {
+		return err
+	}
 	r, err := o.judge(ctx, in, was.Snapshot)
 	if err != nil {
 		return err
 	}
 
-	now := recovery{Snapshot: was.Snapshot, Started: was.Started || !was.Told.IsZero(), Lost: in.Options.(verb.RecoverOptions).LostServers()}
+	now := recovery{Snapshot: was.Snapshot, Started: was.Started || was.Running || !was.Told.IsZero(), Lost: in.Options.(verb.RecoverOptions).LostServers()}
 	for _, w := range r.answer {
 		now.Planes = append(now.Planes, ruin{Server: w.server.ID})
 	}
 	return run.Set(ctx, recoveryKey, now)
-}
-
-// recoverAgain begins anew with the newest data that is left, which may be the snapshot that is kept, unless etcd runs by now: then only what follows is
-// left.
-func (o *Operations) recoverAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	begun := func(s fleet.OperationStep) bool { return s.Name == firstLook && s.State != fleet.Pending }
-	if !slices.ContainsFunc(op.Steps, begun) { // nobody has agreed to it
-		return "", nil, nil
-	}
-	after := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", "wait for the nodes"}, op.Step)
-	if !after {
-		return firstLook, nil, nil
-	}
-	e, err := o.Etcd(ctx, op.ClusterID)
-	if err != nil {
-		return "", nil, err
-	}
-	if _, leads := e.Leader(); leads {
-		return "", nil, nil
-	}
-	return firstLook, nil, nil
 }
 
 // recovering reads the records of a recovery.
@@ -249,7 +234,9 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 	}
 
 	look := o.LookAtEtcd(ctx, cluster, planes)
-	why := look.Unsettled(func(operation.EtcdMember) bool { return true })
+	why := look.Unsettled(func(m operation.EtcdMember) bool { // an etcd whose quorum came back may still list a lost one
+		return !r.Running || slices.ContainsFunc(planes, m.Of)
+	})
 	for _, s := range planes {
 		if why == "" && !slices.ContainsFunc(look.Members, func(m operation.EtcdMember) bool { return m.Hostname == s.Hostname() }) {
 			why = s.Name + " has not joined yet"
@@ -257,36 +244,14 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 	}
 	if why == "" {
 		run.Log(ctx, "etcd runs with %d members", len(look.Members))
-		cluster.Health.Members = look.Records() // one that is left alone has its vote only by them
-		return o.Store.SetClusterHealth(ctx, cluster.ID, cluster.Health)
+		if err := o.takeBack(ctx, planes); err != nil {
+			return err
+		}
+		return o.NoteMembers(ctx, cluster.ID, look) // one that is left alone has its vote only by them
 	}
 	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverLook)).Within(o.Paced(joinTime)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Do("etcd status", cluster.Name), fleet.Do("server renew-etcd", fleet.Any), operation.Again(run))
-}
-
-// restartKubelets has the workers forget what they know of a Kubernetes that was newer: the recovered one may call other things by the same
-// revision. Those of the control planes have just begun.
-func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) error {
-	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
-	if err != nil {
-		return err
-	}
-	workers, err := o.workers(ctx, cluster)
-	if err != nil {
-		return err
-	}
-
-	failed := make([]error, len(workers))
-	operation.Each(len(workers), func(i int) {
-		failed[i] = o.at(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
-	})
-	for i, err := range failed {
-		if err != nil {
-			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, operation.Plainly(talos.Reason(err)), fleet.Do("server reboot", workers[i].Name))
-		}
-	}
-	return ctx.Err()
 }
 
 // awaitNodes waits for the control planes, and says what is left for a person to do.

@@ -70,7 +70,7 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 	i := ownMember(look, in.Server)
 	if i < 0 {
 		run.Log(ctx, "etcd of %s has %d members, and %s is none", in.Cluster.Name, len(look.Members), in.Server.Name)
-		return nil
+		return o.NoteMembers(ctx, in.Cluster.ID, look)
 	}
 	if err := o.TakeOutMember(ctx, &in.Cluster, look, look.Members[i].ID); err != nil {
 		return err

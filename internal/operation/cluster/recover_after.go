@@ -1,0 +1,82 @@
+package cluster
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Talos restores a snapshot without raising its revision. A program that watches Kubernetes then waits for a revision that the new history has
+// not reached, and misses all changes until it does. Source: talos internal/app/machined/pkg/system/services/etcd.go, recoverFromSnapshot.
+
+const restartSystem = "restart the pods of kube-system"
+
+// restartKubelets has the workers forget what they know of a Kubernetes that was newer: the recovered one may call other things by the same
+// revision. Those of the control planes have just begun.
+func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) error {
+	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
+	if err != nil {
+		return err
+	}
+	workers, err := o.workers(ctx, cluster)
+	if err != nil {
+		return err
+	}
+
+	failed := make([]error, len(workers))
+	operation.Each(len(workers), func(i int) {
+		failed[i] = o.at(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
+	})
+	for i, err := range failed {
+		if err != nil {
+			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, operation.Plainly(talos.Reason(err)), fleet.Do("server reboot", workers[i].Name))
+		}
+	}
+	return ctx.Err()
+}
+
+// restartSystemPods has kube-proxy, the CNI and DNS read Kubernetes anew. It does not wait for them: their pods on lost nodes never start.
+func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) error {
+	var since time.Time
+	if _, err := run.Get(restartKey, &since); err != nil {
+		return err
+	}
+	if since.Before(run.StepStarted()) { // a retry may have restored etcd once more
+		since = o.Now()
+		if err := run.Set(ctx, restartKey, since); err != nil {
+			return err
+		}
+	}
+
+	byHand, err := o.restartNamespace(ctx, run.Operation().ClusterID, "kube-system", since)
+	switch {
+	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.Paced(planeGiveUp):
+		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+operation.Plainly(err), o.Paced(recoverLook))
+	case err != nil:
+		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", operation.Plainly(err))
+	case len(byHand) > 0:
+		run.Warn(ctx, "the pods of kube-system restart, but for these, whose pods you have to delete: %s", strings.Join(byHand, ", "))
+	default:
+		run.Log(ctx, "the pods of kube-system restart")
+	}
+	run.Warn(ctx, "programs in other namespaces that watch Kubernetes, such as a CNI, ingress controllers and operators, may miss changes until you restart them: %s",
+		fleet.Shell("kubectl rollout restart deployment,daemonset,statefulset -n NAMESPACE"))
+	return ctx.Err()
+}
+
+func (o *Operations) restartNamespace(ctx context.Context, clusterID, namespace string, since time.Time) (byHand []string, err error) {
+	k, err := o.Kubernetes(ctx, clusterID)
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	if _, byHand, err = k.Restart(ctx, namespace, since); err != nil {
+		return nil, err
+	}
+	return byHand, k.DeleteDaemonPods(ctx, namespace, since, byHand)
+}
