@@ -27,24 +27,16 @@ var verified = []string{
 // unverified is the error of a call that was not made. Node.fail passes the reason on as it is.
 type unverified struct{ error }
 
-// isItself runs Node.Verify.
-func (n *Node) isItself(ctx context.Context) error {
-	if n.Verify == nil {
+// verify runs Node.Verify if the method needs it.
+func (n *Node) verify(ctx context.Context, method string) error {
+	if n.Verify == nil || !slices.Contains(verified, method) {
 		return nil
 	}
 	is, err := n.Identity(ctx)
+	if err == nil {
+		err = n.Verify(ctx, is)
+	}
 	if err != nil {
-		return err
-	}
-	return n.Verify(ctx, is)
-}
-
-// verify runs Node.Verify if the method needs it.
-func (n *Node) verify(ctx context.Context, method string) error {
-	if !slices.Contains(verified, method) {
-		return nil
-	}
-	if err := n.isItself(ctx); err != nil {
 		return unverified{err}
 	}
 	return nil

@@ -76,9 +76,6 @@ func (n *Node) Reset(ctx context.Context, w Wipe) error {
 }
 
 func (n *Node) reset(ctx context.Context, what string, in *machine.ResetRequest) error {
-	if err := n.isItself(ctx); err != nil {
-		return err
-	}
 	err := n.c.ResetGeneric(ctx, in)
 	if Answered(err) { // it has looked at its volumes, and will say the same next time
 		return fleet.Errorf(fleet.Refused, "%w", &failed{what, n.Address, err})
