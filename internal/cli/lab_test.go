@@ -136,6 +136,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"receives":   receives,
 		"field":      field,
 		"journal":    journal,
+		"plug":       plug,
 		"port":       port,
 		"await":      await,
 		"mode":       mode,
@@ -170,6 +171,22 @@ func talosctl(ts *testscript.TestScript, _ bool, args []string) {
 			return configured, nil
 		}))
 	}
+}
+
+// plug MACHINE gives a machine its power back without the manager, and waits until its Talos answers.
+func plug(ts *testscript.TestScript, _ bool, args []string) {
+	sim := ts.Value("sim").(*simulator.Simulator)
+	machines := sim.World.Machines()
+	m := machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == args[0] })]
+	m.PowerOn()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	ts.Check(wait.Until(ctx, m.Name+" to answer", 20*time.Millisecond, func(ctx context.Context) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // a machine that boots answers nobody
+		defer cancel()
+		_, configured, _ := talos.Fingerprint(ctx, m.IPv4.String(), sim.Dial)
+		return configured, nil
+	}))
 }
 
 // eventually COMMAND… runs a command until it succeeds.
@@ -311,7 +328,7 @@ func mode(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 // until SERVER active waits until an operation of the server is active: a command in the background has begun. until SERVER differs waits
-// until it is known that its node runs another config than the settings make.
+// until it is known that its node runs another config than the settings make. until SERVER asks waits until its operation has a question.
 func until(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
@@ -324,7 +341,7 @@ func until(ts *testscript.TestScript, _ bool, args []string) {
 			return s.Differs > 0, cmp.Or(err, a.Reconciler.CompareConfigs(ctx))
 		}
 		all, err := a.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true})
-		return len(all) > 0, err
+		return len(all) > 0 && (args[1] != "asks" || all[0].State == fleet.Asking), err
 	}))
 }
 

@@ -204,7 +204,12 @@ func (l *lab) replacesTheLost(t *testing.T) {
 // keepsItsName has a server that was replaced take a place again, under the name of a node that runs: that one leaves first.
 func (l *lab) keepsItsName(t *testing.T) {
 	t.Helper()
-	l.replaced(t, l.beginsToReplace(t, "spare-1", `{"with": "worker-1", "keepName": true, "yes": true}`), "spare-1")
+	op := l.beginsToReplace(t, "spare-1", `{"with": "worker-1", "keepName": true, "yes": true}`)
+	workflowtest.Await(t, l.store, op.ID, 15*time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	if n := l.node(t, "spare-1"); !n.Ready || n.Unschedulable {
+		t.Errorf("while its successor asks, the old node is %+v", n)
+	}
+	l.replaced(t, op, "spare-1")
 	if s, n := l.server(t, "worker-1"), l.node(t, "spare-1"); s.State != fleet.Ready || s.Hostname() != "spare-1" || !n.Ready || n.Unschedulable || n.Labels["disk"] != "ssd" {
 		t.Errorf("the new one is %s, and called %s; its node is %+v", s.State, s.Hostname(), n)
 	}

@@ -8,7 +8,7 @@ var Replace = Verb{
 	Does: []string{
 		"The new server gets the role, the config, the patches and the labels of the old one. It is installed, and joins the cluster under a name of its own.",
 		"When it is Ready, and votes in etcd if it is a control plane, the pods of the old node move to other nodes. The old node leaves the cluster, and its data is deleted.",
-		"If the new server is to keep the old name or address, or if the old one is lost, the old one goes first.",
+		"If the new server is to keep the old name or address, the old one goes first, once the install of the new one has nothing left to ask. A lost one goes at once.",
 	},
 	Takes: "all data of the old node: what pods keep on its disk, images, logs. And what is on the disk of the new server: its install asks before it deletes something.",
 	Guards: []string{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -142,7 +143,9 @@ func (o *Operations) stepsOfInstall(run *workflow.Run) ([]workflow.Step, error) 
 	if p.Installer != "" {
 		steps = o.withUpgrade(steps)
 	}
-	return steps, nil
+	hold, err := o.Hold(run)
+	chosen := slices.IndexFunc(steps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
+	return slices.Insert(steps, chosen+1, hold...), err
 }
 
 // installSteps lists what an install does, in order. Nothing is lost before "write the image", or "load Talos' kernel";

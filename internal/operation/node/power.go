@@ -124,6 +124,14 @@ func (o *Operations) order(ctx context.Context, run *workflow.Run, s fleet.Serve
 		return o.Busy(err, "server "+s.Name+" to be free")
 	}
 	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.Cost(s.Provider, kind))
+
+	power := fleet.PowerOn // lists would show the old state until the next sync
+	if kind == provider.PowerOff {
+		power = fleet.PowerOff
+	}
+	if err := o.Store.SetObserved(ctx, s.ID, s.Name, s.Status, power, s.Locked, o.Now()); err != nil {
+		o.Log.Warn("power of a server not noted", "server", s.ID, "error", err) // the order is given, and must not be given again
+	}
 	return nil
 }
 

@@ -27,7 +27,7 @@ func (o *Operations) replaceWork() operation.Work {
 			case options.Lost:
 				return slices.Concat(look, o.forgetting(), move, o.succeeding()), err
 			case options.OldFirst():
-				return slices.Concat(look, move, o.parted(options), o.succeeding()), err
+				return slices.Concat(look, o.preparing(), move, o.parted(options), o.succeeding()), err
 			}
 			return slices.Concat(look, o.succeeding(), move, o.parted(options)), err
 		},

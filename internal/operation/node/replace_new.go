@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -23,6 +24,7 @@ type succession struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	Taints []fleet.Taint     `json:"taints,omitempty"`
 	Asked  string            `json:"asked,omitempty"` // operation whose question was passed on
+	Held   bool              `json:"held,omitempty"`  // its install has begun before the old server left
 	// Endpoint is that of the cluster, if it is an address of the old server, and Private says of which kind; To is the one that it gets.
 	Endpoint string `json:"endpoint,omitempty"`
 	Private  bool   `json:"private,omitempty"`
@@ -33,7 +35,7 @@ type succession struct {
 func (o *Operations) succeeding() []workflow.Step {
 	return []workflow.Step{
 		{Name: "assign the new server", Do: o.assignNew},
-		{Name: "install the new server", Do: o.installNew},
+		{Name: operation.ReleaseStep, Do: o.installNew},
 		{Name: "label the new node", Do: o.labelNew},
 	}
 }
@@ -89,6 +91,10 @@ func (o *Operations) assignNew(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
+	if next.Held { // the install has chosen the disk since
+		next.Heir.Assignment.InstallDisk = s.Assignment.InstallDisk
+		next.Heir.Assignment.Hostname = cmp.Or(next.Heir.Assignment.Hostname, s.Name)
+	}
 	if err := manage.Succeed(ctx, o.layers, run.Operation().Actor, s.ID, next.Heir); err != nil {
 		return err
 	}
@@ -110,13 +116,28 @@ func (o *Operations) installNew(ctx context.Context, run *workflow.Run) error {
 		run.Log(ctx, "%s is a node, and Ready", s.Name)
 		return nil
 	}
-	op, err := o.part(ctx, run, workflow.New{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: struct{}{}}, s.Name)
+	op, err := o.installPart(ctx, run, next, s)
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}
+	if op.Step == operation.HoldStep {
+		if err := o.Engine.Wake(ctx, op.ID); err != nil {
+			return err
+		}
+	}
+	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeLook)))
+}
 
+// installPart starts the install of the new server, or finds it.
+func (o *Operations) installPart(ctx context.Context, run *workflow.Run, next succession, s fleet.Server) (fleet.Operation, error) {
+	install := workflow.New{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: next.Held}}
+	return o.part(ctx, run, install, s.Name)
+}
+
+// awaitInstall returns wait, unless the install asks: then its question is passed on.
+func (o *Operations) awaitInstall(ctx context.Context, run *workflow.Run, next succession, s fleet.Server, op fleet.Operation, wait error) error {
 	if op.State != fleet.Asking {
-		return workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeLook))
+		return wait
 	}
 	if next.Asked != op.ID+op.Question.Title {
 		next.Asked = op.ID + op.Question.Title
@@ -125,7 +146,7 @@ func (o *Operations) installNew(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 	}
-	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(operation.WakeLook))
+	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(childLook))
 }
 
 // takesPlace refuses a new server that is not in the cluster any more.
@@ -142,10 +163,14 @@ func (o *Operations) takesPlace(ctx context.Context, run *workflow.Run, s fleet.
 		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Do("server assign", s.Name, "--cluster", c.Name), fleet.Do("server install", s.Name), operation.Again(run))
 }
 
-// heirStands has the old node stay until the new one has its place, also where a person has let days go by since it came.
+// heirStands has the old node stay until the new one has its place, or is ready to take it, also where a person has let days go by.
 func (o *Operations) heirStands(ctx context.Context, run *workflow.Run, in operation.Order) error {
-	if options, ok := in.Options.(verb.ReplaceOptions); !ok || options.OldFirst() {
+	options, ok := in.Options.(verb.ReplaceOptions)
+	if !ok {
 		return nil
+	}
+	if options.OldFirst() {
+		return o.awaitPrepared(ctx, run)
 	}
 	_, s, err := o.newServer(ctx, run)
 	if err != nil {

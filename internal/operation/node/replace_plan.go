@@ -17,15 +17,20 @@ func (o *Operations) askReplace(ctx context.Context, in operation.Order) (fleet.
 		return fleet.Question{}, err
 	}
 	q := fleet.Question{Title: fmt.Sprintf("Replace server %s by %s?", in.Server.Name, next.Name), Answers: []string{in.Server.Name}}
-	comes := fmt.Sprintf("%s becomes %s of cluster %s: node %s%s. Its install asks before it deletes data.", next.Name, called(next.Assignment.Role), in.Cluster.Name, next.Hostname(), at(next))
+	const asks = " Its install asks before it deletes data."
+	becomes := fmt.Sprintf("%s becomes %s of cluster %s: node %s%s.", next.Name, called(next.Assignment.Role), in.Cluster.Name, next.Hostname(), at(next))
+	comes := becomes + asks
 	goes, err := o.departure(ctx, in)
 	if err != nil {
 		return q, err
 	}
 
 	text := []string{q.Title, "First: " + comes, "Then: " + goes}
-	if in.Options.(verb.ReplaceOptions).OldFirst() {
+	switch options := in.Options.(verb.ReplaceOptions); {
+	case options.Lost:
 		text = []string{q.Title, "First: " + goes, "Then: " + comes}
+	case options.OldFirst():
+		text = []string{q.Title, "First: " + next.Name + " is checked in its rescue system." + asks, "Then: " + goes, "Then: " + becomes}
 	}
 	votes, err := o.votesMeanwhile(ctx, in, next.Name)
 	if err != nil {
