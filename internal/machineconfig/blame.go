@@ -159,7 +159,7 @@ func (k *making) upTo(n int, part *filled) (*documents, []problem, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return d, problemsOf(c, k.in.TalosVersion), nil
+	return d, k.problems(c), nil
 }
 
 // error is what Render gives: it names the server, and holds no secret of the cluster.

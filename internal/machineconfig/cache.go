@@ -144,6 +144,9 @@ func (in *Input) key(secrets Key) Key {
 	if in.InstallsItself {
 		write(h, "installs itself")
 	}
+	if in.FixedName {
+		write(h, "fixed name")
+	}
 	for _, p := range in.Patches {
 		write(h, "patch")
 		write(h, p.Name)

@@ -32,6 +32,7 @@ type Input struct {
 	EphemeralDisk     string // see fleet.Assignment
 	// InstallsItself: no image is written for it. Talos is started in memory, and the config says where to install it.
 	InstallsItself bool
+	FixedName      bool // patches may not give the node another name than the variable hostname has
 	KubeSpan       bool
 	Patches        []Patch                // in order; later ones win
 	From           map[string]fleet.Place // of the patches by their names: which patch of which layer each is; may lack some

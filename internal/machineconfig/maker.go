@@ -153,7 +153,7 @@ func (m *maker) renderFor(ctx context.Context, in *Input, secrets Key, inHurry b
 		if err != nil {
 			return nil, k.refused(ctx, inHurry, len(k.steps)-1, err)
 		}
-		if problems := problemsOf(c, in.TalosVersion); len(problems) > 0 {
+		if problems := k.problems(c); len(problems) > 0 {
 			return nil, k.invalid(ctx, inHurry, problems)
 		}
 	}

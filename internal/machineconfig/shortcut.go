@@ -37,7 +37,7 @@ func (k *making) surelyValid(d *documents) bool {
 		}
 	}
 	p, err := container.New(list...)
-	return err == nil && len(problemsOf(p, k.in.TalosVersion)) == 0
+	return err == nil && len(k.problems(p)) == 0
 }
 
 func validAlone(d config.Document) bool {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
@@ -41,7 +42,8 @@ func (o *Operations) FindNodes(ctx context.Context, talosconfig []byte, address 
 	defer k.Close()
 	nodes, err := k.Nodes(ctx)
 	for _, n := range nodes {
-		found := talos.ClusterNode{Hostname: n.Name}
+		hostname, _, _ := strings.Cut(n.Name, ".")
+		found := talos.ClusterNode{Hostname: hostname}
 		for _, ip := range n.InternalIPs {
 			if at, err := netip.ParseAddr(ip); err == nil {
 				found.Addresses = append(found.Addresses, at)

@@ -67,8 +67,9 @@ func (o *Operations) RunsAsNode(ctx context.Context, s fleet.Server) bool {
 // RunningNode is what a node says of itself.
 type RunningNode struct {
 	talos.Identity
-	Talos string // v1.14.1; "" if it did not answer
-	Role  fleet.Role
+	Talos          string // v1.14.1; "" if it did not answer
+	Role           fleet.Role
+	KubernetesName string // "" while Talos has chosen none
 }
 
 // AskNode asks whoever answers at a server's address with the certificates of a cluster.
@@ -85,6 +86,9 @@ func (o *Operations) AskNode(ctx context.Context, cluster *fleet.Cluster, s flee
 			return err
 		}
 		if n.Identity, err = node.Identity(ctx); err != nil {
+			return err
+		}
+		if n.KubernetesName, err = node.KubernetesName(ctx); err != nil {
 			return err
 		}
 		services, err := node.Services(ctx)

@@ -469,6 +469,10 @@ func (v *smallState) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.
 		info := hardware.NewSystemInformation(hardware.SystemInformationID)
 		info.TypedSpec().UUID, info.TypedSpec().SerialNumber = v.n.m.UUID, v.n.m.Serial
 		found = info
+	case strings.EqualFold(in.GetType(), k8s.NodenameType) && v.n.running != nil:
+		found = v.n.nodename()
+	case strings.EqualFold(in.GetType(), k8s.KubeletSpecType) && v.n.running != nil:
+		found = v.n.kubeletSpec()
 	case strings.EqualFold(in.GetType(), runtime.MachineStatusType):
 		found = v.n.stage()
 	case strings.EqualFold(in.GetType(), runtime.MetaKeyType) && back != nil:

@@ -171,7 +171,7 @@ func TestASaveThatWouldBreakServersNamesThem(t *testing.T) {
 	_, err = l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{KubernetesVersion: ptr("v1.20.0")})
 	refused(t, "a version that Talos does not run", err, fleet.Invalid, "1.20.0", itself)
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "trim", Text: "apiVersion: v1alpha1\nkind: TrimConfig\nname: all\nschedule: weekly\n"}, -1, patches.Save{Draft: true}))(t)
-	_, err = l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{{Name: "host", Text: "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: \"off\"\nhostname: x\n"}}}, patches.Save{})
+	_, err = l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{{Name: "host", Text: "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: \"off\"\nhostname: ${hostname}\n"}}}, patches.Save{})
 	must(t, err)
 	_, err = l.UpdateCluster(ctx, "test", c.ID, manage.ClusterChange{TalosVersion: ptr("v1.11.0"), KubernetesVersion: ptr("v1.33.0")})
 	refused(t, "a document that is too new for the version", err, fleet.Invalid, "this change of cluster prod would break all 9 servers", "")

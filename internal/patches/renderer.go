@@ -70,6 +70,18 @@ func (r *Renderer) MachineConfig(ctx context.Context, s fleet.Server) (Made, err
 	return made, err
 }
 
+// MachineConfigAnyName is MachineConfig that accepts a patch which renames the node. Earlier releases saved such patches, and a backup
+// must not fail on one.
+func (r *Renderer) MachineConfigAnyName(ctx context.Context, s fleet.Server) (Made, error) {
+	made, err := r.Compose(ctx, s)
+	if err != nil {
+		return made, err
+	}
+	made.Input.FixedName = false
+	made.YAML, err = r.render(ctx, made.Input)
+	return made, err
+}
+
 // Records are those of now, but for the servers.
 func (r *Renderer) Records(ctx context.Context) (*store.Records, error) {
 	now, _, err := r.now(ctx)
@@ -235,6 +247,8 @@ func (n *snapshot) compose(s fleet.Server) (made Made, err error) {
 	if err := n.fill(&made, s); err != nil {
 		return made, err
 	}
+
+	made.Input.FixedName = true // not in fill: a made-up server has no name to keep
 
 	// Upgrades use the schematic without our kernel argument: META and the argument are for the first boot only.
 	if made.Input.InstallImage == "" {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
@@ -13,7 +14,7 @@ import (
 
 // ClusterNode is a node that another one of its cluster knows of.
 type ClusterNode struct {
-	Hostname  string
+	Hostname  string // without its domain, as Identity has it
 	Addresses []netip.Addr
 }
 
@@ -25,7 +26,8 @@ func (n *Node) ClusterNodes(ctx context.Context) ([]ClusterNode, error) {
 	}
 	var all []ClusterNode
 	for m := range found.All() {
-		all = append(all, ClusterNode{m.TypedSpec().Hostname, slices.Clone(m.TypedSpec().Addresses)})
+		hostname, _, _ := strings.Cut(m.TypedSpec().Hostname, ".") // discovery has the FQDN (controllers/cluster/local_affiliate.go)
+		all = append(all, ClusterNode{hostname, slices.Clone(m.TypedSpec().Addresses)})
 	}
 	return all, nil
 }

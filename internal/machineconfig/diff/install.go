@@ -67,6 +67,9 @@ func namedAs(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
 	if is != name || was != "" && was != name || was != "" && inOneWay {
 		return docs, false
 	}
+	if registersFQDN(docs) && !registersFQDN(from) { // a name from DHCP may have a domain, and the node would be renamed
+		return docs, false
+	}
 
 	docs = slices.DeleteFunc(docs, func(d *yaml.Node) bool { return d == ourDoc })
 	if doc != nil {
@@ -82,6 +85,13 @@ func namedAs(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
 		}
 	}
 	return docs, true
+}
+
+// registersFQDN reports whether a config has the kubelet register under the hostname with its domain.
+func registersFQDN(docs []*yaml.Node) bool {
+	return slices.ContainsFunc(docs, func(d *yaml.Node) bool {
+		return valueOf(cmp.Or(schema.At(d, "registerWithFQDN"), schema.At(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
+	})
 }
 
 // hostname finds where a config names its node: in a field, or in a document.

@@ -141,13 +141,14 @@ func (s *Setting) continues(ours *yaml.Node) bool {
 // decided says what decides a setting instead of a patch; "" if a patch may say it.
 func (s *Setting) decided(c diff.Change, whole bool) string {
 	path := strings.TrimPrefix(s.kind+"."+c.Path, ".")
-	s.Recorded = under(path, records) || sameImage(c)
+	recorded := under(path, records) && !addsDomain(path, c)
+	s.Recorded = recorded || sameImage(c)
 	s.Accepts = strings.Contains(path, "acceptedCAs")
 	s.Trust = s.Accepts || under(path, secrets)
 	switch {
 	case s.Trust && !whole:
 		return "secrets and certificates stay out of patches"
-	case under(path, records):
+	case recorded:
 		return "no patch, but the record of the cluster or server decides this"
 	case sameImage(c):
 		return "the versions in the record of the cluster decide this"

@@ -23,6 +23,17 @@ var records = []string{
 	"machine.install.disk", "machine.install.diskSelector", "machine.install.wipe", "UnattendedInstallConfig",
 }
 
+// addsDomain reports whether a change gives the hostname a domain. The records have the name only, so a patch has to keep the domain.
+func addsDomain(path string, c diff.Change) bool {
+	if path != "machine.network.hostname" && path != "HostnameConfig.hostname" {
+		return false
+	}
+	ours, _ := c.Old.(string) // "" where ours is in the other of the two places
+	theirs, _ := c.New.(string)
+	name, _, hasDomain := strings.Cut(theirs, ".")
+	return hasDomain && (ours == "" || ours == name)
+}
+
 // under says whether a path is one of these, or below one.
 func under(path string, all []string) bool {
 	path = strings.TrimSuffix(path, ".")
@@ -46,7 +57,7 @@ var (
 	ofCluster = []string{"cluster.clusterName", "KubeClusterConfig", "cluster.network", "cluster.discovery", "machine.network.kubespan", "KubeNetworkConfig", "DiscoveryServiceConfig", "KubeSpanConfig"}
 	ofNode    = []string{
 		"machine.network.interfaces", "machine.disks", "LinkConfig", "LinkAliasConfig", "VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "DHCPv4Config",
-		"DHCPv6Config", "EthernetConfig", "WireguardConfig",
+		"DHCPv6Config", "EthernetConfig", "WireguardConfig", "machine.network.hostname", "HostnameConfig",
 	}
 )
 

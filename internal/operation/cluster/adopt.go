@@ -91,7 +91,17 @@ func isAs(s fleet.Server, n operation.RunningNode) error {
 		return fleet.Errorf(fleet.Refused, "server %s runs as node %s and is assigned to be %s", s.Name, n.Hostname, s.Hostname()).
 			WithHint("%s", fleet.Do("server assign", s.Name, "--hostname", n.Hostname))
 	}
-	return nil
+	return checkOneName(n.Hostname, n.KubernetesName)
+}
+
+// checkOneName refuses a node that Kubernetes knows by another name than its hostname: the records have one name for both.
+func checkOneName(hostname, inKubernetes string) error {
+	if inKubernetes == "" || inKubernetes == hostname {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "node %s is called %s in Kubernetes: the manager would not find it there, and could not move its pods", hostname, inKubernetes).
+		WithHint("drain the node, and take registerWithFQDN and the kubelet's hostname-override out of its machine config; write its hostname in lower case. "+
+			"If it joins under a new name then, delete the old one: %s", fleet.Shell("kubectl delete node %s", inKubernetes))
 }
 
 // adoptEtcd notes that a cluster runs when its control plane has an etcd with data: it is never bootstrapped then.

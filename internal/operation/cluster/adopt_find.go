@@ -77,7 +77,7 @@ func (f *finder) askOthers(ctx context.Context, nodes []talos.ClusterNode, found
 	}
 	for _, other := range f.readAll(ctx, others) {
 		for i, n := range nodes {
-			if other.err == nil && silent(found[i]) && n.Hostname != "" && n.Hostname == other.Hostname {
+			if !silent(other) && silent(found[i]) && n.Hostname != "" && n.Hostname == other.Hostname {
 				other.Addresses = append(other.Addresses, n.Addresses...)
 				found[i] = other
 			}
@@ -88,9 +88,10 @@ func (f *finder) askOthers(ctx context.Context, nodes []talos.ClusterNode, found
 // readNode is what a node says of itself, or why it says nothing.
 type readNode struct {
 	manage.FoundNode
-	facts fleet.Facts
-	etcd  bool // it has data of etcd
-	err   error
+	facts          fleet.Facts
+	etcd           bool // it has data of etcd
+	kubernetesName string
+	err            error
 }
 
 func (f *finder) readAll(ctx context.Context, nodes []talos.ClusterNode) []readNode {
@@ -121,7 +122,9 @@ func (f *finder) read(ctx context.Context, n talos.ClusterNode) (r readNode) {
 				continue
 			}
 			r.Addresses = append(r.Addresses, n.Addresses...)
-			r.Server, r.err = f.server(r, address)
+			if r.Server, r.err = f.server(r, address); r.err == nil {
+				r.err = checkOneName(r.Hostname, r.kubernetesName)
+			}
 			return r
 		}
 		if talos.Foreign(r.err) {
@@ -181,6 +184,9 @@ func (r *readNode) from(ctx context.Context, node *talos.Node) error {
 		return err
 	}
 	r.Talos, r.UUID, r.Hostname, r.Server.Architecture = version.Tag, is.UUID, is.Hostname, fleet.Architecture(version.Arch)
+	if r.kubernetesName, err = node.KubernetesName(ctx); err != nil {
+		return err
+	}
 	running, boots, err := node.MachineConfigs(ctx)
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 // disk once its pods have left, and then the node is rebooted as by Reboot. A node that needs none passes these steps without a stop.
 func (o *Operations) applyWork() operation.Work {
 	return operation.Work{
-		Verb: verb.Apply, May: o.mayApply, Ask: o.askApply, Retry: o.applyAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Verb: verb.Apply, May: o.mayApplyToNode, Ask: o.askApply, Retry: o.applyAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ApplyOptions
 			err := run.Input(&options)
@@ -67,6 +67,14 @@ type applied struct {
 func appliedIn(run *workflow.Run) (a applied, err error) {
 	_, err = run.Get(applyKey, &a)
 	return a, err
+}
+
+// mayApplyToNode is mayApply that also refuses a node that somebody has renamed: its name would change back, and its pods stop with that.
+func (o *Operations) mayApplyToNode(ctx context.Context, in operation.Order) error {
+	if err := o.mayApply(ctx, in); err != nil {
+		return err
+	}
+	return o.checkNameIfUp(ctx, in)
 }
 
 // ifReboots is a step that only a node which reboots has to go.
@@ -127,6 +135,10 @@ func (o *Operations) give(ctx context.Context, run *workflow.Run) error {
 		return nil
 	case l.reboots && !a.Reboots:
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", in.Server.Name).WithHint("%s", operation.Again(run))
+	}
+
+	if err := o.checkName(ctx, in); err != nil {
+		return o.notNow(in, err)
 	}
 
 	a.Given, a.When, a.Services, a.Later = o.Now(), l.when(), l.Verdict.Services, l.inert()

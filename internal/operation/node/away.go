@@ -158,6 +158,9 @@ func (o *Operations) endBoot(ctx context.Context, run *workflow.Run, in operatio
 		if err := o.awaitWritten(ctx, in.Server, boot); err != nil {
 			return err
 		}
+		if err := o.checkName(ctx, in); err != nil { // somebody may have renamed it since its pods moved
+			return err
+		}
 	}
 
 	was := a

@@ -284,6 +284,9 @@ func listed(all []kube.Guest, say func(kube.Guest) string) string {
 
 // guests are the pods that would have to leave a node, as Kubernetes has them now.
 func (o *Operations) guests(ctx context.Context, in operation.Order) (all []kube.Guest, err error) {
+	if err := o.checkNameIfUp(ctx, in); err != nil {
+		return nil, err
+	}
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
 	if err == nil {
 		defer k.Close()
@@ -315,6 +318,9 @@ func (o *Operations) foretell(ctx context.Context, in operation.Order) (string, 
 
 // foretellAll is foretell for the nodes of a roll-out that are away for a while.
 func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []planned) error {
+	if err := o.checkNames(ctx, due); err != nil {
+		return err
+	}
 	var all *kube.Census
 	for i := range due {
 		p := &due[i]

@@ -55,6 +55,9 @@ func (k *kubernetes) nodeName() string {
 	if !k.node.configured() {
 		return ""
 	}
+	if cfg := k.node.config(); cfg != nil && cfg.K8sNodeConfig() != nil && cfg.K8sNodeConfig().RegisterWithFQDN() {
+		return strings.ToLower(k.node.fqdn())
+	}
 	return strings.ToLower(k.node.hostname())
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -220,8 +221,14 @@ func (n *node) machineType() configmachine.Type {
 
 func (n *node) controlPlane() bool { return n.machineType().IsControlPlane() }
 
-// hostname as Talos chooses it: the config's, else the platform's, else one made from the machine's identity.
+// hostname is the first part of the FQDN.
 func (n *node) hostname() string {
+	name, _, _ := strings.Cut(n.fqdn(), ".")
+	return name
+}
+
+// fqdn as Talos chooses it: the config's, else the platform's, else one made from the machine's identity.
+func (n *node) fqdn() string {
 	cfg := n.config()
 	if cfg != nil {
 		if h := cfg.NetworkHostnameConfig(); h != nil && h.Hostname() != "" {

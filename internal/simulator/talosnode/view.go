@@ -84,6 +84,7 @@ func (n *node) view() resources.View {
 		v.BootedEntry = n.info.Entry
 	}
 	v.Hostname, v.Type, v.NodeID, v.UUID = n.hostname(), n.machineType(), n.nodeID(), n.uuid()
+	_, v.Domainname, _ = strings.Cut(n.fqdn(), ".")
 	v.Stage, v.Ready = stages[st.stage], len(st.unmet) == 0
 
 	for _, u := range st.unmet {
@@ -149,7 +150,7 @@ func (n *node) configuredView(v *resources.View) {
 // member is the node as other nodes know it.
 func (n *node) member() resources.Member {
 	m := resources.Member{
-		NodeID: n.nodeID(), Hostname: n.hostname(), Nodename: n.kube.nodeName(), Type: n.machineType(),
+		NodeID: n.nodeID(), Hostname: n.fqdn(), Nodename: n.kube.nodeName(), Type: n.machineType(),
 		OperatingSystem: "Talos (" + n.info.Version + ")", Addresses: n.addresses(),
 	}
 	if m.Type.IsControlPlane() {

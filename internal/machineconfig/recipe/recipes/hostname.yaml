@@ -2,12 +2,12 @@ name: hostname
 title: Hostname
 group: system
 description: |
-  Sets the name of a node. Talos Manager does this by itself with the server's name; use the recipe to give nodes
-  another name, for example one with a domain.
+  Sets the hostname of a node. Talos Manager does this by itself with the server's name; use the recipe to add a
+  domain, as in ${hostname}.example.com.
 traps:
   - From Talos 1.12 the name is a document and needs auto off with it; machine.network.hostname is refused there.
-  - The Kubernetes node is registered under this name. Changing it on a running node makes a second node; delete the
-    old one. With the cloud controller manager for Robot it must be the server's name at the provider.
+  - The part before the first dot is the name of the Kubernetes node, and the manager refuses another one than it
+    knows. To choose that name, assign the server with a hostname before you install it.
 parameters:
   - name: hostname
     type: string
