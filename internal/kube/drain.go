@@ -131,6 +131,10 @@ func (c *Cluster) evict(ctx context.Context, g Guest, dry bool) (kept string, er
 		return budgetSays(err), nil
 	case errors.As(err, &status) && strings.Contains(status.Status().Message, "more than one PodDisruptionBudget"):
 		return twoBudgets, nil
+	case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause): // the pod is about to be deleted with it
+		return "its namespace is being deleted", nil
+	case dry && warmingUp(err): // what was foreseen stands
+		return "", nil
 	}
 	return "", c.explain(ctx, err, "evict pod %s", g)
 }

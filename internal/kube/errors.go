@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -32,6 +33,9 @@ var kinds = map[metav1.StatusReason]fleet.Kind{
 // got there, is unavailable: it may be tried again.
 func (c *Cluster) explain(ctx context.Context, err error, format string, args ...any) error {
 	doing := fmt.Sprintf(format, args...)
+	if warmingUp(err) {
+		return fleet.Errorf(fleet.Unavailable, "%s: %w", doing, err).WithHint("the API server has just started: try again in a moment")
+	}
 	if status := apierrors.APIStatus(nil); errors.As(err, &status) {
 		kind, known := kinds[status.Status().Reason]
 		if !known {
@@ -55,6 +59,12 @@ func (c *Cluster) explain(ctx context.Context, err error, format string, args ..
 		return fleet.Errorf(fleet.Unavailable, "%s: no answer from the Kubernetes API at %s: %w", doing, c.host, cause)
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s: Kubernetes API at %s: %w", doing, c.host, err)
+}
+
+// warmingUp reports whether an API server refuses a write because it has just started. Its admission plugins answer 403 until their
+// caches are filled (apiserver, plugin/namespace/lifecycle).
+func warmingUp(err error) bool {
+	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "not yet ready to handle request")
 }
 
 func readVersion(data []byte) (string, error) {

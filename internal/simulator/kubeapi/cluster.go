@@ -3,6 +3,7 @@ package kubeapi
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -13,6 +14,8 @@ import (
 
 // cluster is one Kubernetes: its state, who serves it, which kubelets are alive.
 type cluster struct {
+	warmingUp atomic.Bool // see SetWarmingUp
+
 	*store
 	name  string
 	world *world.World

@@ -65,6 +65,9 @@ func (s *server) api(w http.ResponseWriter, r *http.Request, who identity) {
 		err = s.awaitQuorum(q)
 	}
 	if err == nil {
+		err = s.admit(q)
+	}
+	if err == nil {
 		err = s.serve(w, q)
 	}
 	if err != nil {
