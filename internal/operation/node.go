@@ -103,6 +103,9 @@ func (o *Operations) itsOwnWords(ctx context.Context, s fleet.Server) string {
 	if look.Problem != "" {
 		return "; Talos on it does not answer"
 	}
+	if failure := o.KubeletFailure(ctx, s); failure != "" { // all else follows from it
+		return failure
+	}
 	if all := append(look.Ailing, look.Says...); len(all) > 0 {
 		return "; it says: " + strings.Join(all, "; ")
 	}

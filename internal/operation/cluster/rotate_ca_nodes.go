@@ -286,6 +286,7 @@ func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fle
 	for _, s := range nodes {
 		silent = append(silent, s.Name)
 	}
-	return o.await(run, "the kubelets of "+fleet.Some(silent, 5)+" to log in again", rotatePatience).
+	what := "the kubelets of " + fleet.Some(silent, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // one is asked: there may be hundreds
+	return o.await(run, what, rotatePatience).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: silent}).WithHint("look at them: %s. Then: %s", fleet.Do("cluster health", c.Name), operation.Again(run))
 }

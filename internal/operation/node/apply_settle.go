@@ -110,7 +110,8 @@ func (o *Operations) waitHeard(ctx context.Context, run *workflow.Run, in operat
 	if last.After(a.Heard) {
 		return nil
 	}
-	return workflow.Wait("the kubelet of "+in.Server.Name+" to tell Kubernetes of itself", o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
+	what := "the kubelet of " + in.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailure(ctx, in.Server)
+	return workflow.Wait(what, o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{in.Server.Name}}).
 		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Do("node logs", in.Server.Name, "kubelet"), operation.Again(run))
 }

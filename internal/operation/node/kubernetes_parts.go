@@ -79,6 +79,7 @@ func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operat
 		run.Log(ctx, "%s runs the new %s", in.Server.Name, strings.Join(a.Parts, ", "))
 		return nil
 	}
+	why += o.KubeletFailure(ctx, in.Server)
 	return workflow.Wait(in.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(serviceLook)).Within(o.Paced(partsGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{in.Server.Name}}).
 		WithHint("look at what runs there: %s. When it is well: %s", fleet.Shell("talosctl -n %s containers -k", in.Server.Address()), operation.Again(run))

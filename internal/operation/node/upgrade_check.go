@@ -100,6 +100,7 @@ func (o *Operations) waitKept(ctx context.Context, run *workflow.Run) error {
 	if !b.OnTrial {
 		return nil
 	}
-	return workflow.Wait("Talos on "+in.Server.Name+" to find itself ready, and to keep its new version", o.Paced(bootLook)).Within(o.Paced(keptGiveUp)).
+	what := "Talos on " + in.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailure(ctx, in.Server)
+	return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(keptGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Do("cluster health", in.Cluster.Name))
 }

@@ -107,7 +107,7 @@ func (k *kubernetes) kubelet(ctx context.Context) {
 		}
 		k.register(ctx, key)
 		if k.node.machine.Faulty().KubeletDies {
-			<-ctx.Done()
+			k.node.services.crashLoop(ctx, "kubelet", `"command failed" err="failed to parse kubelet flag"`)
 		}
 		if ctx.Err() != nil {
 			return

@@ -1,0 +1,27 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// KubeletFailure says why the kubelet of a server does not start, as a clause to append to what a step waits for. It is "" if the
+// kubelet has not failed, or Talos does not answer.
+func (o *Operations) KubeletFailure(ctx context.Context, s fleet.Server) string {
+	node, err := o.OwnNode(ctx, s)
+	if err != nil {
+		return ""
+	}
+	defer node.Close()
+	why := ""
+	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+		why, err = node.ServiceError(ctx, "kubelet")
+		return err
+	})
+	if err != nil || why == "" {
+		return ""
+	}
+	return "; the kubelet of " + s.Name + " fails: " + why
+}
