@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
@@ -89,23 +90,49 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
 	})
 }
 
-// waitOff waits until Talos is silent, and the provider does not say that the server is on.
+// waitOff waits until Talos is silent, and the provider says that the server is off. Where none can tell, time has to pass.
 func (o *Operations) waitOff(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.Server(ctx, run)
 	if err != nil {
 		return err
 	}
-	what := "Talos on " + s.Name + " to stop what runs on it"
-	if _, silent := o.BootID(ctx, s); silent != nil {
-		if power, err := o.powerOf(ctx, s); err == nil && power != fleet.PowerOn {
-			run.Log(ctx, "%s is off", s.Name)
-			return nil
-		}
-		what = "server " + s.Name + " to be off"
+	wait := func(what string) error {
+		return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
+			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("look at the server's screen")
 	}
-	return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("look at the server's screen")
+	if _, silent := o.BootID(ctx, s); silent == nil {
+		return wait("Talos on " + s.Name + " to stop what runs on it")
+	}
+	power, err := o.powerOf(ctx, s)
+	if err != nil || power == fleet.PowerOn {
+		return wait("server " + s.Name + " to be off")
+	}
+	if power != fleet.PowerUnknown {
+		run.Log(ctx, "%s is off", s.Name)
+		return nil
+	}
+
+	var silentSince time.Time
+	known, err := run.Get(silentKey, &silentSince)
+	if err == nil && (!known || silentSince.Before(run.StepStarted())) {
+		silentSince = o.Now()
+		err = run.Set(ctx, silentKey, silentSince)
+	}
+	if err != nil {
+		return err
+	}
+	if o.Now().Sub(silentSince) < o.Paced(unmountTime) {
+		return wait("Talos on " + s.Name + " to unmount its disks")
+	}
+	run.Log(ctx, "%s has not answered for %s, and is taken to be off: nothing reports its power", s.Name, fleet.InWords(unmountTime))
+	return nil
 }
+
+const (
+	silentKey = "silent since"
+	// unmountTime is how long Talos may run on after its API has stopped. Nine seconds were seen on a real node.
+	unmountTime = 30 * time.Second
+)
 
 // uncordonLater has the node take pods when it is on again. While Kubernetes still believes that it is there, it would get some now.
 // Without an API, package reconcile does it.

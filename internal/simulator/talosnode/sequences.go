@@ -85,8 +85,14 @@ func (n *node) shutdown(force bool) []phase {
 	}
 	list = append(list, one("cleanup", "stopAllPods", n.stopAllPods), one("dbus", "stopDBus", instant))
 	list = append(list, n.stopList(false)...)
-	return append(list, one("shutdown", "shutdown", n.end(powersOff)))
+	return append(list, one("shutdown", "shutdown", func(ctx context.Context) error {
+		n.sleep(ctx, lastUnmountTime)
+		return n.end(powersOff)(ctx)
+	}))
 }
+
+// lastUnmountTime passes between the end of the API and the end of the power: machined unmounts and syncs what is left.
+const lastUnmountTime = 9 * time.Second
 
 // legacyUpgrade is MachineService.Upgrade: drain, install, reboot. Before Talos 1.8, EPHEMERAL goes unless it is told to stay.
 func (n *node) legacyUpgrade(in *machine.UpgradeRequest) []phase {
