@@ -89,6 +89,9 @@ context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.variable
 			if err != nil {
 				return err
 			}
+			if h.opens == "kubernetes" {
+				p.warnOfEndpoint(ctx, c, args[0])
+			}
 			if file == "" {
 				_, err = p.out.Write(text)
 				return err
@@ -116,6 +119,20 @@ context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.variable
 	cmd.Flags().BoolVar(&force, "force", false, "replace the file; with --merge: only another cluster of the same name in it")
 	must(cmd.MarkFlagFilename("file"))
 	return cmd
+}
+
+// warnOfEndpoint says that a kubeconfig leads to an endpoint which did not answer at the manager's last look.
+func (p *program) warnOfEndpoint(ctx context.Context, c *client.Client, ref string) {
+	cluster, err := c.Cluster(ctx, ref)
+	if err != nil || cluster.Vitals == nil { // the file is handed out all the same
+		return
+	}
+	for _, v := range []*client.Vital{cluster.Vitals.API, cluster.Vitals.Endpoint} {
+		if v != nil && !v.OK {
+			p.done("warning: this kubeconfig leads to %s, which does not answer the manager. See why: %s", cluster.Endpoint, fleet.Do("cluster health", cluster.Name))
+			return
+		}
+	}
 }
 
 // get fetches the file of an administrator, or makes one with chosen rights.

@@ -35,7 +35,8 @@ func describeMirror(t *table, s client.MirrorStatus) {
 	}
 	t.field("registries", strings.Join(names, ", "))
 	t.field("on disk", fmt.Sprintf("%s of %s", size(s.Bytes), size(s.MaxBytes)))
-	t.field("given to nodes", fmt.Sprintf("%s, of which %s came from registries", size(s.Given), size(s.Fetched)))
+	t.field("given to nodes", size(s.Given))
+	t.field("from registries", size(s.Fetched)) // may be more: a layer is fetched whole, whatever a node takes of it
 	for i, image := range s.Images {
 		if i == 0 {
 			fmt.Fprintln(t.w)

@@ -80,6 +80,9 @@ func (p *program) describedCommand(v verb.Verb) *cobra.Command {
 	})
 
 	optionFlags(cmd, v)
+	if cmd.Flags().Lookup("yes") == nil { // scripts pass it to every operation
+		cmd.Flags().BoolP("yes", "y", false, "has no effect: this command does not ask")
+	}
 	for _, o := range v.Told() {
 		if o.Server {
 			p.completeFlag(cmd, o.Flag(), serverNames)

@@ -134,7 +134,11 @@ func describeServer(t *table, s client.Server) {
 	t.field("vSwitch", name(s.VSwitch))
 	t.field("locked", yes(s.Locked))
 	t.field("cancelled", yes(s.Cancelled))
-	t.field("seen", t.ago(s.SeenAt))
+	if s.Provider == string(fleet.Manual) { // no listing has it
+		t.field("added", t.ago(s.CreatedAt))
+	} else {
+		t.field("seen", t.ago(s.SeenAt))
+	}
 	t.field("missing since", t.ago(s.MissingSince))
 
 	if a := s.Assignment; a != nil {

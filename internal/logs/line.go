@@ -11,6 +11,7 @@ package logs
 
 import (
 	"bytes"
+	"regexp"
 	"time"
 )
 
@@ -73,9 +74,15 @@ func (r record) line(node string) Line {
 	if l.Fields == "{}" {
 		l.Fields = ""
 	}
+	if bytes.IndexByte(text, '\x1b') >= 0 {
+		text = colours.ReplaceAll(text, nil)
+	}
 	l.Text = string(bytes.ReplaceAll(text, []byte{lineBreak}, []byte{'\n'}))
 	return l
 }
+
+// colours are the escape sequences with which Talos' controllers colour their levels.
+var colours = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
 func word(text []byte) string {
 	if string(text) == noWord {

@@ -58,11 +58,11 @@ func (d mirrorData) warning() page.Notice {
 	return page.Notice{Tone: page.Attention, Text: "No images are given to " + who + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
 }
 
-// saved says what nodes got, and what of it had to come from far away.
+// saved says what nodes got, and what had to come from far away.
 func (d mirrorData) saved() string {
 	text := page.DiskSize(d.Bytes) + " of " + page.DiskSize(d.MaxBytes) + " on disk"
 	if d.Given > 0 {
-		text += ". Nodes got " + page.DiskSize(d.Given) + ", of which " + page.DiskSize(d.Fetched) + " came from registries"
+		text += ". Nodes got " + page.DiskSize(d.Given) + "; " + page.DiskSize(d.Fetched) + " came from registries"
 	}
 	return text + "."
 }
