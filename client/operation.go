@@ -40,6 +40,7 @@ type Operation struct {
 	Error      string    `json:"error,omitempty" doc:"when failed, or of the attempt that is being retried"`
 	Hint       string    `json:"hint,omitempty" doc:"what to do about the error"`
 	Cause      *Cause    `json:"cause,omitempty" doc:"of the error, as data; absent if an earlier release stopped there"`
+	Outcome    string    `json:"outcome,omitempty" doc:"when it succeeded only in part, as a drain that left pods on the node"`
 	Progress   *Progress `json:"progress,omitempty" doc:"of the step it stands at"`
 	Nodes      []Rolled  `json:"nodes,omitempty" doc:"of a roll-out, in their order; not in lists"`
 	Skippable  string    `json:"skippable,omitempty" doc:"what is not done if the step it stands at is skipped, while that can be asked for; not in lists"`

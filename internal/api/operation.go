@@ -166,6 +166,9 @@ func operationOf(o fleet.Operation, n names) client.Operation {
 	if o.State == fleet.Waiting {
 		out.WaitUntil = o.WaitUntil
 	}
+	if o.State == fleet.Succeeded {
+		out.Outcome = o.Outcome
+	}
 	if o.Done > 0 || o.Total > 0 {
 		out.Progress = &client.Progress{Done: o.Done, Total: o.Total, Unit: o.Unit}
 	}

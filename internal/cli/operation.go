@@ -74,6 +74,8 @@ func detail(o client.Operation) string {
 		return first(o.WaitingFor, o.Error)
 	case client.Failed:
 		return o.Error
+	case client.Succeeded:
+		return o.Outcome
 	}
 	if o.State == client.Running {
 		return percent(o)
@@ -141,6 +143,7 @@ func describeOperation(t *table, o client.Operation, others int) {
 	if o.Cause != nil && o.State == client.Failed {
 		t.field("stopped because", o.Cause.Title)
 	}
+	t.field("outcome", o.Outcome)
 	t.block("error", fold(o.Error, wide-2))
 	t.block("hint", fold(o.Hint, wide-2))
 

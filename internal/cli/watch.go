@@ -159,7 +159,11 @@ func (s *screen) change(id, subject string, o client.Operation) {
 		s.line(at, subject, "asks: "+o.Question)
 		s.line(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
 	case o.Final() && was.State != o.State:
-		s.line(at, subject, o.State+" after "+short(o.FinishedAt.Sub(o.CreatedAt)))
+		text := o.State + " after " + short(o.FinishedAt.Sub(o.CreatedAt))
+		if o.Outcome != "" {
+			text += ": " + o.Outcome
+		}
+		s.line(at, subject, text)
 	}
 }
 

@@ -81,6 +81,14 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	return byState(s, op)
 }
 
+// Cordoned is the condition of a server whose node takes no new pods since a moment. Only one that is Ready changes: all else matters more.
+func (c Condition) Cordoned(since time.Time) Condition {
+	if c.Code != Ready {
+		return c
+	}
+	return Condition{Attention, Ready, "Ready, cordoned", cmp.Or(c.Why, "It takes no new pods"), since}
+}
+
 // byState is how a server does that no operation has, or stopped at.
 func byState(s fleet.Server, op fleet.Operation) Condition {
 	cancelled := ""

@@ -22,6 +22,9 @@ func OfOperation(op fleet.Operation) Condition {
 	case fleet.Asking:
 		return Condition{Level: Attention, Word: "Asks", Why: op.Question.Title, Since: op.UpdatedAt}
 	case fleet.Succeeded:
+		if op.Outcome != "" {
+			return Condition{Level: Attention, Word: op.Outcome, Why: WithoutSteps(op), Since: op.FinishedAt}
+		}
 		return Condition{Level: OK, Word: "Done", Why: WithoutSteps(op), Since: op.FinishedAt}
 	case fleet.Cancelled:
 		return Condition{Level: Attention, Word: "Cancelled", Why: "at “" + op.Step + "”", Since: op.FinishedAt}

@@ -40,7 +40,8 @@ type Operation struct {
 	Answer     string    // of the last question
 	Error      string    // while Failed, or of the attempt that is being retried
 	Hint       string
-	Cause      Cause // of Error, as data; empty if a release before it stopped there
+	Cause      Cause  // of Error, as data; empty if a release before it stopped there
+	Outcome    string // of one that succeeded only in part: "Drained, 2 pods stayed"
 
 	Done, Total int64  // progress of the step it stands at, 0 of 0 if it has none
 	Unit        string // "bytes"

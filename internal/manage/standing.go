@@ -16,17 +16,21 @@ type Standing struct {
 	servers  map[string]*fleet.Operation
 	clusters map[string][]fleet.Operation
 	troubles map[string][]fleet.Trouble
+	cordons  map[string]time.Time // since when, by server
 }
 
 // StandingOf reads them. There are few: of a server that is well there is none.
 func StandingOf(ctx context.Context, s *store.Store) (Standing, error) {
-	out := Standing{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Trouble{}}
+	out := Standing{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Trouble{}, map[string]time.Time{}}
 	troubles, err := s.Troubles(ctx, "", time.Time{})
 	if err != nil {
 		return out, err
 	}
 	for _, t := range troubles {
 		out.troubles[t.ClusterID] = append(out.troubles[t.ClusterID], t)
+		if t.Check == fleet.TroubleCordon {
+			out.cordons[t.ServerID] = t.Since
+		}
 	}
 	all, err := s.Operations(ctx, store.OperationFilter{Latest: true, Standing: true})
 	for i, op := range all {
@@ -50,7 +54,17 @@ func (s Standing) Busy(serverID string) bool {
 
 // Server says how a server does.
 func (s Standing) Server(v fleet.Server) condition.Condition {
-	return condition.OfServer(v, s.servers[v.ID])
+	is := condition.OfServer(v, s.servers[v.ID])
+	if since, cordoned := s.cordons[v.ID]; cordoned {
+		return is.Cordoned(since)
+	}
+	return is
+}
+
+// Cordoned says whether the node of a server is known to take no new pods.
+func (s Standing) Cordoned(serverID string) bool {
+	_, cordoned := s.cordons[serverID]
+	return cordoned
 }
 
 // Cluster says how a cluster does whose servers are nodes.

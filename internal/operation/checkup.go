@@ -69,10 +69,7 @@ func (l ClusterLook) Cautions() (all []fleet.Trouble) {
 		if !n.Cordoned || n.HeldBy != "" {
 			continue
 		}
-		all = append(all, fleet.Trouble{
-			ServerID: n.Server, Node: n.Name, Check: fleet.TroubleCordon, Why: "it takes no new pods: somebody has cordoned it",
-			Hint: fleet.Advise("if that is over: %s", l.uncordon(n)),
-		})
+		all = append(all, CordonTrouble(n.Server, n.Name, l.uncordon(n)))
 	}
 	return all
 }

@@ -112,6 +112,9 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 
 	var over []string
 	for _, t := range open {
+		if t.Check == fleet.TroubleCordon && t.Since.After(begun) { // a drain has noted it since the look began
+			continue
+		}
 		if !slices.ContainsFunc(found, t.Same) && (look.Tells(t) || t.Stage == fleet.Expected) {
 			over = append(over, t.ID)
 		}

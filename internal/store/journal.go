@@ -275,6 +275,7 @@ func (s *Store) update(ctx context.Context, t *tx, id string, revision int64, c 
 			done        = COALESCE($11, done),
 			total       = COALESCE($12, total),
 			unit        = COALESCE($13, unit),
+			outcome     = COALESCE($21, outcome),
 			finished_at = COALESCE($14, finished_at),
 			holder      = CASE WHEN $15 = 1 THEN '' ELSE holder END,
 			lease_until = CASE WHEN $15 = 1 THEN 0 ELSE COALESCE($20, lease_until) END,
@@ -283,7 +284,8 @@ func (s *Store) update(ctx context.Context, t *tx, id string, revision int64, c 
 		WHERE id = $1 AND revision = $2
 		RETURNING log_seq`,
 		id, revision, string(c.State), c.Step, textRef(c.WaitingFor), microsRef(c.WaitUntil), question, textRef(c.Answer),
-		textRef(c.Error), textRef(c.Hint), c.Done, c.Total, c.Unit, microsRef(c.Finished), number(c.Release), len(c.Log), micros(s.now()), facts, causeRef(&c), microsRef(c.Lease)).
+		textRef(c.Error), textRef(c.Hint), c.Done, c.Total, c.Unit, microsRef(c.Finished), number(c.Release), len(c.Log), micros(s.now()), facts, causeRef(&c), microsRef(c.Lease),
+		textRef(c.Outcome)).
 		Scan(&seq)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, false, nil

@@ -9,7 +9,7 @@ import (
 )
 
 const operationColumns = `id, kind, server_id, cluster_id, parent_id, actor, state, step, waiting_for, wait_until,
-	question, asked, answer, error, hint, cause, done, total, unit, created_at, updated_at, finished_at`
+	question, asked, answer, error, hint, cause, done, total, unit, outcome, created_at, updated_at, finished_at`
 
 func operationFields(o *fleet.Operation) []any {
 	return []any{
@@ -19,7 +19,7 @@ func operationFields(o *fleet.Operation) []any {
 		asked{&o.Question},
 		&o.Answer, &o.Error, &o.Hint,
 		cause{o},
-		&o.Done, &o.Total, &o.Unit,
+		&o.Done, &o.Total, &o.Unit, &o.Outcome,
 		moment{&o.CreatedAt},
 		moment{&o.UpdatedAt},
 		moment{&o.FinishedAt},

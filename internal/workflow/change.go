@@ -25,6 +25,7 @@ func (c Change) ApplyTo(op *fleet.Operation) {
 	set(&op.Done, c.Done)
 	set(&op.Total, c.Total)
 	set(&op.Unit, c.Unit)
+	set(&op.Outcome, c.Outcome)
 	set(&op.FinishedAt, c.Finished)
 	if len(c.Steps) > 0 {
 		op.Steps = slices.Clone(op.Steps) // others may read the old list
@@ -68,6 +69,7 @@ func (c Change) then(d Change) Change {
 	later(&out.Done, d.Done)
 	later(&out.Total, d.Total)
 	later(&out.Unit, d.Unit)
+	later(&out.Outcome, d.Outcome)
 	later(&out.Finished, d.Finished)
 	later(&out.Lease, d.Lease)
 	out.Release = c.Release || d.Release
@@ -95,5 +97,5 @@ func later[T any](field **T, v *T) {
 func (c Change) empty() bool {
 	return c.State == "" && len(c.Log) == 0 && len(c.Steps) == 0 && len(c.Values) == 0 && !c.Release &&
 		c.Step == nil && c.WaitingFor == nil && c.WaitUntil == nil && c.Question == nil && c.Answer == nil &&
-		c.Error == nil && c.Hint == nil && c.Done == nil && c.Total == nil && c.Unit == nil && c.Finished == nil && c.Lease == nil
+		c.Error == nil && c.Hint == nil && c.Done == nil && c.Total == nil && c.Unit == nil && c.Outcome == nil && c.Finished == nil && c.Lease == nil
 }

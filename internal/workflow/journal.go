@@ -69,6 +69,7 @@ type Change struct {
 	Done       *int64
 	Total      *int64
 	Unit       *string
+	Outcome    *string
 	Steps      []fleet.OperationStep // upserted by name, in the order first seen
 	Log        []fleet.LogLine       // appended; Seq is given by the journal
 	Values     map[string][]byte     // upserted; a nil value deletes

@@ -151,6 +151,15 @@ func (r *Run) Progress(_ context.Context, done, total int64, unit string) {
 	r.staged = r.staged.then(c)
 }
 
+// SetOutcome says in a few words that the operation succeeds only in part: people see them in place of "Done". "" takes them back.
+func (r *Run) SetOutcome(text string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := Change{Outcome: &text}
+	c.ApplyTo(&r.op)
+	r.staged = r.staged.then(c)
+}
+
 // Attempt counts from 1 how often the step was tried in a row; it starts again after a Wait and a person's Retry.
 func (r *Run) Attempt() int {
 	r.mu.Lock()

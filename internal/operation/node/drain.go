@@ -32,9 +32,12 @@ func mayEmpty(_ context.Context, in operation.Order) error {
 
 func (o *Operations) askDrain(ctx context.Context, in operation.Order) (fleet.Question, error) {
 	q := fleet.Question{Title: fmt.Sprintf("Drain node %s?", in.Server.Hostname()), Answers: []string{in.Server.Name}}
-	text, err := o.foretell(ctx, in)
-	q.Text = q.Title + " " + text
-	return q, err
+	guests, err := o.guests(ctx, in)
+	if err != nil {
+		return q, err
+	}
+	q.Text = q.Title + " " + partings(guests, "These stay on it")
+	return q, nil
 }
 
 // leaveCordoned makes our cordon one that only a person ends.
@@ -55,7 +58,26 @@ func (o *Operations) leaveCordoned(ctx context.Context, run *workflow.Run) error
 		if err := k.Cordon(ctx, in.Server.Hostname()); err != nil {
 			return err
 		}
+		stayed, err := k.Guests(ctx, in.Server.Hostname(), false)
+		if err != nil {
+			return err
+		}
+		reportStayed(ctx, run, stayed)
 		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", in.Server.Hostname(), fleet.Do("server uncordon", in.Server.Name))
-		return nil
+		return o.noteCordon(ctx, in, true)
 	})
+}
+
+// reportStayed has a drain end with the number of pods that are still on the node.
+func reportStayed(ctx context.Context, run *workflow.Run, stayed []kube.Guest) {
+	switch len(stayed) {
+	case 0:
+		run.SetOutcome("") // an earlier attempt may have left some
+		return
+	case 1:
+		run.SetOutcome("Drained, 1 pod stayed")
+	default:
+		run.SetOutcome(fmt.Sprintf("Drained, %d pods stayed", len(stayed)))
+	}
+	run.Warn(ctx, "still on the node: %s", why(stayed))
 }

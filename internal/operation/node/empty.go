@@ -271,7 +271,12 @@ func some(all []kube.Guest) string {
 
 // why names pods, each with why it does not leave.
 func why(all []kube.Guest) string {
-	return listed(all, func(g kube.Guest) string { return "pod " + g.String() + " (" + g.Stays + g.Kept + ")" })
+	return listed(all, func(g kube.Guest) string {
+		if g.Stays+g.Kept == "" {
+			return "pod " + g.String()
+		}
+		return "pod " + g.String() + " (" + g.Stays + g.Kept + ")"
+	})
 }
 
 func listed(all []kube.Guest, say func(kube.Guest) string) string {
@@ -313,7 +318,7 @@ func (o *Operations) foretell(ctx context.Context, in operation.Order) (string, 
 	if err != nil {
 		return "", err
 	}
-	return partings(guests), nil
+	return partings(guests, stopWithIt), nil
 }
 
 // foretellAll is foretell for the nodes of a roll-out that are away for a while.
@@ -339,16 +344,18 @@ func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []
 					return podsUnknown(p.in, err)
 				}
 			}
-			p.what = strings.TrimSpace(p.what + " " + partings(all.Guests(p.in.Server.Hostname())))
+			p.what = strings.TrimSpace(p.what + " " + partings(all.Guests(p.in.Server.Hostname()), stopWithIt))
 		}
 	}
 	return nil
 }
 
+const stopWithIt = "These stop with it"
+
 const podsStop = "Its pods stop: none is moved to another node, and they start again when it is back."
 
-// partings says which pods leave a node, which stop with it, and which cannot leave.
-func partings(guests []kube.Guest) string {
+// partings says which pods leave a node, which stay, and which cannot leave now. staying says what becomes of those that stay.
+func partings(guests []kube.Guest, staying string) string {
 	var stay, kept []kube.Guest
 	for _, g := range guests {
 		if g.Stays != "" {
@@ -363,7 +370,7 @@ func partings(guests []kube.Guest) string {
 		text = []string{fmt.Sprintf("Of its pods, %d will move to other nodes.", move)}
 	}
 	if len(stay) > 0 {
-		text = append(text, "These stop with it: "+why(stay)+".")
+		text = append(text, staying+": "+why(stay)+".")
 	}
 	if len(kept) > 0 {
 		text = append(text, "These cannot leave now: "+why(kept)+".")

@@ -23,6 +23,6 @@ func (o *Operations) uncordon(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 		run.Log(ctx, "node %s takes pods", in.Server.Hostname())
-		return nil
+		return o.noteCordon(ctx, in, false)
 	})
 }

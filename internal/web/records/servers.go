@@ -18,6 +18,7 @@ type ServerRow struct {
 	Status             page.Status
 	Since              time.Time // of the status; zero: not known
 	OperationID        string    // that has it now, or that it waits for a person with
+	Cordoned           bool      // its node is Ready, and takes no new pods
 	Power              fleet.Power
 	Rescue             time.Time // when it was booted into the rescue system, if nothing else was done since
 	Provider           fleet.Provider
@@ -57,6 +58,7 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.Standin
 		if op := standing.Latest(v.ID); op != nil && (!op.State.Final() || op.State == fleet.Failed) {
 			row.OperationID = op.ID
 		}
+		row.Cordoned = is.Code == condition.Ready && standing.Cordoned(v.ID)
 		if is.Code == condition.InRescue {
 			row.Rescue = is.Since
 		}

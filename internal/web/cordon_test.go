@@ -1,0 +1,32 @@
+package web_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+func TestADrainedNodeShowsAsCordonedWithItsWayBack(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.accounts(t)
+	c, nodes := l.runs(t, robot, "prod", 1, 2)
+	n, now := nodes[2], time.Now()
+	drain := l.operation(t, fleet.Operation{Kind: verb.Drain.Kind, ServerID: n.ID, ClusterID: c.ID},
+		workflow.Change{State: fleet.Succeeded, Finished: &now, Release: true, Outcome: new("Drained, 2 pods stayed")})
+	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Trouble{{ServerID: n.ID, Node: n.Name, Check: fleet.TroubleCordon, Since: now}}, nil, nil))
+
+	for _, path := range []string{"/operations/" + drain.ID, "/servers/" + n.ID} {
+		l.get(t, path, http.StatusOK).has(t, "Drained, 2 pods stayed")
+	}
+	for _, path := range []string{"/servers/" + n.ID, "/servers", "/clusters/prod/nodes"} {
+		l.get(t, path, http.StatusOK).has(t, "Ready, cordoned")
+	}
+	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).hasNot(t, "Ready, cordoned")
+
+	l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers/"+n.ID+"/uncordon", nil, http.StatusOK).has(t, "Uncordoning")
+}
