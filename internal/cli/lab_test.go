@@ -144,6 +144,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"types":      types,
 		"kinds":      kinds,
 		"tries":      tries,
+		"volume":     volume,
 	}
 }
 

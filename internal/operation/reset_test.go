@@ -126,6 +126,8 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 		})
 		a.passes(2 * time.Minute)
 
+		_, err = a.order(t, verb.Replace.Kind, n.name, `{"with": "spare-1"}`)
+		refuses(t, "a replacement", err, "is wiped already", "server replace worker-1 --with=spare-1 --lost")
 		if err := a.ops.Retry(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}

@@ -38,7 +38,7 @@ const lookAtBoth = "look at both servers"
 
 // parted are the steps by which the old server leaves.
 func (o *Operations) parted(options verb.ReplaceOptions) []workflow.Step {
-	return slices.Concat(o.leaving(options.MovesPods()), o.wiping(), o.forgetting())
+	return slices.Concat(o.leavingForGood(options.MovesPods()), o.wiping(), o.forgetting())
 }
 
 // inheritance is who takes the place of whom, as it was ordered.
@@ -109,6 +109,10 @@ func (o *Operations) asOrdered(ctx context.Context, in operation.Order) error {
 	inOrder := fleet.Advise("replace it in good order: %s", fleet.Do(verb.Replace.Command(), s.Name, verb.Replace.Flags(well)...))
 	gone := fleet.Advise("If the server is lost for good: %s", ordered(in, "--lost"))
 	if err := o.goesAsSaid(ctx, s, options.Lost, inOrder, gone); err != nil {
+		if !options.Lost && o.isWiped(ctx, in) { // it has no vote and cannot take a new endpoint, so it has to go first
+			return fleet.Errorf(fleet.Refused, "server %s is wiped already: its Talos has no machine config any more", s.Name).
+				Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("replace it as a lost one: %s", ordered(in, "--lost"))
+		}
 		return err
 	}
 	if options.Lost && (options.KeepName || options.KeepAddress) {

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// volume MACHINE write|has|wipe LABEL puts a file on a partition of a machine, checks that the file is there, or wipes the partition
+// behind the manager's back. volume MACHINE busy has the next reset end before it has wiped anything.
+func volume(ts *testscript.TestScript, neg bool, args []string) {
+	machines := ts.Value("sim").(*simulator.Simulator).World.Machines()
+	m := machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == args[0] })]
+	if args[1] == "busy" {
+		m.Fault(func(f *world.Faults) { f.ResetFails = 1 })
+		return
+	}
+	label := args[2]
+	i := slices.IndexFunc(m.Disks, func(d *world.Disk) bool { return world.HasPartition(d, label) })
+	if i < 0 {
+		ts.Fatalf("%s has no partition %s", m.Name, label)
+	}
+
+	switch d := m.Disks[i]; args[1] {
+	case "write":
+		ts.Check(world.WriteFile(d, label, "mine", []byte("data")))
+	case "has":
+		data, err := world.ReadFile(d, label, "mine")
+		ts.Check(err)
+		if has := data != nil; has == neg {
+			ts.Fatalf("the file is on %s of %s: %v", label, m.Name, has)
+		}
+	case "wipe":
+		m.PowerCut()
+		ts.Check(world.WipePartition(d, label))
+		m.PowerOn()
+	}
+}
