@@ -29,6 +29,8 @@ func (o *Operations) Recognise(ctx context.Context, s fleet.Server) (heard bool,
 		}
 		n, err := o.AskNode(ctx, &cluster, s)
 		switch {
+		case err == nil && CheckSerial(s, n.Serial) != nil:
+			return false, nil // its address has moved to another server since the last sync
 		case err == nil:
 			why = fleet.RunsAs(n.Hostname)
 		case !talos.Foreign(err):

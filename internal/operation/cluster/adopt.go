@@ -80,6 +80,9 @@ func (o *Operations) isNodeOf(ctx context.Context, cluster *fleet.Cluster, s fle
 
 // isAs compares a node with what its server is assigned to be.
 func isAs(s fleet.Server, n operation.RunningNode) error {
+	if err := operation.CheckSerial(s, n.Serial); err != nil {
+		return err
+	}
 	switch {
 	case s.NodeUUID() != "" && n.UUID != s.NodeUUID():
 		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, server %s has %s: another machine answers", s.Address(), n.UUID, s.Name, s.NodeUUID()).

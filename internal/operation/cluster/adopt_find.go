@@ -90,6 +90,7 @@ type readNode struct {
 	manage.FoundNode
 	facts          fleet.Facts
 	etcd           bool // it has data of etcd
+	serial         string
 	kubernetesName string
 	err            error
 }
@@ -184,6 +185,7 @@ func (r *readNode) from(ctx context.Context, node *talos.Node) error {
 		return err
 	}
 	r.Talos, r.UUID, r.Hostname, r.Server.Architecture = version.Tag, is.UUID, is.Hostname, fleet.Architecture(version.Arch)
+	r.serial = is.Serial
 	if r.kubernetesName, err = node.KubernetesName(ctx); err != nil {
 		return err
 	}
@@ -245,7 +247,7 @@ func (f *finder) server(r readNode, address string) (fleet.Server, error) {
 		case s.Address() != address:
 			return s, fleet.Errorf(fleet.Unavailable, "node %s answers at %s, and server %s, which it seems to be, not at %s", r.Hostname, address, s.Name, cmp.Or(s.Address(), "any address"))
 		}
-		return s, nil
+		return s, operation.CheckSerial(s, r.serial)
 	}
 
 	s := fleet.Server{Provider: fleet.Manual, Architecture: r.Server.Architecture}
