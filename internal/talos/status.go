@@ -215,8 +215,9 @@ func (n *Node) MachineConfigs(ctx context.Context) (running, persistent []byte, 
 		return nil, nil, err
 	}
 	kept, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
-	if state.IsNotFoundError(err) { // it runs what it booted with
-		return running, running, nil
+	if state.IsNotFoundError(err) {
+		persistent, err = n.configOnDisk(ctx, running)
+		return running, persistent, err
 	}
 	if err != nil {
 		return nil, nil, n.fail("machine config", err)

@@ -140,6 +140,9 @@ func (n *node) setPersistent(cfg config.Provider) error {
 	if err != nil {
 		return err
 	}
+	if minor(n.info.Version) < 10 { // the resource came with Talos 1.10: before, only the file tells
+		return nil
+	}
 	n.mu.Lock()
 	n.persistent = cfg
 	n.mu.Unlock()

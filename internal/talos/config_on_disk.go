@@ -1,0 +1,39 @@
+package talos
+
+import (
+	"context"
+	"io"
+
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// configPath is where ApplyConfiguration writes what the node boots with, before Talos 1.10.
+const configPath = "/system/state/config.yaml"
+
+// configOnDisk reads what a node boots with that has no resource "persistent". From Talos 1.10 on, that means it runs what it booted with. Earlier
+// versions never have the resource, and keep STATE mounted.
+func (n *Node) configOnDisk(ctx context.Context, running []byte) ([]byte, error) {
+	version, err := n.Version(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if contract, unknown := config.ParseContractFromVersion(version.Tag); unknown != nil || contract.Greater(config.TalosVersion1_9) {
+		return running, nil //nolint:nilerr // a build without a version is a new one
+	}
+
+	file, err := n.c.Read(ctx, configPath)
+	if err != nil {
+		return nil, n.fail("machine config on the disk", err)
+	}
+	defer file.Close()
+	text, err := io.ReadAll(file)
+	switch {
+	case status.Code(unwrap(err)) == codes.NotFound: // it is not written yet
+		return running, nil
+	case err == nil && len(text) == 0: // it is being written
+		err = io.ErrUnexpectedEOF
+	}
+	return text, n.fail("machine config on the disk", err)
+}
