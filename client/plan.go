@@ -44,6 +44,7 @@ type Plan struct {
 	Unchanged []PlanServer    `json:"unchanged" nullable:"false"`
 	Broken    []BrokenServers `json:"broken" nullable:"false" doc:"their configs could not be made: a save would be refused"`
 	Silent    []BrokenServers `json:"silent" nullable:"false" doc:"nodes that did not say what they run; they are compared with the records"`
+	Reboots   int             `json:"reboots" required:"false" doc:"how many nodes an apply would reboot: those whose verdict says reboots or pending"`
 	// Refusal is what a save of the change would answer.
 	Refusal *PlanRefusal `json:"refusal,omitempty" doc:"why a save would be refused; absent if it would not"`
 }
@@ -100,8 +101,8 @@ type ConfigChange struct {
 type Verdict struct {
 	TalosVersion string   `json:"talosVersion"`
 	Effect       string   `json:"effect" doc:"the strongest of the effects"`
-	Reboots      bool     `json:"reboots"`
-	Pending      bool     `json:"pending" doc:"taken without a reboot, but not all of it is done before the next one"`
+	Reboots      bool     `json:"reboots" doc:"Talos takes it only with a reboot"`
+	Pending      bool     `json:"pending" doc:"taken without a reboot, but not all of it is done before the next one: an apply reboots the node, unless its mode says otherwise"`
 	Refused      string   `json:"refused,omitempty" doc:"why the node would not take it at all"`
 	Services     []string `json:"services,omitempty" doc:"those that restart"`
 	Summary      string   `json:"summary"`

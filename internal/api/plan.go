@@ -50,6 +50,7 @@ func layerFrom(l client.LayerRef) patches.LayerRef {
 func planOf(p patches.Plan) client.Plan {
 	out := client.Plan{
 		Groups: []client.PlanGroup{}, Unchanged: convert(p.Unchanged, planServer), Broken: convert(p.Broken, brokenOf), Silent: convert(p.Silent, brokenOf),
+		Reboots: p.Reboots(),
 	}
 	if p.Refusal != nil {
 		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.WayOf(p.Refusal), Places: placesOf(fleet.PlacesOf(p.Refusal))}

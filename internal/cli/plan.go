@@ -143,12 +143,9 @@ func (p *program) showPlan(made client.Plan, done bool) error {
 }
 
 func summary(made client.Plan, done bool) string {
-	changed, reboots, broken := 0, 0, 0
+	changed, reboots, broken := 0, made.Reboots, 0
 	for _, g := range made.Groups {
 		changed += len(g.Servers)
-		if g.Verdict != nil && g.Verdict.Reboots {
-			reboots += len(g.Servers)
-		}
 	}
 	for _, b := range made.Broken {
 		broken += len(b.Servers)

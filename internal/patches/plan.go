@@ -61,6 +61,18 @@ type Plan struct {
 	Refusal   error         // why a save of this change would be refused; nil if it would not
 }
 
+// Reboots counts the nodes that an apply would reboot: Talos takes their change only with a reboot, or it takes effect only after one.
+func (p Plan) Reboots() (n int) {
+	for _, g := range p.Groups {
+		for _, s := range g.Servers {
+			if s.Node && g.Verdict != nil && g.Verdict.NeedsReboot() {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // PlanServer is a server of a plan.
 type PlanServer struct {
 	ID, Name string

@@ -93,6 +93,9 @@ func Apply(d *Diff, talosVersion string) (*Verdict, error) {
 	return v, nil
 }
 
+// NeedsReboot reports whether all of the change is in effect only after a reboot.
+func (v *Verdict) NeedsReboot() bool { return v.Reboots || v.Pending }
+
 func (v *Verdict) add(o Outcome) {
 	v.Outcomes = append(v.Outcomes, o)
 	if slices.Index(effects, o.Effect) > slices.Index(effects, v.Effect) {

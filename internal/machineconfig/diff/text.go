@@ -94,7 +94,7 @@ func (v *Verdict) Summary() string {
 	case v.Reboots:
 		parts = append(parts, "Needs a reboot: Talos "+v.TalosVersion+" reboots the node when this is applied.")
 	case v.Pending:
-		parts = append(parts, "Applied without a reboot, but what is marked takes effect only after one.")
+		parts = append(parts, "What is marked takes effect only after a reboot: an apply reboots the node, unless you choose another mode.")
 	default:
 		parts = append(parts, "Applied without a reboot.")
 	}

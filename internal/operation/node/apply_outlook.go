@@ -77,7 +77,7 @@ func (o *Operations) outlook(ctx context.Context, in operation.Order) (l outlook
 		}
 	}
 	l.refusesNow = !l.runs && (l.refusesNow || l.Verdict.Reboots)
-	l.needsReboot = !l.runs && (l.refusesNow || l.Verdict.Pending)
+	l.needsReboot = !l.runs && (l.refusesNow || l.Verdict.NeedsReboot())
 
 	options := in.Options.(verb.ApplyOptions)
 	if l.how, l.reboots, err = l.decide(in.Server, options.Mode); err != nil || l.boots || l.nothing() || l.how == talos.OnTrial {

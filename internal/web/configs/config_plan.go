@@ -194,14 +194,7 @@ func (d configPlanData) changing() (n int) {
 }
 
 // rebooting counts the nodes that reboot when the change is applied to them.
-func (d configPlanData) rebooting() (n int) {
-	for _, g := range d.Plan.Groups {
-		if g.Verdict != nil && g.Verdict.Reboots {
-			n += len(g.Servers)
-		}
-	}
-	return n
-}
+func (d configPlanData) rebooting() int { return d.Plan.Reboots() }
 
 // shown is the plan as the page shows it: what could not be made before is not for this change to answer.
 func (d configPlanData) shown() patches.Plan {

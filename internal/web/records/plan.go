@@ -118,10 +118,8 @@ func planStatus(g patches.PlanGroup) page.Status {
 		return page.Status{Tone: page.Ok, Word: "First config", Detail: "there is none that works so far"}
 	case g.Verdict.Refused != "", g.Verdict.Fatal != "":
 		return page.Status{Tone: page.Broken, Word: "Refused", Detail: g.Verdict.Summary()}
-	case g.Verdict.Reboots:
+	case g.Verdict.NeedsReboot():
 		return page.Status{Tone: page.Attention, Word: "Reboots", Detail: g.Verdict.Summary()}
-	case g.Verdict.Pending:
-		return page.Status{Tone: page.Attention, Word: "Part of it after a reboot", Detail: g.Verdict.Summary()}
 	}
 	return page.Status{Tone: page.Ok, Word: "Without a reboot", Detail: g.Verdict.Summary()}
 }
