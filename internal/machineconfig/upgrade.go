@@ -9,6 +9,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
 // NextUpgrade chooses the release that a node which runs one Talos is upgraded to next, on its way to another; to "" is to the newest. Siderolabs
@@ -77,6 +78,20 @@ func RefusedAfter(config []byte, from, to string) string {
 	why := findRefusal(config, from, to)
 	refusedAfter.put(key, why, int64(len(why))+overhead)
 	return why
+}
+
+// RefusedByInstaller says why the installer of another Talos cannot read the machine config that a node runs; "" if it can. Talos hands the installer
+// that one, not the one on the disk (Upgrade in its lifecycle.go). What only stops the next boot is no reason here: see RefusedAfter.
+func RefusedByInstaller(running []byte, from, to string) string {
+	if slices.ContainsFunc(schema.Lint(running, from), refuses) { // it runs with that: our tables do not know this build
+		return ""
+	}
+	for _, f := range schema.Lint(running, to) {
+		if refuses(f) {
+			return f.Message
+		}
+	}
+	return ""
 }
 
 type upgradeKey struct {

@@ -56,7 +56,8 @@ func (o *Operations) renewPatches(ctx context.Context, run *workflow.Run) error 
 	return err
 }
 
-// giveRenewed has the node boot with the machine config of the settings if the new Talos would refuse the one that it has.
+// giveRenewed has the node boot with the machine config of the settings if the new Talos would refuse the one that it has. If already the
+// installer would, which gets the running one, the node takes the new one at once.
 func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	in, err := o.Ordered(ctx, run)
 	if err != nil {
@@ -66,18 +67,28 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	_, boots, err := o.MachineConfigs(ctx, in.Server)
+	running, boots, err := o.MachineConfigs(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}
-	why := machineconfig.RefusedAfter(boots, u.From, u.To)
+	why, mode := machineconfig.RefusedByInstaller(running, u.From, u.To), verb.ApplyNoReboot
+	if why == "" {
+		why, mode = machineconfig.RefusedAfter(boots, u.From, u.To), verb.ApplyStaged
+	}
 	if why == "" {
 		return nil
 	}
+	if mode == verb.ApplyNoReboot && operation.HasVote(in) { // its API server may restart
+		if err := o.TakePlace(ctx, run, in.Cluster); err != nil {
+			return err
+		}
+	}
 
-	in.Options = verb.ApplyOptions{Mode: verb.ApplyStaged}
+	in.Options = verb.ApplyOptions{Mode: mode}
 	l, err := o.outlook(ctx, in)
 	switch {
+	case err != nil && l.refusesNow && mode == verb.ApplyNoReboot:
+		return refusedRunning(in.Server, u.To, why)
 	case err != nil:
 		return o.notNow(in, err)
 	case l.how == "":
@@ -91,6 +102,12 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	}
 	run.Log(ctx, "the node boots with the machine config of the settings from now on")
 	return workflow.Wait(in.Server.Name+" to have its machine config", o.Paced(serviceLook)).Within(o.Paced(busyGiveUp))
+}
+
+// refusedRunning says that a node has to run another machine config before it is upgraded: one that waits on its disk does not help.
+func refusedRunning(s fleet.Server, version, why string) error {
+	return fleet.Errorf(fleet.Refused, "the installer of Talos %s does not take the machine config that %s runs: %s", version, s.Name, why).
+		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Do("server apply", s.Name))
 }
 
 // refusedOnNode says that the machine config on a node is older than that of the settings, and what a later Talos has against it.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -315,12 +316,17 @@ func (o *Operations) takesConfig(ctx context.Context, in operation.Order, u *upg
 		return nil
 	}
 
-	_, boots, err := o.MachineConfigs(ctx, in.Server)
+	running, boots, err := o.MachineConfigs(ctx, in.Server)
 	if err != nil {
 		return err
 	}
 	if why := machineconfig.RefusedAfter(boots, u.From, u.To); why != "" {
 		return refusedOnNode(s, u.To, why)
+	}
+	if !bytes.Equal(running, boots) {
+		if why := machineconfig.RefusedByInstaller(running, u.From, u.To); why != "" {
+			return refusedRunning(s, u.To, why)
+		}
 	}
 	return nil
 }

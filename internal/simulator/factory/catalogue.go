@@ -14,7 +14,7 @@ func Versions() []string {
 	for _, minor := range []struct {
 		name    string
 		patches int
-	}{{"v1.6", 8}, {"v1.7", 7}, {"v1.8", 4}, {"v1.9", 6}, {"v1.10", 9}, {"v1.11", 6}, {"v1.12", 8}, {"v1.13", 9}} {
+	}{{"v1.6", 8}, {"v1.7", 7}, {"v1.8", 4}, {"v1.9", 6}, {"v1.10", 9}, {"v1.11", 6}, {"v1.12", 11}, {"v1.13", 9}} {
 		for patch := range minor.patches + 1 {
 			all = append(all, fmt.Sprintf("%s.%d", minor.name, patch))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,6 +66,9 @@ func (i *installer) check() (int, error) {
 			return constants.ExitInvalidInput, fmt.Errorf("machine configuration is invalid: %w", err)
 		}
 	}
+	if field := i.unknownField(); field != "" {
+		return constants.ExitInvalidInput, fmt.Errorf("error loading machine configuration: unknown keys found during decoding: %s", field)
+	}
 
 	i.printf("running pre-flight checks")
 	i.printf("host Talos version: %s", n.info.Version)
@@ -102,6 +106,20 @@ func (i *installer) install() error {
 	}
 	values[world.MetaUpgrade] = before
 	return world.WriteMeta(d, values)
+}
+
+// unknownField names a field of the running config that the installer does not know, "" if there is none. Known here is one that came with v1.12.9
+// and with v1.13.4 (OOMConfig in the machinery of these releases).
+func (i *installer) unknownField() string {
+	const field = "strictCgroupClassOrdering"
+	cfg := i.node.config()
+	if cfg == nil || !slices.Contains([]string{"v1.13.0", "v1.13.1", "v1.13.2", "v1.13.3"}, i.image.Version) {
+		return ""
+	}
+	if text, err := cfg.Bytes(); err != nil || !strings.Contains(string(text), field+":") {
+		return ""
+	}
+	return field
 }
 
 // cmdline is what GRUB gives the kernel, "" for the image's own: configs made for Talos 1.12 and later want that.
