@@ -16,6 +16,7 @@ type Cluster struct {
 	KubernetesVersion       string       `json:"kubernetesVersion" doc:"likewise"`
 	WantedTalosVersion      string       `json:"wantedTalosVersion,omitempty" doc:"what its nodes are to run, if that is another version; new nodes get it"`
 	WantedKubernetesVersion string       `json:"wantedKubernetesVersion,omitempty" doc:"likewise, but new nodes get what runs"`
+	KubernetesProgress      string       `json:"kubernetesProgress,omitempty" doc:"for people: how far an upgrade of Kubernetes is that is not finished, as half-way to v1.37.1"`
 	ConfigForm              string       `json:"configForm,omitempty" doc:"Talos version in whose form its machine configs and patches are written, if that is another one: an upgrade keeps the form"`
 	Config                  *Ref         `json:"config,omitempty" doc:"default of its servers"`
 	Schematic               *Ref         `json:"schematic,omitempty" doc:"default of its servers; absent: the plain one"`
@@ -29,6 +30,7 @@ type Cluster struct {
 	CreatedAt               time.Time    `json:"createdAt"`
 	BootstrapServer         *Ref         `json:"bootstrapServer,omitempty" doc:"control plane that was chosen to bootstrap etcd"`
 	BootstrappedAt          time.Time    `json:"bootstrappedAt,omitzero" doc:"absent: not yet"`
+	FormerAuthorities       []string     `json:"formerAuthorities,omitempty" doc:"SHA-256 of the certificate authorities that it had before an exchange, in hex"`
 	// TakenOver and NotTakenOver are in the answer of CreateCluster alone.
 	TakenOver    []string `json:"takenOver,omitempty" doc:"what the machine config of a cluster that runs already said, and is in records now; only when it is created"`
 	NotTakenOver []string `json:"notTakenOver,omitempty" doc:"what that config says otherwise, and why it is not taken over"`
@@ -109,7 +111,8 @@ type ClusterEndpoint struct {
 	InvalidateTokens bool   `json:"invalidateTokens,omitempty" doc:"accept that pods lose their tokens until they restart; a new endpoint needs this before Talos 1.14"`
 }
 
-// SetClusterEndpoint gives a cluster another endpoint, and tells the nodes that run. No node is restarted.
+// SetClusterEndpoint gives a cluster another endpoint, and tells the nodes that run. No node reboots; the API servers restart.
+// PreviewOperation takes the same e, with the kind "cluster.endpoint".
 func (c *Client) SetClusterEndpoint(ctx context.Context, ref string, e ClusterEndpoint) (o Operation, err error) {
 	return o, c.call(ctx, http.MethodPost, at("/clusters/%s/endpoint", ref), nil, e, &o)
 }

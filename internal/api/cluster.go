@@ -114,6 +114,15 @@ func (a *api) setEndpoint(ctx context.Context, in *struct {
 	return a.started(ctx, o, err)
 }
 
+func (a *api) previewEndpoint(ctx context.Context, in *struct {
+	ByRef
+	Body client.ClusterEndpoint
+},
+) (*body[client.OperationPreview], error) {
+	f, err := a.Operations.ForeseeEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
+	return answer(previewOf(f), err)
+}
+
 func (a *api) talosconfig(ctx context.Context, in *ByRef) (*text, error) {
 	config, err := a.Manager.Talosconfig(ctx, access.Actor(ctx), in.Ref)
 	return &text{"text/yaml; charset=utf-8", config}, err
@@ -154,11 +163,12 @@ func (a *api) clusters(ctx context.Context, all ...fleet.Cluster) ([]client.Clus
 		is := standing.Cluster(c, servers)
 		out = append(out, client.Cluster{
 			ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, TalosVersion: c.TalosVersion, KubernetesVersion: c.KubernetesVersion,
-			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, ConfigForm: c.ConfigForm,
+			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers), ConfigForm: c.ConfigForm,
 			Config: n.some(c.ConfigID), Schematic: n.some(c.SchematicID), VSwitch: n.some(c.VSwitchID), Condition: conditionOf(is.Condition), Vitals: vitals(c.Health),
 			Servers:        client.ServerCounts{ControlPlanes: is.Planes, ReadyControlPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
 			PrivateNetwork: c.PrivateNetwork, PrivateMTU: c.PrivateMTU, DiskPolicy: string(c.DiskPolicy),
 			CreatedAt: c.CreatedAt, BootstrapServer: n.some(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
+			FormerAuthorities: fleet.Fingerprints([]byte(c.Former)),
 		})
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
@@ -56,8 +57,12 @@ func (in *described) options() []byte {
 
 func (a *api) foresee(ctx context.Context, v verb.Verb, in *described) (*body[client.OperationPreview], error) {
 	f, err := a.Operations.Foresee(ctx, v.Kind, in.Ref, in.options())
+	return answer(previewOf(f), err)
+}
+
+func previewOf(f operation.Forecast) client.OperationPreview {
 	out := client.OperationPreview{
-		Kind: v.Kind, Name: f.Name, Does: v.Does, Takes: v.Takes, Guards: v.Guards, Question: f.Question.Text, Answer: f.Question.Accepted(),
+		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Takes, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.Accepted(),
 	}
 	if f.Question.Text == "" {
 		out.Finds = f.Question.Title
@@ -68,5 +73,5 @@ func (a *api) foresee(ctx context.Context, v verb.Verb, in *described) (*body[cl
 	if f.Problem != nil {
 		out.Problems = []client.Problem{{Text: f.Problem.Error(), Hint: fleet.HintOf(f.Problem)}}
 	}
-	return answer(out, err)
+	return out
 }

@@ -43,6 +43,7 @@ func (a *api) routes(h huma.API) {
 	add(a, h, "update-cluster", "PATCH /clusters/{ref}", "Change the settings of a cluster", a.updateCluster)
 	add(a, h, "delete-cluster", "DELETE /clusters/{ref}", "Forget a cluster and its secrets", a.deleteCluster)
 	add(a, h, "set-cluster-endpoint", "POST /clusters/{ref}/endpoint", "Change the endpoint of a cluster and its nodes", a.setEndpoint, accepted)
+	add(a, h, "preview-cluster-endpoint", "POST /clusters/{ref}/endpoint/preview", "Say what another endpoint of a cluster would do", a.previewEndpoint)
 	add(a, h, "bootstrap-cluster", "POST /clusters/{ref}/bootstrap", "Start etcd of a new cluster", a.bootstrapCluster, accepted)
 	add(a, h, "list-troubles", "GET /clusters/{ref}/troubles", "List what is not well with a cluster, since when, and what was", a.listTroubles)
 	add(a, h, "show-cluster-health", "GET /clusters/{ref}/health", "Check the nodes, etcd and the Kubernetes API of a cluster", a.clusterHealth)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func (p *program) clusterCommand() *cobra.Command {
@@ -86,7 +87,7 @@ func (p *program) showClusters(l client.List[client.Cluster], v any) error {
 			}
 			s := c.Servers
 			t.row(c.Name, wordOf(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
-				fleet.Versions(c.TalosVersion, c.WantedTalosVersion), fleet.Versions(c.KubernetesVersion, c.WantedKubernetesVersion), c.Endpoint, first(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
+				fleet.Versions(c.TalosVersion, c.WantedTalosVersion), kubernetesOf(c), c.Endpoint, first(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
 		}
 	})
 }
@@ -126,7 +127,7 @@ func (p *program) clusterShow() *cobra.Command {
 				describeVitals(t, v.Vitals)
 				t.field("endpoint", v.Endpoint)
 				t.field("Talos", fleet.Versions(v.TalosVersion, v.WantedTalosVersion))
-				t.field("Kubernetes", fleet.Versions(v.KubernetesVersion, v.WantedKubernetesVersion))
+				t.field("Kubernetes", kubernetesOf(v))
 				t.field("config form", v.ConfigForm)
 				t.field("config", name(v.Config))
 				t.field("schematic", first(name(v.Schematic), "plain"))
@@ -166,22 +167,34 @@ func (p *program) clusterBootstrap() *cobra.Command {
 func (p *program) clusterEndpoint() *cobra.Command {
 	w := waiting{one: true}
 	var e client.ClusterEndpoint
+	var dry, sure bool
 	cmd := &cobra.Command{
 		Use: "endpoint CLUSTER URL", Short: "Change the address of the Kubernetes API of a cluster",
 		Long: `Change the endpoint of a cluster: the old one has a typing error, its machine is lost, or you add a load balancer. All running
-nodes get the new one, the control planes one after the other. None restarts. If a node does not answer, run the command
-again later.
-Before Talos 1.14, pods lose their tokens until they restart. This needs --invalidate-tokens.`,
+nodes get the new one. No node reboots, but the API servers restart one after the other. If a node does not answer, run the
+command again later. It is refused while a node has a machine config that waits for its reboot, or tries one.
+Before Talos 1.14, pods lose their tokens until they restart. This needs --invalidate-tokens.
+At a terminal, you confirm it by its name, or with --yes.`,
 		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait", Args: takes("CLUSTER", "URL"),
 		ValidArgsFunction: p.completeBy(clusterNames, false),
 		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
 			e.Endpoint = args[1]
+			if dry {
+				return p.previewDescribed(ctx, c, verb.Endpoint, args[:1], e)
+			}
+			if !sure && p.terminal() { // scripts were never asked
+				if err := p.askPreviewed(ctx, c, verb.Endpoint, args[:1], e); err != nil {
+					return err
+				}
+			}
 			return p.start(ctx, c, args[:1], w, func(ctx context.Context, ref string) (client.Operation, error) {
 				return c.SetClusterEndpoint(ctx, ref, e)
 			})
 		}),
 	}
 	cmd.Flags().BoolVar(&e.InvalidateTokens, "invalidate-tokens", false, "accept that pods lose their tokens until they restart")
+	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
+	planFlag(cmd, &dry, "only say what it would do (or --plan)")
 	w.flags(cmd)
 	return cmd
 }

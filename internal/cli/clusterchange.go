@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (p *program) clusterUpdate() *cobra.Command {
@@ -65,11 +66,19 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 			return err
 		}
 		p.done("cluster %s saved; this changes no machine", v.Name)
+		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
+			p.done("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", kubernetesOf(v), v.Name, *change.KubernetesVersion)
+		}
 		p.lateNodes(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: v.ID})
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
 	})
 
 	return cmd
+}
+
+// kubernetesOf is the Kubernetes of a cluster for people, with what is wanted and how far that is.
+func kubernetesOf(c client.Cluster) string {
+	return fleet.KubernetesVersions(c.KubernetesVersion, c.WantedKubernetesVersion, c.KubernetesProgress)
 }
 
 func (p *program) clusterLint() *cobra.Command {

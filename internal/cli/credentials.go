@@ -97,6 +97,11 @@ context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.variable
 				return err
 			}
 			if merge && !special(file) {
+				v, err := c.Cluster(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				h.merge = renewing(h.merge, v.FormerAuthorities)
 				if text, err = h.into(file, text, force); err != nil {
 					return err
 				}

@@ -2,8 +2,10 @@ package cli
 
 import (
 	"bytes"
+	"encoding/base64"
 	"os"
 	"path/filepath"
+	"slices"
 
 	clientconfig "github.com/siderolabs/talos/pkg/machinery/client/config"
 	"k8s.io/client-go/tools/clientcmd"
@@ -60,6 +62,33 @@ func mergeTalosconfig(have, add []byte, force bool) ([]byte, error) {
 	}
 	to.Context = from.Context
 	return to.Bytes()
+}
+
+// renewing has a merge replace the entry of a cluster that has exchanged its authorities since. former are the fingerprints of its earlier ones.
+func renewing(merge merged, former []string) merged {
+	return func(have, add []byte, force bool) ([]byte, error) {
+		had, same := authoritiesIn(have), true
+		for name, now := range authoritiesIn(add) {
+			same = same && slices.ContainsFunc(had[name], func(ca string) bool { return slices.Contains(former, ca) || slices.Contains(now, ca) })
+		}
+		return merge(have, add, force || same)
+	}
+}
+
+// authoritiesIn returns the fingerprints of the authorities in a talosconfig or kubeconfig, by context or cluster.
+func authoritiesIn(text []byte) map[string][]string {
+	all := map[string][]string{}
+	if file, err := clientconfig.FromBytes(text); err == nil && len(file.Contexts) > 0 {
+		for name, c := range file.Contexts {
+			ca, _ := base64.StdEncoding.DecodeString(c.CA) // what cannot be read matches none
+			all[name] = fleet.Fingerprints(ca)
+		}
+	} else if file, err := clientcmd.Load(text); err == nil {
+		for name, c := range file.Clusters {
+			all[name] = fleet.Fingerprints(c.CertificateAuthorityData)
+		}
+	}
+	return all
 }
 
 // staying has the file keep its current context.

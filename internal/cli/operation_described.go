@@ -157,6 +157,15 @@ func (p *program) agree(ctx context.Context, c *client.Client, v verb.Verb, refs
 	if !v.Asks() || options["yes"] == true {
 		return nil
 	}
+	if err := p.askPreviewed(ctx, c, v, refs, options); err != nil {
+		return err
+	}
+	options["yes"] = true
+	return nil
+}
+
+// askPreviewed asks the questions of the previews of operations, unless one of them is refused.
+func (p *program) askPreviewed(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
 	var asked []client.OperationPreview
 	var problems []error
 	for _, ref := range refs {
@@ -185,11 +194,10 @@ func (p *program) agree(ctx context.Context, c *client.Client, v verb.Verb, refs
 			return &usage{text: "nothing was done"}
 		}
 	}
-	options["yes"] = true
 	return nil
 }
 
-func (p *program) previewDescribed(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
+func (p *program) previewDescribed(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
 	l := client.List[client.OperationPreview]{Items: []client.OperationPreview{}}
 	for _, ref := range refs {
 		f, err := c.PreviewOperation(ctx, v.Kind, ref, options)

@@ -27,6 +27,7 @@ func TestAnExchangeOfAuthoritiesShutsNoKubeletOut(t *testing.T) {
 					e.names = append(e.names, "control-plane-2")
 				}
 				e.lab = ofKubernetes(t, workflow.Options{}, e.names...)
+				e.ops.Pace = 60 // it looks less often, which is what a seed costs
 				e.id = e.rotates(t, "test", exchangeOptions).ID
 				e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.Step == "forget the old ones" })
 				for range 1 + e.rand.IntN(2) {

@@ -25,14 +25,13 @@ type EndpointOptions struct {
 	InvalidateTokens bool `json:"invalidateTokens,omitempty"`
 }
 
-// SetEndpoint gives a cluster another address for its Kubernetes API, and tells the nodes that run. No node is restarted.
+// SetEndpoint gives a cluster another address for its Kubernetes API, and tells the nodes that run. No node reboots; the API servers restart.
 func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, options EndpointOptions) (fleet.Operation, error) {
-	cluster, err := o.Store.Cluster(ctx, clusterRef)
+	cluster, options, err := o.readEndpointOrder(ctx, clusterRef, options)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	options.Endpoint = strings.TrimSuffix(strings.TrimSpace(options.Endpoint), "/")
-	if err := fleet.CheckEndpoint(cluster.Name, options.Endpoint); err != nil {
+	if _, err := o.checkSettled(ctx, cluster); err != nil {
 		return fleet.Operation{}, err
 	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Endpoint.Kind, ClusterID: cluster.ID, Actor: actor, Input: options})
@@ -62,38 +61,31 @@ const (
 	toldAtOnce    = 32
 )
 
-// lookBeforeEndpoint finds out who issues the tokens of the cluster's service accounts: that must not change with the endpoint.
+// lookBeforeEndpoint refuses what would stop the change half-way, and finds out who issues the tokens of the cluster's service accounts: that must
+// not change with the endpoint.
 func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) error {
 	cluster, options, err := o.newEndpoint(ctx, run)
-	if err != nil || cluster.BootstrappedAt.IsZero() {
-		return err // no pod has a token yet
-	}
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
 	if err != nil {
 		return err
 	}
+	nodes, err := o.checkSettled(ctx, cluster)
+	if err != nil || cluster.BootstrappedAt.IsZero() {
+		return err // no pod has a token yet
+	}
 
 	why := "none runs"
-	for _, s := range planes {
-		running, err := o.runningConfig(ctx, &cluster, s)
-		if fleet.KindOf(err) == fleet.Unavailable {
-			why = operation.Plainly(err)
-			continue
+	for _, n := range nodes {
+		switch {
+		case n.server.Assignment.Role != fleet.ControlPlane:
+		case n.silent != nil:
+			why = operation.Plainly(n.silent)
+		default:
+			issuer, err := checkIssuer(cluster, n.running, options)
+			if err != nil {
+				return err
+			}
+			return run.Set(ctx, issuerKey, issuer)
 		}
-		if err != nil {
-			return err
-		}
-		issuer, err := machineconfig.IssuerOf(running)
-		if err != nil {
-			return err
-		}
-		if issuer == "" && !options.InvalidateTokens {
-			return fleet.Errorf(fleet.Refused, "cluster %s: its control planes issue tokens for pods in the name of the endpoint. With another endpoint, pods cannot use Kubernetes until they restart", cluster.Name).
-				Because(fleet.Cause{Code: fleet.CodeTokens}).
-				WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and let its name or address lead to the new place",
-					fleet.Do("cluster endpoint", cluster.Name, options.Endpoint, "--invalidate-tokens"))
-		}
-		return run.Set(ctx, issuerKey, issuer)
 	}
 
 	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
@@ -130,7 +122,8 @@ func settled(ctx context.Context, node *talos.Node, s fleet.Server) ([]byte, err
 	}
 	if !bytes.Equal(running, persistent) {
 		return nil, fleet.Errorf(fleet.Refused, "node %s has a machine config that waits for its restart, or tries one", s.Hostname()).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).WithHint("restart it, or apply the config that you want to keep; then retry")
+			Because(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Do("server reboot", s.Name))
 	}
 	return running, nil
 }

@@ -261,7 +261,7 @@ func endpointCard(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: "endpoint", Name: "endpoint", Label: "Endpoint", Value: d.Endpoint, Placeholder: "https://api.example.com:6443", Hint: "A load balancer, a DNS name or a control plane. Running nodes get it without a restart."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: "endpoint", Name: "endpoint", Label: "Endpoint", Value: d.Endpoint, Placeholder: "https://api.example.com:6443", Hint: "A load balancer, a DNS name or a control plane. No node reboots; API servers restart."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -74,7 +74,7 @@ func (s *Site) ClusterVersions(r *http.Request) (page.View, error) {
 	v.Body = func([]fleet.LogLine) templ.Component { return versionsTab(d) }
 	v.Parts = []page.Part{
 		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-versions", Key: page.KeyOf([]any{d.Row.Talos, d.Row.WantedTalos, d.Row.Kubernetes, d.Row.WantedKubernetes, d.Begun, d.Runs, d.Named, d.Schematics}), Piece: versionsCard(d)},
+		{ID: "cluster-versions", Key: page.KeyOf([]any{d.Row.Talos, d.Row.WantedTalos, d.Row.KubernetesVersions(), d.Begun, d.Runs, d.Named, d.Schematics}), Piece: versionsCard(d)},
 		page.PartOf("cluster-drafts", d.Drafts, draftsCard),
 	}
 	v.Same = versionCommands(b.Row.Name, d.LintFor)

@@ -17,6 +17,7 @@ import (
 type ClusterRow struct {
 	ID, Name, Endpoint, Talos, Kubernetes string
 	WantedTalos, WantedKubernetes         string // if that is not what runs
+	KubernetesProgress                    string // of an upgrade that is not finished
 	Status                                page.Status
 	Since                                 time.Time // of the status; zero: not known
 	Code                                  condition.Code
@@ -43,7 +44,7 @@ func (r ClusterRow) TalosVersions() string { return fleet.Versions(r.Talos, r.Wa
 
 // KubernetesVersions is what runs, with what is wanted.
 func (r ClusterRow) KubernetesVersions() string {
-	return fleet.Versions(r.Kubernetes, r.WantedKubernetes)
+	return fleet.KubernetesVersions(r.Kubernetes, r.WantedKubernetes, r.KubernetesProgress)
 }
 
 // Unwell says that there is more to know of what is wrong, whatever else is said of it first: that it grows, or that an install stopped.
@@ -60,7 +61,7 @@ func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.Standin
 	is := standing.Cluster(c, nodes)
 	row := ClusterRow{
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
-		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes,
+		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(nodes),
 		Status: page.Said(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.Urgent(c.ID), Health: c.Health,
 		Planes: is.Planes, ReadyPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers,
 	}

@@ -1,0 +1,61 @@
+package operation_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// Before Talos 1.10, only a file tells what a node boots with.
+func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const name = "control-plane-1"
+		l := newLabWith(t, quick, rescuehost.Options{})
+		l.installed(t, "v1.7.7", "v1.30.1", name)
+
+		l.applied(t, "test", name, `{"yes": true, "mode": "try", "as": "swap", "patch": "machine: {sysctls: {vm.swappiness: '7'}}"}`)
+		keep, err := l.ops.Start(t.Context(), "test", verb.Keep.Kind, name, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.succeeds(t, keep.ID)
+		time.Sleep(l.ops.Paced(2 * talos.TrialTime))
+		if d := l.differs(t); d != "" {
+			t.Errorf("it has taken back what was to be kept: %s", d)
+		}
+
+		l.patched(t, "dirty", "machine: {sysctls: {vm.dirty_ratio: '30'}}")
+		l.applied(t, "test", name, `{"yes": true, "mode": "staged"}`)
+		_, err = l.ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: "https://api.example.com:6443", InvalidateTokens: true})
+		refuses(t, "a new endpoint", err, "has a machine config that waits", "server reboot "+name)
+		if d := l.differs(t); !strings.Contains(d, "vm.dirty_ratio") {
+			t.Errorf("it runs what is staged: %q", d)
+		}
+	})
+}
+
+// Talos v1.12.11 knows a field that v1.13.2 does not. The installer reads the config that runs, so a staged one without the field does not help.
+func TestTheInstallerJudgesTheRunningConfig(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const name = "control-plane-1"
+		l := newLabWith(t, quick, rescuehost.Options{})
+		l.installed(t, "v1.12.11", "v1.34.1", name)
+		l.patched(t, "oom", "apiVersion: v1alpha1\nkind: OOMConfig\nstrictCgroupClassOrdering: true\n")
+		l.applied(t, "test", name, `{"yes": true, "mode": "no-reboot"}`)
+		l.patched(t, "oom", "machine: {}")
+		l.applied(t, "test", name, `{"yes": true, "mode": "staged"}`)
+
+		_, err := l.ops.Start(t.Context(), "test", verb.Upgrade.Kind, name, []byte(`{"to": "v1.13.2", "loseQuorum": true}`))
+		refuses(t, "a correction that is only staged", err, "the installer of Talos v1.13.2 does not take the machine config that control-plane-1 runs", "server apply "+name)
+
+		l.succeeds(t, l.upgrade(t, "test", name, `{"to": "v1.13.2", "yes": true, "loseQuorum": true, "modernise": true}`).ID)
+	})
+}
