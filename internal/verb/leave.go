@@ -11,7 +11,7 @@ var Leave = Verb{
 		"If the endpoint of the cluster is an address of the node, the cluster gets that of another control plane.",
 		"With --lost, nothing is asked of the server: it only loses its place in etcd, in Kubernetes and in the records here.",
 	},
-	Takes: "all data of the node: what pods keep on its disk, images, logs, and on a control plane its copy of etcd. Volumes that you made with a patch stay on the disk.",
+	Takes: "all data of the node: what pods keep on its disk, images, logs, and on a control plane its copy of etcd. Your own volumes, swap and the partitions of machine.disks stay.",
 	Guards: []string{
 		guardsOfAway[0],
 		"The last control plane of a cluster does not leave, and none without which etcd has no quorum.",

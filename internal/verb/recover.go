@@ -10,7 +10,7 @@ var Recover = Verb{
 	Does: []string{
 		"This is for a cluster with too many control planes that never come back.",
 		"The manager keeps a snapshot of the newest etcd data that is left. Then Talos deletes the data of etcd on all control planes that answer, and reboots them.",
-		"etcd starts from the snapshot on one of them, and the others join.",
+		"etcd starts from the snapshot on one of them, and the others join. Then the kubelets and the pods of kube-system restart.",
 		"With a snapshot of your own, etcd starts from that one.",
 	},
 	Takes: "what Kubernetes changed after the snapshot, and what pods keep on the disks of the control planes outside of volumes of their own: Talos deletes all of EPHEMERAL, unless etcd has a partition of its own.",

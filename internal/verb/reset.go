@@ -11,11 +11,11 @@ var Reset = Verb{
 	Short:   "Delete the data of nodes, or some of their volumes",
 	Options: ResetOptions{},
 	Does: []string{
-		"The pods of the node move to other nodes. A control plane leaves etcd. Then Talos deletes its volumes and reboots.",
+		"The pods of the node move to other nodes. A control plane leaves etcd if its data of etcd goes. Then Talos deletes its volumes and reboots.",
 		"Without its machine config (volume STATE), the server is no node any more. It keeps its place in the cluster here: install it again, or take it out.",
 		"If the machine config stays, the node comes back with empty volumes, and takes pods again.",
 	},
-	Takes: "the volumes that you choose, else all that Talos keeps: the machine config, what pods keep on the disk, images, logs, and on a control plane its copy of etcd. Volumes that you made with a patch stay, unless you name them.",
+	Takes: "the volumes that you choose, else all that Talos keeps: the machine config, what pods keep on the disk, images, logs, and on a control plane its copy of etcd. Your own volumes, swap and the partitions of machine.disks stay, unless you name them.",
 	Guards: []string{
 		guardsOfAway[0], guardsOfAway[1],
 		"A control plane without which etcd has no quorum, or ends, is not reset, unless you accept that.",
