@@ -48,7 +48,7 @@ type ServerCounts struct {
 type NewCluster struct {
 	Name              string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443, where HOST is a load balancer, a DNS name or the first control plane; absent: as the machine config in secrets says"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"v1.14.1; absent: as the machine config in secrets says, else the newest known"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"v1.14.1; absent: as the machine config in secrets says, else that of the image in the settings, else the newest known"`
 	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"v1.36.3; absent: as the machine config in secrets says, else the one that the Talos version brings"`
 	Config            string `json:"config,omitempty" doc:"name or id"`
 	Schematic         string `json:"schematic,omitempty" doc:"name or id"`
