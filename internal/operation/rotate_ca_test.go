@@ -199,6 +199,7 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 		l.machine(t, "worker-1").PowerOn()
 		l.isBack(t, "worker-1")
 		l.survives(t, l.rotates(t, unlucky, `{"yes": true}`).ID)
+		refuses(t, "a retry of the first one", l.ops.Retry(t.Context(), "test", op.ID), "a later exchange of authorities has taken its place", "operation retry")
 		whole, err := l.store.Cluster(t.Context(), "prod")
 		if err != nil || string(whole.Secrets) != string(half.Accepts) {
 			t.Errorf("it has made others once more: %v", err)

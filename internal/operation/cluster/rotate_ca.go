@@ -24,11 +24,11 @@ import (
 
 func (o *Operations) rotateWork() operation.Work {
 	return operation.Work{
-		Verb: verb.RotateCA, May: o.mayRotate, Ask: o.askRotate,
+		Verb: verb.RotateCA, May: o.mayRotate, Ask: o.askRotate, Retry: o.retryRotation,
 		Skips: map[string]workflow.Skipping{restartStep: {NotDone: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
 		Steps: operation.Always(
 			workflow.Step{Name: "look at the nodes", Do: o.lookBeforeRotation},
-			workflow.Step{Name: "make the authorities", Do: o.makeAuthorities},
+			workflow.Step{Name: makeStep, Do: o.makeAuthorities},
 			workflow.Step{Name: "have all nodes believe them", Do: o.tellAuthorities},
 			workflow.Step{Name: "issue certificates by them", Do: o.issueAnew},
 			workflow.Step{Name: restartStep, Do: o.restartPods},
@@ -38,6 +38,7 @@ func (o *Operations) rotateWork() operation.Work {
 }
 
 const (
+	makeStep         = "make the authorities"
 	restartStep      = "restart pods that remember the old one"
 	restartKey       = "restart"
 	workersForgotKey = "workers forgot"
@@ -70,6 +71,27 @@ func (o *Operations) mayRotate(ctx context.Context, in operation.Order) error {
 			WithHint("finish that first: %s", operation.FinishExchange(c, half))
 	}
 	return o.allThere(ctx, c)
+}
+
+// retryRotation refuses an exchange that a later one has gone on with: its steps would act on a record that is in another round.
+func (o *Operations) retryRotation(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: op.ClusterID, Kind: op.Kind})
+	if err != nil {
+		return "", nil, err
+	}
+	for _, later := range all { // newest first
+		if later.ID == op.ID {
+			break
+		}
+		if later, err = o.Store.Operation(ctx, later.ID); err != nil {
+			return "", nil, err
+		}
+		if slices.ContainsFunc(later.Steps, func(s fleet.OperationStep) bool { return s.Name == makeStep && s.State != fleet.Pending }) {
+			return "", nil, fleet.Errorf(fleet.Refused, "a later exchange of authorities has taken its place: operation %s", later.ID).
+				WithHint("if that one has stopped, go on with it: %s", fleet.Do("operation retry", later.ID))
+		}
+	}
+	return "", nil, nil
 }
 
 // allThere refuses if a server of a cluster is not a node that answers.
