@@ -1,6 +1,7 @@
 package operation_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // stopsHalfWay orders an upgrade, and cancels it when one API server has the new version.
@@ -54,6 +56,28 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 			t.Errorf("the record says %q", says)
 		}
 		refuses(t, "a retry of what was given up", a.ops.Retry(t.Context(), "test", first.ID), "v1.36.4 is not wanted any more", "--to=v1.36.3")
+	})
+}
+
+// While a control plane has the version that was given up, the way back does not end: its API server would be taken for an upgrade by hand.
+func TestTheWayBackWaitsForEveryControlPlane(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newSettledTale(t, 1)
+		a.stopsHalfWay(t, verb.Kubernetes.Kind, `{"yes": true, "to": "`+nextPatch+`"}`, nextPatch)
+		n := a.nodes[slices.IndexFunc(a.nodes, func(n *smallNode) bool { return n.kubernetes(fleet.APIServer) == nextPatch })]
+		ahead := n.running
+
+		op := a.upgradesKubernetes(t, "test", `{"yes": true, "to": "`+smallKubernetes+`"}`)
+		op = workflowtest.Await(t, a.store, op.ID, time.Minute, func(op fleet.Operation) bool {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			n.running, n.boots = ahead, ahead // as if it had been left out
+			return op.State.Final() || strings.Contains(op.WaitingFor, "its machine config has kube-apiserver v1.36.4")
+		})
+		if says := a.kubernetesRecord(t).KubernetesProgress(nil); op.State.Final() || says != "half-way back from v1.36.4" {
+			t.Errorf("it is %s, and the record says %q", op.State, says)
+		}
 	})
 }
 

@@ -1,0 +1,34 @@
+package web_test
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// Talos 1.14 takes a file without a reboot, and writes it only at the next one. An apply reboots the node for that, and no other server.
+func TestAPlanCountsTheNodesThatAnApplyWouldReboot(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	f := l.fabric(t, "fabric")
+	upgraded := f.cluster
+	upgraded.TalosVersion, upgraded.ConfigForm = "v1.14.1", f.cluster.TalosVersion
+	must(t, l.store.ChangeCluster(t.Context(), f.cluster, upgraded))
+	must(t, l.store.SetState(t.Context(), f.servers[1].ID, fleet.Known, fleet.Ready))
+
+	at := "/configs/" + f.config.ID
+	patch := url.Values{"name": {"motd"}, "text": {"machine: {files: [{path: /var/etc/motd, op: create, permissions: 0o644, content: hello}]}"}}
+	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).has(t, "3 servers change; 1 node will reboot when you apply it")
+}
+
+func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	f := l.fabric(t, "fabric")
+	must(t, l.store.SetKubernetes(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.Ahead{Version: "v1.36.1", Parts: []string{fleet.APIServer}}))
+	for _, at := range []string{"/clusters", "/clusters/" + f.cluster.ID} {
+		l.get(t, at, http.StatusOK).has(t, "v1.36.0, v1.36.1 wanted (half-way to v1.36.1)")
+	}
+}
