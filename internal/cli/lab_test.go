@@ -137,6 +137,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"field":      field,
 		"journal":    journal,
 		"plug":       plug,
+		"checkup":    checkup,
 		"port":       port,
 		"await":      await,
 		"mode":       mode,
@@ -188,6 +189,11 @@ func plug(ts *testscript.TestScript, _ bool, args []string) {
 		_, configured, _ := talos.Fingerprint(ctx, m.IPv4.String(), sim.Dial)
 		return configured, nil
 	}))
+}
+
+// checkup has the manager look at its clusters once, as it does by itself where it serves.
+func checkup(ts *testscript.TestScript, _ bool, _ []string) {
+	ts.Check(ts.Value("app").(*app.App).Reconciler.CheckUp(context.Background()))
 }
 
 // eventually COMMAND… runs a command until it succeeds.
