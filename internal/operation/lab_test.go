@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -242,7 +243,7 @@ func (l *lab) newEngine(o workflow.Options) (*workflow.Engine, error) {
 	kinds := l.ops.Kinds()
 	for i := range kinds {
 		if l.installs != nil && kinds[i].Name == verb.Install.Kind {
-			kinds[i].Steps = operation.Always(l.installs...)
+			kinds[i].Steps = l.otherInstall
 		}
 	}
 	e, err := workflow.NewEngine(riversqlite.New(l.store.SQLite()), l.store, kinds, o)
@@ -250,6 +251,13 @@ func (l *lab) newEngine(o workflow.Options) (*workflow.Engine, error) {
 		l.ops.Use(e)
 	}
 	return e, err
+}
+
+// otherInstall lists the steps of l.installs. As a real install, it can be held back once its disk is chosen.
+func (l *lab) otherInstall(run *workflow.Run) ([]workflow.Step, error) {
+	hold, err := l.ops.Hold(run)
+	chosen := slices.IndexFunc(l.installs, func(s workflow.Step) bool { return s.Name == "choose the disk" })
+	return slices.Insert(slices.Clone(l.installs), chosen+1, hold...), err
 }
 
 // secrets are made once for all clusters: looking for RSA primes takes a second. They are older than the tests, whose

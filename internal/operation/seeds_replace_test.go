@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -40,7 +39,6 @@ func (a *replaceTale) happens(t *testing.T) {
 	a.installs = []workflow.Step{
 		{Name: "check the records", Do: func(context.Context, *workflow.Run) error { return nil }},
 		{Name: "choose the disk", Do: a.chooseDisk},
-		{Name: operation.HoldStep, Do: a.hold},
 		{Name: "write the image", Do: a.write},
 	}
 	a.lives(t)
@@ -95,14 +93,6 @@ func (a *replaceTale) chooseDisk(_ context.Context, run *workflow.Run) error {
 	}
 	a.settled.Store(true)
 	return nil
-}
-
-func (a *replaceTale) hold(ctx context.Context, run *workflow.Run) error {
-	steps, err := a.ops.Hold(run)
-	if err != nil || len(steps) == 0 {
-		return err
-	}
-	return steps[0].Do(ctx, run)
 }
 
 // write is where the successor would get its config: by then it has the name, and nobody else has.

@@ -114,6 +114,6 @@ func TestAWaitForANodeSaysWhatTheNodeSays(t *testing.T) {
 		l.machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.KubeletImageGone = true })
 		l.engine(t, workflow.Options{})
 		op := l.install(t, "control-plane-1")
-		l.waits(t, op.ID, `kubelet: Failed (Failed to run pre stage: failed to pull image "ghcr.io/siderolabs/kubelet:`)
+		l.waits(t, op.ID, `the kubelet of control-plane-1 fails: Failed to run pre stage: failed to pull image "ghcr.io/siderolabs/kubelet:`)
 	})
 }

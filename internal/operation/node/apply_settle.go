@@ -72,6 +72,7 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 				operation.TakeOut(in.Server), fleet.Do("server install", in.Server.Name))
 	}
 	if a.Unwell {
+		run.Warn(ctx, "%s was not well before it got this config, so it is not waited for: see whether it recovers", in.Server.Name)
 		return nil
 	}
 

@@ -44,9 +44,13 @@ func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	if s.IsNode() {
+		old, _, err := o.Server(ctx, run)
+		if err != nil {
+			return err
+		}
 		return fleet.Errorf(fleet.Refused, "server %s has joined as node %s meanwhile, and cannot take another name or address", s.Name, s.Hostname()).
 			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).
-			WithHint("keep it as it is, and have the old server leave: %s", fleet.Do("server leave", fleet.Any))
+			WithHint("keep it as it is, and have the old server leave: %s", fleet.Do("server leave", old.Name))
 	}
 
 	op, err := o.installPart(ctx, run, next, s)
