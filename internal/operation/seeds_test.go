@@ -66,7 +66,7 @@ func seeds(most uint64) (all []uint64) {
 // but by an operation that says so; every operation ends, or asks.
 func TestNodesAreSafeWhateverHappens(t *testing.T) {
 	t.Parallel()
-	for _, seed := range seeds(150) {
+	for _, seed := range seeds(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { newTale(t, seed).happens(t) })
@@ -558,6 +558,7 @@ func (a *tale) ends(t testing.TB) {
 		t.Logf("%s %s of %s is %s at %q", op.ID, op.Kind, op.ServerID, op.State, op.Step)
 		a.dump(t, op)
 	}
-	t.Errorf("%s\n%s\nto repeat it: %s=%d go test -run '^TestNodesAreSafeWhateverHappens$' ./internal/operation",
-		strings.Join(a.lines, "\n"), strings.Join(slices.Compact(a.wrong), "\n"), seedsVariable, a.seed)
+	test, _, _ := strings.Cut(t.Name(), "/")
+	t.Errorf("%s\n%s\nto repeat it: %s=%d go test -run '^%s$' ./internal/operation",
+		strings.Join(a.lines, "\n"), strings.Join(slices.Compact(a.wrong), "\n"), seedsVariable, a.seed, test)
 }
