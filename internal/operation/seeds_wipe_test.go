@@ -168,3 +168,20 @@ func (a *wipeTale) checkVolumes(t testing.TB) {
 		a.mu.Unlock()
 	}
 }
+
+// A reset that was cut off is not taken up after another one: it would report that one's work, or delete newer data.
+func TestAResetThatWasOvertakenIsNotRetried(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := newCalm(t)
+		a.lives(t)
+		first := a.begins(t, verb.Reset.Kind, "worker-2", `{"yes": true, "pods": "stop", "volumes": "/dev/sdb-1"}`, "wait for Talos")
+		if err := a.ops.Cancel(t.Context(), "test", first.ID); err != nil {
+			t.Fatal(err)
+		}
+		a.finish(t, first.ID, time.Hour)
+		a.passes(time.Minute)
+		a.succeeds(t, a.ordered(t, verb.Reset, "worker-2", `{"yes": true, "pods": "stop"}`).ID)
+		refuses(t, "the first reset", a.ops.Retry(t.Context(), "test", first.ID), "has had another reset since", "server reset worker-2")
+	})
+}

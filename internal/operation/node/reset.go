@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -123,6 +124,9 @@ func (o *Operations) noteWiped(ctx context.Context, run *workflow.Run) error {
 
 // resetAgain goes on with a server that is wiped. Else it begins anew.
 func (o *Operations) resetAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	if err := o.notOvertaken(ctx, op, s); err != nil {
+		return "", nil, err
+	}
 	if op.Step == lookEmpty { // it came back with its data
 		return firstStep, operation.Forget(awayKey, decisionKey, wipedKey), nil
 	}
@@ -146,4 +150,22 @@ func (o *Operations) resetAgain(ctx context.Context, op fleet.Operation, s fleet
 		return "wait for Talos", nil, nil
 	}
 	return o.again(ctx, op, s)
+}
+
+// notOvertaken refuses to retry a reset after another operation has deleted or written data of the server. The reset was agreed to for the data
+// of before, and its proof would take the other one's work for its own.
+func (o *Operations) notOvertaken(ctx context.Context, op fleet.Operation, s fleet.Server) error {
+	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
+	if err != nil {
+		return err
+	}
+	writers := []string{verb.Reset.Kind, verb.Leave.Kind, verb.Replace.Kind, verb.Install.Kind, verb.Encrypt.Kind, verb.RenewEtcd.Kind}
+	for _, other := range all {
+		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !slices.Contains(writers, other.Kind) {
+			continue
+		}
+		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.Of(other.Kind).Noun, other.ID).
+			WithHint("if it is still to be wiped, order that anew: %s", fleet.Do("server reset", s.Name))
+	}
+	return nil
 }
