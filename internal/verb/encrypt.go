@@ -2,7 +2,7 @@ package verb
 
 // Encrypt has the disks of a node encrypted as its settings say.
 var Encrypt = Verb{
-	Kind: "server.encrypt", Title: "Encrypt the disks", Doing: "Encrypting the disks", Noun: "disk encryption", Part: "disks", StopsNode: true, ForNodes: true,
+	Kind: "server.encrypt", Title: "Encrypt the disks", Doing: "Encrypting the disks", Noun: "disk encryption", Part: "disks", StopsNode: true, Wipes: true, ForNodes: true,
 	Short:   "Encrypt the disks of nodes as the settings say, or change their keys",
 	Options: EncryptOptions{},
 	Does: []string{

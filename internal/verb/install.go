@@ -4,7 +4,7 @@ import "slices"
 
 // Install puts Talos on a server and makes it a node of its cluster.
 var Install = Verb{
-	Kind: "server.install", Title: "Install Talos", Doing: "Installing", Noun: "install", ByHand: true, StopsNode: true,
+	Kind: "server.install", Title: "Install Talos", Doing: "Installing", Noun: "install", ByHand: true, StopsNode: true, Wipes: true,
 	Phases: []Phase{
 		{"to rescue", "until the rescue system has told of the machine", stepsOf(PhasePrepare, PhaseRescue)},
 		{"image", "the disk is chosen and written", stepsOf(PhaseWrite)},

@@ -2,7 +2,7 @@ package verb
 
 // Leave takes a node out of its cluster, and makes its server free for another use.
 var Leave = Verb{
-	Kind: "server.leave", Title: "Wipe and take out", Doing: "Wiping and taking out", Noun: "removal", StopsNode: true, ForNodes: true,
+	Kind: "server.leave", Title: "Wipe and take out", Doing: "Wiping and taking out", Noun: "removal", StopsNode: true, Wipes: true, ForNodes: true,
 	Short:   "Take nodes out of their cluster, and delete what is on them",
 	Options: LeaveOptions{},
 	Does: []string{

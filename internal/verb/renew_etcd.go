@@ -2,7 +2,7 @@ package verb
 
 // RenewEtcd has a control plane join etcd anew.
 var RenewEtcd = Verb{
-	Kind: "server.renew-etcd", Title: "Renew etcd", Doing: "Renewing etcd", Noun: "renewal of etcd", StopsNode: true, ForNodes: true, ForPlanes: true, Part: "etcd",
+	Kind: "server.renew-etcd", Title: "Renew etcd", Doing: "Renewing etcd", Noun: "renewal of etcd", StopsNode: true, Wipes: true, ForNodes: true, ForPlanes: true, Part: "etcd",
 	Short:   "Have control planes join etcd again with empty data",
 	Options: RenewEtcdOptions{},
 	Does: []string{

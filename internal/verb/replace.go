@@ -2,7 +2,7 @@ package verb
 
 // Replace has another server take the place of a node.
 var Replace = Verb{
-	Kind: "server.replace", Title: "Replace", Doing: "Replacing", Noun: "replacement", StopsNode: true, ForNodes: true,
+	Kind: "server.replace", Title: "Replace", Doing: "Replacing", Noun: "replacement", StopsNode: true, Wipes: true, ForNodes: true,
 	Short:   "Have another server take the place of a node, living or lost",
 	Options: ReplaceOptions{},
 	Does: []string{

@@ -7,7 +7,7 @@ import (
 
 // Reset deletes what is on a node.
 var Reset = Verb{
-	Kind: "server.reset", Title: "Reset", Doing: "Resetting", Noun: "reset", Alias: "wipe", StopsNode: true, ForNodes: true,
+	Kind: "server.reset", Title: "Reset", Doing: "Resetting", Noun: "reset", Alias: "wipe", StopsNode: true, Wipes: true, ForNodes: true,
 	Short:   "Delete the data of nodes, or some of their volumes",
 	Options: ResetOptions{},
 	Does: []string{

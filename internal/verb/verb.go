@@ -50,6 +50,7 @@ type Verb struct {
 	ForPlanes   bool     // only for control planes
 	ForRented   bool     // only for servers that have a provider
 	StopsNode   bool     // the server does not run as a node meanwhile
+	Wipes       bool     // it can delete or overwrite data of the server
 	InRescue    []string // steps that leave the server in the rescue system if it stops at them
 	EndsRescued bool     // the server is in the rescue system when it is done
 	Aside       bool     // what other operations saw of the server stays true

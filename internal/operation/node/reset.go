@@ -159,9 +159,8 @@ func (o *Operations) notOvertaken(ctx context.Context, op fleet.Operation, s fle
 	if err != nil {
 		return err
 	}
-	writers := []string{verb.Reset.Kind, verb.Leave.Kind, verb.Replace.Kind, verb.Install.Kind, verb.Encrypt.Kind, verb.RenewEtcd.Kind}
 	for _, other := range all {
-		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !slices.Contains(writers, other.Kind) {
+		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !verb.Of(other.Kind).Wipes {
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.Of(other.Kind).Noun, other.ID).
