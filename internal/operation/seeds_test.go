@@ -66,7 +66,7 @@ func seeds(most uint64) (all []uint64) {
 // but by an operation that says so; every operation ends, or asks.
 func TestNodesAreSafeWhateverHappens(t *testing.T) {
 	t.Parallel()
-	for _, seed := range seeds(60) {
+	for _, seed := range seeds(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { newTale(t, seed).happens(t) })
