@@ -22,7 +22,7 @@ func KubernetesParts() []string {
 }
 
 // Ahead is how far an upgrade of Kubernetes has come with the parts of the control planes, while the kubelets have the version before. Zero: there is
-// none. If Version is the one that the kubelets have, an upgrade was given up, and the control planes are on their way back.
+// none. If Version equals the kubelets' version, the upgrade was abandoned and the control planes are being rolled back.
 type Ahead struct {
 	Version string   `json:"version,omitempty"`
 	Parts   []string `json:"parts,omitempty"`

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// webPod finds the pod web among those that a node has to part with.
+// webPod returns the pod named web from a node's drain list.
 func (l *lab) webPod(node string) kube.Guest {
 	l.Helper()
 	all, err := l.Guests(l.Context(), node, true)

@@ -93,7 +93,7 @@ func OldestFor(talos, kubernetes string) string {
 	}
 }
 
-// CheckWayBack refuses a Kubernetes of a minor before the one that an upgrade has begun to give to the API servers of a cluster.
+// CheckWayBack refuses an older minor once an upgrade has started to move the API servers to a newer one.
 func CheckWayBack(c fleet.Cluster, version string) error {
 	if begun := c.KubernetesAhead.Version; Later(begun, version) {
 		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, begun).

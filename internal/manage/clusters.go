@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// NewCluster is what a cluster is made from. An empty Talos version is DefaultTalos, an empty Kubernetes version the one that
-// the Talos version brings.
+// NewCluster holds the settings of a new cluster. The Talos version defaults to DefaultTalos, and the Kubernetes version to
+// that Talos release's default.
 type NewCluster struct {
 	Name              string
 	Endpoint          string

@@ -135,7 +135,7 @@ func (o *Operations) VersionAt(ctx context.Context, cluster fleet.Cluster, url s
 // LeadsTo says whether an endpoint is an address of a server.
 func LeadsTo(endpoint string, s fleet.Server) bool {
 	u, err := url.Parse(endpoint)
-	return err == nil && u.Hostname() != "" && slices.Contains([]string{s.IPv4, s.IPv6, s.Assignment.PrivateIP}, u.Hostname())
+	return err == nil && s.HasAddress(u.Hostname())
 }
 
 // EndpointProblem says why the endpoint of a cluster does not answer though its control planes do, "" if it does.

@@ -18,7 +18,7 @@ import (
 const nextPatch = "v1.36.4"
 
 // One person upgrades Kubernetes, another one gives the upgrade up at any moment. Then both retry, cancel and apply at random, while nodes
-// hang and the program dies. The settings never have a version that the record does not name, and in the end no node runs the one that was given up.
+// hang and the program dies. Rendered configs always match the cluster's record, and in the end no node runs the abandoned version.
 func TestAnUpgradeOfKubernetesThatWasGivenUpStaysAway(t *testing.T) {
 	t.Parallel()
 	for _, seed := range seeds(3) {

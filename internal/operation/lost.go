@@ -84,7 +84,7 @@ type LostServer struct {
 	Returned bool   // it does harm, and its Talos answers with the cluster's certificates
 }
 
-// LostServers lists the servers that a cluster has given up, and probes those that must not run.
+// LostServers lists a cluster's lost servers, and probes the harmful ones to see whether they are running.
 func (o *Operations) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{LostFrom: cluster.ID, IncludeMissing: true})
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 const (
 	// checkupEvery is a little less than a minute, so that a round that comes a moment early is not missed.
 	checkupEvery = 55 * time.Second
-	// checkupSoon is the interval while something urgent or new is wrong: its end is to be known to the round.
+	// checkupSoon is the interval while a trouble is new or urgent, so that its end is recorded accurately.
 	checkupSoon    = 10 * time.Second
 	checkupPerNode = 300 * time.Millisecond // so that it costs the same at any size
 	// restartTime is how long an operation may keep a node away before that is written into the history.

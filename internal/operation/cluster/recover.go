@@ -179,7 +179,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 		return err
 	}
 
-	if err := o.takeBack(ctx, planes); err != nil {
+	if err := o.clearLoss(ctx, planes); err != nil {
 		return err
 	}
 
@@ -244,7 +244,7 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 	}
 	if why == "" {
 		run.Log(ctx, "etcd runs with %d members", len(look.Members))
-		if err := o.takeBack(ctx, planes); err != nil {
+		if err := o.clearLoss(ctx, planes); err != nil {
 			return err
 		}
 		return o.NoteMembers(ctx, cluster.ID, look) // one that is left alone has its vote only by them

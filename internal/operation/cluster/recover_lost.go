@@ -36,8 +36,8 @@ func (o *Operations) giveUp(ctx context.Context, run *workflow.Run, r ruins, nam
 	return nil
 }
 
-// takeBack ends the loss of control planes that an earlier recovery gave up, and that this one has emptied.
-func (o *Operations) takeBack(ctx context.Context, emptied []fleet.Server) error {
+// clearLoss ends the loss of control planes that an earlier recovery gave up, and that this one has emptied.
+func (o *Operations) clearLoss(ctx context.Context, emptied []fleet.Server) error {
 	for _, s := range emptied {
 		if !s.IsLost() {
 			continue

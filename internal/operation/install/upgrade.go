@@ -107,7 +107,7 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	}
 
 	s := in.Server
-	b, err := o.booted(ctx, s)
+	b, err := o.Booted(ctx, s)
 	rebooted := ended.Before != "" && b.Boot != ended.Before
 	switch {
 	case err != nil, b.Leaving:
@@ -154,19 +154,6 @@ func (o *Operations) orderOf(ctx context.Context, run *workflow.Run) (in operati
 	}
 	in.Cluster, err = o.Store.Cluster(ctx, op.ClusterID)
 	return in, err
-}
-
-func (o *Operations) booted(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
-	node, err := o.OwnNode(ctx, s)
-	if err != nil {
-		return b, err
-	}
-	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		b, err = node.Booted(ctx)
-		return err
-	})
-	return b, err
 }
 
 func (o *Operations) upgradeNotYet(run *workflow.Run, s fleet.Server) error {
@@ -258,7 +245,7 @@ func (o *Operations) awaitUpgraded(ctx context.Context, run *workflow.Run, in op
 		}
 	}
 	if joinedAs(run) == fleet.Ready { // else a person has skipped that wait
-		err := o.ReadyOrWait(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) { return o.notReadySince(ctx, s, b.Boot) })
+		err := o.ReadyOrWait(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) { return o.NotReadySince(ctx, s, b.Boot) })
 		if err != nil {
 			return err
 		}
@@ -268,21 +255,4 @@ func (o *Operations) awaitUpgraded(ctx context.Context, run *workflow.Run, in op
 	}
 	run.Log(ctx, "it runs Talos %s with the schematic of its settings", b.Tag)
 	return nil
-}
-
-// notReadySince is NotReady for a node that has rebooted: Kubernetes calls it Ready for most of a minute after it has gone.
-func (o *Operations) notReadySince(ctx context.Context, s fleet.Server, boot string) (string, error) {
-	if why, err := o.NotReady(ctx, s); why != "" || err != nil {
-		return why, err
-	}
-	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
-	if err != nil {
-		return "", err
-	}
-	defer k.Close()
-	node, err := k.Node(ctx, s.Hostname())
-	if err != nil || node.BootID == boot {
-		return "", err
-	}
-	return "its kubelet has not said anything since the reboot", nil
 }

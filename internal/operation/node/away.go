@@ -234,29 +234,11 @@ func (o *Operations) waitBack(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if err := o.AwaitReady(ctx, run, in.Server, func(ctx context.Context, s fleet.Server) (string, error) {
-		why, err := o.NotReady(ctx, s)
-		if err != nil || why != "" {
-			return why, err
-		}
-		return o.unheard(ctx, s, a.After)
+		return o.NotReadySince(ctx, s, a.After)
 	}); err != nil || in.Server.State != fleet.Unhealthy {
 		return err
 	}
 	return o.Becomes(ctx, in.Server, fleet.Ready)
-}
-
-// unheard says that Kubernetes has not heard of a node since it booted, "" if it has.
-func (o *Operations) unheard(ctx context.Context, s fleet.Server, boot string) (string, error) {
-	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
-	if err != nil {
-		return "", err
-	}
-	defer k.Close()
-	node, err := k.Node(ctx, s.Hostname())
-	if err != nil || node.BootID == boot {
-		return "", err
-	}
-	return "its kubelet has not said anything since the reboot", nil
 }
 
 // waitVote keeps the place of a control plane until its etcd has caught up: the next one may go only then.

@@ -354,7 +354,7 @@ const stopWithIt = "These stop with it"
 
 const podsStop = "Its pods stop: none is moved to another node, and they start again when it is back."
 
-// partings says which pods leave a node, which stay, and which cannot leave now. staying says what becomes of those that stay.
+// partings describes which pods will move, stay, or block the drain. staying introduces the list of pods that stay.
 func partings(guests []kube.Guest, staying string) string {
 	var stay, kept []kube.Guest
 	for _, g := range guests {

@@ -28,7 +28,7 @@ func (o *Operations) mayKeep(ctx context.Context, in operation.Order) error {
 
 // staysReadable refuses a config that a node could not boot with if it went back to the Talos before. Who is silent is asked again before it gets one.
 func (o *Operations) staysReadable(ctx context.Context, in operation.Order) error {
-	b, err := o.booted(ctx, in.Server)
+	b, err := o.Booted(ctx, in.Server)
 	if err != nil {
 		return nil
 	}

@@ -19,7 +19,7 @@ type wipePlan struct {
 	others  []fleet.Disk // beside the system disk; read only if one of them is wiped
 }
 
-// planWipe asks a node for its volumes, and chooses those that an order deletes. An order that names none deletes the system volumes.
+// planWipe reads a node's volumes and selects the ones to delete. The default is the system volumes.
 func (o *Operations) planWipe(ctx context.Context, in operation.Order) (p wipePlan, err error) {
 	options, _ := in.Options.(verb.ResetOptions)
 	node, err := o.OwnNode(ctx, in.Server)

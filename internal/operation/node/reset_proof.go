@@ -279,7 +279,7 @@ func (o *Operations) notWipedYet(run *workflow.Run, s fleet.Server, what string,
 		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.Again(run))
 }
 
-// unwiped says of a server that it came back with its data.
+// unwiped returns the error for a server that rebooted with its data intact.
 func unwiped(s fleet.Server, how string, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, how).
 		Because(fleet.Cause{Code: fleet.CodeIsNode}).

@@ -121,7 +121,7 @@ func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
 	return err == nil
 }
 
-// configuredAgain says of a server that was wiped that somebody else has made it a node again.
+// configuredAgain returns the error for a wiped server that got a machine config from another source.
 func configuredAgain(s fleet.Server, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s was wiped, and is a node again: its Talos got a machine config from its user data, or from the tool that installed it", s.Name).
 		Because(fleet.Cause{Code: fleet.CodeIsNode}).

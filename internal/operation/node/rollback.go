@@ -74,7 +74,7 @@ func (o *Operations) foreseeRollback(ctx context.Context, in operation.Order) (w
 	if err := mayEmpty(ctx, in); err != nil {
 		return w, err
 	}
-	b, err := o.booted(ctx, s)
+	b, err := o.Booted(ctx, s)
 	if err != nil {
 		return w, silentTalos(s, err)
 	}
@@ -174,7 +174,7 @@ func (o *Operations) fallsOn(ctx context.Context, in operation.Order, runs strin
 	if why == "" {
 		return nil
 	}
-	if b, err := o.booted(ctx, s); err != nil || !b.OnTrial {
+	if b, err := o.Booted(ctx, s); err != nil || !b.OnTrial {
 		return err
 	}
 	way := fleet.Advise("have the node be well first: %s", fleet.Do("cluster health", in.Cluster.Name))
@@ -256,7 +256,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if b, err := o.booted(ctx, in.Server); !a.Ordered.IsZero() && (err != nil || b.Leaving) { // on its way
+	if b, err := o.Booted(ctx, in.Server); !a.Ordered.IsZero() && (err != nil || b.Leaving) { // on its way
 		return nil
 	}
 	if a.Ordered.IsZero() {
@@ -297,7 +297,7 @@ func (o *Operations) checkRollback(ctx context.Context, run *workflow.Run) error
 	if _, err := run.Get(rollbackKey, &w); err != nil {
 		return err
 	}
-	b, err := o.booted(ctx, in.Server)
+	b, err := o.Booted(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}

@@ -144,7 +144,7 @@ func (o *Operations) upgradeAgain(ctx context.Context, op fleet.Operation, s fle
 		return "", nil, err
 	}
 	if slices.Contains([]string{"wait for Talos", "check the new Talos", "wait for the node", "wait for etcd", "wait until it is kept", "uncordon the node"}, op.Step) {
-		if b, err := o.booted(ctx, s); err == nil && b.Boot != u.Boot && b.Tag == u.To {
+		if b, err := o.Booted(ctx, s); err == nil && b.Boot != u.Boot && b.Tag == u.To {
 			return "", nil, nil
 		}
 	}

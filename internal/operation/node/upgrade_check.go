@@ -41,7 +41,7 @@ func (o *Operations) checkUpgrade(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return err
 	}
-	b, err := o.booted(ctx, in.Server)
+	b, err := o.Booted(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}
@@ -93,7 +93,7 @@ func (o *Operations) waitKept(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	b, err := o.booted(ctx, in.Server)
+	b, err := o.Booted(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}

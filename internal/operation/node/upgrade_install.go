@@ -243,7 +243,7 @@ func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in ope
 	if err != nil {
 		return err
 	}
-	b, silent := o.booted(ctx, in.Server)
+	b, silent := o.Booted(ctx, in.Server)
 	ordered := !a.Ordered.IsZero()
 	switch {
 	case ordered && (silent != nil || b.Boot != a.Before || b.Leaving): // on its way, or there

@@ -56,8 +56,8 @@ func (o *Operations) renewPatches(ctx context.Context, run *workflow.Run) error 
 	return err
 }
 
-// giveRenewed has the node boot with the machine config of the settings if the new Talos would refuse the one that it has. If already the
-// installer would, which gets the running one, the node takes the new one at once.
+// giveRenewed stages the updated machine config if the new Talos would reject the current one. It applies it immediately if
+// the installer would reject it too, because the installer reads the running config.
 func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	in, err := o.Ordered(ctx, run)
 	if err != nil {

@@ -59,27 +59,13 @@ func (u *upgrade) says(in operation.Order) string {
 	return fmt.Sprintf("%s runs Talos %s already", in.Server.Name, u.To)
 }
 
-// booted asks a node what it runs.
-func (o *Operations) booted(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
-	node, err := o.OwnNode(ctx, s)
-	if err != nil {
-		return b, err
-	}
-	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		b, err = node.Booted(ctx)
-		return err
-	})
-	return b, err
-}
-
 // foreseeUpgrade decides what a node is upgraded to, and refuses what it would refuse, or not survive. Nothing changes.
 func (o *Operations) foreseeUpgrade(ctx context.Context, in operation.Order) (u upgrade, err error) {
 	s := in.Server
 	if err := mayEmpty(ctx, in); err != nil {
 		return u, err
 	}
-	b, err := o.booted(ctx, s)
+	b, err := o.Booted(ctx, s)
 	if err != nil {
 		return u, silentTalos(s, err)
 	}
