@@ -162,7 +162,9 @@ func (c *Client) ChangeService(ctx context.Context, server, service, do string) 
 
 // NodeFile reads a file of a node that has no secrets.
 func (c *Client) NodeFile(ctx context.Context, server, path string) ([]byte, error) {
-	var out struct{ Text []byte }
+	var out struct {
+		Text []byte `json:"Text"`
+	}
 	return out.Text, c.call(ctx, http.MethodGet, at("/nodes/%s/file", server), (map[string][]string)(set{}.add("path", path)), nil, &out)
 }
 

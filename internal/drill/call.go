@@ -84,7 +84,9 @@ func (c caller) call(ctx context.Context, path string, body, answer any) error {
 
 // reason is what Kubernetes says in an error.
 func reason(text []byte) string {
-	var s struct{ Message string }
+	var s struct {
+		Message string `json:"Message"`
+	}
 	if json.Unmarshal(text, &s) != nil || s.Message == "" {
 		return last(text)
 	}
@@ -95,8 +97,10 @@ func reason(text []byte) string {
 func (c caller) count(ctx context.Context, kind string) (n int, err error) {
 	for next := ""; ; {
 		var page struct {
-			Metadata struct{ Continue string }
-			Items    []struct{}
+			Metadata struct {
+				Continue string `json:"Continue"`
+			} `json:"Metadata"`
+			Items []struct{} `json:"Items"`
 		}
 		path := fmt.Sprintf("/api/v1/%s?limit=%d&continue=%s", kind, pageSize, url.QueryEscape(next))
 		if err := c.call(ctx, path, nil, &page); err != nil {

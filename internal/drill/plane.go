@@ -18,7 +18,11 @@ import (
 )
 
 // Versions are those that a cluster ran when it was backed up, as v1.14.1, v1.37.0 and 3.7.1. That of etcd may be missing.
-type Versions struct{ Talos, Kubernetes, Etcd string }
+type Versions struct {
+	Talos      string `json:"Talos"`
+	Kubernetes string `json:"Kubernetes"`
+	Etcd       string `json:"Etcd"`
+}
 
 // Plane is what the machine config of a control plane says of etcd and kube-apiserver.
 type Plane struct {

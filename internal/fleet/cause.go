@@ -3,11 +3,11 @@ package fleet
 // Cause is why something stopped, as data: programs tell causes apart by it, pages say and draw it in their own way, and what
 // stopped for one cause is dealt with together.
 type Cause struct {
-	Code    Code     `json:",omitempty"` // "" if nobody has given it one
-	Disks   []Disk   `json:",omitempty"` // that it is about, or of which none will do
-	Servers []string `json:",omitempty"` // others that it is about, by name
-	Address string   `json:",omitempty"` // that does not answer, or where somebody else does
-	Ways    []Way    `json:",omitempty"` // on, as the hint has them
+	Code    Code     `json:"Code,omitempty"`    // "" if nobody has given it one
+	Disks   []Disk   `json:"Disks,omitempty"`   // that it is about, or of which none will do
+	Servers []string `json:"Servers,omitempty"` // others that it is about, by name
+	Address string   `json:"Address,omitempty"` // that does not answer, or where somebody else does
+	Ways    []Way    `json:"Ways,omitempty"`    // on, as the hint has them
 }
 
 // Empty says that nothing is known but the error's text.

@@ -8,64 +8,68 @@ import (
 
 // Facts are what the machine said of itself in the rescue system. The zero value: never asked.
 type Facts struct {
-	At           time.Time
-	UUID         string // SMBIOS system UUID, lower case
-	Serial       string
-	Manufacturer string
-	Product      string
-	Board        Board
-	Firmware     string // "bios" or "uefi"
-	SecureBoot   bool
+	At           time.Time `json:"At"`
+	UUID         string    `json:"UUID"` // SMBIOS system UUID, lower case
+	Serial       string    `json:"Serial"`
+	Manufacturer string    `json:"Manufacturer"`
+	Product      string    `json:"Product"`
+	Board        Board     `json:"Board"`
+	Firmware     string    `json:"Firmware"` // "bios" or "uefi"
+	SecureBoot   bool      `json:"SecureBoot"`
 	// Architecture of its processors; "": it did not say, or was asked before we wanted to know.
-	Architecture Architecture `json:",omitempty"`
-	CPU          string
-	Cores        int
-	MemoryBytes  int64
-	NICs         []NIC
-	Gateway      string // IPv4 default gateway
-	Gateway6     string // IPv6 default gateway
-	DHCP         bool   // the rescue system has its IPv4 address from DHCP
-	Disks        []Disk
-	Arrays       []Array
-	UEFI         UEFI
+	Architecture Architecture `json:"Architecture,omitempty"`
+	CPU          string       `json:"CPU"`
+	Cores        int          `json:"Cores"`
+	MemoryBytes  int64        `json:"MemoryBytes"`
+	NICs         []NIC        `json:"NICs"`
+	Gateway      string       `json:"Gateway"`  // IPv4 default gateway
+	Gateway6     string       `json:"Gateway6"` // IPv6 default gateway
+	DHCP         bool         `json:"DHCP"`     // the rescue system has its IPv4 address from DHCP
+	Disks        []Disk       `json:"Disks"`
+	Arrays       []Array      `json:"Arrays"`
+	UEFI         UEFI         `json:"UEFI"`
 	// ClockOffset is how far the machine's clock is ahead of ours; negative: behind.
-	ClockOffset  time.Duration
-	MissingTools []string // programs that our scripts need and the rescue system lacks
-	Dmidecode    string   // output of dmidecode -t system, for a mail to Hetzner
+	ClockOffset  time.Duration `json:"ClockOffset"`
+	MissingTools []string      `json:"MissingTools"` // programs that our scripts need and the rescue system lacks
+	Dmidecode    string        `json:"Dmidecode"`    // output of dmidecode -t system, for a mail to Hetzner
 	// Image is the provider's own image that it says it put on the server last; "" if it was somebody's, or that is not
 	// known.
-	Image string `json:",omitempty"`
+	Image string `json:"Image,omitempty"`
 }
 
 // Board is a mainboard, as SMBIOS has it.
-type Board struct{ Vendor, Product, Serial string }
+type Board struct {
+	Vendor  string `json:"Vendor"`
+	Product string `json:"Product"`
+	Serial  string `json:"Serial"`
+}
 
 // NIC is a network interface as the rescue system sees it.
 type NIC struct {
-	Name      string
-	MAC       string
-	Up        bool
-	Link      bool     // a cable, and somebody at its other end
-	SpeedMbit int      // 0: unknown
-	Addresses []string // with prefix length
+	Name      string   `json:"Name"`
+	MAC       string   `json:"MAC"`
+	Up        bool     `json:"Up"`
+	Link      bool     `json:"Link"`      // a cable, and somebody at its other end
+	SpeedMbit int      `json:"SpeedMbit"` // 0: unknown
+	Addresses []string `json:"Addresses"` // with prefix length
 }
 
 // UEFI is what the firmware means to boot.
 type UEFI struct {
-	Current string // number of the entry this boot came from, as 0001
-	Next    string // of the entry for the next boot only; "" if none
-	Order   []string
-	Entries []BootEntry
+	Current string      `json:"Current"` // number of the entry this boot came from, as 0001
+	Next    string      `json:"Next"`    // of the entry for the next boot only; "" if none
+	Order   []string    `json:"Order"`
+	Entries []BootEntry `json:"Entries"`
 }
 
 // BootEntry is an entry of the firmware's boot menu.
 type BootEntry struct {
-	Number   string // 0001
-	Label    string
-	Active   bool
-	Network  bool   // PXE or HTTP
-	PartUUID string // of the partition it boots from, lower case; "" if it names none
-	Loader   string // \EFI\debian\shimx64.efi; "" if it names none
+	Number   string `json:"Number"` // 0001
+	Label    string `json:"Label"`
+	Active   bool   `json:"Active"`
+	Network  bool   `json:"Network"`  // PXE or HTTP
+	PartUUID string `json:"PartUUID"` // of the partition it boots from, lower case; "" if it names none
+	Loader   string `json:"Loader"`   // \EFI\debian\shimx64.efi; "" if it names none
 }
 
 // Entry gives the boot entry of that number.
@@ -80,42 +84,42 @@ func (u *UEFI) Entry(number string) (BootEntry, bool) {
 
 // Disk as the rescue system sees it.
 type Disk struct {
-	Name        string // nvme0n1; changes between boots, never an identity
-	WWID        string // Talos' notation: eui.…, naa.…, nvme.…, t10.…; "" if it has none
-	Serial      string
-	Model       string
-	SizeBytes   int64
-	SectorBytes int // logical
-	Rotational  bool
-	Transport   string // nvme, sata, …
-	Partitions  []Partition
-	BootCode    bool `json:",omitempty"` // its first sector has code that a BIOS would run
-	Silent      bool `json:",omitempty"` // it does not answer: nobody knows what is on it
+	Name        string      `json:"Name"` // nvme0n1; changes between boots, never an identity
+	WWID        string      `json:"WWID"` // Talos' notation: eui.…, naa.…, nvme.…, t10.…; "" if it has none
+	Serial      string      `json:"Serial"`
+	Model       string      `json:"Model"`
+	SizeBytes   int64       `json:"SizeBytes"`
+	SectorBytes int         `json:"SectorBytes"` // logical
+	Rotational  bool        `json:"Rotational"`
+	Transport   string      `json:"Transport"` // nvme, sata, …
+	Partitions  []Partition `json:"Partitions"`
+	BootCode    bool        `json:"BootCode,omitempty"` // its first sector has code that a BIOS would run
+	Silent      bool        `json:"Silent,omitempty"`   // it does not answer: nobody knows what is on it
 	// Signatures are what stands on the disk itself, outside of partitions: gpt, ext4, linux_raid_member, …
-	Signatures []string
-	Talos      *EarlierTalos // nil: none is on it
+	Signatures []string      `json:"Signatures"`
+	Talos      *EarlierTalos `json:"Talos"` // nil: none is on it
 	// Contents names what is on it: partitions, filesystem signatures, raid membership. Empty: blank.
-	Contents []string
+	Contents []string `json:"Contents"`
 	// Earlier says that this was read before the last install of the server: see Server.Today.
 	Earlier bool `json:"-"`
 }
 
 // Partition of a disk.
 type Partition struct {
-	Number    int
-	Name      string // sda1; changes between boots
-	Label     string `json:",omitempty"` // in the partition table
-	Type      string `json:",omitempty"` // GUID, lower case, or the number in an MBR
-	UUID      string `json:",omitempty"` // of the partition, lower case
-	SizeBytes int64
-	FSType    string `json:",omitempty"`
-	FSLabel   string `json:",omitempty"`
-	FSUUID    string `json:",omitempty"`
-	MountedAt string `json:",omitempty"` // where the rescue system has it, or what stands on it, mounted
+	Number    int    `json:"Number"`
+	Name      string `json:"Name"`            // sda1; changes between boots
+	Label     string `json:"Label,omitempty"` // in the partition table
+	Type      string `json:"Type,omitempty"`  // GUID, lower case, or the number in an MBR
+	UUID      string `json:"UUID,omitempty"`  // of the partition, lower case
+	SizeBytes int64  `json:"SizeBytes"`
+	FSType    string `json:"FSType,omitempty"`
+	FSLabel   string `json:"FSLabel,omitempty"`
+	FSUUID    string `json:"FSUUID,omitempty"`
+	MountedAt string `json:"MountedAt,omitempty"` // where the rescue system has it, or what stands on it, mounted
 	// Loaders are what an EFI system partition has in its directory EFI, as EFI/BOOT; Unreadable: it could not be mounted.
-	Loaders    []string `json:",omitempty"`
-	Unreadable bool     `json:",omitempty"`
-	System     *System  `json:",omitempty"` // nil: none, or it was not looked for
+	Loaders    []string `json:"Loaders,omitempty"`
+	Unreadable bool     `json:"Unreadable,omitempty"`
+	System     *System  `json:"System,omitempty"` // nil: none, or it was not looked for
 }
 
 // TypeBIOS is the type of the partition that GRUB has its code in on disks with a GUID partition table.
@@ -135,33 +139,33 @@ func (p Partition) OfTalos() bool { return slices.Contains(talosLabels, p.Label)
 
 // System is an operating system that was found in a partition.
 type System struct {
-	Name string // Debian GNU/Linux 12 (bookworm)
+	Name string `json:"Name"` // Debian GNU/Linux 12 (bookworm)
 	// Used is the first sign that somebody has worked with it since its provider's image was put there, or why that
 	// cannot be ruled out; "": nobody has.
-	Used string `json:",omitempty"`
+	Used string `json:"Used,omitempty"`
 }
 
 // EarlierTalos is a Talos that was found on a disk.
 type EarlierTalos struct {
-	Partitions []string // labels of its partitions, as EFI, META, STATE, EPHEMERAL
-	Encrypted  bool     `json:",omitempty"` // STATE is; then nothing more is known
-	Unreadable bool     `json:",omitempty"` // STATE could not be mounted
-	Nameless   bool     `json:",omitempty"` // STATE has a config, in which no cluster was found
-	Cluster    string   `json:",omitempty"` // name of its cluster; "" if it never got a config
-	ClusterID  string   `json:",omitempty"` // Talos' own id of the cluster
-	Endpoint   string   `json:",omitempty"`
-	Hostname   string   `json:",omitempty"`
+	Partitions []string `json:"Partitions"`           // labels of its partitions, as EFI, META, STATE, EPHEMERAL
+	Encrypted  bool     `json:"Encrypted,omitempty"`  // STATE is; then nothing more is known
+	Unreadable bool     `json:"Unreadable,omitempty"` // STATE could not be mounted
+	Nameless   bool     `json:"Nameless,omitempty"`   // STATE has a config, in which no cluster was found
+	Cluster    string   `json:"Cluster,omitempty"`    // name of its cluster; "" if it never got a config
+	ClusterID  string   `json:"ClusterID,omitempty"`  // Talos' own id of the cluster
+	Endpoint   string   `json:"Endpoint,omitempty"`
+	Hostname   string   `json:"Hostname,omitempty"`
 }
 
 // Array is what stands on one or several disks together.
 type Array struct {
-	Kind    string   // md, lvm, luks, zfs, btrfs, ceph
-	Name    string   // md0, a volume group's or a pool's name
-	ID      string   // its UUID
-	Level   string   // raid1, …; "" if that means nothing for its kind
-	Active  bool     // the rescue system has it running: it holds its disks
-	Members []string // names of the partitions or disks it stands on, of this boot
-	Missing int      // members it has besides, that were not found; 0 if unknown
+	Kind    string   `json:"Kind"`    // md, lvm, luks, zfs, btrfs, ceph
+	Name    string   `json:"Name"`    // md0, a volume group's or a pool's name
+	ID      string   `json:"ID"`      // its UUID
+	Level   string   `json:"Level"`   // raid1, …; "" if that means nothing for its kind
+	Active  bool     `json:"Active"`  // the rescue system has it running: it holds its disks
+	Members []string `json:"Members"` // names of the partitions or disks it stands on, of this boot
+	Missing int      `json:"Missing"` // members it has besides, that were not found; 0 if unknown
 }
 
 // ID is what a person and an assignment call the disk: its WWID, else its serial number, else "".

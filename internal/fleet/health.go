@@ -4,9 +4,9 @@ import "time"
 
 // Finding is whether something is well, since when, and why not.
 type Finding struct {
-	OK    bool
-	Since time.Time // zero: nobody looked yet
-	Why   string    // "" while it is well
+	OK    bool      `json:"OK"`
+	Since time.Time `json:"Since"` // zero: nobody looked yet
+	Why   string    `json:"Why"`   // "" while it is well
 }
 
 // Known says whether somebody looked.
@@ -24,21 +24,21 @@ func (f Finding) Now(why string, at time.Time) Finding {
 
 // ClusterHealth is what was last seen of a running cluster as a whole. How its nodes are is in the servers' records.
 type ClusterHealth struct {
-	API      Finding // whether any control plane answers for Kubernetes
-	Endpoint Finding // whether the cluster's endpoint does
-	Etcd     Finding // whether etcd has its quorum
-	Talos    Finding // whether any control plane's Talos answers to us
-	Members  []EtcdMember
+	API      Finding      `json:"API"`      // whether any control plane answers for Kubernetes
+	Endpoint Finding      `json:"Endpoint"` // whether the cluster's endpoint does
+	Etcd     Finding      `json:"Etcd"`     // whether etcd has its quorum
+	Talos    Finding      `json:"Talos"`    // whether any control plane's Talos answers to us
+	Members  []EtcdMember `json:"Members"`
 }
 
 // EtcdMember is a member of a cluster's etcd.
 type EtcdMember struct {
-	ID      uint64
-	Name    string // of its node; "" while it has just joined
-	Address string // of its node, likewise
-	Leader  bool
-	Learner bool // it has no vote yet
-	Running bool // its own node says so
+	ID      uint64 `json:"ID"`
+	Name    string `json:"Name"`    // of its node; "" while it has just joined
+	Address string `json:"Address"` // of its node, likewise
+	Leader  bool   `json:"Leader"`
+	Learner bool   `json:"Learner"` // it has no vote yet
+	Running bool   `json:"Running"` // its own node says so
 }
 
 // Votes counts the members that vote, and those of them that run.

@@ -76,12 +76,12 @@ func CheckImageSHA256(sum string) error {
 
 // Installed is what an install of ours wrote last on a server. The zero value: nothing.
 type Installed struct {
-	Disk      string // Disk.ID
-	Serial    string // its serial number, for people
-	ClusterID string
-	Cluster   string // its name then
-	At        time.Time
-	Boot      BootMethod // BootKexec if Talos installed itself; its config says where to
+	Disk      string     `json:"Disk"`   // Disk.ID
+	Serial    string     `json:"Serial"` // its serial number, for people
+	ClusterID string     `json:"ClusterID"`
+	Cluster   string     `json:"Cluster"` // its name then
+	At        time.Time  `json:"At"`
+	Boot      BootMethod `json:"Boot"` // BootKexec if Talos installed itself; its config says where to
 }
 
 // Today are the server's facts as far as they hold today. What was read before its last install says nothing of the disk that

@@ -43,12 +43,12 @@ const VariableName = `[a-z][a-z0-9_.-]{0,62}`
 
 // Contents is what a revision of a layer holds.
 type Contents struct {
-	Patches   []Patch           // in the order they are applied
-	Variables map[string]string // own variables, by name
+	Patches   []Patch           `json:"Patches"`   // in the order they are applied
+	Variables map[string]string `json:"Variables"` // own variables, by name
 	// Of configs only:
-	InstallImage      string // overrides the installer image; usually empty
-	KubernetesVersion string // overrides the cluster's; usually empty
-	KubeSpan          bool
+	InstallImage      string `json:"InstallImage"`      // overrides the installer image; usually empty
+	KubernetesVersion string `json:"KubernetesVersion"` // overrides the cluster's; usually empty
+	KubeSpan          bool   `json:"KubeSpan"`
 }
 
 // Patch is a named patch of a layer. Its limits are empty where it is for all.

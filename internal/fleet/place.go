@@ -8,9 +8,9 @@ import (
 
 // LayerRef names a layer of patches.
 type LayerRef struct {
-	Scope Scope
-	Owner string // cluster, config or server, by name or id
-	Role  Role   // of ScopeRole
+	Scope Scope  `json:"Scope"`
+	Owner string `json:"Owner"` // cluster, config or server, by name or id
+	Role  Role   `json:"Role"`  // of ScopeRole
 }
 
 // String is what errors call the layer: "config base", "role worker of prod".
@@ -23,11 +23,12 @@ func (r LayerRef) String() string {
 
 // Place is a line of a patch, or of another text, that an error is about. The text of the error names it, too.
 type Place struct {
-	Layer        LayerRef // its owner by name; of several servers, each with a patch of this name, without an owner
-	Patch        string   // "" in a text that is no patch of a layer
-	Line, Column int      // from 1; 0 if it is about all of the patch
-	Path         string   // the field: "machine.network.hostname"; may be empty
-	Why          string   // what is wrong there
+	Layer  LayerRef `json:"Layer"` // its owner by name; of several servers, each with a patch of this name, without an owner
+	Patch  string   `json:"Patch"` // "" in a text that is no patch of a layer
+	Line   int      `json:"Line"`  // from 1; 0 if it is about all of the patch
+	Column int      `json:"Column"`
+	Path   string   `json:"Path"` // the field: "machine.network.hostname"; may be empty
+	Why    string   `json:"Why"`  // what is wrong there
 }
 
 // String names the place as errors do: `config base, patch "all": line 5, column 14`.

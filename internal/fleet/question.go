@@ -8,19 +8,19 @@ import (
 
 // Question is what an operation asks a person: whole as text, and as facts for who shows it in another way.
 type Question struct {
-	Text    string      // all of it, as a terminal shows it; "" if nothing is asked
-	Title   string      // its first sentence
-	Disks   []AskedDisk `json:",omitempty"` // that it is about, or among which to choose
-	Answers []string    `json:",omitempty"` // that are accepted; none: any is
-	All     bool        `json:",omitempty"` // the answer has to name each of Answers, not one
+	Text    string      `json:"Text"`              // all of it, as a terminal shows it; "" if nothing is asked
+	Title   string      `json:"Title"`             // its first sentence
+	Disks   []AskedDisk `json:"Disks,omitempty"`   // that it is about, or among which to choose
+	Answers []string    `json:"Answers,omitempty"` // that are accepted; none: any is
+	All     bool        `json:"All,omitempty"`     // the answer has to name each of Answers, not one
 }
 
 // AskedDisk is a disk that a question is about.
 type AskedDisk struct {
-	Name    string   // by which an answer calls it: its serial number, if it has one
-	Disk    Disk     // as the machine showed it when the question was asked
-	Lost    bool     `json:",omitempty"` // everything on it is lost, and not only something hidden
-	Becomes []string `json:",omitempty"` // what is on it, and what becomes of that
+	Name    string   `json:"Name"`              // by which an answer calls it: its serial number, if it has one
+	Disk    Disk     `json:"Disk"`              // as the machine showed it when the question was asked
+	Lost    bool     `json:"Lost,omitempty"`    // everything on it is lost, and not only something hidden
+	Becomes []string `json:"Becomes,omitempty"` // what is on it, and what becomes of that
 }
 
 // Choice says whether the answer is one of several disks, and not the consent to lose what they hold.

@@ -161,16 +161,16 @@ func (s *Server) Hostname() string {
 
 // Assignment is the cluster, role, disk and config of a server. The zero value: none.
 type Assignment struct {
-	ClusterID     string
-	Role          Role
-	ConfigID      string     // empty: the cluster's
-	Hostname      string     // empty: the server's name
-	PrivateIP     string     // "" or an address without prefix length
-	InstallDisk   string     // WWID in Talos' notation, "serial:…", "rule:…", or "" for the only disk of 10 GB or more
-	DiskPolicy    DiskPolicy // empty: the cluster's
-	EphemeralDisk string     // "wwid:…" or "uuid:…" of an md array, or ""
-	SchematicID   string     // empty: the cluster's
-	Draft         bool       // not in effect: with it the server's config would not render, or it is not meant to be yet
+	ClusterID     string     `json:"ClusterID"`
+	Role          Role       `json:"Role"`
+	ConfigID      string     `json:"ConfigID"`      // empty: the cluster's
+	Hostname      string     `json:"Hostname"`      // empty: the server's name
+	PrivateIP     string     `json:"PrivateIP"`     // "" or an address without prefix length
+	InstallDisk   string     `json:"InstallDisk"`   // WWID in Talos' notation, "serial:…", "rule:…", or "" for the only disk of 10 GB or more
+	DiskPolicy    DiskPolicy `json:"DiskPolicy"`    // empty: the cluster's
+	EphemeralDisk string     `json:"EphemeralDisk"` // "wwid:…" or "uuid:…" of an md array, or ""
+	SchematicID   string     `json:"SchematicID"`   // empty: the cluster's
+	Draft         bool       `json:"Draft"`         // not in effect: with it the server's config would not render, or it is not meant to be yet
 }
 
 // EphemeralWWID is the WWID of the disk that EPHEMERAL goes to, "" if it goes to no disk of its own.

@@ -8,10 +8,10 @@ import (
 
 // Way is one thing that a person can do to go on: a command at a terminal, and a button on a page that does the same.
 type Way struct {
-	Do      string   `json:",omitempty"` // noun and verb of our command, as "server install"; "" if another program does it
-	About   string   `json:",omitempty"` // the server, cluster or account by name, the operation by id; "" if it is about none, or any
-	Told    []string `json:",omitempty"` // flags and other words after it
-	Command string   // all of it, as a terminal takes it
+	Do      string   `json:"Do,omitempty"`    // noun and verb of our command, as "server install"; "" if another program does it
+	About   string   `json:"About,omitempty"` // the server, cluster or account by name, the operation by id; "" if it is about none, or any
+	Told    []string `json:"Told,omitempty"`  // flags and other words after it
+	Command string   `json:"Command"`         // all of it, as a terminal takes it
 }
 
 // Any stands in a command where a person fills in a name.
@@ -45,8 +45,8 @@ func (w Way) String() string { return w.Command }
 
 // Advice is what a person can do: the text of a hint, and the ways that are in it.
 type Advice struct {
-	Text string
-	Ways []Way
+	Text string `json:"Text"`
+	Ways []Way  `json:"Ways"`
 }
 
 // Advise makes an advice of a text with ways, and other advice, among what it is made of.

@@ -11,18 +11,25 @@ import (
 
 // daemonSet is what is read of a DaemonSet.
 type daemonSet struct {
-	Metadata struct{ Generation int64 }
-	Spec     struct {
+	Metadata struct {
+		Generation int64 `json:"Generation"`
+	} `json:"Metadata"`
+	Spec struct {
 		Template struct {
 			Spec struct {
-				Containers []struct{ Name, Image string }
-			}
-		}
-	}
+				Containers []struct {
+					Name  string `json:"Name"`
+					Image string `json:"Image"`
+				} `json:"Containers"`
+			} `json:"Spec"`
+		} `json:"Template"`
+	} `json:"Spec"`
 	Status struct {
-		ObservedGeneration                                              int64
-		DesiredNumberScheduled, UpdatedNumberScheduled, NumberAvailable int
-	}
+		ObservedGeneration     int64 `json:"ObservedGeneration"`
+		DesiredNumberScheduled int   `json:"DesiredNumberScheduled"`
+		UpdatedNumberScheduled int   `json:"UpdatedNumberScheduled"`
+		NumberAvailable        int   `json:"NumberAvailable"`
+	} `json:"Status"`
 }
 
 // RenewDaemon gives a container of a DaemonSet another image, unless it has that, and says on how many nodes it does not run yet. Where there is no

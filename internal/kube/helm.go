@@ -77,7 +77,11 @@ func usersIn(stored []byte, gone []Removal) (all []User) {
 			return nil
 		}
 	}
-	var release struct{ Name, Namespace, Manifest string }
+	var release struct {
+		Name      string `json:"Name"`
+		Namespace string `json:"Namespace"`
+		Manifest  string `json:"Manifest"`
+	}
 	if json.Unmarshal(data, &release) != nil {
 		return nil
 	}

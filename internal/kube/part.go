@@ -91,9 +91,9 @@ func (c *Cluster) readyOf(ctx context.Context, namespace string, owner metav1.Ow
 	}
 	var of struct {
 		Spec struct {
-			Replicas int
-			Selector *metav1.LabelSelector
-		}
+			Replicas int                   `json:"Replicas"`
+			Selector *metav1.LabelSelector `json:"Selector"`
+		} `json:"Spec"`
 	}
 	if err := json.Unmarshal(data, &of); err != nil || of.Spec.Replicas < 2 {
 		return nil, err

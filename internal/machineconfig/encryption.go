@@ -33,7 +33,10 @@ type encrypted struct {
 }
 
 type encryptionBy struct {
-	Keys []struct{ Name, Secret string } `yaml:"keys"`
+	Keys []struct {
+		Name   string `yaml:"name"`
+		Secret string `yaml:"secret"`
+	} `yaml:"keys"`
 }
 
 // keepAESCBC gives a generated config the AES-CBC key of an old cluster. The library leaves it out for Talos 1.3 to 1.13, and calls it

@@ -17,13 +17,14 @@ import (
 
 // Node is what is known of the server that is to run a config. Any field may be empty: a patch that is linted has no server.
 type Node struct {
-	Runs       bool // it has joined its cluster
-	Provider   fleet.Provider
-	Address    string // at which the manager reaches it
-	IPv4, IPv6 string // public
-	PrivateIP  string // of its assignment; it has that address only if a patch says so
-	Disks      []fleet.Disk
-	Observed   *fleet.Observed // nil unless it runs and has been asked
+	Runs      bool            `json:"Runs"` // it has joined its cluster
+	Provider  fleet.Provider  `json:"Provider"`
+	Address   string          `json:"Address"` // at which the manager reaches it
+	IPv4      string          `json:"IPv4"`    // public
+	IPv6      string          `json:"IPv6"`
+	PrivateIP string          `json:"PrivateIP"` // of its assignment; it has that address only if a patch says so
+	Disks     []fleet.Disk    `json:"Disks"`
+	Observed  *fleet.Observed `json:"Observed"` // nil unless it runs and has been asked
 }
 
 // NodeOf builds a Node from a server's record.

@@ -26,9 +26,9 @@ type Inheritance struct {
 
 // Heir is a server as it is to be in the place of another one.
 type Heir struct {
-	Assignment fleet.Assignment
-	Own        fleet.Contents // its own patches and variables
-	Left       []string       // what it does not take over, in sentences
+	Assignment fleet.Assignment `json:"Assignment"`
+	Own        fleet.Contents   `json:"Own"`  // its own patches and variables
+	Left       []string         `json:"Left"` // what it does not take over, in sentences
 }
 
 // Inherit decides what a server is to be in the place of another one. Nothing is written. It is refused where the server is in use, cannot run

@@ -13,10 +13,10 @@ import (
 
 // Restart is a restart of a server that an operation ordered.
 type Restart struct {
-	At   time.Time
-	Kind string // "hard reset", "SSH reboot", …
-	Cost int    // resets out of the account's budget; 0: none
-	Why  string // what did not come before; "" for the first
+	At   time.Time `json:"At"`
+	Kind string    `json:"Kind"` // "hard reset", "SSH reboot", …
+	Cost int       `json:"Cost"` // resets out of the account's budget; 0: none
+	Why  string    `json:"Why"`  // what did not come before; "" for the first
 }
 
 const restartsKey = "restarts-ordered"

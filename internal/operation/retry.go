@@ -10,7 +10,7 @@ import (
 
 // RetryChange is what is to be otherwise when an operation is tried again.
 type RetryChange struct {
-	ImageSHA256 *string // of an install: the checksum of the image file, hex; "" is unknown
+	ImageSHA256 *string `json:"ImageSHA256"` // of an install: the checksum of the image file, hex; "" is unknown
 }
 
 // Retry takes a failed or cancelled operation up again. What the machine was in the middle of is gone by then: the

@@ -76,17 +76,18 @@ func (p Plan) Reboots() (n int) {
 
 // PlanServer is a server of a plan.
 type PlanServer struct {
-	ID, Name string
-	Node     bool   // it runs as a node now
-	Note     string // what follows from its assignment, ""
+	ID   string `json:"ID"`
+	Name string `json:"Name"`
+	Node bool   `json:"Node"` // it runs as a node now
+	Note string `json:"Note"` // what follows from its assignment, ""
 }
 
 // PlanGroup are servers whose configs change in the same way.
 type PlanGroup struct {
-	Servers []PlanServer
-	From    From
-	Diff    *diff.Diff
-	Verdict *diff.Verdict // what a node does when the change is applied; nil where there was nothing before
+	Servers []PlanServer  `json:"Servers"`
+	From    From          `json:"From"`
+	Diff    *diff.Diff    `json:"Diff"`
+	Verdict *diff.Verdict `json:"Verdict"` // what a node does when the change is applied; nil where there was nothing before
 }
 
 // Plan says what a change would do to the machine configs of servers.

@@ -274,7 +274,10 @@ func parseBlkid(text string) map[string]map[string]string {
 // parseWipefs reads wipefs -n -J: the kinds of signatures, by device. It prints nothing where there are none.
 func parseWipefs(text string) map[string][]string {
 	var list struct {
-		Signatures []struct{ Device, Type string } `json:"signatures"`
+		Signatures []struct {
+			Device string `json:"Device"`
+			Type   string `json:"Type"`
+		} `json:"signatures"`
 	}
 	all := map[string][]string{}
 	if err := json.Unmarshal([]byte(text), &list); err != nil {

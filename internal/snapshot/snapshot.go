@@ -46,7 +46,9 @@ func Look(file io.ReaderAt, size int64) (f Facts, err error) {
 		case bucket == "key":
 			return f.change(key, value)
 		case bucket == "members":
-			var m struct{ Name string }
+			var m struct {
+				Name string `json:"Name"`
+			}
 			err := json.Unmarshal(value, &m)
 			f.Members = append(f.Members, m.Name)
 			return err

@@ -60,7 +60,7 @@ func questionRefs(q *fleet.Question) (words, facts *string) {
 // since.
 type caused struct {
 	fleet.Cause
-	Of string
+	Of string `json:"Of"`
 }
 
 // cause reads the cause of an error that was read before it.

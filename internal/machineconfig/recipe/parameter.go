@@ -33,21 +33,21 @@ const (
 
 // Parameter is what somebody may say about how a recipe is to be made.
 type Parameter struct {
-	Name     string   `json:"name"`
-	Type     Type     `json:"type"`
-	Of       Type     `json:"of,omitempty"` // of the elements of a list and the values of a map; string where it says nothing
-	Help     string   `json:"help"`
-	Default  any      `json:"default,omitempty"`
-	Required bool     `json:"required,omitempty"`
-	Secret   bool     `json:"secret,omitempty"`  // what it holds is never shown
-	Values   []Value  `json:"values,omitempty"`  // of an enum
-	Min      *int     `json:"min,omitempty"`     // of an int
-	Max      *int     `json:"max,omitempty"`     // of an int
-	Pattern  string   `json:"pattern,omitempty"` // which a string, a list's elements and a map's values match as a whole
-	Write    string   `json:"write,omitempty"`   // the words for Pattern: "write a host name, with :port where it is not 443"
-	Key      string   `json:"key,omitempty"`     // which a map's keys match as a whole
-	Schemes  []string `json:"schemes,omitempty"`
-	Port     bool     `json:"port,omitempty"` // the URL needs a port and has no path
+	Name     string   `json:"name" yaml:"name"`
+	Type     Type     `json:"type" yaml:"type"`
+	Of       Type     `json:"of,omitempty" yaml:"of"` // of the elements of a list and the values of a map; string where it says nothing
+	Help     string   `json:"help" yaml:"help"`
+	Default  any      `json:"default,omitempty" yaml:"default"`
+	Required bool     `json:"required,omitempty" yaml:"required"`
+	Secret   bool     `json:"secret,omitempty" yaml:"secret"`   // what it holds is never shown
+	Values   []Value  `json:"values,omitempty" yaml:"values"`   // of an enum
+	Min      *int     `json:"min,omitempty" yaml:"min"`         // of an int
+	Max      *int     `json:"max,omitempty" yaml:"max"`         // of an int
+	Pattern  string   `json:"pattern,omitempty" yaml:"pattern"` // which a string, a list's elements and a map's values match as a whole
+	Write    string   `json:"write,omitempty" yaml:"write"`     // the words for Pattern: "write a host name, with :port where it is not 443"
+	Key      string   `json:"key,omitempty" yaml:"key"`         // which a map's keys match as a whole
+	Schemes  []string `json:"schemes,omitempty" yaml:"schemes"`
+	Port     bool     `json:"port,omitempty" yaml:"port"` // the URL needs a port and has no path
 	Span     `yaml:",inline"`
 
 	pattern, key *regexp.Regexp

@@ -20,16 +20,16 @@ import (
 
 // Recipe is a patch for one need, in the form that each Talos version wants.
 type Recipe struct {
-	Name        string       `json:"name"`        // kubespan; also the first part of its patches' names
-	Title       string       `json:"title"`       // "KubeSpan: a WireGuard network between all nodes"
-	Group       string       `json:"group"`       // heading in the catalogue: system, network, disks, registries, logs, gpu, kubernetes
-	Description string       `json:"description"` // what it does and when one wants it
-	Traps       []string     `json:"traps,omitempty"`
-	Roles       []fleet.Role `json:"roles,omitempty"` // those it is for; none means every role
+	Name        string       `json:"name" yaml:"name"`               // kubespan; also the first part of its patches' names
+	Title       string       `json:"title" yaml:"title"`             // "KubeSpan: a WireGuard network between all nodes"
+	Group       string       `json:"group" yaml:"group"`             // heading in the catalogue: system, network, disks, registries, logs, gpu, kubernetes
+	Description string       `json:"description" yaml:"description"` // what it does and when one wants it
+	Traps       []string     `json:"traps,omitempty" yaml:"traps"`
+	Roles       []fleet.Role `json:"roles,omitempty" yaml:"roles"` // those it is for; none means every role
 	Span        `yaml:",inline"`
-	Parameters  []Parameter    `json:"parameters"`
-	Conflicts   []Conflict     `json:"conflicts,omitempty"`
-	Example     map[string]any `json:"example,omitempty"` // parameters that show it; valid on every version it knows unless they say otherwise
+	Parameters  []Parameter    `json:"parameters" yaml:"parameters"`
+	Conflicts   []Conflict     `json:"conflicts,omitempty" yaml:"conflicts"`
+	Example     map[string]any `json:"example,omitempty" yaml:"example"` // parameters that show it; valid on every version it knows unless they say otherwise
 
 	checks     []check
 	patches    []yield
@@ -40,26 +40,26 @@ type Recipe struct {
 
 // Conflict names another recipe that cannot be used together with this one on the same servers.
 type Conflict struct {
-	With string `json:"with"`
+	With string `json:"with" yaml:"with"`
 	Span `yaml:",inline"`
-	Why  string `json:"why"`
+	Why  string `json:"why" yaml:"why"`
 }
 
 // check refuses what parameters cannot say together: its template makes a sentence when something is wrong.
 type check struct {
-	Parameter string
+	Parameter string `yaml:"parameter"`
 	Span      `yaml:",inline"`
-	Text      string
+	Text      string `yaml:"text"`
 
 	template *template.Template
 }
 
 // yield is a template of what a recipe gives on a range of versions; nothing where it makes only white space.
 type yield struct {
-	Name string
-	Role fleet.Role
+	Name string     `yaml:"name"`
+	Role fleet.Role `yaml:"role"`
 	Span `yaml:",inline"`
-	Text string
+	Text string `yaml:"text"`
 
 	template *template.Template
 }
@@ -67,11 +67,11 @@ type yield struct {
 // file is a recipe as it is written in recipes/.
 type file struct {
 	Recipe     `yaml:",inline"`
-	Checks     []check
-	Patches    []yield
-	Extensions []yield
+	Checks     []check `yaml:"checks"`
+	Patches    []yield `yaml:"patches"`
+	Extensions []yield `yaml:"extensions"`
 	KernelArgs []yield `yaml:"kernelArgs"`
-	Notes      []yield
+	Notes      []yield `yaml:"notes"`
 }
 
 //go:embed recipes/*.yaml

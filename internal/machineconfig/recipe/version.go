@@ -13,8 +13,8 @@ const oldest = 6
 
 // Span is a range of Talos minors: from Since to Until, both included and written as 1.8; "" is no bound.
 type Span struct {
-	Since string `json:"since,omitempty"`
-	Until string `json:"until,omitempty"`
+	Since string `json:"since,omitempty" yaml:"since"`
+	Until string `json:"until,omitempty" yaml:"until"`
 }
 
 func (s Span) has(minor int) bool {

@@ -38,26 +38,26 @@ const (
 
 // header is what a LUKS header says: the passphrase of each slot, and what a server has sealed for it.
 type header struct {
-	Cipher string
-	Slots  map[int]slot
+	Cipher string       `json:"Cipher"`
+	Slots  map[int]slot `json:"Slots"`
 }
 
 type slot struct {
-	Passphrase string
-	Sealed     []byte `json:",omitempty"`
+	Passphrase string `json:"Passphrase"`
+	Sealed     []byte `json:"Sealed,omitempty"`
 }
 
 // wish is how a config has a partition encrypted.
 type wish struct {
-	Cipher string
-	Keys   []wishedKey
+	Cipher string      `json:"Cipher"`
+	Keys   []wishedKey `json:"Keys"`
 }
 
 type wishedKey struct {
-	Slot  int
-	Kind  string
-	Value string `json:",omitempty"` // the passphrase, or where the server is
-	Lock  bool   `json:",omitempty"`
+	Slot  int    `json:"Slot"`
+	Kind  string `json:"Kind"`
+	Value string `json:"Value,omitempty"` // the passphrase, or where the server is
+	Lock  bool   `json:"Lock,omitempty"`
 }
 
 // encryptionOf is how the config has a partition encrypted, nil: not at all.

@@ -151,14 +151,20 @@ func (k *kubernetes) ask(ctx context.Context, client *http.Client) (*nodeStatus,
 // decodeNode reads the little of a Node that Talos shows.
 func decodeNode(d *json.Decoder) (*nodeStatus, error) {
 	var o struct {
-		Metadata struct{ Labels, Annotations map[string]string }
-		Spec     struct {
-			Unschedulable bool
-			PodCIDRs      []string
-		}
+		Metadata struct {
+			Labels      map[string]string `json:"Labels"`
+			Annotations map[string]string `json:"Annotations"`
+		} `json:"Metadata"`
+		Spec struct {
+			Unschedulable bool     `json:"Unschedulable"`
+			PodCIDRs      []string `json:"PodCIDRs"`
+		} `json:"Spec"`
 		Status struct {
-			Conditions []struct{ Type, Status string }
-		}
+			Conditions []struct {
+				Type   string `json:"Type"`
+				Status string `json:"Status"`
+			} `json:"Conditions"`
+		} `json:"Status"`
 	}
 	if err := d.Decode(&o); err != nil {
 		return nil, err

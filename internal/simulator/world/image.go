@@ -49,14 +49,14 @@ const (
 
 // ImageSpec says what an image is made of. Equal specs give equal bytes.
 type ImageSpec struct {
-	Version    string // v1.14.1
-	Arch       string // amd64, arm64
-	Platform   string // metal, hcloud
-	Schematic  string // its id
-	Extensions []string
-	KernelArgs []string // the schematic's extraKernelArgs
-	Loader     string   // "": dual-boot on amd64, sd-boot on arm64
-	Meta       map[uint8]string
+	Version    string           `json:"Version"`   // v1.14.1
+	Arch       string           `json:"Arch"`      // amd64, arm64
+	Platform   string           `json:"Platform"`  // metal, hcloud
+	Schematic  string           `json:"Schematic"` // its id
+	Extensions []string         `json:"Extensions"`
+	KernelArgs []string         `json:"KernelArgs"` // the schematic's extraKernelArgs
+	Loader     string           `json:"Loader"`     // "": dual-boot on amd64, sd-boot on arm64
+	Meta       map[uint8]string `json:"Meta"`
 }
 
 func (s ImageSpec) loader() string {
@@ -101,8 +101,13 @@ func (s ImageSpec) Cmdline() string {
 
 // imageRecord is recordFile. Build is the same on every partition of one image.
 type imageRecord struct {
-	Version, Arch, Platform, Schematic, Loader, Build string
-	Extensions                                        []string
+	Version    string   `json:"Version"`
+	Arch       string   `json:"Arch"`
+	Platform   string   `json:"Platform"`
+	Schematic  string   `json:"Schematic"`
+	Loader     string   `json:"Loader"`
+	Build      string   `json:"Build"`
+	Extensions []string `json:"Extensions"`
 }
 
 func (s ImageSpec) record() imageRecord {

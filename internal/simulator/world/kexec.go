@@ -31,7 +31,10 @@ func readMark(b []byte, mark string, rec any) error {
 }
 
 // kernelRecord says what a kernel is.
-type kernelRecord struct{ Version, Arch string }
+type kernelRecord struct {
+	Version string `json:"Version"`
+	Arch    string `json:"Arch"`
+}
 
 // ReadKernel says what a kernel, its initramfs and a command line would start. No disk is read for that: the system
 // runs in memory.

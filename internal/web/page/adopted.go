@@ -8,19 +8,22 @@ import (
 
 // Adopted is what became of taking over. It holds no secrets.
 type Adopted struct {
-	Nodes  []AdoptedNode
-	Asked  bool // servers were asked, not only a file read
-	Tried  bool `json:",omitempty"` // nothing was written
-	Silent int
-	Over   []string
-	Left   []string
+	Nodes  []AdoptedNode `json:"Nodes"`
+	Asked  bool          `json:"Asked"`           // servers were asked, not only a file read
+	Tried  bool          `json:"Tried,omitempty"` // nothing was written
+	Silent int           `json:"Silent"`
+	Over   []string      `json:"Over"`
+	Left   []string      `json:"Left"`
 }
 
 type AdoptedNode struct {
-	ID, Name, Hostname, Talos string
-	Role                      fleet.Role
-	Problem                   string
-	Hint                      string
+	ID       string     `json:"ID"`
+	Name     string     `json:"Name"`
+	Hostname string     `json:"Hostname"`
+	Talos    string     `json:"Talos"`
+	Role     fleet.Role `json:"Role"`
+	Problem  string     `json:"Problem"`
+	Hint     string     `json:"Hint"`
 }
 
 // Heading says in a line what became of it.

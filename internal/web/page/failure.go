@@ -10,12 +10,12 @@ import (
 
 // Failure is what an error page says: what is wrong, what became of what was asked for, and where to go from there.
 type Failure struct {
-	Title  string
-	Notice Notice
-	Next   string
-	Again  string // address to try once more, "" if that may do something twice
-	Search string // words that a search may find what was looked for by
-	List   Section
+	Title  string  `json:"Title"`
+	Notice Notice  `json:"Notice"`
+	Next   string  `json:"Next"`
+	Again  string  `json:"Again"`  // address to try once more, "" if that may do something twice
+	Search string  `json:"Search"` // words that a search may find what was looked for by
+	List   Section `json:"List"`
 }
 
 func FailureOf(r *http.Request, err error) Failure {

@@ -22,7 +22,10 @@ type Field struct {
 	Options           []Option
 }
 
-type Option struct{ Value, Name string }
+type Option struct {
+	Value string `json:"Value"`
+	Name  string `json:"Name"`
+}
 
 func (f Field) ID() string { return f.Form + "-" + f.Name }
 

@@ -19,7 +19,10 @@ type FrameData struct {
 
 // Section is an entry of the rail. After g, its key leads there.
 type Section struct {
-	Name, Href, Icon, Key string
+	Name string `json:"Name"`
+	Href string `json:"Href"`
+	Icon string `json:"Icon"`
+	Key  string `json:"Key"`
 }
 
 func Sections() []Section {

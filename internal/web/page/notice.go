@@ -15,15 +15,15 @@ import (
 
 // Notice is what a page says above its content: that something was done, or why it was not.
 type Notice struct {
-	Tone  Tone
-	Text  string
-	Hint  string
-	More  Option `json:",omitzero"`  // a link after the text: where it leads, its words
-	Field string `json:",omitempty"` // id of the form's field that it is about; "" if it is about none, or nobody knows
-	Way   string `json:",omitempty"` // a field of the refused form with which it would work
+	Tone  Tone   `json:"Tone"`
+	Text  string `json:"Text"`
+	Hint  string `json:"Hint"`
+	More  Option `json:"More,omitzero"`   // a link after the text: where it leads, its words
+	Field string `json:"Field,omitempty"` // id of the form's field that it is about; "" if it is about none, or nobody knows
+	Way   string `json:"Way,omitempty"`   // a field of the refused form with which it would work
 
-	Ways   []fleet.Way   `json:",omitempty"` // on, as Hint has them
-	Places []fleet.Place `json:",omitempty"` // in patches, that Text names
+	Ways   []fleet.Way   `json:"Ways,omitempty"`   // on, as Hint has them
+	Places []fleet.Place `json:"Places,omitempty"` // in patches, that Text names
 }
 
 // ByForm takes out of errors what looks like a secret, of this program or not: passwords in URLs, private keys.

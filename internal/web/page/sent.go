@@ -32,16 +32,16 @@ const (
 
 // SentForm is a form that a page is the answer to.
 type SentForm struct {
-	Actor     string // who sent it; nobody else is shown it
-	Form      url.Values
-	ByAddress bool              `json:",omitempty"` // what the page shows stands in its address; the form only says what was typed
-	Notice    *Notice           `json:",omitempty"`
-	Status    int               `json:",omitempty"` // of HTTP, of a form that was refused
-	Rows      map[string]Notice `json:",omitempty"` // why single servers were refused
-	Secrets   bool              `json:",omitempty"` // the patch is shown with its secrets
-	Made      *MadeToken        `json:",omitempty"`
-	Failure   *Failure          `json:",omitempty"`
-	Adopted   *Adopted          `json:",omitempty"`
+	Actor     string            `json:"Actor"` // who sent it; nobody else is shown it
+	Form      url.Values        `json:"Form"`
+	ByAddress bool              `json:"ByAddress,omitempty"` // what the page shows stands in its address; the form only says what was typed
+	Notice    *Notice           `json:"Notice,omitempty"`
+	Status    int               `json:"Status,omitempty"`  // of HTTP, of a form that was refused
+	Rows      map[string]Notice `json:"Rows,omitempty"`    // why single servers were refused
+	Secrets   bool              `json:"Secrets,omitempty"` // the patch is shown with its secrets
+	Made      *MadeToken        `json:"Made,omitempty"`
+	Failure   *Failure          `json:"Failure,omitempty"`
+	Adopted   *Adopted          `json:"Adopted,omitempty"`
 
 	id string // that it is kept under
 }
@@ -288,4 +288,7 @@ func (s *Site) leadToFailure(w http.ResponseWriter, r *http.Request, f Failure, 
 type RefusalsKey struct{}
 
 // MadeToken is a token that was made just now: its text is shown this once.
-type MadeToken struct{ Name, Text string }
+type MadeToken struct {
+	Name string `json:"Name"`
+	Text string `json:"Text"`
+}

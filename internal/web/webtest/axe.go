@@ -27,7 +27,7 @@ func axeScript() ([]byte, error) {
 type violation struct {
 	ID, Impact, Help string
 	Nodes            []struct {
-		HTML    string
+		HTML    string `json:"HTML"`
 		Summary string `json:"failureSummary"`
 	}
 }

@@ -49,37 +49,41 @@ type Options struct {
 
 // File is a file of the node's file system. Parents of a file exist by themselves.
 type File struct {
-	Path     string
-	Mode     uint32 // permission bits; 0: 0644
-	Contents []byte
-	Link     string // symbolic link to it
-	Size     int64  // of a file whose contents are zeroes, as far as anybody reads them; 0: len(Contents)
-	Dir      bool   // an empty directory
+	Path     string `json:"Path"`
+	Mode     uint32 `json:"Mode"` // permission bits; 0: 0644
+	Contents []byte `json:"Contents"`
+	Link     string `json:"Link"` // symbolic link to it
+	Size     int64  `json:"Size"` // of a file whose contents are zeroes, as far as anybody reads them; 0: len(Contents)
+	Dir      bool   `json:"Dir"`  // an empty directory
 	// Make gives contents of that Size when somebody reads them.
-	Make func() []byte
+	Make func() []byte `json:"Make"`
 }
 
 // Process is a running service.
 type Process struct {
-	Service   string // apid
-	PID       int32
-	Command   string // containerd
-	Args      string
-	Container bool   // runs in a container of namespace system
-	Image     string // of etcd and the kubelet, which run in containers of the pods' containerd
+	Service   string `json:"Service"` // apid
+	PID       int32  `json:"PID"`
+	Command   string `json:"Command"` // containerd
+	Args      string `json:"Args"`
+	Container bool   `json:"Container"` // runs in a container of namespace system
+	Image     string `json:"Image"`     // of etcd and the kubelet, which run in containers of the pods' containerd
 }
 
 // Pod is a pod of namespace k8s.io.
 type Pod struct {
-	Namespace, Name, UID string
-	Containers           []Container
+	Namespace  string      `json:"Namespace"`
+	Name       string      `json:"Name"`
+	UID        string      `json:"UID"`
+	Containers []Container `json:"Containers"`
 }
 
 // Container of a pod.
 type Container struct {
-	Name, Image, ID string // ID: 64 hexadecimal digits; made from the names if empty
-	PID             int32
-	Exited          bool
+	Name   string `json:"Name"` // ID: 64 hexadecimal digits; made from the names if empty
+	Image  string `json:"Image"`
+	ID     string `json:"ID"`
+	PID    int32  `json:"PID"`
+	Exited bool   `json:"Exited"`
 }
 
 // Host implements machine.MachineServiceServer: its read-only half is real, the other half Unimplemented until
