@@ -25,6 +25,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -47,7 +48,7 @@ const base = "/api/v1"
 
 // Routes adds the API to mux: everything under /api/v1, and /openapi.json.
 func Routes(mux *http.ServeMux, p Parts) {
-	a := &api{Parts: p, store: p.Manager.Store}
+	a := &api{Parts: p, store: p.Manager.Store, rollouts: rollout.New(p.Operations.Runner)}
 	routes := http.NewServeMux()
 	h := humago.New(routes, config(p.Version))
 	a.routes(h)
@@ -63,7 +64,8 @@ func Routes(mux *http.ServeMux, p Parts) {
 
 type api struct {
 	Parts
-	store *store.Store
+	store    *store.Store
+	rollouts *rollout.Controller
 }
 
 func config(version string) huma.Config {

@@ -8,8 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
-	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 func (a *api) etcdRoutes(h huma.API) {
@@ -26,22 +25,22 @@ type oneMember struct {
 }
 
 func (a *api) showEtcd(ctx context.Context, in *ByRef) (*body[client.Etcd], error) {
-	return etcdOf(a.Operations.Etcd(ctx, in.Ref))
+	return etcdOf(a.Operations.Etcd.Status(ctx, in.Ref))
 }
 
 func (a *api) forfeitEtcd(ctx context.Context, in *oneMember) (*body[client.Etcd], error) {
-	return etcdOf(a.Operations.ForfeitLeadership(ctx, access.Actor(ctx), in.Ref, in.Body.Member))
+	return etcdOf(a.Operations.Etcd.ForfeitLeadership(ctx, access.Actor(ctx), in.Ref, in.Body.Member))
 }
 
 func (a *api) disarmEtcd(ctx context.Context, in *ByRef) (*body[client.Etcd], error) {
-	return etcdOf(a.Operations.DisarmAlarms(ctx, access.Actor(ctx), in.Ref))
+	return etcdOf(a.Operations.Etcd.DisarmAlarms(ctx, access.Actor(ctx), in.Ref))
 }
 
 func (a *api) removeEtcdMember(ctx context.Context, in *oneMember) (*body[client.Etcd], error) {
-	return etcdOf(a.Operations.RemoveMember(ctx, access.Actor(ctx), in.Ref, in.Body.Member))
+	return etcdOf(a.Operations.Etcd.RemoveMember(ctx, access.Actor(ctx), in.Ref, in.Body.Member))
 }
 
-func etcdOf(e cluster.Etcd, err error) (*body[client.Etcd], error) {
+func etcdOf(e etcd.Status, err error) (*body[client.Etcd], error) {
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +52,7 @@ func etcdOf(e cluster.Etcd, err error) (*body[client.Etcd], error) {
 		At: e.At, Problems: e.Problems(), Notes: e.Notes(),
 		EtcdHealth: client.EtcdHealth{
 			Voters: e.Health.Voters, Running: e.Health.Running, Quorum: e.Health.Quorum, Split: e.Health.Split,
-			Members: items(e.Members, func(m operation.EtcdMember) client.EtcdMember {
+			Members: items(e.Members, func(m etcd.Member) client.EtcdMember {
 				out := memberOf(m, n)
 				if e.Removable(m) {
 					out.Lost = e.Health.Without(m)
@@ -64,7 +63,7 @@ func etcdOf(e cluster.Etcd, err error) (*body[client.Etcd], error) {
 	}, nil)
 }
 
-func memberOf(m operation.EtcdMember, n names) client.EtcdMember {
+func memberOf(m etcd.Member, n names) client.EtcdMember {
 	return client.EtcdMember{
 		ID: strconv.FormatUint(m.ID, 16), Hostname: m.Hostname, Server: n.some(m.Server), Address: m.Address, Leader: m.Leader, Learner: m.Learner,
 		State: m.State, SeenBy: m.SeenBy, Missed: m.Missed, Behind: m.Behind, Size: m.Size, InUse: m.InUse, Version: m.Version, Alarms: m.Alarms,

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 )
 
 // gateRoutes are those of what has to be so between two nodes of a roll-out.
@@ -80,8 +80,8 @@ func (a *api) removeGate(ctx context.Context, in *OneGate) (*nothing, error) {
 }
 
 func (a *api) testGates(ctx context.Context, in *ByRef) (*body[client.List[client.GateSeen]], error) {
-	seen, err := a.Operations.TestGates(ctx, in.Ref)
-	return answer(items(seen, func(s operation.Seen) client.GateSeen {
+	seen, err := a.rollouts.TestGates(ctx, in.Ref)
+	return answer(items(seen, func(s rollout.Seen) client.GateSeen {
 		return client.GateSeen{Name: s.Gate.Name, Yes: s.Yes, Saw: s.Saw}
 	}), err)
 }

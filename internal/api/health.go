@@ -5,6 +5,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 func (a *api) clusterHealth(ctx context.Context, in *ByRef) (*body[client.ClusterHealth], error) {
@@ -17,7 +18,7 @@ func (a *api) clusterHealth(ctx context.Context, in *ByRef) (*body[client.Cluste
 		n[v.Server.ID] = v.Server.Name
 	}
 
-	etcd := look.Etcd()
+	health := look.Etcd()
 	return answer(client.ClusterHealth{
 		At: look.At, Problems: look.Problems(), Notes: look.Notes(),
 		Nodes: items(look.Nodes, func(v operation.NodeLook) client.NodeHealth {
@@ -27,8 +28,8 @@ func (a *api) clusterHealth(ctx context.Context, in *ByRef) (*body[client.Cluste
 			}
 		}).Items,
 		Etcd: client.EtcdHealth{
-			Voters: etcd.Voters, Running: etcd.Running, Quorum: etcd.Quorum, Split: etcd.Split,
-			Members: items(look.Members, func(m operation.EtcdMember) client.EtcdMember { return memberOf(m, n) }).Items,
+			Voters: health.Voters, Running: health.Running, Quorum: health.Quorum, Split: health.Split,
+			Members: items(look.Members, func(m etcd.Member) client.EtcdMember { return memberOf(m, n) }).Items,
 		},
 		Kubernetes: client.KubernetesHealth{
 			Version: look.Kubernetes.Version, Problem: look.Kubernetes.Problem,

@@ -8,20 +8,20 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 // rolloutRoutes are what people want of a roll-out that runs.
 func (a *api) rolloutRoutes(h huma.API) {
 	add(a, h, "pause-operation", "POST /operations/{id}/pause", "Have a roll-out begin with no other node until it is resumed", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-		return a.after(ctx, in.ID, a.Operations.Pause(ctx, access.Actor(ctx), in.ID))
+		return a.after(ctx, in.ID, a.rollouts.Pause(ctx, access.Actor(ctx), in.ID))
 	})
 	add(a, h, "resume-operation", "POST /operations/{id}/resume", "Have a paused roll-out go on", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-		return a.after(ctx, in.ID, a.Operations.Resume(ctx, access.Actor(ctx), in.ID))
+		return a.after(ctx, in.ID, a.rollouts.Resume(ctx, access.Actor(ctx), in.ID))
 	})
 	add(a, h, "stop-operation", "POST /operations/{id}/stop", "Have a roll-out end when the nodes that are away are back", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-		return a.after(ctx, in.ID, a.Operations.Stop(ctx, access.Actor(ctx), in.ID))
+		return a.after(ctx, in.ID, a.rollouts.Stop(ctx, access.Actor(ctx), in.ID))
 	})
 	add(a, h, "leave-out", "POST /operations/{id}/leave-out", "Have a roll-out leave out a node that it has not begun with", a.leaveOut)
 }
@@ -31,7 +31,7 @@ func (a *api) leaveOut(ctx context.Context, in *struct {
 	Body client.LeftOut
 },
 ) (*body[client.Operation], error) {
-	return a.after(ctx, in.ID, a.Operations.LeaveOut(ctx, access.Actor(ctx), in.ID, in.Body.Node, in.Body.Why))
+	return a.after(ctx, in.ID, a.rollouts.LeaveOut(ctx, access.Actor(ctx), in.ID, in.Body.Node, in.Body.Why))
 }
 
 // rolled are the nodes of a roll-out.
@@ -39,10 +39,10 @@ func (a *api) rolled(ctx context.Context, o fleet.Operation) (all []client.Rolle
 	if !verb.Of(o.Kind).IsRollout() {
 		return nil, nil
 	}
-	r, err := a.Operations.RolloutOf(ctx, o.ID)
+	r, err := a.rollouts.State(ctx, o.ID)
 	for _, n := range r.Nodes {
 		turn := n.Turn
-		if turn == operation.TurnWaits {
+		if turn == rollout.TurnWaits {
 			turn = "waiting"
 		}
 		all = append(all, client.Rolled{Name: n.Name, Turn: string(turn), Operation: n.Operation, Why: n.Why})

@@ -18,7 +18,6 @@ var (
 		`(power on|soft reset|hard reset|power`: "operations of an earlier release have their restarts in the log only",
 		`[^\s]*[0-9][^\s]*`:                     "operations that stopped without a cause are alike by their text",
 		`(^|[^\w.-])`:                           "the same",
-		`rpc error: code = \w+ desc = `:         "gRPC puts it around what a node says",
 		`url\("([^"/]+\.woff2)"\)`:              "a style sheet",
 		`["']?[A-Za-z0-9_][A-Za-z0-9_./-]*$`:    "what a person types",
 		`\$\{[a-z0-9_.-]*$`:                     "what a person types",
@@ -33,7 +32,7 @@ var (
 		`([,"]|$)`:                              "the same",
 	}
 	textsRead = map[string]string{
-		`, ofLearner)`: "etcd says it",
+		`"not supported for learner"`:                         "etcd says it",
 		`strings.HasPrefix(err.Error(), "required flag(s)")`:  "the library for commands says it",
 		`strings.Contains(err.Error(), "flags in the group")`: "the same",
 		`strings.Contains(e.Hint, "context add")`:             "managers of an earlier release say no more",

@@ -142,6 +142,9 @@ func (s *Server) Unadopted() bool {
 	return s.State == Known && s.Assignment.Assigned() && strings.HasPrefix(s.StateWhy, runsAlready)
 }
 
+// NodeStates are the states of servers that run as nodes.
+var NodeStates = []State{Configured, Ready, Unhealthy}
+
 // IsNode says that the server runs as a node of its cluster.
 func (s *Server) IsNode() bool {
 	return s.State == Configured || s.State == Ready || s.State == Unhealthy

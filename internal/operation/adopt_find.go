@@ -13,7 +13,7 @@ import (
 
 // FindNodes asks one node of a cluster that is in no record for all of them: by discovery, and where that is off, by Kubernetes, which only
 // control planes lead to.
-func (o *Operations) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
+func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
 	node, err := talos.Open(ctx, talosconfig, address, o.Dial)
 	if err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ import (
 // Recognise looks whether Talos answers on a server as a node of the cluster it is assigned to, though by our records it is none,
 // and notes what it finds: an install would wipe a node that works. heard says that anything answered there; who is silent keeps
 // what was noted of it.
-func (o *Operations) Recognise(ctx context.Context, s fleet.Server) (heard bool, err error) {
+func (o *Runner) Recognise(ctx context.Context, s fleet.Server) (heard bool, err error) {
 	if s.State != fleet.Known || !s.Assignment.Assigned() || s.Address() == "" {
 		return true, nil
 	}
@@ -51,7 +51,7 @@ func (o *Operations) Recognise(ctx context.Context, s fleet.Server) (heard bool,
 }
 
 // RunsAsNode says whether the server runs Talos with its cluster's certificates, whatever our records say.
-func (o *Operations) RunsAsNode(ctx context.Context, s fleet.Server) bool {
+func (o *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return false
@@ -75,7 +75,7 @@ type RunningNode struct {
 }
 
 // AskNode asks whoever answers at a server's address with the certificates of a cluster.
-func (o *Operations) AskNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
+func (o *Runner) AskNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
 	node, err := o.Node(ctx, cluster, s)
 	if err != nil {
 		return n, err

@@ -35,7 +35,7 @@ func (s Stop) IDs() []string {
 
 // Stops gathers what waits for a person, in one cluster or ("") everywhere: questions first, then failures that nothing else
 // was begun after.
-func (o *Operations) Stops(ctx context.Context, clusterID string) ([]Stop, error) {
+func (o *Runner) Stops(ctx context.Context, clusterID string) ([]Stop, error) {
 	all, err := o.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, ClusterID: clusterID, Latest: true})
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (o *Operations) Stops(ctx context.Context, clusterID string) ([]Stop, error
 }
 
 // StopsAmong is Stops for some operations, the newest first.
-func (o *Operations) StopsAmong(ctx context.Context, all []fleet.Operation) ([]Stop, error) {
+func (o *Runner) StopsAmong(ctx context.Context, all []fleet.Operation) ([]Stop, error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
@@ -92,7 +92,7 @@ func (o *Operations) StopsAmong(ctx context.Context, all []fleet.Operation) ([]S
 
 // Alike lists the operations that stopped for the same reason as this one, or ask the same, itself among them. Of one that does
 // neither there is only itself.
-func (o *Operations) Alike(ctx context.Context, id string) (Stop, error) {
+func (o *Runner) Alike(ctx context.Context, id string) (Stop, error) {
 	op, err := o.Store.Operation(ctx, id)
 	if err != nil {
 		return Stop{}, err
@@ -143,19 +143,19 @@ const atOnce = 8
 
 // RetryAll is RetryWith for several. One that is refused does not keep the others from it; one that was taken up meanwhile is not
 // taken up twice, and counts as done. An id that is none is an error, and nothing is begun.
-func (o *Operations) RetryAll(ctx context.Context, actor string, ids []string, change RetryChange) ([]Outcome, error) {
+func (o *Runner) RetryAll(ctx context.Context, actor string, ids []string, change RetryChange) ([]Outcome, error) {
 	return o.each(ctx, ids, func(id string) error { return o.RetryWith(ctx, actor, id, change) }, func(fleet.Operation) bool { return true })
 }
 
 // ApproveAll is Approve for several, as RetryAll is for retries. An answer that names a disk fits one of them at most; what fits all
 // is in Stop.Shared.
-func (o *Operations) ApproveAll(ctx context.Context, actor string, ids []string, answer string) ([]Outcome, error) {
+func (o *Runner) ApproveAll(ctx context.Context, actor string, ids []string, answer string) ([]Outcome, error) {
 	return o.each(ctx, ids, func(id string) error { return o.Approve(ctx, actor, id, answer) }, func(op fleet.Operation) bool { return op.Answer != "" })
 }
 
 // each does something to every operation once, and says how that went, in their order. done tells of one that is under way
 // whether somebody else has done it just before.
-func (o *Operations) each(ctx context.Context, ids []string, do func(id string) error, done func(fleet.Operation) bool) ([]Outcome, error) {
+func (o *Runner) each(ctx context.Context, ids []string, do func(id string) error, done func(fleet.Operation) bool) ([]Outcome, error) {
 	var all []string
 	seen := map[string]bool{}
 	for _, id := range ids {

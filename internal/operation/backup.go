@@ -14,7 +14,7 @@ import (
 const backupAgain = 15 * time.Minute
 
 // KeepBackedUp begins a backup of a cluster if its plan has one due.
-func (o *Operations) KeepBackedUp(ctx context.Context, c fleet.Cluster) error {
+func (o *Runner) KeepBackedUp(ctx context.Context, c fleet.Cluster) error {
 	p, err := o.Store.BackupPlan(ctx, c.ID)
 	if err != nil || p.Every == 0 || p.To == "" || c.BootstrappedAt.IsZero() {
 		return err
@@ -31,7 +31,7 @@ func (o *Operations) KeepBackedUp(ctx context.Context, c fleet.Cluster) error {
 	return err
 }
 
-func (o *Operations) lastBackup(ctx context.Context, c fleet.Cluster) (at time.Time, err error) {
+func (o *Runner) lastBackup(ctx context.Context, c fleet.Cluster) (at time.Time, err error) {
 	all, err := o.Store.Backups(ctx, c.ID)
 	if all = fleet.NewestFirst(all, o.Now()); len(all) > 0 {
 		at = all[0].At
@@ -44,7 +44,7 @@ const drilledEvery = 90 * 24 * time.Hour
 
 // backupTroubles say what is not well with the backups of a cluster: there is none that is as new as its plan wants it, or nobody knows whether one
 // brings the cluster back.
-func (o *Operations) backupTroubles(ctx context.Context, c fleet.Cluster) ([]fleet.Trouble, error) {
+func (o *Runner) backupTroubles(ctx context.Context, c fleet.Cluster) ([]fleet.Trouble, error) {
 	p, err := o.Store.BackupPlan(ctx, c.ID)
 	if err != nil || p.Every == 0 {
 		return nil, err

@@ -8,7 +8,7 @@ import (
 )
 
 // Booted asks a node what it runs.
-func (o *Operations) Booted(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
+func (o *Runner) Booted(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return b, err
@@ -22,7 +22,7 @@ func (o *Operations) Booted(ctx context.Context, s fleet.Server) (b talos.Booted
 }
 
 // NotReadySince is NotReady for a node that has rebooted: Kubernetes calls it Ready for most of a minute after it has gone.
-func (o *Operations) NotReadySince(ctx context.Context, s fleet.Server, boot string) (string, error) {
+func (o *Runner) NotReadySince(ctx context.Context, s fleet.Server, boot string) (string, error) {
 	if why, err := o.NotReady(ctx, s); why != "" || err != nil {
 		return why, err
 	}

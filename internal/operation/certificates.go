@@ -41,11 +41,11 @@ type shut struct{ since sync.Map }
 const shutFor = time.Hour
 
 // KubeletCertificate says until when the certificate of a node's kubelet is valid. Where its port is closed to us, nobody knows.
-func (o *Operations) KubeletCertificate(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
+func (o *Runner) KubeletCertificate(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
 	return o.certificate(ctx, s, KubeletPort)
 }
 
-func (o *Operations) certificate(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
+func (o *Runner) certificate(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
 	at := s.Address() + ":" + port
 	if since, closed := o.shut.since.Load(at); closed && o.Now().Sub(since.(time.Time)) < shutFor {
 		return until, false
@@ -64,7 +64,7 @@ func (o *Operations) certificate(ctx context.Context, s fleet.Server, port strin
 }
 
 // certificatesEnd says which certificates of nodes end soon, and notes in the look which it could not see.
-func (o *Operations) certificatesEnd(ctx context.Context, look ClusterLook) (all []fleet.Trouble) {
+func (o *Runner) certificatesEnd(ctx context.Context, look ClusterLook) (all []fleet.Trouble) {
 	found := make([][]fleet.Trouble, len(look.Nodes))
 	Each(len(look.Nodes), func(i int) {
 		n := &look.Nodes[i]

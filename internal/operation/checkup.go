@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 )
 
 // Checkup is what is not well with a cluster, and what will not be for long; and the look that found it, which knows what it could not find out.
-func (o *Operations) Checkup(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, look ClusterLook, err error) {
+func (o *Runner) Checkup(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, look ClusterLook, err error) {
 	if look, err = o.LookAtCluster(ctx, cluster.ID); err != nil {
 		return nil, look, err
 	}
@@ -74,7 +75,7 @@ func (l ClusterLook) Cautions() (all []fleet.Trouble) {
 	return all
 }
 
-func (l ClusterLook) memberCautions(m EtcdMember) (all []fleet.Trouble) {
+func (l ClusterLook) memberCautions(m etcd.Member) (all []fleet.Trouble) {
 	add := func(what, why string, hint fleet.Advice) {
 		all = append(all, fleet.Trouble{ServerID: m.Server, Node: m.Name(), Check: fleet.TroubleDatabase + " " + what, Why: why, Hint: hint})
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // accessEnds says whose access to a cluster ends soon, and whether its authorities are half exchanged.
-func (o *Operations) accessEnds(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, err error) {
+func (o *Runner) accessEnds(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, err error) {
 	grants, err := o.Store.Grants(ctx, cluster.ID)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 const noticed = 10 * time.Minute
 
 // calm takes the urgency from what is so because somebody has switched servers off here, and has not switched them on again. It gives those.
-func (o *Operations) calm(ctx context.Context, look ClusterLook, all []fleet.Trouble) (off map[string]bool, err error) {
+func (o *Runner) calm(ctx context.Context, look ClusterLook, all []fleet.Trouble) (off map[string]bool, err error) {
 	silent := map[string]fleet.Server{}
 	for _, n := range look.Nodes {
 		if n.Problem != "" && !look.lives(n.Server.Hostname()) {
@@ -41,7 +41,7 @@ func (o *Operations) calm(ctx context.Context, look ClusterLook, all []fleet.Tro
 }
 
 // switchedOff says whether an operation has left its server off, as it was told to.
-func (o *Operations) switchedOff(ctx context.Context, op fleet.Operation) (bool, error) {
+func (o *Runner) switchedOff(ctx context.Context, op fleet.Operation) (bool, error) {
 	type switching interface{ StaysOff() bool }
 	v := verb.Of(op.Kind)
 	if _, may := v.Options.(switching); !may || op.State != fleet.Succeeded {

@@ -5,13 +5,14 @@ import (
 	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 // etcdCache holds what etcd has answered during one check: a dry run, the start of an operation, or one call of a step. All parts of
 // the check then judge the same moment, and a control plane that is off costs its timeout once.
 type etcdCache struct {
 	mu   sync.Mutex
-	look *EtcdLook
+	look *etcd.Look
 }
 
 // Part returns the order that a roll-out gives to one of its nodes. Both belong to the same check.
@@ -20,7 +21,7 @@ func (in Order) Part(kind string, s fleet.Server, options any) Order {
 }
 
 // lookAround returns how the etcd of an order's cluster does. It is asked at most once for each check.
-func (o *Operations) lookAround(ctx context.Context, in Order) (EtcdLook, error) {
+func (o *Runner) lookAround(ctx context.Context, in Order) (etcd.Look, error) {
 	if in.etcd != nil {
 		in.etcd.mu.Lock()
 		look := in.etcd.look
@@ -33,15 +34,15 @@ func (o *Operations) lookAround(ctx context.Context, in Order) (EtcdLook, error)
 }
 
 // lookAnew asks etcd now, whatever the check has seen. It asks the server of the order, too, even if our records call it no node.
-func (o *Operations) lookAnew(ctx context.Context, in Order) (EtcdLook, error) {
-	planes, err := o.ControlPlanes(ctx, in.Cluster, NodeStates...)
+func (o *Runner) lookAnew(ctx context.Context, in Order) (etcd.Look, error) {
+	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	if err != nil {
-		return EtcdLook{}, err
+		return etcd.Look{}, err
 	}
 	if !in.Server.IsNode() {
 		planes = append(planes, in.Server)
 	}
-	look := o.LookAtEtcd(ctx, in.Cluster, planes)
+	look := o.Etcd.Look(ctx, in.Cluster, planes)
 	if err := ctx.Err(); err != nil {
 		return look, err
 	}

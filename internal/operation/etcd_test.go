@@ -8,15 +8,15 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-func (l *lab) etcd(t *testing.T) cluster.Etcd {
+func (l *lab) etcd(t *testing.T) etcd.Status {
 	t.Helper()
-	e, err := l.ops.Etcd(t.Context(), "prod")
+	e, err := l.ops.Etcd.Status(t.Context(), "prod")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,13 +46,13 @@ func (l *lab) mendsEtcd(t *testing.T) {
 	if problems := e.Problems(); len(problems) > 0 || !leads || len(e.Members) != 3 || before.Size == 0 || before.Version == "" {
 		t.Fatalf("etcd of three: %q, %+v", problems, e.Members)
 	}
-	_, err := l.ops.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
+	_, err := l.ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
 	refuses(t, "a member that lives", err, "only a dead one is removed", "talos-manager server leave control-plane-2")
-	_, err = l.ops.RemoveMember(t.Context(), "test", "prod", "nobody")
+	_, err = l.ops.Etcd.RemoveMember(t.Context(), "test", "prod", "nobody")
 	refuses(t, "no member", err, `no member "nobody"`, "etcd members prod")
 	_, err = l.ops.Start(t.Context(), "test", verb.RenewEtcd.Kind, "control-plane-2", nil)
 	refuses(t, "a member that votes", err, "nothing to mend", "etcd status prod")
-	e, err = l.ops.ForfeitLeadership(t.Context(), "test", "prod", "")
+	e, err = l.ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
 	if after, _ := e.Leader(); err != nil || after.ID == before.ID {
 		t.Errorf("%s leads still, %v", after.Name(), err)
 	}
@@ -85,7 +85,7 @@ func (l *lab) defragments(t *testing.T) {
 		}
 	}
 
-	if e, err := l.ops.DisarmAlarms(t.Context(), "test", "prod"); err != nil || len(e.Problems()) > 0 {
+	if e, err := l.ops.Etcd.DisarmAlarms(t.Context(), "test", "prod"); err != nil || len(e.Problems()) > 0 {
 		t.Errorf("disarmed: %q, %v", e.Problems(), err)
 	}
 	_, err = l.ops.Start(t.Context(), "test", verb.Defragment.Kind, "prod", []byte(`{"member": "control-plane-1"}`))
@@ -97,14 +97,14 @@ func (l *lab) removesTheDead(t *testing.T) {
 	t.Helper()
 	m := l.machine(t, "control-plane-2")
 	l.dark.Store(m.IPv4.String())
-	_, err := l.ops.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
+	_, err := l.ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
 	refuses(t, "one that may live", err, "its node is Ready", "etcd status prod")
 	l.dark.Store("")
 
 	l.keepsWhoStarts(t, m)
 
 	m.PowerCut()
-	_, err = l.ops.ForfeitLeadership(t.Context(), "test", "prod", "")
+	_, err = l.ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
 	refuses(t, "the leadership with a member off", err, "control-plane-2 does not run", "etcd status prod")
 	_, err = l.ops.Start(t.Context(), "test", verb.Defragment.Kind, "prod", []byte(`{"always": true}`))
 	refuses(t, "a defragmentation with a member off", err, "control-plane-2 does not run", "etcd status prod")
@@ -113,7 +113,7 @@ func (l *lab) removesTheDead(t *testing.T) {
 	}
 
 	for range 100 {
-		if _, err = l.ops.RemoveMember(t.Context(), "test", "prod", "control-plane-2"); err == nil {
+		if _, err = l.ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2"); err == nil {
 			break
 		}
 		time.Sleep(l.pause())
@@ -136,7 +136,7 @@ func (l *lab) keepsWhoStarts(t *testing.T, m *world.Machine) {
 		t.Fatal(err)
 	}
 	for n := 0; ; n++ {
-		service, err := l.ops.EtcdService(t.Context(), &prod, server)
+		service, err := l.ops.Etcd.Service(t.Context(), &prod, server)
 		if errors.Is(err, talos.ErrNoEtcd) || err == nil && service.State != "Running" {
 			break
 		}
@@ -145,7 +145,7 @@ func (l *lab) keepsWhoStarts(t *testing.T, m *world.Machine) {
 		}
 		time.Sleep(l.pause())
 	}
-	_, err = l.ops.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
+	_, err = l.ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
 	refuses(t, "a member whose node boots", err, "start", "etcd status prod")
 }
 
@@ -220,25 +220,25 @@ func (l *lab) bringsHome(t *testing.T) {
 func TestAControlPlaneWithAnEtcdOfItsOwnIsKnown(t *testing.T) {
 	t.Parallel()
 	s := fleet.Server{ID: "c", Name: "c", IPv4: "192.0.2.3"}
-	own := operation.EtcdMember{ID: 9, Hostname: "c", Server: "c", Running: true, Behind: 8000, SeenBy: []string{"c"}, Missed: []string{"a", "b"}}
-	a := operation.EtcdMember{ID: 1, Hostname: "a", Server: "a", Running: true, SeenBy: []string{"a", "b"}, Missed: []string{"c"}}
+	own := etcd.Member{ID: 9, Hostname: "c", Server: "c", Running: true, Behind: 8000, SeenBy: []string{"c"}, Missed: []string{"a", "b"}}
+	a := etcd.Member{ID: 1, Hostname: "a", Server: "a", Running: true, SeenBy: []string{"a", "b"}, Missed: []string{"c"}}
 	newest, known, seen, one := own, own, a, own
 	newest.Behind, known.Missed, seen.SeenBy, one.Missed = 0, nil, []string{"a", "b", "c"}, []string{"a"}
-	expected := operation.EtcdMember{ID: 2, Learner: true, Address: "192.0.2.3", SeenBy: []string{"a"}, Missed: []string{"c"}}
+	expected := etcd.Member{ID: 2, Learner: true, Address: "192.0.2.3", SeenBy: []string{"a"}, Missed: []string{"c"}}
 	for _, tc := range []struct {
 		why     string
-		members []operation.EtcdMember
+		members []etcd.Member
 		want    bool
 	}{
-		{"two others do without it", []operation.EtcdMember{own, a}, true},
-		{"the only other one expects it at its address", []operation.EtcdMember{one, a, expected}, true},
-		{"of two, nobody knows which is the right one", []operation.EtcdMember{one, a}, false},
-		{"the others know less than it does", []operation.EtcdMember{newest, a}, false},
-		{"the others have it", []operation.EtcdMember{known, a}, false},
-		{"it has the others", []operation.EtcdMember{own, seen}, false},
-		{"it does not run", []operation.EtcdMember{a}, false},
+		{"two others do without it", []etcd.Member{own, a}, true},
+		{"the only other one expects it at its address", []etcd.Member{one, a, expected}, true},
+		{"of two, nobody knows which is the right one", []etcd.Member{one, a}, false},
+		{"the others know less than it does", []etcd.Member{newest, a}, false},
+		{"the others have it", []etcd.Member{known, a}, false},
+		{"it has the others", []etcd.Member{own, seen}, false},
+		{"it does not run", []etcd.Member{a}, false},
 	} {
-		if got := (operation.EtcdLook{Members: tc.members}).Apart(s); got != tc.want {
+		if got := (etcd.Look{Members: tc.members}).Apart(s); got != tc.want {
 			t.Errorf("%s: %t", tc.why, got)
 		}
 	}
@@ -247,24 +247,24 @@ func TestAControlPlaneWithAnEtcdOfItsOwnIsKnown(t *testing.T) {
 // What is wrong with etcd is said with the command that helps.
 func TestEtcdSaysWhatIsNotWellAndWhatHelps(t *testing.T) {
 	t.Parallel()
-	member := func(name string, missed ...string) operation.EtcdMember {
-		return operation.EtcdMember{Hostname: name, Server: name, Running: true, State: "Running", Missed: missed}
+	member := func(name string, missed ...string) etcd.Member {
+		return etcd.Member{Hostname: name, Server: name, Running: true, State: "Running", Missed: missed}
 	}
-	off := operation.EtcdMember{Hostname: "c", Server: "c", Problem: "no answer in time"}
+	off := etcd.Member{Hostname: "c", Server: "c", Problem: "no answer in time"}
 	for _, tc := range []struct {
 		why     string
-		members []operation.EtcdMember
+		members []etcd.Member
 		broken  string // what is wrong with its quorum
 		want    []string
 	}{
-		{"all is well", []operation.EtcdMember{member("a"), member("b")}, "", nil},
+		{"all is well", []etcd.Member{member("a"), member("b")}, "", nil},
 		{"nobody answers", nil, "no control plane says how etcd does", []string{"no control plane says"}},
-		{"a split", []operation.EtcdMember{member("a", "b"), member("b", "a")}, "", []string{"control planes list different members"}},
-		{"a dead one", []operation.EtcdMember{member("a"), member("b"), off}, "", []string{"c does not run (no answer in time). If its server is lost for good: talos-manager etcd remove"}},
-		{"no quorum", []operation.EtcdMember{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
+		{"a split", []etcd.Member{member("a", "b"), member("b", "a")}, "", []string{"control planes list different members"}},
+		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c does not run (no answer in time). If its server is lost for good: talos-manager etcd remove"}},
+		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
 	} {
-		look := operation.EtcdLook{Members: tc.members, Why: tc.broken}
-		got := cluster.Etcd{EtcdLook: look, Health: operation.ClusterLook{Members: tc.members}.Etcd()}.Problems()
+		look := etcd.Look{Members: tc.members, Why: tc.broken}
+		got := etcd.Status{Look: look, Health: operation.ClusterLook{Members: tc.members}.Etcd()}.Problems()
 		if len(got) != len(tc.want) {
 			t.Errorf("%s: %q", tc.why, got)
 			continue

@@ -17,7 +17,7 @@ const (
 
 // AwaitFirst lets one node of a cluster get a change of its network before the others. An operation goes on if it is the first, or if the
 // first has succeeded with the same changes since it was ordered. It fails if the first has ended otherwise since then.
-func (o *Operations) AwaitFirst(ctx context.Context, run *workflow.Run, in Order, changes []string) error {
+func (o *Runner) AwaitFirst(ctx context.Context, run *workflow.Run, in Order, changes []string) error {
 	place := "network-first." + in.Cluster.ID
 	_, first, err := o.holder(ctx, place)
 	if err != nil {
@@ -38,7 +38,7 @@ func (o *Operations) AwaitFirst(ctx context.Context, run *workflow.Run, in Order
 }
 
 // provenBy reports whether first has succeeded with the same changes since this operation, or its roll-out, was ordered.
-func (o *Operations) provenBy(ctx context.Context, run *workflow.Run, first fleet.Operation, changes []string) (proven bool, err error) {
+func (o *Runner) provenBy(ctx context.Context, run *workflow.Run, first fleet.Operation, changes []string) (proven bool, err error) {
 	order := run.Operation()
 	if order.ParentID != "" {
 		if order, err = o.Store.Operation(ctx, order.ParentID); err != nil {
@@ -58,7 +58,7 @@ func (o *Operations) provenBy(ctx context.Context, run *workflow.Run, first flee
 }
 
 // checkFirst stops an operation that was ordered, or tried again, before the first one was known to have failed.
-func (o *Operations) checkFirst(ctx context.Context, run *workflow.Run, in Order, first fleet.Operation) error {
+func (o *Runner) checkFirst(ctx context.Context, run *workflow.Run, in Order, first fleet.Operation) error {
 	ordered := run.Operation().CreatedAt
 	if _, err := run.Get(RetriedKey, &ordered); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
@@ -93,7 +94,7 @@ func TestNoNodeGoesBeforeTheGatesAreOpen(t *testing.T) {
 			a.mu.Unlock()
 			op := a.begins(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
 			workflowtest.Await(t, a.store, op.ID, time.Minute, func(fleet.Operation) bool { return len(a.children(t, op.ID)) > 0 })
-			if err := a.ops.Stop(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(a.ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			workflowtest.Await(t, a.store, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))
@@ -147,7 +148,7 @@ func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
 			if err := g.Complete(); err != nil {
 				t.Fatal(err)
 			}
-			seen := a.ops.LookAtGates(t.Context(), a.prod, []fleet.Gate{g}, -1)
+			seen := rollout.New(a.ops.Runner).LookAtGates(t.Context(), a.prod, []fleet.Gate{g}, -1)
 			if seen[0].Yes || !strings.Contains(seen[0].Saw, "in a network of its own") {
 				t.Errorf("%s: %+v", address, seen[0])
 			}
@@ -161,7 +162,7 @@ func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
 		if err := g.Complete(); err != nil {
 			t.Fatal(err)
 		}
-		if seen := a.ops.LookAtGates(t.Context(), a.prod, []fleet.Gate{g}, -1); seen[0].Yes || !strings.HasPrefix(seen[0].Saw, "302") || dialled.Load() != 1 {
+		if seen := rollout.New(a.ops.Runner).LookAtGates(t.Context(), a.prod, []fleet.Gate{g}, -1); seen[0].Yes || !strings.HasPrefix(seen[0].Saw, "302") || dialled.Load() != 1 {
 			t.Errorf("a redirect: %+v, %d connections", seen[0], dialled.Load())
 		}
 	})

@@ -23,7 +23,7 @@ type HeldInstall struct {
 const holdLook = 15 * time.Second
 
 // Hold returns the steps that hold an install back: none, unless it was started as a HeldInstall.
-func (o *Operations) Hold(run *workflow.Run) ([]workflow.Step, error) {
+func (o *Runner) Hold(run *workflow.Run) ([]workflow.Step, error) {
 	var input HeldInstall
 	if err := run.Input(&input); err != nil || !input.Held {
 		return nil, err
@@ -31,7 +31,7 @@ func (o *Operations) Hold(run *workflow.Run) ([]workflow.Step, error) {
 	return []workflow.Step{{Name: HoldStep, Do: o.awaitRelease}}, nil
 }
 
-func (o *Operations) awaitRelease(ctx context.Context, run *workflow.Run) error {
+func (o *Runner) awaitRelease(ctx context.Context, run *workflow.Run) error {
 	parent, err := o.Store.Operation(ctx, run.Operation().ParentID)
 	if err != nil || parent.Step == ReleaseStep {
 		return err

@@ -18,7 +18,7 @@ import (
 const insideTime = 10 * time.Second
 
 // Inside asks a node for what it says of itself.
-func (o *Operations) Inside(ctx context.Context, s fleet.Server, parts ...talos.Part) (in talos.Inside, err error) {
+func (o *Runner) Inside(ctx context.Context, s fleet.Server, parts ...talos.Part) (in talos.Inside, err error) {
 	ctx, cancel := context.WithTimeout(ctx, insideTime)
 	defer cancel()
 	node, err := o.nodeOf(ctx, s)
@@ -30,7 +30,7 @@ func (o *Operations) Inside(ctx context.Context, s fleet.Server, parts ...talos.
 }
 
 // nodeOf opens the Talos of a server, if it is a node.
-func (o *Operations) nodeOf(ctx context.Context, s fleet.Server) (*talos.Node, error) {
+func (o *Runner) nodeOf(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	if !s.IsNode() {
 		return nil, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
 			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Do("server show", s.Name))
@@ -45,7 +45,7 @@ type Certificate struct {
 }
 
 // Certificates are those that a node presents at its ports.
-func (o *Operations) Certificates(ctx context.Context, s fleet.Server) (all []Certificate) {
+func (o *Runner) Certificates(ctx context.Context, s fleet.Server) (all []Certificate) {
 	for _, c := range servedByNodes() {
 		if c.planes && s.Assignment.Role != fleet.ControlPlane {
 			continue
@@ -58,7 +58,7 @@ func (o *Operations) Certificates(ctx context.Context, s fleet.Server) (all []Ce
 }
 
 // ChangeService starts, stops or restarts a service of a node.
-func (o *Operations) ChangeService(ctx context.Context, actor string, s fleet.Server, id, what string) error {
+func (o *Runner) ChangeService(ctx context.Context, actor string, s fleet.Server, id, what string) error {
 	ctx, cancel := context.WithTimeout(ctx, insideTime)
 	defer cancel()
 	node, err := o.nodeOf(ctx, s)
@@ -97,7 +97,7 @@ var (
 )
 
 // NodeFile reads a file of a node, unless it may have secrets.
-func (o *Operations) NodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
+func (o *Runner) NodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
 	name = path.Clean("/" + strings.TrimSpace(name))
 	if closedFiles.MatchString(name) || !slices.ContainsFunc(openFolders, func(f string) bool { return strings.HasPrefix(name, f) }) {
 		return nil, fleet.Errorf(fleet.Refused, "%s may have secrets", name).
@@ -112,13 +112,13 @@ func (o *Operations) NodeFile(ctx context.Context, s fleet.Server, name string) 
 	defer node.Close()
 	text, err := node.File(ctx, name)
 	if kind := fleet.KindOf(err); err != nil && kind != fleet.Unavailable {
-		return nil, fleet.Errorf(kind, "node %s: %s", s.Hostname(), Plainly(err))
+		return nil, fleet.Errorf(kind, "node %s: %s", s.Hostname(), talos.ErrorText(err))
 	}
 	return text, err
 }
 
 // NodeLines calls g for the last lines that a node has of a log, and with follow for each that comes. See talos.Node.Lines.
-func (o *Operations) NodeLines(ctx context.Context, s fleet.Server, source string, last int32, follow bool, g func(line string) error) error {
+func (o *Runner) NodeLines(ctx context.Context, s fleet.Server, source string, last int32, follow bool, g func(line string) error) error {
 	node, err := o.nodeOf(ctx, s)
 	if err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 
 // KubeletFailure says why the kubelet of a server does not start, as a clause to append to what a step waits for. It is "" if the
 // kubelet has not failed, or Talos does not answer.
-func (o *Operations) KubeletFailure(ctx context.Context, s fleet.Server) string {
+func (o *Runner) KubeletFailure(ctx context.Context, s fleet.Server) string {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return ""

@@ -19,12 +19,12 @@ import (
 )
 
 // Kubeconfig fetches an admin kubeconfig of a cluster from its control planes: the first that answers gives it.
-func (o *Operations) Kubeconfig(ctx context.Context, clusterRef string) ([]byte, error) {
+func (o *Runner) Kubeconfig(ctx context.Context, clusterRef string) ([]byte, error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return nil, err
 	}
-	planes, err := o.ControlPlanes(ctx, cluster, NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (o *Operations) Kubeconfig(ctx context.Context, clusterRef string) ([]byte,
 		Because(fleet.Cause{Code: fleet.CodeTalosSilent})
 }
 
-func (o *Operations) kubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
+func (o *Runner) kubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
 	node, err := o.Node(ctx, cluster, s)
 	if err != nil {
 		return nil, err
@@ -75,7 +75,7 @@ func (o *Operations) kubeconfigFrom(ctx context.Context, cluster *fleet.Cluster,
 // Kubernetes opens the API of a cluster: at its endpoint, or where that does not answer, at one of its control planes. The
 // admin kubeconfig is fetched once an hour and kept in memory: its certificate ends one day, and the cluster's authority may
 // be exchanged.
-func (o *Operations) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluster, error) {
+func (o *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluster, error) {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (o *Operations) Kubernetes(ctx context.Context, clusterID string) (*kube.Cl
 	if err != nil {
 		return nil, err
 	}
-	planes, err := o.ControlPlanes(ctx, cluster, NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (o *Operations) Kubernetes(ctx context.Context, clusterID string) (*kube.Cl
 	return kube.Open(config, o.Dial, others...)
 }
 
-func (o *Operations) keptKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
+func (o *Runner) keptKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
 	return o.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.Accepts))), o.Now(), func() ([]byte, error) {
 		config, err := o.Kubeconfig(ctx, cluster.ID)
 		if fleet.CauseOf(err).Code != fleet.CodeTalosSilent || cluster.BootstrappedAt.IsZero() {
@@ -112,7 +112,7 @@ func (o *Operations) keptKubeconfig(ctx context.Context, cluster fleet.Cluster) 
 const APIPort = "6443"
 
 // VersionAt asks for the version of a cluster's Kubernetes API at one address, and at no other.
-func (o *Operations) VersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
+func (o *Runner) VersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
 	config, err := o.keptKubeconfig(ctx, cluster)
 	if err != nil {
 		return "", err
@@ -139,18 +139,18 @@ func LeadsTo(endpoint string, s fleet.Server) bool {
 }
 
 // EndpointProblem says why the endpoint of a cluster does not answer though its control planes do, "" if it does.
-func (o *Operations) EndpointProblem(ctx context.Context, cluster fleet.Cluster) string {
+func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) string {
 	_, err := o.VersionAt(ctx, cluster, cluster.Endpoint)
 	if err == nil {
 		return ""
 	}
 	return fmt.Sprintf("the control planes of %s answer, its endpoint %s does not (%s): kubectl needs it. It must lead to port %s of the control planes. Or choose another one: talos-manager cluster endpoint %s https://HOST:6443",
-		cluster.Name, cluster.Endpoint, Plainly(err), APIPort, cluster.Name)
+		cluster.Name, cluster.Endpoint, talos.ErrorText(err), APIPort, cluster.Name)
 }
 
 // RunsKubernetes notes which Kubernetes a cluster runs: nodes join it with that version, whatever was configured. While it is upgraded here, API
 // servers of both versions answer.
-func (o *Operations) RunsKubernetes(ctx context.Context, clusterID, version string) error {
+func (o *Runner) RunsKubernetes(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
 	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesAhead.Involves(version) { // an upgrade notes itself how far it is
 		return err
@@ -164,7 +164,7 @@ func (o *Operations) RunsKubernetes(ctx context.Context, clusterID, version stri
 
 // RunsTalos notes which Talos all nodes of a cluster run, however they came to it: the next node gets that, too. The form of their
 // machine configs stays, unless an older Talos does not know it. A version that is newer than this program is left out of the record.
-func (o *Operations) RunsTalos(ctx context.Context, clusterID, version string) error {
+func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
 	if err != nil || cluster.TalosVersion == version || machineconfig.CheckTalos(version) != nil {
 		return err

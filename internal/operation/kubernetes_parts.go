@@ -14,7 +14,7 @@ import (
 // KubernetesBehind says which of some parts of Kubernetes does not run on a node as the machine config of the node has it, and why; "" if all do.
 // Not the config counts, but what runs: the static pods as the kubelet sees them, what an API server says of itself, and what the kubelet tells
 // Kubernetes. Of a control plane, the others have to be ready as well: its kubelet restarts them when it restarts.
-func (o *Operations) KubernetesBehind(ctx context.Context, cluster fleet.Cluster, s fleet.Server, parts []string) (why string, err error) {
+func (o *Runner) KubernetesBehind(ctx context.Context, cluster fleet.Cluster, s fleet.Server, parts []string) (why string, err error) {
 	node, err := o.Node(ctx, &cluster, s)
 	if err != nil {
 		return "", err
@@ -72,7 +72,7 @@ func podBehind(part, image string, renewed bool, pods []talos.StaticPod) string 
 	return ""
 }
 
-func (o *Operations) kubeletBehind(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) (string, error) {
+func (o *Runner) kubeletBehind(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) (string, error) {
 	k, err := o.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return "", err
@@ -91,7 +91,7 @@ func (o *Operations) kubeletBehind(ctx context.Context, cluster fleet.Cluster, s
 }
 
 // programBehind asks an API server itself: an image may be new, and the program in it not. Where its port is closed to us, the image counts.
-func (o *Operations) programBehind(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) string {
+func (o *Runner) programBehind(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) string {
 	says, err := o.VersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), APIPort))
 	if err != nil || want == "" || says == want {
 		return ""

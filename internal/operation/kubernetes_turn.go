@@ -10,7 +10,7 @@ import (
 
 // TakeVersions lets one operation at a time change the versions that a cluster runs, until it is over: Talos and Kubernetes are never upgraded
 // together. What a larger upgrade begins has its place.
-func (o *Operations) TakeVersions(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+func (o *Runner) TakeVersions(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	place := "versions." + cluster.ID
 	if parent := run.Operation().ParentID; parent != "" {
 		holder, err := o.Store.Setting(ctx, place)

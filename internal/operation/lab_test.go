@@ -134,7 +134,7 @@ func newLabOn(t testing.TB, records storetest.Database, speed float64, rescue re
 		t.Fatal(err)
 	}
 	l.ops = allOperations(operation.Env{Store: l.store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.dial, URL: l.config.URL, Pace: speed, Log: log, Now: l.now})
-	l.reconcile = &reconcile.Reconciler{Store: l.store, Drivers: l, Operations: l.ops.Operations.Operations, Log: log, Now: time.Now}
+	l.reconcile = &reconcile.Reconciler{Store: l.store, Drivers: l, Operations: l.ops.Runner, Log: log, Now: time.Now}
 	return l
 }
 
@@ -187,7 +187,7 @@ func (l *lab) plainImages(url string) {
 	env := l.ops.Env
 	env.Images = map[fleet.Architecture]string{fleet.AMD64: url}
 	l.ops = allOperations(env)
-	l.reconcile.Operations = l.ops.Operations.Operations
+	l.reconcile.Operations = l.ops.Runner
 }
 
 // Driver implements manage.Drivers.

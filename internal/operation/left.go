@@ -13,12 +13,12 @@ import (
 func leftSetting(clusterID, node string) string { return "node-left." + clusterID + "." + node }
 
 // RecordLeft records that a node leaves its cluster now.
-func (o *Operations) RecordLeft(ctx context.Context, clusterID, node string) error {
+func (o *Runner) RecordLeft(ctx context.Context, clusterID, node string) error {
 	return o.Store.SetSetting(ctx, leftSetting(clusterID, node), o.Now().UTC().Format(time.RFC3339Nano))
 }
 
 // HasLeft reports whether a node of this name was taken out of its cluster here after n had registered.
-func (o *Operations) HasLeft(ctx context.Context, clusterID string, n kube.Node) (bool, error) {
+func (o *Runner) HasLeft(ctx context.Context, clusterID string, n kube.Node) (bool, error) {
 	text, err := o.Store.Setting(ctx, leftSetting(clusterID, n.Name))
 	if err != nil || text == "" {
 		return false, err

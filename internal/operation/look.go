@@ -3,16 +3,14 @@ package operation
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -25,7 +23,7 @@ type ClusterLook struct {
 	Cluster    string     // its name
 	Talos      string     // that the cluster's nodes are to run
 	Nodes      []NodeLook // of servers that run as nodes by our records, by hostname
-	Members    []EtcdMember
+	Members    []etcd.Member
 	Kubernetes KubernetesLook
 	Lost       []LostServer
 	off        map[string]bool // servers that are off on purpose, by id; only a checkup knows them
@@ -46,7 +44,7 @@ type NodeLook struct {
 	Foreign bool           // Talos answers there, with the certificates of another cluster
 	Fills   []talos.Filled // file systems with little room left
 	Joining bool           // etcd has it as a learner, without a vote
-	said    etcdWord
+	said    etcd.Answer
 	untold  []string // what is not known of it though it answered, as the checks of troubles
 }
 
@@ -82,12 +80,12 @@ const (
 
 // LookAtCluster asks the nodes of a cluster over Talos' API, and its Kubernetes API, how they are. It takes some seconds
 // at most: who has not answered by then is said not to have. Nothing is written down.
-func (o *Operations) LookAtCluster(ctx context.Context, ref string) (ClusterLook, error) {
+func (o *Runner) LookAtCluster(ctx context.Context, ref string) (ClusterLook, error) {
 	cluster, err := o.Store.Cluster(ctx, ref)
 	if err != nil {
 		return ClusterLook{}, err
 	}
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: NodeStates, IncludeMissing: true, WithoutFacts: true})
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return ClusterLook{}, err
 	}
@@ -130,8 +128,8 @@ func inTurn(servers []fleet.Server) []int {
 
 // LookAtNode asks one node. A control plane is asked for the members of etcd only when there is an etcd: the call hangs
 // before.
-func (o *Operations) LookAtNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeLook {
-	l := NodeLook{Server: s, said: etcdWord{by: s.Hostname(), server: s.ID, err: errNotAsked}}
+func (o *Runner) LookAtNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeLook {
+	l := NodeLook{Server: s, said: etcd.NotAsked(s)}
 	if ctx.Err() != nil {
 		l.Unasked, l.Problem = true, notAsked
 		return l
@@ -139,7 +137,7 @@ func (o *Operations) LookAtNode(ctx context.Context, cluster *fleet.Cluster, s f
 
 	node, err := o.Node(ctx, cluster, s)
 	if err != nil {
-		l.Problem = Plainly(err)
+		l.Problem = talos.ErrorText(err)
 		return l
 	}
 	defer node.Close()
@@ -164,15 +162,15 @@ func (o *Operations) LookAtNode(ctx context.Context, cluster *fleet.Cluster, s f
 		if err != nil || s.Assignment.Role != fleet.ControlPlane || l.Etcd != "Running" || cluster.BootstrappedAt.IsZero() {
 			return err
 		}
-		l.said = askEtcd(ctx, node, s)
-		l.Joining = l.Joining || l.said.status.Learner
-		return l.said.err
+		l.said = etcd.Ask(ctx, node, s)
+		l.Joining = l.Joining || l.said.Learner()
+		return l.said.Err()
 	})
 	switch {
 	case err != nil && ctx.Err() != nil: // it had less time than the others
 		l.Unasked, l.Problem = true, notAsked
 	case err != nil:
-		l.Problem = Plainly(talos.Reason(err))
+		l.Problem = talos.ErrorText(talos.Reason(err))
 	}
 
 	if l.Foreign = talos.Foreign(err); l.Foreign {
@@ -183,12 +181,6 @@ func (o *Operations) LookAtNode(ctx context.Context, cluster *fleet.Cluster, s f
 
 const notAsked = "it was not asked any more: the others took too long"
 
-// errNotAsked is of a node that was not asked for etcd.
-var errNotAsked = errors.New("not asked")
-
-// ofLearner is what an etcd without a vote answers to whoever asks for its members.
-const ofLearner = "not supported for learner"
-
 // note keeps what is worth knowing of services.
 func (l *NodeLook) note(services []talos.Service) {
 	for _, s := range services {
@@ -196,7 +188,7 @@ func (l *NodeLook) note(services []talos.Service) {
 			l.Etcd = s.State
 		}
 		switch {
-		case s.ID == "etcd" && strings.Contains(s.Message, ofLearner):
+		case s.ID == "etcd" && etcd.IsLearner(s):
 			l.Joining = true
 		case s.Known && !s.Healthy:
 			l.Ailing = append(l.Ailing, fmt.Sprintf("%s: not healthy (%s)", s.ID, s.Message))
@@ -207,14 +199,14 @@ func (l *NodeLook) note(services []talos.Service) {
 }
 
 // membersOf are etcd's members, with the servers whose nodes they are.
-func (o *Operations) membersOf(ctx context.Context, cluster fleet.Cluster, looks []NodeLook) []EtcdMember {
-	var said []etcdWord
+func (o *Runner) membersOf(ctx context.Context, cluster fleet.Cluster, looks []NodeLook) []etcd.Member {
+	var said []etcd.Answer
 	for _, l := range looks {
 		if l.Server.Assignment.Role == fleet.ControlPlane {
 			said = append(said, l.said)
 		}
 	}
-	members := o.etcdFrom(ctx, cluster, said).Members
+	members := o.Etcd.Merge(ctx, cluster, said).Members
 
 	for i := range members {
 		m := &members[i]
@@ -228,20 +220,20 @@ func (o *Operations) membersOf(ctx context.Context, cluster fleet.Cluster, looks
 }
 
 // lookAtKubernetes asks the API of a cluster; one that was never bootstrapped has none.
-func (o *Operations) lookAtKubernetes(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) (l KubernetesLook) {
+func (o *Runner) lookAtKubernetes(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) (l KubernetesLook) {
 	if cluster.BootstrappedAt.IsZero() {
 		l.Problem = "etcd is not bootstrapped yet: there is no Kubernetes API"
 		return l
 	}
 	k, err := o.Kubernetes(ctx, cluster.ID)
 	if err != nil {
-		l.Problem = Plainly(err)
+		l.Problem = talos.ErrorText(err)
 		return l
 	}
 	defer k.Close()
 
 	if l.Version, err = k.Version(ctx); err != nil {
-		l.Problem = Plainly(err)
+		l.Problem = talos.ErrorText(err)
 		return l
 	}
 	l.Endpoint = o.EndpointProblem(ctx, cluster)
@@ -251,7 +243,7 @@ func (o *Operations) lookAtKubernetes(ctx context.Context, cluster fleet.Cluster
 
 	listed, err := k.Nodes(ctx)
 	if err != nil {
-		l.Problem = Plainly(err)
+		l.Problem = talos.ErrorText(err)
 	}
 	for _, n := range listed {
 		l.Nodes = append(l.Nodes, kubeNode(n, servers))
@@ -267,15 +259,6 @@ func kubeNode(n kube.Node, servers []fleet.Server) KubeNode {
 		}
 	}
 	return out
-}
-
-// wrapping is what gRPC puts around a reason.
-var wrapping = regexp.MustCompile(`rpc error: code = \w+ desc = |connection error: desc = |transport: Error while dialing: |"`)
-
-// Plainly is an error without the words of the libraries that passed it on.
-func Plainly(err error) string {
-	text := wrapping.ReplaceAllString(strings.ReplaceAll(err.Error(), "\n", "; "), "")
-	return strings.ReplaceAll(text, "context deadline exceeded", "no answer in time")
 }
 
 // Each does something for all of a list in its order, LooksAtOnce of them at a time, and waits for the last.

@@ -4,35 +4,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
-// EtcdHealth is how etcd of a cluster does, as its control planes told.
-type EtcdHealth struct {
-	Voters  int  // members that vote: learners do not
-	Running int  // of them
-	Quorum  int  // how many have to run
-	Split   bool // control planes list different members
-}
-
 // Etcd judges what was told of etcd's members. Without voters nobody told of any: those of before may run, or not.
-func (l ClusterLook) Etcd() (h EtcdHealth) {
-	for _, m := range l.Members {
-		h.Split = h.Split || len(m.Missed) > 0
-		if m.Learner {
-			continue
-		}
-		h.Voters++
-		if l.runs(m) {
-			h.Running++
-		}
+func (l ClusterLook) Etcd() etcd.Health {
+	h := etcd.HealthOf(l.Members, l.runs)
+	if h.Running < h.Quorum && l.unheard() {
+		return etcd.HealthOf(nil, l.runs)
 	}
-	if h.Running <= h.Voters/2 && l.unheard() {
-		h = EtcdHealth{}
-	}
-	h.Quorum = h.Voters/2 + 1
 	return h
 }
 
@@ -40,26 +22,17 @@ func (l ClusterLook) Etcd() (h EtcdHealth) {
 func (l ClusterLook) unheard() bool {
 	planes := l.planes()
 	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n NodeLook) bool { return n.Problem == "" || n.Talos != "" }) &&
-		!slices.ContainsFunc(l.Members, func(m EtcdMember) bool { return m.State != "" })
+		!slices.ContainsFunc(l.Members, func(m etcd.Member) bool { return m.State != "" })
 }
 
 // runs says whether a member of etcd runs, as far as anybody knows: the node of one whose Talos is silent may be Ready. Then only we do not reach it.
-func (l ClusterLook) runs(m EtcdMember) bool {
+func (l ClusterLook) runs(m etcd.Member) bool {
 	return m.State == "Running" || m.State == "" && l.lives(m.Hostname)
 }
 
 // lives says whether Kubernetes has a node as Ready. It lists nodes only while etcd has its quorum.
 func (l ClusterLook) lives(node string) bool {
 	return l.Kubernetes.Problem == "" && slices.ContainsFunc(l.Kubernetes.Nodes, func(n KubeNode) bool { return n.Name == node && n.Ready })
-}
-
-// Without is what is lost with a member of etcd that is removed.
-func (h EtcdHealth) Without(m EtcdMember) string {
-	voters := h.Voters
-	if !m.Learner {
-		voters--
-	}
-	return fmt.Sprintf("member %s of etcd with its data (of the %d that remain, %d have to run)", m.Name(), voters, voters/2+1)
 }
 
 // KubeNodeOf is what Kubernetes says of a server's node; nil if it has none.
@@ -201,15 +174,7 @@ func (l ClusterLook) nodeTroubles(n NodeLook) (all []fleet.Trouble) {
 	return all
 }
 
-// joinsFor is how long a control plane may take from its install until its etcd votes. Talos itself gives up after ten minutes.
-const joinsFor = 15 * time.Minute
-
-// StillJoins says whether a control plane may still be joining etcd; of one that others installed nobody knows.
-func StillJoins(s fleet.Server, now time.Time) bool {
-	return s.Installed.At.IsZero() || now.Sub(s.Installed.At) < joinsFor
-}
-
-func (l ClusterLook) young(n NodeLook) bool { return StillJoins(n.Server, l.At) }
+func (l ClusterLook) young(n NodeLook) bool { return etcd.StillJoins(n.Server, l.At) }
 
 // Notes says what a person may want to know of nodes that are well.
 func (l ClusterLook) Notes() (all []string) {

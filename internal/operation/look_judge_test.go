@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
@@ -20,8 +21,8 @@ func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
 		n.Server.Assignment.Role = fleet.ControlPlane
 		return n
 	}
-	member := func(name, state string, missed ...string) operation.EtcdMember {
-		return operation.EtcdMember{Hostname: name, Server: name, State: state, Missed: missed}
+	member := func(name, state string, missed ...string) etcd.Member {
+		return etcd.Member{Hostname: name, Server: name, State: state, Missed: missed}
 	}
 	kube := func(names ...string) (k operation.KubernetesLook) {
 		for _, name := range names {
@@ -40,7 +41,7 @@ func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
 		look operation.ClusterLook
 		want []string
 	}{
-		{"all is well", operation.ClusterLook{Nodes: []operation.NodeLook{node("a", "")}, Members: []operation.EtcdMember{member("a", "Running")}, Kubernetes: kube("a")}, nil},
+		{"all is well", operation.ClusterLook{Nodes: []operation.NodeLook{node("a", "")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a")}, nil},
 		{"nothing runs yet", operation.ClusterLook{Kubernetes: operation.KubernetesLook{Problem: "no API"}}, []string{"Kubernetes API: no API"}},
 		{
 			"nobody tells of etcd",
@@ -51,7 +52,7 @@ func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
 			"only we do not reach Talos",
 			operation.ClusterLook{
 				Nodes:   []operation.NodeLook{plane("a", "no answer"), node("b", "no answer")},
-				Members: []operation.EtcdMember{member("a", "")}, Kubernetes: kube("a", "b"),
+				Members: []etcd.Member{member("a", "")}, Kubernetes: kube("a", "b"),
 			},
 			[]string{"Talos does not answer on port 50000"},
 		},
@@ -59,14 +60,14 @@ func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
 			"we do not reach Talos of one",
 			operation.ClusterLook{
 				Nodes:   []operation.NodeLook{plane("a", ""), plane("b", "no answer")},
-				Members: []operation.EtcdMember{member("a", "Running"), member("b", "")}, Kubernetes: kube("a", "b"),
+				Members: []etcd.Member{member("a", "Running"), member("b", "")}, Kubernetes: kube("a", "b"),
 			},
 			[]string{"node b: no answer"},
 		},
 		{
 			"we reach nothing of it",
 			operation.ClusterLook{
-				Nodes: []operation.NodeLook{plane("a", "no answer"), plane("b", "no answer")}, Members: []operation.EtcdMember{member("a", ""), member("b", "")},
+				Nodes: []operation.NodeLook{plane("a", "no answer"), plane("b", "no answer")}, Members: []etcd.Member{member("a", ""), member("b", "")},
 				Kubernetes: operation.KubernetesLook{Problem: "no answer"},
 			},
 			[]string{"etcd: no control plane told of members", "Kubernetes API: no answer", "node a: no answer", "node b: no answer"},
@@ -74,7 +75,7 @@ func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
 		{
 			"a member that is no server here is dead, and another is not",
 			operation.ClusterLook{
-				Nodes: []operation.NodeLook{plane("a", "")}, Members: []operation.EtcdMember{member("a", "Running"), {Hostname: "b"}, {Hostname: "c"}}, Kubernetes: strangers,
+				Nodes: []operation.NodeLook{plane("a", "")}, Members: []etcd.Member{member("a", "Running"), {Hostname: "b"}, {Hostname: "c"}}, Kubernetes: strangers,
 			},
 			[]string{"etcd: 2 of 3 members run", "node c: Kubernetes says it is not Ready"},
 		},
@@ -82,34 +83,34 @@ func TestWhatIsNotWellIsSaidInSentences(t *testing.T) {
 			"a node was not asked",
 			operation.ClusterLook{
 				Nodes:   []operation.NodeLook{{Unasked: true, Problem: "no time", Server: fleet.Server{ID: "a"}}},
-				Members: []operation.EtcdMember{member("a", "Running")}, Kubernetes: kube("a"),
+				Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a"),
 			},
 			nil,
 		},
 		{
 			"two of three run",
-			operation.ClusterLook{Members: []operation.EtcdMember{member("a", "Running"), member("b", "Running"), member("c", "")}, Kubernetes: kube()},
+			operation.ClusterLook{Members: []etcd.Member{member("a", "Running"), member("b", "Running"), member("c", "")}, Kubernetes: kube()},
 			[]string{"etcd: 2 of 3 members run"},
 		},
 		{
 			"one of three runs",
-			operation.ClusterLook{Members: []operation.EtcdMember{member("a", "Running"), member("b", ""), member("c", "")}, Kubernetes: kube()},
+			operation.ClusterLook{Members: []etcd.Member{member("a", "Running"), member("b", ""), member("c", "")}, Kubernetes: kube()},
 			[]string{"etcd: no quorum, 1 of 3 members run and 2 are needed"},
 		},
 		{
-			"a learner has no vote", operation.ClusterLook{Members: []operation.EtcdMember{member("a", "Running"), {Learner: true}}, Kubernetes: kube()}, nil,
+			"a learner has no vote", operation.ClusterLook{Members: []etcd.Member{member("a", "Running"), {Learner: true}}, Kubernetes: kube()}, nil,
 		},
 		{
 			"control planes differ",
-			operation.ClusterLook{Members: []operation.EtcdMember{member("a", "Running", "b")}, Kubernetes: kube()},
+			operation.ClusterLook{Members: []etcd.Member{member("a", "Running", "b")}, Kubernetes: kube()},
 			[]string{"etcd: control planes list different members"},
 		},
 		{
 			"a service ails, and Kubernetes lacks the node",
-			operation.ClusterLook{Nodes: []operation.NodeLook{node("a", "", "kubelet: Failed")}, Members: []operation.EtcdMember{member("a", "Running")}, Kubernetes: kube()},
+			operation.ClusterLook{Nodes: []operation.NodeLook{node("a", "", "kubelet: Failed")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube()},
 			[]string{"node a: service kubelet: Failed", "node a: Kubernetes has no node of its name"},
 		},
-		{"a node is not Ready", operation.ClusterLook{Kubernetes: down, Members: []operation.EtcdMember{member("a", "Running")}}, []string{"node a: Kubernetes says it is not Ready: KubeletNotReady"}},
+		{"a node is not Ready", operation.ClusterLook{Kubernetes: down, Members: []etcd.Member{member("a", "Running")}}, []string{"node a: Kubernetes says it is not Ready: KubeletNotReady"}},
 	} {
 		got := tc.look.Problems()
 		if len(got) != len(tc.want) {
@@ -135,7 +136,7 @@ func TestWhatIsWorthKnowingOfAHealthyClusterIsNoProblem(t *testing.T) {
 			Says: []string{"services: etcd not healthy"},
 		}
 		return operation.ClusterLook{
-			At: now, Talos: "v1.14.1", Members: []operation.EtcdMember{{Hostname: "a", State: "Running"}, {Learner: true}},
+			At: now, Talos: "v1.14.1", Members: []etcd.Member{{Hostname: "a", State: "Running"}, {Learner: true}},
 			Nodes: []operation.NodeLook{{Server: fleet.Server{ID: "a", Name: "a"}, Talos: "v1.13.9"}, joins},
 			Kubernetes: operation.KubernetesLook{Nodes: []operation.KubeNode{
 				{Name: "a", Server: "a", Ready: true, Cordoned: true}, {Name: "b", Server: "b", Ready: true, Cordoned: true, HeldBy: "op-1"},
@@ -165,7 +166,7 @@ func TestATroubleOfTheClusterNamesTheServersThatExplainIt(t *testing.T) {
 	look := func(silent string, states ...string) (l operation.ClusterLook) {
 		for i, state := range states {
 			id := string(rune('a' + i))
-			l.Members = append(l.Members, operation.EtcdMember{Hostname: id, Server: id, State: state})
+			l.Members = append(l.Members, etcd.Member{Hostname: id, Server: id, State: state})
 			l.Nodes = append(l.Nodes, operation.NodeLook{Server: fleet.Server{ID: id, Assignment: fleet.Assignment{Role: fleet.ControlPlane}}})
 		}
 		l.Kubernetes.Problem = silent

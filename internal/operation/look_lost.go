@@ -5,13 +5,14 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 // lostTroubles names the servers that were given up as lost and run again, and the nodes that they have taken over.
 func (l ClusterLook) lostTroubles() (all []fleet.Trouble) {
-	etcd := EtcdLook{Members: l.Members}
+	look := etcd.Look{Members: l.Members}
 	for _, s := range l.Lost {
-		if !s.Returned || etcd.Confirms(s.Server) {
+		if !s.Returned || look.Confirms(s.Server) {
 			continue
 		}
 		hint := switchOff(s.Server)

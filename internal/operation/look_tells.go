@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 // unapprovedCheck is of certificates that kubelets want and nobody approves.
@@ -22,7 +23,7 @@ func (l ClusterLook) Tells(t fleet.Trouble) bool {
 	case slices.Contains([]string{fleet.TroubleNode, fleet.TroubleCordon, fleet.TroubleAddress, fleet.TroubleEndpoint}, check):
 		return l.Kubernetes.Problem == ""
 	case check == fleet.TroubleDatabase:
-		i := slices.IndexFunc(l.Members, func(m EtcdMember) bool { return m.Name() == t.Node })
+		i := slices.IndexFunc(l.Members, func(m etcd.Member) bool { return m.Name() == t.Node })
 		return i < 0 && len(l.Members) > 0 || i >= 0 && l.Members[i].Running
 	}
 

@@ -15,7 +15,7 @@ import (
 // Any node takes over its successor's node in Kubernetes if that has its name.
 
 // MayBootFromDisk refuses to start the old system of a server that was given up as lost, if that would harm its cluster.
-func (o *Operations) MayBootFromDisk(ctx context.Context, s fleet.Server) error {
+func (o *Runner) MayBootFromDisk(ctx context.Context, s fleet.Server) error {
 	harm, err := o.HarmOfReturn(ctx, s)
 	if err != nil || harm == "" {
 		return err
@@ -26,7 +26,7 @@ func (o *Operations) MayBootFromDisk(ctx context.Context, s fleet.Server) error 
 }
 
 // HarmOfReturn says what a lost server does to its cluster when it runs; "" if nothing.
-func (o *Operations) HarmOfReturn(ctx context.Context, s fleet.Server) (string, error) {
+func (o *Runner) HarmOfReturn(ctx context.Context, s fleet.Server) (string, error) {
 	if !s.IsLost() {
 		return "", nil
 	}
@@ -85,7 +85,7 @@ type LostServer struct {
 }
 
 // LostServers lists a cluster's lost servers, and probes the harmful ones to see whether they are running.
-func (o *Operations) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
+func (o *Runner) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{LostFrom: cluster.ID, IncludeMissing: true})
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (o *Operations) LostServers(ctx context.Context, cluster fleet.Cluster) ([]
 
 // answersAs reports whether a server runs Talos with the certificates of a cluster. Its address may be its successor's by now, so
 // a machine with another UUID does not count.
-func (o *Operations) answersAs(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
+func (o *Runner) answersAs(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
 	if s.Address() == "" || !o.Door(ctx, s).Configured {
 		return false
 	}
@@ -131,7 +131,7 @@ func (o *Operations) answersAs(ctx context.Context, cluster fleet.Cluster, s fle
 
 // MayJoinEtcd refuses to have a control plane join etcd while another one runs that was given up as lost: Talos joins whichever
 // etcd answers, and that may be the old one.
-func (o *Operations) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
+func (o *Runner) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
 	all, err := o.LostServers(ctx, cluster)
 	if err != nil {
 		return err
@@ -151,30 +151,4 @@ func (o *Operations) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joi
 			Because(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOff(s.Server))
 	}
 	return nil
-}
-
-// Confirms reports whether a server runs a member of etcd that is listed by a control plane which was not given up. A lost server for
-// which that holds has joined the cluster anew.
-func (l EtcdLook) Confirms(s fleet.Server) bool {
-	return slices.ContainsFunc(l.Members, func(m EtcdMember) bool { return m.Server == s.ID && m.Running && m.confirmed })
-}
-
-// withoutOldEtcd drops the answers of lost control planes whose member is not in the cluster's etcd: they describe the etcd from
-// before a recovery. Without a quorum nobody lists members, so the recorded ones count.
-func withoutOldEtcd(cluster fleet.Cluster, said []etcdWord) []etcdWord {
-	current := map[uint64]bool{}
-	for _, w := range said {
-		if w.lost {
-			continue
-		}
-		for _, m := range w.members {
-			current[m.ID] = true
-		}
-	}
-	if len(current) == 0 {
-		for _, m := range cluster.Health.Members {
-			current[m.ID] = true
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(said), func(w etcdWord) bool { return w.lost && w.err == nil && !current[w.status.ID] })
 }

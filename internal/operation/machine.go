@@ -38,7 +38,7 @@ func CheckSerial(s fleet.Server, serial string) error {
 }
 
 // verifyNode refuses a node that does not run on the server.
-func (o *Operations) verifyNode(ctx context.Context, s fleet.Server, is talos.Identity) error {
+func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, is talos.Identity) error {
 	if s.Provider == fleet.HetznerCloud {
 		return CheckSerial(s, is.Serial)
 	}

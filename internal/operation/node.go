@@ -14,11 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// NodeStates are the states of servers that run as nodes.
-var NodeStates = []fleet.State{fleet.Configured, fleet.Ready, fleet.Unhealthy}
-
 // Becomes moves a server to a state, if it is not in it yet.
-func (o *Operations) Becomes(ctx context.Context, s fleet.Server, state fleet.State) error {
+func (o *Runner) Becomes(ctx context.Context, s fleet.Server, state fleet.State) error {
 	if s.State == state {
 		return nil
 	}
@@ -32,7 +29,7 @@ func (o *Operations) Becomes(ctx context.Context, s fleet.Server, state fleet.St
 }
 
 // wakeBootstrap has the bootstrap of a cluster look at once: a control plane has come up.
-func (o *Operations) wakeBootstrap(ctx context.Context, clusterID string) error {
+func (o *Runner) wakeBootstrap(ctx context.Context, clusterID string) error {
 	all, err := o.LastBootstrap(ctx, clusterID)
 	if err != nil || len(all) == 0 || all[0].State.Final() {
 		return err
@@ -41,12 +38,12 @@ func (o *Operations) wakeBootstrap(ctx context.Context, clusterID string) error 
 }
 
 // LastBootstrap is the one that was ordered last for a cluster, if any was.
-func (o *Operations) LastBootstrap(ctx context.Context, clusterID string) ([]fleet.Operation, error) {
+func (o *Runner) LastBootstrap(ctx context.Context, clusterID string) ([]fleet.Operation, error) {
 	return o.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: verb.Bootstrap.Kind, Limit: 1})
 }
 
 // RanAs remembers by which UUID a server's Talos runs: what it encrypts by nodeID opens with that one only.
-func (o *Operations) RanAs(ctx context.Context, s fleet.Server, uuid string) error {
+func (o *Runner) RanAs(ctx context.Context, s fleet.Server, uuid string) error {
 	if uuid = strings.ToLower(uuid); uuid == "" || uuid == s.RanAs {
 		return nil
 	}
@@ -62,8 +59,11 @@ const (
 // WakeLook is how often to look at what wakes who waits for it: a wake can be lost.
 const WakeLook = time.Minute
 
+// ChildLook is how often an operation checks whether its next child operation may begin.
+const ChildLook = 5 * time.Second
+
 // AwaitReady waits for a node until nothing is against it any more.
-func (o *Operations) AwaitReady(ctx context.Context, run *workflow.Run, s fleet.Server, against func(context.Context, fleet.Server) (string, error)) error {
+func (o *Runner) AwaitReady(ctx context.Context, run *workflow.Run, s fleet.Server, against func(context.Context, fleet.Server) (string, error)) error {
 	err := o.ReadyOrWait(ctx, run, s, against)
 	if err == nil {
 		run.Log(ctx, "node %s is Ready", s.Hostname())
@@ -72,7 +72,7 @@ func (o *Operations) AwaitReady(ctx context.Context, run *workflow.Run, s fleet.
 }
 
 // ReadyOrWait is AwaitReady for a node that was Ready before: nothing is said of it if it still is.
-func (o *Operations) ReadyOrWait(ctx context.Context, run *workflow.Run, s fleet.Server, against func(context.Context, fleet.Server) (string, error)) error {
+func (o *Runner) ReadyOrWait(ctx context.Context, run *workflow.Run, s fleet.Server, against func(context.Context, fleet.Server) (string, error)) error {
 	why := ""
 	err := talos.Look(ctx, func(ctx context.Context) (err error) {
 		why, err = against(ctx, s)
@@ -94,7 +94,7 @@ func (o *Operations) ReadyOrWait(ctx context.Context, run *workflow.Run, s fleet
 }
 
 // itsOwnWords are what a node says is not well with it, "" if it says nothing.
-func (o *Operations) itsOwnWords(ctx context.Context, s fleet.Server) string {
+func (o *Runner) itsOwnWords(ctx context.Context, s fleet.Server) string {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return ""
@@ -113,7 +113,7 @@ func (o *Operations) itsOwnWords(ctx context.Context, s fleet.Server) string {
 }
 
 // NotReady says why the server's node is not Ready, "" if it is.
-func (o *Operations) NotReady(ctx context.Context, s fleet.Server) (string, error) {
+func (o *Runner) NotReady(ctx context.Context, s fleet.Server) (string, error) {
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return "", err
@@ -130,7 +130,7 @@ func (o *Operations) NotReady(ctx context.Context, s fleet.Server) (string, erro
 	case s.Assignment.Role != fleet.ControlPlane:
 		return "", nil
 	}
-	if why, err := o.notVoting(ctx, s); why != "" || err != nil {
+	if why, err := o.Etcd.NotVoting(ctx, s); why != "" || err != nil {
 		return why, err
 	}
 	return o.notServing(ctx, s)
@@ -138,7 +138,7 @@ func (o *Operations) NotReady(ctx context.Context, s fleet.Server) (string, erro
 
 // notServing says that the API server of a control plane is not ready, "" if it is. It starts after the node is Ready, and clients may know of
 // no other one. The node itself is asked: port 6443 may be closed to us.
-func (o *Operations) notServing(ctx context.Context, s fleet.Server) (string, error) {
+func (o *Runner) notServing(ctx context.Context, s fleet.Server) (string, error) {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return "", err
@@ -148,61 +148,6 @@ func (o *Operations) notServing(ctx context.Context, s fleet.Server) (string, er
 		return "", err
 	}
 	return "its API server is not ready yet", nil
-}
-
-// othersTime is how long control planes have to say who votes.
-const othersTime = time.Second
-
-// notVoting says why a control plane's etcd has no vote, "" if it has: until then the cluster is as easily lost as without it.
-func (o *Operations) notVoting(ctx context.Context, s fleet.Server) (string, error) {
-	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
-	if err != nil {
-		return "", err
-	}
-	planes, err := o.ControlPlanes(ctx, cluster, NodeStates...)
-	if err != nil {
-		return "", err
-	}
-	// All are asked at once, for a part of the time that there is: who is lost for good does not say so.
-	asked, cancel := context.WithTimeout(ctx, othersTime)
-	defer cancel()
-	type word struct {
-		own     bool
-		members []talos.Member
-		err     error
-	}
-	words := make(chan word, len(planes))
-	for _, plane := range planes {
-		go func() {
-			members, err := o.members(asked, &cluster, plane)
-			words <- word{plane.ID == s.ID, members, err}
-		}()
-	}
-
-	alone, learns := false, false
-	for range planes {
-		w := <-words
-		if w.err != nil { // a learner is not told who the others are
-			continue
-		}
-		if w.own && len(planes) > 1 && len(w.members) == 1 { // it may have an etcd of its own: who else answers knows better
-			alone = true
-			continue
-		}
-		for _, m := range w.members {
-			if m.Hostname == s.Hostname() && !m.Learner {
-				return "", nil
-			}
-		}
-		learns = true
-	}
-	if learns {
-		return "etcd has it as a learner, without a vote", nil
-	}
-	if known := cluster.Health.Members; alone && len(known) == 1 && known[0].Name == s.Hostname() { // the others are lost
-		return "", nil
-	}
-	return "no control plane says who votes in etcd", nil
 }
 
 // Knock is how long a machine has to answer before it counts as not there.
@@ -216,7 +161,7 @@ type TalosDoor struct {
 }
 
 // Door knocks at a machine. Nothing is asked of who opens.
-func (o *Operations) Door(ctx context.Context, s fleet.Server) TalosDoor {
+func (o *Runner) Door(ctx context.Context, s fleet.Server) TalosDoor {
 	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(Knock), 300*time.Millisecond))
 	defer cancel()
 	pin, configured, err := talos.Fingerprint(ctx, s.Address(), o.Dial)

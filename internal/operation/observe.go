@@ -9,12 +9,12 @@ import (
 )
 
 // Observe asks a node for what its machine configs are judged by, and records the answer.
-func (o *Operations) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
+func (o *Runner) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
 	_, seen, err := o.observe(ctx, s)
 	return seen, err
 }
 
-func (o *Operations) observe(ctx context.Context, s fleet.Server) (n nodeConfigs, seen fleet.Observed, err error) {
+func (o *Runner) observe(ctx context.Context, s fleet.Server) (n nodeConfigs, seen fleet.Observed, err error) {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return n, seen, err

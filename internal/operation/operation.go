@@ -1,6 +1,6 @@
 // Package operation is what an operator does to machines: what all operations share, and the list of them. Each is a list of named steps
 // in a file of its own, run durably by package workflow; package verb describes it. The files are in rooms below this package, which
-// build on it: cluster, install and node.
+// build on it: cluster, install and node. Package rollout runs an operation on node after node; package etcd knows the members of etcd.
 //
 // It is the only place that touches several systems in one breath. Records alone are package manage's; what happens without being asked,
 // package reconcile's.
@@ -23,6 +23,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -57,10 +58,11 @@ type Env struct {
 	Now  func() time.Time
 }
 
-// Operations starts operations and knows their steps.
-type Operations struct {
+// Runner starts operations and knows their steps.
+type Runner struct {
 	Env
 	Engine       *workflow.Engine
+	Etcd         *etcd.Client
 	kubeconfigs  *keep
 	talosconfigs *keep // each has a certificate that is made for it
 	shut         shut
@@ -68,7 +70,7 @@ type Operations struct {
 }
 
 // New makes the operations; Use must be called with the engine that runs Kinds.
-func New(env Env) *Operations {
+func New(env Env) *Runner {
 	if env.Pace <= 0 {
 		env.Pace = 1
 	}
@@ -78,7 +80,8 @@ func New(env Env) *Operations {
 	if env.Log == nil {
 		env.Log = slog.New(slog.DiscardHandler)
 	}
-	o := &Operations{Env: env, kubeconfigs: &keep{all: map[string]kept{}}, talosconfigs: &keep{all: map[string]kept{}}}
+	o := &Runner{Env: env, kubeconfigs: &keep{all: map[string]kept{}}, talosconfigs: &keep{all: map[string]kept{}}}
+	o.Etcd = &etcd.Client{Store: env.Store, Node: o.Node, Kubernetes: o.Kubernetes, Now: env.Now}
 	if env.Renderer != nil {
 		env.Renderer.Observe = o.Observe
 	}
@@ -86,15 +89,15 @@ func New(env Env) *Operations {
 }
 
 // Use sets the engine.
-func (o *Operations) Use(engine *workflow.Engine) { o.Engine = engine }
+func (o *Runner) Use(engine *workflow.Engine) { o.Engine = engine }
 
 // Paced scales a duration of the real world to the world we work in.
-func (o *Operations) Paced(d time.Duration) time.Duration {
+func (o *Runner) Paced(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / o.Pace)
 }
 
 // Cancel stops an operation. What was done to the machine stays done; the log says how far it came.
-func (o *Operations) Cancel(ctx context.Context, actor, id string) error {
+func (o *Runner) Cancel(ctx context.Context, actor, id string) error {
 	if err := o.Engine.Cancel(ctx, id, actor); err != nil {
 		return err
 	}
@@ -102,7 +105,7 @@ func (o *Operations) Cancel(ctx context.Context, actor, id string) error {
 }
 
 // Approve answers the question an operation asks.
-func (o *Operations) Approve(ctx context.Context, actor, id, answer string) error {
+func (o *Runner) Approve(ctx context.Context, actor, id, answer string) error {
 	if err := o.Engine.Answer(ctx, id, answer, actor); err != nil {
 		return err
 	}
@@ -110,12 +113,12 @@ func (o *Operations) Approve(ctx context.Context, actor, id, answer string) erro
 }
 
 // Audit notes who did what; text is for people.
-func (o *Operations) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
+func (o *Runner) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
 	return o.Store.Audit(ctx, actor, verb, subject, id, text)
 }
 
 // Server reads the server an operation is about, and the driver of its account.
-func (o *Operations) Server(ctx context.Context, run *workflow.Run) (fleet.Server, provider.Driver, error) {
+func (o *Runner) Server(ctx context.Context, run *workflow.Run) (fleet.Server, provider.Driver, error) {
 	s, err := o.Store.Server(ctx, run.Operation().ServerID)
 	if err != nil {
 		return s, nil, err
@@ -125,7 +128,7 @@ func (o *Operations) Server(ctx context.Context, run *workflow.Run) (fleet.Serve
 }
 
 // Node opens the Talos API of a configured server. Calls that delete, write or stop something are refused if another machine answers.
-func (o *Operations) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
+func (o *Runner) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
 	config, err := o.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.Accepts))), o.Now(), func() ([]byte, error) {
 		return machineconfig.Talosconfig(cluster, []string{s.Address()})
 	})
@@ -143,7 +146,7 @@ func (o *Operations) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.S
 const OrderTime = time.Minute
 
 // OwnNode is node for who has no use for the cluster.
-func (o *Operations) OwnNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
+func (o *Runner) OwnNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return nil, err

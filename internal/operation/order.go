@@ -42,7 +42,7 @@ type TextChange struct {
 }
 
 // Start begins an operation on a server or a cluster. options is the JSON of what its description says it can be told.
-func (o *Operations) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
+func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
 	w, in, err := o.order(ctx, kind, ref, options)
 	if err != nil {
 		return fleet.Operation{}, err
@@ -65,7 +65,7 @@ func (o *Operations) Start(ctx context.Context, actor, kind, ref string, options
 }
 
 // Foresee says what Start would do now.
-func (o *Operations) Foresee(ctx context.Context, kind, ref string, options []byte) (Forecast, error) {
+func (o *Runner) Foresee(ctx context.Context, kind, ref string, options []byte) (Forecast, error) {
 	w, in, err := o.order(ctx, kind, ref, options)
 	if err != nil {
 		return Forecast{}, err
@@ -84,7 +84,7 @@ func (o *Operations) Foresee(ctx context.Context, kind, ref string, options []by
 }
 
 // order reads what an operation is to be done to, and how.
-func (o *Operations) order(ctx context.Context, kind, ref string, options []byte) (w Work, in Order, err error) {
+func (o *Runner) order(ctx context.Context, kind, ref string, options []byte) (w Work, in Order, err error) {
 	w, in.Kind, in.etcd = o.workOf(kind), kind, &etcdCache{}
 	if w.Steps == nil || w.ByHand {
 		return w, in, fleet.Errorf(fleet.NotFound, "there is no operation %s to order in this way", kind)
@@ -103,7 +103,7 @@ func (o *Operations) order(ctx context.Context, kind, ref string, options []byte
 }
 
 // Ordered is how an operation that runs was ordered, with the records as they are now.
-func (o *Operations) Ordered(ctx context.Context, run *workflow.Run) (Order, error) {
+func (o *Runner) Ordered(ctx context.Context, run *workflow.Run) (Order, error) {
 	var options json.RawMessage
 	if err := run.Input(&options); err != nil {
 		return Order{}, err
@@ -119,7 +119,7 @@ func (o *Operations) Ordered(ctx context.Context, run *workflow.Run) (Order, err
 
 // askFirst is the first step of an operation that takes something away: a person agrees to that, unless they did when they
 // ordered it.
-func (o *Operations) askFirst(ask func(context.Context, Order) (fleet.Question, error)) workflow.Step {
+func (o *Runner) askFirst(ask func(context.Context, Order) (fleet.Question, error)) workflow.Step {
 	return workflow.Step{Name: "ask before it begins", Do: func(ctx context.Context, run *workflow.Run) error {
 		in, err := o.Ordered(ctx, run)
 		if err != nil {

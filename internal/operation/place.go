@@ -15,7 +15,7 @@ const placeLook = 5 * time.Second
 
 // TakePlace gives an operation the one place of its cluster for a control plane that is away. It has it until it is over. One that ended
 // before its control plane was back leaves a hole in etcd, for which the next one waits: see AwaitTurn.
-func (o *Operations) TakePlace(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+func (o *Runner) TakePlace(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	taken := "another control plane of " + cluster.Name + " to be back"
 	return o.takeOnly(ctx, run, "control-plane-away."+cluster.ID, taken, func(last fleet.Operation) error {
 		goes, err := o.stillGoes(ctx, last)
@@ -28,7 +28,7 @@ func (o *Operations) TakePlace(ctx context.Context, run *workflow.Run, cluster f
 
 // stillGoes says of an operation that is over whether its control plane is still about to go: it may have been cancelled right after its
 // order.
-func (o *Operations) stillGoes(ctx context.Context, op fleet.Operation) (bool, error) {
+func (o *Runner) stillGoes(ctx context.Context, op fleet.Operation) (bool, error) {
 	var ended EndedBoot
 	data, err := o.Store.OperationValue(ctx, op.ID, EndedBootKey)
 	if err != nil || len(data) == 0 {
@@ -64,7 +64,7 @@ const EndedBootKey = "away"
 const endsWithin = 5 * time.Minute
 
 // BootID is that of the boot that a node runs since.
-func (o *Operations) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
+func (o *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return "", err

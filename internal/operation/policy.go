@@ -42,7 +42,7 @@ type known struct {
 }
 
 // PolicyOutlook says what the policy of a cluster does next.
-func (o *Operations) PolicyOutlook(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
+func (o *Runner) PolicyOutlook(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
 	if p.Channel == fleet.NoChannel || p.Channel == fleet.Pinned {
 		return Outlook{Says: fleet.Sentence(p.Says())}, nil
 	}
@@ -53,7 +53,7 @@ func (o *Operations) PolicyOutlook(ctx context.Context, c fleet.Cluster, p fleet
 }
 
 // outlookOf is PolicyOutlook for who has found its last roll-out.
-func (o *Operations) outlookOf(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
+func (o *Runner) outlookOf(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
 	k, err := o.known(ctx, c, p)
 	if err != nil {
 		return Outlook{}, err
@@ -63,7 +63,7 @@ func (o *Operations) outlookOf(ctx context.Context, c fleet.Cluster, p fleet.Pol
 
 // findBegun finds the last roll-out of a policy where nobody has written it down: the program may have died right after it began it, or a person has changed
 // the policy in that moment. Else it would begin another one, though somebody has stopped the first.
-func (o *Operations) findBegun(ctx context.Context, p *fleet.Policy) error {
+func (o *Runner) findBegun(ctx context.Context, p *fleet.Policy) error {
 	at := &p.Course
 	if at.Tried.IsZero() || at.All != "" {
 		return nil
@@ -81,7 +81,7 @@ func (o *Operations) findBegun(ctx context.Context, p *fleet.Policy) error {
 	return err
 }
 
-func (o *Operations) known(ctx context.Context, c fleet.Cluster, p fleet.Policy) (k known, err error) {
+func (o *Runner) known(ctx context.Context, c fleet.Cluster, p fleet.Policy) (k known, err error) {
 	upTo := machineconfig.NewestTalos()
 	if p.Channel == fleet.Patches {
 		upTo = c.TalosVersion
@@ -116,7 +116,7 @@ func runsItsKubernetes(c fleet.Cluster) func(talos string) bool {
 }
 
 // NewestTalos is the newest Talos up to a minor version that fits, "" if the cluster has it.
-func (o *Operations) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, fits func(talos string) bool) (string, error) {
+func (o *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, fits func(talos string) bool) (string, error) {
 	releases, err := o.Factory.Releases(ctx, c.TalosVersion, upTo)
 	for _, v := range releases { // the newest first
 		if machineconfig.Older(c.TalosVersion, v) && fits(v) {
@@ -195,7 +195,7 @@ func later(a, b time.Time) time.Time {
 }
 
 // KeepCurrent has the policy of a cluster do what is due.
-func (o *Operations) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
+func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 	p, err := o.Store.Policy(ctx, c.ID)
 	if err != nil || p.Channel == fleet.NoChannel || p.Channel == fleet.Pinned {
 		return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -116,7 +117,7 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 		if got := l.next(t); !strings.Contains(got, "under way, and waits for the maintenance window") {
 			t.Errorf("meanwhile it says %q", got)
 		}
-		if err := l.ops.Resume(t.Context(), "anna", op.ID); err != nil { // she does not want to wait
+		if err := rollout.New(l.ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil { // she does not want to wait
 			t.Fatal(err)
 		}
 		l.succeeds(t, op.ID)

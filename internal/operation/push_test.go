@@ -34,7 +34,7 @@ func (l *lab) unreachable() {
 	env := l.ops.Env
 	env.URL = ""
 	l.ops = allOperations(env)
-	l.reconcile.Operations = l.ops.Operations.Operations
+	l.reconcile.Operations = l.ops.Runner
 }
 
 // Machines that cannot reach us get their configs through the maintenance API, the worker before it has a certificate.

@@ -58,7 +58,7 @@ func NotTaken(err error) bool {
 const BusyPatience = 15 * time.Minute
 
 // Busy turns a conflict into a wait: the provider is doing something else with the thing.
-func (o *Operations) Busy(err error, what string) error {
+func (o *Runner) Busy(err error, what string) error {
 	if fleet.KindOf(err) == fleet.Conflict {
 		return workflow.Wait(what+" ("+err.Error()+")", o.Paced(5*time.Second)).Within(o.Paced(BusyPatience)).
 			Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))

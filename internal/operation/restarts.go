@@ -22,7 +22,7 @@ type Restart struct {
 const restartsKey = "restarts-ordered"
 
 // Restarted notes a restart that was ordered, for those who look at the operation. why is what did not come before it.
-func (o *Operations) Restarted(run *workflow.Run, p fleet.Provider, kind provider.Reset, why string) error {
+func (o *Runner) Restarted(run *workflow.Run, p fleet.Provider, kind provider.Reset, why string) error {
 	var all []Restart
 	if _, err := run.Get(restartsKey, &all); err != nil {
 		return err
@@ -31,7 +31,7 @@ func (o *Operations) Restarted(run *workflow.Run, p fleet.Provider, kind provide
 }
 
 // Restarts lists the restarts that an operation with this log ordered, first to last.
-func (o *Operations) Restarts(ctx context.Context, id string, log []fleet.LogLine) ([]Restart, error) {
+func (o *Runner) Restarts(ctx context.Context, id string, log []fleet.LogLine) ([]Restart, error) {
 	value, err := o.Store.OperationValue(ctx, id, restartsKey)
 	if err != nil {
 		return nil, err
@@ -47,7 +47,7 @@ func (o *Operations) Restarts(ctx context.Context, id string, log []fleet.LogLin
 }
 
 // WaitsSince is since when the step of a waiting operation waits; zero: it does not, or nobody knows.
-func (o *Operations) WaitsSince(ctx context.Context, op fleet.Operation) (time.Time, error) {
+func (o *Runner) WaitsSince(ctx context.Context, op fleet.Operation) (time.Time, error) {
 	if op.State != fleet.Waiting {
 		return time.Time{}, nil
 	}

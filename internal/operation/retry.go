@@ -3,6 +3,7 @@ package operation
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -16,12 +17,12 @@ type RetryChange struct {
 // Retry takes a failed or cancelled operation up again. What the machine was in the middle of is gone by then: the
 // one-time code was taken back, and the rescue system may have ended. So all that needs them begins anew, and only what
 // asks a node that runs goes on where it stopped.
-func (o *Operations) Retry(ctx context.Context, actor, id string) error {
+func (o *Runner) Retry(ctx context.Context, actor, id string) error {
 	return o.RetryWith(ctx, actor, id, RetryChange{})
 }
 
 // RetryWith is Retry with something changed.
-func (o *Operations) RetryWith(ctx context.Context, actor, id string, change RetryChange) error {
+func (o *Runner) RetryWith(ctx context.Context, actor, id string, change RetryChange) error {
 	op, err := o.Store.Operation(ctx, id)
 	if err != nil {
 		return err
@@ -55,7 +56,7 @@ func (o *Operations) RetryWith(ctx context.Context, actor, id string, change Ret
 const ChangedKey = "changed"
 
 // retryFrom decides where an operation is taken up again ("" is where it stood), and with which values.
-func (o *Operations) retryFrom(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
+func (o *Runner) retryFrom(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
 	if op.State != fleet.Failed && op.State != fleet.Cancelled || op.Step == "" {
 		return "", nil, nil // nothing was begun, or the engine refuses it
 	}
@@ -88,4 +89,9 @@ func SameCluster(op fleet.Operation, s fleet.Server) error {
 	}
 	return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than when operation %s was ordered", s.Name, op.ID).
 		Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Do(verb.Of(op.Kind).Command(), s.Name))
+}
+
+// Begun reports whether an operation has reached a step.
+func Begun(op fleet.Operation, step string) bool {
+	return slices.ContainsFunc(op.Steps, func(st fleet.OperationStep) bool { return st.Name == step && st.State != fleet.Pending })
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -17,7 +18,7 @@ import (
 // turns are how far a roll-out is with its nodes: "worker-1 done, worker-2 under way".
 func (l *lab) turns(t *testing.T, id string) string {
 	t.Helper()
-	r, err := l.ops.RolloutOf(t.Context(), id)
+	r, err := rollout.New(l.ops.Runner).State(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +63,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 		},
 		"it is paused, and goes on without a node": func(t *testing.T, a *tale) {
 			op := a.begins(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
-			if err := a.ops.Pause(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(a.ops.Runner).Pause(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			workflowtest.Await(t, a.store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "anna has paused it") })
@@ -70,19 +71,19 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 				t.Errorf("while it is paused: %s", got)
 			}
 			a.succeeds(t, a.begins(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // it keeps nobody else waiting
-			refuses(t, "a node that is done", a.ops.LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
-			if err := a.ops.LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
+			refuses(t, "a node that is done", rollout.New(a.ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
+			if err := rollout.New(a.ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
 				t.Fatal(err)
 			}
-			if err := a.ops.Resume(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(a.ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			a.lab.says(t, a.succeeds(t, op.ID), "worker-2 is left out: anna wanted that: an import runs")
-			refuses(t, "what is over", a.ops.Pause(t.Context(), "anna", op.ID), "is over already", "")
+			refuses(t, "what is over", rollout.New(a.ops.Runner).Pause(t.Context(), "anna", op.ID), "is over already", "")
 		},
 		"it stops after the node that is away, and is taken up again": func(t *testing.T, a *tale) {
 			op := a.begins(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "worker-1,worker-2"}`, "reboot one after the other")
-			if err := a.ops.Stop(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(a.ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
 			workflowtest.Await(t, a.store, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))

@@ -10,7 +10,7 @@ import (
 )
 
 // halfExchanged says whether a cluster was left between two authorities.
-func (o *Operations) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fleet.Trouble, error) {
+func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fleet.Trouble, error) {
 	half, _, err := machineconfig.Exchanged(&cluster)
 	if err != nil || len(half) == 0 {
 		return nil, err

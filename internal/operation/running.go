@@ -11,7 +11,7 @@ import (
 
 // CompareConfig notes in how many fields what a node runs differs from the settings, and which of them wait for its next boot. What it only tries
 // says nothing.
-func (o *Operations) CompareConfig(ctx context.Context, s fleet.Server, made patches.Made) error {
+func (o *Runner) CompareConfig(ctx context.Context, s fleet.Server, made patches.Made) error {
 	if _, trying, err := o.TrialOf(ctx, s.ID); err != nil || trying {
 		return err
 	}
@@ -50,7 +50,7 @@ type nodeConfigs struct {
 	boot        string // id of its boot
 }
 
-func (o *Operations) nodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
+func (o *Runner) nodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return n, err
@@ -82,14 +82,14 @@ func (n nodeConfigs) waiting(known fleet.AtReboot, now time.Time) (fleet.AtReboo
 }
 
 // MachineConfigs reads the machine configs of a node, secrets included: the one that it runs, and the one that it boots with.
-func (o *Operations) MachineConfigs(ctx context.Context, s fleet.Server) (runs, boots []byte, err error) {
+func (o *Runner) MachineConfigs(ctx context.Context, s fleet.Server) (runs, boots []byte, err error) {
 	n, err := o.nodeConfigs(ctx, s)
 	return n.runs, n.boots, err
 }
 
 // RunningConfig reads the machine config that a node runs with now, secrets included. It is what plans compare with;
 // see patches.Running.
-func (o *Operations) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
+func (o *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
 	node, err := o.OwnNode(ctx, s)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (o *Operations) RunningConfig(ctx context.Context, s fleet.Server) ([]byte,
 
 // SettledConfig is RunningConfig of a node that boots with the same config. If it does not, one waits for a reboot or is tried, and what the node
 // runs is not what it is to run: that is refused.
-func (o *Operations) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
+func (o *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
 	n, err := o.nodeConfigs(ctx, s)
 	if err != nil {
 		return nil, err

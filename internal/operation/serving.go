@@ -14,7 +14,7 @@ import (
 // records. Where another program approves them, there is nothing left to do.
 
 // ApproveServing approves what fits. What does not stays as it is, and Checkup says why.
-func (o *Operations) ApproveServing(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
+func (o *Runner) ApproveServing(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
 	open, err := k.ServingRequests(ctx)
 	if err != nil || len(open) == 0 {
 		return err
@@ -40,8 +40,8 @@ func (o *Operations) ApproveServing(ctx context.Context, k *kube.Cluster, cluste
 }
 
 // servedNodes are the servers that run as nodes of a cluster, by the names of these.
-func (o *Operations) servedNodes(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: NodeStates, IncludeMissing: true})
+func (o *Runner) servedNodes(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	all := map[string]fleet.Server{}
 	for _, s := range servers {
 		all[s.Hostname()] = s
@@ -71,7 +71,7 @@ func addressesOf(s fleet.Server) (all []netip.Addr) {
 }
 
 // unapproved says which kubelets ask for a certificate that we do not approve, and whether the requests could be read. If not, that is said elsewhere.
-func (o *Operations) unapproved(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, read bool, err error) {
+func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, read bool, err error) {
 	k, err := o.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, false, nil

@@ -13,7 +13,7 @@ import (
 // machines apart is never left out.
 
 // SkipStep has an operation go on after the step that it waits, or failed, at. Only some may be left out: see Skippable.
-func (o *Operations) SkipStep(ctx context.Context, actor, id, step string) error {
+func (o *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
 	op, err := o.Store.Operation(ctx, id)
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (o *Operations) SkipStep(ctx context.Context, actor, id, step string) error
 }
 
 // Skippable says what is not done if the step that an operation stands at is skipped now, "" if it cannot be.
-func (o *Operations) Skippable(op fleet.Operation) string {
+func (o *Runner) Skippable(op fleet.Operation) string {
 	skip, err := o.Engine.Skippable(op)
 	if err != nil {
 		return ""
@@ -44,7 +44,7 @@ func (o *Operations) Skippable(op fleet.Operation) string {
 
 // mayGoOn refuses to take a failed operation up behind the step it failed at, if something else was done to its server
 // meanwhile: what its earlier steps saw is not so any more.
-func (o *Operations) mayGoOn(ctx context.Context, op fleet.Operation) error {
+func (o *Runner) mayGoOn(ctx context.Context, op fleet.Operation) error {
 	if op.ServerID == "" {
 		return nil
 	}

@@ -35,7 +35,7 @@ func (l *lab) withoutKubernetes(t *testing.T, off *atomic.Bool) {
 		return dial(ctx, network, addr)
 	}
 	l.ops = allOperations(env)
-	l.reconcile.Operations = l.ops.Operations.Operations
+	l.reconcile.Operations = l.ops.Runner
 	if _, err := l.manager.AddRule(t.Context(), "test", fleet.Rule{Match: "control", Labels: map[string]string{"example.com/zone": "a"}}); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 // supportTime is for all nodes.
@@ -18,7 +19,7 @@ const supportTime = 5 * time.Minute
 
 // Support writes a ZIP file with what helps others to find out what is wrong with nodes: their logs, what they run, the resources of Talos, and what
 // Kubernetes says. The secrets of clusters and patches are taken out. What could not be collected is named in it.
-func (o *Operations) Support(ctx context.Context, actor string, servers []fleet.Server, to io.Writer) error {
+func (o *Runner) Support(ctx context.Context, actor string, servers []fleet.Server, to io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, supportTime)
 	defer cancel()
 	hide, err := o.Renderer.Hider(ctx)
@@ -47,7 +48,7 @@ func (o *Operations) Support(ctx context.Context, actor string, servers []fleet.
 	failed := func(what string, err error) {
 		mu.Lock()
 		defer mu.Unlock()
-		missing = append(missing, fmt.Sprintf("%s: %s", what, Plainly(err)))
+		missing = append(missing, fmt.Sprintf("%s: %s", what, talos.ErrorText(err)))
 	}
 
 	Each(len(servers), func(i int) {

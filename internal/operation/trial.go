@@ -19,7 +19,7 @@ type Trial struct {
 func trialKey(serverID string) string { return "trial." + serverID }
 
 // TrialOf is what a node tries at this moment; false: nothing that we know of.
-func (o *Operations) TrialOf(ctx context.Context, serverID string) (t Trial, trying bool, err error) {
+func (o *Runner) TrialOf(ctx context.Context, serverID string) (t Trial, trying bool, err error) {
 	text, err := o.Store.Setting(ctx, trialKey(serverID))
 	if err != nil || text == "" {
 		return t, false, err
@@ -31,7 +31,7 @@ func (o *Operations) TrialOf(ctx context.Context, serverID string) (t Trial, try
 }
 
 // BeginTrial notes what a node is about to try.
-func (o *Operations) BeginTrial(ctx context.Context, serverID string, t Trial) error {
+func (o *Runner) BeginTrial(ctx context.Context, serverID string, t Trial) error {
 	text, err := json.Marshal(t)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (o *Operations) BeginTrial(ctx context.Context, serverID string, t Trial) e
 }
 
 // EndTrial notes that a node tries nothing any more.
-func (o *Operations) EndTrial(ctx context.Context, serverID string) error {
+func (o *Runner) EndTrial(ctx context.Context, serverID string) error {
 	if _, trying, err := o.TrialOf(ctx, serverID); err != nil || !trying {
 		return err
 	}

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // TakeTurn gives an operation the turn of its cluster to take away a node whose pods move, until it is over: of two nodes that go at the
 // same time, none can take the pods of the other. A roll-out that takes away several at a time has it for all of them.
-func (o *Operations) TakeTurn(ctx context.Context, run *workflow.Run, in Order) error {
+func (o *Runner) TakeTurn(ctx context.Context, run *workflow.Run, in Order) error {
 	if parent := run.Operation().ParentID; parent != "" {
 		holder, err := o.Store.Setting(ctx, turnOf(in.Cluster))
 		if err != nil || strings.HasPrefix(holder, parent+" ") {
@@ -28,7 +29,7 @@ func (o *Operations) TakeTurn(ctx context.Context, run *workflow.Run, in Order) 
 func turnOf(c fleet.Cluster) string { return "node-away." + c.ID }
 
 // GiveTurn ends the turn that a roll-out has, before it is over: others may take away a node while none of its own is.
-func (o *Operations) GiveTurn(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+func (o *Runner) GiveTurn(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	was, err := o.Store.Setting(ctx, turnOf(cluster))
 	if err != nil || !strings.HasPrefix(was, run.ID()+" ") {
 		return err
@@ -38,7 +39,7 @@ func (o *Operations) GiveTurn(ctx context.Context, run *workflow.Run, cluster fl
 }
 
 // AwaitLost waits as TakeTurn does for a node that was lost, and takes nothing.
-func (o *Operations) AwaitLost(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+func (o *Runner) AwaitLost(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	_, last, err := o.holder(ctx, turnOf(cluster))
 	if err != nil || last == nil {
 		return err
@@ -48,7 +49,7 @@ func (o *Operations) AwaitLost(ctx context.Context, run *workflow.Run, cluster f
 
 // cameBack waits for a node that an operation has lost, if ours was ordered before anybody knew: what was wrong with the first node may be
 // wrong with all, and they would go one after the other.
-func (o *Operations) cameBack(ctx context.Context, run *workflow.Run, last fleet.Operation) error {
+func (o *Runner) cameBack(ctx context.Context, run *workflow.Run, last fleet.Operation) error {
 	if last.State != fleet.Failed || last.FinishedAt.Before(run.Operation().CreatedAt) {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (o *Operations) cameBack(ctx context.Context, run *workflow.Run, last fleet
 	}
 	why, err := o.NotReady(ctx, s)
 	if err != nil {
-		why = Plainly(err)
+		why = talos.ErrorText(err)
 	}
 	if why == "" {
 		return nil
@@ -78,7 +79,7 @@ const lostPatience = time.Hour
 //
 // Written down is who has it, and a word that is new each time: an operation that was over, and is tried again, does not keep a place that
 // somebody else takes at the same moment.
-func (o *Operations) takeOnly(ctx context.Context, run *workflow.Run, place, taken string, after func(last fleet.Operation) error) error {
+func (o *Runner) takeOnly(ctx context.Context, run *workflow.Run, place, taken string, after func(last fleet.Operation) error) error {
 	was, last, err := o.holder(ctx, place)
 	if err != nil {
 		return err
@@ -99,7 +100,7 @@ func (o *Operations) takeOnly(ctx context.Context, run *workflow.Run, place, tak
 }
 
 // holder reads what is written down of a place, and finds the operation that has it or had it last; nil: there is none any more.
-func (o *Operations) holder(ctx context.Context, place string) (was string, last *fleet.Operation, err error) {
+func (o *Runner) holder(ctx context.Context, place string) (was string, last *fleet.Operation, err error) {
 	was, err = o.Store.Setting(ctx, place)
 	id, _, _ := strings.Cut(was, " ")
 	if err != nil || id == "" {

@@ -46,7 +46,7 @@ func (l *lab) imageCache(t *testing.T) (asked func() int) {
 	env := l.ops.Env
 	env.ImageCache = cache
 	l.ops = allOperations(env)
-	l.reconcile.Operations = l.ops.Operations.Operations
+	l.reconcile.Operations = l.ops.Runner
 
 	return func() int {
 		mu.Lock()

@@ -18,11 +18,10 @@ func LogsOf(s fleet.Server, service string) fleet.Way {
 	return fleet.Shell("talosctl -n %s logs %s", s.Address(), service)
 }
 
-// called are the names of servers.
-func called(all []fleet.Server) []string {
-	names := make([]string, len(all))
-	for i, s := range all {
-		names[i] = s.Name
+// Ending describes how an operation ended, such as "cancelled" or "failed: no route to host".
+func Ending(op fleet.Operation) string {
+	if op.Error == "" {
+		return string(op.State)
 	}
-	return names
+	return string(op.State) + ": " + op.Error
 }

@@ -30,15 +30,15 @@ type Work struct {
 }
 
 // Add makes the operations of a room below this package known.
-func (o *Operations) Add(works ...Work) { o.added = append(o.added, works...) }
+func (o *Runner) Add(works ...Work) { o.added = append(o.added, works...) }
 
 // Works is the list of all operations, as package verb has one of their descriptions.
-func (o *Operations) Works() []Work {
+func (o *Runner) Works() []Work {
 	return o.added
 }
 
 // workOf finds what a kind of operation does; nothing for one that a later release has begun.
-func (o *Operations) workOf(kind string) Work {
+func (o *Runner) workOf(kind string) Work {
 	all := o.Works()
 	if i := slices.IndexFunc(all, func(w Work) bool { return w.Kind == kind }); i >= 0 {
 		return all[i]
@@ -47,7 +47,7 @@ func (o *Operations) workOf(kind string) Work {
 }
 
 // Kinds lists the operations for the engine.
-func (o *Operations) Kinds() []workflow.Kind {
+func (o *Runner) Kinds() []workflow.Kind {
 	var all []workflow.Kind
 	for _, w := range o.Works() {
 		all = append(all, workflow.Kind{Name: w.Kind, Steps: o.stepsOf(w), Skips: w.Skips, OnFail: w.OnFail, OnCancel: w.OnCancel, Free: w.Free})
@@ -56,7 +56,7 @@ func (o *Operations) Kinds() []workflow.Kind {
 }
 
 // stepsOf are the steps of an operation, the question before them included.
-func (o *Operations) stepsOf(w Work) func(*workflow.Run) ([]workflow.Step, error) {
+func (o *Runner) stepsOf(w Work) func(*workflow.Run) ([]workflow.Step, error) {
 	if w.Ask == nil {
 		return w.Steps
 	}

@@ -335,7 +335,7 @@ func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
 		if !slices.ContainsFunc(all, func(t fleet.Trouble) bool { return t.Check == fleet.TroubleAPI && t.Urgent }) {
 			t.Errorf("nobody is told that Kubernetes does not answer: %+v", all)
 		}
-		etcd, err := l.app.Operations.Etcd(t.Context(), c.ID)
+		etcd, err := l.app.Operations.Etcd.Status(t.Context(), c.ID)
 		if said := strings.Join(etcd.Problems(), "\n"); err != nil || !strings.Contains(said, "no control plane says how etcd does") || strings.Contains(said, "quorum") {
 			t.Errorf("of etcd it is said %q, %v", said, err)
 		}

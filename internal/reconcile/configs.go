@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
 const (
@@ -28,7 +28,7 @@ type compared struct {
 // CompareConfigs notes which nodes run another machine config than the settings make. A node is asked when its settings have changed, and
 // else once in a while. Nothing is applied.
 func (r *Reconciler) CompareConfigs(ctx context.Context) error {
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{States: operation.NodeStates})
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates})
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 			}
 			r.compareSoon(s)
 			if fleet.KindOf(err) != fleet.Unavailable && ctx.Err() == nil {
-				r.Log.Warn("not known what a node runs", "server", s.ID, "error", operation.Plainly(err))
+				r.Log.Warn("not known what a node runs", "server", s.ID, "error", talos.ErrorText(err))
 			}
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -42,20 +42,20 @@ func (r *Reconciler) silentFor(clusterID, what string) bool {
 	return r.silent[clusterID+" "+what] >= maxSilent
 }
 
-func (r *Reconciler) etcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) operation.EtcdLook {
+func (r *Reconciler) etcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.Look {
 	var planes []fleet.Server
 	for _, s := range servers {
 		if s.Assignment.Role == fleet.ControlPlane {
 			planes = append(planes, s)
 		}
 	}
-	return r.Operations.LookAtEtcd(ctx, c, planes)
+	return r.Operations.Etcd.Look(ctx, c, planes)
 }
 
 // health notes how a cluster is as a whole, if that has changed. api is why Kubernetes does not answer. If it does, it has just read its nodes from etcd,
 // which gives them only while it has its quorum: then control planes that tell nothing are only closed to us. If nothing answers at all, we may be the one who
 // is cut off: of etcd nothing new is known.
-func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, etcd operation.EtcdLook, api error) error {
+func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, members etcd.Look, api error) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
 	endpoint := ""
 	if api == nil {
@@ -71,20 +71,20 @@ func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, etcd operation
 	if api == nil {
 		h.Endpoint = look(endpointOf, h.Endpoint, endpoint)
 	}
-	if api == nil && !etcd.Alarmed {
-		etcd.Why = ""
+	if api == nil && !members.Alarmed {
+		members.Why = ""
 	}
-	if api == nil || !etcd.Unheard {
-		h.Etcd = look(etcdOf, h.Etcd, etcd.Why)
+	if api == nil || !members.Unheard {
+		h.Etcd = look(etcdOf, h.Etcd, members.Why)
 	}
 	shut := ""
-	if etcd.Unheard {
+	if members.Unheard {
 		shut = "Talos does not answer on port 50000 of the control planes"
 		if api == nil {
 			shut += ", though Kubernetes does: a firewall may be in between"
 		}
 	} else {
-		h.Members = etcd.Records()
+		h.Members = members.Records()
 	}
 	h.Talos = look(talosOf, h.Talos, shut)
 	if reflect.DeepEqual(h, c.Health) {

@@ -5,16 +5,16 @@ import (
 	"errors"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 // clearLosses takes back the loss of servers that are proper nodes again, however they came to be: by renew-etcd, by adoption, or by
 // an install of an earlier release.
-func (r *Reconciler) clearLosses(ctx context.Context, c fleet.Cluster, servers []fleet.Server, etcd operation.EtcdLook) error {
+func (r *Reconciler) clearLosses(ctx context.Context, c fleet.Cluster, servers []fleet.Server, members etcd.Look) error {
 	var problems []error
 	for _, s := range servers {
 		elsewhere := s.Lost.ClusterID != c.ID || s.Assignment.Role == fleet.Worker
-		if s.IsLost() && (etcd.Confirms(s) || elsewhere && s.State == fleet.Ready) {
+		if s.IsLost() && (members.Confirms(s) || elsewhere && s.State == fleet.Ready) {
 			problems = append(problems, r.Store.SetLost(ctx, s.ID, fleet.Loss{}))
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -51,10 +51,10 @@ func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
 	if len(servers) == 0 {
 		return r.first(ctx, c)
 	}
-	etcd := make(chan operation.EtcdLook, 1)
-	go func() { etcd <- r.etcd(ctx, c, servers) }()
+	looked := make(chan etcd.Look, 1)
+	go func() { looked <- r.etcd(ctx, c, servers) }()
 	k, nodes, err := r.nodes(ctx, c)
-	members := <-etcd
+	members := <-looked
 	noted := errors.Join(r.health(ctx, c, members, err), r.clearLosses(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
 		return errors.Join(err, noted, r.noAnswer(context.WithoutCancel(ctx), c, servers))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -164,9 +165,9 @@ func TestWhatGetsWorseIsToldAgainOnce(t *testing.T) {
 
 // What is said of etcd and of drills is urgent, or is not, from the beginning. It gets worse all the same.
 func TestALostQuorumIsWorseThanALostMember(t *testing.T) {
-	running := func(n int) (all []operation.EtcdMember) {
+	running := func(n int) (all []etcd.Member) {
 		for i := range 3 {
-			m := operation.EtcdMember{}
+			m := etcd.Member{}
 			if i < n {
 				m.State = "Running"
 			}

@@ -18,7 +18,7 @@ import (
 type Reconciler struct {
 	Store      *store.Store
 	Drivers    manage.Drivers
-	Operations *operation.Operations
+	Operations *operation.Runner
 	Log        *slog.Logger
 	Now        func() time.Time
 	SyncEvery  time.Duration // how often each account is listed; Robot allows 200 listings an hour

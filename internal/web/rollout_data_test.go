@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -15,19 +15,19 @@ import (
 // on, and two wait.
 func (l *lab) rolloutAt(t testing.TB, cluster fleet.Cluster, server string, nodes int) (id string) {
 	t.Helper()
-	r := operation.Rollout{Round: "1"}
+	r := rollout.State{Round: "1"}
 	on := l.notReadyAt(t, server, cluster, time.Now().Add(-2*time.Minute))
 	for i := range nodes {
-		n := operation.RolledNode{Server: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Turn: operation.TurnDone, Operation: on}
+		n := rollout.Node{Server: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Turn: rollout.TurnDone, Operation: on}
 		switch nodes - i {
 		case 5:
-			n.Turn, n.Why = operation.TurnFailed, "its upgrade failed: web-2 runs Talos v1.13.9 again: the new one was not installed, or did not start, and the node went back by itself"
+			n.Turn, n.Why = rollout.TurnFailed, "its upgrade failed: web-2 runs Talos v1.13.9 again: the new one was not installed, or did not start, and the node went back by itself"
 		case 4:
-			n.Turn, n.Why = operation.TurnLeft, "anna wanted that: the nightly import runs"
+			n.Turn, n.Why = rollout.TurnLeft, "anna wanted that: the nightly import runs"
 		case 3:
-			n.Turn = operation.TurnIsOn
+			n.Turn = rollout.TurnIsOn
 		case 2, 1:
-			n.Turn, n.Operation = operation.TurnWaits, ""
+			n.Turn, n.Operation = rollout.TurnWaits, ""
 		}
 		r.Nodes = append(r.Nodes, n)
 	}
@@ -40,7 +40,7 @@ func (l *lab) rolloutAt(t testing.TB, cluster fleet.Cluster, server string, node
 	l.change(t, op.ID, workflow.Change{
 		State: fleet.Waiting, Step: ptr(step), WaitingFor: ptr("web-3 to be done"), WaitUntil: ptr(time.Now().Add(time.Hour)), Release: true,
 		Steps:  []fleet.OperationStep{{Name: "choose the nodes", State: fleet.Succeeded, Attempts: 1, StartedAt: begun, FinishedAt: begun.Add(time.Second)}, {Name: step, State: fleet.Waiting, Attempts: 1, StartedAt: begun.Add(time.Second)}},
-		Values: map[string][]byte{operation.RolloutKey: text}, Done: ptr(int64(nodes - 4)), Total: ptr(int64(nodes)), Unit: ptr("nodes"),
+		Values: map[string][]byte{rollout.StateKey: text}, Done: ptr(int64(nodes - 4)), Total: ptr(int64(nodes)), Unit: ptr("nodes"),
 	})
 	return op.ID
 }

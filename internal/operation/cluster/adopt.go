@@ -109,7 +109,7 @@ func checkOneName(hostname, inKubernetes string) error {
 
 // adoptEtcd notes that a cluster runs when its control plane has an etcd with data: it is never bootstrapped then.
 func (o *Operations) adoptEtcd(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
-	state, err := o.EtcdService(ctx, &cluster, s)
+	state, err := o.Etcd.Service(ctx, &cluster, s)
 	if err != nil || !state.Data || !cluster.BootstrappedAt.IsZero() {
 		return err
 	}

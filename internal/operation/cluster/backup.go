@@ -19,6 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/snapshot"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -118,12 +119,12 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 // snapshotOf reads a snapshot from the member of etcd that has most to give, a follower before the leader, and looks whether it is whole and of
 // this cluster.
 func (o *Operations) snapshotOf(ctx context.Context, run *workflow.Run, c fleet.Cluster) (*scratch, snapshot.Facts, error) {
-	e, err := o.Etcd(ctx, c.ID)
+	e, err := o.Etcd.Status(ctx, c.ID)
 	if err != nil {
 		return nil, snapshot.Facts{}, err
 	}
-	members := slices.DeleteFunc(slices.Clone(e.Members), func(m operation.EtcdMember) bool { return !m.Running || m.Learner })
-	slices.SortStableFunc(members, func(a, b operation.EtcdMember) int {
+	members := slices.DeleteFunc(slices.Clone(e.Members), func(m etcd.Member) bool { return !m.Running || m.Learner })
+	slices.SortStableFunc(members, func(a, b etcd.Member) int {
 		if a.Leader != b.Leader {
 			return map[bool]int{false: -1, true: 1}[a.Leader]
 		}
@@ -138,15 +139,15 @@ func (o *Operations) snapshotOf(ctx context.Context, run *workflow.Run, c fleet.
 		if kind := fleet.KindOf(err); kind == fleet.Internal || kind == fleet.Exhausted { // of this program, or of its disk
 			return nil, facts, err
 		}
-		why = m.Name() + ": " + operation.Plainly(err)
-		run.Warn(ctx, "%s gives no snapshot of etcd: %s", m.Name(), operation.Plainly(err))
+		why = m.Name() + ": " + talos.ErrorText(err)
+		run.Warn(ctx, "%s gives no snapshot of etcd: %s", m.Name(), talos.ErrorText(err))
 	}
 	return nil, snapshot.Facts{}, fleet.Errorf(fleet.Unavailable, "nobody gives a snapshot of etcd of cluster %s: %s", c.Name, why).
 		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Do("etcd status", c.Name))
 }
 
-func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m operation.EtcdMember) (_ *scratch, facts snapshot.Facts, err error) {
-	server, err := o.ServerOf(ctx, m)
+func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.Member) (_ *scratch, facts snapshot.Facts, err error) {
+	server, err := o.Etcd.ServerOf(ctx, m)
 	if err != nil {
 		return nil, facts, err
 	}
@@ -211,7 +212,7 @@ func (o *Operations) filesOf(ctx context.Context, c fleet.Cluster, b fleet.Backu
 		return nil, err
 	}
 	files := []backup.File{text("about.json", append(about, '\n')), text("secrets.yaml", c.Secrets)}
-	planes, err := o.ControlPlanes(ctx, c, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +248,7 @@ func (o *Operations) deleteBackups(ctx context.Context, run *workflow.Run) error
 	for _, b := range p.Outdated(all, drills, o.Now()) {
 		place, err := backup.Of(p, b)
 		if fleet.KindOf(err) == fleet.Refused {
-			run.Warn(ctx, "%s is forgotten, but its file stays: %s", b.Name, operation.Plainly(err))
+			run.Warn(ctx, "%s is forgotten, but its file stays: %s", b.Name, talos.ErrorText(err))
 		} else if err != nil {
 			return err
 		} else if err := place.Remove(ctx, b.Name); errors.Is(err, backup.ErrLocked) {

@@ -78,7 +78,7 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 		}
 	}
 
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 	if err != nil {
 		return o.waitForPlane(run, err, "Talos on "+s.Name+" to answer", s)
 	}
-	state, err := o.EtcdService(ctx, &cluster, s)
+	state, err := o.Etcd.Service(ctx, &cluster, s)
 	if err != nil {
 		return o.waitForPlane(run, err, "Talos on "+s.Name+" to answer", s)
 	}
@@ -218,7 +218,7 @@ func (o *Operations) runsAlready(ctx context.Context, run *workflow.Run, cluster
 	if err != nil {
 		return "", err
 	}
-	planes, err := o.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Broken, fleet.Installing}, operation.NodeStates...)...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Broken, fleet.Installing}, fleet.NodeStates...)...)
 	if err != nil {
 		return "", err
 	}
@@ -314,7 +314,7 @@ func (o *Operations) waitEtcd(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	state, err := o.EtcdService(ctx, &cluster, s)
+	state, err := o.Etcd.Service(ctx, &cluster, s)
 	what := fmt.Sprintf("etcd on %s to be healthy (it is %s)", s.Name, state.State)
 	switch {
 	case err != nil && fleet.KindOf(err) != fleet.Unavailable:

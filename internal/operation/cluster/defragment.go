@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -27,24 +28,24 @@ func (o *Operations) mayDefragment(ctx context.Context, in operation.Order) erro
 
 // fragmented lists the members that are to be defragmented, the leader last: each is away for a moment, and a leader takes an election
 // with it.
-func (o *Operations) fragmented(ctx context.Context, in operation.Order) ([]operation.EtcdMember, error) {
-	e, err := o.Etcd(ctx, in.Cluster.ID)
+func (o *Operations) fragmented(ctx context.Context, in operation.Order) ([]etcd.Member, error) {
+	e, err := o.Etcd.Status(ctx, in.Cluster.ID)
 	if err != nil {
 		return nil, err
 	}
 	options, chosen := in.Options.(verb.DefragmentOptions), e.Members
 	if options.Member != "" {
-		m, err := e.member(options.Member)
+		m, err := e.Find(options.Member)
 		if err != nil {
 			return nil, err
 		}
-		chosen = []operation.EtcdMember{m}
+		chosen = []etcd.Member{m}
 	}
-	if why := e.unsettled(); why != "" {
-		return nil, e.refuse("databases of etcd", "a member is defragmented only while all others are well, but "+why)
+	if why := e.Unhealthy(); why != "" {
+		return nil, e.Refuse("databases of etcd", "a member is defragmented only while all others are well, but "+why)
 	}
 
-	var all, leader []operation.EtcdMember
+	var all, leader []etcd.Member
 	for _, m := range chosen {
 		switch {
 		case !options.Always && m.InUse*2 >= m.Size:
@@ -106,11 +107,11 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 		if err := o.TakePlace(ctx, run, in.Cluster); err != nil { // before it looks: what was seen without the place may have changed
 			return err
 		}
-		e, err := o.Etcd(ctx, in.Cluster.ID)
+		e, err := o.Etcd.Status(ctx, in.Cluster.ID)
 		if err != nil {
 			return err
 		}
-		if why := e.unsettled(); why != "" {
+		if why := e.Unhealthy(); why != "" {
 			return workflow.Wait("etcd of "+in.Cluster.Name+" to be well: "+why, o.Paced(defragmentLook)).Within(o.Paced(2*defragmentTime)).
 				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Do("etcd status", in.Cluster.Name), operation.Again(run))
 		}
@@ -121,7 +122,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 			return nil
 		}
 
-		if i := slices.IndexFunc(e.Members, func(m operation.EtcdMember) bool { return m.ID == d.Left[0] }); i >= 0 {
+		if i := slices.IndexFunc(e.Members, func(m etcd.Member) bool { return m.ID == d.Left[0] }); i >= 0 {
 			if err := o.defragment(ctx, run, e, e.Members[i], &d); err != nil {
 				return err
 			}
@@ -134,7 +135,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 }
 
 // defragment has a member do it, once: the call may be cut off, and the member works on.
-func (o *Operations) defragment(ctx context.Context, run *workflow.Run, e Etcd, m operation.EtcdMember, d *defragmenting) error {
+func (o *Operations) defragment(ctx context.Context, run *workflow.Run, e etcd.Status, m etcd.Member, d *defragmenting) error {
 	busy := workflow.Wait(m.Name()+" to be done", o.Paced(defragmentLook))
 
 	if d.Told.IsZero() {
@@ -142,7 +143,7 @@ func (o *Operations) defragment(ctx context.Context, run *workflow.Run, e Etcd, 
 		if err := run.Set(ctx, defragmentKey, *d); err != nil {
 			return err
 		}
-		err := o.AtMember(ctx, &e.cluster, m, func(ctx context.Context, n *talos.Node) error { return n.Defragment(ctx) })
+		err := o.Etcd.AtMember(ctx, &e.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.Defragment(ctx) })
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return busy
 		}

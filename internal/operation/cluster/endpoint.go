@@ -78,7 +78,7 @@ func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) 
 		switch {
 		case n.server.Assignment.Role != fleet.ControlPlane:
 		case n.silent != nil:
-			why = operation.Plainly(n.silent)
+			why = talos.ErrorText(n.silent)
 		default:
 			issuer, err := checkIssuer(cluster, n.running, options)
 			if err != nil {
@@ -160,7 +160,7 @@ func (o *Operations) tellControlPlanes(ctx context.Context, run *workflow.Run) e
 	if err != nil {
 		return err
 	}
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return err
 	}
@@ -209,7 +209,7 @@ func (o *Operations) restarting(ctx context.Context, run *workflow.Run, cluster 
 		return strings.Join(look.Says, "; "), nil
 	}
 	if _, err := o.VersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
-		return operation.Plainly(err), nil
+		return talos.ErrorText(err), nil
 	}
 	return "", nil
 }
@@ -314,7 +314,7 @@ func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error 
 
 // publicEndpoint is where the Kubernetes API answers that an endpoint leads to which is a private address of a control plane; "" for any other.
 func (o *Operations) publicEndpoint(ctx context.Context, cluster fleet.Cluster) (string, error) {
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	for _, s := range planes {
 		if ip := s.Assignment.PrivateIP; ip != "" && operation.LeadsTo(cluster.Endpoint, fleet.Server{IPv4: ip}) {
 			return "https://" + net.JoinHostPort(s.Address(), operation.APIPort), nil

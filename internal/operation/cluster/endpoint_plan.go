@@ -88,7 +88,7 @@ type nodeConfig struct {
 // checkSettled reads what all nodes of a cluster run. It refuses if one has a config staged or on trial. Nodes that do not answer are no reason:
 // a dead one may be why the endpoint changes.
 func (o *Operations) checkSettled(ctx context.Context, cluster fleet.Cluster) ([]nodeConfig, error) {
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: operation.NodeStates, IncludeMissing: true, WithoutFacts: true})
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return nil, err
 	}

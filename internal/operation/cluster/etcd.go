@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -30,7 +29,7 @@ func (o *Operations) askAll(ctx context.Context, cluster *fleet.Cluster, planes 
 	for i, s := range planes {
 		wg.Go(func() {
 			words[i].server = s
-			words[i].etcd, words[i].err = o.EtcdService(ctx, cluster, s)
+			words[i].etcd, words[i].err = o.Etcd.Service(ctx, cluster, s)
 		})
 	}
 	wg.Wait()
@@ -39,5 +38,5 @@ func (o *Operations) askAll(ctx context.Context, cluster *fleet.Cluster, planes 
 
 // workers lists the workers of a cluster that run as nodes.
 func (o *Operations) workers(ctx context.Context, cluster fleet.Cluster) ([]fleet.Server, error) {
-	return o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, Role: fleet.Worker, States: operation.NodeStates, IncludeMissing: true, WithoutFacts: true})
+	return o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, Role: fleet.Worker, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
 }

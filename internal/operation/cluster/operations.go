@@ -10,10 +10,10 @@ import (
 )
 
 // Operations are all operations, those of this package among them.
-type Operations struct{ *operation.Operations }
+type Operations struct{ *operation.Runner }
 
 // New makes the operations of this package known to the others.
-func New(all *operation.Operations) *Operations {
+func New(all *operation.Runner) *Operations {
 	o := &Operations{all}
 	all.Add(o.bootstrapWork(), o.endpointWork(), o.defragmentWork(), o.recoverWork(), o.rotateWork(), o.backupWork())
 	return o

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -199,7 +200,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 	}
 	w := words[first]
 	switch {
-	case operation.HasEtcdData(w.etcd): // it was told before this program ended
+	case etcd.HasData(w.etcd): // it was told before this program ended
 		return nil
 	case o.Now().Before(r.Told.Add(o.Paced(startTakes))):
 		return o.awaitRuin(run, r, "a sign that etcd on "+w.server.Name+" was started before this program ended")
@@ -240,12 +241,12 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 
-	look := o.LookAtEtcd(ctx, cluster, planes)
-	why := look.Unsettled(func(m operation.EtcdMember) bool { // an etcd whose quorum came back may still list a lost one
+	look := o.Etcd.Look(ctx, cluster, planes)
+	why := look.Unsettled(func(m etcd.Member) bool { // an etcd whose quorum came back may still list a lost one
 		return !r.Running || slices.ContainsFunc(planes, m.Of)
 	})
 	for _, s := range planes {
-		if why == "" && !slices.ContainsFunc(look.Members, func(m operation.EtcdMember) bool { return m.Hostname == s.Hostname() }) {
+		if why == "" && !slices.ContainsFunc(look.Members, func(m etcd.Member) bool { return m.Hostname == s.Hostname() }) {
 			why = s.Name + " has not joined yet"
 		}
 	}
@@ -254,7 +255,7 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 		if err := o.clearLoss(ctx, planes); err != nil {
 			return err
 		}
-		return o.NoteMembers(ctx, cluster.ID, look) // one that is left alone has its vote only by them
+		return o.Etcd.NoteMembers(ctx, cluster.ID, look) // one that is left alone has its vote only by them
 	}
 	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverLook)).Within(o.Paced(joinTime)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd}).
@@ -300,7 +301,7 @@ func (o *Operations) endpointLost(ctx context.Context, run *workflow.Run, cluste
 	if err != nil || len(r.Lost) == 0 {
 		return false, err
 	}
-	planes, err := o.ControlPlanes(ctx, cluster)
+	planes, err := o.Store.ControlPlanes(ctx, cluster)
 	return slices.ContainsFunc(planes, func(s fleet.Server) bool {
 		return slices.Contains(r.Lost, s.Name) && operation.LeadsTo(cluster.Endpoint, s)
 	}), err

@@ -34,7 +34,7 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 	})
 	for i, err := range failed {
 		if err != nil {
-			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, operation.Plainly(talos.Reason(err)), fleet.Do("server reboot", workers[i].Name))
+			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.Reason(err)), fleet.Do("server reboot", workers[i].Name))
 		}
 	}
 	return ctx.Err()
@@ -56,9 +56,9 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 	byHand, err := o.restartNamespace(ctx, run.Operation().ClusterID, "kube-system", since)
 	switch {
 	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.Paced(planeGiveUp):
-		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+operation.Plainly(err), o.Paced(recoverLook))
+		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverLook))
 	case err != nil:
-		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", operation.Plainly(err))
+		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))
 	case len(byHand) > 0:
 		run.Warn(ctx, "the pods of kube-system restart, but for these, whose pods you have to delete: %s", strings.Join(byHand, ", "))
 	default:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -39,7 +40,7 @@ func (p ruin) next(now plight, told bool) step {
 		return isEmpty
 	case now.boot == "" || now.err != nil, p.Boot == now.boot && told:
 		return isAwaited
-	case !back || operation.HasEtcdData(now.etcd):
+	case !back || etcd.HasData(now.etcd):
 		return isTold
 	case !awaitsData(now.etcd): // until then, its volumes may not all be found
 		return isAwaited
@@ -148,7 +149,7 @@ func (o *Operations) emptyThese(ctx context.Context, run *workflow.Run, cluster 
 		if failed[i] == nil {
 			run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
 		} else {
-			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, operation.Plainly(talos.Reason(failed[i])))
+			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.Reason(failed[i])))
 		}
 	}
 	return cmp.Or(failed...)

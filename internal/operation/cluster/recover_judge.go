@@ -10,21 +10,23 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // ruins are the control planes of a cluster whose etcd is to be recovered.
 type ruins struct {
-	Etcd
+	etcd.Status
 	answer []word            // Talos of these answers
 	silent map[string]string // names of those that do not, and of members that are no server here, with why
 }
 
 // data are those that have data of etcd.
 func (r ruins) data() (all []word) {
-	return slices.DeleteFunc(slices.Clone(r.answer), func(w word) bool { return !operation.HasEtcdData(w.etcd) })
+	return slices.DeleteFunc(slices.Clone(r.answer), func(w word) bool { return !etcd.HasData(w.etcd) })
 }
 
 // mayRecover refuses while etcd has its quorum or may have it again, and while nobody said what is lost.
@@ -48,7 +50,7 @@ func (o *Operations) judge(ctx context.Context, in operation.Order, kept string)
 		if wanted.ID != "" {
 			options.RollBack = true
 			err = err.WithHint("it says how it does: %s. To go back to the snapshot all the same, and lose what etcd has now: %s",
-				fleet.Do("etcd status", r.cluster.Name), fleet.Do(verb.Recover.Command(), r.cluster.Name, verb.Recover.Flags(options)...))
+				fleet.Do("etcd status", r.Cluster.Name), fleet.Do(verb.Recover.Command(), r.Cluster.Name, verb.Recover.Flags(options)...))
 		}
 		return r, err
 	}
@@ -90,26 +92,26 @@ func (o *Operations) snapshotIn(ctx context.Context, in operation.Order) (s flee
 
 // ruins asks all control planes of a cluster, and whoever is a member besides.
 func (o *Operations) ruins(ctx context.Context, cluster fleet.Cluster) (r ruins, err error) {
-	planes, err := o.planesOf(ctx, cluster)
+	planes, err := o.Etcd.Candidates(ctx, cluster)
 	if err != nil {
 		return r, err
 	}
 	var words []word
 	var asked sync.WaitGroup // with the other look: who is off takes seconds to say nothing, and a person waits
 	asked.Go(func() { words = o.askAll(ctx, &cluster, planes) })
-	r.Etcd, err = o.Etcd(ctx, cluster.ID)
+	r.Status, err = o.Etcd.Status(ctx, cluster.ID)
 	asked.Wait()
 	if err != nil {
 		return r, err
 	}
 	r.silent = map[string]string{}
 	for _, w := range words {
-		member := slices.ContainsFunc(r.Members, func(m operation.EtcdMember) bool { return m.Hostname == w.server.Hostname() })
+		member := slices.ContainsFunc(r.Members, func(m etcd.Member) bool { return m.Hostname == w.server.Hostname() })
 		switch {
 		case w.err == nil:
 			r.answer = append(r.answer, w)
 		case w.server.IsNode() || member: // the install of another one has not come so far that it could have data
-			r.silent[w.server.Name] = operation.Plainly(w.err)
+			r.silent[w.server.Name] = talos.ErrorText(w.err)
 		}
 	}
 
@@ -124,7 +126,7 @@ func (o *Operations) ruins(ctx context.Context, cluster fleet.Cluster) (r ruins,
 
 // refuseWell refuses an etcd that has its quorum, or has as many members as it needs for one.
 func (r ruins) refuseWell() *fleet.Error {
-	name := r.cluster.Name
+	name := r.Cluster.Name
 	running, voters := r.Health.Running, r.Health.Voters
 	if voters == 0 { // nobody has ever told of members
 		voters = len(r.answer) + len(r.silent)
@@ -227,7 +229,7 @@ func (r ruins) switchOn(name string) fleet.Advice {
 // nobodyElse refuses while another operation is at work on the cluster or one of its control planes: it may be waiting for the quorum, and would
 // go on in the middle.
 func (o *Operations) nobodyElse(ctx context.Context, r ruins) error {
-	all, err := o.Store.Operations(ctx, store.OperationFilter{Active: true, ClusterID: r.cluster.ID})
+	all, err := o.Store.Operations(ctx, store.OperationFilter{Active: true, ClusterID: r.Cluster.ID})
 	if err != nil {
 		return err
 	}
@@ -236,7 +238,7 @@ func (o *Operations) nobodyElse(ctx context.Context, r ruins) error {
 		if op.Kind == verb.Recover.Kind || op.ServerID != "" && !plane {
 			continue
 		}
-		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", r.cluster.Name, verb.Of(op.Kind).Noun).
+		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", r.Cluster.Name, verb.Of(op.Kind).Noun).
 			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not go on in the middle: %s", fleet.Do("operation cancel", op.ID))
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -22,7 +23,7 @@ func (o *Operations) recoverAgain(ctx context.Context, op fleet.Operation, _ fle
 	if !after {
 		return firstLook, anew, nil
 	}
-	e, err := o.Etcd(ctx, op.ClusterID)
+	e, err := o.Etcd.Status(ctx, op.ClusterID)
 	if err != nil {
 		return "", nil, err
 	}
@@ -55,7 +56,7 @@ func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, in 
 		}
 		now.Lost = append(now.Lost, name)
 		member := func(s fleet.Server) bool {
-			return s.Name == name && slices.ContainsFunc(r.Members, func(m operation.EtcdMember) bool { return m.Of(s) })
+			return s.Name == name && slices.ContainsFunc(r.Members, func(m etcd.Member) bool { return m.Of(s) })
 		}
 		if !slices.ContainsFunc(r.Servers, member) {
 			outside = append(outside, name)

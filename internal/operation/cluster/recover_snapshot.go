@@ -15,6 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/snapshot"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -98,7 +99,7 @@ func goOnWithout(ctx context.Context, run *workflow.Run, unread []word) error {
 	var why []string
 	for _, w := range unread {
 		q.Answers = append(q.Answers, w.server.Name)
-		why = append(why, w.server.Name+": "+operation.Plainly(w.err))
+		why = append(why, w.server.Name+": "+talos.ErrorText(w.err))
 	}
 	names := strings.Join(q.Answers, ", ")
 	if answer, ok := run.Answer(); ok && q.Check(answer) == nil {
@@ -144,7 +145,7 @@ func (o *Operations) newestData(ctx context.Context, run *workflow.Run, cluster 
 			return best, nil, err
 		case talos.OnItsWay(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataPatience):
 			return best, nil, wait(w)
-		case err != nil && (operation.HasEtcdData(w.etcd) || talos.OnItsWay(err)): // one that was just started may have data as well
+		case err != nil && (etcd.HasData(w.etcd) || talos.OnItsWay(err)): // one that was just started may have data as well
 			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", w.server.Name, err)
 			w.err = err
 			unread = append(unread, w)

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -120,7 +121,7 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 	for i, err := range away {
 		if fleet.KindOf(err) == fleet.Unavailable {
 			s := nodes[i]
-			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, operation.Plainly(err)).
+			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
 				Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address(), Servers: []string{s.Name}}).
 				WithHint("bring it back, or take it out of the cluster: %s", operation.TakeOut(s))
 		}

@@ -96,7 +96,7 @@ func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.C
 
 // updatePlanes gives the control planes the authorities of the cluster, one after the other, and returns them when all work with these.
 func (o *Operations) updatePlanes(ctx context.Context, run *workflow.Run, in operation.Order) ([]fleet.Server, error) {
-	planes, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +173,7 @@ func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s f
 	case talos.Foreign(err):
 		return "its Talos does not know the new one yet", nil
 	case fleet.KindOf(err) == fleet.Unavailable:
-		return operation.Plainly(talos.Reason(err)), nil
+		return talos.ErrorText(talos.Reason(err)), nil
 	}
 	return "", err
 }
@@ -243,7 +243,7 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 // soft makes of an answer that is not there yet why it is waited.
 func soft(err error) (string, error) {
 	if kind := fleet.KindOf(err); kind == fleet.Unavailable || kind == fleet.NotFound || kind == fleet.Forbidden {
-		return operation.Plainly(err), nil
+		return talos.ErrorText(err), nil
 	}
 	return "", err
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -53,7 +54,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, s fleet.S
 		return err
 	}
 	runs := false
-	if err := o.AwaitTurn(ctx, run, in, shutDownFirst(s), func(v operation.Votes) bool { runs = v.Runs; return !runs }); err != nil || !runs {
+	if err := o.AwaitTurn(ctx, run, in, shutDownFirst(s), func(v etcd.Votes) bool { runs = v.Runs; return !runs }); err != nil || !runs {
 		return err
 	}
 	ended := operation.EndedBoot{Ordered: o.Now()}

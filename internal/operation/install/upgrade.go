@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -189,7 +190,7 @@ func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in 
 	answer, _ := run.Answer()
 	pair := false
 	way := fleet.Advise("%s", fleet.Do("server upgrade", name, "--lose-quorum"))
-	err := o.AwaitTurn(ctx, run, in, way, func(v operation.Votes) bool {
+	err := o.AwaitTurn(ctx, run, in, way, func(v etcd.Votes) bool {
 		whole := v.Why == "" && v.Own && v.Left == v.Voters-1
 		pair = whole && v.Voters == 2
 		return whole && v.Voters == 1 || pair && strings.TrimSpace(answer) == name

@@ -16,7 +16,7 @@ import (
 func TestDescriptionsAndWorksAgree(t *testing.T) {
 	t.Parallel()
 	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
-	node.New(o.Operations.Operations)
+	node.New(o.Runner)
 	works := o.Works()
 	if len(works) != len(verb.All()) {
 		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(works))

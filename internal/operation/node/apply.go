@@ -239,7 +239,7 @@ func (o *Operations) notNow(in operation.Order, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("Talos on "+in.Server.Name+" to take a machine config ("+operation.Plainly(err)+")", o.Paced(serviceLook)).Within(o.Paced(busyGiveUp)).
+	return workflow.Wait("Talos on "+in.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(serviceLook)).Within(o.Paced(busyGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address()}).WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))
 }
 
@@ -253,7 +253,7 @@ func (o *Operations) rebootConfigured(ctx context.Context, run *workflow.Run) er
 
 // applyAgain compares anew: the node may have the config by now, or the settings are others.
 func (o *Operations) applyAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	if !begun(op, compareStep) { // nobody has agreed to it
+	if !operation.Begun(op, compareStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	values := operation.Forget(awayKey, decisionKey, applyKey, probationKey)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -60,21 +59,6 @@ func (l *outlook) networkNote() string {
 		return risk + "It cannot be given on trial, because it waits for the next boot. Reboot one node first, and see that it answers."
 	}
 	return risk + "It cannot be given on trial before Talos v1.10." + first
-}
-
-const stagedNetworkNote = "A change of the network waits for this reboot, and can cut a node off: one node goes first."
-
-// bootsWithOtherNetwork reports whether a change of the network is staged on a node. In doubt it is.
-func (o *Operations) bootsWithOtherNetwork(ctx context.Context, s fleet.Server) bool {
-	if !s.AtReboot.Staged {
-		return false
-	}
-	runs, boots, err := o.MachineConfigs(ctx, s)
-	if err != nil {
-		return true
-	}
-	d, err := diff.Compare(runs, boots, nil)
-	return err != nil || !d.Network().Empty()
 }
 
 // beginProbation gives the node the config on trial.

@@ -203,7 +203,7 @@ func (o *Operations) mayApply(ctx context.Context, in operation.Order) error {
 
 // silentNode says of a server that cannot be asked what it runs what to do.
 func silentNode(in operation.Order, err error) error {
-	e := fleet.Errorf(fleet.Refused, "Talos on %s does not say what it runs: %s", in.Server.Name, operation.Plainly(err)).
+	e := fleet.Errorf(fleet.Refused, "Talos on %s does not say what it runs: %s", in.Server.Name, talos.ErrorText(err)).
 		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address()})
 	if in.Server.IsNode() {
 		return e.WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))

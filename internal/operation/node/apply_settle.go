@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -66,7 +67,7 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 		return workflow.Wait(what, o.Paced(serviceLook))
 	}
 	if _, silent := o.BootID(ctx, in.Server); silent != nil {
-		return workflow.Wait("Talos on "+in.Server.Name+" to answer with its new config: "+operation.Plainly(silent), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
+		return workflow.Wait("Talos on "+in.Server.Name+" to answer with its new config: "+talos.ErrorText(silent), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
 				operation.TakeOut(in.Server), fleet.Do("server install", in.Server.Name))
@@ -78,7 +79,7 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 
 	if in.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(a.Services, "kube-apiserver") {
 		if _, err := o.VersionAt(ctx, in.Cluster, "https://"+net.JoinHostPort(in.Server.Address(), operation.APIPort)); err != nil {
-			return workflow.Wait("the API server of "+in.Server.Name+" to be back: "+operation.Plainly(err), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
+			return workflow.Wait("the API server of "+in.Server.Name+" to be back: "+talos.ErrorText(err), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 				Because(fleet.Cause{Code: fleet.CodeAPISilent, Servers: []string{in.Server.Name}}).
 				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Do("cluster health", in.Cluster.Name), operation.Again(run))
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -120,7 +121,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operat
 	}
 	loses := in.Options.(taking).LosesQuorum()
 	leaves, _ := o.leavesEtcd(ctx, in) // in doubt it stays a member, for which the others need more votes
-	err := o.AwaitTurn(ctx, run, in, lossAccepted(in), func(v operation.Votes) bool {
+	err := o.AwaitTurn(ctx, run, in, lossAccepted(in), func(v etcd.Votes) bool {
 		return loses || leaves && v.Lost() && v.GoesOn() // of two members, one can go on alone
 	})
 	if leaves && fleet.KindOf(err) == fleet.Refused { // whoever leaves cannot accept the loss
@@ -253,7 +254,7 @@ func (o *Operations) waitVote(ctx context.Context, run *workflow.Run) error {
 // again takes such an operation up: behind its order if the node came back meanwhile. Else it begins anew, because the node takes pods
 // again since it stopped.
 func (o *Operations) again(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !begun(op, firstStep) { // nobody has agreed to it
+	if !operation.Begun(op, firstStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	anew := operation.Forget(awayKey, decisionKey)

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -48,7 +49,7 @@ func (o *Operations) handOver(ctx context.Context, run *workflow.Run) error {
 	}
 	switch {
 	case err != nil:
-		run.Log(ctx, "etcd elects another leader by itself: %s", operation.Plainly(err))
+		run.Log(ctx, "etcd elects another leader by itself: %s", talos.ErrorText(err))
 	case to != "":
 		run.Log(ctx, "%s leads etcd now", to)
 	}
@@ -118,7 +119,7 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("the Kubernetes API to answer ("+operation.Plainly(err)+")", o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
+	return workflow.Wait("the Kubernetes API to answer ("+talos.ErrorText(err)+")", o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
 		Because(fleet.Cause{Code: fleet.CodeAPISilent}).WithHint("look at the control planes: %s", fleet.Do("cluster health", clusterID))
 }
 
@@ -327,7 +328,7 @@ func (o *Operations) foretell(ctx context.Context, in operation.Order) (string, 
 }
 
 // foretellAll is foretell for the nodes of a roll-out that are away for a while.
-func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []planned) error {
+func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []rollout.Planned) error {
 	if err := o.checkNames(ctx, due); err != nil {
 		return err
 	}
@@ -335,9 +336,9 @@ func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []
 	for i := range due {
 		p := &due[i]
 		switch {
-		case !p.away:
-		case !o.moves(p.in):
-			p.what = strings.TrimSpace(p.what + " " + podsStop)
+		case !p.Away:
+		case !o.moves(p.Order):
+			p.What = strings.TrimSpace(p.What + " " + podsStop)
 		default:
 			if all == nil {
 				k, err := o.Kubernetes(ctx, in.Cluster.ID)
@@ -346,10 +347,10 @@ func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []
 					k.Close()
 				}
 				if err != nil {
-					return podsUnknown(p.in, err)
+					return podsUnknown(p.Order, err)
 				}
 			}
-			p.what = strings.TrimSpace(p.what + " " + partings(all.Guests(p.in.Server.Hostname()), stopWithIt))
+			p.What = strings.TrimSpace(p.What + " " + partings(all.Guests(p.Order.Server.Hostname()), stopWithIt))
 		}
 	}
 	return nil

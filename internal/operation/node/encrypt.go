@@ -177,14 +177,14 @@ func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
 
 // encryptAgain compares the disks anew. A node that has no machine config gets it first.
 func (o *Operations) encryptAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !begun(op, compareDisks) { // nobody has agreed to it
+	if !operation.Begun(op, compareDisks) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	a, err := o.awayIn(ctx, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
-	if _, silent := o.BootID(ctx, s); silent != nil && !a.Ordered.IsZero() && begun(op, makeAnew) { // on its way
+	if _, silent := o.BootID(ctx, s); silent != nil && !a.Ordered.IsZero() && operation.Begun(op, makeAnew) { // on its way
 		return "", nil, nil
 	}
 	return compareDisks, operation.Forget(awayKey, decisionKey, disksKey), nil

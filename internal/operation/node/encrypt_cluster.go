@@ -6,30 +6,31 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 func (o *Operations) encryptClusterWork() operation.Work {
-	sr := series{
-		each: verb.Encrypt, compare: "compare the nodes", already: "have their disks as the settings say", anew: true, foresee: o.foreseeEncrypt,
-		order: func(options any) any { return options.(verb.EncryptClusterOptions).Each() },
+	sr := rollout.Series{
+		Each: verb.Encrypt, CompareStep: "compare the nodes", UpToDate: "have their disks as the settings say", Recompare: true, Preview: o.foreseeEncrypt,
+		Options: func(options any) any { return options.(verb.EncryptClusterOptions).Each() },
 	}
 	return operation.Work{
-		Verb: verb.EncryptCluster, Retry: o.rolloutAgain(sr), OnCancel: cancelEach, Steps: operation.Always(o.steps(sr, "encrypt one after the other")...),
-		May: func(ctx context.Context, in operation.Order) error { return o.mayRollOut(ctx, in, sr) },
+		Verb: verb.EncryptCluster, Retry: o.rollouts.Retry(sr), OnCancel: cancelEach, Steps: operation.Always(o.rollouts.Steps(sr, "encrypt one after the other")...),
+		May: func(ctx context.Context, in operation.Order) error { return o.rollouts.Check(ctx, in, sr) },
 		Ask: func(ctx context.Context, in operation.Order) (fleet.Question, error) {
-			return o.plan(ctx, in, sr, fmt.Sprintf("Change how the disks of %%s of %s are encrypted?", in.Cluster.Name))
+			return o.rollouts.Plan(ctx, in, sr, fmt.Sprintf("Change how the disks of %%s of %s are encrypted?", in.Cluster.Name), o.foretellAll)
 		},
 	}
 }
 
 // foreseeEncrypt says what happens to the disks of a node.
-func (o *Operations) foreseeEncrypt(ctx context.Context, _ any, in operation.Order) (g glimpse, err error) {
+func (o *Operations) foreseeEncrypt(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
 	l, err := o.lookInto(ctx, in)
 	if err != nil || len(l.changes) == 0 {
-		g.nothing = err == nil
+		g.Nothing = err == nil
 		return g, err
 	}
-	g.away, g.what = true, l.says()
+	g.Away, g.What = true, l.says()
 	return g, o.mayBecome(ctx, in, l)
 }

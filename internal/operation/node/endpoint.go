@@ -92,7 +92,7 @@ func (o *Operations) otherPlane(ctx context.Context, run *workflow.Run, cluster 
 	if next.IsNode() {
 		return next, nil
 	}
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return next, err
 	}
@@ -104,7 +104,7 @@ func (o *Operations) otherPlane(ctx context.Context, run *workflow.Run, cluster 
 			return p, nil
 		}
 	}
-	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(childLook)).
+	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildLook)).
 		Within(o.Paced(patience)).Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("choose another endpoint: %s. Then: %s", fleet.Do("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.Again(run))
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -49,10 +51,10 @@ type kubernetesUpgrade struct {
 }
 
 // kubernetesSeries gives each node the machine config of the settings.
-func (o *Operations) kubernetesSeries() series {
-	return series{
-		each: verb.GivesConfigs(), foresee: o.foreseeApply,
-		order: func(options any) any { return options.(verb.KubernetesOptions).Each() },
+func (o *Operations) kubernetesSeries() rollout.Series {
+	return rollout.Series{
+		Each: verb.GivesConfigs(), Preview: o.foreseeApply,
+		Options: func(options any) any { return options.(verb.KubernetesOptions).Each() },
 	}
 }
 
@@ -107,7 +109,7 @@ func (o *Operations) upgradePart(part string) func(context.Context, *workflow.Ru
 				return err
 			}
 		}
-		if err := o.rollOut(ctx, run, o.kubernetesSeries()); err != nil {
+		if err := o.rollouts.Advance(ctx, run, o.kubernetesSeries()); err != nil {
 			return err
 		}
 		return run.Set(ctx, rolledKey, part)
@@ -124,7 +126,7 @@ func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operat
 		return err
 	}
 
-	due, silent, err := o.scan(ctx, in, o.kubernetesSeries())
+	due, silent, err := o.rollouts.Scan(ctx, in, o.kubernetesSeries())
 	if err != nil {
 		return err
 	}
@@ -134,14 +136,14 @@ func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operat
 	if len(silent) > 0 {
 		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Do(verb.ApplyCluster.Command(), in.Cluster.Name))
 	}
-	r := operation.Rollout{Round: fleet.NewID(), Nodes: []operation.RolledNode{}}
+	r := rollout.State{Round: fleet.NewID(), Nodes: []rollout.Node{}}
 	for _, p := range due {
-		r.Nodes = append(r.Nodes, operation.RolledNode{Server: p.in.Server.ID, Name: p.in.Server.Name})
+		r.Nodes = append(r.Nodes, rollout.Node{Server: p.Order.Server.ID, Name: p.Order.Server.Name})
 	}
 	if len(due) > 0 {
-		run.Log(ctx, "%s %s comes to %s", part, u.To, strings.Join(namesOf(due), ", "))
+		run.Log(ctx, "%s %s comes to %s", part, u.To, strings.Join(rollout.Names(due), ", "))
 	}
-	if err := run.Set(ctx, operation.RolloutKey, r); err != nil {
+	if err := run.Set(ctx, rollout.StateKey, r); err != nil {
 		return err
 	}
 	return run.Set(ctx, partKey, part)
@@ -166,7 +168,7 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 	if len(parts) == 0 {
 		return nil
 	}
-	planes, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return err
 	}
@@ -177,7 +179,7 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 			why, err = o.KubernetesBehind(ctx, in.Cluster, planes[i], parts)
 		}
 		if err != nil {
-			why = operation.Plainly(err)
+			why = talos.ErrorText(err)
 		}
 		behind[i] = why
 	})
@@ -225,7 +227,7 @@ func (o *Operations) checkKubernetesRuns(ctx context.Context, run *workflow.Run)
 		return err
 	}
 
-	servers, err := o.chosen(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -254,7 +256,7 @@ func (o *Operations) checkKubernetesRuns(ctx context.Context, run *workflow.Run)
 
 // kubernetesAgain goes on with the part at which it stopped: the nodes that have it are found out anew.
 func (o *Operations) kubernetesAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	if !begun(op, noteKubernetesStep) { // nobody has agreed to it
+	if !operation.Begun(op, noteKubernetesStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	if op.Step != noteKubernetesStep {
@@ -262,5 +264,5 @@ func (o *Operations) kubernetesAgain(ctx context.Context, op fleet.Operation, _ 
 			return "", nil, err
 		}
 	}
-	return "", operation.Forget(partKey, rolledKey, operation.RolloutKey), o.ForgetPause(ctx, op.ID)
+	return "", operation.Forget(partKey, rolledKey, rollout.StateKey), o.rollouts.ForgetPause(ctx, op.ID)
 }

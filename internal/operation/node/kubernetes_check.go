@@ -13,6 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -46,7 +49,7 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 
 // mayUpgradeKubernetes refuses what a cluster cannot run, and a cluster that is not well.
 func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Order) error {
-	if _, err := together(in.Options, 0); err != nil {
+	if _, err := rollout.MaxAway(in.Options, 0); err != nil {
 		return err
 	}
 	u, err := kubernetesFor(in)
@@ -69,7 +72,7 @@ func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Orde
 
 // fitsKubernetes refuses a version that a node, or a patch of the settings, does not go along with.
 func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Order, u kubernetesUpgrade) error {
-	servers, err := o.chosen(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -129,18 +132,18 @@ func (o *Operations) unready(ctx context.Context, in operation.Order) (why strin
 			WithHint("give it to them first: %s", fleet.Do(verb.ApplyCluster.Command(), in.Cluster.Name))
 	}
 
-	servers, err := o.chosen(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return "", err
 	}
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
 	if err != nil {
-		return operation.Plainly(err), nil
+		return talos.ErrorText(err), nil
 	}
 	defer k.Close()
 	nodes, err := k.Nodes(ctx)
 	if err != nil {
-		return operation.Plainly(err), nil
+		return talos.ErrorText(err), nil
 	}
 	var names []string
 	for _, s := range servers {
@@ -151,7 +154,7 @@ func (o *Operations) unready(ctx context.Context, in operation.Order) (why strin
 	}
 
 	planes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
-	if why := o.LookAtEtcd(ctx, in.Cluster, planes).Unsettled(func(operation.EtcdMember) bool { return true }); why != "" {
+	if why := o.Etcd.Look(ctx, in.Cluster, planes).Unsettled(func(etcd.Member) bool { return true }); why != "" {
 		return "etcd: " + why, nil
 	}
 	return "", ctx.Err()
@@ -161,7 +164,7 @@ func (o *Operations) unready(ctx context.Context, in operation.Order) (why strin
 func (o *Operations) driftsFrom(ctx context.Context, in operation.Order) (silent, others []string, err error) {
 	var mu sync.Mutex
 	sr := o.kubernetesSeries()
-	sr.foresee = func(ctx context.Context, _ any, in operation.Order) (g glimpse, err error) {
+	sr.Preview = func(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
 		l, err := o.outlook(ctx, in)
 		if err != nil || l.runs || !slices.ContainsFunc(l.Diff.Names(), func(name string) bool { return !slices.Contains(imagesOfKubernetes, name) }) {
 			return g, err
@@ -171,7 +174,7 @@ func (o *Operations) driftsFrom(ctx context.Context, in operation.Order) (silent
 		others = append(others, in.Server.Name)
 		return g, nil
 	}
-	_, silent, err = o.scan(ctx, in, sr)
+	_, silent, err = o.rollouts.Scan(ctx, in, sr)
 	slices.SortFunc(others, fleet.CompareNames)
 	return silent, others, err
 }

@@ -26,7 +26,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	servers, err := o.chosen(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 			return fleet.Errorf(fleet.Refused, "%s cannot fetch the images of Kubernetes %s: %w", s.Name, u.To, err).Because(fleet.Cause{Code: fleet.CodeImage}).
 				WithHint("nothing has changed yet. When the reason is gone: %s", operation.Again(run))
 		case err != nil:
-			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, operation.Plainly(err)))
+			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, talos.ErrorText(err)))
 		case !over:
 			missing = append(missing, s.Name)
 		default:

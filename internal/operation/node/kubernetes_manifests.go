@@ -21,7 +21,7 @@ import (
 
 // manifests are those of the first control plane that answers.
 func (o *Operations) manifests(ctx context.Context, cluster fleet.Cluster) ([]map[string]any, error) {
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (o *Operations) eachManifest(ctx context.Context, cluster fleet.Cluster, dr
 			}
 			d.Was, d.Is = hidden.Lines(d.Was), hidden.Lines(d.Is)
 			if err != nil {
-				err = fleet.Errorf(fleet.KindOf(err), "%s", hidden.String(operation.Plainly(err)))
+				err = fleet.Errorf(fleet.KindOf(err), "%s", hidden.String(talos.ErrorText(err)))
 			}
 			told(d, err)
 		}
@@ -86,7 +86,7 @@ func (o *Operations) eachManifest(ctx context.Context, cluster fleet.Cluster, dr
 // leftovers are the objects that Talos has made, and no control plane has in its machine config any more. All have to say so. Where manifests are fetched,
 // one that is missing may only not have come: then nothing may be deleted.
 func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *kube.Cluster) ([]kube.Leftover, error) {
-	planes, err := o.ControlPlanes(ctx, cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (o *Operations) staleManifests(ctx context.Context, in operation.Order) (al
 	err = o.eachManifest(ctx, in.Cluster, true, func(d kube.Drift, err error) {
 		text := operation.TextChange{Name: d.Object, Was: strings.Join(d.Was, "\n"), Is: strings.Join(d.Is, "\n")}
 		if err != nil {
-			text.Is = "it stays as it is: " + operation.Plainly(err)
+			text.Is = "it stays as it is: " + talos.ErrorText(err)
 		}
 		all = append(all, text)
 	})
@@ -169,7 +169,7 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 	err = o.eachManifest(ctx, in.Cluster, false, func(d kube.Drift, err error) {
 		switch {
 		case err != nil:
-			run.Warn(ctx, "%s stays as it is: %s", d.Object, operation.Plainly(err))
+			run.Warn(ctx, "%s stays as it is: %s", d.Object, talos.ErrorText(err))
 		case d.New:
 			run.Log(ctx, "%s is new", d.Object)
 		default:

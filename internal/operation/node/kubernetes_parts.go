@@ -73,7 +73,7 @@ func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operat
 		if fleet.KindOf(err) != fleet.Unavailable {
 			return err
 		}
-		why = operation.Plainly(err)
+		why = talos.ErrorText(err)
 	}
 	if why == "" {
 		run.Log(ctx, "%s runs the new %s", in.Server.Name, strings.Join(a.Parts, ", "))

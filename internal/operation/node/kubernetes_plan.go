@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 )
 
 // askUpgradeKubernetes is the plan: what is upgraded in which order, what restarts, how long it takes, and what cannot be undone.
@@ -19,12 +20,12 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 		return q, err
 	}
 	if u.From == u.To && in.Cluster.KubernetesAhead.Version == "" {
-		due, _, err := o.scan(ctx, in, o.kubernetesSeries())
+		due, _, err := o.rollouts.Scan(ctx, in, o.kubernetesSeries())
 		if err != nil || len(due) == 0 {
 			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", in.Cluster.Name, u.To)}, err
 		}
 	}
-	servers, err := o.chosen(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return q, err
 	}
@@ -122,16 +123,16 @@ func (o *Operations) leftFor(ctx context.Context, in operation.Order) (string, e
 
 // kubernetesTakes says how long it takes by what earlier config changes of the cluster took: each control plane has one for each part.
 func (o *Operations) kubernetesTakes(ctx context.Context, in operation.Order, planes, all []fleet.Server) string {
-	var due []planned
+	var due []rollout.Planned
 	for range fleet.KubernetesParts()[1:] {
 		for _, s := range planes {
-			due = append(due, planned{in: operation.Order{Server: s}})
+			due = append(due, rollout.Planned{Order: operation.Order{Server: s}})
 		}
 	}
 	for _, s := range all {
-		due = append(due, planned{in: operation.Order{Server: s}})
+		due = append(due, rollout.Planned{Order: operation.Order{Server: s}})
 	}
-	return o.takes(ctx, in, o.kubernetesSeries(), due)
+	return o.rollouts.Estimate(ctx, in, o.kubernetesSeries(), due)
 }
 
 func serverNames(all []fleet.Server) (names []string) {

@@ -8,6 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -26,7 +27,7 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return err
 	}
-	planes, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	if err != nil || len(planes) == 0 {
 		return err
 	}
@@ -48,7 +49,7 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 	if err != nil || left == 0 {
 		return err
 	}
-	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, nodes(left)), o.Paced(proxyLook)).Within(o.Paced(proxyGiveUp)).
+	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.CountNodes(left)), o.Paced(proxyLook)).Within(o.Paced(proxyGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady}).
 		WithHint("look why: %s. When it is well: %s", fleet.Shell("kubectl -n kube-system describe daemonset kube-proxy"), operation.Again(run))
 }

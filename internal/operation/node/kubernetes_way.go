@@ -94,7 +94,7 @@ func (o *Operations) mayGoTheWay(ctx context.Context, in operation.Order, talos 
 	if err := machineconfig.CheckVersions(talos, to); err != nil {
 		return err
 	}
-	servers, err := o.chosen(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (o *Operations) goTheWay(ctx context.Context, run *workflow.Run, w way) err
 			if err := o.TakeVersions(ctx, run, in.Cluster); err != nil {
 				return err
 			}
-			if err := o.mayGoOn(ctx, run); err != nil {
+			if err := o.rollouts.HeedWish(ctx, run); err != nil {
 				return err
 			}
 			l = leg{To: legOf(in, to).Options.(verb.KubernetesOptions).To, Key: fleet.NewID()}
@@ -196,30 +196,13 @@ func (o *Operations) goTheWay(ctx context.Context, run *workflow.Run, w way) err
 	}
 }
 
-// mayGoOn heeds who wants the upgrade to pause, or to end, between two minors.
-func (o *Operations) mayGoOn(ctx context.Context, run *workflow.Run) error {
-	wish, err := o.WishOf(ctx, run.ID())
-	switch {
-	case err != nil:
-		return err
-	case wish.Stops != "":
-		if err := o.Engine.Cancel(ctx, run.ID(), wish.Stops); err != nil {
-			return err
-		}
-		return workflow.ErrFenced
-	case wish.Paused != "":
-		return workflow.Wait("somebody to resume it: "+wish.Paused+" has paused it", o.Paced(pausedLook))
-	}
-	return nil
-}
-
 // goLeg upgrades Kubernetes to one version, and waits for that.
 func (o *Operations) goLeg(ctx context.Context, run *workflow.Run, in operation.Order, l leg) error {
 	options := legOf(in, l.To).Options.(verb.KubernetesOptions)
 	options.To = l.To
 	id, err := run.Start(ctx, workflow.New{Kind: verb.Kubernetes.Kind, Key: l.Key, ClusterID: in.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(childLook))
+		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildLook))
 	}
 	if err != nil {
 		return err
@@ -232,7 +215,7 @@ func (o *Operations) goLeg(ctx context.Context, run *workflow.Run, in operation.
 		run.Log(ctx, "%s runs Kubernetes %s", in.Cluster.Name, l.To)
 		return nil
 	case op.State.Final():
-		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s%s", l.To, op.State, because(op)).
+		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", l.To, operation.Ending(op)).
 			WithHint("see what stopped it: %s. To go on: %s", fleet.Do("operation show", id), operation.Again(run))
 	case op.State == fleet.Asking:
 		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+l.To+": "+fleet.Do("operation approve", id).Command, o.Paced(operation.WakeLook))

@@ -108,7 +108,7 @@ func (o *Operations) mayLeaveEtcd(ctx context.Context, in operation.Order) error
 
 // otherPlanes are the control planes of its cluster that are nodes, but for the server itself.
 func (o *Operations) otherPlanes(ctx context.Context, in operation.Order) ([]fleet.Server, error) {
-	all, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
+	all, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	return slices.DeleteFunc(all, func(s fleet.Server) bool { return s.ID == in.Server.ID }), err
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -38,8 +39,8 @@ func (o *Operations) lookIfLost(ctx context.Context, run *workflow.Run) error {
 	return o.awaitLoss(ctx, in)
 }
 
-func ownMember(look operation.EtcdLook, s fleet.Server) int {
-	return slices.IndexFunc(look.Members, func(m operation.EtcdMember) bool { return m.Of(s) })
+func ownMember(look etcd.Look, s fleet.Server) int {
+	return slices.IndexFunc(look.Members, func(m etcd.Member) bool { return m.Of(s) })
 }
 
 // leaveEtcd asks the others whether a control plane has left etcd, and takes it out if it has not: one whose etcd did not run is wiped
@@ -56,7 +57,7 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	look := o.LookAtEtcd(ctx, in.Cluster, planes)
+	look := o.Etcd.Look(ctx, in.Cluster, planes)
 	unwell := look.Why != "" && !look.Alarmed || len(look.Members) == 0
 	if unwell && in.Options.(taking).LosesQuorum() {
 		run.Warn(ctx, "etcd of %s does not go on without %s: %s", in.Cluster.Name, in.Server.Name, look.Why)
@@ -70,9 +71,9 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 	i := ownMember(look, in.Server)
 	if i < 0 {
 		run.Log(ctx, "etcd of %s has %d members, and %s is none", in.Cluster.Name, len(look.Members), in.Server.Name)
-		return o.NoteMembers(ctx, in.Cluster.ID, look)
+		return o.Etcd.NoteMembers(ctx, in.Cluster.ID, look)
 	}
-	if err := o.TakeOutMember(ctx, &in.Cluster, look, look.Members[i].ID); err != nil {
+	if err := o.Etcd.TakeOutMember(ctx, &in.Cluster, look, look.Members[i].ID); err != nil {
 		return err
 	}
 	run.Log(ctx, "member %s (%x) removed from etcd", look.Members[i].Name(), look.Members[i].ID)

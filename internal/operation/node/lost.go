@@ -6,12 +6,14 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // awaitLoss waits until nobody believes in a lost node any more: this program may be the only one that does not reach it.
 func (o *Operations) awaitLoss(ctx context.Context, in operation.Order) error {
-	why, err := o.Lives(ctx, in.Cluster, operation.EtcdMember{Server: in.Server.ID, Hostname: in.Server.Hostname()})
+	why, err := o.Etcd.Lives(ctx, in.Cluster, etcd.Member{Server: in.Server.ID, Hostname: in.Server.Hostname()})
 	if err != nil || why == "" {
 		return err
 	}
@@ -27,7 +29,7 @@ func (o *Operations) goesAsSaid(ctx context.Context, s fleet.Server, isLost bool
 	case isLost && silent == nil:
 		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", well)
 	case !isLost && silent != nil:
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, operation.Plainly(silent)).
+		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, talos.ErrorText(silent)).
 			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s. %s", byForce(s), lost)
 	}
 	return nil

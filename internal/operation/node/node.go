@@ -7,20 +7,32 @@
 package node
 
 import (
+	"context"
+
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+const (
+	mostNames   = 5  // that a sentence has
+	mostInOrder = 40 // that a plan has
 )
 
 // Operations are all operations, those of this package among them.
 type Operations struct {
-	*operation.Operations
-	layers *patches.Layers
-	calls  calls // to nodes that take longer than a step
+	*operation.Runner
+	layers   *patches.Layers
+	rollouts *rollout.Controller
+	calls    calls // to nodes that take longer than a step
 }
 
 // New makes the operations of this package known to the others.
-func New(all *operation.Operations) *Operations {
-	o := &Operations{Operations: all, layers: patches.New(all.Renderer)}
+func New(all *operation.Runner) *Operations {
+	o := &Operations{Runner: all, layers: patches.New(all.Renderer), rollouts: rollout.New(all)}
 	all.Add(o.rebootWork(), o.rebootClusterWork(), o.applyWork(), o.applyClusterWork(), o.keepWork(), o.revertWork(), o.encryptWork(), o.encryptClusterWork(), o.upgradeWork(), o.upgradeClusterWork(), o.upgradeKubernetesWork(), o.rollbackWork(), o.drainWork(), o.uncordonWork(), o.shutdownWork(), o.powerWork(), o.renewEtcdWork(), o.resetWork(), o.leaveWork(), o.replaceWork())
 	return o
 }
+
+func cancelEach(ctx context.Context, run *workflow.Run) error { return run.CancelChildren(ctx) }

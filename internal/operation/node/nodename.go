@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
@@ -46,8 +47,8 @@ func (o *Operations) checkNameIfUp(ctx context.Context, in operation.Order) erro
 }
 
 // checkNames is checkNameIfUp for the nodes of a roll-out.
-func (o *Operations) checkNames(ctx context.Context, due []planned) error {
+func (o *Operations) checkNames(ctx context.Context, due []rollout.Planned) error {
 	refusals := make([]error, len(due))
-	operation.Each(len(due), func(i int) { refusals[i] = o.checkNameIfUp(ctx, due[i].in) })
+	operation.Each(len(due), func(i int) { refusals[i] = o.checkNameIfUp(ctx, due[i].Order) })
 	return cmp.Or(refusals...)
 }

@@ -57,7 +57,7 @@ func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
 
 // silentTalos says of a node that cannot be asked to reboot who can do that.
 func silentTalos(s fleet.Server, err error) error {
-	return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to reboot: %s", s.Name, operation.Plainly(err)).
+	return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to reboot: %s", s.Name, talos.ErrorText(err)).
 		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s", byForce(s))
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
@@ -15,18 +16,18 @@ import (
 const endsWithin = 90 * 24 * time.Hour
 
 func (o *Operations) rebootClusterWork() operation.Work {
-	sr := series{each: verb.Reboot, compare: "choose the nodes", already: "need no reboot", foresee: o.foreseeReboot, order: func(options any) any { return options.(verb.RebootClusterOptions).Each() }}
+	sr := rollout.Series{Each: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.foreseeReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).Each() }}
 	return operation.Work{
-		Verb: verb.RebootCluster, Retry: o.rolloutAgain(sr), OnCancel: cancelEach, Steps: operation.Always(o.steps(sr, "reboot one after the other")...),
-		May: func(ctx context.Context, in operation.Order) error { return o.mayRollOut(ctx, in, sr) },
+		Verb: verb.RebootCluster, Retry: o.rollouts.Retry(sr), OnCancel: cancelEach, Steps: operation.Always(o.rollouts.Steps(sr, "reboot one after the other")...),
+		May: func(ctx context.Context, in operation.Order) error { return o.rollouts.Check(ctx, in, sr) },
 		Ask: func(ctx context.Context, in operation.Order) (fleet.Question, error) {
-			return o.plan(ctx, in, sr, fmt.Sprintf("Reboot %%s of %s?", in.Cluster.Name))
+			return o.rollouts.Plan(ctx, in, sr, fmt.Sprintf("Reboot %%s of %s?", in.Cluster.Name), o.foretellAll)
 		},
 	}
 }
 
 // foreseeReboot says what takes effect when a node reboots.
-func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.Order) (g glimpse, err error) {
+func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.Order) (g rollout.Change, err error) {
 	version, err := o.armed(ctx, in.Server)
 	if err != nil {
 		return g, err
@@ -44,18 +45,18 @@ func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.
 		if known && until.Sub(o.Now()) < endsWithin {
 			ends = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
 		}
-		g.nothing = ends == "" && !(options.Waiting && len(waits) > 0)
+		g.Nothing = ends == "" && !(options.Waiting && len(waits) > 0)
 	} else {
-		g.nothing = options.Waiting && len(waits) == 0
+		g.Nothing = options.Waiting && len(waits) == 0
 	}
-	if g.nothing {
+	if g.Nothing {
 		return g, nil
 	}
-	g.away, g.what = true, ends
+	g.Away, g.What = true, ends
 	if len(waits) > 0 {
-		g.what = strings.TrimSpace("Then in effect: " + strings.Join(waits, ", ") + ". " + ends)
+		g.What = strings.TrimSpace("Then in effect: " + strings.Join(waits, ", ") + ". " + ends)
 	}
-	g.what = strings.TrimSpace(g.what + o.bootWarning(ctx, in.Server))
+	g.What = strings.TrimSpace(g.What + o.bootWarning(ctx, in.Server))
 	_, err = o.BootID(ctx, in.Server)
 	return g, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -39,18 +40,18 @@ func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Order) error
 }
 
 // stuckMember finds the members of etcd that a node has, to remove them: none if somebody has done that.
-func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look operation.EtcdLook, err error) {
+func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look etcd.Look, err error) {
 	s, status := in.Server, fleet.Do("etcd status", in.Cluster.Name)
 	if err := o.MayJoinEtcd(ctx, in.Cluster, s); err != nil {
 		return look, err
 	}
-	planes, err := o.ControlPlanes(ctx, in.Cluster, operation.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return look, err
 	}
-	look = o.LookAtEtcd(ctx, in.Cluster, planes)
+	look = o.Etcd.Look(ctx, in.Cluster, planes)
 	if look.Apart(s) { // the others know who belongs to them
-		look = o.LookAtEtcd(ctx, in.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
+		look = o.Etcd.Look(ctx, in.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
 		return look, nil
 	}
 	if why := look.Why; why != "" && !look.Alarmed {
@@ -63,7 +64,7 @@ func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look 
 		case !m.Of(s):
 		case m.Running && !m.Learner:
 			return look, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", status)
-		case m.Learner && !s.Installed.At.IsZero() && operation.StillJoins(s, o.Now()):
+		case m.Learner && !s.Installed.At.IsZero() && etcd.StillJoins(s, o.Now()):
 			return look, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", status)
 		}
 	}
@@ -90,7 +91,7 @@ func (o *Operations) removeMember(ctx context.Context, run *workflow.Run) error 
 		if !m.Of(in.Server) {
 			continue
 		}
-		if err := o.TakeOutMember(ctx, &in.Cluster, look, m.ID); err != nil {
+		if err := o.Etcd.TakeOutMember(ctx, &in.Cluster, look, m.ID); err != nil {
 			return err
 		}
 		run.Log(ctx, "member %s (%x) removed from etcd", m.Name(), m.ID)

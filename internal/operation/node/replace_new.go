@@ -146,7 +146,7 @@ func (o *Operations) awaitInstall(ctx context.Context, run *workflow.Run, next s
 			return err
 		}
 	}
-	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(childLook))
+	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(operation.ChildLook))
 }
 
 // takesPlace refuses a new server that is not in the cluster any more.
@@ -186,7 +186,7 @@ func (o *Operations) heirStands(ctx context.Context, run *workflow.Run, in opera
 func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New, name string) (fleet.Operation, error) {
 	id, err := run.Start(ctx, n)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(childLook))
+		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildLook))
 	}
 	if err != nil {
 		return fleet.Operation{}, err
@@ -209,7 +209,7 @@ func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New
 		}
 		return o.Store.Operation(ctx, id)
 	}
-	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s%s", verb.Of(op.Kind).Noun, name, op.State, because(op)).Because(op.Cause).
+	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.Of(op.Kind).Noun, name, operation.Ending(op)).Because(op.Cause).
 		WithHint("see what stopped it: %s. Then go on: %s", fleet.Do("operation show", op.ID), operation.Again(run))
 }
 

@@ -57,5 +57,5 @@ func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error
 	if err != nil || op.Step == operation.HoldStep {
 		return err
 	}
-	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(childLook)))
+	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildLook)))
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -40,7 +41,7 @@ func (o *Operations) mayReset(ctx context.Context, in operation.Order) error {
 	}
 	_, silent := o.BootID(ctx, s)
 	if silent != nil {
-		silent = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, operation.Plainly(silent)).
+		silent = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(silent)).
 			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s", byForce(s))
 	}
 	if err := o.mayWipe(ctx, in, silent); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -97,7 +98,7 @@ func (o *Operations) doubtAsking(ctx context.Context, in operation.Order) string
 	if power, err := o.powerOf(ctx, s); err != nil || power == fleet.PowerOff {
 		return "its provider does not say that it is on"
 	}
-	lives, err := o.Lives(ctx, in.Cluster, operation.EtcdMember{Hostname: s.Hostname()})
+	lives, err := o.Etcd.Lives(ctx, in.Cluster, etcd.Member{Hostname: s.Hostname()})
 	switch {
 	case lives != "":
 		return "Kubernetes says that its node is Ready"

@@ -204,7 +204,7 @@ func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBac
 		})
 	})(ctx)
 	if err != nil {
-		return fleet.Errorf(fleet.Refused, "etcd of %s does not say in which form its data is: %s", s.Name, operation.Plainly(err)).
+		return fleet.Errorf(fleet.Refused, "etcd of %s does not say in which form its data is: %s", s.Name, talos.ErrorText(err)).
 			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Do("etcd status", in.Cluster.Name))
 	}
 	reads := machineconfig.EtcdOf(w.To)

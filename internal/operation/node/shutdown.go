@@ -34,7 +34,7 @@ func (o *Operations) mayShutDown(ctx context.Context, in operation.Order) error 
 		return mayEmpty(ctx, in)
 	}
 	if _, err := o.BootID(ctx, in.Server); err != nil {
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", in.Server.Name, operation.Plainly(err)).
+		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", in.Server.Name, talos.ErrorText(err)).
 			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address()}).WithHint("look at the node: %s", fleet.Do("cluster health", in.Cluster.Name))
 	}
 	if in.Options.(verb.ShutdownOptions).LoseQuorum {
@@ -147,7 +147,7 @@ func (o *Operations) uncordonLater(ctx context.Context, run *workflow.Run) error
 		err = o.releaseOnceGone(ctx, run, k, a.Node)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
-		run.Log(ctx, "the node takes pods again some time after Kubernetes answers: %s", operation.Plainly(err))
+		run.Log(ctx, "the node takes pods again some time after Kubernetes answers: %s", talos.ErrorText(err))
 		return nil
 	}
 	return err

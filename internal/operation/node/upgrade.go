@@ -142,7 +142,7 @@ func (o *Operations) chooseTalos(ctx context.Context, run *workflow.Run) error {
 
 // upgradeAgain goes on behind the reboot if the node runs the new Talos by now. Else it begins anew.
 func (o *Operations) upgradeAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !begun(op, chooseStep) { // nobody has agreed to it
+	if !operation.Begun(op, chooseStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	u, err := o.upgradeOf(ctx, op.ID)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -152,7 +151,7 @@ func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, i install
 	i.Ended = o.Now()
 	if err != nil {
 		ran, began := errors.AsType[*talos.InstallError](err)
-		i.Problem, i.Untouched = operation.Plainly(err), !began || ran.Untouched()
+		i.Problem, i.Untouched = talos.ErrorText(err), !began || ran.Untouched()
 	}
 	return o.noteInstaller(ctx, s, i)
 }

@@ -10,14 +10,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 func (o *Operations) upgradeClusterWork() operation.Work {
-	sr := series{
-		each: verb.Upgrade, compare: "choose the nodes", already: "run that Talos already", anew: true, foresee: o.foreseeUpgraded,
-		order: func(options any) any { return options.(verb.UpgradeClusterOptions).Each() },
+	sr := rollout.Series{
+		Each: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.foreseeUpgraded,
+		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).Each() },
 	}
 	return operation.Work{
 		Verb: verb.UpgradeCluster, OnCancel: cancelEach, Writes: o.onTheWay,
@@ -26,9 +27,9 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 				if err := o.checkLegStillWanted(ctx, op); err != nil {
 					return "", nil, err
 				}
-				return "", operation.Forget(wayBefore.key, wayAfter.key), o.ForgetPause(ctx, op.ID)
+				return "", operation.Forget(wayBefore.key, wayAfter.key), o.rollouts.ForgetPause(ctx, op.ID)
 			}
-			return o.rolloutAgain(sr)(ctx, op, s)
+			return o.rollouts.Retry(sr)(ctx, op, s)
 		},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.UpgradeClusterOptions
@@ -36,7 +37,7 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 			if options.Kubernetes != "" && options.Talos == "" {
 				return []workflow.Step{wayAfter.stepOf(o)}, err
 			}
-			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.noteTalos}}, o.steps(sr, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.noteMet}})
+			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.noteTalos}}, o.rollouts.Steps(sr, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.noteMet}})
 			if options.Kubernetes != "" {
 				steps = slices.Concat([]workflow.Step{wayBefore.stepOf(o)}, steps, []workflow.Step{wayAfter.stepOf(o)})
 			}
@@ -60,7 +61,7 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 					return o.mayGoBefore(ctx, in, needed)
 				}
 			}
-			return o.mayRollOut(ctx, in, sr)
+			return o.rollouts.Check(ctx, in, sr)
 		},
 		Ask: func(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
 			options := in.Options.(verb.UpgradeClusterOptions)
@@ -77,7 +78,7 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 					return o.askBefore(ctx, in, needed, in.Cluster.WantedTalos)
 				}
 			}
-			q, err = o.plan(ctx, in, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", in.Cluster.Name, in.Cluster.WantedTalos))
+			q, err = o.rollouts.Plan(ctx, in, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", in.Cluster.Name, in.Cluster.WantedTalos), o.foretellAll)
 			if later := o.laterLegs(in.Cluster.KubernetesVersion, wantedKubernetes(in)); err == nil && options.Kubernetes != "" && later != "" {
 				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{in.Cluster.Name}
 			}
@@ -143,27 +144,27 @@ func (o *Operations) noteMet(ctx context.Context, run *workflow.Run) error {
 }
 
 // foreseeUpgraded says what the upgrade of one node would do. One that runs a later Talos already stays as it is.
-func (o *Operations) foreseeUpgraded(ctx context.Context, _ any, in operation.Order) (g glimpse, err error) {
-	if g.nothing = machineconfig.Older(in.Cluster.WantedTalos, in.Server.TalosVersion); g.nothing {
+func (o *Operations) foreseeUpgraded(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
+	if g.Nothing = machineconfig.Older(in.Cluster.WantedTalos, in.Server.TalosVersion); g.Nothing {
 		return g, nil
 	}
 	u, err := o.foreseeUpgrade(ctx, in)
 	if err != nil {
 		return g, err
 	}
-	g.nothing, g.away, g.more = u.Done, true, u.Wanted != ""
+	g.Nothing, g.Away, g.More = u.Done, true, u.Wanted != ""
 	if to := cmp.Or(u.Wanted, u.To); to == u.From { // by another schematic
-		g.what = fmt.Sprintf("Talos %s is installed anew.", to)
+		g.What = fmt.Sprintf("Talos %s is installed anew.", to)
 	} else {
-		g.what = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
+		g.What = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
 	}
-	if g.more {
-		g.notes = append(g.notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
+	if g.More {
+		g.Notes = append(g.Notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
 	}
 	if u.Cold {
-		g.notes = append(g.notes, "The first node of each hardware boots through its firmware, which takes some minutes.")
+		g.Notes = append(g.Notes, "The first node of each hardware boots through its firmware, which takes some minutes.")
 	}
 	u.To, u.Wanted, u.Cold = cmp.Or(u.Wanted, u.To), "", false
-	g.notes = append(g.notes, u.notes()...)
+	g.Notes = append(g.Notes, u.notes()...)
 	return g, nil
 }

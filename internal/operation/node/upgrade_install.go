@@ -110,7 +110,7 @@ func (o *Operations) beginInstaller(ctx context.Context, run *workflow.Run, in o
 	_, over, err := o.pullInstaller(ctx, run, in, u)
 	switch {
 	case err != nil:
-		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", operation.Plainly(talos.Reason(err)))
+		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.Reason(err)))
 	case !over:
 		return workflow.Wait(in.Server.Name+" to see whether it still has the installer", o.Paced(installLook)).Within(o.Paced(installGiveUp))
 	}
@@ -134,7 +134,7 @@ func (o *Operations) awaitInstaller(ctx context.Context, run *workflow.Run, in o
 	why := ""
 	switch {
 	case err != nil:
-		why = " (" + operation.Plainly(err) + ")"
+		why = " (" + talos.ErrorText(err) + ")"
 	case !busy && o.Now().After(i.Begun.Add(o.Paced(unheard))):
 		if i, err = o.installerOn(ctx, in.Server); err != nil {
 			return err

@@ -248,7 +248,7 @@ func (o *Operations) customizationOf(ctx context.Context, in operation.Order, b 
 			c.KernelArgs = slices.DeleteFunc(c.KernelArgs, func(arg string) bool { return strings.HasPrefix(arg, "talos.config=") })
 			return c, true, nil
 		}
-		why = operation.Plainly(err)
+		why = talos.ErrorText(err)
 	}
 
 	switch {

@@ -9,14 +9,14 @@ import (
 
 // ForfeitEtcd has another member lead etcd.
 func (s *Site) ForfeitEtcd(w http.ResponseWriter, r *http.Request) error {
-	e, err := s.Operations.ForfeitLeadership(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), "")
+	e, err := s.Operations.Etcd.ForfeitLeadership(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), "")
 	leader, _ := e.Leader()
 	return s.etcdChanged(w, r, leader.Name()+" leads etcd now", err)
 }
 
 // DisarmEtcd takes back the alarms of all members of etcd.
 func (s *Site) DisarmEtcd(w http.ResponseWriter, r *http.Request) error {
-	e, err := s.Operations.DisarmAlarms(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
+	e, err := s.Operations.Etcd.DisarmAlarms(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	text := "Alarms disarmed"
 	if e.Alarmed {
 		text = "The alarm came back: make room first"
@@ -29,7 +29,7 @@ func (s *Site) RemoveEtcdMember(w http.ResponseWriter, r *http.Request) error {
 	member := r.PostFormValue("member")
 	err := page.Insist(r, "remove "+member+" from etcd", member)
 	if err == nil {
-		_, err = s.Operations.RemoveMember(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), member)
+		_, err = s.Operations.Etcd.RemoveMember(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), member)
 	}
 	return s.etcdChanged(w, r, "Removed "+member+" from etcd", err)
 }

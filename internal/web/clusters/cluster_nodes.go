@@ -9,6 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -39,8 +40,8 @@ type nodeRow struct {
 // etcdRow is how etcd does.
 type etcdRow struct {
 	Status  page.Status
-	Health  operation.EtcdHealth
-	Members []operation.EtcdMember
+	Health  etcd.Health
+	Members []etcd.Member
 }
 
 // ClusterNodesPage is the page of a cluster's nodes. They are asked only when somebody wants it: that takes seconds.

@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -31,7 +32,7 @@ type rolloutsData struct {
 type gateRow struct {
 	Name, Says  string
 	For, Within string
-	Seen        *operation.Seen
+	Seen        *rollout.Seen
 }
 
 // plainGates are those that need no more than their name.
@@ -60,7 +61,7 @@ func (s *Site) ClusterRollouts(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	if d.Asked {
-		seen, err := s.Operations.TestGates(ctx, b.Cluster.ID)
+		seen, err := s.Rollouts.TestGates(ctx, b.Cluster.ID)
 		if err != nil {
 			return page.View{}, err
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -39,11 +39,11 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 	if !verb.Of(op.Kind).IsRollout() {
 		return d, nil
 	}
-	r, err := s.Operations.RolloutOf(ctx, op.ID)
+	r, err := s.Rollouts.State(ctx, op.ID)
 	if err != nil {
 		return d, err
 	}
-	wish, err := s.Operations.WishOf(ctx, op.ID)
+	wish, err := s.Rollouts.WishOf(ctx, op.ID)
 	if err != nil {
 		return d, err
 	}
@@ -57,7 +57,7 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 	}
 
 	d = rolloutData{ID: op.ID, Paused: wish.Paused, Stops: wish.Stops, Over: op.State.Final()}
-	if op.Actor == fleet.PolicyActor && wish.Paused+wish.Stops+wish.Free == "" && op.State == fleet.Waiting && !slices.ContainsFunc(r.Nodes, func(n operation.RolledNode) bool { return n.Turn == operation.TurnIsOn }) {
+	if op.Actor == fleet.PolicyActor && wish.Paused+wish.Stops+wish.Free == "" && op.State == fleet.Waiting && !slices.ContainsFunc(r.Nodes, func(n rollout.Node) bool { return n.Turn == rollout.TurnIsOn }) {
 		d.Window = op.WaitingFor
 	}
 	squares := page.SquareGroup{Name: "In their order"}
@@ -68,10 +68,10 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 		}
 		d.States.Add(page.Share{Tone: row.Status.Tone, Word: row.Status.Word})
 		squares.Squares = append(squares.Squares, page.Square{Href: row.Href, Title: n.Name + ": " + row.Status.Word, Tone: row.Status.Tone})
-		if n.Turn == operation.TurnWaits {
+		if n.Turn == rollout.TurnWaits {
 			d.Waiting = append(d.Waiting, page.Option{Value: n.Name, Name: n.Name})
 		}
-		if len(r.Nodes) <= nodesListed || n.Turn != operation.TurnWaits && n.Turn != operation.TurnDone {
+		if len(r.Nodes) <= nodesListed || n.Turn != rollout.TurnWaits && n.Turn != rollout.TurnDone {
 			d.Nodes = append(d.Nodes, row)
 		}
 	}
@@ -81,15 +81,15 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 	return d, nil
 }
 
-func rolledStatus(n operation.RolledNode, op fleet.Operation) page.Status {
+func rolledStatus(n rollout.Node, op fleet.Operation) page.Status {
 	switch n.Turn {
-	case operation.TurnDone:
+	case rollout.TurnDone:
 		return page.Status{Tone: page.Ok, Word: "Done"}
-	case operation.TurnFailed:
+	case rollout.TurnFailed:
 		return page.Status{Tone: page.Broken, Word: "Failed", Detail: n.Why}
-	case operation.TurnLeft:
+	case rollout.TurnLeft:
 		return page.Status{Tone: page.Attention, Word: "Left out", Detail: n.Why}
-	case operation.TurnIsOn:
+	case rollout.TurnIsOn:
 		if op.State == fleet.Asking {
 			return page.Status{Tone: page.Attention, Word: "Asks you", Detail: op.Question.Title}
 		}
@@ -100,24 +100,24 @@ func rolledStatus(n operation.RolledNode, op fleet.Operation) page.Status {
 
 // PauseRollout has a roll-out begin with no other node.
 func (s *Site) PauseRollout(w http.ResponseWriter, r *http.Request) error {
-	return s.wish(w, r, s.Operations.Pause, "Paused: no other node is begun with")
+	return s.wish(w, r, s.Rollouts.Pause, "Paused: no other node is begun with")
 }
 
 // ResumeRollout has a paused roll-out go on.
 func (s *Site) ResumeRollout(w http.ResponseWriter, r *http.Request) error {
-	return s.wish(w, r, s.Operations.Resume, "Resumed")
+	return s.wish(w, r, s.Rollouts.Resume, "Resumed")
 }
 
 // StopRollout has a roll-out end when the nodes that are away are back.
 func (s *Site) StopRollout(w http.ResponseWriter, r *http.Request) error {
-	return s.wish(w, r, s.Operations.Stop, "It stops when the nodes that are away are back")
+	return s.wish(w, r, s.Rollouts.Stop, "It stops when the nodes that are away are back")
 }
 
 // LeaveOut has a roll-out leave out a node.
 func (s *Site) LeaveOut(w http.ResponseWriter, r *http.Request) error {
 	node := strings.TrimSpace(r.PostFormValue("node"))
 	return s.wish(w, r, func(ctx context.Context, actor, id string) error {
-		return s.Operations.LeaveOut(ctx, actor, id, node, r.PostFormValue("why"))
+		return s.Rollouts.LeaveOut(ctx, actor, id, node, r.PostFormValue("why"))
 	}, node+" is left out")
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -36,6 +37,7 @@ type Site struct {
 	*page.Site
 	Manager    *manage.Manager
 	Operations *install.Operations
+	Rollouts   *rollout.Controller
 	Reconciler *reconcile.Reconciler
 	Key        ssh.Signer
 	About      About
@@ -46,7 +48,10 @@ type Site struct {
 // New makes what all areas build on.
 func New(p Parts) *Site {
 	frame := page.New(page.Parts{Version: p.Version, Access: p.Access, Store: p.Manager.Store, Log: p.Log})
-	return &Site{Site: frame, Manager: p.Manager, Operations: p.Operations, Reconciler: p.Reconciler, Key: p.Key, About: p.About, Logs: p.Logs, Mirror: p.Mirror}
+	return &Site{
+		Site: frame, Manager: p.Manager, Operations: p.Operations, Rollouts: rollout.New(p.Operations.Runner), Reconciler: p.Reconciler,
+		Key: p.Key, About: p.About, Logs: p.Logs, Mirror: p.Mirror,
+	}
 }
 
 // Standing reads the operations by which pages say how servers and clusters do.

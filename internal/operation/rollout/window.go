@@ -1,4 +1,4 @@
-package node
+package rollout
 
 import (
 	"context"
@@ -13,14 +13,14 @@ func (w *walk) mayWork(ctx context.Context) (bool, error) {
 	if w.run.Operation().Actor != fleet.PolicyActor || w.wish.Free != "" {
 		return true, nil
 	}
-	p, err := w.o.Store.Policy(ctx, w.in.Cluster.ID)
+	p, err := w.c.ops.Store.Policy(ctx, w.in.Cluster.ID)
 	if err != nil {
 		return false, err
 	}
-	now := w.o.Now()
+	now := w.c.ops.Now()
 	window, found := p.Window(now)
 	if !found || p.Channel == fleet.NoChannel || p.Channel == fleet.Pinned {
-		w.against, w.again = "somebody to resume it: the policy is off", w.o.Paced(pausedLook)
+		w.against, w.again = "somebody to resume it: the policy is off", w.c.ops.Paced(pausedLook)
 		return false, nil
 	}
 	if n := &w.r.Night; !n.From.Equal(window.From) {
@@ -31,13 +31,13 @@ func (w *walk) mayWork(ctx context.Context) (bool, error) {
 		if p.Nodes == 0 || w.r.Night.Nodes < p.Nodes {
 			return true, nil
 		}
-		why = ": this one has had " + nodes(w.r.Night.Nodes)
+		why = ": this one has had " + CountNodes(w.r.Night.Nodes)
 		if window, found = p.Window(window.To); !found {
-			w.against, w.again = "somebody to resume it: there is no other maintenance window", w.o.Paced(pausedLook)
+			w.against, w.again = "somebody to resume it: there is no other maintenance window", w.c.ops.Paced(pausedLook)
 			return false, nil
 		}
 	}
 	w.against = "the maintenance window on " + fleet.When(window.From) + why
-	w.again = min(max(window.From.Sub(now), time.Second), w.o.Paced(pausedLook))
+	w.again = min(max(window.From.Sub(now), time.Second), w.c.ops.Paced(pausedLook))
 	return false, nil
 }

@@ -1,4 +1,4 @@
-package operation
+package rollout
 
 import (
 	"context"
@@ -23,8 +23,8 @@ var notPublic = []netip.Prefix{netip.MustParsePrefix("100.64.0.0/10"), netip.Mus
 
 // answers says whether an address answers with the status that a gate wants. Who sets gates reaches what this program reaches: so nothing is kept
 // but status and time, no redirect is followed, and nothing is asked in networks that only this program sees.
-func (o *Operations) answers(ctx context.Context, cluster fleet.Cluster, g fleet.Gate) (bool, string, error) {
-	nodes, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true, WithoutFacts: true})
+func (c *Controller) answers(ctx context.Context, cluster fleet.Cluster, g fleet.Gate) (bool, string, error) {
+	nodes, err := c.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return false, "", err
 	}
@@ -42,7 +42,7 @@ func (o *Operations) answers(ctx context.Context, cluster fleet.Cluster, g fleet
 	client := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return o.dialPublic(ctx, network, addr, own)
+			return c.dialPublic(ctx, network, addr, own)
 		}},
 	}
 	begun := time.Now()
@@ -59,7 +59,7 @@ func (o *Operations) answers(ctx context.Context, cluster fleet.Cluster, g fleet
 
 // dialPublic connects to an address that anybody can reach, or to one of own. It looks at what a name leads to, and connects to that: a name may
 // lead elsewhere a moment later.
-func (o *Operations) dialPublic(ctx context.Context, network, addr string, own []string) (net.Conn, error) {
+func (c *Controller) dialPublic(ctx context.Context, network, addr string, own []string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (o *Operations) dialPublic(ctx context.Context, network, addr string, own [
 	} else if found, err = net.DefaultResolver.LookupNetIP(ctx, "ip", host); err != nil {
 		return nil, err
 	}
-	dial := o.Dial
+	dial := c.ops.Dial
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
 	}

@@ -1,4 +1,4 @@
-package operation
+package etcd
 
 import (
 	"cmp"
@@ -13,10 +13,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// EtcdLook is what the control planes of a cluster say of its etcd at one moment.
-type EtcdLook struct {
-	Members []EtcdMember // by hostname
-	Why     string       // what is wrong with its quorum, "" if nothing is
+// Look is what the control planes of a cluster say of its etcd at one moment.
+type Look struct {
+	Members []Member // by hostname
+	Why     string   // what is wrong with its quorum, "" if nothing is
 	// Alarmed says that Why is only an alarm: etcd has a leader, and its members can be changed.
 	Alarmed bool
 	// Electing says that its members do not agree yet on who leads.
@@ -25,8 +25,8 @@ type EtcdLook struct {
 	Unheard bool
 }
 
-// EtcdMember is a member of etcd, as control planes list it, with what it says itself.
-type EtcdMember struct {
+// Member is a member of etcd, as control planes list it, with what it says itself.
+type Member struct {
 	ID       uint64
 	Hostname string // "" of a learner that has just joined
 	Learner  bool
@@ -49,10 +49,10 @@ type EtcdMember struct {
 }
 
 // Name is what a person calls it by.
-func (m EtcdMember) Name() string { return cmp.Or(m.Hostname, strconv.FormatUint(m.ID, 16)) }
+func (m Member) Name() string { return cmp.Or(m.Hostname, strconv.FormatUint(m.ID, 16)) }
 
 // Of says whether it is the member of a server. One that has just joined has no name yet: it is known by its address.
-func (m EtcdMember) Of(s fleet.Server) bool {
+func (m Member) Of(s fleet.Server) bool {
 	if m.Hostname != "" || m.Server != "" {
 		return m.Hostname == s.Hostname() || m.Server == s.ID
 	}
@@ -61,8 +61,8 @@ func (m EtcdMember) Of(s fleet.Server) bool {
 
 // Apart says that a control plane runs an etcd of its own, with nobody else in it, while the others count on it. That happens to one that stops in
 // the moment in which it joins: Talos finds a folder of etcd that is not empty, and takes it for a member; etcd finds no data, and begins anew.
-func (l EtcdLook) Apart(s fleet.Server) bool {
-	i := slices.IndexFunc(l.Members, func(m EtcdMember) bool { return m.Server == s.ID && m.Running })
+func (l Look) Apart(s fleet.Server) bool {
+	i := slices.IndexFunc(l.Members, func(m Member) bool { return m.Server == s.ID && m.Running })
 	if i < 0 || len(l.Members[i].Missed) == 0 || l.Members[i].Behind == 0 { // the others have it, or know no more than it does
 		return false
 	}
@@ -77,7 +77,7 @@ func (l EtcdLook) Apart(s fleet.Server) bool {
 }
 
 // hear notes what a control plane says: of itself, if it is this member.
-func (m *EtcdMember) hear(w etcdWord, newest uint64) {
+func (m *Member) hear(w Answer, newest uint64) {
 	for _, a := range w.status.Alarms {
 		if a.Member == m.ID && !slices.Contains(m.Alarms, a.Kind) {
 			m.Alarms = append(m.Alarms, a.Kind)
@@ -97,12 +97,12 @@ func (m *EtcdMember) hear(w etcdWord, newest uint64) {
 	case w.err == nil:
 		m.Replaced = true
 	case !errors.Is(w.err, errNotAsked):
-		m.Problem = Plainly(talos.Reason(w.err))
+		m.Problem = talos.ErrorText(talos.Reason(w.err))
 	}
 }
 
 // Records are the members as they are written down.
-func (l EtcdLook) Records() []fleet.EtcdMember {
+func (l Look) Records() []fleet.EtcdMember {
 	var all []fleet.EtcdMember
 	for _, m := range l.Members {
 		all = append(all, fleet.EtcdMember{ID: m.ID, Name: m.Hostname, Running: m.Running, Leader: m.Leader, Learner: m.Learner, Address: m.Address})
@@ -110,21 +110,21 @@ func (l EtcdLook) Records() []fleet.EtcdMember {
 	return all
 }
 
-// LookAtEtcd asks the control planes of a running cluster how its etcd does.
-func (o *Operations) LookAtEtcd(ctx context.Context, cluster fleet.Cluster, planes []fleet.Server) EtcdLook {
-	said := make([]etcdWord, len(planes))
+// Look asks the control planes of a running cluster how its etcd does.
+func (c *Client) Look(ctx context.Context, cluster fleet.Cluster, planes []fleet.Server) Look {
+	said := make([]Answer, len(planes))
 	var all sync.WaitGroup
 	for i, s := range planes {
-		all.Go(func() { said[i] = o.etcdOf(ctx, &cluster, s) })
+		all.Go(func() { said[i] = c.askServer(ctx, &cluster, s) })
 	}
 	all.Wait()
-	look := o.etcdFrom(ctx, cluster, said)
-	look.Unheard = !slices.ContainsFunc(said, func(w etcdWord) bool { return w.heard })
+	look := c.Merge(ctx, cluster, said)
+	look.Unheard = !slices.ContainsFunc(said, func(w Answer) bool { return w.heard })
 	return look
 }
 
-// etcdWord is what one control plane says of etcd.
-type etcdWord struct {
+// Answer is what one control plane says of etcd.
+type Answer struct {
 	by      string // its hostname
 	server  string // its id; "" if it is none of ours
 	members []talos.Member
@@ -134,27 +134,40 @@ type etcdWord struct {
 	lost    bool // the cluster has given it up
 }
 
-func (o *Operations) etcdOf(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (w etcdWord) {
-	node, err := o.Node(ctx, cluster, s)
+var errNotAsked = errors.New("not asked")
+
+// NotAsked returns the answer that stands for a server whose etcd was not queried.
+func NotAsked(s fleet.Server) Answer {
+	return Answer{by: s.Hostname(), server: s.ID, err: errNotAsked}
+}
+
+// Err returns why the control plane did not answer, or nil if it did.
+func (w Answer) Err() error { return w.err }
+
+// Learner reports whether the control plane's own member has no vote yet.
+func (w Answer) Learner() bool { return w.status.Learner }
+
+func (c *Client) askServer(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (w Answer) {
+	node, err := c.Node(ctx, cluster, s)
 	if err != nil {
-		return etcdWord{by: s.Hostname(), server: s.ID, err: err}
+		return Answer{by: s.Hostname(), server: s.ID, err: err}
 	}
 	defer node.Close()
 	_ = talos.Look(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil { // else nobody could tell a silent node from one whose etcd does not run
-			w = etcdWord{by: s.Hostname(), server: s.ID, err: err}
+			w = Answer{by: s.Hostname(), server: s.ID, err: err}
 			return err
 		}
-		w = askEtcd(ctx, node, s)
+		w = Ask(ctx, node, s)
 		w.heard = true
 		return w.err
 	})
 	return w
 }
 
-// askEtcd asks a control plane for its own member, and for the others if they have a leader: the list hangs without one.
-func askEtcd(ctx context.Context, node *talos.Node, s fleet.Server) etcdWord {
-	w := etcdWord{by: s.Hostname(), server: s.ID, lost: s.IsLost() && s.Lost.ClusterID == s.Assignment.ClusterID}
+// Ask asks a control plane for its own member, and for the others if they have a leader: the list hangs without one.
+func Ask(ctx context.Context, node *talos.Node, s fleet.Server) Answer {
+	w := Answer{by: s.Hostname(), server: s.ID, lost: s.IsLost() && s.Lost.ClusterID == s.Assignment.ClusterID}
 	if w.status, w.err = node.EtcdStatus(ctx); w.err != nil || w.status.Learner || w.status.Leader == 0 {
 		return w
 	}
@@ -164,14 +177,14 @@ func askEtcd(ctx context.Context, node *talos.Node, s fleet.Server) etcdWord {
 	return w
 }
 
-// etcdFrom puts together what control planes say. Without a quorum etcd lists no members: they are those of before then, as far as they
+// Merge puts together what control planes say. Without a quorum etcd lists no members: they are those of before then, as far as they
 // run. One of no server here is asked itself.
-func (o *Operations) etcdFrom(ctx context.Context, cluster fleet.Cluster, said []etcdWord) EtcdLook {
+func (c *Client) Merge(ctx context.Context, cluster fleet.Cluster, said []Answer) Look {
 	said = withoutOldEtcd(cluster, said)
 	members := listed(said)
 	if members == nil {
 		for _, m := range cluster.Health.Members {
-			members = append(members, EtcdMember{ID: m.ID, Hostname: m.Name, Learner: m.Learner, Address: m.Address})
+			members = append(members, Member{ID: m.ID, Hostname: m.Name, Learner: m.Learner, Address: m.Address})
 		}
 	}
 	leader, why, alarmed := quorumOf(said)
@@ -190,18 +203,18 @@ func (o *Operations) etcdFrom(ctx context.Context, cluster fleet.Cluster, said [
 		for _, w := range said {
 			m.hear(w, newest)
 		}
-		if !m.Running && m.Address != "" && !slices.ContainsFunc(said, func(w etcdWord) bool { return w.by == m.Hostname }) {
-			all.Go(func() { m.hear(o.etcdOf(ctx, &cluster, fleet.Server{Name: m.Hostname, IPv4: m.Address}), newest) })
+		if !m.Running && m.Address != "" && !slices.ContainsFunc(said, func(w Answer) bool { return w.by == m.Hostname }) {
+			all.Go(func() { m.hear(c.askServer(ctx, &cluster, fleet.Server{Name: m.Hostname, IPv4: m.Address}), newest) })
 		}
 	}
 	all.Wait()
 
-	return EtcdLook{Members: members, Why: why, Alarmed: alarmed, Electing: len(terms) > 0 && slices.Min(terms) != slices.Max(terms)}
+	return Look{Members: members, Why: why, Alarmed: alarmed, Electing: len(terms) > 0 && slices.Min(terms) != slices.Max(terms)}
 }
 
 // listed are the members that control planes list: where they differ, etcd is in trouble. nil: nobody lists any.
-func listed(said []etcdWord) []EtcdMember {
-	var all []EtcdMember
+func listed(said []Answer) []Member {
+	var all []Member
 	var asked []string
 	for _, w := range said {
 		if w.err != nil || len(w.members) == 0 {
@@ -209,9 +222,9 @@ func listed(said []etcdWord) []EtcdMember {
 		}
 		asked = append(asked, w.by)
 		for _, m := range w.members {
-			i := slices.IndexFunc(all, func(e EtcdMember) bool { return e.ID == m.ID })
+			i := slices.IndexFunc(all, func(e Member) bool { return e.ID == m.ID })
 			if i < 0 {
-				i, all = len(all), append(all, EtcdMember{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Address: m.Address})
+				i, all = len(all), append(all, Member{ID: m.ID, Hostname: m.Hostname, Learner: m.Learner, Address: m.Address})
 			}
 			all[i].SeenBy = append(all[i].SeenBy, w.by)
 			all[i].confirmed = all[i].confirmed || !w.lost
@@ -225,12 +238,12 @@ func listed(said []etcdWord) []EtcdMember {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b EtcdMember) int { return fleet.CompareNames(a.Hostname, b.Hostname) })
+	slices.SortFunc(all, func(a, b Member) int { return fleet.CompareNames(a.Hostname, b.Hostname) })
 	return all
 }
 
 // quorumOf finds etcd's leader, and what is wrong with its quorum. A full etcd has a leader, and an alarm: it takes no writes.
-func quorumOf(said []etcdWord) (leader uint64, why string, alarmed bool) {
+func quorumOf(said []Answer) (leader uint64, why string, alarmed bool) {
 	why, alarm := "no control plane says how etcd does", ""
 	for _, w := range said {
 		if w.err != nil {
@@ -248,4 +261,30 @@ func quorumOf(said []etcdWord) (leader uint64, why string, alarmed bool) {
 		return 0, why, false
 	}
 	return leader, alarm, alarm != ""
+}
+
+// Confirms reports whether a server runs a member of etcd that is listed by a control plane which was not given up. A lost server for
+// which that holds has joined the cluster anew.
+func (l Look) Confirms(s fleet.Server) bool {
+	return slices.ContainsFunc(l.Members, func(m Member) bool { return m.Server == s.ID && m.Running && m.confirmed })
+}
+
+// withoutOldEtcd drops the answers of lost control planes whose member is not in the cluster's etcd: they describe the etcd from
+// before a recovery. Without a quorum nobody lists members, so the recorded ones count.
+func withoutOldEtcd(cluster fleet.Cluster, said []Answer) []Answer {
+	current := map[uint64]bool{}
+	for _, w := range said {
+		if w.lost {
+			continue
+		}
+		for _, m := range w.members {
+			current[m.ID] = true
+		}
+	}
+	if len(current) == 0 {
+		for _, m := range cluster.Health.Members {
+			current[m.ID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(said), func(w Answer) bool { return w.lost && w.err == nil && !current[w.status.ID] })
 }

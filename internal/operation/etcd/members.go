@@ -1,4 +1,4 @@
-package operation
+package etcd
 
 import (
 	"context"
@@ -6,69 +6,16 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// EtcdService looks at the etcd service of a control plane.
-func (o *Operations) EtcdService(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (talos.Service, error) {
-	node, err := o.Node(ctx, cluster, s)
-	if err != nil {
-		return talos.Service{}, err
-	}
-	defer node.Close()
-	var service talos.Service
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		service, err = node.EtcdState(ctx)
-		return err
-	})
-	return service, err
-}
-
-// HasEtcdData says that an etcd runs with data, or would if it could. One that waits for its bootstrap, or to join, has none, nor has one that gave
-// up waiting. While etcd prepares its start, only s.Data tells.
-func HasEtcdData(s talos.Service) bool {
-	return s.State == "Running" || s.State == "Failed" && s.Data || s.Crashes() || strings.Contains(s.Message, ofLearner)
-}
-
-// ControlPlanes lists the control planes of a cluster that are in one of the states, the one that bootstrapped first.
-func (o *Operations) ControlPlanes(ctx context.Context, cluster fleet.Cluster, states ...fleet.State) ([]fleet.Server, error) {
-	all, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, Role: fleet.ControlPlane, States: states, IncludeMissing: true, WithoutFacts: true})
-	if err != nil {
-		return nil, err
-	}
-	var out []fleet.Server
-	for _, s := range all {
-		if s.ID == cluster.BootstrapServerID {
-			out = append([]fleet.Server{s}, out...)
-		} else {
-			out = append(out, s)
-		}
-	}
-	return out, nil
-}
-
-// NoMember refuses to wipe a control plane that etcd of its running cluster counts as a member: etcd would wait for it
-// for ever, and lose its quorum the sooner. It is asked before the machine is rebooted: two members without one of them
-// answer no more. It also refuses while the server could join the wrong etcd: see MayJoinEtcd.
-func (o *Operations) NoMember(ctx context.Context, s fleet.Server) error {
-	if s.Assignment.Role != fleet.ControlPlane {
-		return nil
-	}
-	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
-	if err != nil || cluster.BootstrappedAt.IsZero() {
-		return err
-	}
-	if err := o.MayJoinEtcd(ctx, cluster, s); err != nil {
-		return err
-	}
-
+// CheckNotMember returns an error if s is a member of the cluster's etcd, or if no other control plane can rule that out.
+func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
 	// One whose install has not ended, or stopped, may be a member as well: what counts is who answers.
-	planes, err := o.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Installing, fleet.Broken}, NodeStates...)...)
+	planes, err := c.Candidates(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -80,36 +27,38 @@ func (o *Operations) NoMember(ctx context.Context, s fleet.Server) error {
 			WithHint("if it is lost already, create a new cluster: %s. A cluster is bootstrapped only once", fleet.Do("cluster create", fleet.Any))
 	}
 
+	var silent []string
 	for _, plane := range planes {
-		members, err := o.members(ctx, &cluster, plane)
+		members, err := c.members(ctx, &cluster, plane)
 		if err != nil {
+			silent = append(silent, plane.Name)
 			continue // the next may answer
 		}
 		for _, m := range members {
 			if m.Hostname == s.Hostname() {
-				return o.stillMember(ctx, cluster, s, plane, m.ID)
+				return c.stillMember(ctx, cluster, s, plane, m.ID)
 			}
 		}
 		return nil
 	}
 
 	return fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s says whether its etcd counts %s as a member", cluster.Name, s.Name).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: called(planes)}).
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: silent}).
 		WithHint("repair one of its control planes first: %s", fleet.Do("cluster health", cluster.Name))
 }
 
 // stillMember refuses to wipe a member of etcd, and says how it leaves: one that runs does so by itself.
-func (o *Operations) stillMember(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, id uint64) error {
+func (c *Client) stillMember(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, id uint64) error {
 	leave := fleet.Advise("remove the member first: %s", fleet.Do("etcd remove", cluster.Name, strconv.FormatUint(id, 16)))
-	if service, err := o.EtcdService(ctx, &cluster, s); err == nil && service.State == "Running" {
+	if service, err := c.Service(ctx, &cluster, s); err == nil && service.State == "Running" {
 		leave = fleet.Advise("it runs, so have it leave first: %s", fleet.Shell("talosctl -n %s reset --graceful --reboot", s.Address()))
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing its quorum", cluster.Name, s.Hostname(), id).
 		Because(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", leave)
 }
 
-func (o *Operations) members(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.Member, err error) {
-	node, err := o.Node(ctx, cluster, s)
+func (c *Client) members(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.Member, err error) {
+	node, err := c.Node(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
@@ -125,12 +74,12 @@ func (o *Operations) members(ctx context.Context, cluster *fleet.Cluster, s flee
 const memberTime = 8 * time.Second
 
 // AtMember does something with the node of a member of etcd.
-func (o *Operations) AtMember(ctx context.Context, cluster *fleet.Cluster, m EtcdMember, do func(context.Context, *talos.Node) error) error {
-	s, err := o.ServerOf(ctx, m)
+func (c *Client) AtMember(ctx context.Context, cluster *fleet.Cluster, m Member, do func(context.Context, *talos.Node) error) error {
+	s, err := c.ServerOf(ctx, m)
 	if err != nil {
 		return err
 	}
-	node, err := o.Node(ctx, cluster, s)
+	node, err := c.Node(ctx, cluster, s)
 	if err != nil {
 		return err
 	}
@@ -141,47 +90,47 @@ func (o *Operations) AtMember(ctx context.Context, cluster *fleet.Cluster, m Etc
 }
 
 // ServerOf is the server of a member of etcd. Members know each other by addresses that may be private.
-func (o *Operations) ServerOf(ctx context.Context, m EtcdMember) (fleet.Server, error) {
+func (c *Client) ServerOf(ctx context.Context, m Member) (fleet.Server, error) {
 	if m.Server == "" {
 		return fleet.Server{Name: m.Hostname, IPv4: m.Address}, nil
 	}
-	return o.Store.Server(ctx, m.Server)
+	return c.Store.Server(ctx, m.Server)
 }
 
 // TakeOutMember has the leader of etcd take a member out. Whether that may be is for the caller to know.
-func (o *Operations) TakeOutMember(ctx context.Context, cluster *fleet.Cluster, look EtcdLook, id uint64) error {
-	i := slices.IndexFunc(look.Members, func(m EtcdMember) bool { return m.Leader && m.ID != id })
+func (c *Client) TakeOutMember(ctx context.Context, cluster *fleet.Cluster, look Look, id uint64) error {
+	i := slices.IndexFunc(look.Members, func(m Member) bool { return m.Leader && m.ID != id })
 	if i < 0 {
 		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader to take a member out", cluster.Name).
 			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Do("etcd status", cluster.Name))
 	}
-	err := o.AtMember(ctx, cluster, look.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
+	err := c.AtMember(ctx, cluster, look.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // else somebody was faster
 		return err
 	}
-	look.Members = slices.DeleteFunc(slices.Clone(look.Members), func(m EtcdMember) bool { return m.ID == id })
-	return o.NoteMembers(ctx, cluster.ID, look)
+	look.Members = slices.DeleteFunc(slices.Clone(look.Members), func(m Member) bool { return m.ID == id })
+	return c.NoteMembers(ctx, cluster.ID, look)
 }
 
 // NoteMembers records the members of etcd after an operation has changed them. If the quorum is lost before the next look at the cluster,
 // this record is all that is known of them.
-func (o *Operations) NoteMembers(ctx context.Context, clusterID string, look EtcdLook) error {
-	cluster, err := o.Store.Cluster(ctx, clusterID)
+func (c *Client) NoteMembers(ctx context.Context, clusterID string, look Look) error {
+	cluster, err := c.Store.Cluster(ctx, clusterID)
 	if err != nil {
 		return err
 	}
 	cluster.Health.Members = look.Records()
-	return o.Store.SetClusterHealth(ctx, clusterID, cluster.Health)
+	return c.Store.SetClusterHealth(ctx, clusterID, cluster.Health)
 }
 
 // Lives says why a member that does not answer may be alive all the same, "" if it is dead: this program may be the one that is cut off.
-func (o *Operations) Lives(ctx context.Context, cluster fleet.Cluster, m EtcdMember) (string, error) {
+func (c *Client) Lives(ctx context.Context, cluster fleet.Cluster, m Member) (string, error) {
 	if m.Server != "" {
-		s, err := o.Store.Server(ctx, m.Server)
+		s, err := c.Store.Server(ctx, m.Server)
 		if err != nil {
 			return "", err
 		}
-		service, err := o.EtcdService(ctx, &cluster, s)
+		service, err := c.Service(ctx, &cluster, s)
 		switch {
 		case service.State != "" && service.Down(): // whatever became of its data
 			return "", nil
@@ -199,7 +148,7 @@ func (o *Operations) Lives(ctx context.Context, cluster fleet.Cluster, m EtcdMem
 		return "", nil
 	}
 
-	k, err := o.Kubernetes(ctx, cluster.ID)
+	k, err := c.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return "", err
 	}

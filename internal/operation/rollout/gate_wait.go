@@ -1,4 +1,4 @@
-package node
+package rollout
 
 import (
 	"context"
@@ -23,10 +23,10 @@ const unwatched = 10 * time.Minute
 
 // pass says whether all gates are open. If one says no for too long, a person is asked.
 func (w *walk) pass(ctx context.Context, away []int) (open bool, err error) {
-	if w.r.Gates.Open && w.o.Now().Sub(w.r.Gates.Looked) <= unseen {
+	if w.r.Gates.Open && w.c.ops.Now().Sub(w.r.Gates.Looked) <= unseen {
 		return true, nil
 	}
-	gates, err := w.o.Store.Gates(ctx, w.in.Cluster.ID)
+	gates, err := w.c.ops.Store.Gates(ctx, w.in.Cluster.ID)
 	if err != nil {
 		return false, err
 	}
@@ -39,29 +39,29 @@ func (w *walk) pass(ctx context.Context, away []int) (open bool, err error) {
 	}
 
 	g := &w.r.Gates
-	if w.o.Now().Sub(g.Looked) > unwatched { // it was paused, or waited for a maintenance window
+	if w.c.ops.Now().Sub(g.Looked) > unwatched { // it was paused, or waited for a maintenance window
 		g.Began = time.Time{}
 	}
 	if g.Began.IsZero() {
-		if g.Began = w.o.Now(); !g.Known || len(w.r.In(operation.TurnDone)) == 0 {
-			if g.Pods, err = w.o.UnreadyPods(ctx, w.in.Cluster); err != nil {
+		if g.Began = w.c.ops.Now(); !g.Known || len(w.r.In(TurnDone)) == 0 {
+			if g.Pods, err = w.c.UnreadyPods(ctx, w.in.Cluster); err != nil {
 				return false, err
 			}
 			g.Known = true
 		}
 	}
-	seen := w.o.LookAtGates(ctx, w.in.Cluster, gates, g.Pods)
-	if i := slices.IndexFunc(seen, func(s operation.Seen) bool { return w.r.Asked == gateKey(s.Gate) }); i >= 0 {
+	seen := w.c.LookAtGates(ctx, w.in.Cluster, gates, g.Pods)
+	if i := slices.IndexFunc(seen, func(s Seen) bool { return w.r.Asked == gateKey(s.Gate) }); i >= 0 {
 		return false, w.decideGate(ctx, seen[i])
 	}
-	shut := w.o.stillShut(g, seen, w.o.Now())
+	shut := w.c.stillShut(g, seen, w.c.ops.Now())
 	if len(shut) == 0 {
 		w.run.Log(ctx, "gates say yes: %s", says(seen))
 		g.Open, g.Began, g.Yes = true, time.Time{}, nil
 		return true, w.save(ctx)
 	}
 	for _, s := range shut {
-		if !s.Yes && w.o.Now().Sub(g.Began) >= w.o.Paced(s.Gate.Within) {
+		if !s.Yes && w.c.ops.Now().Sub(g.Began) >= w.c.ops.Paced(s.Gate.Within) {
 			return false, w.decideGate(ctx, s)
 		}
 	}
@@ -70,12 +70,12 @@ func (w *walk) pass(ctx context.Context, away []int) (open bool, err error) {
 }
 
 // stillShut notes since when each gate says yes, and gives those that have not done so for their time: the ones that say no first.
-func (o *Operations) stillShut(g *operation.Gated, seen []operation.Seen, now time.Time) (shut []operation.Seen) {
+func (c *Controller) stillShut(g *Gated, seen []Seen, now time.Time) (shut []Seen) {
 	if g.Yes == nil || now.Sub(g.Looked) > unseen {
 		g.Yes = map[string]time.Time{}
 	}
 	g.Looked = now
-	var young []operation.Seen
+	var young []Seen
 	for _, s := range seen {
 		since, was := g.Yes[s.Gate.Name]
 		switch {
@@ -87,7 +87,7 @@ func (o *Operations) stillShut(g *operation.Gated, seen []operation.Seen, now ti
 			since = now
 			g.Yes[s.Gate.Name] = now
 		}
-		if now.Sub(since) < o.Paced(s.Gate.For) {
+		if now.Sub(since) < c.ops.Paced(s.Gate.For) {
 			s.Saw = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.InWords(s.Gate.For), s.Saw)
 			young = append(young, s)
 		}
@@ -95,7 +95,7 @@ func (o *Operations) stillShut(g *operation.Gated, seen []operation.Seen, now ti
 	return append(shut, young...)
 }
 
-func says(seen []operation.Seen) string {
+func says(seen []Seen) string {
 	var all []string
 	for _, s := range seen {
 		all = append(all, s.Gate.Name+" ("+s.Saw+")")
@@ -106,17 +106,17 @@ func says(seen []operation.Seen) string {
 func gateKey(g fleet.Gate) string { return "gate " + g.Name }
 
 // decideGate asks how to go on where a gate has said no for too long.
-func (w *walk) decideGate(ctx context.Context, s operation.Seen) error {
+func (w *walk) decideGate(ctx context.Context, s Seen) error {
 	answer, ok := w.run.Answer()
 	if !ok || w.r.Asked != gateKey(s.Gate) {
 		w.r.Asked = gateKey(s.Gate)
-		if err := w.run.Note(operation.RolloutKey, w.r); err != nil {
+		if err := w.run.Note(StateKey, w.r); err != nil {
 			return err
 		}
 		return workflow.Ask(w.gateQuestion(s))
 	}
 
-	w.r.Asked, w.r.Gates.Began = "", w.o.Now()
+	w.r.Asked, w.r.Gates.Began = "", w.c.ops.Now()
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case answerRetry:
 		w.against = "gate " + s.Gate.Name
@@ -134,10 +134,10 @@ func (w *walk) decideGate(ctx context.Context, s operation.Seen) error {
 		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Do("gate test", w.in.Cluster.Name), operation.Again(w.run))
 }
 
-func (w *walk) gateQuestion(s operation.Seen) fleet.Question {
+func (w *walk) gateQuestion(s Seen) fleet.Question {
 	q := fleet.Question{Title: fmt.Sprintf("How to go on, while gate %s says no?", s.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
 	text := []string{q.Title, fmt.Sprintf("It wants that %s.", s.Gate.Says()), fleet.Sentence("It saw: " + s.Saw)}
-	if left := w.r.In(operation.TurnWaits); len(left) > 0 {
+	if left := w.r.In(TurnWaits); len(left) > 0 {
 		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.Some(w.r.Names(left), mostNames)))
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.InWords(s.Gate.Within), answerSkip, answerStop)), " ")

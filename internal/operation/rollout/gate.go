@@ -1,4 +1,4 @@
-package operation
+package rollout
 
 import (
 	"context"
@@ -25,14 +25,14 @@ const mostSaid = 160
 
 // LookAtGates asks what these gates of a cluster say now, side by side. before is how many pods were unready before the roll-out, -1 if there is
 // none: then the gate says yes, with how many there are.
-func (o *Operations) LookAtGates(ctx context.Context, cluster fleet.Cluster, gates []fleet.Gate, before int) []Seen {
+func (c *Controller) LookAtGates(ctx context.Context, cluster fleet.Cluster, gates []fleet.Gate, before int) []Seen {
 	all := make([]Seen, len(gates))
 	var looks sync.WaitGroup
 	for i, g := range gates {
 		looks.Go(func() {
 			all[i].Gate = g
 			var err error
-			if all[i].Yes, all[i].Saw, err = o.lookAtGate(ctx, cluster, g, before); err != nil {
+			if all[i].Yes, all[i].Saw, err = c.lookAtGate(ctx, cluster, g, before); err != nil {
 				all[i].Yes, all[i].Saw = false, shortly(err)
 			}
 		})
@@ -51,21 +51,21 @@ func shortly(err error) string {
 }
 
 // TestGates asks what all gates of a cluster say now.
-func (o *Operations) TestGates(ctx context.Context, ref string) ([]Seen, error) {
-	cluster, err := o.Store.Cluster(ctx, ref)
+func (c *Controller) TestGates(ctx context.Context, ref string) ([]Seen, error) {
+	cluster, err := c.ops.Store.Cluster(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	gates, err := o.Store.Gates(ctx, cluster.ID)
+	gates, err := c.ops.Store.Gates(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
 	}
-	return o.LookAtGates(ctx, cluster, gates, -1), ctx.Err()
+	return c.LookAtGates(ctx, cluster, gates, -1), ctx.Err()
 }
 
 // UnreadyPods is how many pods of a cluster are not Ready.
-func (o *Operations) UnreadyPods(ctx context.Context, cluster fleet.Cluster) (int, error) {
-	k, err := o.Kubernetes(ctx, cluster.ID)
+func (c *Controller) UnreadyPods(ctx context.Context, cluster fleet.Cluster) (int, error) {
+	k, err := c.ops.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return 0, err
 	}
@@ -74,23 +74,23 @@ func (o *Operations) UnreadyPods(ctx context.Context, cluster fleet.Cluster) (in
 	return len(all), err
 }
 
-func (o *Operations) lookAtGate(ctx context.Context, cluster fleet.Cluster, g fleet.Gate, before int) (yes bool, saw string, err error) {
+func (c *Controller) lookAtGate(ctx context.Context, cluster fleet.Cluster, g fleet.Gate, before int) (yes bool, saw string, err error) {
 	switch g.Check {
 	case fleet.GateEtcd:
-		planes, err := o.ControlPlanes(ctx, cluster, NodeStates...)
+		planes, err := c.ops.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 		if err != nil {
 			return false, "", err
 		}
-		look := o.LookAtEtcd(ctx, cluster, planes)
+		look := c.ops.Etcd.Look(ctx, cluster, planes)
 		if look.Why != "" {
 			return false, look.Why, nil
 		}
 		return true, fmt.Sprintf("%d members, no alarm", len(look.Members)), nil
 	case fleet.GateHTTP:
-		return o.answers(ctx, cluster, g)
+		return c.answers(ctx, cluster, g)
 	}
 
-	k, err := o.Kubernetes(ctx, cluster.ID)
+	k, err := c.ops.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return false, "", err
 	}

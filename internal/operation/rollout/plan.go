@@ -1,4 +1,4 @@
-package node
+package rollout
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -18,37 +19,36 @@ import (
 
 const (
 	compareTime = 8 * time.Second  // for all nodes: a step has some seconds more
-	childLook   = 5 * time.Second  // how often it is looked whether the next part may begin
 	pausedLook  = 10 * time.Minute // who resumes it wakes it
 	mostNames   = 5                // that a sentence has
 	mostInOrder = 40               // that a plan has
 )
 
-// glimpse is what an operation would do to one node of several.
-type glimpse struct {
-	nothing bool     // it has it already
-	what    string   // beside what becomes of its pods
-	away    bool     // it is away for a while
-	network bool     // it can cut the node off
-	more    bool     // another round is to follow
-	notes   []string // for all of them
+// Change is what an operation would do to one node of several.
+type Change struct {
+	Nothing bool     // it has it already
+	What    string   // beside what becomes of its pods
+	Away    bool     // it is away for a while
+	Network bool     // it can cut the node off
+	More    bool     // another round is to follow
+	Notes   []string // for all of them
 }
 
-// planned is a node of a roll-out before that begins.
-type planned struct {
-	glimpse
-	in  operation.Order
-	err error // it does not answer, or would refuse
+// Planned is a node of a roll-out before that begins.
+type Planned struct {
+	Change
+	Order operation.Order
+	err   error // it does not answer, or would refuse
 }
 
-func (p *planned) silent() bool {
+func (p *Planned) silent() bool {
 	kind := fleet.KindOf(p.err)
 	return p.err != nil && (kind == fleet.Unavailable || kind == fleet.Forbidden || fleet.CauseOf(p.err).Code == fleet.CodeTalosSilent)
 }
 
-// chosen are the nodes that a roll-out is about: workers by location, then control planes.
-func (o *Operations) chosen(ctx context.Context, in operation.Order) ([]fleet.Server, error) {
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: in.Cluster.ID, States: operation.NodeStates, IncludeMissing: true})
+// Servers are the nodes that a roll-out is about: workers by location, then control planes.
+func (c *Controller) Servers(ctx context.Context, in operation.Order) ([]fleet.Server, error) {
+	servers, err := c.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: in.Cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (o *Operations) chosen(ctx context.Context, in operation.Order) ([]fleet.Se
 	}
 	labels := map[string]map[string]string{}
 	if choice.ByLabel() {
-		if labels, err = o.labelsOf(ctx, in.Cluster); err != nil {
+		if labels, err = c.labelsOf(ctx, in.Cluster); err != nil {
 			return nil, err
 		}
 	}
@@ -82,8 +82,8 @@ func (o *Operations) chosen(ctx context.Context, in operation.Order) ([]fleet.Se
 }
 
 // labelsOf are those of a cluster's nodes, by name.
-func (o *Operations) labelsOf(ctx context.Context, cluster fleet.Cluster) (map[string]map[string]string, error) {
-	k, err := o.Kubernetes(ctx, cluster.ID)
+func (c *Controller) labelsOf(ctx context.Context, cluster fleet.Cluster) (map[string]map[string]string, error) {
+	k, err := c.ops.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -96,8 +96,8 @@ func (o *Operations) labelsOf(ctx context.Context, cluster fleet.Cluster) (map[s
 	return labels, err
 }
 
-// together is how many workers may be away at the same time, of so many nodes.
-func together(options any, nodes int) (int, error) {
+// MaxAway is how many workers may be away at the same time, of so many nodes.
+func MaxAway(options any, nodes int) (int, error) {
 	among, ok := options.(interface{ Together() string })
 	if !ok || among.Together() == "" {
 		return 1, nil
@@ -113,22 +113,22 @@ func together(options any, nodes int) (int, error) {
 	return max(1, n), nil
 }
 
-// scan asks the nodes that a roll-out is about what it would do to them. Those that need nothing are left out.
-func (o *Operations) scan(ctx context.Context, in operation.Order, sr series) (due []planned, silent []string, err error) {
-	servers, err := o.chosen(ctx, in)
+// Scan asks the nodes that a roll-out is about what it would do to them. Those that need nothing are left out.
+func (c *Controller) Scan(ctx context.Context, in operation.Order, sr Series) (due []Planned, silent []string, err error) {
+	servers, err := c.Servers(ctx, in)
 	if err != nil {
 		return nil, nil, err
 	}
-	all := make([]planned, len(servers))
+	all := make([]Planned, len(servers))
 	bounded, cancel := context.WithTimeout(ctx, compareTime)
 	defer cancel()
 	operation.Each(len(servers), func(i int) {
-		p := planned{in: in.Part(sr.each.Kind, servers[i], sr.order(in.Options))}
-		if p.glimpse, p.err = sr.foresee(bounded, in.Options, p.in); p.err != nil && bounded.Err() != nil {
+		p := Planned{Order: in.Part(sr.Each.Kind, servers[i], sr.Options(in.Options))}
+		if p.Change, p.err = sr.Preview(bounded, in.Options, p.Order); p.err != nil && bounded.Err() != nil {
 			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
 		}
-		if p.err == nil && p.away && !p.network && o.bootsWithOtherNetwork(bounded, servers[i]) {
-			p.network, p.notes = true, append(p.notes, stagedNetworkNote)
+		if p.err == nil && p.Away && !p.Network && c.bootsWithOtherNetwork(bounded, servers[i]) {
+			p.Network, p.Notes = true, append(p.Notes, stagedNetworkNote)
 		}
 		all[i] = p
 	})
@@ -136,10 +136,10 @@ func (o *Operations) scan(ctx context.Context, in operation.Order, sr series) (d
 	for _, p := range all {
 		switch {
 		case p.silent():
-			silent = append(silent, p.in.Server.Name)
+			silent = append(silent, p.Order.Server.Name)
 		case p.err != nil:
-			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.in.Server.Name, p.err).Because(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
-		case !p.nothing:
+			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Order.Server.Name, p.err).Because(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
+		case !p.Nothing:
 			due = append(due, p)
 		}
 	}
@@ -150,32 +150,32 @@ func (o *Operations) scan(ctx context.Context, in operation.Order, sr series) (d
 	return due, silent, ctx.Err()
 }
 
-// mayRollOut refuses what a node would not take, and control planes without which etcd has no quorum.
-func (o *Operations) mayRollOut(ctx context.Context, in operation.Order, sr series) error {
-	if _, err := together(in.Options, 0); err != nil {
+// Check refuses what a node would not take, and control planes without which etcd has no quorum.
+func (c *Controller) Check(ctx context.Context, in operation.Order, sr Series) error {
+	if _, err := MaxAway(in.Options, 0); err != nil {
 		return err
 	}
-	due, _, err := o.scan(ctx, in, sr)
-	if err != nil || in.Options.(taking).LosesQuorum() {
+	due, _, err := c.Scan(ctx, in, sr)
+	if err != nil || in.Options.(interface{ LosesQuorum() bool }).LosesQuorum() {
 		return err
 	}
 	for _, p := range due {
-		if !p.away {
+		if !p.Away {
 			continue
 		}
 		v := verb.Of(in.Kind)
 		way := fleet.Do(v.Command(), in.Cluster.Name, append(v.Flags(in.Options), "--lose-quorum")...)
-		if err := o.MayTakeAway(ctx, p.in, fleet.Advise("%s", way)); err != nil {
+		if err := c.ops.MayTakeAway(ctx, p.Order, fleet.Advise("%s", way)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// plan is the question before a roll-out: what happens to which nodes, in which order, what stops, and how long it takes. does has a place for
-// how many nodes there are.
-func (o *Operations) plan(ctx context.Context, in operation.Order, sr series, does string) (fleet.Question, error) {
-	due, silent, err := o.scan(ctx, in, sr)
+// Plan is the question before a roll-out: what happens to which nodes, in which order, what stops, and how long it takes. does has a place for
+// how many nodes there are. addPods adds to each node's What what becomes of its pods.
+func (c *Controller) Plan(ctx context.Context, in operation.Order, sr Series, does string, addPods func(context.Context, operation.Order, []Planned) error) (fleet.Question, error) {
+	due, silent, err := c.Scan(ctx, in, sr)
 	if err != nil {
 		return fleet.Question{}, err
 	}
@@ -184,27 +184,27 @@ func (o *Operations) plan(ctx context.Context, in operation.Order, sr series, do
 		unheard = " Left out, because they do not answer: " + fleet.Some(silent, mostNames) + "."
 	}
 	if len(due) == 0 {
-		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", in.Cluster.Name, sr.already, unheard)}, nil
+		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", in.Cluster.Name, sr.UpToDate, unheard)}, nil
 	}
 
-	if err := o.foretellAll(ctx, in, due); err != nil {
+	if err := addPods(ctx, in, due); err != nil {
 		return fleet.Question{}, err
 	}
 
-	q := fleet.Question{Title: fmt.Sprintf(does, nodes(len(due))), Answers: []string{in.Cluster.Name}}
+	q := fleet.Question{Title: fmt.Sprintf(does, CountNodes(len(due))), Answers: []string{in.Cluster.Name}}
 	text := []string{q.Title}
 	groups := alike(due)
 	for _, same := range groups {
 		text = append(text, fmt.Sprintf("%s: %s", fleet.Some(same.names, mostNames), same.what))
 	}
 	if len(groups) > 1 {
-		text = append(text, "In this order: "+fleet.Some(namesOf(due), mostInOrder)+".")
+		text = append(text, "In this order: "+fleet.Some(Names(due), mostInOrder)+".")
 	}
-	if takes := o.takes(ctx, in, sr, due); takes != "" {
+	if takes := c.Estimate(ctx, in, sr, due); takes != "" {
 		text = append(text, takes)
 	}
 	for _, p := range due {
-		for _, note := range p.notes {
+		for _, note := range p.Notes {
 			if !slices.Contains(text, note) {
 				text = append(text, note)
 			}
@@ -214,14 +214,16 @@ func (o *Operations) plan(ctx context.Context, in operation.Order, sr series, do
 	return q, nil
 }
 
-func namesOf(due []planned) (names []string) {
+// Names returns the names of the nodes' servers.
+func Names(due []Planned) (names []string) {
 	for _, p := range due {
-		names = append(names, p.in.Server.Name)
+		names = append(names, p.Order.Server.Name)
 	}
 	return names
 }
 
-func nodes(n int) string {
+// CountNodes returns "1 node" or "n nodes".
+func CountNodes(n int) string {
 	if n == 1 {
 		return "1 node"
 	}
@@ -234,13 +236,13 @@ type same struct {
 	what  string
 }
 
-func alike(all []planned) (groups []same) {
+func alike(all []Planned) (groups []same) {
 	for _, p := range all {
-		i := slices.IndexFunc(groups, func(g same) bool { return g.what == p.what })
+		i := slices.IndexFunc(groups, func(g same) bool { return g.what == p.What })
 		if i < 0 {
-			i, groups = len(groups), append(groups, same{what: p.what})
+			i, groups = len(groups), append(groups, same{what: p.What})
 		}
-		groups[i].names = append(groups[i].names, p.in.Server.Name)
+		groups[i].names = append(groups[i].names, p.Order.Server.Name)
 	}
 	return groups
 }
@@ -248,9 +250,9 @@ func alike(all []planned) (groups []same) {
 // enoughEarlier is of how many earlier operations the time is taken.
 const enoughEarlier = 20
 
-// takes says how long it takes by what earlier operations of the cluster took, "" if there were none.
-func (o *Operations) takes(ctx context.Context, in operation.Order, sr series, due []planned) string {
-	earlier, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: sr.each.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: enoughEarlier})
+// Estimate says how long it takes by what earlier operations of the cluster took, "" if there were none.
+func (c *Controller) Estimate(ctx context.Context, in operation.Order, sr Series, due []Planned) string {
+	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: sr.Each.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: enoughEarlier})
 	if err != nil || len(earlier) == 0 {
 		return ""
 	}
@@ -263,11 +265,11 @@ func (o *Operations) takes(ctx context.Context, in operation.Order, sr series, d
 
 	workers := 0
 	for _, p := range due {
-		if p.in.Server.Assignment.Role != fleet.ControlPlane {
+		if p.Order.Server.Assignment.Role != fleet.ControlPlane {
 			workers++
 		}
 	}
-	most, err := together(in.Options, len(due))
+	most, err := MaxAway(in.Options, len(due))
 	if err != nil {
 		return ""
 	}
@@ -276,27 +278,42 @@ func (o *Operations) takes(ctx context.Context, in operation.Order, sr series, d
 }
 
 // chooseNodes decides which nodes a roll-out is about, and in which order.
-func (o *Operations) chooseNodes(ctx context.Context, run *workflow.Run, sr series) error {
-	in, err := o.Ordered(ctx, run)
+func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Series) error {
+	in, err := c.ops.Ordered(ctx, run)
 	if err != nil {
 		return err
 	}
-	due, silent, err := o.scan(ctx, in, sr)
+	due, silent, err := c.Scan(ctx, in, sr)
 	if err != nil {
 		return err
 	}
 	if len(silent) > 0 {
 		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Do(verb.Of(in.Kind).Command(), in.Cluster.Name))
 	}
-	r := operation.Rollout{Round: fleet.NewID(), Nodes: []operation.RolledNode{}}
+	r := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range due {
-		r.Nodes = append(r.Nodes, operation.RolledNode{Server: p.in.Server.ID, Name: p.in.Server.Name, Network: p.network})
-		r.More = r.More || p.more
+		r.Nodes = append(r.Nodes, Node{Server: p.Order.Server.ID, Name: p.Order.Server.Name, Network: p.Network})
+		r.More = r.More || p.More
 	}
 	if len(due) == 0 {
-		run.Log(ctx, "the others %s", sr.already)
+		run.Log(ctx, "the others %s", sr.UpToDate)
 	} else {
-		run.Log(ctx, "these are next, in this order: %s", strings.Join(namesOf(due), ", "))
+		run.Log(ctx, "these are next, in this order: %s", strings.Join(Names(due), ", "))
 	}
-	return run.Set(ctx, operation.RolloutKey, r)
+	return run.Set(ctx, StateKey, r)
+}
+
+const stagedNetworkNote = "A change of the network waits for this reboot, and can cut a node off: one node goes first."
+
+// bootsWithOtherNetwork reports whether a change of the network is staged on a node. In doubt it is.
+func (c *Controller) bootsWithOtherNetwork(ctx context.Context, s fleet.Server) bool {
+	if !s.AtReboot.Staged {
+		return false
+	}
+	runs, boots, err := c.ops.MachineConfigs(ctx, s)
+	if err != nil {
+		return true
+	}
+	d, err := diff.Compare(runs, boots, nil)
+	return err != nil || !d.Network().Empty()
 }

@@ -1,0 +1,61 @@
+// Package rollout applies an operation to the nodes of a cluster, one after the other: workers first, then control planes. It chooses
+// the next node, waits for gates and maintenance windows, and asks a person when a node fails.
+//
+// It does nothing to a node itself. Each node gets a child operation, which moves its pods and waits until it is healthy again.
+package rollout
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Controller runs roll-outs, and lets people pause, resume and stop them. It keeps all state in the store.
+type Controller struct{ ops *operation.Runner }
+
+// New returns a controller that starts child operations through ops.
+func New(ops *operation.Runner) *Controller { return &Controller{ops} }
+
+// Series describes what a roll-out does to each node.
+type Series struct {
+	Each verb.Verb
+	// Options derives the options for one node from the options of the roll-out.
+	Options func(whole any) any
+	// Preview returns what the operation would change on one node.
+	Preview     func(ctx context.Context, whole any, in operation.Order) (Change, error)
+	CompareStep string // name of the step that chooses the nodes
+	UpToDate    string // ends the sentence "The nodes of prod …" if no node needs anything
+	Recompare   bool   // a retry compares all nodes again, because finished nodes then need nothing
+}
+
+// Steps go through the nodes.
+func (c *Controller) Steps(sr Series, name string) []workflow.Step {
+	return []workflow.Step{
+		{Name: sr.CompareStep, Do: func(ctx context.Context, run *workflow.Run) error { return c.chooseNodes(ctx, run, sr) }},
+		{Name: name, Do: func(ctx context.Context, run *workflow.Run) error { return c.Advance(ctx, run, sr) }},
+	}
+}
+
+// Retry goes on with the nodes that are left.
+func (c *Controller) Retry(sr Series) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
+	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+		if !operation.Begun(op, sr.CompareStep) { // nobody has agreed to it
+			return "", nil, nil
+		}
+		if err := c.ForgetPause(ctx, op.ID); err != nil {
+			return "", nil, err
+		}
+		r, err := c.State(ctx, op.ID)
+		if err != nil || sr.Recompare || len(r.Nodes) == 0 {
+			return sr.CompareStep, operation.Forget(StateKey), err
+		}
+		r.Round, r.Asked, r.Gates = fleet.NewID(), "", Gated{Pods: r.Gates.Pods, Known: r.Gates.Known}
+		for _, i := range r.In(TurnIsOn, TurnFailed) {
+			r.Nodes[i].Turn, r.Nodes[i].Operation, r.Nodes[i].Why = TurnWaits, "", ""
+		}
+		return "", map[string]any{StateKey: r}, nil
+	}
+}

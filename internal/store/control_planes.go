@@ -1,0 +1,24 @@
+package store
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// ControlPlanes lists the control planes of a cluster that are in one of the states, the one that bootstrapped first.
+func (s *Store) ControlPlanes(ctx context.Context, cluster fleet.Cluster, states ...fleet.State) ([]fleet.Server, error) {
+	all, err := s.Servers(ctx, ServerFilter{ClusterID: cluster.ID, Role: fleet.ControlPlane, States: states, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+	var out []fleet.Server
+	for _, plane := range all {
+		if plane.ID == cluster.BootstrapServerID {
+			out = append([]fleet.Server{plane}, out...)
+		} else {
+			out = append(out, plane)
+		}
+	}
+	return out, nil
+}
