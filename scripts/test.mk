@@ -1,0 +1,59 @@
+# The jobs of make test, the longest first, and what each waits for. To run one: bash scripts/test.sh JOB.
+jobs = emulated race-demo tools race surfaces operations lint units
+.PHONY: all packages compile $(jobs)
+all: $(jobs)
+
+SHELL := bash
+export TIMEFORMAT = $@: %0R s, %0U + %0S s of processor time
+
+# With more than one processor a test spends a third more on waking its threads.
+go_test = time go test -vet=off -count=1 -cpu 1 -parallel 4 -p 1 -timeout 25m
+
+emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestLeftoversOnRealDisksAreSeenAndClearedAway|TestAnImageIsWrittenOverALiveMirrorOfARealMachine)$$
+
+# The race detector runs in all tests of raced, and in the concurrent tests of mixed. Operations and the simulator get it from the demo.
+raced = $(addprefix ./internal/,access bootconfig kube provider/hcloud provider/robot talos workflow)
+mixed = ./client $(addprefix ./internal/,api imagecache manage patches reconcile store web)
+concurrent = Stream|Change|Watch|Browsers|AtOnce|Log|Goes|Turns|Replica|Load|Many|Hundred|Concurrent|Wins|Batch|Fetched
+# SQLite is C translated to Go. The race detector cannot see its memory, and would make it ten times slower.
+race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-race=false)
+
+tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
+plain = $(filter-out $(raced) ./internal/demo ./internal/simulator/emulated/%,$(tested))
+operations = $(filter ./internal/operation%,$(plain))
+surfaces = $(filter ./cmd/% $(addprefix ./internal/,app cli drill simulator/talosnode web%),$(plain))
+
+packages:
+	bash scripts/setup.sh
+
+# Jobs that start together would each compile what they share.
+compile:
+	time go build ./...
+
+tools: packages compile
+	cd tools/web && npm ci --silent --no-audit --no-fund
+	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do bash tools/$$tool/build.sh || exit; done
+
+lint: packages compile
+	time bash scripts/lint.sh
+
+# These need none of the tools.
+units: packages compile
+	$(go_test) -skip '$(emulated_tests)' $(filter-out $(operations) $(surfaces),$(plain))
+
+operations surfaces: tools
+	$(go_test) -skip '$(emulated_tests)' $($@)
+
+race-demo: packages
+	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 ./internal/demo
+
+# Tests in bubbles of testing/synctest crash the race detector on two processors (Go 1.26, timer.maybeRunChan), so raced gets one.
+race: race-demo tools
+	export CGO_ENABLED=1; $(go_test) $(race_flags) $(raced)
+	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 -run '$(concurrent)' $(mixed)
+
+# One machine at a time: its clock goes on while it waits for a processor.
+emulated: packages compile
+	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
+	$(go_test) -parallel 1 -run '$(emulated_tests)' ./cmd/talos-manager ./internal/rescue
+	$(go_test) -parallel 1 ./internal/simulator/emulated/...
