@@ -28,18 +28,18 @@ type Account struct {
 
 // NewAccount is what an account is made from. The credentials are tried before they are kept.
 type NewAccount struct {
-	Name     string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
+	Name     string `json:"name" doc:"name of the account: 1 to 63 of a-z, 0-9 and '-'"`
 	Provider string `json:"provider" enum:"hetzner_cloud,hetzner_robot"`
-	Token    string `json:"token,omitempty" writeOnly:"true" doc:"of a Cloud project, with read and write access"`
+	Token    string `json:"token,omitempty" writeOnly:"true" doc:"API token of a Cloud project, with read and write access"`
 	User     string `json:"user,omitempty" doc:"Robot webservice user, #ws+…"`
-	Password string `json:"password,omitempty" writeOnly:"true" doc:"of the Robot webservice user"`
+	Password string `json:"password,omitempty" writeOnly:"true" doc:"password of the Robot webservice user"`
 }
 
 // Credentials are what opens an account: the token of a Cloud project, or the login of a Robot webservice user.
 type Credentials struct {
-	Token    string `json:"token,omitempty" writeOnly:"true" doc:"of the same Cloud project, with read and write access"`
+	Token    string `json:"token,omitempty" writeOnly:"true" doc:"API token of the same Cloud project, with read and write access"`
 	User     string `json:"user,omitempty" doc:"Robot webservice user, #ws+…; absent: the one that the account has"`
-	Password string `json:"password,omitempty" writeOnly:"true" doc:"of the Robot webservice user"`
+	Password string `json:"password,omitempty" writeOnly:"true"`
 }
 
 // Budget is how many calls of a group of endpoints a provider lets an account make.

@@ -21,9 +21,9 @@ type Cluster struct {
 	Config                  *Ref         `json:"config,omitempty" doc:"default of its servers"`
 	Schematic               *Ref         `json:"schematic,omitempty" doc:"default of its servers; absent: the plain one"`
 	VSwitch                 *Ref         `json:"vSwitch,omitempty"`
-	PrivateNetwork          string       `json:"privateNetwork,omitempty" doc:"of its servers: 10.0.0.0/16"`
-	PrivateMTU              int          `json:"privateMTU,omitempty" doc:"absent: what the provider has"`
-	DiskPolicy              string       `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what installs of its servers may overwrite without a question; absent: clean-only"`
+	PrivateNetwork          string       `json:"privateNetwork,omitempty"`
+	PrivateMTU              int          `json:"privateMTU,omitempty"`
+	DiskPolicy              string       `json:"diskPolicy,omitempty"`
 	Servers                 ServerCounts `json:"servers"`
 	Condition               *Condition   `json:"condition,omitempty" doc:"how it does"`
 	Vitals                  *Vitals      `json:"vitals,omitempty" doc:"state at the last check; absent: not checked yet"`
@@ -44,32 +44,32 @@ type ServerCounts struct {
 	ReadyWorkers       int `json:"readyWorkers"`
 }
 
-// NewCluster is what a cluster is made from.
+// NewCluster is what a cluster is made from. ClusterChange documents the fields that both have.
 type NewCluster struct {
-	Name              string `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
-	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443, where HOST is a load balancer, a DNS name or the first control plane; absent: as the machine config in secrets says"`
-	TalosVersion      string `json:"talosVersion,omitempty" doc:"v1.14.1; absent: as the machine config in secrets says, else that of the image in the settings, else the newest known"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"v1.36.3; absent: as the machine config in secrets says, else the one that the Talos version brings"`
-	Config            string `json:"config,omitempty" doc:"name or id"`
-	Schematic         string `json:"schematic,omitempty" doc:"name or id"`
-	VSwitch           string `json:"vSwitch,omitempty" doc:"id"`
-	PrivateNetwork    string `json:"privateNetwork,omitempty" doc:"of its servers: 10.0.0.0/16"`
-	PrivateMTU        int    `json:"privateMTU,omitempty" doc:"absent: what the provider has"`
-	DiskPolicy        string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what installs of its servers may overwrite without a question; absent: clean-only"`
+	Name              string `json:"name" flag:"-" doc:"1 to 63 of a-z, 0-9 and '-'"`
+	Endpoint          string `json:"endpoint" required:"false" doc:"https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane; default: as the machine config in secrets says"`
+	TalosVersion      string `json:"talosVersion,omitempty" doc:"Talos version, as v1.14.1; default: as the machine config in secrets says, else that of TALOS_AMD64_IMAGE_URL, else the newest known"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"Kubernetes version, as v1.36.3; default: as the machine config in secrets says, else the one that the Talos version brings"`
+	Config            string `json:"config,omitempty"`
+	Schematic         string `json:"schematic,omitempty"`
+	VSwitch           string `json:"vSwitch,omitempty"`
+	PrivateNetwork    string `json:"privateNetwork,omitempty"`
+	PrivateMTU        int    `json:"privateMTU,omitempty"`
+	DiskPolicy        string `json:"diskPolicy,omitempty"`
 	Secrets           string `json:"secrets,omitempty" writeOnly:"true" doc:"of a cluster that exists, to take over: secrets.yaml of talosctl gen secrets, or the machine config of one of its control planes, whose versions, networks and settings are taken over too; absent: made"`
 }
 
 // ClusterChange changes a cluster's record; what is absent stays. The versions of a cluster that runs change by an upgrade.
 type ClusterChange struct {
-	TalosVersion      *string `json:"talosVersion,omitempty" doc:"of a cluster that runs: the version that is wanted; running nodes keep theirs until they are upgraded, new ones get this"`
-	KubernetesVersion *string `json:"kubernetesVersion,omitempty" doc:"of a cluster that runs: the version that is wanted; all nodes keep theirs until it is upgraded"`
-	ConfigForm        *string `json:"configForm,omitempty" doc:"Talos version in whose form machine configs and patches are written; not later than talosVersion"`
-	Config            *string `json:"config,omitempty" doc:"name or id; \"\" for none"`
-	Schematic         *string `json:"schematic,omitempty" doc:"name or id; \"\" for the plain one"`
-	VSwitch           *string `json:"vSwitch,omitempty" doc:"id; \"\" for none"`
-	PrivateNetwork    *string `json:"privateNetwork,omitempty" doc:"10.0.0.0/16"`
-	PrivateMTU        *int    `json:"privateMTU,omitempty" doc:"0: what the provider has"`
-	DiskPolicy        *string `json:"diskPolicy,omitempty" doc:"clean-only, wipe-ours or wipe-all; empty: clean-only"`
+	TalosVersion      *string `json:"talosVersion,omitempty" form:"talos" doc:"Talos version for its nodes; running nodes keep theirs until they are upgraded, new ones get this"`
+	KubernetesVersion *string `json:"kubernetesVersion,omitempty" form:"kubernetes" doc:"Kubernetes version for its nodes; those of a running cluster keep theirs until it is upgraded"`
+	ConfigForm        *string `json:"configForm,omitempty" form:"-" doc:"Talos version in whose form machine configs and patches are written: after an upgrade, the new one; not later than its Talos version"`
+	Config            *string `json:"config,omitempty" doc:"config of its servers, by name or id; \"\" for none"`
+	Schematic         *string `json:"schematic,omitempty" doc:"schematic of its servers, by name or id; \"\" for the plain one"`
+	VSwitch           *string `json:"vSwitch,omitempty" flag:"vswitch" form:"vswitch" doc:"id of the vSwitch that joins its dedicated servers; \"\" for none"`
+	PrivateNetwork    *string `json:"privateNetwork,omitempty" form:"network" label:"private network" placeholder:"10.0.0.0/16" doc:"network that contains the private addresses of its servers, as 10.0.0.0/16; may be empty"`
+	PrivateMTU        *int    `json:"privateMTU,omitempty" form:"mtu" label:"MTU" row:"private MTU" placeholder:"what the provider has" doc:"MTU of the private network: 1400 in a vSwitch, 1450 in a Cloud network; 0 for what the provider has"`
+	DiskPolicy        *string `json:"diskPolicy,omitempty" form:"disks" label:"disk policy" values:"clean-only,wipe-ours,wipe-all" empty:"clean-only" doc:"what installs of its servers may overwrite without a question"`
 	Why               string  `json:"why,omitempty" doc:"reason; the events show it"`
 	// NextInstall is that of LayerSave.
 	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: running nodes would not survive it, and keep the config that they have"`

@@ -22,9 +22,9 @@ type Config struct {
 // ConfigContents are what a config adds to the machine configs that Talos' own generator makes. In patches
 // ${hostname}, ${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid} stand for the server's values.
 type ConfigContents struct {
-	InstallImage      string `json:"installImage,omitempty" doc:"overrides the installer image"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"overrides the cluster's"`
-	KubeSpan          bool   `json:"kubeSpan,omitempty"`
+	InstallImage      string `json:"installImage,omitempty" label:"installer image" placeholder:"factory.talos.dev/metal-installer/…:v1.14.1" doc:"installer image instead of that of the schematic; only your own builds of Talos need one"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" form:"kubernetes" label:"Kubernetes version" row:"Kubernetes" placeholder:"v1.36.3" doc:"Kubernetes version instead of the cluster's; a cluster that runs keeps its own"`
+	KubeSpan          bool   `json:"kubeSpan,omitempty" flag:"kubespan" form:"kubespan" label:"KubeSpan" doc:"connect all nodes with an encrypted network, also over the internet"`
 	LayerContents
 }
 

@@ -8,14 +8,14 @@ import (
 // Policy is how a cluster stays current by itself: it upgrades Talos in maintenance windows.
 type Policy struct {
 	Channel       string   `json:"channel,omitempty" enum:"patch,minor,pinned" doc:"which releases it follows: patch releases of its minor, later minors as well, or none. Absent: the policy is off"`
-	Windows       []string `json:"windows,omitempty" doc:"when nodes may begin: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00"`
-	TimeZone      string   `json:"timeZone,omitempty" doc:"of the windows: Europe/Berlin. Absent: UTC"`
-	Freeze        []string `json:"freeze,omitempty" doc:"days without maintenance: 2026-12-24, or 2026-12-20..2027-01-06"`
-	Approve       bool     `json:"approve,omitempty" doc:"ask a person before each version; it asks as soon as there is one"`
-	Nodes         int      `json:"nodes,omitempty" minimum:"0" doc:"how many nodes begin in one window; absent: all"`
-	Canary        string   `json:"canary,omitempty" doc:"nodes that go first: their names, or what they have in common"`
-	CanaryCluster string   `json:"canaryCluster,omitempty" doc:"name or id of a cluster that has to run a version first"`
-	Soak          string   `json:"soak,omitempty" doc:"how long the others wait after that: 72h"`
+	Windows       []string `json:"windows,omitempty" flag:"window" label:"maintenance windows" row:"windows" placeholder:"Sat 02:00-06:00" doc:"when nodes may begin: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00; a node that is at work at the end comes back first"`
+	TimeZone      string   `json:"timeZone,omitempty" form:"zone" label:"time zone" placeholder:"Europe/Berlin" empty:"UTC" doc:"time zone of the windows, as Europe/Berlin"`
+	Freeze        []string `json:"freeze,omitempty" label:"days without maintenance" row:"no maintenance" placeholder:"2026-12-20..2027-01-06" doc:"days on which no window opens: 2026-12-24, or 2026-12-20..2027-01-06"`
+	Approve       bool     `json:"approve,omitempty" label:"ask before each version" row:"asks first" doc:"a person approves each version; the policy asks as soon as there is one"`
+	Nodes         int      `json:"nodes,omitempty" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
+	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that are upgraded first: their names, or what they have in common, as role=worker,location=fsn1"`
+	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"cluster that goes first" row:"waits for cluster" doc:"cluster that has to run a version first, by name or id"`
+	Soak          string   `json:"soak,omitempty" label:"the others wait for" row:"others wait" placeholder:"72h" doc:"how long the others wait after the first nodes or the first cluster, as 72h"`
 }
 
 // PolicyState is a policy, and what it does next.

@@ -97,7 +97,7 @@ type Assignment struct {
 	HostnameNote  string `json:"hostnameNote,omitempty" doc:"what follows from a node that is called otherwise than its server at Hetzner"`
 	Config        *Ref   `json:"config,omitempty" doc:"absent: the cluster's"`
 	Schematic     *Ref   `json:"schematic,omitempty" doc:"absent: the cluster's"`
-	PrivateIP     string `json:"privateIP,omitempty" doc:"without prefix length"`
+	PrivateIP     string `json:"privateIP,omitempty"`
 	InstallDisk   string `json:"installDisk,omitempty" doc:"WWID (eui.…, naa.…), serial:… or rule:…; absent: the only disk of 10 GB or more"`
 	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; absent: the policy of the cluster"`
 	EphemeralDisk string `json:"ephemeralDisk,omitempty" doc:"wwid:… of a disk or uuid:… of an md array"`
@@ -132,11 +132,11 @@ type ServerFilter struct {
 
 // NewServer is a server of any make: one that has a rescue system with root SSH, or sits in Talos' maintenance mode.
 type NewServer struct {
-	Name         string `json:"name" doc:"a DNS label that no other server has"`
-	Address      string `json:"address" doc:"IP address of its rescue system or Talos, with the port of SSH unless it is 22"`
-	HostKey      string `json:"hostKey,omitempty" doc:"fingerprints of its rescue system's host keys, SHA256:…; absent: the first that answers is trusted"`
-	Architecture string `json:"architecture,omitempty" enum:"amd64,arm64" doc:"absent: amd64"`
-	Account      string `json:"account,omitempty" doc:"account of provider manual, by name or id; absent: manual, created if it is missing"`
+	Name         string `json:"name" flag:"-" doc:"a DNS label that no other server has"`
+	Address      string `json:"address" flag:"-" doc:"IP address of its rescue system or Talos, with the port of SSH unless it is 22"`
+	HostKey      string `json:"hostKey,omitempty" label:"host key" placeholder:"SHA256:…" doc:"fingerprints of the SSH host keys of its rescue system, SHA256:…; without them, the first key that answers is trusted, for one operation"`
+	Architecture string `json:"architecture,omitempty" label:"architecture" enum:"amd64,arm64" empty:"amd64" doc:"architecture of its processors"`
+	Account      string `json:"account,omitempty" label:"account" placeholder:"manual" empty:"manual" doc:"account for such servers, by name or id; a new name creates an account"`
 }
 
 // Probed is what answers at a server's address.
@@ -161,19 +161,19 @@ type ServerChange struct {
 // AssignmentChange is what to change of an assignment; nil leaves a field as it is, empty clears it. An empty cluster
 // takes the server out of its cluster.
 type AssignmentChange struct {
-	Cluster       *string `json:"cluster,omitempty" doc:"name or id"`
-	Role          *string `json:"role,omitempty" enum:"controlplane,worker"`
-	Config        *string `json:"config,omitempty" doc:"name or id"`
-	Schematic     *string `json:"schematic,omitempty" doc:"name or id"`
-	Hostname      *string `json:"hostname,omitempty"`
-	PrivateIP     *string `json:"privateIP,omitempty" doc:"without prefix length"`
-	InstallDisk   *string `json:"installDisk,omitempty" doc:"WWID, serial:… or rule:smallest,transport=nvme,size>=400GB,model=SAMSUNG*"`
-	DiskPolicy    *string `json:"diskPolicy,omitempty" doc:"clean-only, wipe-ours or wipe-all; empty: the cluster's"`
-	EphemeralDisk *string `json:"ephemeralDisk,omitempty" doc:"wwid:… or uuid:…"`
-	Patch         *string `json:"patch,omitempty" doc:"YAML"`
+	Cluster       *string `json:"cluster,omitempty" doc:"cluster of the server, by name or id; empty: none"`
+	Role          *string `json:"role,omitempty" enum:"controlplane,worker" doc:"role of its node"`
+	Config        *string `json:"config,omitempty" doc:"config of this server, by name or id; empty: the cluster's"`
+	Schematic     *string `json:"schematic,omitempty" doc:"schematic of this server, by name or id; empty: the cluster's"`
+	Hostname      *string `json:"hostname,omitempty" doc:"name of the node; empty: the server's name, without its domain"`
+	PrivateIP     *string `json:"privateIP,omitempty" label:"private address" placeholder:"10.0.1.1" doc:"address in the private network of the cluster, without prefix length; may be empty"`
+	InstallDisk   *string `json:"installDisk,omitempty" flag:"disk" doc:"disk to install on: WWID (eui.…, naa.…), serial:…, or rule:smallest,transport=nvme,size>=400GB,model=SAMSUNG*; empty: the only one of 10 GB or more"`
+	DiskPolicy    *string `json:"diskPolicy,omitempty" values:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; empty: as for the cluster"`
+	EphemeralDisk *string `json:"ephemeralDisk,omitempty" doc:"disk (wwid:…) or md array (uuid:…) for the EPHEMERAL volume"`
+	Patch         *string `json:"patch,omitempty" doc:"patch for this server, YAML; empty removes it"`
 	Modernise     bool    `json:"modernise,omitempty" doc:"rewrite the patch for the Talos version of the cluster; what belongs into the schematic stays in a comment"`
-	Draft         bool    `json:"draft,omitempty" doc:"keep it, but not in effect: the server cannot be installed until it is assigned without"`
-	Force         bool    `json:"force,omitempty" doc:"remove a control plane even if etcd still counts it as a member"`
+	Draft         bool    `json:"draft,omitempty" doc:"save it as a draft, even if the config would break; publish it before you install"`
+	Force         bool    `json:"force,omitempty" form:"-" doc:"remove a control plane even if etcd still counts it as a member"`
 }
 
 // MachineConfig is the config a server has or would get, from the records as they are now.

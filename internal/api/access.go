@@ -34,7 +34,7 @@ func (a *api) giveAccess(ctx context.Context, in *struct {
 },
 ) (*body[client.GivenAccess], error) {
 	b := in.Body
-	lasts, err := lasting(b.Lasts)
+	lasts, err := fleet.ParseDuration(b.Lasts)
 	if err != nil {
 		return nil, err
 	}

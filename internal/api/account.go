@@ -6,6 +6,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -30,15 +31,13 @@ func (a *api) listAccounts(ctx context.Context, _ *nothing) (*body[client.List[c
 // account leaves out everything that opens something.
 func (a *api) account(ctx context.Context, v fleet.Account) (client.Account, error) {
 	n, err := a.store.CountServers(ctx, store.ServerFilter{AccountID: v.ID})
-	return client.Account{
-		ID: v.ID, Name: v.Name, Provider: string(v.Provider), User: v.User, Servers: n, Problem: v.Problem,
-		CreatedAt: v.CreatedAt, CheckedAt: v.CheckedAt, SyncedAt: v.SyncedAt,
-	}, err
+	out := client.Account{Servers: n, CreatedAt: v.CreatedAt, CheckedAt: v.CheckedAt, SyncedAt: v.SyncedAt}
+	field.Copy(&out, v)
+	return out, err
 }
 
 func (a *api) addAccount(ctx context.Context, in *body[client.NewAccount]) (*body[client.Account], error) {
-	n := in.Body
-	v, err := a.Manager.AddAccount(ctx, access.Actor(ctx), fleet.Account{Name: n.Name, Provider: fleet.Provider(n.Provider), Token: n.Token, User: n.User, Password: n.Password})
+	v, err := a.Manager.AddAccount(ctx, access.Actor(ctx), in.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +74,8 @@ func (a *api) rotateAccount(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	to := manage.Credentials{Token: in.Body.Token, User: cmp.Or(in.Body.User, v.User), Password: in.Body.Password}
-	if v, err = a.Manager.RotateAccount(ctx, access.Actor(ctx), v.ID, to); err != nil {
+	in.Body.User = cmp.Or(in.Body.User, v.User)
+	if v, err = a.Manager.RotateAccount(ctx, access.Actor(ctx), v.ID, in.Body); err != nil {
 		return nil, err
 	}
 	return answer(a.account(ctx, v))

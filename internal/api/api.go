@@ -57,6 +57,7 @@ func Routes(mux *http.ServeMux, p Parts) {
 	for _, unused := range []string{"ErrorModel", "ErrorDetail"} { // errors have our own shape
 		delete(schemas, unused)
 	}
+	completeSchemas(h.OpenAPI().Components.Schemas)
 	routes.HandleFunc(base+"/", noRoute(routes))
 	mux.Handle(base+"/", a.recover(p.Access.Require(limitBodies(bodyTime, routes), refuse)))
 	mux.HandleFunc("GET /openapi.json", describe(h))

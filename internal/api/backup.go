@@ -64,11 +64,11 @@ func (a *api) setBackupPlan(ctx context.Context, in *struct {
 },
 ) (*body[client.BackupPlan], error) {
 	b := in.Body
-	every, err := lasting(b.Every)
+	every, err := fleet.ParseDuration(b.Every)
 	if err != nil {
 		return nil, err
 	}
-	keepFor, err := lasting(b.KeepFor)
+	keepFor, err := fleet.ParseDuration(b.KeepFor)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
@@ -38,20 +39,7 @@ func (a *api) oneCluster(ctx context.Context, c fleet.Cluster) (*body[client.Clu
 }
 
 func (a *api) createCluster(ctx context.Context, in *body[client.NewCluster]) (*body[client.Cluster], error) {
-	n := in.Body
-	var secrets []byte
-	if n.Secrets != "" {
-		var err error
-		if secrets, err = a.Manager.BundleOf([]byte(n.Secrets)); err != nil {
-			return nil, err
-		}
-	}
-	c, taken, err := a.Manager.TakeOverCluster(ctx, access.Actor(ctx), manage.NewCluster{
-		Name: n.Name, Endpoint: n.Endpoint, TalosVersion: n.TalosVersion,
-		KubernetesVersion: n.KubernetesVersion, Config: n.Config, Schematic: n.Schematic, VSwitchID: n.VSwitch,
-		PrivateNetwork: n.PrivateNetwork, PrivateMTU: n.PrivateMTU, Secrets: secrets, DiskPolicy: fleet.DiskPolicy(n.DiskPolicy),
-		Running: []byte(n.Secrets),
-	})
+	c, taken, err := a.Manager.TakeOverCluster(ctx, access.Actor(ctx), in.Body, "")
 	if err != nil {
 		return nil, err
 	}
@@ -67,18 +55,11 @@ func (a *api) updateCluster(ctx context.Context, in *struct {
 	Body client.ClusterChange
 },
 ) (*body[client.Cluster], error) {
-	c, err := a.Manager.UpdateCluster(ctx, access.Actor(ctx), in.Ref, clusterChangeFrom(in.Body))
+	c, err := a.Manager.UpdateCluster(ctx, access.Actor(ctx), in.Ref, in.Body)
 	if err != nil {
 		return nil, err
 	}
 	return a.oneCluster(ctx, c)
-}
-
-func clusterChangeFrom(c client.ClusterChange) manage.ClusterChange {
-	return manage.ClusterChange{
-		TalosVersion: c.TalosVersion, KubernetesVersion: c.KubernetesVersion, ConfigForm: c.ConfigForm, Config: c.Config, Schematic: c.Schematic,
-		VSwitch: c.VSwitch, PrivateNetwork: c.PrivateNetwork, PrivateMTU: c.PrivateMTU, DiskPolicy: (*fleet.DiskPolicy)(c.DiskPolicy), Why: c.Why, NextInstall: c.NextInstall,
-	}
 }
 
 func (a *api) replaceSecrets(ctx context.Context, in *struct {
@@ -161,15 +142,15 @@ func (a *api) clusters(ctx context.Context, all ...fleet.Cluster) ([]client.Clus
 			n[s.ID] = s.Name
 		}
 		is := standing.Cluster(c, servers)
-		out = append(out, client.Cluster{
-			ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, TalosVersion: c.TalosVersion, KubernetesVersion: c.KubernetesVersion,
-			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers), ConfigForm: c.ConfigForm,
+		v := client.Cluster{
+			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers),
 			Config: n.some(c.ConfigID), Schematic: n.some(c.SchematicID), VSwitch: n.some(c.VSwitchID), Condition: conditionOf(is.Condition), Vitals: vitals(c.Health),
-			Servers:        client.ServerCounts{ControlPlanes: is.Planes, ReadyControlPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
-			PrivateNetwork: c.PrivateNetwork, PrivateMTU: c.PrivateMTU, DiskPolicy: string(c.DiskPolicy),
+			Servers:   client.ServerCounts{ControlPlanes: is.Planes, ReadyControlPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
 			CreatedAt: c.CreatedAt, BootstrapServer: n.some(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
 			FormerAuthorities: fleet.Fingerprints([]byte(c.Former)),
-		})
+		}
+		field.Copy(&v, c)
+		out = append(out, v)
 	}
 
 	return out, nil

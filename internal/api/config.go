@@ -5,6 +5,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
@@ -92,7 +93,7 @@ func configOf(c fleet.Config) client.Config {
 }
 
 func contents(c fleet.Contents) client.ConfigContents {
-	out := client.ConfigContents{InstallImage: c.InstallImage, KubernetesVersion: c.KubernetesVersion, KubeSpan: c.KubeSpan}
+	out := field.Convert[client.ConfigContents](c)
 	out.Variables = c.Variables
 	for _, p := range c.Patches {
 		out.Patches = append(out.Patches, patchOf(p))
@@ -100,22 +101,15 @@ func contents(c fleet.Contents) client.ConfigContents {
 	return out
 }
 
-func patchOf(p fleet.Patch) client.Patch {
-	return client.Patch{
-		Name: p.Name, Text: p.Text, Role: string(p.Role), Architecture: string(p.Architecture), Provider: string(p.Provider), Off: p.Off,
-	}
-}
+func patchOf(p fleet.Patch) client.Patch { return field.Convert[client.Patch](p) }
 
 func contentsFrom(c client.ConfigContents) fleet.Contents {
-	out := fleet.Contents{InstallImage: c.InstallImage, KubernetesVersion: c.KubernetesVersion, KubeSpan: c.KubeSpan, Variables: c.Variables}
+	out := field.Convert[fleet.Contents](c)
+	out.Variables = c.Variables
 	for _, p := range c.Patches {
 		out.Patches = append(out.Patches, patchFrom(p))
 	}
 	return out
 }
 
-func patchFrom(p client.Patch) fleet.Patch {
-	return fleet.Patch{
-		Name: p.Name, Text: p.Text, Role: fleet.Role(p.Role), Architecture: fleet.Architecture(p.Architecture), Provider: fleet.Provider(p.Provider), Off: p.Off,
-	}
-}
+func patchFrom(p client.Patch) fleet.Patch { return field.Convert[fleet.Patch](p) }

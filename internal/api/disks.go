@@ -7,6 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 func (a *api) diskRoutes(h huma.API) {
@@ -20,7 +21,7 @@ func (a *api) openDisks(ctx context.Context, in *struct {
 	}
 },
 ) (*body[client.DiskWindow], error) {
-	lasts, err := lasting(in.Body.Lasts)
+	lasts, err := fleet.ParseDuration(in.Body.Lasts)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 // editMachineConfig keeps what somebody has changed in a whole machine config.
@@ -14,7 +13,6 @@ func (a *api) editMachineConfig(ctx context.Context, in *struct {
 	Body client.ConfigEdit
 },
 ) (*body[client.List[client.Patch]], error) {
-	e := in.Body
-	made, err := a.Manager.EditConfig(ctx, access.Actor(ctx), in.Ref, manage.ConfigEdit{From: e.From, To: e.To, Why: e.Why, Dry: e.DryRun, NextInstall: e.NextInstall})
+	made, err := a.Manager.EditConfig(ctx, access.Actor(ctx), in.Ref, in.Body)
 	return answer(items(made, patchOf), err)
 }

@@ -2,9 +2,6 @@ package api
 
 import (
 	"context"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -48,31 +45,14 @@ func (a *api) setGate(ctx context.Context, in *struct {
 		Expression: b.Expression, URL: b.URL, Status: b.Status,
 	}
 	var err error
-	if g.For, err = lasting(b.For); err != nil {
+	if g.For, err = fleet.ParseDuration(b.For); err != nil {
 		return nil, err
 	}
-	if g.Within, err = lasting(b.Within); err != nil {
+	if g.Within, err = fleet.ParseDuration(b.Within); err != nil {
 		return nil, err
 	}
 	g, err = a.Manager.SetGate(ctx, access.Actor(ctx), in.Ref, g)
 	return answer(gate(g), err)
-}
-
-// lasting reads a duration; none is 0.
-func lasting(text string) (time.Duration, error) {
-	if text == "" {
-		return 0, nil
-	}
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		if n, err := strconv.Atoi(days); err == nil && n > 0 && n < 36500 {
-			return time.Duration(n) * 24 * time.Hour, nil
-		}
-	}
-	d, err := time.ParseDuration(text)
-	if err != nil || d <= 0 {
-		return 0, fleet.Errorf(fleet.Invalid, "%q is no duration", text).WithHint("write it as 30s, 15m, 1h30m or 30d")
-	}
-	return d, nil
 }
 
 func (a *api) removeGate(ctx context.Context, in *OneGate) (*nothing, error) {

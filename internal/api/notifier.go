@@ -8,7 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 func (a *api) notifierRoutes(h huma.API) {
@@ -43,7 +42,7 @@ func (a *api) updateNotifier(ctx context.Context, in *struct {
 	Body client.NotifierUpdate
 },
 ) (*body[client.Notifier], error) {
-	n, err := a.Manager.ChangeNotifier(ctx, access.Actor(ctx), in.Ref, manage.NotifierChange(in.Body))
+	n, err := a.Manager.ChangeNotifier(ctx, access.Actor(ctx), in.Ref, in.Body)
 	return answer(notifier(n), err)
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
-	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 func (a *api) policyRoutes(h huma.API) {
@@ -28,13 +28,8 @@ func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicySta
 	if err != nil {
 		return nil, err
 	}
-	out := client.PolicyState{Policy: client.Policy{
-		Channel: string(p.Channel), Windows: p.Windows, TimeZone: p.TimeZone, Freeze: p.Freeze, Approve: p.Approve, Nodes: p.Nodes, Canary: p.Canary,
-		CanaryCluster: n[p.CanaryCluster],
-	}}
-	if p.Soak > 0 {
-		out.Soak = p.Soak.String()
-	}
+	out := client.PolicyState{Policy: manage.PolicySettings(p)}
+	out.CanaryCluster = n[p.CanaryCluster]
 	next, err := a.Operations.PolicyOutlook(ctx, c, p)
 	if err != nil {
 		next.Says = "Not known now: " + err.Error()
@@ -48,15 +43,7 @@ func (a *api) setPolicy(ctx context.Context, in *struct {
 	Body client.Policy
 },
 ) (*body[client.PolicyState], error) {
-	b := in.Body
-	soak, err := lasting(b.Soak)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := a.Manager.SetPolicy(ctx, access.Actor(ctx), in.Ref, fleet.Policy{
-		Channel: fleet.Channel(b.Channel), Windows: b.Windows, TimeZone: b.TimeZone, Freeze: b.Freeze, Approve: b.Approve, Nodes: b.Nodes, Canary: b.Canary,
-		CanaryCluster: b.CanaryCluster, Soak: soak,
-	}); err != nil {
+	if _, err := a.Manager.SetPolicy(ctx, access.Actor(ctx), in.Ref, in.Body); err != nil {
 		return nil, err
 	}
 	return a.showPolicy(ctx, &in.ByRef)

@@ -7,6 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -173,8 +174,7 @@ func (a *api) changeServer(ctx context.Context, in *struct {
 	}
 
 	if in.Body.Address != nil || in.Body.HostKey != nil {
-		change := manage.AddressChange{Address: in.Body.Address, HostKey: in.Body.HostKey}
-		if _, err := a.Manager.ChangeServerAddress(ctx, actor, s.ID, change); err != nil {
+		if _, err := a.Manager.ChangeServerAddress(ctx, actor, s.ID, in.Body); err != nil {
 			return nil, err
 		}
 	}
@@ -186,10 +186,7 @@ func (a *api) changeServer(ctx context.Context, in *struct {
 }
 
 func (a *api) addServer(ctx context.Context, in *body[client.NewServer]) (*body[client.Server], error) {
-	n := in.Body
-	s, err := a.Manager.AddServer(ctx, access.Actor(ctx), manage.NewServer{
-		Name: n.Name, Address: n.Address, HostKey: n.HostKey, Architecture: fleet.Architecture(n.Architecture), Account: n.Account,
-	})
+	s, err := a.Manager.AddServer(ctx, access.Actor(ctx), in.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -214,18 +211,11 @@ func (a *api) assignServer(ctx context.Context, in *struct {
 	Body client.AssignmentChange
 },
 ) (*body[client.Server], error) {
-	s, err := a.Manager.Assign(ctx, access.Actor(ctx), in.Ref, assignmentFrom(in.Body))
+	s, err := a.Manager.Assign(ctx, access.Actor(ctx), in.Ref, in.Body)
 	if err != nil {
 		return nil, err
 	}
 	return answer(a.whole(ctx, s))
-}
-
-func assignmentFrom(c client.AssignmentChange) manage.AssignmentChange {
-	return manage.AssignmentChange{
-		Cluster: c.Cluster, Config: c.Config, Schematic: c.Schematic, Role: (*fleet.Role)(c.Role), Hostname: c.Hostname, PrivateIP: c.PrivateIP,
-		InstallDisk: c.InstallDisk, DiskPolicy: (*fleet.DiskPolicy)(c.DiskPolicy), EphemeralDisk: c.EphemeralDisk, Patch: c.Patch, Force: c.Force, Draft: c.Draft, Modernise: c.Modernise,
-	}
 }
 
 func (a *api) recoverUUID(ctx context.Context, in *struct {
@@ -294,9 +284,10 @@ func server(s fleet.Server, n names, active *client.Active, standing manage.Stan
 	}
 	if a := s.Assignment; a.Assigned() {
 		out.Assignment = &client.Assignment{
-			Cluster: n.ref(a.ClusterID), Role: string(a.Role), Hostname: s.Hostname(), HostnameNote: s.NodeNameNote(), Config: n.some(a.ConfigID),
-			Schematic: n.some(a.SchematicID), PrivateIP: a.PrivateIP, InstallDisk: a.InstallDisk, DiskPolicy: string(a.DiskPolicy), EphemeralDisk: a.EphemeralDisk, Draft: a.Draft,
+			Cluster: n.ref(a.ClusterID), HostnameNote: s.NodeNameNote(), Config: n.some(a.ConfigID), Schematic: n.some(a.SchematicID),
 		}
+		field.Copy(out.Assignment, a)
+		out.Assignment.Hostname = s.Hostname()
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 )
 
 func (p *program) accountCommand() *cobra.Command {
@@ -16,7 +17,6 @@ func (p *program) accountCommand() *cobra.Command {
 }
 
 func (p *program) accountAdd() *cobra.Command {
-	var n client.NewAccount
 	var in credentialsIn
 	cmd := &cobra.Command{
 		Use: "add --name NAME", Short: "Add an account after a test of its credentials",
@@ -33,6 +33,8 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		Args: takes(),
 	}
 	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+		var n client.NewAccount
+		readFlags(cmd.Flags(), &n)
 		if n.Name == "" {
 			return &usage{text: "account add: --name is missing", hint: cmd.UseLine()}
 		}
@@ -46,10 +48,9 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		p.done("account %s added, with %d servers; list them: talos-manager server list --account %s", a.Name, a.Servers, a.Name)
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
-	f := cmd.Flags()
-	f.StringVar(&n.Name, "name", "", "name of the account")
-	f.StringVar(&n.Provider, "provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
-	in.flags(cmd, &n)
+	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
+	in.flags(cmd)
+	addFlags(cmd, client.NewAccount{})
 	complete(cmd, "provider", client.HetznerCloud, client.HetznerRobot)
 	return cmd
 }
@@ -57,12 +58,11 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 // credentialsIn says which credentials come from stdin.
 type credentialsIn struct{ token, password bool }
 
-func (in *credentialsIn) flags(cmd *cobra.Command, n *client.NewAccount) {
+func (in *credentialsIn) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&n.Token, "token", "", "API token of a Cloud project; other users of this computer can see it")
+	f.String("token", "", "API token of a Cloud project; other users of this computer can see it")
 	f.BoolVar(&in.token, "token-stdin", false, "read the token of a Cloud project from stdin")
-	f.StringVar(&n.User, "user", "", "Robot webservice user, #ws+…")
-	f.StringVar(&n.Password, "password", "", "password of the webservice user; other users of this computer can see it")
+	f.String("password", "", "password of the webservice user; other users of this computer can see it")
 	f.BoolVar(&in.password, "password-stdin", false, "read the password of the webservice user from stdin")
 }
 
@@ -97,7 +97,6 @@ func (in *credentialsIn) read(ctx context.Context, p *program, n *client.NewAcco
 }
 
 func (p *program) accountRotate() *cobra.Command {
-	var n client.NewAccount
 	var in credentialsIn
 	cmd := &cobra.Command{
 		Use: "rotate ACCOUNT", Short: "Change the credentials of an account after a test",
@@ -108,23 +107,25 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 		Example: `  talos-manager account rotate cloud --token-stdin < token
   talos-manager account rotate robot --password-stdin < password`,
 		Args: takes("ACCOUNT"), ValidArgsFunction: p.completeBy(accountNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			a, err := c.Account(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			n.Provider = a.Provider
-			if err := in.read(ctx, p, &n, false); err != nil {
-				return err
-			}
-			if a, err = c.RotateAccount(ctx, a.ID, client.Credentials{Token: n.Token, User: n.User, Password: n.Password}); err != nil {
-				return err
-			}
-			p.done("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
-			return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
-		}),
 	}
-	in.flags(cmd, &n)
+	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		a, err := c.Account(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		n := client.NewAccount{Provider: a.Provider}
+		readFlags(cmd.Flags(), &n)
+		if err := in.read(ctx, p, &n, false); err != nil {
+			return err
+		}
+		if a, err = c.RotateAccount(ctx, a.ID, field.Convert[client.Credentials](n)); err != nil {
+			return err
+		}
+		p.done("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
+		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
+	})
+	in.flags(cmd)
+	addFlags(cmd, client.Credentials{})
 	return cmd
 }
 
@@ -184,6 +185,7 @@ func (p *program) accountShow() *cobra.Command {
 				t.field("id", a.ID)
 				t.field("provider", a.Provider)
 				t.field("user", a.User)
+				t.fields(a)
 				t.field("servers", strconv.Itoa(a.Servers))
 				t.field("added", t.ago(a.CreatedAt))
 				t.field("checked", t.ago(a.CheckedAt))

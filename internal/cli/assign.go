@@ -78,23 +78,10 @@ control-plane, master or cp are control planes, all others workers.`,
 		return errors.Join(problems...)
 	})
 	f := cmd.Flags()
-	f.String("cluster", "", "cluster of the servers; empty: none")
-	f.String("role", "", "controlplane or worker")
-	f.String("config", "", "config of this server; empty: the one of the cluster")
-	f.String("schematic", "", "schematic of this server; empty: the one of the cluster")
-	f.String("hostname", "", "name of the node; empty: the server's name, without its domain")
-	f.String("private-ip", "", "address in the private network, without prefix length")
-	f.String("disk", "", "disk to install on: WWID (eui.…, naa.…), serial:…, or rule:smallest,transport=nvme,size>=400GB; empty: the only one of 10 GB or more")
-	f.String("disk-policy", "", "what an install may overwrite without a question: clean-only, wipe-ours or wipe-all; empty: as for the cluster")
-	f.String("ephemeral-disk", "", "disk (wwid:…) or md array (uuid:…) for the EPHEMERAL volume")
 	f.String("patch", "", "patch for this server, YAML or @FILE")
-	f.Bool("modernise", false, "rewrite a patch of an older guide for the Talos version of the cluster")
-	f.Bool("draft", false, "save it as a draft, even if the config would break; publish it before you install")
+	addFlags(cmd, client.AssignmentChange{})
 	f.Bool("dry-run", false, "only show what would change in the machine configs")
 	f.BoolVarP(&sure, "yes", "y", false, "do not ask before a running node is taken out of its cluster")
-	f.Bool("force", false, "remove a control plane even if etcd still counts it as a member")
-	complete(cmd, "role", client.ControlPlane, client.Worker)
-	complete(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	p.completeFlag(cmd, "cluster", clusterNames)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -152,11 +139,9 @@ func (p *program) roles(servers []client.Server) {
 
 // assignment reads the flags. What only one server can have is refused for several.
 func (p *program) assignment(fs *pflag.FlagSet, servers int) (client.AssignmentChange, error) {
-	a := client.AssignmentChange{
-		Cluster: given(fs, "cluster"), Role: given(fs, "role"), Config: given(fs, "config"), Schematic: given(fs, "schematic"),
-		Hostname: given(fs, "hostname"), PrivateIP: given(fs, "private-ip"), InstallDisk: given(fs, "disk"), DiskPolicy: given(fs, "disk-policy"), EphemeralDisk: given(fs, "ephemeral-disk"), Patch: given(fs, "patch"),
-	}
-	if a == (client.AssignmentChange{}) {
+	var a client.AssignmentChange
+	readFlags(fs, &a)
+	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, Force: a.Force}) {
 		return a, &usage{text: "server assign: no change is given", hint: "--cluster NAME, --role controlplane, …; more with --help"}
 	}
 
@@ -169,15 +154,9 @@ func (p *program) assignment(fs *pflag.FlagSet, servers int) (client.AssignmentC
 		}
 	}
 
-	var err error
-	a.Draft, err = fs.GetBool("draft")
-	must(err)
-	a.Modernise, err = fs.GetBool("modernise")
-	must(err)
-	if a.Force, err = fs.GetBool("force"); err != nil || a.Patch == nil {
-		return a, err
+	if a.Patch == nil {
+		return a, nil
 	}
-
 	patch, err := p.read("patch", *a.Patch)
 	a.Patch = &patch
 	return a, err

@@ -18,7 +18,6 @@ func (p *program) clusterCommand() *cobra.Command {
 }
 
 func (p *program) clusterCreate() *cobra.Command {
-	var n client.NewCluster
 	cmd := &cobra.Command{
 		Use: "create NAME --endpoint URL", Short: "Create a cluster; no machine changes",
 		Long: `Create a cluster with its name, the address of its Kubernetes API, its versions and its secrets. No machine changes: next,
@@ -29,35 +28,29 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
   talos-manager cluster create prod --endpoint https://api.example.com:6443 --talos-version v1.14.1 --config base --secrets @secrets.yaml
   talos-manager cluster create home --secrets @controlplane.yaml`,
 		Args: takes("NAME"),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) (err error) {
-			n.Name = args[0]
-			if n.Secrets, err = p.read("secrets", n.Secrets); err != nil {
-				return err
-			}
-			v, err := c.CreateCluster(ctx, n)
-			if err != nil {
-				return err
-			}
-			if v.EndpointNote != "" {
-				p.done("note: %s", v.EndpointNote)
-			}
-			p.takenOver(v, n.Secrets != "")
-			return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
-		}),
 	}
+	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		n := client.NewCluster{Name: args[0]}
+		readFlags(cmd.Flags(), &n)
+		if n.Secrets, err = p.read("secrets", n.Secrets); err != nil {
+			return err
+		}
+		v, err := c.CreateCluster(ctx, n)
+		if err != nil {
+			return err
+		}
+		if v.EndpointNote != "" {
+			p.done("note: %s", v.EndpointNote)
+		}
+		p.takenOver(v, n.Secrets != "")
+		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
+	})
 	f := cmd.Flags()
-	f.StringVar(&n.Endpoint, "endpoint", "", "https://HOST:6443 of the Kubernetes API: a load balancer, a DNS name or the first control plane")
-	f.StringVar(&n.TalosVersion, "talos-version", "", "Talos version; the default is that of TALOS_AMD64_IMAGE_URL, else the newest the manager knows")
-	f.StringVar(&n.KubernetesVersion, "kubernetes-version", "", "Kubernetes version; the default is the one that the Talos version brings")
-	f.StringVar(&n.Config, "config", "", "config of its servers")
-	f.StringVar(&n.Schematic, "schematic", "", "schematic of its servers")
-	f.StringVar(&n.VSwitch, "vswitch", "", "id of the vSwitch that joins its dedicated servers")
-	f.StringVar(&n.Secrets, "secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
-	f.StringVar(&n.DiskPolicy, "disk-policy", "", "what installs of its servers may overwrite without a question: clean-only (default), wipe-ours or wipe-all")
+	f.String("secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
+	addFlags(cmd, client.NewCluster{})
 	renamed(f, "talos", "talos-version")
 	renamed(f, "kubernetes", "kubernetes-version")
 	completeVersions(cmd, "talos-version")
-	complete(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -132,7 +125,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("config", name(v.Config))
 				t.field("schematic", first(name(v.Schematic), "plain"))
 				t.field("vSwitch", name(v.VSwitch))
-				t.field("disk policy", first(v.DiskPolicy, client.CleanOnly))
+				t.fields(v)
 				t.field("created", t.ago(v.CreatedAt))
 				t.field("bootstrapped", first(strings.TrimSpace(t.ago(v.BootstrappedAt)+on(v.BootstrapServer)), "not yet"))
 				fmt.Fprintln(t.w)

@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) clusterUpdate() *cobra.Command {
-	var dry, next bool
+	var dry bool
 	cmd := &cobra.Command{
 		Use: "update CLUSTER", Short: "Change the settings of a cluster",
 		Long: `Change the settings of a cluster. What you do not give stays as it is; an empty config or schematic removes it. The manager
@@ -22,42 +22,19 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		Args:    takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
 	}
 	f := cmd.Flags()
-	f.String("config", "", `config of its servers; "" for none`)
-	f.String("schematic", "", `schematic of its servers; "" for the plain one`)
-	f.String("talos-version", "", "Talos version for its nodes")
-	f.String("kubernetes-version", "", "Kubernetes version for its nodes")
-	f.String("config-form", "", "Talos version in whose form machine configs and patches are written: after an upgrade, the new one")
-	f.String("vswitch", "", `id of the vSwitch that joins its dedicated servers; "" for none`)
-	f.String("private-network", "", `private network of its servers, as 10.0.0.0/16; "" for none`)
-	f.String("disk-policy", "", `what installs of its servers may overwrite without a question: clean-only, wipe-ours or wipe-all; "" for clean-only`)
-	f.Int("private-mtu", 0, "MTU of the private network; 0 for what the provider has")
-	f.String("why", "", "reason; the events show it")
+	addFlags(cmd, client.ClusterChange{})
 	f.BoolVar(&dry, "dry-run", false, "only show what would change")
-	nextInstallFlag(cmd, &next)
-	complete(cmd, "disk-policy", client.CleanOnly, client.WipeOurs, client.WipeAll)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	completeVersions(cmd, "talos-version")
 	completeVersions(cmd, "config-form")
 	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
-		change := client.ClusterChange{
-			TalosVersion: given(f, "talos-version"), KubernetesVersion: given(f, "kubernetes-version"),
-			ConfigForm: given(f, "config-form"), Config: given(f, "config"),
-			Schematic: given(f, "schematic"), VSwitch: given(f, "vswitch"), PrivateNetwork: given(f, "private-network"), DiskPolicy: given(f, "disk-policy"),
-		}
-		if f.Changed("private-mtu") {
-			mtu, err := f.GetInt("private-mtu")
-			must(err)
-			change.PrivateMTU = &mtu
-		}
-		if change == (client.ClusterChange{}) {
+		var change client.ClusterChange
+		readFlags(f, &change)
+		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
 			return &usage{text: "cluster update: no change is given", hint: "--config NAME, …; more with --help"}
 		}
-		if why := given(f, "why"); why != nil {
-			change.Why = *why
-		}
-		change.NextInstall = next
 		if dry {
 			return p.plan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}})
 		}

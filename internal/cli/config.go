@@ -20,14 +20,13 @@ ${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Every save is a
 }
 
 // contentFlags declares the flags of what is in a config.
-func contentFlags(f *pflag.FlagSet) {
+func contentFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
 	f.String("patch-all", "", "patch for every server, YAML or @FILE")
 	f.String("patch-control-plane", "", "patch for control planes, YAML or @FILE")
 	f.String("patch-worker", "", "patch for workers, YAML or @FILE")
-	f.String("install-image", "", "installer image instead of the image factory's")
-	f.String("kubernetes-version", "", "Kubernetes version instead of the cluster's")
+	addFlags(cmd, client.ConfigContents{})
 	renamed(f, "kubernetes", "kubernetes-version")
-	f.Bool("kubespan", false, "connect the nodes with KubeSpan")
 	f.Bool("no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
 }
 
@@ -47,18 +46,7 @@ func (p *program) contents(f *pflag.FlagSet, c *client.ConfigContents) error {
 		}
 	}
 
-	if v := given(f, "install-image"); v != nil {
-		c.InstallImage = *v
-	}
-	if v := given(f, "kubernetes-version"); v != nil {
-		c.KubernetesVersion = *v
-	}
-
-	if f.Changed("kubespan") {
-		on, err := f.GetBool("kubespan")
-		must(err)
-		c.KubeSpan = on
-	}
+	readFlags(f, c)
 	return nil
 }
 
@@ -67,7 +55,7 @@ func (p *program) configCreate() *cobra.Command {
 		Use: "create NAME", Short: "Create a config",
 		Example: "  talos-manager config create base --patch-all @all.yaml --patch-worker @worker.yaml", Args: takes("NAME"),
 	}
-	contentFlags(cmd.Flags())
+	contentFlags(cmd)
 	n := client.NewConfig{}
 	moderniseFlag(cmd, &n.Modernise)
 	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
@@ -150,9 +138,7 @@ func (p *program) configShow() *cobra.Command {
 				t.field("revision", v.Revision)
 				t.field("created", t.ago(v.CreatedAt))
 				t.field("updated", t.ago(v.UpdatedAt))
-				t.field("installer image", v.InstallImage)
-				t.field("Kubernetes", v.KubernetesVersion)
-				t.field("KubeSpan", yes(v.KubeSpan))
+				t.fields(v)
 				for _, patch := range v.Patches {
 					t.block("patch "+patch.Name, patch.Text)
 				}
@@ -172,7 +158,7 @@ server, or if somebody else changed the config at the same time. Machines keep t
 		Example: "  talos-manager config update base --patch-worker @worker.yaml\n  talos-manager config update base --name common", Args: takes("CONFIG"),
 		ValidArgsFunction: p.completeBy(configNames, false),
 	}
-	contentFlags(cmd.Flags())
+	contentFlags(cmd)
 	cmd.Flags().String("name", "", "new name")
 	var modernise, next bool
 	moderniseFlag(cmd, &modernise)

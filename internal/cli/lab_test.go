@@ -134,7 +134,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"disks":      opensDisks,
 		"unzip":      unzip,
 		"receives":   receives,
-		"field":      field,
+		"field":      jsonField,
 		"journal":    journal,
 		"plug":       plug,
 		"checkup":    checkup,
@@ -228,8 +228,8 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// field NAME PATH sets a variable to a field of the JSON that was printed last: items.0.id.
-func field(ts *testscript.TestScript, _ bool, args []string) {
+// jsonField implements "field NAME PATH", which sets a variable to a field of the JSON that was printed last: items.0.id.
+func jsonField(ts *testscript.TestScript, _ bool, args []string) {
 	var v any
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &v))
 	for part := range strings.SplitSeq(args[1], ".") {

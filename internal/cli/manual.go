@@ -10,7 +10,6 @@ import (
 )
 
 func (p *program) serverAdd() *cobra.Command {
-	n := client.NewServer{}
 	var probe bool
 	cmd := &cobra.Command{
 		Use: "add NAME ADDRESS", Short: "Add a server of any make by its address",
@@ -20,25 +19,22 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 		Example: `  talos-manager server add rack-7 198.51.100.7 --host-key SHA256:tz…
   talos-manager server add edge-1 '[2001:db8::7]:2222' --architecture arm64 --probe`,
 		Args: takes("NAME", "ADDRESS"),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			n.Name, n.Address = args[0], args[1]
-			s, err := c.AddServer(ctx, n)
-			if err != nil {
-				return err
-			}
-			if probe {
-				return p.probe(ctx, c, s.Name)
-			}
-			p.done("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Name)
-			return p.show(s, func(t *table) { serverTable(t, []client.Server{s}) })
-		}),
 	}
-	f := cmd.Flags()
-	f.StringVar(&n.HostKey, "host-key", "", "fingerprints of the SSH host keys of its rescue system, SHA256:…; without it, the first key is trusted")
-	f.StringVar(&n.Architecture, "architecture", "", "amd64 or arm64; the default is amd64")
-	f.StringVar(&n.Account, "account", "", "account for such servers; it is created if it is missing")
-	f.BoolVar(&probe, "probe", false, "check at once what answers there")
-	complete(cmd, "architecture", "amd64", "arm64")
+	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		n := client.NewServer{Name: args[0], Address: args[1]}
+		readFlags(cmd.Flags(), &n)
+		s, err := c.AddServer(ctx, n)
+		if err != nil {
+			return err
+		}
+		if probe {
+			return p.probe(ctx, c, s.Name)
+		}
+		p.done("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Name)
+		return p.show(s, func(t *table) { serverTable(t, []client.Server{s}) })
+	})
+	addFlags(cmd, client.NewServer{})
+	cmd.Flags().BoolVar(&probe, "probe", false, "check at once what answers there")
 	p.completeFlag(cmd, "account", accountNames)
 
 	return cmd

@@ -150,7 +150,7 @@ func describeServer(t *table, s client.Server) {
 		t.field("Kubernetes", s.KubernetesVersion)
 		t.field("config", name(a.Config))
 		t.field("schematic", name(a.Schematic))
-		t.field("private address", a.PrivateIP)
+		t.fields(a)
 		t.field("install disk", a.InstallDisk)
 		t.field("disk policy", a.DiskPolicy)
 		t.field("EPHEMERAL disk", a.EphemeralDisk)

@@ -3,6 +3,8 @@ package fleet
 import (
 	"fmt"
 	"math"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -27,6 +29,23 @@ func InWords(d time.Duration) string {
 		return fmt.Sprintf("%d ms", d.Milliseconds())
 	}
 	return fmt.Sprintf("%d s", d.Round(time.Second)/time.Second)
+}
+
+// ParseDuration parses a positive duration such as "90m" or "30d". It returns 0 for "".
+func ParseDuration(text string) (time.Duration, error) {
+	if text == "" {
+		return 0, nil
+	}
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		if n, err := strconv.Atoi(days); err == nil && n > 0 && n < 36500 {
+			return time.Duration(n) * 24 * time.Hour, nil
+		}
+	}
+	d, err := time.ParseDuration(text)
+	if err != nil || d <= 0 {
+		return 0, Errorf(Invalid, "%q is no duration", text).WithHint("write it as 30s, 15m, 1h30m or 30d")
+	}
+	return d, nil
 }
 
 // clocksDiffer is how far the clocks of two machines may be apart.

@@ -3,13 +3,16 @@ package manage
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
 // AddAccount checks the credentials by using them, keeps the account and lists its servers. A listing that fails is
 // the account's problem, shown with it; the account is kept.
-func (m *Manager) AddAccount(ctx context.Context, actor string, a fleet.Account) (fleet.Account, error) {
+func (m *Manager) AddAccount(ctx context.Context, actor string, n client.NewAccount) (fleet.Account, error) {
+	a := field.Convert[fleet.Account](n)
 	if err := a.Validate(); err != nil {
 		return a, err
 	}

@@ -6,25 +6,16 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// NewServer is a server of any make, added by hand.
-type NewServer struct {
-	Name    string // a DNS label that no other server has
-	Address string // of its rescue system's SSH, or of a Talos in maintenance mode: see fleet.ParseAddress
-	// HostKey has the SHA-256 fingerprints of its rescue system's host keys; "": the first that answers is trusted, and
-	// pinned for the operation. See fleet.ParseHostKeys.
-	HostKey      string
-	Architecture fleet.Architecture // "" is amd64
-	Account      string             // name or id of an account of fleet.Manual; "" is fleet.ManualAccount, made when it is missing
-}
-
 // AddServer notes a server of any make. Nothing is asked of the machine: see operation.Probe. fleet.Conflict, naming
 // who has it, if the name or the address is some server's already.
-func (m *Manager) AddServer(ctx context.Context, actor string, n NewServer) (fleet.Server, error) {
-	s, at, err := n.server()
+func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServer) (fleet.Server, error) {
+	s, at, err := newServer(n)
 	if err != nil {
 		return s, err
 	}
@@ -42,17 +33,17 @@ func (m *Manager) AddServer(ctx context.Context, actor string, n NewServer) (fle
 	return s, m.Store.Audit(ctx, actor, "server.add", "server", s.ID, "added "+s.Name+" at "+s.ProviderID)
 }
 
-// server checks what can be checked without the records.
-func (n NewServer) server() (s fleet.Server, at netip.AddrPort, err error) {
+// newServer checks what can be checked without the records.
+func newServer(n client.NewServer) (s fleet.Server, at netip.AddrPort, err error) {
 	if err := fleet.CheckName("server", n.Name); err != nil {
 		return s, at, err
 	}
 	if at, err = fleet.ParseAddress(n.Address); err != nil {
 		return s, at, err
 	}
-	s = fleet.Server{
-		Provider: fleet.Manual, Name: n.Name, Architecture: cmp.Or(n.Architecture, fleet.AMD64), Power: fleet.PowerUnknown, State: fleet.Known,
-	}
+	s = fleet.Server{Provider: fleet.Manual, Power: fleet.PowerUnknown, State: fleet.Known}
+	field.Copy(&s, n)
+	s.Architecture = cmp.Or(s.Architecture, fleet.AMD64)
 	if s.Architecture != fleet.AMD64 && s.Architecture != fleet.ARM64 {
 		return s, at, fleet.Errorf(fleet.Invalid, "server %s: unknown architecture %q", n.Name, n.Architecture).WithHint("use %s or %s", fleet.AMD64, fleet.ARM64)
 	}
@@ -122,15 +113,9 @@ func (m *Manager) manualAccount(ctx context.Context, actor, ref string) (fleet.A
 	return a, m.Store.Audit(ctx, actor, "account.add", "account", a.ID, "added "+a.Name+" ("+string(a.Provider)+")")
 }
 
-// AddressChange is what to change of where a server is; nil leaves it as it is.
-type AddressChange struct {
-	Address *string // see NewServer
-	HostKey *string // "": none is known
-}
-
 // ChangeServerAddress tells where a server that was added by hand is now. It is refused while an operation works on it,
-// and where the new address breaks its machine config.
-func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, change AddressChange) (fleet.Server, error) {
+// and where the new address breaks its machine config. It reads only Address and HostKey of change.
+func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, change client.ServerChange) (fleet.Server, error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return s, err

@@ -7,32 +7,18 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// AssignmentChange is what to change of an assignment; nil leaves a field as it is.
-type AssignmentChange struct {
-	Cluster, Config, Schematic *string // names or ids; "" clears
-	Role                       *fleet.Role
-	Hostname, PrivateIP        *string
-	InstallDisk, EphemeralDisk *string
-	DiskPolicy                 *fleet.DiskPolicy // "" is the cluster's
-	Patch                      *string           // the patch of the server's layer that is named "own"; "" removes it
-	// Modernise rewrites the patch for the Talos version of the cluster.
-	Modernise bool
-	// Force lets a control plane go that etcd may still count as a member.
-	Force bool
-	// Draft keeps the assignment, but it is not in effect: the server cannot be installed until it is assigned without.
-	Draft bool
-}
-
 // Assign changes the assignment of a server. It is refused while the server is a node, or is being made one: its config
 // would no longer be what it runs. Clearing the cluster of a node gives it free to be installed anew; nothing happens
 // to the machine, to its node object and to etcd, so a control plane of a running cluster goes only by force.
-func (m *Manager) Assign(ctx context.Context, actor, ref string, change AssignmentChange) (assigned fleet.Server, err error) {
+func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.AssignmentChange) (assigned fleet.Server, err error) {
 	if err := m.offeredTo(ctx, ref, change); err != nil { // asks the factory, so before anything is locked
 		return assigned, err
 	}
@@ -45,7 +31,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change Assignme
 		}
 		leaves := change.Cluster != nil && *change.Cluster == ""
 		if err := m.mayAssign(ctx, s, leaves); err != nil {
-			if onlyPatch := (AssignmentChange{Patch: change.Patch, Modernise: change.Modernise}); change.Patch != nil && change == onlyPatch && s.IsNode() {
+			if onlyPatch := (client.AssignmentChange{Patch: change.Patch, Modernise: change.Modernise}); change.Patch != nil && change == onlyPatch && s.IsNode() {
 				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("its patches are changed by themselves: talos-manager patch add server/%s NAME @FILE", s.Name)
 			}
 			return nil, err
@@ -78,7 +64,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change Assignme
 }
 
 // TryAssign says what a server would be after a change of its assignment, for a plan. Nothing is written.
-func (m *Manager) TryAssign(ctx context.Context, ref string, change AssignmentChange) (c patches.ServerChange, err error) {
+func (m *Manager) TryAssign(ctx context.Context, ref string, change client.AssignmentChange) (c patches.ServerChange, err error) {
 	now, err := m.Renderer.Records(ctx)
 	if err != nil {
 		return c, err
@@ -181,7 +167,7 @@ func describe(before, s fleet.Server) string {
 }
 
 // changed applies a change to a server's assignment and checks the result.
-func changed(now *store.Records, s fleet.Server, c AssignmentChange) (to patches.ServerChange, err error) {
+func changed(now *store.Records, s fleet.Server, c client.AssignmentChange) (to patches.ServerChange, err error) {
 	a, err := assignment(now, s, c)
 	if err != nil {
 		return to, err
@@ -191,18 +177,11 @@ func changed(now *store.Records, s fleet.Server, c AssignmentChange) (to patches
 	return to, nil
 }
 
-func assignment(now *store.Records, s fleet.Server, c AssignmentChange) (fleet.Assignment, error) {
+func assignment(now *store.Records, s fleet.Server, c client.AssignmentChange) (fleet.Assignment, error) {
 	a := s.Assignment
-	a.Draft = c.Draft
-	for _, f := range []struct{ to, from *string }{
-		{&a.Hostname, c.Hostname},
-		{&a.PrivateIP, c.PrivateIP},
-		{&a.InstallDisk, c.InstallDisk},
-		{&a.EphemeralDisk, c.EphemeralDisk},
-	} {
-		if f.from != nil {
-			*f.to = strings.TrimRight(*f.from, " \n")
-		}
+	field.Copy(&a, c)
+	for _, text := range []*string{&a.Hostname, &a.PrivateIP, &a.InstallDisk, &a.EphemeralDisk} {
+		*text = strings.TrimRight(*text, " \n")
 	}
 
 	if strings.HasPrefix(a.InstallDisk, "0x") {
@@ -215,13 +194,6 @@ func assignment(now *store.Records, s fleet.Server, c AssignmentChange) (fleet.A
 	if err := references(now, &a, c); err != nil {
 		return a, err
 	}
-	if c.Role != nil {
-		a.Role = *c.Role
-	}
-
-	if c.DiskPolicy != nil {
-		a.DiskPolicy = *c.DiskPolicy
-	}
 	if a.Role == "" {
 		a.Role = fleet.GuessRole(s.Name)
 	}
@@ -233,7 +205,7 @@ func assignment(now *store.Records, s fleet.Server, c AssignmentChange) (fleet.A
 }
 
 // references looks up the records an assignment names.
-func references(now *store.Records, a *fleet.Assignment, c AssignmentChange) error {
+func references(now *store.Records, a *fleet.Assignment, c client.AssignmentChange) error {
 	if c.Cluster != nil {
 		cluster, err := now.FindCluster(*c.Cluster)
 		if err != nil {

@@ -6,28 +6,17 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// ClusterChange is what to change of a cluster's record; nil leaves a field as it is.
-type ClusterChange struct {
-	TalosVersion, KubernetesVersion *string
-	ConfigForm                      *string // see fleet.Cluster.Form
-	Config, Schematic               *string // names or ids; "" is none
-	VSwitch                         *string // id; "" is none
-	PrivateNetwork                  *string
-	PrivateMTU                      *int
-	DiskPolicy                      *fleet.DiskPolicy // of installs; "" is fleet.CleanOnly
-	NextInstall                     bool              // as of patches.Save
-	Why                             string
-}
-
 // UpdateCluster changes a cluster's record; machines keep what they have. Every server of it is checked. What a cluster runs changes by
 // an upgrade: the versions that are given for it are wanted, and servers that are installed from now on get that Talos.
-func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change ClusterChange) (c fleet.Cluster, err error) {
+func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
 	if err := m.offeredToCluster(ctx, ref, change); err != nil { // asks the factory, so before anything is locked
 		return c, err
 	}
@@ -54,7 +43,7 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change C
 }
 
 // TryCluster says what a cluster's record would be after a change, for a plan. Nothing is written.
-func (m *Manager) TryCluster(ctx context.Context, ref string, change ClusterChange) (*fleet.Cluster, error) {
+func (m *Manager) TryCluster(ctx context.Context, ref string, change client.ClusterChange) (*fleet.Cluster, error) {
 	now, err := m.Renderer.Records(ctx)
 	if err != nil {
 		return nil, err
@@ -68,7 +57,7 @@ func (m *Manager) TryCluster(ctx context.Context, ref string, change ClusterChan
 }
 
 // tryCluster checks a change of a cluster.
-func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, change ClusterChange) (fleet.Cluster, error) {
+func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, change client.ClusterChange) (fleet.Cluster, error) {
 	was, err := t.Records().FindCluster(ref)
 	if err != nil {
 		return was, err
@@ -97,12 +86,18 @@ func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, 
 	return c, t.Check(ctx)
 }
 
-func changedCluster(now *store.Records, c fleet.Cluster, change ClusterChange) (fleet.Cluster, error) {
+func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
 	if change.KubernetesVersion != nil {
 		if err := mayWantKubernetes(c, cmp.Or(machineconfig.Release(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
 			return c, err
 		}
 	}
+
+	plain := change
+	plain.TalosVersion, plain.KubernetesVersion = nil, nil // a running cluster gets them as wanted versions, below
+	field.Copy(&c, plain)
+	c.PrivateNetwork = strings.TrimSpace(c.PrivateNetwork)
+
 	talos, kubernetes := &c.TalosVersion, &c.KubernetesVersion
 	if !c.BootstrappedAt.IsZero() {
 		talos, kubernetes = &c.WantedTalos, &c.WantedKubernetes
@@ -115,9 +110,6 @@ func changedCluster(now *store.Records, c fleet.Cluster, change ClusterChange) (
 	if change.ConfigForm != nil {
 		c.ConfigForm = machineconfig.Tag(*change.ConfigForm)
 	}
-	if change.PrivateNetwork != nil {
-		c.PrivateNetwork = strings.TrimSpace(*change.PrivateNetwork)
-	}
 	if c.WantedTalos == c.TalosVersion {
 		c.WantedTalos = ""
 	}
@@ -127,13 +119,6 @@ func changedCluster(now *store.Records, c fleet.Cluster, change ClusterChange) (
 	c.KubernetesAhead = c.WantedAhead()
 	if c.ConfigForm == c.TalosVersion {
 		c.ConfigForm = ""
-	}
-
-	if change.DiskPolicy != nil {
-		c.DiskPolicy = *change.DiskPolicy
-	}
-	if change.PrivateMTU != nil {
-		c.PrivateMTU = *change.PrivateMTU
 	}
 
 	if change.Config != nil {
@@ -214,8 +199,8 @@ func (m *Manager) Begun(ctx context.Context, c fleet.Cluster) (why string, err e
 }
 
 func describeCluster(now *store.Records, was, c fleet.Cluster) string {
-	var all []string
-	for _, f := range []struct{ name, was, is string }{
+	type change struct{ name, was, is string }
+	changes := []change{
 		{"Talos", was.TalosVersion, c.TalosVersion},
 		{"Kubernetes", was.KubernetesVersion, c.KubernetesVersion},
 		{"config form", was.ConfigForm, c.ConfigForm},
@@ -224,23 +209,20 @@ func describeCluster(now *store.Records, was, c fleet.Cluster) string {
 		{"config", now.Configs[was.ConfigID].Name, now.Configs[c.ConfigID].Name},
 		{"schematic", now.Schematics[was.SchematicID].Name, now.Schematics[c.SchematicID].Name},
 		{"vSwitch", now.VSwitches[was.VSwitchID].Name, now.VSwitches[c.VSwitchID].Name},
-		{"private network", was.PrivateNetwork, c.PrivateNetwork},
-		{"disk policy", string(cmp.Or(was.DiskPolicy, fleet.CleanOnly)), string(cmp.Or(c.DiskPolicy, fleet.CleanOnly))},
-		{"private MTU", fmt.Sprint(was.PrivateMTU), fmt.Sprint(c.PrivateMTU)},
-	} {
+	}
+	before := field.Labelled(field.Convert[client.ClusterChange](was))
+	for i, f := range field.Labelled(field.Convert[client.ClusterChange](c)) {
+		changes = append(changes, change{f.Row(), before[i].Display(), f.Display()})
+	}
+
+	var all []string
+	for _, f := range changes {
 		if f.was != f.is {
-			all = append(all, fmt.Sprintf("%s %s -> %s", f.name, orNone(f.was), orNone(f.is)))
+			all = append(all, fmt.Sprintf("%s %s -> %s", f.name, cmp.Or(f.was, "none"), cmp.Or(f.is, "none")))
 		}
 	}
 	if len(all) == 0 {
 		return "nothing changed"
 	}
 	return strings.Join(all, ", ")
-}
-
-func orNone(s string) string {
-	if s == "" || s == "0" {
-		return "none"
-	}
-	return s
 }

@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 // Until a machine has them, a cluster's secrets can be replaced: by a bundle, or by what is in a control plane's config.
 func TestSecretsAreReplacedUntilAMachineHasThem(t *testing.T) {
 	l := newLab(t)
 	ctx := t.Context()
-	c, err := l.CreateCluster(ctx, "test", manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.1:6443"})
+	c, err := l.CreateCluster(ctx, "test", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.1:6443"})
 	must(t, err)
 	bundle, err := machineconfig.QuickSecrets(c.TalosVersion, time.Now())
 	must(t, err)
@@ -47,14 +47,14 @@ func TestTheVSwitchOfAClusterIsChanged(t *testing.T) {
 	ctx := t.Context()
 	all, err := l.Store.VSwitches(ctx, "")
 	must(t, err)
-	_, err = l.CreateCluster(ctx, "test", manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.1:6443"})
+	_, err = l.CreateCluster(ctx, "test", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.1:6443"})
 	must(t, err)
-	c, err := l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{VSwitch: &all[0].ID})
+	c, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{VSwitch: &all[0].ID})
 	if err != nil || c.VSwitchID != all[0].ID {
 		t.Errorf("%+v, %v", c.VSwitchID, err)
 	}
 	nowhere := "nowhere"
-	if _, err := l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{VSwitch: &nowhere}); fleet.KindOf(err) != fleet.NotFound {
+	if _, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{VSwitch: &nowhere}); fleet.KindOf(err) != fleet.NotFound {
 		t.Errorf("no vSwitch: %v", err)
 	}
 }

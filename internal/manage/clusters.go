@@ -5,37 +5,19 @@ import (
 	"context"
 	"net/netip"
 	"net/url"
+	"time"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// NewCluster holds the settings of a new cluster. The Talos version defaults to DefaultTalos, and the Kubernetes version to
-// that Talos release's default.
-type NewCluster struct {
-	Name              string
-	Endpoint          string
-	TalosVersion      string
-	KubernetesVersion string
-	Config            string // name or id, "" for none
-	Schematic         string // name or id, "" for the plain one
-	VSwitchID         string
-	PrivateNetwork    string // of its servers, "10.0.0.0/16"; "" if it is not known
-	PrivateMTU        int    // 0: what the provider has
-	DiskPolicy        fleet.DiskPolicy
-	Secrets           []byte // secrets bundle to take over; nil makes one
-	// Runs says that it runs already: its endpoint is what its nodes have.
-	Runs bool
-	// Running is the machine config of a control plane, of which Secrets are: see TakeOverCluster. Other texts say nothing.
-	Running []byte
-	// Suggested is an endpoint that nobody typed: it gives way to that of Running.
-	Suggested string
-}
-
-// CreateCluster keeps a new cluster, with secrets of its own unless some are brought along.
-func (m *Manager) CreateCluster(ctx context.Context, actor string, n NewCluster) (fleet.Cluster, error) {
-	c, err := m.newCluster(ctx, n)
+// CreateCluster keeps a new cluster, with secrets of its own unless n.Secrets has a bundle. The Talos version defaults to
+// DefaultTalos, and the Kubernetes version to that Talos release's default.
+func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewCluster) (fleet.Cluster, error) {
+	c, err := m.newCluster(ctx, n, time.Time{})
 	if err != nil {
 		return c, err
 	}
@@ -46,14 +28,10 @@ func (m *Manager) CreateCluster(ctx context.Context, actor string, n NewCluster)
 }
 
 // newCluster checks what a cluster is to be made from, and makes its secrets if none are brought along. Nothing is written.
-func (m *Manager) newCluster(ctx context.Context, n NewCluster) (fleet.Cluster, error) {
-	c := fleet.Cluster{
-		ID: fleet.NewID(), Name: n.Name, Endpoint: n.Endpoint, VSwitchID: n.VSwitchID, Secrets: n.Secrets, CreatedAt: m.Now(),
-		PrivateNetwork: n.PrivateNetwork, PrivateMTU: n.PrivateMTU, DiskPolicy: n.DiskPolicy,
-	}
-	if n.Runs {
-		c.BootstrappedAt = m.Now()
-	}
+// bootstrappedAt is zero unless the cluster runs already.
+func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
+	c := fleet.Cluster{ID: fleet.NewID(), VSwitchID: n.VSwitch, CreatedAt: m.Now(), BootstrappedAt: bootstrappedAt}
+	field.Copy(&c, n)
 	if n.TalosVersion == "" {
 		n.TalosVersion = m.DefaultTalos(ctx)
 	}
@@ -71,13 +49,14 @@ func (m *Manager) newCluster(ctx context.Context, n NewCluster) (fleet.Cluster, 
 		return c, err
 	}
 
-	if c.Secrets == nil {
+	if n.Secrets == "" {
 		secretsOf := machineconfig.NewSecrets
 		if m.QuickSecrets {
 			secretsOf = machineconfig.QuickSecrets
 		}
 		c.Secrets, err = secretsOf(c.TalosVersion, m.Now())
 	} else {
+		c.Secrets = []byte(n.Secrets)
 		err = machineconfig.CheckSecrets(c.Secrets, c.TalosVersion)
 	}
 
@@ -144,7 +123,7 @@ func checkPrivateNetwork(c fleet.Cluster) error {
 	return nil
 }
 
-func (m *Manager) clusterReferences(ctx context.Context, c *fleet.Cluster, n NewCluster) error {
+func (m *Manager) clusterReferences(ctx context.Context, c *fleet.Cluster, n client.NewCluster) error {
 	if n.Config != "" {
 		config, err := m.Store.Config(ctx, n.Config)
 		if err != nil {
@@ -159,8 +138,8 @@ func (m *Manager) clusterReferences(ctx context.Context, c *fleet.Cluster, n New
 		}
 		c.SchematicID = schematic.ID
 	}
-	if n.VSwitchID != "" {
-		if _, err := m.Store.VSwitch(ctx, n.VSwitchID); err != nil {
+	if n.VSwitch != "" {
+		if _, err := m.Store.VSwitch(ctx, n.VSwitch); err != nil {
 			return err
 		}
 	}

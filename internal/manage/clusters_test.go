@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 // Nodes and images call a version v1.14.1. People and other tools leave the v out.
@@ -15,14 +15,14 @@ func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "worker-1")
 	ctx := t.Context()
-	n := manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "1.13.9", KubernetesVersion: " 1.35.1", Secrets: ok(secrets())(t)}
+	n := client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "1.13.9", KubernetesVersion: " 1.35.1", Secrets: string(ok(secrets())(t))}
 	c := ok(l.CreateCluster(ctx, "test", n))(t)
 	if c.TalosVersion != "v1.13.9" || c.KubernetesVersion != "v1.35.1" {
 		t.Errorf("created with %s and %s", c.TalosVersion, c.KubernetesVersion)
 	}
-	ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Cluster: &c.Name}))(t)
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: &c.Name}))(t)
 	base := ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base", Contents: fleet.Contents{KubernetesVersion: "1.35.2"}}))(t)
-	ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{Config: &base.Name}))(t)
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{Config: &base.Name}))(t)
 	if !strings.Contains(l.YAML(t, "worker-1"), "kubelet:v1.35.2") {
 		t.Error("the version of the config is in the name of an image as it was typed")
 	}
@@ -34,7 +34,7 @@ func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
 	for typed, want := range map[string]string{"1.14.1": "v1.14.1", "v1.14": "v1.14.0", "1.13.9": ""} {
-		if c = ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{TalosVersion: &typed}))(t); c.WantedTalos != want {
+		if c = ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{TalosVersion: &typed}))(t); c.WantedTalos != want {
 			t.Errorf("%s is wanted as %q", typed, c.WantedTalos)
 		}
 	}
@@ -46,7 +46,7 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 	l.Rent(t, "control-plane-1", "worker-1")
 	c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
 	ctx := t.Context()
-	change := manage.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0"), Why: "as the others"}
+	change := client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0"), Why: "as the others"}
 	got := ok(l.UpdateCluster(ctx, "ada", "prod", change))(t)
 	if got.TalosVersion != "v1.13.0" || ok(l.Store.Cluster(ctx, "prod"))(t).KubernetesVersion != "v1.36.0" || !strings.Contains(l.YAML(t, "worker-1"), "kubelet:v1.36.0") {
 		t.Errorf("cluster %+v", got)
@@ -55,7 +55,7 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 	if said := l.Said(t, "cluster.update"); said != "ada: prod: Talos "+c.TalosVersion+" -> v1.13.0, Kubernetes "+c.KubernetesVersion+" -> v1.36.0 (as the others)" {
 		t.Error(said)
 	}
-	older := manage.ClusterChange{KubernetesVersion: ptr("v1.35.0")}
+	older := client.ClusterChange{KubernetesVersion: ptr("v1.35.0")}
 	l.Becomes(t, "worker-1", fleet.Installing)
 	_, err := l.UpdateCluster(ctx, "test", "prod", older)
 	refused(t, "a server is being installed", err, fleet.Refused, "server worker-1 is installing", "upgrade")
@@ -67,18 +67,18 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
 	for _, tc := range []struct {
 		why    string
-		change manage.ClusterChange
+		change client.ClusterChange
 		text   string
 	}{
 		{"back to an older Kubernetes", older, "older than v1.36.0, which runs"},
-		{"back to an older Talos", manage.ClusterChange{TalosVersion: ptr("v1.12.0")}, ""},
-		{"two minors at once", manage.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.38.0")}, ""},
-		{"newer than this program", manage.ClusterChange{TalosVersion: ptr("v1.99.0")}, "newer than this program"},
+		{"back to an older Talos", client.ClusterChange{TalosVersion: ptr("v1.12.0")}, ""},
+		{"two minors at once", client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.38.0")}, ""},
+		{"newer than this program", client.ClusterChange{TalosVersion: ptr("v1.99.0")}, "newer than this program"},
 	} {
 		_, err = l.UpdateCluster(ctx, "test", "prod", tc.change)
 		refused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
-	next := manage.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.37.0")}
+	next := client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.37.0")}
 	l.Becomes(t, "worker-1", fleet.Installing)
 	_, err = l.UpdateCluster(ctx, "test", "prod", next)
 	refused(t, "a new node is on its way", err, fleet.Refused, "Talos v1.13.0 is being installed on server worker-1", "wait")
@@ -90,27 +90,27 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 	if said := l.Said(t, "cluster.update"); said != "ada: prod: wanted Talos none -> v1.14.1, wanted Kubernetes none -> v1.37.0" {
 		t.Error(said)
 	}
-	got = ok(l.UpdateCluster(ctx, "ada", "prod", manage.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0")}))(t)
+	got = ok(l.UpdateCluster(ctx, "ada", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0")}))(t)
 	if got.WantedTalos != "" || got.WantedKubernetes != "" {
 		t.Errorf("it may stay as it is, and is %+v", got)
 	}
-	ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{PrivateNetwork: ptr("10.0.0.0/16"), PrivateMTU: ptr(1400)}))(t)
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("10.0.0.0/16"), PrivateMTU: ptr(1400)}))(t)
 
 	for _, tc := range []struct {
 		why    string
-		change manage.ClusterChange
+		change client.ClusterChange
 		text   string
 	}{
-		{"no network", manage.ClusterChange{PrivateNetwork: ptr("10.0.0.1/16")}, "private network"},
-		{"no MTU", manage.ClusterChange{PrivateMTU: ptr(1)}, "MTU 1"},
+		{"no network", client.ClusterChange{PrivateNetwork: ptr("10.0.0.1/16")}, "private network"},
+		{"no MTU", client.ClusterChange{PrivateMTU: ptr(1)}, "MTU 1"},
 	} {
 		_, err := l.UpdateCluster(ctx, "test", "prod", tc.change)
 		refused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
 
-	_, err = l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{PrivateIP: ptr("192.168.0.1")})
+	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("192.168.0.1")})
 	refused(t, "an address of another network", err, fleet.Invalid, "not in the private network 10.0.0.0/16", "address of the network")
-	ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{PrivateIP: ptr("10.0.0.7")}))(t)
-	_, err = l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{PrivateNetwork: ptr("192.168.0.0/24")})
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("10.0.0.7")}))(t)
+	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("192.168.0.0/24")})
 	refused(t, "its servers are not in that network", err, fleet.Invalid, "worker-1", "")
 }

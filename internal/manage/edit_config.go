@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
@@ -15,19 +16,9 @@ import (
 // PatchEdited is the patch of a server's own layer that says what somebody changed in its whole machine config. Each edit writes it anew.
 const PatchEdited = "edited"
 
-// ConfigEdit is a machine config as somebody has changed it.
-type ConfigEdit struct {
-	From string // as it was shown to them, without its secrets
-	To   string // what they made of it
-	Why  string // for the history
-	Dry  bool   // only say which patches it becomes
-
-	NextInstall bool // as of patches.Save
-}
-
 // EditConfig keeps what somebody has changed in the machine config of a server, as patches of the server's own layer. With them, its config
 // says exactly what they wrote; what no patch may say is refused, and nothing is saved. They are none if nothing differs.
-func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e ConfigEdit) ([]fleet.Patch, error) {
+func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e client.ConfigEdit) ([]fleet.Patch, error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -56,7 +47,7 @@ func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e ConfigEdi
 	contents.Patches = append(contents.Patches, made...)
 
 	how := patches.Save{Why: e.Why, Base: store.BaseOf(layer), NextInstall: e.NextInstall}
-	if e.Dry {
+	if e.DryRun {
 		return made, m.CheckSave(ctx, own, contents, how)
 	}
 	_, err = m.SetLayer(ctx, actor, own, contents, how)
@@ -64,7 +55,7 @@ func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e ConfigEdi
 }
 
 // written is the config that somebody wants, with its secrets.
-func (m *Manager) written(ctx context.Context, s fleet.Server, e ConfigEdit) ([]byte, error) {
+func (m *Manager) written(ctx context.Context, s fleet.Server, e client.ConfigEdit) ([]byte, error) {
 	if strings.TrimSpace(e.To) == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Do("machine-config show", s.Name))
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
@@ -17,8 +18,8 @@ func TestAServerTakesThePlaceOfAnotherOne(t *testing.T) {
 	l.Cluster(t, "prod", "worker-1", "worker-2", "control-plane-1")
 	ctx := t.Context()
 	network, ip, rule := "10.0.1.0/24", "10.0.1.7", "rule:smallest"
-	ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{PrivateNetwork: &network}))(t)
-	ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{PrivateIP: &ip, InstallDisk: &rule}))(t)
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: &network}))(t)
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: &ip, InstallDisk: &rule}))(t)
 	was := ok(l.Store.Server(ctx, "worker-1"))(t)
 	own := fleet.Contents{Variables: map[string]string{"zone": "a", "at": was.IPv4}, Patches: []fleet.Patch{
 		{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"${zone}7\"}}"},
@@ -48,7 +49,7 @@ func TestAServerTakesThePlaceOfAnotherOne(t *testing.T) {
 	// What is settled for a server beforehand stays.
 	own.Patches = []fleet.Patch{{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"9\"}}"}}
 	cluster, role, hostname := "prod", fleet.Worker, "w9"
-	ok(l.Assign(ctx, "test", "spare-2", manage.AssignmentChange{Cluster: &cluster, Role: &role, Hostname: &hostname}))(t)
+	ok(l.Assign(ctx, "test", "spare-2", client.AssignmentChange{Cluster: &cluster, Role: new(string(role)), Hostname: &hostname}))(t)
 	ok(l.SetLayer(ctx, "test", onServer("spare-2"), own, patches.Save{}))(t)
 	h = ok(manage.Inherit(ctx, l.Layers, manage.Inheritance{Old: "worker-1", New: "spare-2", Address: true}))(t)
 	if h.Assignment.Hostname != "w9" || h.Assignment.PrivateIP != ip || !strings.Contains(h.Own.Text("swap"), "9") {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -22,16 +23,8 @@ func (m *Manager) AddNotifier(ctx context.Context, actor string, n fleet.Notifie
 	return n, m.Store.Audit(ctx, actor, "notifier.add", "notifier", n.ID, "added "+n.Name+" ("+string(n.Kind)+")")
 }
 
-// NotifierChange is what changes of a notifier; nil leaves a field.
-type NotifierChange struct {
-	Name, Address *string
-	Quiet         *[]string
-	TimeZone      *string
-	UrgentOnly    *bool
-}
-
 // ChangeNotifier changes a notifier. A new address is kept once a test message was taken there.
-func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change NotifierChange) (fleet.Notifier, error) {
+func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change client.NotifierUpdate) (fleet.Notifier, error) {
 	was, err := m.Store.Notifier(ctx, ref)
 	if err != nil {
 		return was, err

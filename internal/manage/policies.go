@@ -3,11 +3,17 @@ package manage
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
 // SetPolicy says how a cluster stays current by itself. What had stopped the policy before is forgotten.
-func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, p fleet.Policy) (fleet.Policy, error) {
+func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings client.Policy) (p fleet.Policy, err error) {
+	field.Copy(&p, settings)
+	if p.Soak, err = fleet.ParseDuration(settings.Soak); err != nil {
+		return p, err
+	}
 	c, err := m.Store.Cluster(ctx, cluster)
 	if err != nil {
 		return p, err
@@ -35,4 +41,13 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, p fleet.
 		}
 	}
 	return p, m.Store.Audit(ctx, actor, "policy.set", "cluster", c.ID, "policy of "+c.Name+": "+p.Says())
+}
+
+// PolicySettings returns the settings from which SetPolicy makes p.
+func PolicySettings(p fleet.Policy) client.Policy {
+	settings := field.Convert[client.Policy](p)
+	if p.Soak > 0 {
+		settings.Soak = p.Soak.String()
+	}
+	return settings
 }

@@ -7,27 +7,27 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	good := fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}
+	good := client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}
 	for _, tc := range []struct {
 		why  string
-		a    fleet.Account
+		a    client.NewAccount
 		kind fleet.Kind
 		text string
 		hint string
 	}{
-		{"no DNS label", fleet.Account{Name: "My account", Provider: fleet.HetznerCloud, Token: token}, fleet.Invalid, "DNS label", "63"},
-		{"a provider nobody knows", fleet.Account{Name: "a", Provider: "aws", Token: token}, fleet.Invalid, "unknown provider", "hetzner_cloud"},
-		{"no token", fleet.Account{Name: "a", Provider: fleet.HetznerCloud}, fleet.Invalid, "no token", "console.hetzner.cloud"},
-		{"a wrong token", fleet.Account{Name: "a", Provider: fleet.HetznerCloud, Token: hetzner64()}, fleet.Unauthorized, "account a", "token"},
-		{"a wrong password", fleet.Account{Name: "a", Provider: fleet.HetznerRobot, User: login, Password: "wrong"}, fleet.Unauthorized, "account a", ""},
+		{"no DNS label", client.NewAccount{Name: "My account", Provider: client.HetznerCloud, Token: token}, fleet.Invalid, "DNS label", "63"},
+		{"a provider nobody knows", client.NewAccount{Name: "a", Provider: "aws", Token: token}, fleet.Invalid, "unknown provider", "hetzner_cloud"},
+		{"no token", client.NewAccount{Name: "a", Provider: client.HetznerCloud}, fleet.Invalid, "no token", "console.hetzner.cloud"},
+		{"a wrong token", client.NewAccount{Name: "a", Provider: client.HetznerCloud, Token: hetzner64()}, fleet.Unauthorized, "account a", "token"},
+		{"a wrong password", client.NewAccount{Name: "a", Provider: client.HetznerRobot, User: login, Password: "wrong"}, fleet.Unauthorized, "account a", ""},
 	} {
 		_, err := l.AddAccount(t.Context(), "test", tc.a)
 		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
@@ -56,7 +56,7 @@ func TestANewAccountIsListedAtOnce(t *testing.T) {
 		synced = id
 		return fleet.Errorf(fleet.Unavailable, "no answer")
 	}
-	a := ok(l.AddAccount(t.Context(), "test", fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}))(t)
+	a := ok(l.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}))(t)
 	if synced != a.ID { // and a listing that fails does not lose the account
 		t.Errorf("account %q was listed, want %q", synced, a.ID)
 	}
@@ -65,7 +65,7 @@ func TestANewAccountIsListedAtOnce(t *testing.T) {
 func TestACheckIsNotedOnTheAccountAndClearedByTheNext(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	a := ok(l.AddAccount(t.Context(), "test", fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}))(t)
+	a := ok(l.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}))(t)
 	a.Password = "changed"
 	must(t, l.Store.UpdateAccount(t.Context(), a))
 	_, err := l.CheckAccount(t.Context(), "robot")
@@ -88,7 +88,7 @@ func TestAnAccountInUseStays(t *testing.T) {
 	l.Rent(t, "worker-1")
 	l.Cluster(t, "prod", "worker-1")
 	refused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "take them out")
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: ptr("")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.RemoveAccount(t.Context(), "ada", "robot"))
 	if got := l.Said(t, "account.remove"); got != "ada: removed robot" {
 		t.Error(got)
@@ -98,25 +98,25 @@ func TestAnAccountInUseStays(t *testing.T) {
 func TestAClusterThatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	good := manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443"}
+	good := client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443"}
 	for _, tc := range []struct {
 		why    string
-		change func(*manage.NewCluster)
+		change func(*client.NewCluster)
 		kind   fleet.Kind
 		text   string
 		hint   string
 	}{
-		{"no DNS label", func(n *manage.NewCluster) { n.Name = "Prod" }, fleet.Invalid, "DNS label", "63"},
-		{"no scheme", func(n *manage.NewCluster) { n.Endpoint = "203.0.113.9:6443" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
-		{"no port", func(n *manage.NewCluster) { n.Endpoint = "https://203.0.113.9" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
-		{"plain HTTP", func(n *manage.NewCluster) { n.Endpoint = "http://203.0.113.9:6443" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
-		{"a path", func(n *manage.NewCluster) { n.Endpoint += "/api" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
-		{"no such Talos", func(n *manage.NewCluster) { n.TalosVersion = "latest" }, fleet.Invalid, "Talos version", "v1."},
-		{"a Kubernetes that this Talos does not run", func(n *manage.NewCluster) { n.KubernetesVersion = "v1.20.0" }, fleet.Invalid, "1.20.0", "lists the Kubernetes versions"},
-		{"no such config", func(n *manage.NewCluster) { n.Config = "nope" }, fleet.NotFound, "nope", ""},
-		{"no such schematic", func(n *manage.NewCluster) { n.Schematic = "nope" }, fleet.NotFound, "nope", ""},
-		{"no such vSwitch", func(n *manage.NewCluster) { n.VSwitchID = "nope" }, fleet.NotFound, "nope", ""},
-		{"secrets that are none", func(n *manage.NewCluster) { n.Secrets = []byte("a: b") }, fleet.Invalid, "secrets", ""},
+		{"no DNS label", func(n *client.NewCluster) { n.Name = "Prod" }, fleet.Invalid, "DNS label", "63"},
+		{"no scheme", func(n *client.NewCluster) { n.Endpoint = "203.0.113.9:6443" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
+		{"no port", func(n *client.NewCluster) { n.Endpoint = "https://203.0.113.9" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
+		{"plain HTTP", func(n *client.NewCluster) { n.Endpoint = "http://203.0.113.9:6443" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
+		{"a path", func(n *client.NewCluster) { n.Endpoint += "/api" }, fleet.Invalid, "endpoint", "https://HOST:6443"},
+		{"no such Talos", func(n *client.NewCluster) { n.TalosVersion = "latest" }, fleet.Invalid, "Talos version", "v1."},
+		{"a Kubernetes that this Talos does not run", func(n *client.NewCluster) { n.KubernetesVersion = "v1.20.0" }, fleet.Invalid, "1.20.0", "lists the Kubernetes versions"},
+		{"no such config", func(n *client.NewCluster) { n.Config = "nope" }, fleet.NotFound, "nope", ""},
+		{"no such schematic", func(n *client.NewCluster) { n.Schematic = "nope" }, fleet.NotFound, "nope", ""},
+		{"no such vSwitch", func(n *client.NewCluster) { n.VSwitch = "nope" }, fleet.NotFound, "nope", ""},
+		{"secrets that are none", func(n *client.NewCluster) { n.Secrets = "a: b" }, fleet.Invalid, "secrets", ""},
 	} {
 		n := good
 		tc.change(&n)
@@ -138,7 +138,7 @@ func TestAClusterWithServersStays(t *testing.T) {
 	l.Rent(t, "worker-1")
 	l.Cluster(t, "prod", "worker-1")
 	refused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "nobody can log in")
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: ptr("")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.DeleteCluster(t.Context(), "test", "prod"))
 }
 
@@ -169,7 +169,7 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 	ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  extraKernelArgs: [quiet]\n"}))(t)
 	l.Rent(t, "worker-1")
 	c := l.Cluster(t, "prod", "worker-1")
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Schematic: ptr("gpu")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("gpu")}))(t)
 	refused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "another one first")
 
 	must(t, l.DeleteRule(t.Context(), "test", ok(l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", Labels: map[string]string{"a": "b"}}))(t).ID))

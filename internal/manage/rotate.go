@@ -3,19 +3,16 @@ package manage
 import (
 	"context"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Credentials are what opens an account: a token of the Cloud, or a login of Robot.
-type Credentials struct {
-	Token, User, Password string
-}
-
 // RotateAccount gives an account other credentials. They are tried first; those of another project or login, which list
 // none of the account's servers, are refused: all its servers would count as missing.
-func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to Credentials) (fleet.Account, error) {
+func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to client.Credentials) (fleet.Account, error) {
 	a, err := m.Store.Account(ctx, ref)
 	if err != nil {
 		return a, err
@@ -24,7 +21,8 @@ func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to Crede
 		return a, fleet.Errorf(fleet.Invalid, "account %s has no credentials: its servers were added by hand", a.Name)
 	}
 
-	a.Token, a.User, a.Password, a.Address = to.Token, to.User, to.Password, ""
+	field.Copy(&a, to)
+	a.Address = ""
 	if err := a.Validate(); err != nil {
 		return a, err
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 // Credentials are exchanged only for those that work, are nobody else's, and list the account's servers.
@@ -18,12 +18,12 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 	must(t, err)
 	for _, tc := range []struct {
 		why  string
-		to   manage.Credentials
+		to   client.Credentials
 		kind fleet.Kind
 		says string
 	}{
-		{"none", manage.Credentials{}, fleet.Invalid, "needs a webservice user"},
-		{"wrong ones", manage.Credentials{User: login, Password: "another"}, fleet.Unauthorized, "new credentials of account"},
+		{"none", client.Credentials{}, fleet.Invalid, "needs a webservice user"},
+		{"wrong ones", client.Credentials{User: login, Password: "another"}, fleet.Unauthorized, "new credentials of account"},
 	} {
 		if _, err := l.RotateAccount(ctx, "test", robot.ID, tc.to); fleet.KindOf(err) != tc.kind || !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("%s: %v", tc.why, err)
@@ -31,7 +31,7 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 	}
 
 	must(t, l.Store.AccountChecked(ctx, robot.ID, time.Now(), "401"))
-	after, err := l.RotateAccount(ctx, "test", robot.ID, manage.Credentials{User: login, Password: password})
+	after, err := l.RotateAccount(ctx, "test", robot.ID, client.Credentials{User: login, Password: password})
 	if err != nil || after.Problem != "" {
 		t.Fatalf("the right ones: %+v, %v", after, err)
 	}
@@ -46,7 +46,7 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 	must(t, err)
 	_, err = l.Store.SyncServers(ctx, elsewhere.ID, []fleet.Server{{ProviderID: "4711", Name: "cloud-1", Provider: fleet.HetznerCloud}}, nil, time.Now())
 	must(t, err)
-	if _, err := l.RotateAccount(ctx, "test", "elsewhere", manage.Credentials{Token: token}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "none of its 1 servers") {
+	if _, err := l.RotateAccount(ctx, "test", "elsewhere", client.Credentials{Token: token}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "none of its 1 servers") {
 		t.Errorf("another project: %v", err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -143,7 +144,7 @@ func (m *Manager) offered(ctx context.Context, doing, schematicID, version strin
 }
 
 // offeredTo is offered for what an assignment is to change.
-func (m *Manager) offeredTo(ctx context.Context, ref string, change AssignmentChange) error {
+func (m *Manager) offeredTo(ctx context.Context, ref string, change client.AssignmentChange) error {
 	leaves := change.Cluster != nil && *change.Cluster == ""
 	if change.Draft || leaves || change.Cluster == nil && change.Schematic == nil {
 		return nil
@@ -172,7 +173,7 @@ func (m *Manager) offeredTo(ctx context.Context, ref string, change AssignmentCh
 }
 
 // offeredToCluster is offered for what a change of a cluster's record is to change.
-func (m *Manager) offeredToCluster(ctx context.Context, ref string, change ClusterChange) error {
+func (m *Manager) offeredToCluster(ctx context.Context, ref string, change client.ClusterChange) error {
 	if change.TalosVersion == nil && change.Schematic == nil {
 		return nil
 	}

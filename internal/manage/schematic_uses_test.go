@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
@@ -16,8 +17,8 @@ func TestASchematicKnowsWhoUsesIt(t *testing.T) {
 	all := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "all", Parts: extensions("gvisor")}))(t)
 	own := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "own", Parts: extensions("zfs")}))(t)
 	idle := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "idle", Parts: extensions("drbd")}))(t)
-	ok(l.UpdateCluster(t.Context(), "test", c.ID, manage.ClusterChange{Schematic: &all.ID}))(t)
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Schematic: &own.ID}))(t)
+	ok(l.UpdateCluster(t.Context(), "test", c.ID, client.ClusterChange{Schematic: &all.ID}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: &own.ID}))(t)
 
 	uses := ok(l.SchematicUses(t.Context()))(t)
 	names := func(all []fleet.Server) (names []string) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -103,10 +104,10 @@ func TestASchematicIsChanged(t *testing.T) {
 	refused(t, "no such schematic", err, fleet.NotFound, "none", itself)
 
 	l.Rent(t, "worker-1")
-	c := ok(l.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "sandbox", Secrets: ok(secrets())(t)}))(t)
+	c := ok(l.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "sandbox", Secrets: string(ok(secrets())(t))}))(t)
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("hyperv-guest-agent")})
 	refused(t, "what the version of a cluster that uses it lacks", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", itself)
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: &c.Name}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &c.Name}))(t)
 	server := ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	o := fleet.Operation{ID: fleet.NewID(), Kind: verb.Install.Kind, ServerID: server.ID, ClusterID: c.ID, Actor: "test", State: fleet.Pending, CreatedAt: l.Now()}
 	must(t, l.Store.CreateOperation(t.Context(), o, nil))
@@ -135,7 +136,7 @@ func TestWhatAVersionLacksIsSaid(t *testing.T) {
 
 	l.Rent(t, "worker-1")
 	l.Cluster(t, "prod", "worker-1")
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Schematic: ptr("storage")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("storage")}))(t)
 	got := ok(l.CheckSchematic(t.Context(), s.ID, ""))(t)
 	if len(got) != 1 || !slices.Equal(got[0].UsedBy, []string{"server worker-1"}) {
 		t.Errorf("used by %+v", got)
@@ -149,24 +150,24 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	l := newLab(t)
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "hyperv", Parts: extensions("hyperv-guest-agent")}))(t)
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "board", Parts: &fleet.Customization{Overlay: fleet.Overlay{Name: "rpi_generic"}}}))(t)
-	n := manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "hyperv", Secrets: ok(secrets())(t)}
+	n := client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "hyperv", Secrets: string(ok(secrets())(t))}
 	_, err := l.CreateCluster(t.Context(), "test", n)
 	refused(t, "when it is made", err, fleet.Invalid, "cluster prod with schematic hyperv: the image factory has for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", itself)
 	n.TalosVersion = "v1.14.1"
 	ok(l.CreateCluster(t.Context(), "test", n))(t)
-	_, err = l.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: ptr("v1.13.9")})
+	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9")})
 	refused(t, "when its version is changed", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", itself)
-	ok(l.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: ptr("v1.13.9"), Schematic: ptr("")}))(t)
-	_, err = l.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{Schematic: ptr("hyperv")})
+	ok(l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9"), Schematic: ptr("")}))(t)
+	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: ptr("hyperv")})
 	refused(t, "when its schematic is changed", err, fleet.Invalid, "cluster prod with schematic hyperv", itself)
 
 	l.Rent(t, "worker-1")
-	_, err = l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("hyperv")})
+	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("hyperv")})
 	refused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", itself)
-	_, err = l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})
+	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})
 	refused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for boards with arm64, and this is amd64", "without an overlay")
 	l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 })
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: ptr("prod")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod")}))(t)
 }
 
 func TestTheSameContentsAreRecognised(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -15,7 +15,7 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "worker-1", "worker-2", "Bad_Name")
 	l.Cluster(t, "prod", "worker-2")
-	ok(l.Assign(t.Context(), "test", "worker-2", manage.AssignmentChange{PrivateIP: ptr("10.0.0.2")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-2", client.AssignmentChange{PrivateIP: ptr("10.0.0.2")}))(t)
 	s := ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	must(t, l.Store.SetFacts(t.Context(), s.ID, fleet.Facts{At: time.Now(), Disks: []fleet.Disk{
 		{Name: "nvme0n1", WWID: "eui.1", Serial: "S1"}, {Name: "sda", WWID: "naa.5002"}, {Name: "sdb"},
@@ -23,26 +23,26 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 
 	for _, tc := range []struct {
 		why, server string
-		c           manage.AssignmentChange
+		c           client.AssignmentChange
 		kind        fleet.Kind
 		text, hint  string
 	}{
-		{"no cluster", "worker-1", manage.AssignmentChange{Role: ptr(fleet.Worker)}, fleet.Invalid, "no cluster", "--cluster NAME"},
-		{"no such cluster", "worker-1", manage.AssignmentChange{Cluster: ptr("nope")}, fleet.NotFound, "nope", ""},
-		{"no such config", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Config: ptr("nope")}, fleet.NotFound, "nope", ""},
-		{"no such schematic", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("nope")}, fleet.NotFound, "nope", ""},
-		{"no such role", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Role: ptr(fleet.Role("boss"))}, fleet.Invalid, "unknown role", "controlplane"},
-		{"a name that is no host name", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("DB1.example.com")}, fleet.Invalid, "DNS label", "db1 would do"},
-		{"the node name is taken", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("worker-2")}, fleet.Conflict, "worker-2", "another hostname"},
-		{"the private address is taken", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.2")}, fleet.Conflict, "10.0.0.2", "another private address"},
-		{"a private address with prefix length", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.3/24")}, fleet.Invalid, "10.0.0.3/24", "without a prefix"},
-		{"a disk by the name of this boot", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("nvme2n1")}, fleet.Invalid, "changes between boots", "WWID"},
-		{"a disk by its path", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("/dev/disk/by-id/x")}, fleet.Invalid, "changes between boots", "WWID"},
-		{"a disk it does not have", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.9")}, fleet.Invalid, "had no disk eui.9", "server rescue"},
-		{"an empty serial number is no disk", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("serial:")}, fleet.Invalid, "no disk serial:", "server rescue"},
-		{"EPHEMERAL without a kind", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), EphemeralDisk: ptr("eui.1")}, fleet.Invalid, "EPHEMERAL", "wwid:"},
-		{"EPHEMERAL on the install disk", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.1"), EphemeralDisk: ptr("wwid:eui.1")}, fleet.Invalid, "disk to install on", "leave it empty"},
-		{"a patch that Talos does not know", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), Patch: ptr("machine:\n  nonsense: 1\n")}, fleet.Invalid, "nonsense", itself},
+		{"no cluster", "worker-1", client.AssignmentChange{Role: new(client.Worker)}, fleet.Invalid, "no cluster", "--cluster NAME"},
+		{"no such cluster", "worker-1", client.AssignmentChange{Cluster: ptr("nope")}, fleet.NotFound, "nope", ""},
+		{"no such config", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Config: ptr("nope")}, fleet.NotFound, "nope", ""},
+		{"no such schematic", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("nope")}, fleet.NotFound, "nope", ""},
+		{"no such role", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Role: ptr("boss")}, fleet.Invalid, "unknown role", "controlplane"},
+		{"a name that is no host name", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("DB1.example.com")}, fleet.Invalid, "DNS label", "db1 would do"},
+		{"the node name is taken", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Hostname: ptr("worker-2")}, fleet.Conflict, "worker-2", "another hostname"},
+		{"the private address is taken", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.2")}, fleet.Conflict, "10.0.0.2", "another private address"},
+		{"a private address with prefix length", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), PrivateIP: ptr("10.0.0.3/24")}, fleet.Invalid, "10.0.0.3/24", "without a prefix"},
+		{"a disk by the name of this boot", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("nvme2n1")}, fleet.Invalid, "changes between boots", "WWID"},
+		{"a disk by its path", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("/dev/disk/by-id/x")}, fleet.Invalid, "changes between boots", "WWID"},
+		{"a disk it does not have", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.9")}, fleet.Invalid, "had no disk eui.9", "server rescue"},
+		{"an empty serial number is no disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("serial:")}, fleet.Invalid, "no disk serial:", "server rescue"},
+		{"EPHEMERAL without a kind", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), EphemeralDisk: ptr("eui.1")}, fleet.Invalid, "EPHEMERAL", "wwid:"},
+		{"EPHEMERAL on the install disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.1"), EphemeralDisk: ptr("wwid:eui.1")}, fleet.Invalid, "disk to install on", "leave it empty"},
+		{"a patch that Talos does not know", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr("machine:\n  nonsense: 1\n")}, fleet.Invalid, "nonsense", itself},
 	} {
 		_, err := l.Assign(t.Context(), "test", tc.server, tc.c)
 		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
@@ -51,7 +51,7 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 	if s = ok(l.Store.Server(t.Context(), "worker-1"))(t); s.Assignment.Assigned() {
 		t.Error("a refused assignment was written")
 	}
-	s = ok(l.Assign(t.Context(), "ada", "worker-1", manage.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("0x5002"), EphemeralDisk: ptr("wwid:eui.1")}))(t)
+	s = ok(l.Assign(t.Context(), "ada", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("0x5002"), EphemeralDisk: ptr("wwid:eui.1")}))(t)
 	if s.Assignment.InstallDisk != "naa.5002" || s.Assignment.Role != fleet.Worker {
 		t.Errorf("assigned: %+v", s.Assignment)
 	}
@@ -66,7 +66,7 @@ func TestAServerWhoseNameNoNodeCanHaveGetsOneThatWorks(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "worker-1", "DB1.example.com")
 	l.Cluster(t, "prod", "worker-1")
-	change := manage.AssignmentChange{Cluster: ptr("prod")}
+	change := client.AssignmentChange{Cluster: ptr("prod")}
 	p := ok(l.Plan(t.Context(), patches.Change{Servers: []patches.ServerChange{ok(l.TryAssign(t.Context(), "DB1.example.com", change))(t)}}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 1 || !strings.Contains(p.Groups[0].Servers[0].Note, "talos-manager server rename DB1.example.com db1") {
 		t.Errorf("the plan says %+v", p)
@@ -89,20 +89,20 @@ func TestANodeIsNotChangedAndLeavesKnowingly(t *testing.T) {
 		why, server string
 		state       fleet.State
 		running     bool // the cluster is bootstrapped
-		change      manage.AssignmentChange
+		change      client.AssignmentChange
 		kind        fleet.Kind // "": allowed
 		text, hint  string
 	}{
-		{"a node keeps its role", "worker-1", fleet.Ready, true, manage.AssignmentChange{Role: ptr(fleet.ControlPlane)}, fleet.Refused, "runs as a node", "--cluster ''"},
-		{"a worker may go", "worker-1", fleet.Ready, true, manage.AssignmentChange{Cluster: ptr("")}, "", "kubectl delete node worker-1", ""},
-		{"etcd counts a control plane", "control-plane-1", fleet.Ready, true, manage.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1"},
-		{"one that is not well counts too", "control-plane-1", fleet.Unhealthy, true, manage.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1 --lost"},
-		{"one that broke may have joined before", "control-plane-1", fleet.Broken, true, manage.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "--force"},
-		{"nor does it become a worker", "control-plane-1", fleet.Broken, true, manage.AssignmentChange{Role: ptr(fleet.Worker)}, fleet.Refused, "etcd counts it", "--force"},
-		{"nor another cluster's", "control-plane-1", fleet.Broken, true, manage.AssignmentChange{Cluster: ptr("other")}, fleet.Refused, "etcd counts it", "--force"},
-		{"who knows what they do", "control-plane-1", fleet.Ready, true, manage.AssignmentChange{Cluster: ptr(""), Force: true}, "", "kubectl delete node control-plane-1", ""},
-		{"before the bootstrap there is no etcd", "control-plane-1", fleet.Configured, false, manage.AssignmentChange{Cluster: ptr("")}, "", "continues to run", ""},
-		{"it was never installed", "control-plane-1", fleet.Known, true, manage.AssignmentChange{Cluster: ptr("")}, "", "has no cluster", ""},
+		{"a node keeps its role", "worker-1", fleet.Ready, true, client.AssignmentChange{Role: new(client.ControlPlane)}, fleet.Refused, "runs as a node", "--cluster ''"},
+		{"a worker may go", "worker-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, "", "kubectl delete node worker-1", ""},
+		{"etcd counts a control plane", "control-plane-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1"},
+		{"one that is not well counts too", "control-plane-1", fleet.Unhealthy, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "talos-manager server leave control-plane-1 --lost"},
+		{"one that broke may have joined before", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Cluster: ptr("")}, fleet.Refused, "etcd counts it", "--force"},
+		{"nor does it become a worker", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Role: new(client.Worker)}, fleet.Refused, "etcd counts it", "--force"},
+		{"nor another cluster's", "control-plane-1", fleet.Broken, true, client.AssignmentChange{Cluster: ptr("other")}, fleet.Refused, "etcd counts it", "--force"},
+		{"who knows what they do", "control-plane-1", fleet.Ready, true, client.AssignmentChange{Cluster: ptr(""), Force: true}, "", "kubectl delete node control-plane-1", ""},
+		{"before the bootstrap there is no etcd", "control-plane-1", fleet.Configured, false, client.AssignmentChange{Cluster: ptr("")}, "", "continues to run", ""},
+		{"it was never installed", "control-plane-1", fleet.Known, true, client.AssignmentChange{Cluster: ptr("")}, "", "has no cluster", ""},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			l := newLab(t)
@@ -174,9 +174,9 @@ func TestAnAssignmentMayBeADraft(t *testing.T) {
 	c := l.Cluster(t, "prod")
 	ctx := t.Context()
 	patch := "machine: {nonsense: 1}\n"
-	_, err := l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Cluster: &c.Name, Patch: &patch})
+	_, err := l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: &c.Name, Patch: &patch})
 	refused(t, "it would not render", err, fleet.Invalid, "server worker-1: ", "draft")
-	s := ok(l.Assign(ctx, "ada", "worker-1", manage.AssignmentChange{Cluster: &c.Name, Patch: &patch, Draft: true}))(t)
+	s := ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{Cluster: &c.Name, Patch: &patch, Draft: true}))(t)
 	if !s.Assignment.Draft || s.Assignment.ClusterID != c.ID {
 		t.Errorf("assignment %+v", s.Assignment)
 	}
@@ -187,14 +187,14 @@ func TestAnAssignmentMayBeADraft(t *testing.T) {
 
 	// It keeps nobody from changing the cluster's patches.
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")}, -1, patches.Save{}))(t)
-	s = ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Patch: ptr("")}))(t)
+	s = ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr("")}))(t)
 	if s.Assignment.Draft {
 		t.Error("an assignment that works is a draft still")
 	}
 
 	// Who leaves takes no patches along.
-	ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Patch: ptr(sysctl("vm.b", "1"))}))(t)
-	ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Cluster: ptr("")}))(t)
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr(sysctl("vm.b", "1"))}))(t)
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	if layer, _, err := l.Layer(ctx, onServer("worker-1")); err != nil || !layer.Empty() {
 		t.Errorf("its layer is %+v, %v", layer, err)
 	}

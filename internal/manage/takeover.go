@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
@@ -23,19 +25,26 @@ type Taken struct {
 func (t Taken) Empty() bool { return len(t.Over)+len(t.Left) == 0 }
 
 // TakeOverCluster is CreateCluster for a cluster that runs already. Of the machine config of one of its control planes
-// (NewCluster.Running) it takes what the request leaves open: endpoint and versions. What else it says and ours would not becomes
-// patches of the cluster and of its control planes.
-func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n NewCluster) (fleet.Cluster, Taken, error) {
-	n.Running = incoming.Config(n.Running)
-	if !takeover.IsConfig(n.Running) {
+// (n.Secrets) it takes what the request leaves open: endpoint and versions. What else it says and ours would not becomes
+// patches of the cluster and of its control planes. An endpoint equal to suggested was not typed by anyone, so the config's endpoint wins.
+func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggested string) (fleet.Cluster, Taken, error) {
+	running := incoming.Config([]byte(n.Secrets))
+	if n.Secrets != "" {
+		bundle, err := m.BundleOf([]byte(n.Secrets))
+		if err != nil {
+			return fleet.Cluster{}, Taken{}, err
+		}
+		n.Secrets = string(bundle)
+	}
+	if !takeover.IsConfig(running) {
 		c, err := m.CreateCluster(ctx, actor, n)
 		return c, Taken{}, err
 	}
-	is, err := takeover.Read(n.Running)
+	is, err := takeover.Read(running)
 	if err != nil {
 		return fleet.Cluster{}, Taken{}, err
 	}
-	if n.Endpoint == n.Suggested && is.Endpoint != "" {
+	if n.Endpoint == suggested && is.Endpoint != "" {
 		n.Endpoint = ""
 	}
 	var taken Taken
@@ -62,17 +71,17 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n NewCluste
 		n.TalosVersion = talos
 	}
 
-	c, err := m.newCluster(ctx, n)
+	c, err := m.newCluster(ctx, n, time.Time{})
 	if err != nil {
 		return c, taken, err
 	}
 	if is.Endpoint != "" && is.Endpoint != strings.TrimSuffix(c.Endpoint, "/") {
 		c.Issuer = is.Endpoint // else pods would lose their tokens
 	}
-	if err := inFormOf(&c, n.Running); err != nil {
+	if err := inFormOf(&c, running); err != nil {
 		return c, taken, err
 	}
-	layers, err := settingsOf(c, n.Running, &taken)
+	layers, err := settingsOf(c, running, &taken)
 	if err != nil {
 		return c, taken, err
 	}

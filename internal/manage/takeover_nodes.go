@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
@@ -53,7 +54,7 @@ func (m *Manager) TakeVersions(ctx context.Context, actor, ref, talos string, co
 		}
 	}
 
-	change := ClusterChange{TalosVersion: &runs.TalosVersion, KubernetesVersion: &runs.KubernetesVersion, ConfigForm: &runs.ConfigForm, Why: "its nodes run them"}
+	change := client.ClusterChange{TalosVersion: &runs.TalosVersion, KubernetesVersion: &runs.KubernetesVersion, ConfigForm: &runs.ConfigForm, Why: "its nodes run them"}
 	if _, err := m.UpdateCluster(ctx, actor, c.ID, change); err != nil {
 		taken.Left = append(taken.Left, "Talos "+talos+", Kubernetes "+runs.KubernetesVersion+"\n"+err.Error())
 		return taken, nil

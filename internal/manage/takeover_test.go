@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
@@ -96,8 +97,7 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 			}
 			l := newLab(t)
 			nodes := e.nodes(t)
-			bundle := ok(l.BundleOf(nodes[0].Config))(t)
-			c, taken, err := l.TakeOverCluster(t.Context(), "ada", manage.NewCluster{Name: "home", Secrets: bundle, Running: nodes[0].Config})
+			c, taken, err := l.TakeOverCluster(t.Context(), "ada", client.NewCluster{Name: "home", Secrets: string(nodes[0].Config)}, "")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -105,9 +105,9 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 
 			var running []manage.RunningNode
 			for i, n := range nodes {
-				s := ok(l.AddServer(t.Context(), "ada", manage.NewServer{Name: n.Hostname, Address: n.Server.Address()}))(t)
+				s := ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: n.Hostname, Address: n.Server.Address()}))(t)
 				role := []fleet.Role{fleet.ControlPlane, fleet.Worker}[i]
-				s = ok(l.Assign(t.Context(), "ada", s.ID, manage.AssignmentChange{Cluster: &c.ID, Role: &role, Hostname: &n.Hostname}))(t)
+				s = ok(l.Assign(t.Context(), "ada", s.ID, client.AssignmentChange{Cluster: &c.ID, Role: new(string(role)), Hostname: &n.Hostname}))(t)
 				running = append(running, manage.RunningNode{Server: s, Config: n.Config})
 			}
 			ok(l.TakeVersions(t.Context(), "ada", c.ID, e.runs, nodes[0].Config))(t)
@@ -138,7 +138,7 @@ func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 		t.Errorf("left %q", taken.Left)
 	}
 	role := fleet.ControlPlane
-	ok(l.Assign(t.Context(), "ada", "cp-2", manage.AssignmentChange{Cluster: &taken.Cluster.Name, Role: &role}))(t)
+	ok(l.Assign(t.Context(), "ada", "cp-2", client.AssignmentChange{Cluster: &taken.Cluster.Name, Role: new(string(role))}))(t)
 	for _, patch := range []string{"", "machine: {type: init}"} {
 		if patch != "" {
 			ok(l.AddPatch(t.Context(), "ada", managetest.OnCluster("home"), fleet.Patch{Name: "taken-over", Text: patch, Role: role}, -1, patches.Save{}))(t)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
@@ -139,7 +140,7 @@ func (w *whole) readCluster(ctx context.Context, name string) error {
 		return err
 	}
 
-	c, err := w.m.newCluster(ctx, NewCluster{Name: name, Endpoint: is.Endpoint, TalosVersion: w.mostRun(), KubernetesVersion: is.Kubernetes, Secrets: bundle, Runs: true})
+	c, err := w.m.newCluster(ctx, client.NewCluster{Name: name, Endpoint: is.Endpoint, TalosVersion: w.mostRun(), KubernetesVersion: is.Kubernetes, Secrets: string(bundle)}, w.m.Now())
 	if err != nil {
 		return err
 	}
@@ -236,7 +237,7 @@ func (w *whole) newServer(ctx context.Context, s *fleet.Server, n FoundNode) err
 	if taken(name) {
 		name += "-" + w.Cluster.Name
 	}
-	made, _, err := NewServer{Name: name, Address: s.Address(), Architecture: s.Architecture}.server()
+	made, _, err := newServer(client.NewServer{Name: name, Address: s.Address(), Architecture: string(s.Architecture)})
 	if err != nil {
 		return err
 	}

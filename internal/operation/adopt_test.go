@@ -6,9 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -53,7 +53,7 @@ func (l *lab) elsewhere(t *testing.T, version string) (endpoint string, files ma
 		t.Fatal(err)
 	}
 
-	for _, a := range []fleet.Account{{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}, {Name: "cloud", Provider: fleet.HetznerCloud, Token: token}} {
+	for _, a := range []client.NewAccount{{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}, {Name: "cloud", Provider: client.HetznerCloud, Token: token}} {
 		if _, err := l.manager.AddAccount(t.Context(), "test", a); err != nil {
 			t.Fatal(err)
 		}
@@ -101,11 +101,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLabWith(t, quick, rescuehost.Options{})
 		_, files := l.elsewhere(t, "v1.13.9")
-		bundle, err := l.manager.BundleOf(files.ControlPlane)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c, taken, err := l.manager.TakeOverCluster(t.Context(), "ada", manage.NewCluster{Name: "home", Secrets: bundle, Running: files.ControlPlane})
+		c, taken, err := l.manager.TakeOverCluster(t.Context(), "ada", client.NewCluster{Name: "home", Secrets: string(files.ControlPlane)}, "")
 		if err != nil || c.TalosVersion != "v1.13.9" || len(taken.Over) != 7 || len(taken.Left) != 0 {
 			t.Fatalf("%+v, %v", taken, err)
 		}
@@ -114,7 +110,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 		// Assigned, it is found by the loop, and not installed over.
 		boots := l.machine(t, "metal-1").Boots()
 		plane := fleet.ControlPlane
-		if _, err := l.manager.Assign(t.Context(), "ada", "metal-1", manage.AssignmentChange{Cluster: &c.Name, Role: &plane, InstallDisk: &l.machine(t, "metal-1").Disks[0].WWN}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "ada", "metal-1", client.AssignmentChange{Cluster: &c.Name, Role: new(string(plane)), InstallDisk: &l.machine(t, "metal-1").Disks[0].WWN}); err != nil {
 			t.Fatal(err)
 		}
 		if op := l.finish(t, l.install(t, "metal-1").ID, 60e9); op.State != fleet.Failed || op.Cause.Code != fleet.CodeIsNode || !strings.Contains(op.Hint, "server adopt metal-1") {

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
@@ -62,7 +63,7 @@ func newHomeOf(t *testing.T, version, hand string, change func(*world.Machine)) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := h.manager.AddAccount(t.Context(), "test", fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}); err != nil {
+	if _, err := h.manager.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}); err != nil {
 		t.Fatal(err)
 	}
 	if err := h.reconcile.SyncAll(t.Context()); err != nil {

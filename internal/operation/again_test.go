@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -27,7 +28,7 @@ func stoppedAfter(t *testing.T, step string, o install.Options) (*lab, *basement
 	b := newBasement(t, l, "192.0.2.10", "", rescuehost.DebianLive())
 	b.m.Disks = append(b.m.Disks, &world.Disk{Name: "sdb", Model: "SSD", Serial: "B2", WWN: "0x5000c500a1b2c3d5", SizeBytes: 256 << 30, Transport: "sata"})
 	b.boot()
-	b.add(t, manage.NewServer{})
+	b.add(t, client.NewServer{})
 	l.chooses(t, "serial:B1")
 	l.stopsAfter(t, step)
 	op, err := l.ops.Install(t.Context(), "test", "basement", o)
@@ -45,7 +46,7 @@ func stoppedAfter(t *testing.T, step string, o install.Options) (*lab, *basement
 func (l *lab) chooses(t *testing.T, disk string) {
 	t.Helper()
 	home := "home"
-	if _, err := l.manager.Assign(t.Context(), "test", "basement", manage.AssignmentChange{Cluster: &home, InstallDisk: &disk}); err != nil {
+	if _, err := l.manager.Assign(t.Context(), "test", "basement", client.AssignmentChange{Cluster: &home, InstallDisk: &disk}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -129,7 +130,7 @@ func TestBootDataGoesToNoDiskByItsNameAlone(t *testing.T) {
 		b.m.Disks = append(b.m.Disks, old)
 		l.talosOn(t, old, "old", "b2xk")
 		b.boot()
-		b.add(t, manage.NewServer{})
+		b.add(t, client.NewServer{})
 		l.chooses(t, "serial:B1")
 		before := int64(0)
 		var swapped atomic.Bool
@@ -171,7 +172,7 @@ func TestAnImageForOtherSectorsIsNotWritten(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", c.Name, manage.ClusterChange{Schematic: &large.Name}); err != nil {
+		if _, err := l.manager.UpdateCluster(t.Context(), "test", c.Name, client.ClusterChange{Schematic: &large.Name}); err != nil {
 			t.Fatal(err)
 		}
 		delivered := l.machine(t, "control-plane-1").Disks[0].Written()
@@ -245,7 +246,7 @@ func TestAnUpgradeThatIsTriedAgainInstallsWhatIsWantedNow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := a.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{Schematic: &wanted.Name}); err != nil {
+		if _, err := a.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: &wanted.Name}); err != nil {
 			t.Fatal(err)
 		}
 		a.again(t, op.ID)

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -64,7 +64,7 @@ func TestALostControlPlaneDoesNotBlockTheBootstrap(t *testing.T) {
 					}
 				}
 				l.finish(t, first.ID, 60*time.Second)
-				leave := manage.AssignmentChange{Cluster: new(string)}
+				leave := client.AssignmentChange{Cluster: new(string)}
 				if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", leave); err != nil {
 					t.Fatal(err)
 				}
@@ -148,11 +148,11 @@ func TestAClusterThatRunsElsewhereIsNotBootstrapped(t *testing.T) {
 		l.engine(t, workflow.Options{})
 		l.succeeds(t, l.install(t, "control-plane-1").ID)
 
-		known, err := l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "known", Endpoint: c.Endpoint, Secrets: c.Secrets})
+		known, err := l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "known", Endpoint: c.Endpoint, Secrets: string(c.Secrets)})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-2", manage.AssignmentChange{Cluster: &known.Name}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-2", client.AssignmentChange{Cluster: &known.Name}); err != nil {
 			t.Fatal(err)
 		}
 		l.succeeds(t, l.install(t, "control-plane-2").ID)
@@ -234,7 +234,7 @@ func TestTheKubernetesThatTheClusterBeganWithIsNoted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", manage.AssignmentChange{Config: &older.Name}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{Config: &older.Name}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{})

@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 )
 
@@ -75,7 +75,7 @@ func TestAForecastTellsTheFateOfEveryDisk(t *testing.T) {
 			t.Errorf("what does not change has a fate: %v", f.Fates)
 		}
 		nothing := ""
-		free, err := l.manager.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: &nothing})
+		free, err := l.manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &nothing})
 		if err != nil {
 			t.Fatal(err)
 		}

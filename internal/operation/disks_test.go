@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -100,7 +100,7 @@ func TestOneOfTwoDisksIsChosenByAnAnswer(t *testing.T) {
 		c := l.cluster(t, []string{"control-plane-1"}, nil)
 		disks := l.machine(t, "control-plane-1").Disks
 		none := ""
-		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", manage.AssignmentChange{Cluster: &c.Name, InstallDisk: &none}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{Cluster: &c.Name, InstallDisk: &none}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{})
@@ -157,7 +157,7 @@ func TestAnEarlierTalosOnAnotherDiskDoesNotWin(t *testing.T) {
 		disks := l.machine(t, "control-plane-1").Disks
 		l.talosOn(t, disks[0], "old", "b2xk")
 		rule := "rule:transport=nvme,serial=" + disks[1].Serial
-		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", manage.AssignmentChange{Cluster: &c.Name, InstallDisk: &rule}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{Cluster: &c.Name, InstallDisk: &rule}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{})

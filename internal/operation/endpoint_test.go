@@ -9,9 +9,9 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -107,7 +107,7 @@ func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
 		l := newLabWith(t, quick, rescuehost.Options{})
 		c := l.cluster(t, nil, []string{"control-plane-1"})
 		version, kubernetes := "v1.13.0", "v1.35.0"
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{})

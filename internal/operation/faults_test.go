@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -242,7 +242,7 @@ func TestANodeIsNotInstalledAgainByAccident(t *testing.T) {
 			"rescue": func() error { _, err := l.ops.Rescue(t.Context(), "test", "control-plane-1"); return err },
 			"assign": func() error {
 				role := fleet.Worker
-				_, err := l.manager.Assign(t.Context(), "test", "control-plane-1", manage.AssignmentChange{Role: &role})
+				_, err := l.manager.Assign(t.Context(), "test", "control-plane-1", client.AssignmentChange{Role: new(string(role))})
 				return err
 			},
 			"bootstrap":      func() error { _, err := l.ops.Bootstrap(t.Context(), "test", "prod"); return err },

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/provider/robot"
@@ -301,7 +301,7 @@ func TestAPlanNamesWhatIsMissing(t *testing.T) {
 			t.Errorf("an unknown server: %v", err)
 		}
 		none := ""
-		if _, err := l.manager.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Cluster: &none}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &none}); err != nil {
 			t.Fatal(err)
 		}
 		p, err = l.ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -69,7 +69,7 @@ func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 		l := newLab(t)
 		c := l.cluster(t, []string{"control-plane-1"}, nil)
 		typed := strings.TrimPrefix(c.TalosVersion, "v") // as people do, and nodes do not
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", c.ID, manage.ClusterChange{TalosVersion: &typed}); err != nil {
+		if _, err := l.manager.UpdateCluster(t.Context(), "test", c.ID, client.ClusterChange{TalosVersion: &typed}); err != nil {
 			t.Fatal(err)
 		}
 		l.plainImages(l.sim.FactoryURL() + "/image/" + factory.Vanilla + "/v1.14.1/metal-amd64.raw.zst")

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -33,14 +34,14 @@ func (l *lab) addLeft(t *testing.T, n int, name, version string) *world.Machine 
 		err = world.InstallImage(m.Disks[0], spec)
 	}
 	if err == nil {
-		_, err = l.manager.AddServer(ctx, "test", manage.NewServer{Name: name, Address: address})
+		_, err = l.manager.AddServer(ctx, "test", client.NewServer{Name: name, Address: address})
 	}
 	if err == nil && n == 0 {
 		bundle, _ := secrets()
-		_, err = l.manager.CreateCluster(ctx, "test", manage.NewCluster{Name: "home", Endpoint: "https://" + address + ":6443", Secrets: bundle})
+		_, err = l.manager.CreateCluster(ctx, "test", client.NewCluster{Name: "home", Endpoint: "https://" + address + ":6443", Secrets: string(bundle)})
 	}
 	if err == nil {
-		_, err = l.manager.Assign(ctx, "test", name, manage.AssignmentChange{Cluster: new("home")})
+		_, err = l.manager.Assign(ctx, "test", name, client.AssignmentChange{Cluster: new("home")})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +69,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 		l.addLeft(t, 1, "worker-1", newest)
 		iscsi, err := l.manager.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "iscsi", Parts: &fleet.Customization{Extensions: []string{"siderolabs/iscsi-tools"}}})
 		if err == nil {
-			_, err = l.manager.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Schematic: &iscsi.Name})
+			_, err = l.manager.Assign(ctx, "test", "worker-1", client.AssignmentChange{Schematic: &iscsi.Name})
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -34,7 +34,7 @@ func TestAnUpgradeOfKubernetesThatWasGivenUpStaysAway(t *testing.T) {
 				if a.rand.IntN(2) == 0 {
 					a.cancelAll(t)
 				}
-				if _, err := a.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{KubernetesVersion: new(smallKubernetes)}); err != nil {
+				if _, err := a.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new(smallKubernetes)}); err != nil {
 					t.Fatal(err)
 				}
 

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
@@ -42,7 +42,7 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 		if says := a.kubernetesRecord(t).KubernetesProgress(nil); says != "half-way to "+nextPatch {
 			t.Errorf("the record says %q", says)
 		}
-		_, err := a.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{KubernetesVersion: new("v1.36.5")})
+		_, err := a.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.36.5")})
 		refuses(t, "a third version", err, "only an upgrade can give it another target", "cluster kubernetes prod --to=v1.36.5")
 
 		back := `{"yes": true, "to": "` + smallKubernetes + `"}`
@@ -96,7 +96,7 @@ func TestPartsThatWereLeftAheadAreTakenBackOrNamed(t *testing.T) {
 			a.checkRenderedKubernetes(t)
 		}
 
-		_, err := a.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{KubernetesVersion: new(smallKubernetes)})
+		_, err := a.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new(smallKubernetes)})
 		refuses(t, "an update to the minor before", err, "cannot go back to an older minor", "cluster kubernetes prod")
 		_, err = a.ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(`{"to": "`+nextPatch+`"}`))
 		refuses(t, "an upgrade to the minor before", err, "cannot go back to an older minor", "cluster kubernetes prod")

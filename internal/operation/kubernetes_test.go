@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -28,7 +28,7 @@ func ofKubernetes(t *testing.T, o workflow.Options, names ...string) *lab {
 	l := newLabWith(t, quick, rescuehost.Options{})
 	l.cluster(t, nil, names)
 	version := "v1.36.3"
-	if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{KubernetesVersion: &version}); err != nil {
+	if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: &version}); err != nil {
 		t.Fatal(err)
 	}
 	l.engine(t, o)
@@ -164,7 +164,7 @@ func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
 		l := newLabWith(t, quick, rescuehost.Options{})
 		l.cluster(t, nil, []string{"control-plane-1"})
 		version, kubernetes := "v1.13.9", "v1.35.4"
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{AfterStep: diesOnce(), Lease: 6 * time.Second})
@@ -203,7 +203,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 		l := newLabWith(t, quick, rescuehost.Options{})
 		l.cluster(t, nil, []string{"control-plane-1"})
 		version, kubernetes := "v1.13.9", "v1.31.4"
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{AfterStep: diesOnce(), Lease: 6 * time.Second})

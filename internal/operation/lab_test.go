@@ -24,6 +24,7 @@ import (
 	"github.com/riverqueue/river/riverdriver/riversqlite"
 	"golang.org/x/crypto/ssh"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/bootconfig"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
@@ -290,7 +291,7 @@ func (l *lab) cluster(t testing.TB, dedicated, cloud []string) fleet.Cluster {
 		}
 	}
 
-	for _, a := range []fleet.Account{{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}, {Name: "cloud", Provider: fleet.HetznerCloud, Token: token}} {
+	for _, a := range []client.NewAccount{{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}, {Name: "cloud", Provider: client.HetznerCloud, Token: token}} {
 		if _, err := l.manager.AddAccount(ctx, "test", a); err != nil {
 			t.Fatal(err)
 		}
@@ -304,7 +305,7 @@ func (l *lab) cluster(t testing.TB, dedicated, cloud []string) fleet.Cluster {
 		t.Fatal(err)
 	}
 
-	c, err := l.manager.CreateCluster(ctx, "test", manage.NewCluster{Name: "prod", Endpoint: "https://" + endpoint + ":6443", Secrets: bundle})
+	c, err := l.manager.CreateCluster(ctx, "test", client.NewCluster{Name: "prod", Endpoint: "https://" + endpoint + ":6443", Secrets: string(bundle)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -317,7 +318,7 @@ func (l *lab) cluster(t testing.TB, dedicated, cloud []string) fleet.Cluster {
 
 func (l *lab) assign(t testing.TB, name string, c fleet.Cluster) {
 	t.Helper()
-	change := manage.AssignmentChange{Cluster: &c.Name}
+	change := client.AssignmentChange{Cluster: &c.Name}
 	s, err := l.store.Server(t.Context(), name)
 	if err != nil {
 		t.Fatal(err)

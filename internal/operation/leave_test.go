@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -114,7 +114,7 @@ func (l *lab) ends(t *testing.T, name string) {
 	if m := l.machine(t, name); m.On() || !l.logSays(t, op.ID, "it is off") {
 		t.Errorf("with nothing to boot, it is on: %v", m.On())
 	}
-	if _, err := l.manager.Assign(t.Context(), "test", name, manage.AssignmentChange{Cluster: new(string)}); err != nil {
+	if _, err := l.manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: new(string)}); err != nil {
 		t.Error(err)
 	}
 	if err := l.manager.DeleteCluster(t.Context(), "test", "prod"); err != nil {
@@ -129,11 +129,11 @@ func (l *lab) joinsAnother(t *testing.T, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "next", Endpoint: "https://" + l.machine(t, name).IPv4.String() + ":6443", Secrets: bundle})
+	c, err := l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "next", Endpoint: "https://" + l.machine(t, name).IPv4.String() + ":6443", Secrets: string(bundle)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.manager.Assign(t.Context(), "test", name, manage.AssignmentChange{Cluster: &c.Name, Role: role(fleet.ControlPlane)}); err != nil {
+	if _, err := l.manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name, Role: new(client.ControlPlane)}); err != nil {
 		t.Fatal(err)
 	}
 	l.installsAgain(t, name)

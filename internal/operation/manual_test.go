@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -74,7 +74,7 @@ func (b *basement) boot() {
 }
 
 // add adds the machine as a server, in a cluster of its own.
-func (b *basement) add(t *testing.T, n manage.NewServer) fleet.Server {
+func (b *basement) add(t *testing.T, n client.NewServer) fleet.Server {
 	t.Helper()
 	n.Name = "basement"
 	if n.Address == "" {
@@ -94,13 +94,13 @@ func (b *basement) add(t *testing.T, n manage.NewServer) fleet.Server {
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
-	c, err := b.l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "home", Endpoint: "https://" + host + ":6443", Secrets: bundle})
+	c, err := b.l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "home", Endpoint: "https://" + host + ":6443", Secrets: string(bundle)})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	role := fleet.ControlPlane
-	if _, err := b.l.manager.Assign(t.Context(), "test", s.Name, manage.AssignmentChange{Cluster: &c.Name, Role: &role}); err != nil {
+	if _, err := b.l.manager.Assign(t.Context(), "test", s.Name, client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -144,7 +144,7 @@ func TestServersOfAnyMakeAreInstalledFromTheirRescueSystems(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t)
 				b := newBasement(t, l, c.v4, c.v6, c.foreign)
-				n := manage.NewServer{Address: b.address + c.port}
+				n := client.NewServer{Address: b.address + c.port}
 				if c.pinned {
 					n.HostKey = ssh.FingerprintSHA256(b.host.PublicKey())
 				}
@@ -168,7 +168,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 		nixos := rescuehost.Impermanent()
 		b := newBasement(t, l, "192.0.2.10", "", nixos)
 		b.boot()
-		b.add(t, manage.NewServer{})
+		b.add(t, client.NewServer{})
 		l.engine(t, workflow.Options{})
 		op := l.install(t, "basement")
 		l.waits(t, op.ID, `calls itself "nixos" and is no rescue system: its /nix is on /dev/sda2`)
@@ -190,7 +190,7 @@ func TestAServerThatIsOffWaitsForSomebody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		b := newBasement(t, l, "192.0.2.10", "", rescuehost.DebianLive())
-		b.add(t, manage.NewServer{})
+		b.add(t, client.NewServer{})
 		l.engine(t, workflow.Options{})
 		op, err := l.ops.Rescue(t.Context(), "test", "basement")
 		if err != nil {
@@ -212,12 +212,12 @@ func TestAnotherHostKeyThanTheOneGivenIsRefused(t *testing.T) {
 		l := newLab(t)
 		b := newBasement(t, l, "192.0.2.10", "", rescuehost.DebianLive())
 		b.boot()
-		b.add(t, manage.NewServer{HostKey: "SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"})
+		b.add(t, client.NewServer{HostKey: "SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"})
 		l.engine(t, workflow.Options{})
 		op := l.install(t, "basement")
 		l.waits(t, op.ID, "host key is not the expected one")
 		fingerprint := ssh.FingerprintSHA256(b.host.PublicKey())
-		change := manage.AddressChange{HostKey: &fingerprint}
+		change := client.ServerChange{HostKey: &fingerprint}
 		if _, err := l.manager.ChangeServerAddress(t.Context(), "test", "basement", change); fleet.KindOf(err) != fleet.Conflict {
 			t.Errorf("changed while an operation works on it: %v", err)
 		}
@@ -271,7 +271,7 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 		}
 		is("node basement of cluster home answers at 192.0.2.10, with Talos v1.", "talos-manager cluster health home")
 		nowhere := ""
-		if _, err := l.manager.Assign(t.Context(), "test", "basement", manage.AssignmentChange{Cluster: &nowhere, Force: true}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "basement", client.AssignmentChange{Cluster: &nowhere, Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		is("a node of cluster home answers at 192.0.2.10", "talos-manager server assign basement --cluster home")
@@ -299,12 +299,12 @@ func (l *lab) anotherHome(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "shed", Endpoint: "https://192.0.2.10:6443", Secrets: bundle})
+	c, err := l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "shed", Endpoint: "https://192.0.2.10:6443", Secrets: string(bundle)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	role := fleet.ControlPlane
-	if _, err := l.manager.Assign(t.Context(), "test", "basement", manage.AssignmentChange{Cluster: &c.Name, Role: &role}); err != nil {
+	if _, err := l.manager.Assign(t.Context(), "test", "basement", client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -418,7 +418,7 @@ func TestAServerOfAnyMakeThatDoesNotComeBackWaitsForSomebody(t *testing.T) {
 		b := newBasement(t, l, "192.0.2.10", "", rescuehost.DebianLive())
 		b.boot()
 		b.m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
-		b.add(t, manage.NewServer{})
+		b.add(t, client.NewServer{})
 		l.engine(t, workflow.Options{})
 		op := l.install(t, "basement")
 		l.waits(t, op.ID, "restart the server yourself")

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -90,7 +90,7 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 				})
 				if strings.Contains(c.lost, "spare-1") {
 					plane := fleet.ControlPlane
-					if _, err := a.manager.Assign(t.Context(), "test", "spare-1", manage.AssignmentChange{Cluster: &a.prod.Name, Role: &plane}); err != nil {
+					if _, err := a.manager.Assign(t.Context(), "test", "spare-1", client.AssignmentChange{Cluster: &a.prod.Name, Role: new(string(plane))}); err != nil {
 						t.Fatal(err)
 					}
 					op, err := a.ops.Install(t.Context(), "test", "spare-1", install.Options{Wipe: true})

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
@@ -22,7 +23,7 @@ import (
 func (l *lab) current(t *testing.T, at string, p fleet.Policy) {
 	t.Helper()
 	l.at(t, at)
-	if _, err := l.manager.SetPolicy(t.Context(), "test", "prod", p); err != nil {
+	if _, err := l.manager.SetPolicy(t.Context(), "test", "prod", manage.PolicySettings(p)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -219,7 +220,7 @@ func TestAPolicyWaitsForTheClusterThatGoesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newTale(t, 0)
 		a.lab.engine(t, workflow.Options{})
-		stage, err := a.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "stage", Endpoint: "https://stage.example:6443", TalosVersion: "v1.14.0"})
+		stage, err := a.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "stage", Endpoint: "https://stage.example:6443", TalosVersion: "v1.14.0"})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -163,7 +163,7 @@ func basementInMaintenance(t *testing.T, l *lab) *basement {
 		t.Fatal(err)
 	}
 	b.m.PowerOn()
-	b.add(t, manage.NewServer{})
+	b.add(t, client.NewServer{})
 	return b
 }
 
@@ -214,7 +214,7 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 		b := newBasement(t, l, "192.0.2.10", "", nil)
 		b.m.Stick = &world.BootInfo{Version: "v1.14.0", Arch: "amd64", Platform: "metal", Schematic: factory.Vanilla}
 		b.m.PowerOn()
-		b.add(t, manage.NewServer{})
+		b.add(t, client.NewServer{})
 		l.tells(t)
 		var lost atomic.Bool
 		l.engine(t, workflow.Options{AfterStep: func(_ fleet.Operation, step string) error {

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
@@ -163,7 +163,7 @@ func TestAnInstallThatWasOvertakenIsNotTriedAgain(t *testing.T) {
 		}
 		refused("a later one was ordered", first.ID, "installed once more", second.ID)
 
-		other, err := l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "other", Endpoint: c.Endpoint, Secrets: c.Secrets})
+		other, err := l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "other", Endpoint: c.Endpoint, Secrets: string(c.Secrets)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -53,7 +53,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 		}
 		l.applies(t)
 		// Nodes are never taken back to an older version.
-		_, err = l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{KubernetesVersion: new("v1.35.0")})
+		_, err = l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.35.0")})
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "which runs") {
 			t.Errorf("another version for a running cluster: %v", err)
 		}
@@ -72,7 +72,7 @@ func TestADraftIsNotInstalled(t *testing.T) {
 		l.cluster(t, []string{"worker-1"}, nil)
 		l.engine(t, workflow.Options{})
 		nonsense := "machine: {nonsense: 1}"
-		if _, err := l.manager.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Patch: &nonsense, Draft: true}); err != nil {
+		if _, err := l.manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Patch: &nonsense, Draft: true}); err != nil {
 			t.Fatal(err)
 		}
 		_, err := l.ops.Install(t.Context(), "test", "worker-1", install.Options{})

@@ -27,9 +27,9 @@ import (
 	talossecrets "github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -93,7 +93,7 @@ func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
 	l := newLabOn(t, records, speed, rescuehost.Options{})
 	l.sim.World.BootDisk = func(*world.Machine) world.System { return nil }
 	machines := l.rents(names)
-	if _, err := l.manager.AddAccount(t.Context(), "test", fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud, Token: token}); err != nil {
+	if _, err := l.manager.AddAccount(t.Context(), "test", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: token}); err != nil {
 		t.Fatal(err)
 	}
 	bundle, err := secrets()
@@ -103,7 +103,7 @@ func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "prod", Endpoint: "https://" + machines[0].IPv4.String() + ":6443", Secrets: bundle, TalosVersion: smallVersion, KubernetesVersion: smallKubernetes})
+	cluster, err := l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://" + machines[0].IPv4.String() + ":6443", Secrets: string(bundle), TalosVersion: smallVersion, KubernetesVersion: smallKubernetes})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -168,27 +168,27 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 			l.succeeds(t, op.ID)
 		}
 		l.succeeds(t, l.bootstrap(t, c).ID)
-		known, err := l.manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "known", Endpoint: c.Endpoint, Secrets: c.Secrets})
+		known, err := l.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "known", Endpoint: c.Endpoint, Secrets: string(c.Secrets)})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"control-plane-1", "worker-1"} { // forgotten by us, as if we had never seen them
-			if _, err := l.manager.Assign(t.Context(), "test", name, manage.AssignmentChange{Cluster: new(string), Force: true}); err != nil {
+			if _, err := l.manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: new(string), Force: true}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, tc := range []struct {
 			why, server string
-			change      *manage.AssignmentChange
+			change      *client.AssignmentChange
 			kind        fleet.Kind
 			text        string
 		}{
 			{"it belongs to no cluster", "worker-1", nil, fleet.Invalid, "no cluster"},
-			{"it runs as something else", "worker-1", &manage.AssignmentChange{Cluster: &known.Name, Role: role(fleet.ControlPlane)}, fleet.Refused, "runs as worker"},
-			{"it runs under another name", "worker-1", &manage.AssignmentChange{Role: role(fleet.Worker), Hostname: &c.Name}, fleet.Refused, "runs as node worker-1"},
+			{"it runs as something else", "worker-1", &client.AssignmentChange{Cluster: &known.Name, Role: new(client.ControlPlane)}, fleet.Refused, "runs as worker"},
+			{"it runs under another name", "worker-1", &client.AssignmentChange{Role: new(client.Worker), Hostname: &c.Name}, fleet.Refused, "runs as node worker-1"},
 			{"it runs no Talos", "spare-1", nil, fleet.Unavailable, "does not answer with the certificates"},
-			{"it is as its assignment says", "worker-1", &manage.AssignmentChange{Hostname: new(string)}, "", ""},
-			{"so is the control plane", "control-plane-1", &manage.AssignmentChange{Cluster: &known.Name}, "", ""},
+			{"it is as its assignment says", "worker-1", &client.AssignmentChange{Hostname: new(string)}, "", ""},
+			{"so is the control plane", "control-plane-1", &client.AssignmentChange{Cluster: &known.Name}, "", ""},
 			{"it was taken over before", "control-plane-1", nil, fleet.Conflict, "already"},
 		} {
 			if tc.change != nil {

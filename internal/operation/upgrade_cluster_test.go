@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -20,7 +20,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		l := newLabWith(t, quick, rescuehost.Options{})
 		l.cluster(t, nil, []string{"control-plane-1", "worker-1"})
 		version, kubernetes := "v1.12.4", "v1.34.1"
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
 			t.Fatal(err)
 		}
 		l.engine(t, workflow.Options{AfterStep: diesOnce(), Lease: 6 * time.Second})

@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -23,7 +23,7 @@ const hesitant = "hesitant"
 func (l *lab) installed(t *testing.T, talos, kubernetes string, names ...string) fleet.Cluster {
 	t.Helper()
 	c := l.cluster(t, nil, names)
-	if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", manage.ClusterChange{TalosVersion: &talos, KubernetesVersion: &kubernetes}); err != nil {
+	if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &talos, KubernetesVersion: &kubernetes}); err != nil {
 		t.Fatal(err)
 	}
 	dies := diesOnce()

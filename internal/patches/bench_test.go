@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/manage"
@@ -89,7 +90,7 @@ func thousand(b *testing.B) (*store.Store, *imagefactory.Client) {
 	bundle, err := secrets()
 	good(err)
 	m := manager(st, factory)
-	c, err := m.CreateCluster(ctx, "bench", manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", Secrets: bundle, VSwitchID: lan[0].ID, PrivateNetwork: "10.0.0.0/16"})
+	c, err := m.CreateCluster(ctx, "bench", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", Secrets: string(bundle), VSwitch: lan[0].ID, PrivateNetwork: "10.0.0.0/16"})
 	good(err)
 	good(st.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
 		for i, s := range synced.Added {

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
@@ -23,12 +23,12 @@ func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
 		t.Error(got)
 	}
 	l.Cluster(t, "prod", "worker-1")
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Config: &c.Name}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &c.Name}))(t)
 	c.SetText(fleet.PatchWorker, "machine:\n  network:\n    hostname: ${nobody}\n")
 	_, err = l.SaveConfig(t.Context(), "test", c)
 	refused(t, "a variable nobody knows", err, fleet.Invalid, "nobody", "")
 	refused(t, "it is in use", l.DeleteConfig(t.Context(), "test", "base"), fleet.Refused, "worker-1", "--config NAME")
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Config: ptr("")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: ptr("")}))(t)
 	must(t, l.DeleteConfig(t.Context(), "test", "base"))
 }
 
@@ -44,7 +44,7 @@ func TestTheKubernetesOfARunningClusterWins(t *testing.T) {
 	l.Rent(t, "worker-1")
 	c := l.Cluster(t, "prod", "worker-1")
 	ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "older", Contents: fleet.Contents{KubernetesVersion: "v1.35.0"}}))(t)
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Config: ptr("older")}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: ptr("older")}))(t)
 	version := func() string {
 		made := ok(l.Renderer.MachineConfig(t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)))(t)
 		if !strings.Contains(string(made.YAML), "kubelet:"+made.Input.KubernetesVersion) {

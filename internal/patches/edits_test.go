@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -68,7 +68,7 @@ func TestLayersAreListedWithWhoUsesThem(t *testing.T) {
 	l.Rent(t, "control-plane-1", "worker-1", "worker-2")
 	l.Cluster(t, "prod", "control-plane-1", "worker-1", "worker-2")
 	config := ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.a", "1"))}))(t)
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Config: &config.Name}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &config.Name}))(t)
 	ok(l.AddPatch(t.Context(), "test", onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "1")}, -1, patches.Save{Draft: true}))(t)
 	var got []string
 	for _, s := range ok(l.LayerList(t.Context()))(t) {

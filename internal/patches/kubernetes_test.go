@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -15,12 +15,12 @@ func beforeUpgrade(t *testing.T) (*lab, fleet.Cluster, []fleet.Server) {
 	t.Helper()
 	l, ctx := newLab(t), t.Context()
 	l.Rent(t, "control-plane-1", "worker-1", "worker-2")
-	c := ok(l.CreateCluster(ctx, "test", manage.NewCluster{
-		Name: "prod", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.36.3", Secrets: ok(secrets())(t),
+	c := ok(l.CreateCluster(ctx, "test", client.NewCluster{
+		Name: "prod", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.36.3", Secrets: string(ok(secrets())(t)),
 	}))(t)
 	var servers []fleet.Server
 	for _, name := range []string{"control-plane-1", "worker-1", "worker-2"} {
-		servers = append(servers, ok(l.Assign(ctx, "test", name, manage.AssignmentChange{Cluster: &c.Name}))(t))
+		servers = append(servers, ok(l.Assign(ctx, "test", name, client.AssignmentChange{Cluster: &c.Name}))(t))
 	}
 	ok(0, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))(t)
 	return l, c, servers
@@ -61,7 +61,7 @@ func TestAPatchIsJudgedForTheKubernetesThatRunsAndTheWantedOne(t *testing.T) {
 		return err
 	}
 	must(t, save("containerd: a, boot-id-file: b"))
-	_, err := l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{KubernetesVersion: ptr("v1.37.0")})
+	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{KubernetesVersion: ptr("v1.37.0")})
 	refused(t, "the version lacks the flags", err, fleet.Invalid, "would stop the upgrade to Kubernetes v1.37.0", "leave it out")
 
 	// Earlier releases let a cluster want it.

@@ -3,8 +3,8 @@ package patches_test
 import (
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/manage/managetest"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
@@ -56,10 +56,10 @@ func (l *lab) older(t *testing.T, servers ...string) {
 	t.Helper()
 	ctx := t.Context()
 	ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base"}))(t)
-	ok(l.CreateCluster(ctx, "test", manage.NewCluster{
-		Name: "old", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.11.6", KubernetesVersion: "v1.34.1", Config: "base", Secrets: ok(secrets())(t),
+	ok(l.CreateCluster(ctx, "test", client.NewCluster{
+		Name: "old", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.11.6", KubernetesVersion: "v1.34.1", Config: "base", Secrets: string(ok(secrets())(t)),
 	}))(t)
 	for _, s := range servers {
-		ok(l.Assign(ctx, "test", s, manage.AssignmentChange{Cluster: ptr("old")}))(t)
+		ok(l.Assign(ctx, "test", s, client.AssignmentChange{Cluster: ptr("old")}))(t)
 	}
 }

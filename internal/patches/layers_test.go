@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -21,7 +21,7 @@ func TestLaterLayersWinAndLimitsHold(t *testing.T) {
 	l.Rent(t, "control-plane-1", "worker-1")
 	l.Cluster(t, "prod", "control-plane-1", "worker-1")
 	config := ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.a", "config"))}))(t)
-	ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Config: &config.Name}))(t)
+	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &config.Name}))(t)
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "cluster")}, fleet.Patch{Name: "b", Text: sysctl("vm.b", "first")}, fleet.Patch{Name: "c", Text: sysctl("vm.b", "second")})
 	l.set(t, onRole("prod", fleet.Worker), fleet.Patch{Name: "a", Text: sysctl("vm.a", "role")}, fleet.Patch{Name: "only", Text: sysctl("vm.r", "worker")})
 	l.set(t, onServer("worker-1"),
@@ -133,7 +133,7 @@ func TestOwnVariablesOfLaterScopesWin(t *testing.T) {
 	if got := l.Said(t, "cluster.patches.save"); strings.Contains(got, "blue") || !strings.HasSuffix(got, ": variable pool set") {
 		t.Errorf("the event says %q", got)
 	}
-	ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{PrivateNetwork: ptr("10.0.0.0/22")}))(t)
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("10.0.0.0/22")}))(t)
 	l.set(t, onRole("prod", fleet.Worker), fleet.Patch{Name: "pool", Text: sysctl("vm.pool", "${pool}-${private_prefix}")})
 	ok(l.SetVariable(ctx, "test", onServer("worker-2"), "pool", "green", patches.Save{}))(t)
 
@@ -168,12 +168,12 @@ func TestASaveThatWouldBreakServersNamesThem(t *testing.T) {
 	if layer, _, err := l.Layer(ctx, onCluster("prod")); err != nil || !layer.Empty() {
 		t.Errorf("it was saved: %+v, %v", layer, err)
 	}
-	_, err = l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{KubernetesVersion: ptr("v1.20.0")})
+	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{KubernetesVersion: ptr("v1.20.0")})
 	refused(t, "a version that Talos does not run", err, fleet.Invalid, "1.20.0", itself)
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "trim", Text: "apiVersion: v1alpha1\nkind: TrimConfig\nname: all\nschedule: weekly\n"}, -1, patches.Save{Draft: true}))(t)
 	_, err = l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{{Name: "host", Text: "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: \"off\"\nhostname: ${hostname}\n"}}}, patches.Save{})
 	must(t, err)
-	_, err = l.UpdateCluster(ctx, "test", c.ID, manage.ClusterChange{TalosVersion: ptr("v1.11.0"), KubernetesVersion: ptr("v1.33.0")})
+	_, err = l.UpdateCluster(ctx, "test", c.ID, client.ClusterChange{TalosVersion: ptr("v1.11.0"), KubernetesVersion: ptr("v1.33.0")})
 	refused(t, "a document that is too new for the version", err, fleet.Invalid, "this change of cluster prod would break all 9 servers", "")
 	if strings.Contains(fleet.HintOf(err), "draft") {
 		t.Errorf("hint %q: a cluster's record has no draft", fleet.HintOf(err))
@@ -370,11 +370,11 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 			return err
 		},
 		"an assignment": func() error {
-			_, err := l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Hostname: ptr("other"), Patch: ptr(sysctl("vm.b", "1"))})
+			_, err := l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Hostname: ptr("other"), Patch: ptr(sysctl("vm.b", "1"))})
 			return err
 		},
 		"a cluster": func() error {
-			_, err := l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{PrivateNetwork: ptr("10.0.0.0/8")})
+			_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("10.0.0.0/8")})
 			return err
 		},
 	} {
@@ -400,8 +400,8 @@ func TestAMistakeElsewhereIsNotThisChanges(t *testing.T) {
 	ctx := t.Context()
 	ok(l.SetVariable(ctx, "test", onServer("worker-1"), "pool", "blue", patches.Save{}))(t)
 	config := ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.pool", "${pool}"))}))(t)
-	ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{Config: &config.Name}))(t)
-	ok(l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Cluster: ptr("")}))(t) // the variable is nowhere now
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{Config: &config.Name}))(t)
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t) // the variable is nowhere now
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")}, -1, patches.Save{}))(t)
 	_, err := l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "b", Text: "machine: {nonsense: 1}"}, -1, patches.Save{})
 	refused(t, "its own mistakes count", err, fleet.Invalid, "nonsense", "draft")

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
@@ -204,7 +205,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 
 	// A layer of clusters with several versions needs a choice.
 	c := l.Cluster(t, "new", "worker-2")
-	ok(l.Assign(ctx, "test", "worker-2", manage.AssignmentChange{Config: ptr("base")}))(t)
+	ok(l.Assign(ctx, "test", "worker-2", client.AssignmentChange{Config: ptr("base")}))(t)
 	_, err := l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.Save{})
 	refused(t, "several versions", err, fleet.Invalid, "new has "+c.TalosVersion+", old has v1.11.6", "for which Talos version")
 	ok(l.SetLayer(ctx, "test", onServer("worker-1"), fleet.Contents{Patches: []fleet.Patch{{Name: "registry-auth", Text: sysctl("vm.a", "1")}}}, patches.Save{}))(t)

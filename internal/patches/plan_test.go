@@ -10,8 +10,8 @@ import (
 
 	"go.yaml.in/yaml/v4"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -66,11 +66,11 @@ func TestAPlanSaysWhatAChangeDoesToWhichServers(t *testing.T) {
 	if len(p.Groups) != 0 || len(p.Broken) != 1 || len(p.Broken[0].Servers) != 3 || !strings.Contains(p.Broken[0].Reason, "nonsense") {
 		t.Errorf("broken %+v", p.Broken)
 	}
-	p = ok(l.Plan(ctx, patches.Change{Cluster: ok(l.TryCluster(ctx, "prod", manage.ClusterChange{KubernetesVersion: ptr("v1.36.0")}))(t)}, patches.PlanOptions{}))(t)
+	p = ok(l.Plan(ctx, patches.Change{Cluster: ok(l.TryCluster(ctx, "prod", client.ClusterChange{KubernetesVersion: ptr("v1.36.0")}))(t)}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 2 || len(p.Groups[0].Servers) != 3 || len(p.Groups[1].Servers) != 1 {
 		t.Errorf("a version: %s", groups(p))
 	}
-	assigned := ok(l.TryAssign(ctx, "spare", manage.AssignmentChange{Cluster: ptr("prod"), Patch: ptr(sysctl("vm.x", "1"))}))(t)
+	assigned := ok(l.TryAssign(ctx, "spare", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr(sysctl("vm.x", "1"))}))(t)
 	p = ok(l.Plan(ctx, patches.Change{Servers: []patches.ServerChange{assigned}}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 1 || p.Groups[0].From != patches.FromNothing || p.Groups[0].Verdict != nil || !strings.Contains(groups(p)[0], "vm.x") {
 		t.Errorf("a new server: %s", groups(p))
@@ -198,7 +198,7 @@ func TestNoSecretOfTheBundleIsSaid(t *testing.T) {
 			keep("difference", d, err)
 			_, err = l.Publish(ctx, "test", ref, patches.Save{Why: secret})
 			keep("publish", nil, err)
-			_, err = l.Assign(ctx, "test", "worker-1", manage.AssignmentChange{Patch: &text})
+			_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text})
 			keep("assign", nil, err)
 			_, err = l.SaveConfigAs(ctx, "test", fleet.Config{Name: fmt.Sprintf("c-%d-%d", i, j), Contents: fleet.Contents{Patches: []fleet.Patch{patch}}}, patches.Save{Why: secret})
 			keep("config", nil, err)
@@ -213,7 +213,7 @@ func TestNoSecretOfTheBundleIsSaid(t *testing.T) {
 		keep("plan with a variable", p, err)
 		p, err = l.Plan(ctx, layerChange(onRole("prod", fleet.Worker), fleet.Patch{Name: "p", Text: "machine: {sysctls: {vm.pool: \"${pool}\"}}"}), patches.PlanOptions{})
 		keep("plan with a variable", p, err)
-		_, err = l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{PrivateMTU: ptr(1400 + i), Why: secret})
+		_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateMTU: ptr(1400 + i), Why: secret})
 		keep("cluster", nil, err)
 	}
 

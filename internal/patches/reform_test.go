@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -15,11 +15,11 @@ func (l *lab) runningOn(t *testing.T, talos string, names ...string) {
 	t.Helper()
 	l.Rent(t, names...)
 	for _, name := range names {
-		c := ok(l.CreateCluster(t.Context(), "test", manage.NewCluster{
-			Name: name, Endpoint: "https://203.0.113.8:6443", TalosVersion: talos, KubernetesVersion: "v1.36.1", Secrets: ok(secrets())(t),
+		c := ok(l.CreateCluster(t.Context(), "test", client.NewCluster{
+			Name: name, Endpoint: "https://203.0.113.8:6443", TalosVersion: talos, KubernetesVersion: "v1.36.1", Secrets: string(ok(secrets())(t)),
 		}))(t)
 		role := fleet.ControlPlane
-		s := ok(l.Assign(t.Context(), "test", name, manage.AssignmentChange{Cluster: &c.Name, Role: &role}))(t)
+		s := ok(l.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}))(t)
 		l.Becomes(t, name, fleet.Ready)
 		must(t, l.Store.SetVersions(t.Context(), s.ID, talos, "v1.36.1"))
 		must(t, l.Store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
@@ -58,7 +58,7 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	refused(t, "a patch in the form that is still to come", err, fleet.Invalid, "KubeletConfig", "have the form of Talos v1.13")
 	refused(t, "the same", err, fleet.Invalid, "", "cluster update CLUSTER --config-form")
 
-	form := manage.ClusterChange{ConfigForm: ptr("v1.14.1")}
+	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
 	if p := ok(l.Plan(ctx, patches.Change{Cluster: ok(l.TryCluster(ctx, "prod", form))(t)}, patches.PlanOptions{}))(t); p.Refusal != nil || len(p.Groups) != 1 {
 		t.Errorf("plan: %v, %+v", p.Refusal, groups(p))
 	}
@@ -86,11 +86,11 @@ func TestAPatchHasOneFormForAllItsClusters(t *testing.T) {
 	ctx := t.Context()
 	ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base"}))(t)
 	for _, name := range []string{"prod", "stage"} {
-		ok(l.UpdateCluster(ctx, "test", name, manage.ClusterChange{Config: ptr("base")}))(t)
+		ok(l.UpdateCluster(ctx, "test", name, client.ClusterChange{Config: ptr("base")}))(t)
 	}
 	l.set(t, onConfig("base"), fleet.Patch{Name: "kubelet", Text: "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n"})
 	l.upgraded(t, "prod", "v1.14.1")
-	_, err := l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{ConfigForm: ptr("v1.14.1")})
+	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")})
 	refused(t, "another cluster needs the old form", err, fleet.Refused, `config base, patch "kubelet": cluster stage needs it in the form of Talos v1.13.9`, "config of their own")
 }
 
@@ -102,7 +102,7 @@ func TestTheNewFormSaysWhyAPatchIsNotRewritten(t *testing.T) {
 	const kubelet = "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n"
 	l.set(t, layer, fleet.Patch{Name: "mine", Text: kubelet + "cluster: {discovery: {registries: {kubernetes: {disabled: false}}}}\n"})
 	l.upgraded(t, "prod", "v1.14.1")
-	form := manage.ClusterChange{ConfigForm: ptr("v1.14.1")}
+	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
 	draft := func(text string) {
 		ok(l.UpdatePatch(ctx, "test", layer, "mine", func(p *fleet.Patch) { p.Text = text }, patches.Save{Draft: true}))(t)
 	}

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -49,7 +49,7 @@ func TestAConfigIsJudgedForTheClustersThatUseIt(t *testing.T) {
 	if way := fleet.WayOf(err); way != patches.WayModernise {
 		t.Errorf("the way on is %q", way)
 	}
-	ok(l.CreateCluster(ctx, "test", manage.NewCluster{Name: "old", Endpoint: "https://203.0.113.9:6443", Secrets: ok(secrets())(t), TalosVersion: "v1.13.9", Config: c.Name}))(t)
+	ok(l.CreateCluster(ctx, "test", client.NewCluster{Name: "old", Endpoint: "https://203.0.113.9:6443", Secrets: string(ok(secrets())(t)), TalosVersion: "v1.13.9", Config: c.Name}))(t)
 	ok(l.AddPatch(ctx, "test", ref, old, -1, patches.Save{}))(t)
 	_, err = l.AddPatch(ctx, "test", ref, fleet.Patch{Name: "new", Text: "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}\n"}, -1, patches.Save{})
 	refused(t, "newer than the cluster", err, fleet.Invalid, "known since Talos v1.14", "another form")

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -17,11 +17,11 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "control-plane-1", "worker-1", "worker-2", "worker-3")
 	ctx := t.Context()
-	c := ok(l.CreateCluster(ctx, "test", manage.NewCluster{
-		Name: "prod", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.13.9", KubernetesVersion: "v1.35.1", Secrets: ok(secrets())(t),
+	c := ok(l.CreateCluster(ctx, "test", client.NewCluster{
+		Name: "prod", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.13.9", KubernetesVersion: "v1.35.1", Secrets: string(ok(secrets())(t)),
 	}))(t)
 	for name, runs := range map[string]string{"control-plane-1": "v1.14.1", "worker-1": "v1.13.9", "worker-2": "", "worker-3": ""} {
-		s := ok(l.Assign(ctx, "test", name, manage.AssignmentChange{Cluster: &c.Name}))(t)
+		s := ok(l.Assign(ctx, "test", name, client.AssignmentChange{Cluster: &c.Name}))(t)
 		if name != "worker-3" {
 			l.Becomes(t, name, fleet.Ready)
 		}
@@ -30,7 +30,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 		}
 	}
 	ok(0, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))(t)
-	ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{TalosVersion: ptr("v1.14.1")}))(t)
+	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.14.1")}))(t)
 
 	for name, want := range map[string]string{"control-plane-1": "v1.14.1", "worker-1": "v1.13.9", "worker-2": "v1.13.9", "worker-3": "v1.14.1"} {
 		made := ok(l.Renderer.MachineConfig(ctx, ok(l.Store.Server(ctx, name))(t)))(t)
@@ -46,7 +46,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 		t.Errorf("a document that half of the nodes do not know is saved: %v", err)
 	}
 	before := ok(l.Store.Cluster(ctx, "prod"))(t)
-	_, err = l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{ConfigForm: ptr("v1.14.1")})
+	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")})
 	refused(t, "a node does not know that form", err, fleet.Invalid, "Talos v1.13.9 cannot read machine configs in the form of v1.14.1", "upgrade all nodes")
 	if version := ok(l.LayerVersion(ctx, onRole("prod", fleet.Worker)))(t); version != "v1.13.9" {
 		t.Errorf("patches are written for %s", version)
@@ -60,7 +60,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	if strings.Contains(l.YAML(t, "worker-1"), "kind: KubeletConfig") {
 		t.Error("the upgrade changed the form")
 	}
-	now := ok(l.UpdateCluster(ctx, "test", "prod", manage.ClusterChange{ConfigForm: ptr("v1.14.1")}))(t)
+	now := ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")}))(t)
 	if now.ConfigForm != "" || !strings.Contains(l.YAML(t, "worker-1"), "kind: KubeletConfig") {
 		t.Errorf("the form of %s is wanted, the configs have another", now.Form())
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
@@ -17,7 +18,7 @@ func TestExtensionsThatWaitForEverAreSaid(t *testing.T) {
 	schematic := func(name, extension string) {
 		yaml := "customization:\n  systemExtensions:\n    officialExtensions: [" + extension + "]\n"
 		ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: name, YAML: &yaml}))(t)
-		ok(l.Assign(t.Context(), "test", "worker-1", manage.AssignmentChange{Schematic: &name}))(t)
+		ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: &name}))(t)
 	}
 	waits := func() (texts []string) {
 		for _, w := range l.Renderer.Waits(t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)) {

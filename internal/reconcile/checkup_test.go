@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -392,7 +392,7 @@ func TestManyDeadNodesSayNothingOfTheOthers(t *testing.T) {
 		l := newLab(t)
 		c := l.running(t)
 		for i := range 150 {
-			s, err := l.app.Manager.AddServer(t.Context(), "test", manage.NewServer{Name: fmt.Sprintf("a-%d", i), Address: fmt.Sprintf("198.18.0.%d", i+1)}) // nobody's
+			s, err := l.app.Manager.AddServer(t.Context(), "test", client.NewServer{Name: fmt.Sprintf("a-%d", i), Address: fmt.Sprintf("198.18.0.%d", i+1)}) // nobody's
 			must(t, err)
 			_, err = l.Store.Assign(t.Context(), s.ID, fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker})
 			must(t, err)

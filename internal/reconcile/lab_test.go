@@ -15,9 +15,9 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/app"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -100,7 +100,7 @@ func newLab(t *testing.T) *lab {
 	return out
 }
 
-func (l *lab) account(t *testing.T, a fleet.Account) fleet.Account {
+func (l *lab) account(t *testing.T, a client.NewAccount) fleet.Account {
 	t.Helper()
 	kept, err := l.app.Manager.AddAccount(t.Context(), "test", a)
 	must(t, err)
@@ -109,12 +109,12 @@ func (l *lab) account(t *testing.T, a fleet.Account) fleet.Account {
 
 func (l *lab) robot(t *testing.T) fleet.Account {
 	t.Helper()
-	return l.account(t, fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password})
+	return l.account(t, client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password})
 }
 
 func (l *lab) cloud(t *testing.T) fleet.Account {
 	t.Helper()
-	return l.account(t, fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud, Token: token})
+	return l.account(t, client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: token})
 }
 
 func (l *lab) server(t *testing.T, name string) fleet.Server {
@@ -135,7 +135,7 @@ func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
 	}
 
 	l.cloud(t)
-	c, err := l.app.Manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "prod", Endpoint: endpoint})
+	c, err := l.app.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: endpoint})
 	must(t, err)
 	must(t, l.app.Engine.Start(t.Context()))
 	t.Cleanup(func() {
@@ -145,7 +145,7 @@ func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
 	})
 	var ids []string
 	for _, name := range names {
-		_, err := l.app.Manager.Assign(t.Context(), "test", name, manage.AssignmentChange{Cluster: &c.Name})
+		_, err := l.app.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name})
 		must(t, err)
 		op, err := l.app.Operations.Install(t.Context(), "test", name, install.Options{})
 		must(t, err)

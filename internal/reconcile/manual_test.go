@@ -4,15 +4,15 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 // Nobody lists servers that were added by hand, so a sync makes nothing of theirs missing, and has nothing to complain of.
 func TestASyncLeavesServersAloneThatNobodyLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		s, err := l.app.Manager.AddServer(t.Context(), "test", manage.NewServer{Name: "basement", Address: "192.0.2.10"})
+		s, err := l.app.Manager.AddServer(t.Context(), "test", client.NewServer{Name: "basement", Address: "192.0.2.10"})
 		must(t, err)
 		for range 2 {
 			must(t, l.SyncAll(t.Context()))

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -319,7 +319,7 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 			t.Errorf("with two of three control planes: %+v", h)
 		}
 		// A control plane that was taken out of the cluster here is a member of its etcd all the same.
-		left, err := l.app.Manager.Assign(t.Context(), "test", "control-plane-3", manage.AssignmentChange{Cluster: new(string), Force: true})
+		left, err := l.app.Manager.Assign(t.Context(), "test", "control-plane-3", client.AssignmentChange{Cluster: new(string), Force: true})
 		if err != nil || left.State != fleet.Known || !strings.Contains(left.StateWhy, "Talos still runs on it") {
 			t.Errorf("it left as %+v, %v", left, err)
 		}

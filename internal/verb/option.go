@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -20,9 +20,7 @@ import (
 //
 //	Mode string `json:"mode,omitempty" doc:"what it means" enum:"soft,hard" default:"soft" short:"m" for:"rented"`
 type Option struct {
-	Name    string // in JSON: "loseQuorum"
-	Doc     string
-	Values  []string // that are allowed; none: any
+	field.Field
 	Default string
 	Short   string // letter of its flag
 	Rented  bool   // it is for servers that have a provider
@@ -31,14 +29,7 @@ type Option struct {
 	Upload  bool   // commands take a file for it, send that to the manager, and give its id
 	NoForm  bool   // forms leave it out
 	Server  bool   // it names a free server, and has to be given
-	Kind    reflect.Kind
-	field   string
 }
-
-// Flag is what it is called at a terminal: "lose-quorum".
-func (o Option) Flag() string { return strings.ToLower(hump.ReplaceAllString(o.Name, "$1-$2")) }
-
-var hump = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 
 // Sure is embedded by the options of operations that ask before they begin.
 type Sure struct {
@@ -65,16 +56,12 @@ func (v Verb) Told() []Option {
 		return nil
 	}
 	var all []Option
-	for _, f := range reflect.VisibleFields(reflect.TypeOf(v.Options)) {
-		if f.Anonymous {
-			continue
-		}
-		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		o := Option{Name: name, Doc: f.Tag.Get("doc"), Default: f.Tag.Get("default"), Short: f.Tag.Get("short"), Rented: f.Tag.Get("for") == "rented", Last: f.Tag.Get("arg") == "last", File: f.Tag.Get("arg") == "file", Upload: f.Tag.Get("arg") == "upload", NoForm: f.Tag.Get("arg") == "file" || f.Tag.Get("for") == "commands", Server: f.Tag.Get("of") == "free server", Kind: f.Type.Kind(), field: f.Name}
-		if values := f.Tag.Get("enum"); values != "" {
-			o.Values = strings.Split(values, ",")
-		}
-		all = append(all, o)
+	for _, f := range field.Of(v.Options) {
+		arg, audience := f.Tag.Get("arg"), f.Tag.Get("for")
+		all = append(all, Option{
+			Field: f, Default: f.Tag.Get("default"), Short: f.Tag.Get("short"), Rented: audience == "rented", Last: arg == "last", File: arg == "file",
+			Upload: arg == "upload", NoForm: arg == "file" || audience == "commands", Server: f.Tag.Get("of") == "free server",
+		})
 	}
 	return all
 }
@@ -82,7 +69,7 @@ func (v Verb) Told() []Option {
 // Flags are those of a command that says the same as options do, but for "yes".
 func (v Verb) Flags(options any) (all []string) {
 	for _, o := range v.Told() {
-		value := reflect.ValueOf(options).FieldByName(o.field)
+		value := reflect.ValueOf(options).FieldByName(o.GoName)
 		switch {
 		case o.Name == "yes" || value.IsZero() || fmt.Sprint(value) == o.Default:
 		case o.Last:
@@ -125,7 +112,7 @@ func (v Verb) Read(data []byte) (any, error) {
 	}
 
 	for _, o := range v.Told() {
-		value := options.Elem().FieldByName(o.field)
+		value := options.Elem().FieldByName(o.GoName)
 		if len(o.Values) > 0 && (o.Last || !value.IsZero()) && !slices.Contains(o.Values, value.String()) {
 			return nil, v.wrong(fmt.Sprintf("%s: %q is none of %s", o.Name, value, strings.Join(o.Values, ", ")))
 		}

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/simulator"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
@@ -34,7 +34,7 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	p.has(t, "Created home. Now take over its nodes", "What its machine config says", "Talos v1.13.9", "10.42.0.0/16", "somaxconn")
 	server := "/servers/" + l.serverNamed(t, "home-1").ID
 	home, role := "home", fleet.ControlPlane
-	_, err = l.app.Manager.Assign(t.Context(), "ada", "home-1", manage.AssignmentChange{Cluster: &home, Role: &role})
+	_, err = l.app.Manager.Assign(t.Context(), "ada", "home-1", client.AssignmentChange{Cluster: &home, Role: new(string(role))})
 	must(t, err)
 	l.get(t, server, http.StatusOK).has(t, "Runs already", "an install would wipe it", "Take over home-1")
 	l.get(t, "/install?server=home-1", http.StatusOK).has(t, "Left out: 1 server", "It runs as a node of its cluster already; take it over")

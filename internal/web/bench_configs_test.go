@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -19,7 +19,7 @@ func fiveThousandConfigs(b *testing.B) (l *lab, f fabric) {
 	var err error
 	f.config, err = m.SaveConfig(ctx, "admin", fleet.Config{Name: "base"})
 	must(b, err)
-	f.cluster, err = m.CreateCluster(ctx, "admin", manage.NewCluster{Name: "prod", Endpoint: "https://203.0.113.5:6443", TalosVersion: "v1.13.3", KubernetesVersion: "v1.36.0", Config: f.config.ID})
+	f.cluster, err = m.CreateCluster(ctx, "admin", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.5:6443", TalosVersion: "v1.13.3", KubernetesVersion: "v1.36.0", Config: f.config.ID})
 	must(b, err)
 	robot, _ := l.accounts(b)
 	all := make([]fleet.Server, benchServers)

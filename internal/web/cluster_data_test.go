@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -52,7 +52,7 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 	must(t, err)
 	vswitches, err := l.store.VSwitches(ctx, account.ID)
 	must(t, err)
-	c, err := l.app.Manager.CreateCluster(ctx, "test", manage.NewCluster{Name: "big", Endpoint: "https://kubernetes.a-rather-long-name-of-a-company.example.com:6443", VSwitchID: vswitches[0].ID})
+	c, err := l.app.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "big", Endpoint: "https://kubernetes.a-rather-long-name-of-a-company.example.com:6443", VSwitch: vswitches[0].ID})
 	must(t, err)
 	must(t, l.store.MarkBootstrapped(ctx, c.ID, time.Now()))
 
@@ -71,7 +71,7 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 		must(t, err)
 	}
 	l.troubles(t, c)
-	policy := fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00", "Sun 02:00-06:00"}, TimeZone: "Europe/Berlin", Canary: "role=worker,location=fsn1-dc8", Soak: 72 * time.Hour}
+	policy := client.Policy{Channel: "patch", Windows: []string{"Sat 02:00-06:00", "Sun 02:00-06:00"}, TimeZone: "Europe/Berlin", Canary: "role=worker,location=fsn1-dc8", Soak: "72h"}
 	_, err = l.app.Manager.SetPolicy(ctx, "test", c.ID, policy)
 	must(t, err)
 	must(t, l.store.SetBackupPlan(ctx, fleet.BackupPlan{

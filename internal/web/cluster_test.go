@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
@@ -86,7 +86,7 @@ func TestNodesAreAskedOnRequestOnly(t *testing.T) {
 func TestAClustersRecordIsChangedAfterALook(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c, err := l.app.Manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "prod", Endpoint: "https://api.example.com:6443"})
+	c, err := l.app.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://api.example.com:6443"})
 	must(t, err)
 	at := "/clusters/" + c.ID
 	p := l.get(t, at+"/settings?plan=yes&network=10.0.0.1%2F16", http.StatusOK)
@@ -96,7 +96,7 @@ func TestAClustersRecordIsChangedAfterALook(t *testing.T) {
 		t.Errorf("what was asked about is gone from the form: %q", got)
 	}
 	p = l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/change", url.Values{"network": {"10.0.0.0/16"}, "mtu": {"many"}}, http.StatusUnprocessableEntity)
-	p.has(t, `The MTU "many" is no number`)
+	p.has(t, `MTU: "many" is no number`)
 	p = l.submit(t, p, at+"/change", url.Values{"mtu": {"1400"}}, http.StatusOK)
 	p.has(t, "Saved prod")
 	p = l.get(t, at+"/versions", http.StatusOK)
@@ -136,7 +136,7 @@ func TestPatchesAreLookedAtForAVersion(t *testing.T) {
 func TestSecretsAreBroughtAlongByForms(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c, err := l.app.Manager.CreateCluster(t.Context(), "test", manage.NewCluster{Name: "prod", Endpoint: "https://api.example.com:6443"})
+	c, err := l.app.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://api.example.com:6443"})
 	must(t, err)
 	bundle, err := machineconfig.QuickSecrets(c.TalosVersion, time.Now())
 	must(t, err)

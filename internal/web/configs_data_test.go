@@ -3,8 +3,8 @@ package web_test
 import (
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -28,7 +28,7 @@ func (l *lab) fabric(t testing.TB, name string) fabric {
 	var err error
 	f.config, err = m.SaveConfig(ctx, "admin", fleet.Config{Name: name + "-base"})
 	must(t, err)
-	f.cluster, err = m.CreateCluster(ctx, "admin", manage.NewCluster{Name: name, Endpoint: "https://203.0.113.5:6443", TalosVersion: "v1.13.3", KubernetesVersion: "v1.36.0", Config: f.config.ID})
+	f.cluster, err = m.CreateCluster(ctx, "admin", client.NewCluster{Name: name, Endpoint: "https://203.0.113.5:6443", TalosVersion: "v1.13.3", KubernetesVersion: "v1.36.0", Config: f.config.ID})
 	must(t, err)
 	account, err := l.store.CreateAccount(ctx, fleet.Account{Name: name, Provider: fleet.HetznerRobot, User: robotUser + name, Password: robotPassword})
 	must(t, err)

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -23,7 +23,7 @@ func (l *lab) halfInstalled(t testing.TB, size int) fleet.Cluster {
 	l.runs(t, other, "staging", 3, 2)
 	account, err := l.store.CreateAccount(ctx, fleet.Account{Name: "robot-2", Provider: fleet.HetznerRobot, User: robotUser, Password: robotPassword})
 	must(t, err)
-	c, err := l.app.Manager.CreateCluster(ctx, "admin", manage.NewCluster{Name: "prod", Endpoint: "https://api.prod.example.com:6443"})
+	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: "prod", Endpoint: "https://api.prod.example.com:6443"})
 	must(t, err)
 	must(t, l.store.MarkBootstrapped(ctx, c.ID, time.Now().Add(-time.Hour)))
 	good := fleet.Finding{OK: true, Since: time.Now().Add(-time.Hour)}

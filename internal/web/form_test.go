@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -93,7 +94,7 @@ func TestARefusedFormKeepsItsTicks(t *testing.T) {
 	c := l.prod(t)
 	at := "/clusters/" + c.ID
 	for _, asks := range []bool{false, true} {
-		_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, Approve: asks})
+		_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, client.Policy{Channel: "patch", Windows: []string{"Sat 02:00-06:00"}, Approve: asks})
 		must(t, err)
 		approve := url.Values{"windows": {"at night"}, "approve": nil}
 		if !asks {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -18,7 +18,7 @@ func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	ctx := t.Context()
 	_, err := l.app.Manager.SaveConfig(ctx, "admin", fleet.Config{Name: "base"})
 	must(t, err)
-	_, err = l.app.Manager.UpdateCluster(ctx, "admin", c.ID, manage.ClusterChange{Config: ptr("base")})
+	_, err = l.app.Manager.UpdateCluster(ctx, "admin", c.ID, client.ClusterChange{Config: ptr("base")})
 	must(t, err)
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: "base"}
 	const old = "# tuned for search\nmachine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n"

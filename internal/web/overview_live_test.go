@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -20,7 +20,7 @@ import (
 func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, workers int) (fleet.Cluster, []fleet.Server) {
 	t.Helper()
 	ctx := t.Context()
-	c, err := l.app.Manager.CreateCluster(ctx, "admin", manage.NewCluster{Name: name, Endpoint: "https://" + name + ".example.com:6443"})
+	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: name, Endpoint: "https://" + name + ".example.com:6443"})
 	must(t, err)
 	must(t, l.store.MarkBootstrapped(ctx, c.ID, time.Now()))
 	known, err := l.store.ServerBriefs(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/net/html"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
@@ -114,7 +115,7 @@ func TestASchematicInUseIsNotDeleted(t *testing.T) {
 	c := l.withNodes(t, "control-plane-1", "worker-1")
 	v, err := l.app.Manager.CreateSchematic(t.Context(), "admin", manage.SchematicEdit{Name: "storage", Parts: &fleet.Customization{Extensions: []string{"zfs"}}})
 	must(t, err)
-	_, err = l.app.Manager.UpdateCluster(t.Context(), "admin", c.ID, manage.ClusterChange{Schematic: &v.ID})
+	_, err = l.app.Manager.UpdateCluster(t.Context(), "admin", c.ID, client.ClusterChange{Schematic: &v.ID})
 	must(t, err)
 	p := l.get(t, "/schematics/"+v.ID, http.StatusOK)
 	p.has(t, "prod", "worker-1", "given to its cluster", "Used by prod, 2 servers")
@@ -122,7 +123,7 @@ func TestASchematicInUseIsNotDeleted(t *testing.T) {
 		t.Error("what is in use can be deleted")
 	}
 	l.get(t, "/schematics", http.StatusOK).has(t, "prod, 2 servers")
-	_, err = l.app.Manager.UpdateCluster(t.Context(), "admin", c.ID, manage.ClusterChange{Schematic: ptr("")})
+	_, err = l.app.Manager.UpdateCluster(t.Context(), "admin", c.ID, client.ClusterChange{Schematic: ptr("")})
 	must(t, err)
 	p = l.get(t, "/schematics/"+v.ID, http.StatusOK)
 	l.submit(t, p, "/schematics/"+v.ID+"/delete", one("confirm", "storag"), http.StatusUnprocessableEntity).has(t, "name was not typed")

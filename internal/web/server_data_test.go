@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
@@ -79,7 +79,7 @@ func (l *lab) renderable(t testing.TB, name string) fleet.Cluster {
 	t.Helper()
 	secrets, err := realSecrets()
 	must(t, err)
-	c, err := l.app.Manager.CreateCluster(t.Context(), "admin", manage.NewCluster{Name: name, Endpoint: "https://203.0.113.9:6443", Secrets: secrets})
+	c, err := l.app.Manager.CreateCluster(t.Context(), "admin", client.NewCluster{Name: name, Endpoint: "https://203.0.113.9:6443", Secrets: string(secrets)})
 	must(t, err)
 	return c
 }
@@ -156,7 +156,7 @@ func (l *lab) serverData(t testing.TB) []string {
 		must(t, err)
 	}
 
-	manual, err := l.app.Manager.AddServer(ctx, "admin", manage.NewServer{Name: "rack-70", Address: "192.0.2.70:2222"})
+	manual, err := l.app.Manager.AddServer(ctx, "admin", client.NewServer{Name: "rack-70", Address: "192.0.2.70:2222"})
 	must(t, err)
 	var paths []string
 	for _, s := range []fleet.Server{used, board, node, manual, l.serverNamed(t, long)} {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/imagefactory"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -96,16 +97,16 @@ func (l *Lab) Rent(t *testing.T, names ...string) {
 			Provider: fleet.HetznerRobot, ProviderID: fmt.Sprint(m.Number), Name: name, Product: m.Product, IPv4: m.IPv4.String(), Architecture: fleet.AMD64,
 		})
 	}
-	a := OK(l.AddAccount(t.Context(), "test", fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: Login, Password: Password}))(t)
+	a := OK(l.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: Login, Password: Password}))(t)
 	OK(l.Store.SyncServers(t.Context(), a.ID, listed, []fleet.VSwitch{{ProviderID: "4321", Name: "lan", VLAN: 4001}}, time.Now()))(t)
 }
 
 // Cluster makes a cluster, and assigns servers that are rented already to it.
 func (l *Lab) Cluster(t *testing.T, name string, servers ...string) fleet.Cluster {
 	t.Helper()
-	c := OK(l.CreateCluster(t.Context(), "test", manage.NewCluster{Name: name, Endpoint: "https://203.0.113.9:6443", Secrets: OK(Secrets())(t)}))(t)
+	c := OK(l.CreateCluster(t.Context(), "test", client.NewCluster{Name: name, Endpoint: "https://203.0.113.9:6443", Secrets: string(OK(Secrets())(t))}))(t)
 	for _, s := range servers {
-		OK(l.Assign(t.Context(), "test", s, manage.AssignmentChange{Cluster: &c.Name}))(t)
+		OK(l.Assign(t.Context(), "test", s, client.AssignmentChange{Cluster: &c.Name}))(t)
 	}
 	return c
 }

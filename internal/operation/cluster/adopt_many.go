@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -54,7 +55,7 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 			continue
 		}
 		if n.Err == nil && !n.Server.Assignment.Assigned() {
-			n.Server, n.Err = m.Assign(ctx, actor, n.Server.ID, manage.AssignmentChange{Cluster: &cluster.ID, Role: &n.Role, Hostname: &n.Hostname})
+			n.Server, n.Err = m.Assign(ctx, actor, n.Server.ID, client.AssignmentChange{Cluster: &cluster.ID, Role: new(string(n.Role)), Hostname: &n.Hostname})
 		}
 		if n.Err == nil {
 			n.Err = cmp.Or(mayAdopt(n.Server), isAs(n.Server, n.RunningNode))

@@ -2,13 +2,11 @@ package clusters
 
 import (
 	"net/http"
-	"net/url"
-	"strconv"
-	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -20,39 +18,13 @@ type clusterPlan struct {
 	Problem page.Notice // why there is none
 }
 
-// changeFrom reads what a form changes: fields that it does not have stay as they are.
-func changeFrom(form url.Values) (c manage.ClusterChange, err error) {
-	field := func(name string) *string {
-		if !form.Has(name) {
-			return nil
-		}
-		value := strings.TrimSpace(form.Get(name))
-		return &value
-	}
-	c = manage.ClusterChange{
-		TalosVersion: field("talos"), KubernetesVersion: field("kubernetes"), Config: field("config"), Schematic: field("schematic"),
-		VSwitch: field("vswitch"), PrivateNetwork: field("network"), DiskPolicy: (*fleet.DiskPolicy)(field("disks")), Why: form.Get("why"),
-		NextInstall: form.Get(patches.WayNextInstall) == "true",
-	}
-	if text := field("mtu"); text != nil {
-		mtu := 0
-		if *text != "" {
-			if mtu, err = strconv.Atoi(*text); err != nil {
-				return c, fleet.Errorf(fleet.Invalid, "the MTU %q is no number", *text).WithHint("a vSwitch has 1400, a Cloud network 1450; empty means just that")
-			}
-		}
-		c.PrivateMTU = &mtu
-	}
-	return c, nil
-}
-
 // ChangeCluster saves a change of a cluster's record, and shows the tab it came from.
 func (s *Site) ChangeCluster(w http.ResponseWriter, r *http.Request) error {
 	load, path := s.ClusterSettings, "/settings"
 	if r.PostFormValue("form") == "versions" {
 		load, path = s.ClusterVersions, "/versions"
 	}
-	change, err := changeFrom(r.PostForm)
+	change, err := field.ReadForm[client.ClusterChange](r.PostForm)
 	if err != nil {
 		return s.Again(w, r, load, err)
 	}
@@ -71,7 +43,7 @@ func (s *Site) planOf(r *http.Request, c fleet.Cluster) *clusterPlan {
 	if !planning(r) {
 		return nil
 	}
-	change, err := changeFrom(r.URL.Query())
+	change, err := field.ReadForm[client.ClusterChange](r.URL.Query())
 	var out clusterPlan
 	var to patches.Change
 	if err == nil {

@@ -3,11 +3,11 @@ package clusters
 import (
 	"context"
 	"net/http"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -33,36 +33,24 @@ func (s *Site) policyOf(ctx context.Context, c fleet.Cluster, d *rolloutsData) (
 
 // SetPolicy says how a cluster stays current by itself.
 func (s *Site) SetPolicy(w http.ResponseWriter, r *http.Request) error {
-	typed := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	p := fleet.Policy{
-		Channel: fleet.Channel(typed("channel")), Windows: parts(typed("windows")), TimeZone: typed("zone"), Freeze: parts(typed("freeze")),
-		Approve: typed("approve") != "", Canary: typed("canary"), CanaryCluster: typed("first"),
+	settings, err := readPolicy(r)
+	if err != nil {
+		return s.Again(w, r, s.ClusterRollouts, err)
 	}
-	var err error
-	if n := typed("nodes"); n != "" {
-		if p.Nodes, err = strconv.Atoi(n); err != nil {
-			return s.Again(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no number of nodes", n).WithHint("leave it empty for all"))
-		}
-	}
-	if soak := typed("soak"); soak != "" {
-		if p.Soak, err = time.ParseDuration(soak); err != nil {
-			return s.Again(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no duration", soak).WithHint("write it as 72h"))
-		}
-	}
-	if p, err = s.Manager.SetPolicy(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), p); err != nil {
+	p, err := s.Manager.SetPolicy(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), settings)
+	if err != nil {
 		return s.Again(w, r, s.ClusterRollouts, err)
 	}
 	return s.Done(w, r, "/clusters/"+p.ClusterID+"/rollouts", "Saved the policy: "+p.Says())
 }
 
-// parts are the texts between commas.
-func parts(text string) (all []string) {
-	for part := range strings.SplitSeq(text, ",") {
-		if part = strings.TrimSpace(part); part != "" {
-			all = append(all, part)
-		}
+// readPolicy reads the policy form. Unlike REST, the form accepts a soak time of zero.
+func readPolicy(r *http.Request) (client.Policy, error) {
+	settings, err := field.ReadForm[client.Policy](r.PostForm)
+	if soak, err := time.ParseDuration(settings.Soak); err == nil && soak == 0 {
+		settings.Soak = ""
 	}
-	return all
+	return settings, err
 }
 
 func channelOptions() []page.Option {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"strconv"
 
 	"github.com/a-h/templ"
@@ -19,8 +20,6 @@ import (
 type clusterSettingsData struct {
 	Row       records.ClusterRow
 	VSwitch   string // as the forms have them
-	Network   string
-	MTU       string
 	Config    string
 	Disks     string
 	VSwitches []page.Option
@@ -33,11 +32,15 @@ type clusterSettingsData struct {
 	Endpoint  string // as the form has it
 	Note      string // what is odd about the recorded endpoint
 	Plan      *clusterPlan
+	Proposed  url.Values           // the change that Plan is for
 	Tried     *records.Trial       // what a form that was only tried would do
 	Late      []fleet.Server       // nodes that do not run the saved settings yet
 	Snapshots []fleet.EtcdSnapshot // of etcd, that it can be recovered from
 	Backups   backupsData
 }
+
+// networkFields are the fields of the network card. Every other plain field of a cluster appears in the defaults card.
+var networkFields = []string{"privateNetwork", "privateMTU"}
 
 // vswitchRow says whether a server is in the cluster's vSwitch.
 type vswitchRow struct {
@@ -55,14 +58,13 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 
 	c := b.Cluster
 	d := clusterSettingsData{
-		Row: b.Row, Recorded: c, URL: s.About.URL, VSwitch: proposed(r, "vswitch", c.VSwitchID), Network: proposed(r, "network", c.PrivateNetwork),
+		Row: b.Row, Recorded: c, URL: s.About.URL, VSwitch: proposed(r, "vswitch", c.VSwitchID),
 		Config: proposed(r, "config", c.ConfigID), Disks: proposed(r, "disks", string(cmp.Or(c.DiskPolicy, fleet.CleanOnly))),
 	}
-
-	if c.PrivateMTU > 0 {
-		d.MTU = strconv.Itoa(c.PrivateMTU)
+	if planning(r) {
+		d.Proposed = r.URL.Query()
 	}
-	d.MTU = proposed(r, "mtu", d.MTU)
+
 	if err := s.networkOf(ctx, b, &d); err != nil {
 		return page.View{}, err
 	}

@@ -9,7 +9,9 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -111,19 +113,15 @@ func (s *Site) clusterRows(r *http.Request, all []fleet.Cluster) ([]records.Clus
 // CreateCluster keeps a new cluster.
 func (s *Site) CreateCluster(w http.ResponseWriter, r *http.Request) error {
 	text, err := s.broughtText(r)
-	var secrets []byte
-	if err == nil && text != nil {
-		secrets, err = s.Manager.BundleOf(text)
-	}
 	if err != nil {
 		return s.Again(w, r, s.List, err)
 	}
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	c, taken, err := s.Manager.TakeOverCluster(r.Context(), access.Actor(r.Context()), manage.NewCluster{
-		Name: value("name"), Endpoint: value("endpoint"), TalosVersion: value("talos"), KubernetesVersion: value("kubernetes"),
-		Config: value("config"), Schematic: value("schematic"), VSwitchID: value("vswitch"), PrivateNetwork: value("network"),
-		DiskPolicy: fleet.DiskPolicy(value("disks")), Secrets: secrets, Running: text, Suggested: value("suggested"),
-	})
+	n, err := field.ReadForm[client.NewCluster](r.PostForm)
+	if err != nil {
+		return s.Again(w, r, s.List, err)
+	}
+	n.Secrets = string(text)
+	c, taken, err := s.Manager.TakeOverCluster(r.Context(), access.Actor(r.Context()), n, strings.TrimSpace(r.PostFormValue("suggested")))
 	if err != nil {
 		return s.Again(w, r, s.List, err)
 	}

@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -90,10 +92,11 @@ func (c configChange) edit() (patches.Edit, error) {
 	case "unset":
 		return patches.Unsetting(c.ref, c.value("name")), nil
 	case "settings":
+		settings, err := field.ReadForm[client.ConfigContents](c.form)
 		return func(to *fleet.Contents) error {
-			to.InstallImage, to.KubernetesVersion, to.KubeSpan = c.value("installImage"), c.value("kubernetes"), c.value("kubespan") == "true"
+			field.Copy(to, settings)
 			return nil
-		}, nil
+		}, err
 	}
 
 	return nil, fleet.Errorf(fleet.Invalid, "there is no change %q of a layer", c.do)

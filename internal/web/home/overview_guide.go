@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -94,7 +94,11 @@ func (s *Site) guideOf(r *http.Request, briefs []store.ServerBrief, existing []f
 // GuideAccount adds the first account.
 func (s *Site) GuideAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), records.AccountOf(r))
+	account, err := records.AccountOf(r)
+	if err != nil {
+		return s.Again(w, r, s.Overview, err)
+	}
+	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), account)
 	if err != nil {
 		return s.Again(w, r, s.Overview, err)
 	}
@@ -108,7 +112,7 @@ func (s *Site) GuideAccount(w http.ResponseWriter, r *http.Request) error {
 // GuideCluster creates the first cluster.
 func (s *Site) GuideCluster(w http.ResponseWriter, r *http.Request) error {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	c, err := s.Manager.CreateCluster(r.Context(), access.Actor(r.Context()), manage.NewCluster{Name: value("name"), Endpoint: value("endpoint")})
+	c, err := s.Manager.CreateCluster(r.Context(), access.Actor(r.Context()), client.NewCluster{Name: value("name"), Endpoint: value("endpoint")})
 	if err != nil {
 		return s.Again(w, r, s.Overview, err)
 	}
@@ -128,8 +132,8 @@ func (s *Site) GuideAssign(w http.ResponseWriter, r *http.Request) error {
 	}
 	slices.Sort(refs)
 	refused := s.Each(r, refs, func(v fleet.Server) error {
-		role := fleet.Role(r.PostFormValue("role-" + v.ID))
-		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, manage.AssignmentChange{Cluster: &cluster, Role: &role})
+		role := r.PostFormValue("role-" + v.ID)
+		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, client.AssignmentChange{Cluster: &cluster, Role: &role})
 		return err
 	})
 	if refused.Why != nil {

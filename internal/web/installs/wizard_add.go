@@ -2,13 +2,13 @@ package installs
 
 import (
 	"net/http"
-	"strings"
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -47,10 +47,11 @@ func (s *Site) AddServerPage(r *http.Request) (page.View, error) {
 
 // AddServer notes a server of any make, and looks at what answers there.
 func (s *Site) AddServer(w http.ResponseWriter, r *http.Request) error {
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	v, err := s.Manager.AddServer(r.Context(), access.Actor(r.Context()), manage.NewServer{
-		Name: value("name"), Address: value("address"), HostKey: value("hostKey"), Architecture: fleet.Architecture(value("architecture")), Account: value("account"),
-	})
+	n, err := field.ReadForm[client.NewServer](r.PostForm)
+	if err != nil {
+		return s.Again(w, r, s.AddServerPage, err)
+	}
+	v, err := s.Manager.AddServer(r.Context(), access.Actor(r.Context()), n)
 	if err != nil {
 		return s.Again(w, r, s.AddServerPage, err)
 	}

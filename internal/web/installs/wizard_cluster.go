@@ -9,6 +9,7 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
@@ -154,7 +155,7 @@ func commonCluster(servers []fleet.Server, all []fleet.Cluster) (id string, seve
 func (s *Site) WizardNewCluster(w http.ResponseWriter, r *http.Request) error {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	next := wizardOf(r)
-	c, err := s.Manager.CreateCluster(r.Context(), access.Actor(r.Context()), manage.NewCluster{
+	c, err := s.Manager.CreateCluster(r.Context(), access.Actor(r.Context()), client.NewCluster{
 		Name: value("name"), Endpoint: value("endpoint"), TalosVersion: value("talos"), KubernetesVersion: value("kubernetes"),
 		Schematic: value("schematic"), PrivateNetwork: value("privateNetwork"),
 	})
@@ -179,8 +180,8 @@ func (s *Site) WizardAssign(w http.ResponseWriter, r *http.Request) error {
 			text := strings.TrimSpace(r.PostFormValue(name + "-" + v.ID))
 			return &text
 		}
-		role := fleet.Role(r.PostFormValue("role-" + v.ID))
-		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, manage.AssignmentChange{
+		role := r.PostFormValue("role-" + v.ID)
+		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, client.AssignmentChange{
 			Cluster: &next.Cluster, Role: &role, Hostname: value("hostname"), PrivateIP: value("privateIP"), Schematic: value("schematic"),
 		})
 		return err

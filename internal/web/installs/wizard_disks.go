@@ -8,9 +8,9 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -246,7 +246,7 @@ func (s *Site) WizardChooseDisks(w http.ResponseWriter, r *http.Request) error {
 		if !said || v.Assignment.InstallDisk == disk {
 			return nil
 		}
-		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, manage.AssignmentChange{InstallDisk: &disk})
+		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, client.AssignmentChange{InstallDisk: &disk})
 		return err
 	})
 	if refused.Why != nil {

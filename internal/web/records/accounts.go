@@ -2,8 +2,9 @@ package records
 
 import (
 	"net/http"
-	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -22,15 +23,14 @@ func AccountStatus(a fleet.Account) page.Status {
 }
 
 // AccountOf reads a new account from its form. What was typed is shown again when it is refused, secrets are not.
-func AccountOf(r *http.Request) fleet.Account {
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	a := fleet.Account{Name: value("name"), Provider: fleet.Provider(value("provider"))}
-	if a.Provider == fleet.HetznerRobot {
-		a.User, a.Password = value("user"), value("password")
+func AccountOf(r *http.Request) (client.NewAccount, error) {
+	n, err := field.ReadForm[client.NewAccount](r.PostForm)
+	if n.Provider == client.HetznerRobot {
+		n.Token = ""
 	} else {
-		a.Token = value("token")
+		n.User, n.Password = "", ""
 	}
 	r.PostForm.Del("password")
 	r.PostForm.Del("token")
-	return a
+	return n, err
 }

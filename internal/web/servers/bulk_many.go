@@ -7,9 +7,9 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -182,22 +182,22 @@ func (s *Site) AssignMany(r *http.Request) (page.View, error) {
 }
 
 func (s *Site) DoAssignMany(w http.ResponseWriter, r *http.Request) error {
-	change := manage.AssignmentChange{}
+	change := client.AssignmentChange{}
 	for name, field := range map[string]**string{"cluster": &change.Cluster, "config": &change.Config, "schematic": &change.Schematic} {
 		if value := r.PostFormValue(name); value != unchanged && r.PostForm.Has(name) {
 			*field = &value
 		}
 	}
-	if role := fleet.Role(r.PostFormValue("role")); role != "" && role != unchanged {
+	if role := r.PostFormValue("role"); role != "" && role != unchanged {
 		change.Role = &role
 	}
-	if change == (manage.AssignmentChange{}) {
+	if change == (client.AssignmentChange{}) {
 		return s.Again(w, r, s.AssignMany, fleet.Errorf(fleet.Invalid, "nothing would change").WithHint("choose a cluster, a role, a config or a schematic"))
 	}
 	said := "Assigned: "
 	if change.Cluster != nil && *change.Cluster == records.Unassigned {
 		nothing := ""
-		change, said = manage.AssignmentChange{Cluster: &nothing}, "Taken out of their clusters: "
+		change, said = client.AssignmentChange{Cluster: &nothing}, "Taken out of their clusters: "
 	}
 	return s.forMany(w, r, s.AssignMany, "/servers", said, func(actor, id string) error {
 		_, err := s.Manager.Assign(r.Context(), actor, id, change)

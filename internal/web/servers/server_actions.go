@@ -4,9 +4,10 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/patches"
@@ -30,10 +31,7 @@ func (s *Site) triedServer(r *http.Request) (page.View, error) {
 		t.Install = &p
 	} else {
 		var p patches.Plan
-		var to patches.ServerChange
-		if to, err = s.Manager.TryAssign(ctx, ref, assignmentOf(r)); err == nil {
-			p, err = s.Manager.Plan(ctx, patches.Change{Servers: []patches.ServerChange{to}}, patches.PlanOptions{})
-		}
+		p, err = s.planAssignment(r)
 		t.Plan = &p
 	}
 	if err != nil {
@@ -42,11 +40,28 @@ func (s *Site) triedServer(r *http.Request) (page.View, error) {
 	return s.serverWith(r, &t)
 }
 
+// planAssignment returns what the form of an assignment would change in machine configs.
+func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
+	change, err := assignmentOf(r)
+	if err != nil {
+		return patches.Plan{}, err
+	}
+	to, err := s.Manager.TryAssign(r.Context(), r.PathValue("ref"), change)
+	if err != nil {
+		return patches.Plan{}, err
+	}
+	return s.Manager.Plan(r.Context(), patches.Change{Servers: []patches.ServerChange{to}}, patches.PlanOptions{})
+}
+
 // AssignServer changes the assignment of the server.
 func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
-	ctx, change := r.Context(), assignmentOf(r)
+	ctx := r.Context()
 	if records.OnlyTried(r) {
 		return s.Preview(w, r, "/servers/"+r.PathValue("ref"), s.Server)
+	}
+	change, err := assignmentOf(r)
+	if err != nil {
+		return s.Again(w, r, s.Server, err)
 	}
 	v, err := s.Manager.Assign(ctx, access.Actor(ctx), r.PathValue("ref"), change)
 	if err != nil {
@@ -60,25 +75,17 @@ func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 }
 
 // assignmentOf reads the form of an assignment.
-func assignmentOf(r *http.Request) manage.AssignmentChange {
-	value := func(name string) *string {
-		v := strings.TrimSpace(r.PostFormValue(name))
-		return &v
-	}
-	disk := value("installDisk")
-	switch *disk {
+func assignmentOf(r *http.Request) (client.AssignmentChange, error) {
+	change, err := field.ReadForm[client.AssignmentChange](r.PostForm)
+	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
+	switch value("installDisk") {
 	case otherDisk:
-		disk = value("otherDisk")
+		change.InstallDisk = new(value("otherDisk"))
 	case records.ByRule:
-		*disk = fleet.RulePrefix + strings.TrimPrefix(*value("diskRule"), fleet.RulePrefix)
+		change.InstallDisk = new(fleet.RulePrefix + strings.TrimPrefix(value("diskRule"), fleet.RulePrefix))
 	}
-	role, policy := fleet.Role(r.PostFormValue("role")), fleet.DiskPolicy(r.PostFormValue("diskPolicy"))
-	patch := strings.ReplaceAll(r.PostFormValue("patch"), "\r\n", "\n")
-	return manage.AssignmentChange{
-		Cluster: value("cluster"), Config: value("config"), Schematic: value("schematic"), Role: &role, Hostname: value("hostname"), PrivateIP: value("privateIP"),
-		InstallDisk: disk, EphemeralDisk: value("ephemeralDisk"), DiskPolicy: &policy, Patch: &patch, Draft: r.PostFormValue("draft") == "true",
-		Modernise: r.PostFormValue(patches.WayModernise) == "true",
-	}
+	change.Patch = new(strings.ReplaceAll(r.PostFormValue("patch"), "\r\n", "\n")) // not trimmed: spaces count in YAML
+	return change, err
 }
 
 // ReleaseServer takes the server out of its cluster.
@@ -91,7 +98,7 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 		return s.Again(w, r, s.Server, err)
 	}
 	nothing := ""
-	change := manage.AssignmentChange{Cluster: &nothing, Force: r.PostFormValue("force") == "true"}
+	change := client.AssignmentChange{Cluster: &nothing, Force: r.PostFormValue("force") == "true"}
 	left, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, change)
 	if err != nil {
 		return s.Again(w, r, s.Server, err)
@@ -210,7 +217,7 @@ func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 // MoveServer tells where a server that was added by hand is now.
 func (s *Site) MoveServer(w http.ResponseWriter, r *http.Request) error {
 	address, key := strings.TrimSpace(r.PostFormValue("address")), r.PostFormValue("hostKey")
-	v, err := s.Manager.ChangeServerAddress(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), manage.AddressChange{Address: &address, HostKey: &key})
+	v, err := s.Manager.ChangeServerAddress(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), client.ServerChange{Address: &address, HostKey: &key})
 	if err != nil {
 		return s.Again(w, r, s.Server, err)
 	}

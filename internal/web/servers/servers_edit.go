@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -88,14 +89,11 @@ func (s *Site) RenameRow(w http.ResponseWriter, r *http.Request) error {
 
 // AssignRow changes the assignment of a server, as far as the panel has it.
 func (s *Site) AssignRow(w http.ResponseWriter, r *http.Request) error {
-	value := func(name string) *string {
-		v := strings.TrimSpace(r.PostFormValue(name))
-		return &v
+	change, err := field.ReadForm[client.AssignmentChange](r.PostForm)
+	if err != nil {
+		return s.Again(w, r, s.List, err)
 	}
-	role := fleet.Role(r.PostFormValue("role"))
-	v, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), manage.AssignmentChange{
-		Cluster: value("cluster"), Role: &role, Config: value("config"), Hostname: value("hostname"), PrivateIP: value("privateIP"),
-	})
+	v, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
 		return s.Again(w, r, s.List, err)
 	}

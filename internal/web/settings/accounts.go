@@ -4,14 +4,14 @@ import (
 	"context"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/field"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -141,7 +141,11 @@ func budgetSheet(rows []accountRow) page.Sheet {
 // AddAccount tries the credentials, keeps the account and lists what it has.
 func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), records.AccountOf(r))
+	account, err := records.AccountOf(r)
+	if err != nil {
+		return s.Again(w, r, s.Accounts, err)
+	}
+	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), account)
 	if err != nil {
 		return s.Again(w, r, s.Accounts, err)
 	}
@@ -157,10 +161,12 @@ func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 
 // RotateAccount gives an account other credentials, once they work.
 func (s *Site) RotateAccount(w http.ResponseWriter, r *http.Request) error {
-	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	to := manage.Credentials{Token: value("token"), User: value("user"), Password: value("password")}
+	to, err := field.ReadForm[client.Credentials](r.PostForm)
 	r.PostForm.Del("password")
 	r.PostForm.Del("token")
+	if err != nil {
+		return s.Again(w, r, s.Accounts, err)
+	}
 	a, err := s.Manager.RotateAccount(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), to)
 	if err != nil {
 		return s.Again(w, r, s.Accounts, err)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -93,7 +93,7 @@ func typed(r *http.Request) fleet.Notifier {
 // ChangeNotifier changes one. It keeps its address if none is typed.
 func (s *Site) ChangeNotifier(w http.ResponseWriter, r *http.Request) error {
 	n := typed(r)
-	change := manage.NotifierChange{Name: &n.Name, Quiet: &n.Quiet, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
+	change := client.NotifierUpdate{Name: &n.Name, Quiet: &n.Quiet, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
 	if n.Address != "" {
 		change.Address = &n.Address
 	}

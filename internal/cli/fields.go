@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"reflect"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/talos-manager/talos-manager/internal/field"
+)
+
+// addFlags declares a flag for each field of the struct request. A flag that cmd has already stays as it is.
+func addFlags(cmd *cobra.Command, request any) {
+	flags := cmd.Flags()
+	for _, f := range field.Of(request) {
+		name := f.Flag()
+		if name == "" || flags.Lookup(name) != nil {
+			continue
+		}
+
+		switch f.Kind {
+		case reflect.Bool:
+			flags.Bool(name, false, f.Help())
+		case reflect.Int:
+			flags.Int(name, 0, f.Help())
+		case reflect.Slice:
+			flags.StringArray(name, nil, f.Help()+"; may be given several times, '' for none")
+		default:
+			flags.String(name, "", f.Help())
+		}
+		if len(f.Values) > 0 {
+			complete(cmd, name, f.Values...)
+		}
+	}
+}
+
+// readFlags sets the fields of *request whose flags were given, and reports whether there were any.
+func readFlags(flags *pflag.FlagSet, request any) (changed bool) {
+	for _, f := range field.Of(request) {
+		if !flags.Changed(f.Flag()) {
+			continue
+		}
+
+		changed = true
+		value := flags.Lookup(f.Flag()).Value
+		if list, ok := value.(pflag.SliceValue); ok {
+			f.Set(filled(list.GetSlice()))
+		} else {
+			must(f.SetText(value.String())) // pflag has parsed it already
+		}
+	}
+	return changed
+}
+
+// fields prints the labelled fields of the struct record.
+func (t *table) fields(record any) {
+	for _, f := range field.Labelled(record) {
+		t.field(f.Row(), f.Display())
+	}
+}

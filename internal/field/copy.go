@@ -1,0 +1,25 @@
+package field
+
+import "reflect"
+
+// Copy sets each field of the struct *dst to the field of src with the same Go name and Kind. It skips nil pointers in src, so copying a
+// change onto a record changes only the fields that were given.
+func Copy(dst, src any) {
+	targets := map[string]Field{}
+	for _, f := range Of(dst) {
+		targets[f.GoName] = f
+	}
+	for _, f := range Of(src) {
+		value := reflect.Indirect(f.value)
+		if target := targets[f.GoName]; target.Kind == f.Kind && value.IsValid() {
+			target.Set(value.Interface())
+		}
+	}
+}
+
+// Convert returns a new T with the fields that Copy takes from src.
+func Convert[T any](src any) T {
+	var dst T
+	Copy(&dst, src)
+	return dst
+}
