@@ -7,13 +7,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const accountColumns = `id, name, provider, token, login, password, created_at, checked_at, synced_at, problem, address`
+// accountSettings lists the columns that UpdateAccount writes.
+func (s *Store) accountSettings(a *fleet.Account) columns {
+	return columns{
+		{"name", &a.Name},
+		s.secretTextColumn("accounts", "token", &a.ID, &a.Token),
+		s.secretTextColumn("accounts", "login", &a.ID, &a.User),
+		s.secretTextColumn("accounts", "password", &a.ID, &a.Password),
+		{"address", &a.Address},
+	}
+}
 
-func (s *Store) scanAccount(r row) (a fleet.Account, err error) {
-	return a, r.Scan(&a.ID, &a.Name, &a.Provider,
-		s.sealedText(&a.Token, "accounts", "token", &a.ID), s.sealedText(&a.User, "accounts", "login", &a.ID),
-		s.sealedText(&a.Password, "accounts", "password", &a.ID),
-		moment{&a.CreatedAt}, moment{&a.CheckedAt}, moment{&a.SyncedAt}, &a.Problem, &a.Address)
+func (s *Store) accountColumns(a *fleet.Account) columns {
+	return append(columns{
+		{"id", &a.ID},
+		{"provider", &a.Provider},
+		{"created_at", moment{&a.CreatedAt}},
+		{"checked_at", moment{&a.CheckedAt}},
+		{"synced_at", moment{&a.SyncedAt}},
+		{"problem", &a.Problem},
+	}, s.accountSettings(a)...)
 }
 
 // CreateAccount writes a new account; it fills in ID and CreatedAt where they are empty. fleet.Conflict when the
@@ -25,22 +38,17 @@ func (s *Store) CreateAccount(ctx context.Context, a fleet.Account) (fleet.Accou
 
 // CreateAccount is Store.CreateAccount as a part of an edit. The account has its id and time already.
 func (e *Edit) CreateAccount(ctx context.Context, a fleet.Account) error {
-	_, err := e.t.ExecContext(ctx, `
-		INSERT INTO accounts (id, name, provider, token, login, password, created_at, checked_at, synced_at, problem)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)`,
-		a.ID, a.Name, a.Provider, e.s.seal([]byte(a.Token), "accounts", "token", a.ID), e.s.seal([]byte(a.User), "accounts", "login", a.ID),
-		e.s.seal([]byte(a.Password), "accounts", "password", a.ID), micros(a.CreatedAt), micros(a.CheckedAt), micros(a.SyncedAt), text(a.Problem))
+	a.Address = "" // BindAccount sets it
+	err := e.t.insert(ctx, "accounts", e.s.accountColumns(&a))
 	e.t.changed("accounts", a.ID)
 	return taken(err, "account", a.Name)
 }
 
 // UpdateAccount writes name and credentials, which belong to no address until they are used.
 func (s *Store) UpdateAccount(ctx context.Context, a fleet.Account) error {
+	a.Address = ""
 	err := s.write(ctx, "change account "+a.Name, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `
-			UPDATE accounts SET name = $2, token = $3, login = $4, password = $5, address = '' WHERE id = $1`,
-			a.ID, a.Name, s.seal([]byte(a.Token), "accounts", "token", a.ID), s.seal([]byte(a.User), "accounts", "login", a.ID),
-			s.seal([]byte(a.Password), "accounts", "password", a.ID)))
+		n, err := t.update(ctx, "accounts", a.ID, s.accountSettings(&a))
 		t.changed("accounts", a.ID)
 		return one(n, err, "account", a.ID)
 	})
@@ -67,13 +75,12 @@ func (s *Store) AccountChecked(ctx context.Context, id string, at time.Time, pro
 
 // Account reads one by id or name.
 func (s *Store) Account(ctx context.Context, ref string) (fleet.Account, error) {
-	return lookUp(ctx, s, "account", ref, s.scanAccount,
-		`SELECT `+accountColumns+` FROM accounts WHERE id = $1 OR name = $1`)
+	return lookUp(ctx, s, "account", ref, s.accountColumns, `accounts WHERE id = $1 OR name = $1`)
 }
 
 // Accounts lists all by name.
 func (s *Store) Accounts(ctx context.Context) ([]fleet.Account, error) {
-	all, err := list(ctx, s.reader, s.scanAccount, `SELECT `+accountColumns+` FROM accounts ORDER BY `+s.byName("name"))
+	all, err := selectAll(ctx, s.reader, s.accountColumns, `accounts ORDER BY `+s.byName("name"))
 	return all, s.explain("list accounts", err)
 }
 

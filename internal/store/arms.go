@@ -31,31 +31,30 @@ const maxFetches = 5
 // Useless says that a machine got its config and asks for it ever again: it cannot use it.
 func (a *Arm) Useless() bool { return !a.ServedAt.IsZero() && a.Attempts >= maxFetches }
 
-const armColumns = `id, server_id, operation_id, code_hash, uuid, armed_at, expires_at, served_at, attempts, no_code, refusal, served_to`
-
-func armFields(a *Arm) []any {
-	return []any{
-		&a.ID, &a.ServerID, &a.OperationID, &a.CodeHash, &a.UUID,
-		moment{&a.ArmedAt},
-		moment{&a.ExpiresAt},
-		moment{&a.ServedAt},
-		&a.Attempts, &a.NoCode, &a.Refusal, &a.ServedTo,
+func armColumns(a *Arm) columns {
+	return columns{
+		{"id", &a.ID},
+		{"server_id", &a.ServerID},
+		{"operation_id", &a.OperationID},
+		{"code_hash", &a.CodeHash},
+		{"uuid", &a.UUID},
+		{"armed_at", moment{&a.ArmedAt}},
+		{"expires_at", moment{&a.ExpiresAt}},
+		{"served_at", moment{&a.ServedAt}},
+		{"served_to", &a.ServedTo},
+		{"attempts", &a.Attempts},
+		{"no_code", &a.NoCode},
+		{"refusal", &a.Refusal},
 	}
 }
-
-func (s *Store) scanArm(r row) (a Arm, err error) { return a, r.Scan(armFields(&a)...) }
 
 // Arm lets a machine fetch a server's config. An earlier code of the server opens nothing any more.
 func (s *Store) Arm(ctx context.Context, a Arm) (Arm, error) {
 	s.stamp(&a.ID, &a.ArmedAt)
 	a.UUID = strings.ToLower(a.UUID)
+	a.ServedAt, a.ServedTo, a.Attempts, a.Refusal = time.Time{}, "", 0, ""
 	return a, s.write(ctx, "arm server "+a.ServerID, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `
-			INSERT INTO arms (id, server_id, operation_id, code_hash, uuid, armed_at, expires_at, no_code) VALUES ($1, $2, $3, $4, $5, $6, $7, $8)
-			ON CONFLICT (server_id) DO UPDATE SET id = excluded.id, operation_id = excluded.operation_id, code_hash = excluded.code_hash,
-				uuid = excluded.uuid, armed_at = excluded.armed_at, expires_at = excluded.expires_at, served_at = 0, attempts = 0,
-				no_code = excluded.no_code, refusal = '', served_to = ''`,
-			a.ID, a.ServerID, a.OperationID, a.CodeHash, a.UUID, micros(a.ArmedAt), micros(a.ExpiresAt), a.NoCode)
+		err := t.upsert(ctx, "arms", "server_id", nil, armColumns(&a))
 		t.changed("arms", a.ID)
 		return err
 	})
@@ -63,7 +62,7 @@ func (s *Store) Arm(ctx context.Context, a Arm) (Arm, error) {
 
 // FindArm reads the arm of a code, expired or not: a refusal wants to say why. fleet.NotFound names no code.
 func (s *Store) FindArm(ctx context.Context, codeHash string) (Arm, error) {
-	all, err := list(ctx, s.reader, s.scanArm, `SELECT `+armColumns+` FROM arms WHERE code_hash = $1 AND code_hash <> ''`, codeHash)
+	all, err := selectAll(ctx, s.reader, armColumns, `arms WHERE code_hash = $1 AND code_hash <> ''`, codeHash)
 	if err != nil {
 		return Arm{}, s.explain("look for a one-time code", err)
 	}
@@ -75,7 +74,7 @@ func (s *Store) FindArm(ctx context.Context, codeHash string) (Arm, error) {
 
 // ArmOf reads the arm of a server, expired or not; fleet.NotFound.
 func (s *Store) ArmOf(ctx context.Context, serverID string) (Arm, error) {
-	all, err := list(ctx, s.reader, s.scanArm, `SELECT `+armColumns+` FROM arms WHERE server_id = $1`, serverID)
+	all, err := selectAll(ctx, s.reader, armColumns, `arms WHERE server_id = $1`, serverID)
 	if err != nil {
 		return Arm{}, s.explain("look for the one-time code of server "+serverID, err)
 	}
@@ -125,6 +124,6 @@ func (s *Store) ActiveArms(ctx context.Context, uuid string, now time.Time) ([]A
 	if uuid != "" {
 		f.and("uuid = $?", strings.ToLower(uuid))
 	}
-	all, err := list(ctx, s.reader, s.scanArm, `SELECT `+armColumns+` FROM arms`+f.where()+` ORDER BY armed_at, id`, f.args...)
+	all, err := selectAll(ctx, s.reader, armColumns, `arms`+f.where()+` ORDER BY armed_at, id`, f.args...)
 	return all, s.explain("list armed servers", err)
 }

@@ -6,6 +6,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
+func assignmentColumns(a *fleet.Assignment) columns {
+	return columns{
+		{"cluster_id", optional{&a.ClusterID}},
+		{"role", &a.Role},
+		{"config_id", optional{&a.ConfigID}},
+		{"hostname", &a.Hostname},
+		{"private_ip", &a.PrivateIP},
+		{"install_disk", &a.InstallDisk},
+		{"ephemeral_disk", &a.EphemeralDisk},
+		{"schematic_id", optional{&a.SchematicID}},
+		{"draft", &a.Draft},
+		{"disk_policy", &a.DiskPolicy},
+	}
+}
+
 // Assign writes the assignment of a server; the zero assignment takes it out of its cluster. fleet.Conflict names the
 // server of the cluster that has the node name or the private address already; fleet.NotFound the cluster,
 // config or schematic that does not exist.
@@ -28,11 +43,7 @@ func (e *Edit) Assign(ctx context.Context, id string, a fleet.Assignment) (v fle
 	if err = checkAssignment(ctx, e.t, v, a); err != nil {
 		return v, err
 	}
-	n, err := affected(e.t.ExecContext(ctx, `
-		UPDATE servers SET cluster_id = $2, role = $3, config_id = $4, hostname = $5, private_ip = $6,
-			install_disk = $7, ephemeral_disk = $8, schematic_id = $9, draft = $10, disk_policy = $11
-		WHERE id = $1`,
-		v.ID, ref(a.ClusterID), a.Role, ref(a.ConfigID), a.Hostname, a.PrivateIP, text(a.InstallDisk), text(a.EphemeralDisk), ref(a.SchematicID), a.Draft, a.DiskPolicy))
+	n, err := e.t.update(ctx, "servers", v.ID, assignmentColumns(&a))
 	if duplicate(err) { // two at once, and the lock did not order them: the index did
 		return v, fleet.Errorf(fleet.Conflict, "assign server %s: another server just took its hostname or private address", v.Name).WithHint("try again")
 	}
@@ -67,8 +78,7 @@ func checkAssignment(ctx context.Context, t *tx, v fleet.Server, a fleet.Assignm
 	}
 	v.Assignment = a
 	// Each of the three has an index: a cluster of thousands is not read for every one of its servers.
-	others, err := list(ctx, t, scanServer, `
-		SELECT `+serverColumns+`, '' FROM servers WHERE id <> $2 AND id IN (
+	others, err := selectAll(ctx, t, serverColumns, `servers WHERE id <> $2 AND id IN (
 			SELECT id FROM servers WHERE cluster_id = $1 AND hostname <> '' AND hostname = $3
 			UNION SELECT id FROM servers WHERE cluster_id = $1 AND private_ip <> '' AND private_ip = $4
 			UNION SELECT id FROM servers WHERE name = $3 AND COALESCE(cluster_id, '') = $1 AND hostname = '')

@@ -40,19 +40,38 @@ func (b ServerBrief) Server() fleet.Server {
 	}
 }
 
+func briefColumns(v *ServerBrief) columns {
+	return columns{
+		{"id", &v.ID},
+		{"account_id", &v.AccountID},
+		{"name", &v.Name},
+		{"provider", &v.Provider},
+		{"product", &v.Product},
+		{"location", &v.Location},
+		{"state", &v.State},
+		{stateSince, moment{&v.StateSince}},
+		{stateWhy, &v.StateWhy},
+		{"cancelled", &v.Cancelled},
+		{"missing_at <> 0", &v.Missing},
+		{"missing_at", moment{&v.MissingAt}},
+		{"CASE WHEN hostname = '' THEN name ELSE hostname END", &v.Hostname},
+		{"cluster_id", optional{&v.ClusterID}},
+		{"role", &v.Role},
+		{"draft", &v.Draft},
+		{goesBy, &v.UUID},
+		{"facts <> ''", &v.Looked},
+		{"cores", &v.Cores},
+		{"memory_bytes", &v.MemoryBytes},
+		{"disk_bytes", &v.DiskBytes},
+		{ifNode("differs", "0"), &v.Differs},
+		{"differs_since", moment{&v.DiffersSince}},
+		{ifNode("waits", "''"), document{&v.AtReboot}},
+	}
+}
+
 // ServerBriefs reads all servers in brief, those that are missing too, by name.
 func (s *Store) ServerBriefs(ctx context.Context) ([]ServerBrief, error) {
-	all, err := list(ctx, s.reader, func(r row) (v ServerBrief, err error) {
-		return v, r.Scan(&v.ID, &v.AccountID, &v.Name, &v.Provider, &v.Product, &v.Location, &v.State, moment{&v.StateSince}, &v.StateWhy, &v.Cancelled, &v.Missing, moment{&v.MissingAt}, &v.Hostname,
-			&v.ClusterID, &v.Role, &v.Draft, &v.UUID, &v.Looked, &v.Cores, &v.MemoryBytes, &v.DiskBytes,
-			&v.Differs, moment{&v.DiffersSince}, document{&v.AtReboot})
-	}, `
-		SELECT id, account_id, name, provider, product, location, state,
-			CASE WHEN state_of = state THEN state_since ELSE 0 END, CASE WHEN state_of = state THEN state_why ELSE '' END,
-			cancelled, missing_at <> 0, missing_at, CASE WHEN hostname = '' THEN name ELSE hostname END,
-			COALESCE(cluster_id, ''), role, draft, CASE WHEN uuid_override = '' THEN uuid ELSE uuid_override END, facts <> '',
-			cores, memory_bytes, disk_bytes, CASE WHEN `+runsAsNode+` THEN differs ELSE 0 END, differs_since, CASE WHEN `+runsAsNode+` THEN waits ELSE '' END
-		FROM servers ORDER BY `+s.byName("name")+`, id`)
+	all, err := selectAll(ctx, s.reader, briefColumns, `servers ORDER BY `+s.byName("name")+`, id`)
 	return all, s.explain("list servers in brief", err)
 }
 
@@ -85,7 +104,7 @@ func (s *Store) LatestOperations(ctx context.Context, servers ...string) (map[st
 	f := filter{}
 	among(&f, "server_id", servers)
 	f.and(nothingNewer)
-	all, err := list(ctx, s.reader, scanOperation, `SELECT `+operationColumns+` FROM operations`+f.where(), f.args...)
+	all, err := selectAll(ctx, s.reader, operationColumns, `operations`+f.where(), f.args...)
 	for i := range all {
 		latest[all[i].ServerID] = &all[i]
 	}

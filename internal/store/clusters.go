@@ -2,24 +2,53 @@ package store
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const clusterColumns = `id, name, endpoint, talos_version, kubernetes_version, config_id, schematic_id, vswitch_id, secrets,
-	created_at, bootstrap_server_id, bootstrapped_at, private_network, private_mtu, disk_policy, issuer, health,
-	wanted_talos, wanted_kubernetes, config_form, kubernetes_ahead, accepts, former`
+// clusterSettings lists the columns that are written both when a cluster is created and when it is changed.
+// A new setting needs a migration and a line here.
+func clusterSettings(c *fleet.Cluster) columns {
+	return columns{
+		{"name", &c.Name},
+		{"endpoint", &c.Endpoint},
+		{"talos_version", &c.TalosVersion},
+		{"kubernetes_version", &c.KubernetesVersion},
+		{"config_id", optional{&c.ConfigID}},
+		{"schematic_id", optional{&c.SchematicID}},
+		{"vswitch_id", optional{&c.VSwitchID}},
+		{"private_network", &c.PrivateNetwork},
+		{"private_mtu", &c.PrivateMTU},
+		{"disk_policy", &c.DiskPolicy},
+		{"issuer", &c.Issuer},
+		{"wanted_talos", &c.WantedTalos},
+		{"wanted_kubernetes", &c.WantedKubernetes},
+		{"config_form", &c.ConfigForm},
+	}
+}
 
-func (s *Store) scanCluster(r row) (c fleet.Cluster, err error) {
-	err = r.Scan(&c.ID, &c.Name, &c.Endpoint, &c.TalosVersion, &c.KubernetesVersion, optional{&c.ConfigID}, optional{&c.SchematicID},
-		optional{&c.VSwitchID}, s.sealed(&c.Secrets, "clusters", "secrets", &c.ID), moment{&c.CreatedAt}, &c.BootstrapServerID, moment{&c.BootstrappedAt},
-		&c.PrivateNetwork, &c.PrivateMTU, &c.DiskPolicy, &c.Issuer, document{&c.Health},
-		&c.WantedTalos, &c.WantedKubernetes, &c.ConfigForm, document{&c.KubernetesAhead}, s.sealed(&c.Accepts, "clusters", "accepts", &c.ID), &c.Former)
-	c.KubernetesAhead = c.WantedAhead() // earlier releases left parts ahead when an upgrade was given up
-	return c, err
+func (s *Store) clusterInsertColumns(c *fleet.Cluster) columns {
+	return append(clusterSettings(c), columns{
+		{"id", &c.ID},
+		s.secretColumn("clusters", "secrets", &c.ID, &c.Secrets),
+		{"created_at", moment{&c.CreatedAt}},
+		{"bootstrap_server_id", &c.BootstrapServerID},
+		{"bootstrapped_at", moment{&c.BootstrappedAt}},
+	}...)
+}
+
+func clusterUpdateColumns(c *fleet.Cluster) columns {
+	return append(clusterSettings(c), aheadColumn(c))
+}
+
+func (s *Store) clusterColumns(c *fleet.Cluster) columns {
+	return append(s.clusterInsertColumns(c), columns{
+		aheadColumn(c),
+		{"health", document{&c.Health}},
+		s.secretColumn("clusters", "accepts", &c.ID, &c.Accepts),
+		{"former", &c.Former},
+	}...)
 }
 
 // CreateCluster writes a new cluster; it fills in ID and CreatedAt where they are empty. A cluster that was
@@ -37,13 +66,7 @@ func (s *Store) CreateCluster(ctx context.Context, c fleet.Cluster) (fleet.Clust
 // CreateCluster is Store.CreateCluster as a part of an edit.
 func (e *Edit) CreateCluster(ctx context.Context, c fleet.Cluster) (fleet.Cluster, error) {
 	e.s.stamp(&c.ID, &c.CreatedAt)
-	_, err := e.t.ExecContext(ctx, `
-		INSERT INTO clusters (id, name, endpoint, talos_version, kubernetes_version, config_id, schematic_id, vswitch_id, secrets,
-			created_at, bootstrap_server_id, bootstrapped_at, private_network, private_mtu, disk_policy, issuer, wanted_talos, wanted_kubernetes, config_form)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)`,
-		c.ID, c.Name, c.Endpoint, c.TalosVersion, c.KubernetesVersion, ref(c.ConfigID), ref(c.SchematicID), ref(c.VSwitchID),
-		e.s.seal(c.Secrets, "clusters", "secrets", c.ID), micros(c.CreatedAt), c.BootstrapServerID, micros(c.BootstrappedAt), c.PrivateNetwork, c.PrivateMTU, c.DiskPolicy, c.Issuer,
-		c.WantedTalos, c.WantedKubernetes, c.ConfigForm)
+	err := e.t.insert(ctx, "clusters", e.s.clusterInsertColumns(&c))
 	e.t.changed("clusters", c.ID)
 	return c, clusterError(err, c)
 }
@@ -51,46 +74,22 @@ func (e *Edit) CreateCluster(ctx context.Context, c fleet.Cluster) (fleet.Cluste
 // ChangeCluster writes what differs between two records of a cluster. The rest stays as somebody may have changed it since the first one was read.
 func (s *Store) ChangeCluster(ctx context.Context, was, is fleet.Cluster) error {
 	return s.Edit(ctx, "change cluster "+was.Name, nil, func(e *Edit) error {
-		before, after := clusterFields(was), clusterFields(is)
-		var set []string
-		args := []any{was.ID}
-		for i, column := range clusterChanges {
-			if before[i] != after[i] {
-				args = append(args, after[i])
-				set = append(set, fmt.Sprintf("%s = $%d", column, len(args)))
-			}
-		}
-		if len(set) == 0 {
+		changed := clusterUpdateColumns(&is).changedFrom(clusterUpdateColumns(&was))
+		if len(changed) == 0 {
 			return nil
 		}
-		return e.setCluster(ctx, is, set, args)
+		is.ID = was.ID
+		return e.setCluster(ctx, is, changed)
 	})
 }
 
-// clusterChanges are the columns that a change of a cluster may write: all but the secrets and who bootstraps.
-var clusterChanges = []string{
-	"name", "endpoint", "talos_version", "kubernetes_version", "config_id", "schematic_id", "vswitch_id", "private_network", "private_mtu", "disk_policy", "issuer",
-	"wanted_talos", "wanted_kubernetes", "config_form", "kubernetes_ahead",
-}
-
-func clusterFields(c fleet.Cluster) []any {
-	return []any{
-		c.Name, c.Endpoint, c.TalosVersion, c.KubernetesVersion, ref(c.ConfigID), ref(c.SchematicID), ref(c.VSwitchID), c.PrivateNetwork, c.PrivateMTU, c.DiskPolicy, c.Issuer,
-		c.WantedTalos, c.WantedKubernetes, c.ConfigForm, encodeAhead(c.KubernetesAhead),
-	}
-}
-
-// UpdateCluster writes all of clusterChanges.
+// UpdateCluster writes the settings of a cluster, but not its secrets or the state of its bootstrap.
 func (e *Edit) UpdateCluster(ctx context.Context, c fleet.Cluster) error {
-	var set []string
-	for i, column := range clusterChanges {
-		set = append(set, fmt.Sprintf("%s = $%d", column, i+2))
-	}
-	return e.setCluster(ctx, c, set, append([]any{c.ID}, clusterFields(c)...))
+	return e.setCluster(ctx, c, clusterUpdateColumns(&c))
 }
 
-func (e *Edit) setCluster(ctx context.Context, c fleet.Cluster, set []string, args []any) error {
-	n, err := affected(e.t.ExecContext(ctx, `UPDATE clusters SET `+strings.Join(set, ", ")+` WHERE id = $1`, args...))
+func (e *Edit) setCluster(ctx context.Context, c fleet.Cluster, cols columns) error {
+	n, err := e.t.update(ctx, "clusters", c.ID, cols)
 	e.t.changed("clusters", c.ID)
 	return clusterError(one(n, err, "cluster", c.ID), c)
 }
@@ -104,12 +103,12 @@ func clusterError(err error, c fleet.Cluster) error {
 
 // Cluster reads one by id or name.
 func (s *Store) Cluster(ctx context.Context, ref string) (fleet.Cluster, error) {
-	return lookUp(ctx, s, "cluster", ref, s.scanCluster, `SELECT `+clusterColumns+` FROM clusters WHERE id = $1 OR name = $1`)
+	return lookUp(ctx, s, "cluster", ref, s.clusterColumns, `clusters WHERE id = $1 OR name = $1`)
 }
 
 // Clusters lists all by name.
 func (s *Store) Clusters(ctx context.Context) ([]fleet.Cluster, error) {
-	all, err := list(ctx, s.reader, s.scanCluster, `SELECT `+clusterColumns+` FROM clusters ORDER BY `+s.byName("name"))
+	all, err := selectAll(ctx, s.reader, s.clusterColumns, `clusters ORDER BY `+s.byName("name"))
 	return all, s.explain("list clusters", err)
 }
 

@@ -6,24 +6,28 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const configColumns = `configs.id, configs.name, configs.created_at, layers.revision, layers.draft, layers.draft_base, layers.saved_at, config_contents.body`
-
 const configsAndContents = `configs JOIN layers ON layers.scope = 'config' AND layers.owner_id = configs.id
 	LEFT JOIN config_contents ON config_contents.revision = layers.revision`
 
-// scanConfig reads configColumns.
-func (s *Store) scanConfig(r row) (c fleet.Config, err error) {
-	var body []byte
-	err = r.Scan(&c.ID, &c.Name, moment{&c.CreatedAt}, optional{&c.Revision}, optional{&c.Draft}, &c.DraftBase, moment{&c.UpdatedAt},
-		s.sealed(&body, "config_contents", "body", &c.Revision))
-	if err != nil {
-		return c, err
+// configIdentity lists the columns of the table configs. The rest of a config is its layer.
+func configIdentity(c *fleet.Config) columns {
+	return columns{
+		{"id", &c.ID},
+		{"name", &c.Name},
+		{"created_at", moment{&c.CreatedAt}},
 	}
-	if c.UpdatedAt.IsZero() { // only a draft so far
-		c.UpdatedAt = c.CreatedAt
-	}
-	c.Contents, err = decodeContents(body)
-	return c, err
+}
+
+// configColumns lists the columns of configsAndContents.
+func (s *Store) configColumns(c *fleet.Config) columns {
+	return append(configIdentity(c), columns{
+		{"layers.revision", optional{&c.Revision}},
+		{"draft", optional{&c.Draft}},
+		{"draft_base", &c.DraftBase},
+		// A config that has only a draft was never saved.
+		{"CASE WHEN saved_at = 0 THEN created_at ELSE saved_at END", moment{&c.UpdatedAt}},
+		s.contentsColumn(&c.Revision, &c.Contents),
+	}...)
 }
 
 // CreateConfig writes a new config and its first revision. fleet.Conflict when the name is taken.
@@ -48,7 +52,7 @@ func (s *Store) UpdateConfig(ctx context.Context, c fleet.Config, actor string) 
 // CreateConfig is Store.CreateConfig as a part of an edit; how says who saves it why, and whether as a draft.
 func (e *Edit) CreateConfig(ctx context.Context, c fleet.Config, how LayerEdit) (fleet.Config, error) {
 	e.s.stamp(&c.ID, &c.CreatedAt)
-	_, err := e.t.ExecContext(ctx, `INSERT INTO configs (id, name, created_at) VALUES ($1, $2, $3)`, c.ID, c.Name, micros(c.CreatedAt))
+	err := e.t.insert(ctx, "configs", configIdentity(&c))
 	if err != nil {
 		return c, taken(err, "config", c.Name)
 	}
@@ -65,7 +69,7 @@ func (e *Edit) UpdateConfig(ctx context.Context, c fleet.Config, how LayerEdit) 
 		return c, taken(err, "config", c.Name)
 	}
 	e.t.changed("configs", c.ID)
-	old, err := list(ctx, e.t, e.s.scanConfig, `SELECT `+configColumns+` FROM `+configsAndContents+` WHERE configs.id = $1`, c.ID)
+	old, err := selectAll(ctx, e.t, e.s.configColumns, configsAndContents+` WHERE configs.id = $1`, c.ID)
 	if err != nil {
 		return c, err
 	}
@@ -91,12 +95,12 @@ func withLayer(c fleet.Config, l fleet.Layer) fleet.Config {
 
 // Config reads one by id or name.
 func (s *Store) Config(ctx context.Context, ref string) (fleet.Config, error) {
-	return lookUp(ctx, s, "config", ref, s.scanConfig, `SELECT `+configColumns+` FROM `+configsAndContents+` WHERE id = $1 OR name = $1`)
+	return lookUp(ctx, s, "config", ref, s.configColumns, configsAndContents+` WHERE id = $1 OR name = $1`)
 }
 
 // Configs lists all by name.
 func (s *Store) Configs(ctx context.Context) ([]fleet.Config, error) {
-	all, err := list(ctx, s.reader, s.scanConfig, `SELECT `+configColumns+` FROM `+configsAndContents+` ORDER BY `+s.byName("name"))
+	all, err := selectAll(ctx, s.reader, s.configColumns, configsAndContents+` ORDER BY `+s.byName("name"))
 	return all, s.explain("list configs", err)
 }
 

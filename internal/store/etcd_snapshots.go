@@ -2,6 +2,8 @@ package store
 
 import (
 	"context"
+	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
@@ -54,10 +56,9 @@ func (s *Store) KeepEtcdSnapshot(ctx context.Context, snapshot fleet.EtcdSnapsho
 }
 
 func (s *Store) beginSnapshot(ctx context.Context, snapshot fleet.EtcdSnapshot) error {
+	snapshot.Size = 0 // marks it as incomplete
 	return s.write(ctx, "keep a snapshot of etcd", func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO etcd_snapshots (id, cluster_id, source, revision, size, hashed, made_at) VALUES ($1, $2, $3, $4, 0, $5, $6)`,
-			snapshot.ID, snapshot.ClusterID, snapshot.Source, snapshot.Revision, number(snapshot.Hashed), micros(snapshot.MadeAt))
-		return err
+		return t.insert(ctx, "etcd_snapshots", snapshotColumns(&snapshot))
 	})
 }
 
@@ -86,13 +87,13 @@ func pieceKey(id string, piece int) string { return fmt.Sprintf("%s/%d", id, pie
 
 // EtcdSnapshots lists the snapshots of a cluster, the newest first.
 func (s *Store) EtcdSnapshots(ctx context.Context, clusterID string) ([]fleet.EtcdSnapshot, error) {
-	all, err := list(ctx, s.reader, scanSnapshot, `SELECT `+snapshotColumns+` FROM etcd_snapshots WHERE cluster_id = $1 AND size > 0 ORDER BY made_at DESC, id DESC`, clusterID)
+	all, err := selectAll(ctx, s.reader, snapshotColumns, `etcd_snapshots WHERE cluster_id = $1 AND size > 0 ORDER BY made_at DESC, id DESC`, clusterID)
 	return all, s.explain("list the snapshots of etcd", err)
 }
 
 // EtcdSnapshot reads what is known of a snapshot; fleet.NotFound when its time is up.
 func (s *Store) EtcdSnapshot(ctx context.Context, id string) (fleet.EtcdSnapshot, error) {
-	all, err := list(ctx, s.reader, scanSnapshot, `SELECT `+snapshotColumns+` FROM etcd_snapshots WHERE id = $1 AND size > 0`, id)
+	all, err := selectAll(ctx, s.reader, snapshotColumns, `etcd_snapshots WHERE id = $1 AND size > 0`, id)
 	if err != nil {
 		return fleet.EtcdSnapshot{}, s.explain("read a snapshot of etcd", err)
 	}
@@ -106,13 +107,33 @@ func noSnapshot(id string) error {
 	return fleet.Errorf(fleet.NotFound, "there is no snapshot %s of etcd: one is kept for %s", id, fleet.InWords(snapshotsKept))
 }
 
-const snapshotColumns = `id, cluster_id, source, revision, size, hashed, made_at`
+func snapshotColumns(e *fleet.EtcdSnapshot) columns {
+	return columns{
+		{"id", &e.ID},
+		{"cluster_id", &e.ClusterID},
+		{"source", &e.Source},
+		{"revision", &e.Revision},
+		{"size", &e.Size},
+		{"hashed", intBool{&e.Hashed}},
+		{"made_at", moment{&e.MadeAt}},
+	}
+}
 
-func scanSnapshot(r row) (e fleet.EtcdSnapshot, err error) {
-	var hashed int64
-	err = r.Scan(&e.ID, &e.ClusterID, &e.Source, &e.Revision, &e.Size, &hashed, moment{&e.MadeAt})
-	e.Hashed = hashed != 0
-	return e, err
+// intBool adapts a bool that is stored as 0 or 1.
+type intBool struct{ b *bool }
+
+func (i intBool) Scan(v any) error {
+	var n sql.NullInt64
+	err := n.Scan(v)
+	*i.b = n.Int64 != 0
+	return err
+}
+
+func (i intBool) Value() (driver.Value, error) {
+	if *i.b {
+		return int64(1), nil
+	}
+	return int64(0), nil
 }
 
 // OpenEtcdSnapshot reads the data of a snapshot, piece by piece.

@@ -8,10 +8,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const eventColumns = `id, at, actor, verb, subject, target_id, text`
-
-func scanEvent(r row) (e fleet.Event, err error) {
-	return e, r.Scan(&e.ID, moment{&e.At}, &e.Actor, &e.Verb, &e.Subject, &e.TargetID, &e.Text)
+func eventColumns(e *fleet.Event) columns {
+	return columns{
+		{"id", &e.ID},
+		{"at", moment{&e.At}},
+		{"actor", &e.Actor},
+		{"verb", &e.Verb},
+		{"subject", &e.Subject},
+		{"target_id", &e.TargetID},
+		{"text", &e.Text},
+	}
 }
 
 // AddEvent appends to the audit log; it fills in ID and At where they are empty.
@@ -29,15 +35,14 @@ func (s *Store) Audit(ctx context.Context, actor, verb, subject, id, text string
 
 func (s *Store) addEvent(ctx context.Context, t *tx, e *fleet.Event) error {
 	s.stamp(&e.ID, &e.At)
-	_, err := t.ExecContext(ctx, `INSERT INTO events (id, at, actor, verb, subject, target_id, text) VALUES ($1, $2, $3, $4, $5, $6, $7)`,
-		e.ID, micros(e.At), text(e.Actor), e.Verb, e.Subject, e.TargetID, text(e.Text))
+	err := t.insert(ctx, "events", eventColumns(e))
 	t.changed("events", e.ID)
 	return err
 }
 
 // Event reads one event.
 func (s *Store) Event(ctx context.Context, id string) (fleet.Event, error) {
-	all, err := list(ctx, s.reader, scanEvent, `SELECT `+eventColumns+` FROM events WHERE id = $1`, id)
+	all, err := selectAll(ctx, s.reader, eventColumns, `events WHERE id = $1`, id)
 	if err != nil {
 		return fleet.Event{}, s.explain("read event "+id, err)
 	}
@@ -91,6 +96,6 @@ func (s *Store) Events(ctx context.Context, o EventFilter) ([]fleet.Event, error
 	}
 
 	where := f.where()
-	all, err := list(ctx, s.reader, scanEvent, `SELECT `+eventColumns+` FROM events`+where+` ORDER BY at DESC, id DESC`+f.page(o.Limit, 0), f.args...)
+	all, err := selectAll(ctx, s.reader, eventColumns, `events`+where+` ORDER BY at DESC, id DESC`+f.page(o.Limit, 0), f.args...)
 	return all, s.explain("list events", err)
 }

@@ -12,11 +12,15 @@ import (
 func (s *Store) SetFacts(ctx context.Context, id string, facts fleet.Facts) error {
 	return s.write(ctx, "note the facts of server "+id, func(t *tx) error {
 		cores, memory, disks := capacity(facts)
-		n, err := affected(t.ExecContext(ctx, `
-			UPDATE servers SET facts = $2, uuid = $3, cores = $4, memory_bytes = $5, disk_bytes = $6, uuid_bad = $7,
-				architecture = CASE WHEN $8 = '' THEN architecture ELSE $8 END
-			WHERE id = $1`,
-			id, encode(facts), strings.ToLower(strings.TrimSpace(text(facts.UUID))), cores, memory, disks, uuidBad(facts), string(facts.Architecture)))
+		n, err := t.update(ctx, "servers", id, columns{
+			{"facts", encode(facts)},
+			{"uuid", strings.ToLower(strings.TrimSpace(text(facts.UUID)))},
+			{"uuid_bad", uuidBad(facts)},
+			{"cores", cores},
+			{"memory_bytes", memory},
+			{"disk_bytes", disks},
+			ifSet("architecture", ref(string(facts.Architecture))),
+		})
 		if err := one(n, err, "server", id); err != nil {
 			return err
 		}
@@ -71,8 +75,7 @@ func setSerials(ctx context.Context, t *tx, id string, facts fleet.Facts) error 
 // ServersBySerial lists the servers with a board or a disk whose serial number begins so, in any case.
 func (s *Store) ServersBySerial(ctx context.Context, serial string, limit int) ([]fleet.Server, error) {
 	begins := storedSerial(serial)
-	all, err := list(ctx, s.reader, scanServer, `
-		SELECT `+serverColumns+`, '' FROM servers
+	all, err := selectAll(ctx, s.reader, serverColumns, `servers
 		WHERE id IN (SELECT server_id FROM server_serials WHERE serial >= $1 AND serial < $2) ORDER BY `+s.byName("name")+`, id LIMIT $3`,
 		begins, begins+"g", limit) // g comes after the digits of hex
 	return all, s.explain("look for servers with serial number "+serial, err)

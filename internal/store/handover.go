@@ -28,14 +28,13 @@ type Waiting struct {
 	Stamp Stamp
 }
 
-func (s *Store) scanWaiting(r row) (w Waiting, err error) {
-	return w, r.Scan(append(armFields(&w.Arm), &w.Stamp.server, &w.Stamp.records)...)
+func waitingColumns(w *Waiting) columns {
+	return append(armColumns(&w.Arm), column{serverRevision, &w.Stamp.server}, column{recordsCounter, &w.Stamp.records})
 }
 
 // Waiting lists the arms that were not served and have not expired, oldest first.
 func (s *Store) Waiting(ctx context.Context, now time.Time) ([]Waiting, error) {
-	all, err := list(ctx, s.reader, s.scanWaiting, `
-		SELECT `+armColumns+`, `+serverRevision+`, `+recordsCounter+` FROM arms WHERE served_at = 0 AND expires_at > $1 ORDER BY armed_at, id`, micros(now))
+	all, err := selectAll(ctx, s.reader, waitingColumns, `arms WHERE served_at = 0 AND expires_at > $1 ORDER BY armed_at, id`, micros(now))
 	return all, s.explain("list the machines that may fetch their config", err)
 }
 

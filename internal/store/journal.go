@@ -21,14 +21,10 @@ func (s *Store) CreateOperation(ctx context.Context, op fleet.Operation, input [
 	if op.CreatedAt.IsZero() {
 		op.CreatedAt = s.now()
 	}
-	sealed := s.seal(input, "operations", "input", op.ID)
+	op.State, op.UpdatedAt = fleet.Pending, op.CreatedAt
+	cols := append(operationInsertColumns(&op), s.secretColumn("operations", "input", &op.ID, &input))
 	err := s.write(ctx, doing, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `
-			INSERT INTO operations (id, kind, server_id, cluster_id, parent_id, actor, state, step, hint, input, created_at, updated_at)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $11)`,
-			op.ID, op.Kind, op.ServerID, op.ClusterID, op.ParentID, text(op.Actor), fleet.Pending, op.Step, text(op.Hint), sealed,
-			micros(op.CreatedAt))
-		if err != nil {
+		if err := t.insert(ctx, "operations", cols); err != nil {
 			return err
 		}
 		t.changed("operations", op.ID)
@@ -69,7 +65,7 @@ func called(ctx context.Context, q queryer, table, id string) string {
 func (s *Store) active(ctx context.Context, op fleet.Operation) (fleet.Operation, bool, error) {
 	f := besides(op)
 	f.and("state NOT IN ('succeeded', 'failed', 'cancelled')")
-	all, err := list(ctx, s.writer, scanOperation, `SELECT `+operationColumns+` FROM operations`+f.where()+` ORDER BY created_at, id`, f.args...)
+	all, err := selectAll(ctx, s.writer, operationColumns, `operations`+f.where()+` ORDER BY created_at, id`, f.args...)
 	if err != nil || len(all) == 0 {
 		return fleet.Operation{}, false, s.explain("look for the active operation", err)
 	}
@@ -203,15 +199,23 @@ func (s *Store) cutLease(ctx context.Context, t *tx, h held, until time.Time) er
 
 // held reads an operation inside a transaction, without its steps.
 func (s *Store) held(ctx context.Context, q queryer, id string) (held, error) {
-	var h held
-	more := []any{s.sealed(&h.input, "operations", "input", &h.op.ID), &h.revision, &h.holder, moment{&h.lease}}
-	err := q.QueryRowContext(ctx, `
-		SELECT `+operationColumns+`, input, revision, holder, lease_until FROM operations WHERE id = $1`, id).
-		Scan(append(operationFields(&h.op), more...)...)
-	if errors.Is(err, sql.ErrNoRows) {
-		return h, missing("operation", id)
+	all, err := selectAll(ctx, q, s.heldColumns, `operations WHERE id = $1`, id)
+	if err != nil {
+		return held{}, err
 	}
-	return h, err
+	if len(all) == 0 {
+		return held{}, missing("operation", id)
+	}
+	return all[0], nil
+}
+
+func (s *Store) heldColumns(h *held) columns {
+	return append(operationColumns(&h.op), columns{
+		s.secretColumn("operations", "input", &h.op.ID, &h.input),
+		{"revision", &h.revision},
+		{"holder", &h.holder},
+		{"lease_until", moment{&h.lease}},
+	}...)
 }
 
 // WriteOperation writes what a slice did, if the revision is still the claim's; workflow.ErrFenced otherwise.
@@ -260,33 +264,33 @@ func (s *Store) fenced(ctx context.Context, t *tx, id string) error {
 // update changes the operation's own row if it has the revision, and gives the number of its last log line.
 func (s *Store) update(ctx context.Context, t *tx, id string, revision int64, c workflow.Change) (seq int64, ok bool, err error) {
 	question, facts := questionRefs(c.Question)
-	err = t.QueryRowContext(ctx, `
-		UPDATE operations SET
-			state       = COALESCE(NULLIF($3, ''), state),
-			step        = COALESCE($4, step),
-			waiting_for = COALESCE($5, waiting_for),
-			wait_until  = COALESCE($6, wait_until),
-			question    = COALESCE($7, question),
-			asked       = COALESCE($18, asked),
-			answer      = COALESCE($8, answer),
-			error       = COALESCE($9, error),
-			hint        = COALESCE($10, hint),
-			cause       = COALESCE($19, cause),
-			done        = COALESCE($11, done),
-			total       = COALESCE($12, total),
-			unit        = COALESCE($13, unit),
-			outcome     = COALESCE($21, outcome),
-			finished_at = COALESCE($14, finished_at),
-			holder      = CASE WHEN $15 = 1 THEN '' ELSE holder END,
-			lease_until = CASE WHEN $15 = 1 THEN 0 ELSE COALESCE($20, lease_until) END,
-			log_seq     = log_seq + $16,
-			updated_at  = $17
-		WHERE id = $1 AND revision = $2
-		RETURNING log_seq`,
-		id, revision, string(c.State), c.Step, textRef(c.WaitingFor), microsRef(c.WaitUntil), question, textRef(c.Answer),
-		textRef(c.Error), textRef(c.Hint), c.Done, c.Total, c.Unit, microsRef(c.Finished), number(c.Release), len(c.Log), micros(s.now()), facts, causeRef(&c), microsRef(c.Lease),
-		textRef(c.Outcome)).
-		Scan(&seq)
+	cols := columns{
+		ifSet("state", ref(string(c.State))),
+		ifSet("step", c.Step),
+		ifSet("waiting_for", c.WaitingFor),
+		ifSet("wait_until", microsRef(c.WaitUntil)),
+		ifSet("question", question),
+		ifSet("asked", facts),
+		ifSet("answer", c.Answer),
+		ifSet("error", c.Error),
+		ifSet("hint", c.Hint),
+		ifSet("cause", causeRef(&c)),
+		ifSet("done", c.Done),
+		ifSet("total", c.Total),
+		ifSet("unit", c.Unit),
+		ifSet("outcome", c.Outcome),
+		ifSet("finished_at", microsRef(c.Finished)),
+		{"log_seq", expr("log_seq + $?", len(c.Log))},
+		{"updated_at", micros(s.now())},
+	}
+	if c.Release {
+		cols = append(cols, column{"holder", ""}, column{"lease_until", 0})
+	} else {
+		cols = append(cols, ifSet("lease_until", microsRef(c.Lease)))
+	}
+
+	update, args := cols.updateWhere("operations", "id = $? AND revision = $?", id, revision)
+	err = t.QueryRowContext(ctx, update+` RETURNING log_seq`, args...).Scan(&seq)
 	if errors.Is(err, sql.ErrNoRows) {
 		return 0, false, nil
 	}
@@ -301,10 +305,8 @@ func (s *Store) append(ctx context.Context, t *tx, id string, seq int64, c workf
 		return err
 	}
 	for i, line := range c.Log {
-		_, err := t.ExecContext(ctx, `
-			INSERT INTO operation_log (operation_id, seq, at, step, level, text) VALUES ($1, $2, $3, $4, $5, $6)`,
-			id, seq-int64(len(c.Log)-1-i), micros(line.At), line.Step, line.Level, text(line.Text))
-		if err != nil {
+		line.Seq = seq - int64(len(c.Log)-1-i)
+		if err := t.insert(ctx, "operation_log", append(logColumns(&line), column{"operation_id", id})); err != nil {
 			return err
 		}
 	}
@@ -331,13 +333,11 @@ func (s *Store) writeValue(ctx context.Context, t *tx, id, name string, value []
 // writeSteps upserts steps by name; their order is the one they were first seen in.
 func writeSteps(ctx context.Context, t *tx, id string, all []fleet.OperationStep) error {
 	for _, step := range all {
-		_, err := t.ExecContext(ctx, `
-			INSERT INTO operation_steps (operation_id, name, position, state, attempts, started_at, finished_at, error)
-			VALUES ($1, $2, (SELECT COUNT(*) FROM operation_steps WHERE operation_id = $1), $3, $4, $5, $6, $7)
-			ON CONFLICT (operation_id, name) DO UPDATE SET state = excluded.state, attempts = excluded.attempts,
-				started_at = excluded.started_at, finished_at = excluded.finished_at, error = excluded.error`,
-			id, step.Name, step.State, step.Attempts, micros(step.StartedAt), micros(step.FinishedAt), text(step.Error))
-		if err != nil {
+		fixed := columns{
+			{"operation_id", id},
+			{"position", expr("(SELECT COUNT(*) FROM operation_steps WHERE operation_id = $?)", id)},
+		}
+		if err := t.upsert(ctx, "operation_steps", "operation_id, name", fixed, stepColumns(&step)); err != nil {
 			return err
 		}
 	}
@@ -403,11 +403,4 @@ func (s *Store) ReleaseLeases(ctx context.Context, holder string) error {
 			UPDATE operations SET lease_until = 0 WHERE holder = $1 AND lease_until <> 0`, holder)
 		return err
 	})
-}
-
-func number(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }

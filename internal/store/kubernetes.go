@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"database/sql/driver"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -31,3 +32,16 @@ func encodeAhead(a fleet.Ahead) string {
 	}
 	return encode(a)
 }
+
+// aheadColumn returns the column of c.KubernetesAhead. It must be scanned after the Kubernetes versions.
+func aheadColumn(c *fleet.Cluster) column { return column{"kubernetes_ahead", aheadAdapter{c}} }
+
+type aheadAdapter struct{ c *fleet.Cluster }
+
+func (a aheadAdapter) Scan(v any) error {
+	err := document{&a.c.KubernetesAhead}.Scan(v)
+	a.c.KubernetesAhead = a.c.WantedAhead() // earlier releases left parts ahead when an upgrade was given up
+	return err
+}
+
+func (a aheadAdapter) Value() (driver.Value, error) { return encodeAhead(a.c.KubernetesAhead), nil }

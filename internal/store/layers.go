@@ -49,6 +49,25 @@ func decodeContents(body []byte) (fleet.Contents, error) {
 	return c, nil
 }
 
+// contentsColumn returns the column of a revision's contents, for reading. It is sealed because patches hold secrets of
+// users, such as registry logins and VPN keys.
+func (s *Store) contentsColumn(revision *string, c *fleet.Contents) column {
+	return column{"body", contentsAdapter{s.sealed(new([]byte), "config_contents", "body", revision), c}}
+}
+
+type contentsAdapter struct {
+	body     secret
+	contents *fleet.Contents
+}
+
+func (a contentsAdapter) Scan(v any) (err error) {
+	if err := a.body.Scan(v); err != nil {
+		return err
+	}
+	*a.contents, err = decodeContents(*a.body.into)
+	return err
+}
+
 // The verbs of a layer's history.
 const (
 	VerbSave    = "save"    // in effect at once
@@ -67,19 +86,29 @@ type LayerRevision struct {
 	At       time.Time
 }
 
-const layersAndContents = `layers LEFT JOIN config_contents ON config_contents.revision = layers.revision`
-
-const layerColumns = `scope, owner_id, layers.revision, draft, draft_base, saved_at, body`
-
-// scanLayer reads layerColumns. Patches hold secrets of users (registry logins, VPN keys): contents are sealed.
-func (s *Store) scanLayer(r row) (l fleet.Layer, err error) {
-	var body []byte
-	err = r.Scan(&l.Scope, &l.OwnerID, optional{&l.Revision}, optional{&l.Draft}, &l.DraftBase, moment{&l.SavedAt}, s.sealed(&body, "config_contents", "body", &l.Revision))
-	if err != nil {
-		return l, err
+func layerColumns(l *fleet.Layer) columns {
+	return columns{
+		{"scope", &l.Scope},
+		{"owner_id", &l.OwnerID},
+		{"revision", optional{&l.Revision}},
+		{"draft", optional{&l.Draft}},
+		{"draft_base", &l.DraftBase},
+		{"saved_at", moment{&l.SavedAt}},
 	}
-	l.Contents, err = decodeContents(body)
-	return l, err
+}
+
+func (s *Store) layerColumnsWithContents(l *fleet.Layer) columns {
+	return append(layerColumns(l), s.contentsColumn(&l.Revision, &l.Contents))
+}
+
+func revisionColumns(v *LayerRevision) columns {
+	return columns{
+		{"revision", &v.Revision},
+		{"verb", &v.Verb},
+		{"actor", &v.Actor},
+		{"why", &v.Why},
+		{"saved_at", moment{&v.At}},
+	}
 }
 
 // Layer reads what is in effect; a layer that nobody ever saved is empty and has no revision.
@@ -89,7 +118,7 @@ func (s *Store) Layer(ctx context.Context, scope fleet.Scope, owner string) (fle
 }
 
 func (s *Store) layer(ctx context.Context, q queryer, scope fleet.Scope, owner string) (fleet.Layer, error) {
-	all, err := list(ctx, q, s.scanLayer, `SELECT `+layerColumns+` FROM `+layersAndContents+` WHERE scope = $1 AND owner_id = $2`, scope, owner)
+	all, err := selectAll(ctx, q, s.layerColumnsWithContents, `layers LEFT JOIN config_contents USING (revision) WHERE scope = $1 AND owner_id = $2`, scope, owner)
 	if err != nil || len(all) == 0 {
 		return fleet.Layer{Scope: scope, OwnerID: owner}, err
 	}
@@ -98,9 +127,7 @@ func (s *Store) layer(ctx context.Context, q queryer, scope fleet.Scope, owner s
 
 // LayerRevisions lists who saved what, newest first; also of owners that were removed.
 func (s *Store) LayerRevisions(ctx context.Context, scope fleet.Scope, owner string) ([]LayerRevision, error) {
-	all, err := list(ctx, s.reader, func(r row) (v LayerRevision, err error) {
-		return v, r.Scan(&v.Revision, &v.Verb, &v.Actor, &v.Why, moment{&v.At})
-	}, `SELECT revision, verb, actor, why, saved_at FROM layer_revisions WHERE scope = $1 AND owner_id = $2 ORDER BY position DESC`, scope, owner)
+	all, err := selectAll(ctx, s.reader, revisionColumns, `layer_revisions WHERE scope = $1 AND owner_id = $2 ORDER BY position DESC`, scope, owner)
 	return all, s.explain("list the revisions of "+string(scope)+" "+owner, err)
 }
 
@@ -112,24 +139,15 @@ type LayerSaved struct {
 
 // LayerHistory lists who saved what, oldest first, with the contents.
 func (s *Store) LayerHistory(ctx context.Context, scope fleet.Scope, owner string) ([]LayerSaved, error) {
-	all, err := list(ctx, s.reader, func(r row) (v LayerSaved, err error) {
-		var body []byte
-		err = r.Scan(&v.Revision, &v.Verb, &v.Actor, &v.Why, moment{&v.At}, s.sealed(&body, "config_contents", "body", &v.Revision))
-		if err != nil {
-			return v, err
-		}
-		v.Contents, err = decodeContents(body)
-		return v, err
-	}, `
-		SELECT layer_revisions.revision, verb, actor, why, saved_at, body
-		FROM layer_revisions JOIN config_contents ON config_contents.revision = layer_revisions.revision
-		WHERE scope = $1 AND owner_id = $2 ORDER BY position`, scope, owner)
+	all, err := selectAll(ctx, s.reader, func(v *LayerSaved) columns {
+		return append(revisionColumns(&v.LayerRevision), s.contentsColumn(&v.Revision, &v.Contents))
+	}, `layer_revisions JOIN config_contents USING (revision) WHERE scope = $1 AND owner_id = $2 ORDER BY position`, scope, owner)
 	return all, s.explain("read the history of "+string(scope)+" "+owner, err)
 }
 
 // Contents reads what a revision holds, whichever layer it was saved in.
 func (s *Store) Contents(ctx context.Context, revision string) (fleet.Contents, error) {
-	all, err := list(ctx, s.reader, s.scanContents, `SELECT revision, body FROM config_contents WHERE revision = $1`, revision)
+	all, err := selectAll(ctx, s.reader, s.contentsColumns, `config_contents WHERE revision = $1`, revision)
 	if err != nil {
 		return fleet.Contents{}, s.explain("read revision "+revision, err)
 	}
@@ -144,13 +162,8 @@ type revisionContents struct {
 	fleet.Contents
 }
 
-func (s *Store) scanContents(r row) (c revisionContents, err error) {
-	var body []byte
-	if err = r.Scan(&c.revision, s.sealed(&body, "config_contents", "body", &c.revision)); err != nil {
-		return c, err
-	}
-	c.Contents, err = decodeContents(body)
-	return c, err
+func (s *Store) contentsColumns(c *revisionContents) columns {
+	return columns{{"revision", &c.revision}, s.contentsColumn(&c.revision, &c.Contents)}
 }
 
 // NeverSaved is the base of a change of a layer that nobody has ever saved.
@@ -230,16 +243,16 @@ func (e *Edit) lockLayer(ctx context.Context, c LayerEdit) (fleet.Layer, error) 
 }
 
 func (e *Edit) writeLayer(ctx context.Context, l fleet.Layer, c LayerEdit, revision string, now time.Time) error {
-	_, err := e.t.ExecContext(ctx, `
-		UPDATE layers SET revision = $3, draft = $4, draft_base = $5, saved_at = $6 WHERE scope = $1 AND owner_id = $2`,
-		l.Scope, l.OwnerID, ref(l.Revision), ref(l.Draft), l.DraftBase, micros(l.SavedAt))
-	if err != nil {
+	update, args := layerColumns(&l).updateWhere("layers", "scope = $? AND owner_id = $?", l.Scope, l.OwnerID)
+	if _, err := e.t.ExecContext(ctx, update, args...); err != nil {
 		return err
 	}
-	_, err = e.t.ExecContext(ctx, `
-		INSERT INTO layer_revisions (scope, owner_id, position, revision, verb, actor, why, saved_at)
-		VALUES ($1, $2, (SELECT COUNT(*) FROM layer_revisions WHERE scope = $1 AND owner_id = $2), $3, $4, $5, $6, $7)`,
-		l.Scope, l.OwnerID, revision, c.Verb, text(c.Actor), text(c.Why), micros(now))
+	entry := LayerRevision{Revision: revision, Verb: c.Verb, Actor: c.Actor, Why: c.Why, At: now}
+	err := e.t.insert(ctx, "layer_revisions", append(revisionColumns(&entry), columns{
+		{"scope", l.Scope},
+		{"owner_id", l.OwnerID},
+		{"position", expr("(SELECT COUNT(*) FROM layer_revisions WHERE scope = $? AND owner_id = $?)", l.Scope, l.OwnerID)},
+	}...))
 	e.t.changed(layerTable(l.Scope), l.OwnerID)
 	e.t.records = true
 	return err

@@ -2,6 +2,8 @@ package store
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -21,13 +23,9 @@ func (s *Store) AddServer(ctx context.Context, v fleet.Server) (fleet.Server, er
 func (e *Edit) AddServer(ctx context.Context, v fleet.Server) (fleet.Server, error) {
 	e.s.stamp(&v.ID, &v.CreatedAt)
 	v.SeenAt, v.State = v.CreatedAt, fleet.Known
+	v.Locked, v.Cancelled, v.VSwitchID, v.MissingAt = false, false, "", time.Time{} // only a provider reports these
 	e.t.changed("servers", v.ID)
-	_, err := e.t.ExecContext(ctx, `
-		INSERT INTO servers (id, account_id, provider, provider_id, name, product, location, architecture, status, power, locked,
-			ipv4, ipv6, ipv6_net, cancelled, created_at, seen_at, state, host_key)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, FALSE, $11, $12, $13, FALSE, $14, $15, $16, $17)`,
-		v.ID, v.AccountID, v.Provider, v.ProviderID, text(v.Name), text(v.Product), text(v.Location), v.Architecture, text(v.Status), v.Power,
-		v.IPv4, v.IPv6, v.IPv6Net, micros(v.CreatedAt), micros(v.SeenAt), v.State, v.HostKey)
+	err := e.t.insert(ctx, "servers", slices.Concat(serverIdentity(&v), serverListing(&v), columns{{"host_key", v.HostKey}}))
 	return v, taken(err, "server at", v.ProviderID)
 }
 

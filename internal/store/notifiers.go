@@ -2,11 +2,29 @@ package store
 
 import (
 	"context"
+	"database/sql/driver"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const notifierColumns = `id, name, address, what, problem, problem_at, created_at`
+// notifierSettings lists the columns that UpdateNotifier writes.
+func (s *Store) notifierSettings(n *fleet.Notifier) columns {
+	return columns{
+		{"name", &n.Name},
+		s.secretTextColumn("notifiers", "address", &n.ID, &n.Address),
+		{"what", notifierAdapter{n}},
+	}
+}
+
+func (s *Store) notifierColumns(n *fleet.Notifier) columns {
+	return append(columns{
+		{"id", &n.ID},
+		{"problem", &n.Problem},
+		{"problem_at", moment{&n.ProblemAt}},
+		{"created_at", moment{&n.CreatedAt}},
+	}, s.notifierSettings(n)...)
+}
 
 // notifierRest is what of a notifier is no column.
 type notifierRest struct {
@@ -16,19 +34,26 @@ type notifierRest struct {
 	UrgentOnly bool               `json:"urgentOnly,omitempty"`
 }
 
-func (s *Store) scanNotifier(r row) (n fleet.Notifier, err error) {
+// notifierAdapter stores the fields of notifierRest as JSON.
+type notifierAdapter struct{ n *fleet.Notifier }
+
+func (a notifierAdapter) Scan(v any) error {
 	var rest notifierRest
-	err = r.Scan(&n.ID, &n.Name, s.sealedText(&n.Address, "notifiers", "address", &n.ID), document{&rest}, &n.Problem, moment{&n.ProblemAt}, moment{&n.CreatedAt})
-	n.Kind, n.Quiet, n.TimeZone, n.UrgentOnly = rest.Kind, rest.Quiet, rest.TimeZone, rest.UrgentOnly
-	return n, err
+	err := document{&rest}.Scan(v)
+	a.n.Kind, a.n.Quiet, a.n.TimeZone, a.n.UrgentOnly = rest.Kind, rest.Quiet, rest.TimeZone, rest.UrgentOnly
+	return err
+}
+
+func (a notifierAdapter) Value() (driver.Value, error) {
+	return encode(notifierRest{Kind: a.n.Kind, Quiet: a.n.Quiet, TimeZone: a.n.TimeZone, UrgentOnly: a.n.UrgentOnly}), nil
 }
 
 // CreateNotifier writes a new one. fleet.Conflict when the name is taken.
 func (s *Store) CreateNotifier(ctx context.Context, n fleet.Notifier) (fleet.Notifier, error) {
 	s.stamp(&n.ID, &n.CreatedAt)
+	n.Problem, n.ProblemAt = "", time.Time{}
 	err := s.write(ctx, "add notifier "+n.Name, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO notifiers (`+notifierColumns+`) VALUES ($1, $2, $3, $4, '', 0, $5)`,
-			n.ID, n.Name, s.seal([]byte(n.Address), "notifiers", "address", n.ID), encode(notifierRest{n.Kind, n.Quiet, n.TimeZone, n.UrgentOnly}), micros(n.CreatedAt))
+		err := t.insert(ctx, "notifiers", s.notifierColumns(&n))
 		t.changed("notifiers", n.ID)
 		return err
 	})
@@ -38,8 +63,7 @@ func (s *Store) CreateNotifier(ctx context.Context, n fleet.Notifier) (fleet.Not
 // UpdateNotifier changes one. fleet.Conflict when its new name is taken.
 func (s *Store) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
 	err := s.write(ctx, "change notifier "+n.Name, func(t *tx) error {
-		changed, err := affected(t.ExecContext(ctx, `UPDATE notifiers SET name = $2, address = $3, what = $4 WHERE id = $1`,
-			n.ID, n.Name, s.seal([]byte(n.Address), "notifiers", "address", n.ID), encode(notifierRest{n.Kind, n.Quiet, n.TimeZone, n.UrgentOnly})))
+		changed, err := t.update(ctx, "notifiers", n.ID, s.notifierSettings(&n))
 		t.changed("notifiers", n.ID)
 		return one(changed, err, "notifier", n.ID)
 	})
@@ -48,12 +72,12 @@ func (s *Store) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
 
 // Notifier reads one by id or name.
 func (s *Store) Notifier(ctx context.Context, ref string) (fleet.Notifier, error) {
-	return lookUp(ctx, s, "notifier", ref, s.scanNotifier, `SELECT `+notifierColumns+` FROM notifiers WHERE id = $1 OR name = $1`)
+	return lookUp(ctx, s, "notifier", ref, s.notifierColumns, `notifiers WHERE id = $1 OR name = $1`)
 }
 
 // Notifiers lists all by name.
 func (s *Store) Notifiers(ctx context.Context) ([]fleet.Notifier, error) {
-	all, err := list(ctx, s.reader, s.scanNotifier, `SELECT `+notifierColumns+` FROM notifiers ORDER BY `+s.byName("name"))
+	all, err := selectAll(ctx, s.reader, s.notifierColumns, `notifiers ORDER BY `+s.byName("name"))
 	return all, s.explain("list notifiers", err)
 }
 

@@ -8,21 +8,57 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-const operationColumns = `id, kind, server_id, cluster_id, parent_id, actor, state, step, waiting_for, wait_until,
-	question, asked, answer, error, hint, cause, done, total, unit, outcome, created_at, updated_at, finished_at`
+func operationInsertColumns(o *fleet.Operation) columns {
+	return columns{
+		{"id", &o.ID},
+		{"kind", &o.Kind},
+		{"server_id", &o.ServerID},
+		{"cluster_id", &o.ClusterID},
+		{"parent_id", &o.ParentID},
+		{"actor", &o.Actor},
+		{"state", &o.State},
+		{"step", &o.Step},
+		{"hint", &o.Hint},
+		{"created_at", moment{&o.CreatedAt}},
+		{"updated_at", moment{&o.UpdatedAt}},
+	}
+}
 
-func operationFields(o *fleet.Operation) []any {
-	return []any{
-		&o.ID, &o.Kind, &o.ServerID, &o.ClusterID, &o.ParentID, &o.Actor, &o.State, &o.Step, &o.WaitingFor,
-		moment{&o.WaitUntil},
-		&o.Question.Text,
-		asked{&o.Question},
-		&o.Answer, &o.Error, &o.Hint,
-		cause{o},
-		&o.Done, &o.Total, &o.Unit, &o.Outcome,
-		moment{&o.CreatedAt},
-		moment{&o.UpdatedAt},
-		moment{&o.FinishedAt},
+func operationColumns(o *fleet.Operation) columns {
+	return append(operationInsertColumns(o), columns{
+		{"waiting_for", &o.WaitingFor},
+		{"wait_until", moment{&o.WaitUntil}},
+		{"question", &o.Question.Text},
+		{"asked", asked{&o.Question}},
+		{"answer", &o.Answer},
+		{"error", &o.Error},
+		{"cause", cause{o}},
+		{"done", &o.Done},
+		{"total", &o.Total},
+		{"unit", &o.Unit},
+		{"outcome", &o.Outcome},
+		{"finished_at", moment{&o.FinishedAt}},
+	}...)
+}
+
+func stepColumns(p *fleet.OperationStep) columns {
+	return columns{
+		{"name", &p.Name},
+		{"state", &p.State},
+		{"attempts", &p.Attempts},
+		{"started_at", moment{&p.StartedAt}},
+		{"finished_at", moment{&p.FinishedAt}},
+		{"error", &p.Error},
+	}
+}
+
+func logColumns(l *fleet.LogLine) columns {
+	return columns{
+		{"seq", &l.Seq},
+		{"at", moment{&l.At}},
+		{"step", &l.Step},
+		{"level", &l.Level},
+		{"text", &l.Text},
 	}
 }
 
@@ -89,11 +125,9 @@ func causeRef(c *workflow.Change) *string {
 	return new(encode(caused{c.Cause, text(*c.Error)}))
 }
 
-func scanOperation(r row) (o fleet.Operation, err error) { return o, r.Scan(operationFields(&o)...) }
-
 // Operation reads one with its steps.
 func (s *Store) Operation(ctx context.Context, id string) (fleet.Operation, error) {
-	all, err := s.withSteps(ctx, `SELECT `+operationColumns+` FROM operations WHERE id = $1`, id)
+	all, err := s.withSteps(ctx, `operations WHERE id = $1`, id)
 	if err != nil {
 		return fleet.Operation{}, s.explain("read operation "+id, err)
 	}
@@ -105,18 +139,17 @@ func (s *Store) Operation(ctx context.Context, id string) (fleet.Operation, erro
 
 // Children lists the operations whose parent is id, oldest first, with their steps.
 func (s *Store) Children(ctx context.Context, id string) ([]fleet.Operation, error) {
-	all, err := s.withSteps(ctx, `
-		SELECT `+operationColumns+` FROM operations WHERE parent_id = $1 AND parent_id <> '' ORDER BY created_at, id`, id)
+	all, err := s.withSteps(ctx, `operations WHERE parent_id = $1 AND parent_id <> '' ORDER BY created_at, id`, id)
 	return all, s.explain("list the children of operation "+id, err)
 }
 
-func (s *Store) withSteps(ctx context.Context, query string, args ...any) ([]fleet.Operation, error) {
+func (s *Store) withSteps(ctx context.Context, from string, args ...any) ([]fleet.Operation, error) {
 	t, err := s.snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer t.Rollback()
-	all, err := list(ctx, t, scanOperation, query, args...)
+	all, err := selectAll(ctx, t, operationColumns, from, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +170,7 @@ func (s *Store) snapshot(ctx context.Context) (*sql.Tx, error) {
 }
 
 func steps(ctx context.Context, q queryer, id string) ([]fleet.OperationStep, error) {
-	return list(ctx, q, func(r row) (p fleet.OperationStep, err error) {
-		return p, r.Scan(&p.Name, &p.State, &p.Attempts, moment{&p.StartedAt}, moment{&p.FinishedAt}, &p.Error)
-	}, `SELECT name, state, attempts, started_at, finished_at, error FROM operation_steps WHERE operation_id = $1 ORDER BY position`, id)
+	return selectAll(ctx, q, stepColumns, `operation_steps WHERE operation_id = $1 ORDER BY position`, id)
 }
 
 func (s *Store) values(ctx context.Context, q queryer, id string) (map[string][]byte, error) {
@@ -216,8 +247,7 @@ func (s *Store) Operations(ctx context.Context, o OperationFilter) ([]fleet.Oper
 		f.and("(created_at, id) < (SELECT created_at, id FROM operations WHERE id = $?)", o.Before)
 	}
 	where := f.where()
-	all, err := list(ctx, s.reader, scanOperation,
-		`SELECT `+operationColumns+` FROM operations`+where+` ORDER BY created_at DESC, id DESC`+f.page(o.Limit, 0), f.args...)
+	all, err := selectAll(ctx, s.reader, operationColumns, `operations`+where+` ORDER BY created_at DESC, id DESC`+f.page(o.Limit, 0), f.args...)
 	return all, s.explain("list operations", err)
 }
 
@@ -227,9 +257,7 @@ func (s *Store) OperationLog(ctx context.Context, id string, after int64, limit 
 	f.and("operation_id = $?", id)
 	f.and("seq > $?", after)
 	where := f.where()
-	lines, err := list(ctx, s.reader, func(r row) (l fleet.LogLine, err error) {
-		return l, r.Scan(&l.Seq, moment{&l.At}, &l.Step, &l.Level, &l.Text)
-	}, `SELECT seq, at, step, level, text FROM operation_log`+where+` ORDER BY seq`+f.page(limit, 0), f.args...)
+	lines, err := selectAll(ctx, s.reader, logColumns, `operation_log`+where+` ORDER BY seq`+f.page(limit, 0), f.args...)
 	return lines, s.explain("read the log of operation "+id, err)
 }
 

@@ -80,7 +80,7 @@ func (s *Store) OperationPage(ctx context.Context, q OperationQuery) (page []fle
 	f := q.filter()
 	where = f.where()
 	order := q.order(&f, s.now())
-	page, err = list(ctx, s.reader, scanOperation, `SELECT `+operationColumns+` FROM operations`+where+order+f.page(q.Limit, q.Offset), f.args...)
+	page, err = selectAll(ctx, s.reader, operationColumns, `operations`+where+order+f.page(q.Limit, q.Offset), f.args...)
 	return page, total, s.explain("list operations", err)
 }
 

@@ -23,9 +23,9 @@ func (s *Store) stamp(id *string, at *time.Time) {
 // lookUp reads the one record that the query finds for ref. A record whose id is ref beats one of that name:
 // queries for records whose names are unique find at most one of each, and ids are not valid choices of names
 // that a person makes.
-func lookUp[T any](ctx context.Context, s *Store, what, ref string, scan func(row) (T, error), query string) (T, error) {
+func lookUp[T any](ctx context.Context, s *Store, what, ref string, columnsOf func(*T) columns, from string) (T, error) {
 	var none T
-	all, err := list(ctx, s.reader, scan, query+` ORDER BY CASE WHEN id = $1 THEN 0 ELSE 1 END LIMIT 1`, ref)
+	all, err := selectAll(ctx, s.reader, columnsOf, from+` ORDER BY CASE WHEN id = $1 THEN 0 ELSE 1 END LIMIT 1`, ref)
 	if err != nil {
 		return none, s.explain("read "+what+" "+ref, err)
 	}

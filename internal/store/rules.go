@@ -6,18 +6,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const ruleColumns = `id, cluster_id, pattern, labels, taints, created_at`
+// ruleSettings lists the columns that UpdateRule writes.
+func ruleSettings(c *fleet.Rule) columns {
+	return columns{
+		{"cluster_id", optional{&c.ClusterID}},
+		{"pattern", &c.Match},
+		{"labels", document{&c.Labels}},
+		{"taints", document{&c.Taints}},
+	}
+}
 
-func scanRule(r row) (c fleet.Rule, err error) {
-	return c, r.Scan(&c.ID, optional{&c.ClusterID}, &c.Match, document{&c.Labels}, document{&c.Taints}, moment{&c.CreatedAt})
+func ruleColumns(c *fleet.Rule) columns {
+	return append(ruleSettings(c), column{"id", &c.ID}, column{"created_at", moment{&c.CreatedAt}})
 }
 
 // CreateRule writes a new rule. fleet.NotFound when its cluster does not exist.
 func (s *Store) CreateRule(ctx context.Context, c fleet.Rule) (fleet.Rule, error) {
 	s.stamp(&c.ID, &c.CreatedAt)
 	err := s.write(ctx, "create a rule", func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO rules (id, cluster_id, pattern, labels, taints, created_at) VALUES ($1, $2, $3, $4, $5, $6)`,
-			c.ID, ref(c.ClusterID), text(c.Match), encode(c.Labels), encode(c.Taints), micros(c.CreatedAt))
+		err := t.insert(ctx, "rules", ruleColumns(&c))
 		t.changed("rules", c.ID)
 		return err
 	})
@@ -27,8 +34,7 @@ func (s *Store) CreateRule(ctx context.Context, c fleet.Rule) (fleet.Rule, error
 // UpdateRule writes everything but the time.
 func (s *Store) UpdateRule(ctx context.Context, c fleet.Rule) error {
 	err := s.write(ctx, "change rule "+c.ID, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE rules SET cluster_id = $2, pattern = $3, labels = $4, taints = $5 WHERE id = $1`,
-			c.ID, ref(c.ClusterID), text(c.Match), encode(c.Labels), encode(c.Taints)))
+		n, err := t.update(ctx, "rules", c.ID, ruleSettings(&c))
 		t.changed("rules", c.ID)
 		return one(n, err, "rule", c.ID)
 	})
@@ -44,7 +50,7 @@ func ruleError(err error, c fleet.Rule) error {
 
 // Rule reads one by its id.
 func (s *Store) Rule(ctx context.Context, id string) (fleet.Rule, error) {
-	return lookUp(ctx, s, "rule", id, scanRule, `SELECT `+ruleColumns+` FROM rules WHERE id = $1`)
+	return lookUp(ctx, s, "rule", id, ruleColumns, `rules WHERE id = $1`)
 }
 
 // Rules lists rules, oldest first: all ("") or those that apply to a cluster, which are its own and the common ones.
@@ -53,7 +59,7 @@ func (s *Store) Rules(ctx context.Context, clusterID string) ([]fleet.Rule, erro
 	if clusterID != "" {
 		f.and("(cluster_id = $? OR cluster_id IS NULL)", clusterID)
 	}
-	all, err := list(ctx, s.reader, scanRule, `SELECT `+ruleColumns+` FROM rules`+f.where()+` ORDER BY created_at, id`, f.args...)
+	all, err := selectAll(ctx, s.reader, ruleColumns, `rules`+f.where()+` ORDER BY created_at, id`, f.args...)
 	return all, s.explain("list rules", err)
 }
 

@@ -6,10 +6,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const schematicColumns = `id, name, body, created_at`
+// schematicSettings lists the columns that UpdateSchematic writes.
+func schematicSettings(c *fleet.Schematic) columns {
+	return columns{{"name", &c.Name}, {"body", &c.YAML}}
+}
 
-func scanSchematic(r row) (c fleet.Schematic, err error) {
-	return c, r.Scan(&c.ID, &c.Name, &c.YAML, moment{&c.CreatedAt})
+func schematicColumns(c *fleet.Schematic) columns {
+	return append(schematicSettings(c), column{"id", &c.ID}, column{"created_at", moment{&c.CreatedAt}})
 }
 
 // CreateSchematic writes a new schematic. fleet.Conflict when the name is taken.
@@ -20,8 +23,7 @@ func (s *Store) CreateSchematic(ctx context.Context, c fleet.Schematic) (fleet.S
 
 // CreateSchematic is Store.CreateSchematic as a part of an edit. The schematic has its id and time already.
 func (e *Edit) CreateSchematic(ctx context.Context, c fleet.Schematic) error {
-	_, err := e.t.ExecContext(ctx, `INSERT INTO schematics (id, name, body, created_at) VALUES ($1, $2, $3, $4)`,
-		c.ID, c.Name, text(c.YAML), micros(c.CreatedAt))
+	err := e.t.insert(ctx, "schematics", schematicColumns(&c))
 	e.t.changed("schematics", c.ID)
 	return taken(err, "schematic", c.Name)
 }
@@ -33,19 +35,19 @@ func (s *Store) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
 
 // UpdateSchematic is Store.UpdateSchematic as a part of an edit.
 func (e *Edit) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
-	n, err := affected(e.t.ExecContext(ctx, `UPDATE schematics SET name = $2, body = $3 WHERE id = $1`, c.ID, c.Name, text(c.YAML)))
+	n, err := e.t.update(ctx, "schematics", c.ID, schematicSettings(&c))
 	e.t.changed("schematics", c.ID)
 	return taken(one(n, err, "schematic", c.ID), "schematic", c.Name)
 }
 
 // Schematic reads one by id or name.
 func (s *Store) Schematic(ctx context.Context, ref string) (fleet.Schematic, error) {
-	return lookUp(ctx, s, "schematic", ref, scanSchematic, `SELECT `+schematicColumns+` FROM schematics WHERE id = $1 OR name = $1`)
+	return lookUp(ctx, s, "schematic", ref, schematicColumns, `schematics WHERE id = $1 OR name = $1`)
 }
 
 // Schematics lists all by name.
 func (s *Store) Schematics(ctx context.Context) ([]fleet.Schematic, error) {
-	all, err := list(ctx, s.reader, scanSchematic, `SELECT `+schematicColumns+` FROM schematics ORDER BY `+s.byName("name"))
+	all, err := selectAll(ctx, s.reader, schematicColumns, `schematics ORDER BY `+s.byName("name"))
 	return all, s.explain("list schematics", err)
 }
 

@@ -2,59 +2,81 @@ package store
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const serverColumns = `id, account_id, provider, provider_id, name, product, location, architecture, status, power, locked,
-	ipv4, ipv6, ipv6_net, vswitch_id, cancelled, created_at, seen_at, missing_at, state, cluster_id, role, config_id,
-	hostname, private_ip, install_disk, ephemeral_disk, schematic_id, draft, disk_policy, uuid_override, installed, host_key, ran_as,
-	talos_version, kubernetes_version,
-	CASE WHEN state_of = state THEN state_since ELSE 0 END, CASE WHEN state_of = state THEN state_why ELSE '' END,
-	CASE WHEN ` + runsAsNode + ` THEN differs ELSE 0 END, CASE WHEN ` + runsAsNode + ` THEN differs_since ELSE 0 END,
-	runs, CASE WHEN ` + runsAsNode + ` THEN waits ELSE '' END, CASE WHEN ` + runsAsNode + ` THEN config_form ELSE '' END,
-	lost_at, lost_cluster_id, lost_role, lost_hostname, CASE WHEN ` + runsAsNode + ` THEN observed ELSE '' END`
-
 // runsAsNode is the condition of servers that run as nodes: what was seen of others before says nothing.
 const runsAsNode = `state IN ('configured', 'ready', 'unhealthy')`
 
-func serverFields(v *fleet.Server) []any {
-	a := &v.Assignment
-	return []any{
-		&v.ID, &v.AccountID, &v.Provider, &v.ProviderID, &v.Name, &v.Product, &v.Location, &v.Architecture, &v.Status, &v.Power, &v.Locked,
-		&v.IPv4, &v.IPv6, &v.IPv6Net,
-		optional{&v.VSwitchID},
-		&v.Cancelled,
-		moment{&v.CreatedAt},
-		moment{&v.SeenAt},
-		moment{&v.MissingAt},
-		&v.State,
-		optional{&a.ClusterID},
-		&a.Role,
-		optional{&a.ConfigID},
-		&a.Hostname, &a.PrivateIP, &a.InstallDisk, &a.EphemeralDisk,
-		optional{&a.SchematicID},
-		&a.Draft, &a.DiskPolicy, &v.UUIDOverride,
-		document{&v.Installed},
-		&v.HostKey, &v.RanAs, &v.TalosVersion, &v.KubernetesVersion,
-		moment{&v.StateSince},
-		&v.StateWhy,
-		&v.Differs,
-		moment{&v.DiffersSince},
-		&v.Runs,
-		document{&v.AtReboot},
-		&v.ConfigForm,
-		moment{&v.Lost.At},
-		&v.Lost.ClusterID, &v.Lost.Role, &v.Lost.Hostname,
-		document{&v.Observed},
+// serverIdentity lists the columns that a sync writes only for a new server.
+func serverIdentity(v *fleet.Server) columns {
+	return columns{
+		{"id", &v.ID},
+		{"account_id", &v.AccountID},
+		{"provider_id", &v.ProviderID},
+		{"state", &v.State},
 	}
 }
 
-// scanServer reads serverColumns and the facts.
-func scanServer(r row) (v fleet.Server, err error) {
-	return v, r.Scan(append(serverFields(&v), document{&v.Facts})...)
+// serverListing lists the columns that a sync takes from the provider's listing.
+func serverListing(v *fleet.Server) columns {
+	return columns{
+		{"provider", &v.Provider},
+		{"name", &v.Name},
+		{"product", &v.Product},
+		{"location", &v.Location},
+		{"architecture", &v.Architecture},
+		{"status", &v.Status},
+		{"power", &v.Power},
+		{"locked", &v.Locked},
+		{"ipv4", &v.IPv4},
+		{"ipv6", &v.IPv6},
+		{"ipv6_net", &v.IPv6Net},
+		{"vswitch_id", optional{&v.VSwitchID}},
+		{"cancelled", &v.Cancelled},
+		{"created_at", moment{&v.CreatedAt}},
+		{"seen_at", moment{&v.SeenAt}},
+		{"missing_at", moment{&v.MissingAt}},
+	}
+}
+
+// serverColumns lists all columns except the facts, which are most of a row.
+func serverColumns(v *fleet.Server) columns {
+	return slices.Concat(serverIdentity(v), serverListing(v), assignmentColumns(&v.Assignment), lossColumns(&v.Lost), columns{
+		{"uuid_override", &v.UUIDOverride},
+		{"installed", document{&v.Installed}},
+		{"host_key", &v.HostKey},
+		{"ran_as", &v.RanAs},
+		{"talos_version", &v.TalosVersion},
+		{"kubernetes_version", &v.KubernetesVersion},
+		{"runs", &v.Runs},
+		{stateSince, moment{&v.StateSince}},
+		{stateWhy, &v.StateWhy},
+		{ifNode("differs", "0"), &v.Differs},
+		{ifNode("differs_since", "0"), moment{&v.DiffersSince}},
+		{ifNode("waits", "''"), document{&v.AtReboot}},
+		{ifNode("config_form", "''"), &v.ConfigForm},
+		{ifNode("observed", "''"), document{&v.Observed}},
+	})
+}
+
+func serverColumnsWithFacts(v *fleet.Server) columns {
+	return append(serverColumns(v), column{"facts", document{&v.Facts}})
+}
+
+// The time and reason of a state are valid only for the state that they were written with, state_of.
+const (
+	stateSince = `CASE WHEN state_of = state THEN state_since ELSE 0 END`
+	stateWhy   = `CASE WHEN state_of = state THEN state_why ELSE '' END`
+)
+
+// ifNode returns an expression that reads a column for nodes, and zero for other servers.
+func ifNode(name, zero string) string {
+	return `CASE WHEN ` + runsAsNode + ` THEN ` + name + ` ELSE ` + zero + ` END`
 }
 
 // Server reads one by id or name. A name that several servers have is a fleet.Conflict listing their ids; a
@@ -65,7 +87,7 @@ func (s *Store) Server(ctx context.Context, ref string) (fleet.Server, error) {
 }
 
 func (s *Store) server(ctx context.Context, q queryer, ref string) (fleet.Server, error) {
-	all, err := list(ctx, q, scanServer, `SELECT `+serverColumns+`, facts FROM servers WHERE id = $1 OR name = $1 ORDER BY id`, ref)
+	all, err := selectAll(ctx, q, serverColumnsWithFacts, `servers WHERE id = $1 OR name = $1 ORDER BY id`, ref)
 	if err != nil {
 		return fleet.Server{}, s.explain("read server "+ref, err)
 	}
@@ -183,14 +205,13 @@ func (s *Store) Servers(ctx context.Context, o ServerFilter) ([]fleet.Server, er
 	if err != nil {
 		return nil, err
 	}
-	facts := "facts"
+	columnsOf := serverColumnsWithFacts
 	if o.WithoutFacts {
-		facts = "''"
+		columnsOf = serverColumns
 	}
 	f := o.filter()
 	where := f.where()
-	all, err := list(ctx, s.reader, scanServer,
-		`SELECT `+serverColumns+`, `+facts+` FROM servers`+where+order+f.page(o.Limit, o.Offset), f.args...)
+	all, err := selectAll(ctx, s.reader, columnsOf, `servers`+where+order+f.page(o.Limit, o.Offset), f.args...)
 	return all, s.explain("list servers", err)
 }
 
@@ -204,8 +225,7 @@ func (s *Store) CountServers(ctx context.Context, o ServerFilter) (n int, err er
 // ServersByUUID lists the servers that go by the UUID, which is the board's unless META overrides it: more than one
 // means that they cannot be told apart by it.
 func (s *Store) ServersByUUID(ctx context.Context, uuid string) ([]fleet.Server, error) {
-	all, err := list(ctx, s.reader, scanServer,
-		`SELECT `+serverColumns+`, facts FROM servers
+	all, err := selectAll(ctx, s.reader, serverColumnsWithFacts, `servers
 			WHERE (uuid = $1 AND uuid <> '' AND uuid_override = '') OR (uuid_override = $1 AND uuid_override <> '') ORDER BY id`,
 		strings.ToLower(strings.TrimSpace(uuid)))
 	return all, s.explain("look for servers with UUID "+uuid, err)
@@ -299,9 +319,14 @@ func (s *Store) elsewhere(ctx context.Context, t *tx, id string, from, to fleet.
 // SetObserved writes what one server's provider says now between two syncs.
 func (s *Store) SetObserved(ctx context.Context, id, name, status string, power fleet.Power, locked bool, at time.Time) error {
 	return s.write(ctx, "note the status of server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `
-			UPDATE servers SET name = $2, status = $3, power = $4, locked = $5, seen_at = $6, missing_at = 0 WHERE id = $1`,
-			id, text(name), text(status), power, locked, micros(at)))
+		n, err := t.update(ctx, "servers", id, columns{
+			{"name", name},
+			{"status", status},
+			{"power", power},
+			{"locked", locked},
+			{"seen_at", micros(at)},
+			{"missing_at", 0},
+		})
 		t.changed("servers", id)
 		return one(n, err, "server", id)
 	})

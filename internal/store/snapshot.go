@@ -107,29 +107,27 @@ func (s *Store) readRecords(ctx context.Context, q queryer, r *Records) (err err
 	if r.Version, err = readVersion(ctx, q); err != nil {
 		return err
 	}
-	if r.Clusters, err = byID(ctx, q, s.scanCluster, func(c fleet.Cluster) string { return c.ID }, `SELECT `+clusterColumns+` FROM clusters`); err != nil {
+	if r.Clusters, err = byID(ctx, q, s.clusterColumns, func(c fleet.Cluster) string { return c.ID }, "clusters"); err != nil {
 		return err
 	}
-	if r.Schematics, err = byID(ctx, q, scanSchematic, func(c fleet.Schematic) string { return c.ID }, `SELECT `+schematicColumns+` FROM schematics`); err != nil {
+	if r.Schematics, err = byID(ctx, q, schematicColumns, func(c fleet.Schematic) string { return c.ID }, "schematics"); err != nil {
 		return err
 	}
-	if r.VSwitches, err = byID(ctx, q, scanVSwitch, func(v fleet.VSwitch) string { return v.ID }, `SELECT `+vswitchColumns+` FROM vswitches`); err != nil {
+	if r.VSwitches, err = byID(ctx, q, vswitchColumns, func(v fleet.VSwitch) string { return v.ID }, "vswitches"); err != nil {
 		return err
 	}
 	if err := s.readLayers(ctx, q, r); err != nil {
 		return err
 	}
-	r.Configs, err = byID(ctx, q, func(row row) (c fleet.Config, err error) {
-		return c, row.Scan(&c.ID, &c.Name, moment{&c.CreatedAt})
-	}, func(c fleet.Config) string { return c.ID }, `SELECT id, name, created_at FROM configs`)
+	r.Configs, err = byID(ctx, q, configIdentity, func(c fleet.Config) string { return c.ID }, "configs")
 	for id, c := range r.Configs {
 		r.Configs[id] = withLayer(c, r.Layer(fleet.ScopeConfig, id))
 	}
 	return err
 }
 
-func byID[T any](ctx context.Context, q queryer, scan func(row) (T, error), id func(T) string, query string) (map[string]T, error) {
-	all, err := list(ctx, q, scan, query)
+func byID[T any](ctx context.Context, q queryer, columnsOf func(*T) columns, id func(T) string, table string) (map[string]T, error) {
+	all, err := selectAll(ctx, q, columnsOf, table)
 	if err != nil {
 		return nil, err
 	}
@@ -142,9 +140,7 @@ func byID[T any](ctx context.Context, q queryer, scan func(row) (T, error), id f
 
 // readLayers reads all layers, and the contents that are not known yet.
 func (s *Store) readLayers(ctx context.Context, q queryer, r *Records) error {
-	layers, err := list(ctx, q, func(row row) (l fleet.Layer, err error) {
-		return l, row.Scan(&l.Scope, &l.OwnerID, optional{&l.Revision}, optional{&l.Draft}, &l.DraftBase, moment{&l.SavedAt})
-	}, `SELECT scope, owner_id, revision, draft, draft_base, saved_at FROM layers`)
+	layers, err := selectAll(ctx, q, layerColumns, "layers")
 	if err != nil {
 		return err
 	}
@@ -175,15 +171,14 @@ func (s *Store) readLayers(ctx context.Context, q queryer, r *Records) error {
 func (s *Store) readContents(ctx context.Context, q queryer, revisions map[string]bool, into map[string]fleet.Contents) error {
 	const few = 20
 	if len(revisions) > few {
-		all, err := list(ctx, q, s.scanContents, `
-			SELECT revision, body FROM config_contents WHERE revision IN (SELECT revision FROM layers) OR revision IN (SELECT draft FROM layers)`)
+		all, err := selectAll(ctx, q, s.contentsColumns, `config_contents WHERE revision IN (SELECT revision FROM layers) OR revision IN (SELECT draft FROM layers)`)
 		for _, c := range all {
 			into[c.revision] = c.Contents
 		}
 		return err
 	}
 	for revision := range revisions {
-		one, err := list(ctx, q, s.scanContents, `SELECT revision, body FROM config_contents WHERE revision = $1`, revision)
+		one, err := selectAll(ctx, q, s.contentsColumns, `config_contents WHERE revision = $1`, revision)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -117,16 +118,12 @@ func affected(r sql.Result, err error) (int64, error) {
 // filter collects the conditions of a list; every $? becomes the next number.
 type filter struct {
 	conditions []string
-	args       []any
+	args       params
 }
 
 // and adds a condition with its arguments.
 func (f *filter) and(condition string, args ...any) {
-	for _, a := range args {
-		f.args = append(f.args, a)
-		condition = strings.Replace(condition, "$?", fmt.Sprintf("$%d", len(f.args)), 1)
-	}
-	f.conditions = append(f.conditions, condition)
+	f.conditions = append(f.conditions, f.args.add(condition, args...))
 }
 
 // among adds: column is one of these ids, of which there may be thousands. No ids: no condition.
@@ -169,8 +166,7 @@ func (f *filter) page(limit, offset int) string {
 	if limit <= 0 {
 		limit = 1 << 30
 	}
-	f.args = append(f.args, limit, offset)
-	return fmt.Sprintf(" LIMIT $%d OFFSET $%d", len(f.args)-1, len(f.args))
+	return f.args.add(" LIMIT $? OFFSET $?", limit, offset)
 }
 
 // micros is how a time is stored: Unix microseconds, 0 for the zero time.
@@ -181,7 +177,7 @@ func micros(t time.Time) int64 {
 	return t.UnixMicro()
 }
 
-// moment reads what micros wrote.
+// moment adapts a time that is stored as micros.
 type moment struct{ t *time.Time }
 
 // Scan is for package sql.
@@ -197,6 +193,8 @@ func (m moment) Scan(v any) error {
 	return nil
 }
 
+func (m moment) Value() (driver.Value, error) { return micros(*m.t), nil }
+
 // ref writes a reference to another record: NULL when it is empty.
 func ref(id string) any {
 	if id == "" {
@@ -205,7 +203,7 @@ func ref(id string) any {
 	return id
 }
 
-// optional reads a text that may be NULL.
+// optional adapts a string that is stored as NULL when it is empty.
 type optional struct{ s *string }
 
 // Scan is for package sql.
@@ -218,7 +216,9 @@ func (o optional) Scan(v any) error {
 	return nil
 }
 
-// document reads JSON; an empty text leaves the zero value.
+func (o optional) Value() (driver.Value, error) { return ref(*o.s), nil }
+
+// document adapts a value that is stored as JSON. An empty column leaves the zero value.
 type document struct{ into any }
 
 // Scan is for package sql.
@@ -229,6 +229,8 @@ func (d document) Scan(v any) error {
 	}
 	return json.Unmarshal([]byte(n.String), d.into)
 }
+
+func (d document) Value() (driver.Value, error) { return encode(d.into), nil }
 
 // encode writes JSON of our own types, which always can be.
 func encode(v any) string {
@@ -245,15 +247,6 @@ func text(s string) string {
 		s = strings.ReplaceAll(s, "\x00", "\uFFFD")
 	}
 	return strings.ToValidUTF8(s, "\uFFFD")
-}
-
-// textRef is text for an optional value.
-func textRef(s *string) *string {
-	if s == nil {
-		return nil
-	}
-	clean := text(*s)
-	return &clean
 }
 
 // microsRef is micros for an optional time.
@@ -273,7 +266,7 @@ func like(words string) string {
 func encodeHex(b []byte) string          { return hex.EncodeToString(b) }
 func decodeHex(s string) ([]byte, error) { return hex.DecodeString(s) }
 
-// secret reads a sealed value for the place it stands in; NULL leaves it empty.
+// secret adapts a value that is stored sealed, bound to its table, column and row. NULL leaves it empty.
 type secret struct {
 	s     *Store
 	place func() string // asked after the row's id was read
@@ -294,6 +287,8 @@ func (x secret) Scan(v any) error {
 	*x.into = plain
 	return err
 }
+
+func (x secret) Value() (driver.Value, error) { return x.s.box.Seal(*x.into, x.place()), nil }
 
 // seal seals a value for the column of the record.
 func (s *Store) seal(plain []byte, table, column, id string) []byte {
@@ -320,6 +315,10 @@ func (x textSecret) Scan(v any) error {
 	err := x.secret.Scan(v)
 	*x.text = string(*x.into)
 	return err
+}
+
+func (x textSecret) Value() (driver.Value, error) {
+	return x.s.box.Seal([]byte(*x.text), x.place()), nil
 }
 
 func place(table, column, id string) string { return table + "/" + column + "/" + id }

@@ -18,13 +18,20 @@ type StepTime struct {
 	Bootstrapped time.Time
 }
 
+func stepTimeColumns(v *StepTime) columns {
+	return columns{
+		{"step.operation_id", &v.OperationID},
+		{"COALESCE(server.provider, '')", &v.Provider},
+		{"step.name", &v.Step},
+		{"step.started_at", moment{&v.Started}},
+		{"step.finished_at", moment{&v.Finished}},
+		{"COALESCE(cluster.bootstrapped_at, 0)", moment{&v.Bootstrapped}},
+	}
+}
+
 // StepTimes reads the steps of the newest operations of a kind that succeeded, at most so many operations.
 func (s *Store) StepTimes(ctx context.Context, kind string, operations int) ([]StepTime, error) {
-	all, err := list(ctx, s.reader, func(r row) (v StepTime, err error) {
-		return v, r.Scan(&v.OperationID, &v.Provider, &v.Step, moment{&v.Started}, moment{&v.Finished}, moment{&v.Bootstrapped})
-	}, `
-		SELECT step.operation_id, COALESCE(server.provider, ''), step.name, step.started_at, step.finished_at, COALESCE(cluster.bootstrapped_at, 0)
-		FROM operation_steps step
+	all, err := selectAll(ctx, s.reader, stepTimeColumns, `operation_steps step
 		JOIN operations op ON op.id = step.operation_id
 		LEFT JOIN servers server ON server.id = op.server_id
 		LEFT JOIN clusters cluster ON cluster.id = op.cluster_id

@@ -39,7 +39,7 @@ func (s *Store) SyncServers(ctx context.Context, accountID string, servers []fle
 		if err != nil {
 			return err
 		}
-		known, err := list(ctx, t, scanServer, `SELECT `+serverColumns+`, facts FROM servers WHERE account_id = $1 ORDER BY id`, accountID)
+		known, err := selectAll(ctx, t, serverColumnsWithFacts, `servers WHERE account_id = $1 ORDER BY id`, accountID)
 		if err != nil {
 			return err
 		}
@@ -180,24 +180,13 @@ func (s *Store) writeSync(ctx context.Context, t *tx, accountID string, r Sync, 
 
 func (s *Store) upsert(ctx context.Context, t *tx, v fleet.Server) error {
 	t.changed("servers", v.ID)
-	_, err := t.ExecContext(ctx, `
-		INSERT INTO servers (id, account_id, provider, provider_id, name, product, location, architecture, status, power, locked,
-			ipv4, ipv6, ipv6_net, vswitch_id, cancelled, created_at, seen_at, state)
-		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, $19)
-		ON CONFLICT (account_id, provider_id) DO UPDATE SET
-			provider = excluded.provider, name = excluded.name, product = excluded.product, location = excluded.location,
-			architecture = excluded.architecture, status = excluded.status, power = excluded.power, locked = excluded.locked,
-			ipv4 = excluded.ipv4, ipv6 = excluded.ipv6, ipv6_net = excluded.ipv6_net, vswitch_id = excluded.vswitch_id,
-			cancelled = excluded.cancelled, created_at = excluded.created_at, seen_at = excluded.seen_at, missing_at = 0`,
-		v.ID, v.AccountID, v.Provider, v.ProviderID, v.Name, v.Product, v.Location, v.Architecture, v.Status, v.Power, v.Locked,
-		v.IPv4, v.IPv6, v.IPv6Net, ref(v.VSwitchID), v.Cancelled, micros(v.CreatedAt), micros(v.SeenAt), v.State)
-	return err
+	return t.upsert(ctx, "servers", "account_id, provider_id", serverIdentity(&v), serverListing(&v))
 }
 
 // syncVSwitches upserts the listed vSwitches and gives our ids by provider id. mark: absent ones become missing.
 func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all []fleet.VSwitch, mark bool, now time.Time) (map[string]string, error) {
 	ids := map[string]string{}
-	before, err := list(ctx, t, scanVSwitch, `SELECT `+vswitchColumns+` FROM vswitches WHERE account_id = $1`, accountID)
+	before, err := selectAll(ctx, t, vswitchColumns, `vswitches WHERE account_id = $1`, accountID)
 	if err != nil {
 		return nil, err
 	}
@@ -210,11 +199,12 @@ func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all 
 				continue
 			}
 		}
+		v.ID, v.AccountID, v.MissingAt = fleet.NewID(), accountID, time.Time{}
+		insert, args := vswitchColumns(&v).insertInto("vswitches")
 		var id string
-		err := t.QueryRowContext(ctx, `
-			INSERT INTO vswitches (id, account_id, provider_id, name, vlan) VALUES ($1, $2, $3, $4, $5)
+		err := t.QueryRowContext(ctx, insert+`
 			ON CONFLICT (account_id, provider_id) DO UPDATE SET name = excluded.name, vlan = excluded.vlan, missing_at = 0
-			RETURNING id`, fleet.NewID(), accountID, v.ProviderID, v.Name, v.VLAN).Scan(&id)
+			RETURNING id`, args...).Scan(&id)
 		if err != nil {
 			return nil, err
 		}
@@ -238,10 +228,15 @@ func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all 
 	return ids, nil
 }
 
-const vswitchColumns = `id, account_id, provider_id, name, vlan, missing_at`
-
-func scanVSwitch(r row) (v fleet.VSwitch, err error) {
-	return v, r.Scan(&v.ID, &v.AccountID, &v.ProviderID, &v.Name, &v.VLAN, moment{&v.MissingAt})
+func vswitchColumns(v *fleet.VSwitch) columns {
+	return columns{
+		{"id", &v.ID},
+		{"account_id", &v.AccountID},
+		{"provider_id", &v.ProviderID},
+		{"name", &v.Name},
+		{"vlan", &v.VLAN},
+		{"missing_at", moment{&v.MissingAt}},
+	}
 }
 
 // VSwitches lists vSwitches by name, of one account or ("") of all, missing ones included.
@@ -250,11 +245,11 @@ func (s *Store) VSwitches(ctx context.Context, accountID string) ([]fleet.VSwitc
 	if accountID != "" {
 		f.and("account_id = $?", accountID)
 	}
-	all, err := list(ctx, s.reader, scanVSwitch, `SELECT `+vswitchColumns+` FROM vswitches`+f.where()+` ORDER BY `+s.byName("name")+`, id`, f.args...)
+	all, err := selectAll(ctx, s.reader, vswitchColumns, `vswitches`+f.where()+` ORDER BY `+s.byName("name")+`, id`, f.args...)
 	return all, s.explain("list vSwitches", err)
 }
 
 // VSwitch reads one by its id.
 func (s *Store) VSwitch(ctx context.Context, id string) (fleet.VSwitch, error) {
-	return lookUp(ctx, s, "vSwitch", id, scanVSwitch, `SELECT `+vswitchColumns+` FROM vswitches WHERE id = $1`)
+	return lookUp(ctx, s, "vSwitch", id, vswitchColumns, `vswitches WHERE id = $1`)
 }

@@ -10,8 +10,14 @@ import (
 // RunsAs notes, together with its assignment, that a server runs as a node which somebody else made: by which UUID, with which versions, and
 // in which form its machine config is written.
 func (e *Edit) RunsAs(ctx context.Context, v fleet.Server) error {
-	n, err := affected(e.t.ExecContext(ctx, `UPDATE servers SET ran_as = $2, talos_version = $3, kubernetes_version = $4, config_form = $5, volumes = NULL, observed = '' WHERE id = $1`,
-		v.ID, strings.ToLower(v.RanAs), v.TalosVersion, v.KubernetesVersion, v.ConfigForm))
+	n, err := e.t.update(ctx, "servers", v.ID, columns{
+		{"ran_as", strings.ToLower(v.RanAs)},
+		{"talos_version", v.TalosVersion},
+		{"kubernetes_version", v.KubernetesVersion},
+		{"config_form", v.ConfigForm},
+		{"volumes", nil},
+		{"observed", ""},
+	})
 	e.t.changed("servers", v.ID)
 	return one(n, err, "server", v.ID)
 }

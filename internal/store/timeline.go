@@ -38,7 +38,7 @@ func (s *Store) OperationsBeside(ctx context.Context, b Beside) ([]fleet.Operati
 	}
 	defer t.Rollback()
 
-	all, err := list(ctx, t, scanOperation, `SELECT `+operationColumns+` FROM operations`+chosen, f.args...)
+	all, err := selectAll(ctx, t, operationColumns, `operations`+chosen, f.args...)
 	if err != nil {
 		return nil, s.explain("list operations of one time", err)
 	}
@@ -51,11 +51,9 @@ func addSteps(ctx context.Context, q queryer, all []fleet.Operation, chosen stri
 		operation string
 		fleet.OperationStep
 	}
-	steps, err := list(ctx, q, func(r row) (p stepOf, err error) {
-		return p, r.Scan(&p.operation, &p.Name, &p.State, &p.Attempts, moment{&p.StartedAt}, moment{&p.FinishedAt}, &p.Error)
-	}, `
-		SELECT operation_id, name, state, attempts, started_at, finished_at, error FROM operation_steps
-		WHERE operation_id IN (SELECT id FROM operations`+chosen+`) ORDER BY operation_id, position`, args...)
+	steps, err := selectAll(ctx, q, func(p *stepOf) columns {
+		return append(stepColumns(&p.OperationStep), column{"operation_id", &p.operation})
+	}, `operation_steps WHERE operation_id IN (SELECT id FROM operations`+chosen+`) ORDER BY operation_id, position`, args...)
 	if err != nil {
 		return err
 	}

@@ -21,18 +21,24 @@ type Token struct {
 // tokenUse is how exact UsedAt is: a request does not write every time.
 const tokenUse = time.Minute
 
-const tokenColumns = `id, name, hash, actor, created_at, used_at, expires_at`
-
-func scanToken(r row) (k Token, err error) {
-	return k, r.Scan(&k.ID, &k.Name, &k.Hash, &k.Actor, moment{&k.CreatedAt}, moment{&k.UsedAt}, moment{&k.ExpiresAt})
+func tokenColumns(k *Token) columns {
+	return columns{
+		{"id", &k.ID},
+		{"name", &k.Name},
+		{"hash", &k.Hash},
+		{"actor", &k.Actor},
+		{"created_at", moment{&k.CreatedAt}},
+		{"used_at", moment{&k.UsedAt}},
+		{"expires_at", moment{&k.ExpiresAt}},
+	}
 }
 
 // CreateToken writes a new token. fleet.Conflict when the name is taken.
 func (s *Store) CreateToken(ctx context.Context, k Token) (Token, error) {
 	s.stamp(&k.ID, &k.CreatedAt)
+	k.UsedAt = time.Time{}
 	err := s.write(ctx, "create token "+k.Name, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO tokens (id, name, hash, actor, created_at, expires_at) VALUES ($1, $2, $3, $4, $5, $6)`,
-			k.ID, k.Name, k.Hash, text(k.Actor), micros(k.CreatedAt), micros(k.ExpiresAt))
+		err := t.insert(ctx, "tokens", tokenColumns(&k))
 		t.changed("tokens", k.ID)
 		return err
 	})
@@ -42,7 +48,7 @@ func (s *Store) CreateToken(ctx context.Context, k Token) (Token, error) {
 // UseToken finds the token of the hash and notes its use. fleet.Unauthorized when there is none, or its end has come. That a
 // use cannot be noted, since the disk is full, keeps nobody from looking after that.
 func (s *Store) UseToken(ctx context.Context, hash string, now time.Time) (Token, error) {
-	all, err := list(ctx, s.reader, scanToken, `SELECT `+tokenColumns+` FROM tokens WHERE hash = $1`, hash)
+	all, err := selectAll(ctx, s.reader, tokenColumns, `tokens WHERE hash = $1`, hash)
 	if err != nil {
 		return Token{}, s.explain("look for a token", err)
 	}
@@ -84,7 +90,7 @@ const inUTC = "2006-01-02 15:04 UTC"
 
 // Tokens lists all by name.
 func (s *Store) Tokens(ctx context.Context) ([]Token, error) {
-	all, err := list(ctx, s.reader, scanToken, `SELECT `+tokenColumns+` FROM tokens ORDER BY `+s.byName("name"))
+	all, err := selectAll(ctx, s.reader, tokenColumns, `tokens ORDER BY `+s.byName("name"))
 	return all, s.explain("list tokens", err)
 }
 

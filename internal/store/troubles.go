@@ -10,10 +10,26 @@ import (
 // troublesKept is for how long a trouble stays after it was gone.
 const troublesKept = 90 * 24 * time.Hour
 
-const troubleColumns = `id, cluster_id, server_id, node, look, why, urgent, hint, since, stage, until`
+// troubleStatus lists the columns that change while a trouble lasts.
+func troubleStatus(t *fleet.Trouble) columns {
+	return columns{
+		{"why", &t.Why},
+		{"urgent", &t.Urgent},
+		{"hint", document{&t.Hint}},
+		{"stage", &t.Stage},
+	}
+}
 
-func scanTrouble(r row) (t fleet.Trouble, err error) {
-	return t, r.Scan(&t.ID, &t.ClusterID, &t.ServerID, &t.Node, &t.Check, &t.Why, &t.Urgent, document{&t.Hint}, moment{&t.Since}, &t.Stage, moment{&t.Until})
+func troubleColumns(t *fleet.Trouble) columns {
+	return append(troubleStatus(t), columns{
+		{"id", &t.ID},
+		{"cluster_id", &t.ClusterID},
+		{"server_id", &t.ServerID},
+		{"node", &t.Node},
+		{"look", &t.Check},
+		{"since", moment{&t.Since}},
+		{"until", moment{&t.Until}},
+	}...)
 }
 
 // Troubles lists the confirmed troubles that a cluster has now; "" is every cluster. With a time it lists the history since then
@@ -29,14 +45,14 @@ func (s *Store) Troubles(ctx context.Context, clusterID string, since time.Time)
 		f.and("(until = 0 OR until >= $?)", micros(since))
 		f.and("stage <> $?", fleet.Expected)
 	}
-	all, err := list(ctx, s.reader, scanTrouble, `SELECT `+troubleColumns+` FROM troubles`+f.where()+`
+	all, err := selectAll(ctx, s.reader, troubleColumns, `troubles`+f.where()+`
 		ORDER BY until <> 0, CASE WHEN until <> 0 THEN 2 WHEN look = '`+fleet.TroubleReturned+`' THEN 0 WHEN urgent THEN 1 ELSE 2 END, since DESC, id`, f.args...)
 	return all, s.explain("list troubles of cluster "+clusterID, err)
 }
 
 // OpenTroubles lists the troubles of a cluster that have not ended, at whatever stage.
 func (s *Store) OpenTroubles(ctx context.Context, clusterID string) ([]fleet.Trouble, error) {
-	all, err := list(ctx, s.reader, scanTrouble, `SELECT `+troubleColumns+` FROM troubles WHERE cluster_id = $1 AND until = 0`, clusterID)
+	all, err := selectAll(ctx, s.reader, troubleColumns, `troubles WHERE cluster_id = $1 AND until = 0`, clusterID)
 	return all, s.explain("list troubles of cluster "+clusterID, err)
 }
 
@@ -47,14 +63,14 @@ func (s *Store) NoteTroubles(ctx context.Context, clusterID string, begun, chang
 	}
 	return s.write(ctx, "note troubles", func(t *tx) error {
 		for _, v := range begun {
-			if _, err := t.ExecContext(ctx, `INSERT INTO troubles (`+troubleColumns+`) VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0) ON CONFLICT DO NOTHING`,
-				fleet.NewID(), clusterID, v.ServerID, v.Node, v.Check, text(v.Why), v.Urgent, encode(v.Hint), micros(v.Since), v.Stage); err != nil {
+			v.ID, v.ClusterID, v.Until = fleet.NewID(), clusterID, time.Time{}
+			insert, args := troubleColumns(&v).insertInto("troubles")
+			if _, err := t.ExecContext(ctx, insert+` ON CONFLICT DO NOTHING`, args...); err != nil {
 				return err
 			}
 		}
 		for _, v := range changed {
-			if _, err := t.ExecContext(ctx, `UPDATE troubles SET why = $2, urgent = $3, hint = $4, stage = $5 WHERE id = $1`,
-				v.ID, text(v.Why), v.Urgent, encode(v.Hint), v.Stage); err != nil {
+			if _, err := t.update(ctx, "troubles", v.ID, troubleStatus(&v)); err != nil {
 				return err
 			}
 		}
@@ -71,7 +87,7 @@ func (s *Store) NoteTroubles(ctx context.Context, clusterID string, begun, chang
 
 // EventsOfCluster lists what was done to a cluster, its roles and the servers that it has today, the newest first.
 func (s *Store) EventsOfCluster(ctx context.Context, clusterID string, since time.Time, limit int) ([]fleet.Event, error) {
-	all, err := list(ctx, s.reader, scanEvent, `SELECT `+eventColumns+` FROM events
+	all, err := selectAll(ctx, s.reader, eventColumns, `events
 		WHERE at >= $2 AND (target_id = $1 OR target_id IN (SELECT id FROM servers WHERE cluster_id = $1) OR target_id IN (SELECT config_id FROM clusters WHERE id = $1))
 		ORDER BY at DESC, id DESC LIMIT $3`, clusterID, micros(since), limit)
 	return all, s.explain("list events of cluster "+clusterID, err)
