@@ -74,7 +74,12 @@ var allowed = map[string][]string{
 	"internal/operation/cluster": {"/client", "backup", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
 	"internal/operation/install": {"fleet", "imagefactory", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
-	"internal/reconcile":         {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "store", "talos", "verb", "wait"},
+	"internal/operation/operationtest": {
+		"/client", "bootconfig", "fleet", "imagefactory", "kube", "machineconfig", "manage", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/node", "operation/rollout", "patches",
+		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/rescuehost", "simulator/world",
+		"store", "store/storetest", "talos", "verb", "wait", "workflow", "workflow/workflowtest",
+	},
+	"internal/reconcile": {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "store", "talos", "verb", "wait"},
 	// surfaces
 	"internal/httpd":          {"fleet"},
 	"internal/api":            {"/client", "access", "condition", "field", "fleet", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "store", "talos", "verb"},

@@ -23,7 +23,7 @@ func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
 				continue
 			}
 			lists := []string{filepath.Join("internal", "verb", "verb.go"), filepath.Join("internal", "operation", "work.go")}
-			if filepath.Base(path) != own+".go" && !strings.HasPrefix(filepath.Base(path), own+"_") && !slices.Contains(lists, path) && !strings.HasSuffix(path, "_test.go") {
+			if filepath.Base(path) != own+".go" && !strings.HasPrefix(filepath.Base(path), own+"_") && !slices.Contains(lists, path) && !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "operationtest") {
 				t.Errorf("%s knows %s by name: read what it needs from package verb", path, v.Kind)
 			}
 		}

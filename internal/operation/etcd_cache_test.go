@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
@@ -13,16 +14,16 @@ import (
 func TestACheckAsksEtcdOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := newCalm(t)
+		a := operationtest.NewCalm(t)
 		var dials atomic.Int64
-		other := a.small.node("control-plane-3").m.IPv4.String() + ":50000"
-		a.unlucky.Store(func(addr string) bool {
+		other := a.Node("control-plane-3").Machine.IPv4.String() + ":50000"
+		a.FailDial.Store(func(addr string) bool {
 			if addr == other {
 				dials.Add(1)
 			}
 			return false
 		})
-		if _, err := a.ops.Kubernetes(t.Context(), a.prod.ID); err != nil { // fetches the kubeconfig, which is kept
+		if _, err := a.Ops.Kubernetes(t.Context(), a.Cluster.ID); err != nil { // fetches the kubeconfig, which is kept
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -36,7 +37,7 @@ func TestACheckAsksEtcdOnce(t *testing.T) {
 			{verb.Replace, "control-plane-2", `{"with": "spare-1"}`},
 		} {
 			dials.Store(0)
-			f, err := a.ops.Foresee(t.Context(), tc.Kind, tc.name, []byte(tc.options))
+			f, err := a.Ops.Foresee(t.Context(), tc.Kind, tc.name, []byte(tc.options))
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In etcd") {
 				t.Fatalf("%s: %v, %v: %s", tc.Kind, err, f.Problem, f.Question.Text)
 			}

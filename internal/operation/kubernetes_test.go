@@ -1,350 +1,64 @@
 package operation_test
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"github.com/siderolabs/crypto/x509"
+	talossecrets "github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"go.yaml.in/yaml/v4"
+	authenticationv1 "k8s.io/api/authentication/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/clientcmd"
 
-	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
-	"github.com/talos-manager/talos-manager/internal/simulator/world"
-	"github.com/talos-manager/talos-manager/internal/talos"
-	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 )
 
-// ofKubernetes has a cluster of these nodes, which run Kubernetes v1.36.3.
-func ofKubernetes(t *testing.T, o workflow.Options, names ...string) *lab {
-	t.Helper()
-	l := newLabWith(t, quick, rescuehost.Options{})
-	l.cluster(t, nil, names)
-	version := "v1.36.3"
-	if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: &version}); err != nil {
-		t.Fatal(err)
-	}
-	l.engine(t, o)
-	var begun []string
-	for _, name := range names {
-		begun = append(begun, l.install(t, name).ID)
-	}
-	for _, id := range begun {
-		l.succeeds(t, id)
-	}
-	if err := l.reconcile.LookAtNodes(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return l
-}
-
-// parts are the versions that run on a node, as the node and Kubernetes say.
-func (l *lab) parts(t *testing.T, name string) map[string]string {
-	t.Helper()
-	s, err := l.store.Server(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := map[string]string{}
-	k, err := l.ops.Kubernetes(t.Context(), s.Assignment.ClusterID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
-	n, err := k.Node(t.Context(), s.Hostname())
-	if err != nil {
-		t.Fatal(err)
-	}
-	all[fleet.Kubelet] = n.Version
-	node, err := l.ops.OwnNode(t.Context(), s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer node.Close()
-	var pods []talos.StaticPod
-	if s.Assignment.Role == fleet.ControlPlane {
-		if pods, err = node.StaticPods(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, p := range pods {
-		_, all[p.Name], _ = strings.Cut(p.Image, ":")
-		if !p.Ready {
-			all[p.Name] += " not ready"
-		}
-	}
-	return all
-}
-
-// proxied looks whether all nodes run this kube-proxy.
-func (l *lab) proxied(t *testing.T, image string) {
-	t.Helper()
-	c, err := l.store.Cluster(t.Context(), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
-	k, err := l.ops.Kubernetes(t.Context(), c.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer k.Close()
-	if left, err := k.RenewDaemon(t.Context(), "kube-system", fleet.Proxy, fleet.Proxy, image); err != nil || left != 0 {
-		t.Errorf("%d nodes do not run %s, %v", left, image, err)
-	}
-}
-
-func (l *lab) upgradesKubernetes(t *testing.T, actor, options string) fleet.Operation {
-	t.Helper()
-	op, err := l.ops.Start(t.Context(), actor, verb.Kubernetes.Kind, "prod", []byte(options))
-	if err != nil {
-		t.Fatalf("%v; %s", err, fleet.HintOf(err))
-	}
-	return op
-}
-
-// Kubernetes is upgraded part by part, each on all nodes. The program dies all the time. Afterwards the settings and the nodes say the same.
-func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
+// A real Kubernetes API knows the person of a kubeconfig by name and groups, and lets nobody in when it has ended.
+func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := ofKubernetes(t, diesEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
-		f, err := l.ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "1.37.0"}`))
-		if err != nil || f.Problem != nil {
-			t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
-		}
-		for _, words := range []string{"Upgrade Kubernetes of prod from v1.36.3 to v1.37.0?", "control-plane-1, control-plane-2, control-plane-3", "cannot go back"} {
-			if !strings.Contains(f.Question.Text, words) {
-				t.Errorf("it does not say %q: %s", words, f.Question.Text)
-			}
-		}
-
-		if !slices.ContainsFunc(f.Texts, func(c operation.TextChange) bool {
-			return c.Name == "Deployment kube-system/coredns" && strings.Contains(c.Is, ".image: registry.k8s.io/coredns/")
-		}) {
-			t.Errorf("it does not say what becomes of CoreDNS: %+v", f.Texts)
-		}
-
-		op := l.survives(t, l.upgradesKubernetes(t, unlucky, `{"to": "1.37.0", "yes": true}`).ID)
-		l.proxied(t, "registry.k8s.io/kube-proxy:v1.37.0")
-		l.says(t, op, "all nodes have the images", "kube-apiserver v1.37.0 comes to control-plane-1, control-plane-2, control-plane-3", "kubelet v1.37.0 comes to worker-1, control-plane-1", "prod runs Kubernetes v1.37.0")
-		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"} {
-			for part, version := range l.parts(t, name) {
-				if version != "v1.37.0" {
-					t.Errorf("%s on %s is %s", part, name, version)
-				}
-			}
-		}
-		if err := l.reconcile.LookAtNodes(t.Context()); err != nil {
-			t.Error(err)
-		}
-		c, err := l.store.Cluster(t.Context(), "prod")
-		if err != nil || c.KubernetesVersion != "v1.37.0" || c.WantedKubernetes != "" || c.KubernetesAhead.Version != "" {
-			t.Errorf("the cluster has %s, wants %q, ahead are %v; %v", c.KubernetesVersion, c.WantedKubernetes, c.KubernetesAhead, err)
-		}
-		if d := l.differs(t); d != "" {
-			t.Errorf("the nodes differ in %s", d)
-		}
-		f, err = l.ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "v1.37.0"}`))
-		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "runs Kubernetes v1.37.0 already") || len(f.Texts) > 0 {
-			t.Errorf("after it, it asks %+v, %v", f, err)
-		}
-	})
-}
-
-// One wish brings a cluster to another Talos, and then to a Kubernetes that is two minors away.
-func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := newLabWith(t, quick, rescuehost.Options{})
-		l.cluster(t, nil, []string{"control-plane-1"})
-		version, kubernetes := "v1.13.9", "v1.35.4"
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.engine(t, workflow.Options{AfterStep: diesOnce(), Lease: 6 * time.Second})
-		l.succeeds(t, l.install(t, "control-plane-1").ID)
-		if err := l.reconcile.LookAtNodes(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-
-		_, err := l.ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"kubernetes": "v1.37.0", "yes": true}`))
-		refuses(t, "a Kubernetes that its Talos does not run", err, "too new", "")
-		options := []byte(`{"talos": "newest", "kubernetes": "newest", "loseQuorum": true, "yes": true}`)
-		f, err := l.ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.13.9 becomes v1.14.1.") || !strings.Contains(f.Question.Text, "v1.36.3, then v1.37.0") {
-			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
-		}
-		op, err := l.ops.Start(t.Context(), unlucky, verb.UpgradeCluster.Kind, "prod", options)
+	api := &kubetest.Server{}
+	api.Need(t)
+	t.Cleanup(api.Stop)
+	text, err := machineconfig.QuickSecrets(operationtest.SmallTalos, time.Now().Add(-time.Hour))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var bundle talossecrets.Bundle
+	if err := yaml.Unmarshal(text, &bundle); err != nil {
+		t.Fatal(err)
+	}
+	ca := api.CA.For(t)
+	bundle.Certs.K8s = &x509.PEMEncodedCertificateAndKey{Crt: ca.PEM(), Key: ca.Key()}
+	if text, err = yaml.Marshal(&bundle); err != nil {
+		t.Fatal(err)
+	}
+	cluster := fleet.Cluster{Name: "prod", Endpoint: api.URL, TalosVersion: operationtest.SmallTalos, Secrets: text}
+	who := func(lasts time.Duration) (*authenticationv1.SelfSubjectReview, error) {
+		config, err := machineconfig.KubeconfigAs(&cluster, "anna", []string{"developers"}, lasts)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.says(t, l.survives(t, op.ID), "prod runs Kubernetes v1.36.3", "prod runs Kubernetes v1.37.0")
-		if got := l.runs(t, "control-plane-1"); got != "v1.14.1" {
-			t.Errorf("it runs Talos %s", got)
-		}
-		for part, version := range l.parts(t, "control-plane-1") {
-			if version != "v1.37.0" {
-				t.Errorf("%s is %s", part, version)
-			}
-		}
-	})
-}
-
-// A Talos that does not run the cluster's Kubernetes is reached all the same: Kubernetes goes first, as far as it has to.
-func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := newLabWith(t, quick, rescuehost.Options{})
-		l.cluster(t, nil, []string{"control-plane-1"})
-		version, kubernetes := "v1.13.9", "v1.31.4"
-		if _, err := l.manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.engine(t, workflow.Options{AfterStep: diesOnce(), Lease: 6 * time.Second})
-		l.succeeds(t, l.install(t, "control-plane-1").ID)
-		if err := l.reconcile.LookAtNodes(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-
-		_, err := l.ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1", "loseQuorum": true, "yes": true}`))
-		refuses(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes=newest")
-		options := []byte(`{"talos": "newest", "kubernetes": "v1.32.4", "loseQuorum": true, "yes": true}`)
-		f, err := l.ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
-		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.14.1 does not run Kubernetes v1.31.4, so that goes first.") {
-			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
-		}
-		op, err := l.ops.Start(t.Context(), unlucky, verb.UpgradeCluster.Kind, "prod", options)
+		rest, err := clientcmd.RESTConfigFromKubeConfig(config)
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.says(t, l.survives(t, op.ID), "prod runs Kubernetes v1.32.4", "prod is to run Talos v1.14.1")
-		if got := l.runs(t, "control-plane-1"); got != "v1.14.1" {
-			t.Errorf("it runs Talos %s", got)
+		k, err := kubernetes.NewForConfig(rest)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if got := l.parts(t, "control-plane-1")[fleet.APIServer]; got != "v1.32.4" {
-			t.Errorf("it runs Kubernetes %s", got)
-		}
-	})
-}
-
-// What Talos has made, and no machine config has any more, stays. It is deleted if somebody wants that.
-func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := ofKubernetes(t, workflow.Options{}, "control-plane-1")
-		l.patched(t, "no-dns", "apiVersion: v1alpha1\nkind: KubeCoreDNSConfig\nenabled: false\n")
-		l.succeeds(t, l.applied(t, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
-		says := func(options, words string, deleted bool) {
-			f, err := l.ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(options))
-			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, words) {
-				t.Errorf("%s: %v, %v, %q", options, err, f.Problem, f.Question.Text)
-			}
-			if got := slices.ContainsFunc(f.Texts, func(c operation.TextChange) bool { return c.Name == "Deployment kube-system/coredns is deleted" }); got != deleted {
-				t.Errorf("%s: it shows %+v", options, f.Texts)
-			}
-		}
-		says(`{"to": "v1.37.0"}`, "which Talos has made: Deployment kube-system/coredns. They stay as they are.", false)
-		says(`{"to": "v1.37.0", "prune": true}`, "At the end these are deleted, which Talos has made and no machine config has any more: Deployment kube-system/coredns.", true)
-		l.says(t, l.succeeds(t, l.upgradesKubernetes(t, "test", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID), "Deployment kube-system/coredns is deleted")
-	})
-}
-
-// What does not come stops the upgrade, which says where and why. What comes after it is not begun.
-func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
-	t.Parallel()
-	for why, tc := range map[string]struct {
-		fault       func(*world.Faults)
-		node, words string
-		later       string // part that must still run the version before
-	}{
-		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodImageGone = fleet.Scheduler }, "control-plane-1", "kube-scheduler does not start: ImagePullBackOff", fleet.Kubelet},
-		"the kubelet runs on as it is":          {func(f *world.Faults) { f.KubeletStays = true }, "worker-1", "its kubelet still runs v1.36.3", ""},
-		"the image is new, the program is not":  {func(f *world.Faults) { f.SameProgram = true }, "control-plane-1", "the program in it says that it is v1.36.3", fleet.Scheduler},
-	} {
-		t.Run(why, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				l := ofKubernetes(t, workflow.Options{}, "control-plane-1", "worker-1")
-				l.machine(t, tc.node).Fault(tc.fault)
-				op := l.finish(t, l.upgradesKubernetes(t, "test", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
-				if op.State != fleet.Asking || !strings.Contains(op.Question.Text, tc.words) || !strings.Contains(op.Question.Text, tc.node) {
-					l.dump(t, op)
-					t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
-				}
-				if tc.later != "" && l.parts(t, "control-plane-1")[tc.later] != "v1.36.3" {
-					t.Errorf("%s was upgraded all the same: %v", tc.later, l.parts(t, "control-plane-1"))
-				}
-				l.machine(t, tc.node).Fault(func(f *world.Faults) { *f = world.Faults{} })
-				if tc.later != fleet.Kubelet { // what runs begins anew
-					l.machine(t, tc.node).PowerCut()
-					l.machine(t, tc.node).PowerOn()
-				}
-				if err := l.ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {
-					t.Fatal(err)
-				}
-				l.survives(t, op.ID)
-			})
-		})
+		return k.AuthenticationV1().SelfSubjectReviews().Create(t.Context(), &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
 	}
-}
-
-// kube-proxy has its time once, however often the gates of the cluster say yes meanwhile.
-func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := ofKubernetes(t, workflow.Options{}, "control-plane-1")
-		l.ops.Pace = 15 // gates are asked again after a minute, whatever the pace is
-		if _, err := l.manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "nodes"}); err != nil {
-			t.Fatal(err)
-		}
-		readyAfter := func(seconds int) {
-			t.Helper()
-			patch := fmt.Appendf(nil, `{"spec": {"template": {"spec": {"containers": [{"name": "kube-proxy", "readinessProbe": {"initialDelaySeconds": %d}}]}}}}`, seconds)
-			if _, err := l.admin(t).AppsV1().DaemonSets("kube-system").Patch(t.Context(), "kube-proxy", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil {
-				t.Fatal(err)
-			}
-		}
-		readyAfter(1e9)
-		op := l.finish(t, l.upgradesKubernetes(t, "test", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
-		if op.State != fleet.Failed || !strings.Contains(op.Error, "waited 2 min for kube-proxy v1.37.0 to run on all nodes") {
-			l.dump(t, op)
-			t.Fatalf("it is %s: %s", op.State, op.Error)
-		}
-		readyAfter(0)
-		if err := l.ops.Retry(t.Context(), "test", op.ID); err != nil {
-			t.Fatal(err)
-		}
-		l.survives(t, op.ID)
-		l.proxied(t, "registry.k8s.io/kube-proxy:v1.37.0")
-	})
-}
-
-func TestAnUpgradeOfKubernetesRefusesWhatDoesNotFit(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l := ofKubernetes(t, workflow.Options{}, "control-plane-1")
-		start := func(options string) error {
-			_, err := l.ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(options))
-			return err
-		}
-		refuses(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than v1.36.3", "")
-		refuses(t, "one that its Talos does not run", start(`{"to": "v1.38.0"}`), "too new", "")
-		refuses(t, "no release", start(`{"to": "1.37"}`), "is no release", "--to v1.")
-
-		l.patched(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
-		refuses(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")
-		l.patched(t, "own-image", "machine: {sysctls: {vm.swappiness: \"7\"}}")
-		refuses(t, "a node that differs", start(`{"to": "v1.37.0"}`), "do not run the machine config of the settings: control-plane-1", "cluster apply prod")
-		l.patched(t, "own-image", "machine: {}")
-
-		op := l.upgradesKubernetes(t, "test", `{"to": "v1.37.0"}`)
-		workflowtest.Await(t, l.store, op.ID, time.Minute, workflowtest.In(fleet.Asking))
-		refuses(t, "a second one", start(`{"to": "v1.37.0"}`), "busy", "")
-	})
+	is, err := who(time.Hour)
+	if err != nil || is.Status.UserInfo.Username != "anna" || !slices.Contains(is.Status.UserInfo.Groups, "developers") {
+		t.Errorf("it is %+v, %v", is, err)
+	}
+	if is, err := who(-30 * time.Second); err == nil {
+		t.Errorf("after its end, it is %+v", is)
+	}
 }

@@ -1,3 +1,7 @@
+// Thousands of post-quantum handshakes would cost time and test nothing of ours.
+//
+//go:debug tlsmlkem=0
+
 package operation_test
 
 import (
@@ -8,6 +12,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -16,17 +21,17 @@ import (
 func TestALookAtAClusterTellsWhoAnswersAndWhoDoesNot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLabWith(t, quick, rescuehost.Options{})
-		c := l.cluster(t, nil, []string{"control-plane-1", "worker-1"})
-		before, err := l.ops.LookAtCluster(t.Context(), c.Name)
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		before, err := l.Ops.LookAtCluster(t.Context(), c.Name)
 		if err != nil || len(before.Nodes) != 0 || !strings.Contains(before.Kubernetes.Problem, "not bootstrapped") {
 			t.Errorf("before anything is installed: %+v, %v", before, err)
 		}
-		l.engine(t, workflow.Options{})
+		l.StartEngine(t, workflow.Options{})
 		for _, name := range []string{"control-plane-1", "worker-1"} {
-			l.succeeds(t, l.install(t, name).ID)
+			l.WaitSuccess(t, l.StartInstall(t, name).ID)
 		}
-		look, err := l.ops.LookAtCluster(t.Context(), c.ID)
+		look, err := l.Ops.LookAtCluster(t.Context(), c.ID)
 		if err != nil || len(look.Nodes) != 2 {
 			t.Fatalf("it tells of %d nodes, %v", len(look.Nodes), err)
 		}
@@ -41,11 +46,11 @@ func TestALookAtAClusterTellsWhoAnswersAndWhoDoesNot(t *testing.T) {
 		if k := look.Kubernetes; k.Problem != "" || k.Version != c.KubernetesVersion || len(k.Nodes) != 2 || !known(k.Nodes[0]) || !known(k.Nodes[1]) {
 			t.Errorf("Kubernetes says %+v", k)
 		}
-		l.machine(t, "worker-1").PowerCut()
-		if look, err = l.ops.LookAtCluster(t.Context(), c.ID); err != nil || look.Nodes[0].Problem != "" || look.Nodes[1].Problem == "" {
+		l.Machine(t, "worker-1").PowerCut()
+		if look, err = l.Ops.LookAtCluster(t.Context(), c.ID); err != nil || look.Nodes[0].Problem != "" || look.Nodes[1].Problem == "" {
 			t.Errorf("with a dark worker: %+v, %v", look.Nodes, err)
 		}
-		if _, err := l.ops.LookAtCluster(t.Context(), "nobody"); fleet.KindOf(err) != fleet.NotFound {
+		if _, err := l.Ops.LookAtCluster(t.Context(), "nobody"); fleet.KindOf(err) != fleet.NotFound {
 			t.Errorf("no cluster: %v", err)
 		}
 	})

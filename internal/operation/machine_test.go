@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -14,19 +15,19 @@ import (
 func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
-		l.cluster(t, nil, []string{"worker-1"})
-		m := l.machine(t, "worker-1")
+		l := operationtest.New(t)
+		l.CreateCluster(t, nil, []string{"worker-1"})
+		m := l.Machine(t, "worker-1")
 		m.PowerCut()
 		m.Serial = ""
 		written := m.Disks[0].Written()
-		l.engine(t, workflow.Options{})
+		l.StartEngine(t, workflow.Options{})
 
-		op := l.finish(t, l.push(t, "worker-1").ID, time.Minute)
+		op := l.Wait(t, l.StartPush(t, "worker-1").ID, time.Minute)
 		if op.State != fleet.Failed || op.Cause.Code != fleet.CodeOtherMachine || !strings.Contains(op.Error, "does not say its number") {
 			t.Errorf("the install is %s: %s", op.State, op.Error)
 		}
-		if m.Disks[0].Written() != written || !l.server(t, "worker-1").Facts.At.IsZero() {
+		if m.Disks[0].Written() != written || !l.Server(t, "worker-1").Facts.At.IsZero() {
 			t.Error("its disk was written, or its facts were stored")
 		}
 	})
@@ -36,12 +37,12 @@ func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
 func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newCalm(t).lab
-		l.swapAddresses(t, "worker-1", "worker-2")
-		time.Sleep(time.Minute / speed)
+		l := operationtest.NewCalm(t).Lab
+		l.SwapAddresses(t, "worker-1", "worker-2")
+		time.Sleep(time.Minute / operationtest.Speed)
 
 		ctx := t.Context()
-		l.atNode(t, "worker-1", func(n *talos.Node) error {
+		l.WithNode(t, "worker-1", func(n *talos.Node) error {
 			for what, err := range map[string]error{
 				"reset":        n.Reset(ctx, talos.Wipe{Volumes: []string{"EPHEMERAL"}}),
 				"wipe etcd":    n.WipeEtcd(ctx),
@@ -55,7 +56,7 @@ func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 				"reboot":       n.Reboot(ctx),
 				"shut down":    n.Shutdown(ctx),
 			} {
-				refuses(t, what, err, "is not server worker-1: its number is "+l.machine(t, "worker-2").Serial, "server sync")
+				operationtest.WantError(t, what, err, "is not server worker-1: its number is "+l.Machine(t, "worker-2").Serial, "server sync")
 				if fleet.KindOf(err) != fleet.Refused {
 					t.Errorf("%s: the error is of kind %v", what, fleet.KindOf(err))
 				}
@@ -69,13 +70,13 @@ func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 func TestANodeWithoutANumberIsKnownByItsUUID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
-		l.cluster(t, []string{"control-plane-1", "successor"}, nil)
-		l.engine(t, workflow.Options{})
-		l.succeeds(t, l.install(t, "control-plane-1").ID)
-		ctx, s := t.Context(), l.server(t, "control-plane-1")
+		l := operationtest.New(t)
+		l.CreateCluster(t, []string{"control-plane-1", "successor"}, nil)
+		l.StartEngine(t, workflow.Options{})
+		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+		ctx, s := t.Context(), l.Server(t, "control-plane-1")
 		write := func(s fleet.Server) error {
-			n, err := l.ops.OwnNode(ctx, s)
+			n, err := l.Ops.OwnNode(ctx, s)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -90,9 +91,9 @@ func TestANodeWithoutANumberIsKnownByItsUUID(t *testing.T) {
 		}
 		renamed := newBoard
 		renamed.Assignment.Hostname = "another"
-		refuses(t, "another UUID and name", write(renamed), "another node answers", "nothing was changed")
+		operationtest.WantError(t, "another UUID and name", write(renamed), "another node answers", "nothing was changed")
 		sameName := newBoard
-		sameName.ID = l.server(t, "successor").ID
-		refuses(t, "the node of another server, with the same name", write(sameName), "another node answers", "nothing was changed")
+		sameName.ID = l.Server(t, "successor").ID
+		operationtest.WantError(t, "the node of another server, with the same name", write(sameName), "another node answers", "nothing was changed")
 	})
 }

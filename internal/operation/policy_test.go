@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -19,59 +20,59 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// current gives the cluster a policy, and sets the clock of the program to a time. All looks of policies come from the test.
-func (l *lab) current(t *testing.T, at string, p fleet.Policy) {
+// setPolicy gives the cluster a policy, and sets the clock of the program to a time. All looks of policies come from the test.
+func setPolicy(t *testing.T, l *operationtest.Lab, at string, p fleet.Policy) {
 	t.Helper()
-	l.at(t, at)
-	if _, err := l.manager.SetPolicy(t.Context(), "test", "prod", manage.PolicySettings(p)); err != nil {
+	setClock(t, l, at)
+	if _, err := l.Manager.SetPolicy(t.Context(), "test", "prod", manage.PolicySettings(p)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func (l *lab) at(t *testing.T, at string) {
+func setClock(t *testing.T, l *operationtest.Lab, at string) {
 	t.Helper()
 	to, err := time.Parse(time.RFC3339, at)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.ahead.Store(int64(time.Until(to)))
+	l.ClockOffset.Store(int64(time.Until(to)))
 }
 
-// next is what the policy says that it does next.
-func (l *lab) next(t *testing.T) string {
+// nextPolicyAction is what the policy says that it does next.
+func nextPolicyAction(t *testing.T, l *operationtest.Lab) string {
 	t.Helper()
-	c, err := l.store.Cluster(t.Context(), "prod")
+	c, err := l.Store.Cluster(t.Context(), "prod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := l.store.Policy(t.Context(), c.ID)
+	p, err := l.Store.Policy(t.Context(), c.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := l.ops.PolicyOutlook(t.Context(), c, p)
+	next, err := l.Ops.PolicyOutlook(t.Context(), c, p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return next.Says
 }
 
-// looks has two replicas look at the policy at once, and gives the roll-outs of the cluster, the newest first.
-func (l *lab) looks(t *testing.T) (all []fleet.Operation) {
+// runPolicy has two replicas look at the policy at once, and gives the roll-outs of the cluster, the newest first.
+func runPolicy(t *testing.T, l *operationtest.Lab) (all []fleet.Operation) {
 	t.Helper()
 	done := make(chan error, 2)
 	for range 2 { // replicas
-		go func() { done <- l.reconcile.KeepCurrent(context.WithoutCancel(t.Context())) }()
+		go func() { done <- l.Reconciler.KeepCurrent(context.WithoutCancel(t.Context())) }()
 	}
 	for range 2 {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
-	c, err := l.store.Cluster(t.Context(), "prod")
+	c, err := l.Store.Cluster(t.Context(), "prod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	ops, err := l.store.Operations(t.Context(), store.OperationFilter{ClusterID: c.ID, Kind: verb.UpgradeCluster.Kind})
+	ops, err := l.Store.Operations(t.Context(), store.OperationFilter{ClusterID: c.ID, Kind: verb.UpgradeCluster.Kind})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,71 +82,71 @@ func (l *lab) looks(t *testing.T) (all []fleet.Operation) {
 func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLabWith(t, quick, rescuehost.Options{})
-		l.installed(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
-		l.current(t, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
-		if got := l.next(t); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 becomes v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.InstallCluster(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		setPolicy(t, l, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
+		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 becomes v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
 			t.Errorf("on Monday, it says %q", got)
 		}
-		if all := l.looks(t); len(all) > 0 {
+		if all := runPolicy(t, l); len(all) > 0 {
 			t.Fatalf("it begins on Monday: %+v", all)
 		}
 
-		l.at(t, "2000-01-01T01:10:00Z")
-		all := l.looks(t)
+		setClock(t, l, "2000-01-01T01:10:00Z")
+		all := runPolicy(t, l)
 		if len(all) != 1 || all[0].Actor != fleet.PolicyActor {
 			t.Fatalf("on Saturday, two replicas have begun with %d roll-outs", len(all))
 		}
-		l.succeeds(t, all[0].ID)
-		if got := l.turns(t, all[0].ID); got != "worker-1 done" {
+		l.WaitSuccess(t, all[0].ID)
+		if got := l.RolloutSummary(t, all[0].ID); got != "worker-1 done" {
 			t.Errorf("first went %s", got)
 		}
-		if got := l.next(t); !strings.HasPrefix(got, "Saturday, 8 January, 02:00") {
+		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 8 January, 02:00") {
 			t.Errorf("then it says %q", got)
 		}
 
-		l.at(t, "2000-01-08T01:10:00Z")
-		if all = l.looks(t); len(all) != 2 {
+		setClock(t, l, "2000-01-08T01:10:00Z")
+		if all = runPolicy(t, l); len(all) != 2 {
 			t.Fatalf("%d roll-outs after a week", len(all))
 		}
-		op := workflowtest.Await(t, l.store, all[0].ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "maintenance window") })
+		op := workflowtest.Await(t, l.Store, all[0].ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "maintenance window") })
 		if want := "the maintenance window on Saturday, 15 January, 02:00: this one has had 1 node"; op.WaitingFor != want {
 			t.Errorf("it waits for %q", op.WaitingFor)
 		}
-		if got := l.turns(t, op.ID); strings.Count(got, "done") != 1 || strings.Contains(got, "worker") {
+		if got := l.RolloutSummary(t, op.ID); strings.Count(got, "done") != 1 || strings.Contains(got, "worker") {
 			t.Errorf("in the second window: %s", got)
 		}
-		if got := l.next(t); !strings.Contains(got, "under way, and waits for the maintenance window") {
+		if got := nextPolicyAction(t, l); !strings.Contains(got, "under way, and waits for the maintenance window") {
 			t.Errorf("meanwhile it says %q", got)
 		}
-		if err := rollout.New(l.ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil { // she does not want to wait
+		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil { // she does not want to wait
 			t.Fatal(err)
 		}
-		l.succeeds(t, op.ID)
+		l.WaitSuccess(t, op.ID)
 	})
 }
 
 func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := newTale(t, 0)
-		for _, p := range a.pods {
-			p.kept = false
+		a := operationtest.NewSmall(t, 0)
+		for _, p := range a.Pods {
+			p.Blocked = false
 		}
-		a.sure = true
-		a.lab.engine(t, workflow.Options{})
-		a.gated(t).status.Store(502)
-		a.current(t, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"})
-		all := a.looks(t)
+		a.InstallersSucceed = true
+		a.StartEngine(t, workflow.Options{})
+		a.AddWebsiteGate(t).Status.Store(502)
+		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"})
+		all := runPolicy(t, a.Lab)
 		if len(all) != 1 {
 			t.Fatalf("%d roll-outs", len(all))
 		}
-		if op := a.finish(t, all[0].ID, time.Hour); op.State != fleet.Asking {
+		if op := a.Wait(t, all[0].ID, time.Hour); op.State != fleet.Asking {
 			t.Fatalf("it is %s: %s", op.State, op.Error)
 		}
-		a.looks(t)
-		a.looks(t)
-		events, err := a.store.Events(t.Context(), store.EventFilter{TargetID: a.prod.ID})
+		runPolicy(t, a.Lab)
+		runPolicy(t, a.Lab)
+		events, err := a.Store.Events(t.Context(), store.EventFilter{TargetID: a.Cluster.ID})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,20 +160,20 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 			t.Errorf("%d events say that it has stopped: %+v", said, events)
 		}
 
-		if err := a.ops.Approve(t.Context(), "anna", all[0].ID, "stop"); err != nil {
+		if err := a.Ops.Approve(t.Context(), "anna", all[0].ID, "stop"); err != nil {
 			t.Fatal(err)
 		}
-		a.finish(t, all[0].ID, time.Hour)
-		p, err := a.store.Policy(t.Context(), a.prod.ID)
+		a.Wait(t, all[0].ID, time.Hour)
+		p, err := a.Store.Policy(t.Context(), a.Cluster.ID)
 		if err != nil || p.Course.All != all[0].ID {
 			t.Fatalf("the policy knows of %+v, %v", p.Course, err)
 		}
 		p.Course.All, p.Course.Tried = "", all[0].CreatedAt // as if the program had died before it wrote that down; the store has a clock of its own here
-		if saved, err := a.store.SavePolicy(t.Context(), p); err != nil || !saved {
+		if saved, err := a.Store.SavePolicy(t.Context(), p); err != nil || !saved {
 			t.Fatal(saved, err)
 		}
-		a.at(t, "2000-01-01T01:40:00Z")
-		if all := a.looks(t); len(all) != 1 {
+		setClock(t, a.Lab, "2000-01-01T01:40:00Z")
+		if all := runPolicy(t, a.Lab); len(all) != 1 {
 			t.Errorf("after anna said stop, there are %d roll-outs", len(all))
 		}
 	})
@@ -182,35 +183,35 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := newTale(t, 0)
-		for _, p := range a.pods {
-			p.kept = false
+		a := operationtest.NewSmall(t, 0)
+		for _, p := range a.Pods {
+			p.Blocked = false
 		}
-		a.sure = true
-		engine := a.lab.engine(t, workflow.Options{})
-		a.current(t, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Approve: true})
-		all := a.looks(t)
+		a.InstallersSucceed = true
+		engine := a.StartEngine(t, workflow.Options{})
+		setPolicy(t, a.Lab, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Approve: true})
+		all := runPolicy(t, a.Lab)
 		if len(all) != 1 {
 			t.Fatalf("on Monday, %d roll-outs", len(all))
 		}
-		asks := a.finish(t, all[0].ID, time.Minute)
-		if asks.State != fleet.Asking || !strings.HasPrefix(a.next(t), "Waits for your answer: Upgrade 5 nodes of prod to Talos v1.14.1?") {
-			t.Fatalf("it is %s, and the policy says %q", asks.State, a.next(t))
+		asks := a.Wait(t, all[0].ID, time.Minute)
+		if asks.State != fleet.Asking || !strings.HasPrefix(nextPolicyAction(t, a.Lab), "Waits for your answer: Upgrade 5 nodes of prod to Talos v1.14.1?") {
+			t.Fatalf("it is %s, and the policy says %q", asks.State, nextPolicyAction(t, a.Lab))
 		}
-		if err := a.ops.Approve(t.Context(), "anna", asks.ID, "prod"); err != nil {
+		if err := a.Ops.Approve(t.Context(), "anna", asks.ID, "prod"); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, a.store, asks.ID, time.Minute, func(op fleet.Operation) bool {
+		workflowtest.Await(t, a.Store, asks.ID, time.Minute, func(op fleet.Operation) bool {
 			return op.WaitingFor == "the maintenance window on Saturday, 1 January, 02:00"
 		})
-		if got := a.turns(t, asks.ID); strings.Contains(got, "done") {
+		if got := a.RolloutSummary(t, asks.ID); strings.Contains(got, "done") {
 			t.Errorf("on Monday it begins with %s", got)
 		}
-		a.at(t, "2000-01-01T01:10:00Z")
+		setClock(t, a.Lab, "2000-01-01T01:10:00Z")
 		if err := engine.Wake(t.Context(), asks.ID); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, a.store, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
+		workflowtest.Await(t, a.Store, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
 	})
 }
 
@@ -218,29 +219,29 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 func TestAPolicyWaitsForTheClusterThatGoesFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := newTale(t, 0)
-		a.lab.engine(t, workflow.Options{})
-		stage, err := a.manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "stage", Endpoint: "https://stage.example:6443", TalosVersion: "v1.14.0"})
+		a := operationtest.NewSmall(t, 0)
+		a.StartEngine(t, workflow.Options{})
+		stage, err := a.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "stage", Endpoint: "https://stage.example:6443", TalosVersion: "v1.14.0"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.current(t, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
-		if got := a.next(t); got != "Waits until cluster stage runs Talos v1.14.1." || len(a.looks(t)) > 0 {
-			t.Errorf("it says %q, and has begun %d roll-outs", got, len(a.looks(t)))
+		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
+		if got := nextPolicyAction(t, a.Lab); got != "Waits until cluster stage runs Talos v1.14.1." || len(runPolicy(t, a.Lab)) > 0 {
+			t.Errorf("it says %q, and has begun %d roll-outs", got, len(runPolicy(t, a.Lab)))
 		}
-		if stage, err = a.store.Cluster(t.Context(), stage.ID); err != nil {
+		if stage, err = a.Store.Cluster(t.Context(), stage.ID); err != nil {
 			t.Fatal(err)
 		}
 		stage.TalosVersion = "v1.14.1"
-		if err := a.store.ChangeCluster(t.Context(), fleet.Cluster{ID: stage.ID}, stage); err != nil {
+		if err := a.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: stage.ID}, stage); err != nil {
 			t.Fatal(err)
 		}
-		upgrade, now := fleet.Operation{ID: fleet.NewID(), Kind: verb.UpgradeCluster.Kind, ClusterID: stage.ID, State: fleet.Pending}, a.ops.Now()
-		if err := errors.Join(a.store.CreateOperation(t.Context(), upgrade, []byte("{}")),
-			a.store.WriteOperation(t.Context(), upgrade.ID, 0, workflow.Change{State: fleet.Succeeded, Finished: &now})); err != nil {
+		upgrade, now := fleet.Operation{ID: fleet.NewID(), Kind: verb.UpgradeCluster.Kind, ClusterID: stage.ID, State: fleet.Pending}, a.Ops.Now()
+		if err := errors.Join(a.Store.CreateOperation(t.Context(), upgrade, []byte("{}")),
+			a.Store.WriteOperation(t.Context(), upgrade.ID, 0, workflow.Change{State: fleet.Succeeded, Finished: &now})); err != nil {
 			t.Fatal(err)
 		}
-		if got := a.next(t); !strings.HasPrefix(got, "Saturday, 8 January, 02:00 (Europe/Berlin): Talos v1.14.0 becomes v1.14.1 on all nodes.") {
+		if got := nextPolicyAction(t, a.Lab); !strings.HasPrefix(got, "Saturday, 8 January, 02:00 (Europe/Berlin): Talos v1.14.0 becomes v1.14.1 on all nodes.") {
 			t.Errorf("then it says %q", got)
 		}
 	})

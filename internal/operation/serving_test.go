@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -14,19 +15,19 @@ import (
 func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
-		c := l.cluster(t, nil, []string{"control-plane-1", "worker-1"})
-		l.patched(t, "rotate", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {rotate-server-certificates: \"true\"}")
-		l.engine(t, workflow.Options{})
-		for _, op := range []fleet.Operation{l.install(t, "control-plane-1"), l.install(t, "worker-1")} {
-			l.succeeds(t, op.ID)
+		l := operationtest.New(t)
+		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		l.SetPatch(t, "rotate", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {rotate-server-certificates: \"true\"}")
+		l.StartEngine(t, workflow.Options{})
+		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
+			l.WaitSuccess(t, op.ID)
 		}
 		wait := func(want ...string) {
 			t.Helper()
-			if err := l.reconcile.LookAtNodes(t.Context()); err != nil {
+			if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
 				t.Error(err)
 			}
-			open, err := l.kubernetes(t).ServingRequests(t.Context())
+			open, err := l.Kube(t).ServingRequests(t.Context())
 			var nodes []string
 			for _, r := range open {
 				nodes = append(nodes, r.Node)
@@ -37,7 +38,7 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 		}
 		said := func() bool {
 			t.Helper()
-			all, _, err := l.ops.Checkup(t.Context(), c)
+			all, _, err := l.Ops.Checkup(t.Context(), c)
 			if err != nil {
 				t.Error(err)
 			}
@@ -46,12 +47,12 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 			})
 		}
 
-		l.becomes(t, "worker-1", fleet.Known)
+		l.SetState(t, "worker-1", fleet.Known)
 		wait("worker-1")
 		if !said() {
 			t.Error("nobody says why the worker has no certificate")
 		}
-		l.becomes(t, "worker-1", fleet.Ready)
+		l.SetState(t, "worker-1", fleet.Ready)
 		wait()
 		if said() {
 			t.Error("it is said still")

@@ -1,0 +1,316 @@
+package cluster_test
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/wait"
+)
+
+// unmanagedCluster is a cluster of three control planes and a worker that somebody made with talosctl. An account lists the control planes; no account
+// lists the worker.
+type unmanagedCluster struct {
+	*operationtest.Lab
+	files    machineconfig.Files
+	machines []*world.Machine
+}
+
+func newUnmanagedCluster(t *testing.T, version, hand string) *unmanagedCluster {
+	t.Helper()
+	return newUnmanagedClusterWith(t, version, hand, func(*world.Machine) {})
+}
+
+// newUnmanagedClusterWith is newHome of other machines.
+func newUnmanagedClusterWith(t *testing.T, version, hand string, change func(*world.Machine)) *unmanagedCluster {
+	t.Helper()
+	h := &unmanagedCluster{Lab: operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})}
+	for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
+		h.machines = append(h.machines, h.Sim.AddDedicated(operationtest.RobotUser, name))
+	}
+	h.machines = append(h.machines, h.Sim.AddCloud(operationtest.CloudToken, "worker-1"))
+	for _, m := range h.machines {
+		change(m)
+	}
+	bundle, err := operationtest.Secrets()
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.files, err = machineconfig.Generate(machineconfig.GenerateOptions{
+		ClusterName: "home", Endpoint: "https://" + net.JoinHostPort(h.address(0), "6443"), TalosVersion: version, Secrets: bundle, Patches: []machineconfig.Patch{{Name: "hand", Text: hand}},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = h.Sim.Make(t.Context(), simulator.Elsewhere{
+		Talos: version, ControlPlane: h.files.ControlPlane, Worker: h.files.Worker, Talosconfig: h.files.Talosconfig, Planes: h.machines[:3], Workers: h.machines[3:],
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := h.Manager.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: operationtest.RobotUser, Password: operationtest.RobotPassword}); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Reconciler.SyncAll(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.waitForMembers(t)
+	return h
+}
+
+// waitForMembers waits until the first control plane knows of all nodes.
+func (h *unmanagedCluster) waitForMembers(t *testing.T) {
+	t.Helper()
+	err := wait.Until(t.Context(), "the nodes to know each other", h.WorldSecond(), func(ctx context.Context) (bool, error) {
+		all, err := h.Ops.FindNodes(ctx, h.talosconfig(), h.address(0))
+		return err == nil && len(all) == len(h.machines), nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// talosconfig is that of the person who made the cluster; it leads to the first control plane.
+func (h *unmanagedCluster) talosconfig() []byte {
+	return []byte(strings.Replace(string(h.files.Talosconfig), "endpoints: []", "endpoints: ['"+h.address(0)+"']", 1))
+}
+
+// address is where a machine is reached.
+func (h *unmanagedCluster) address(i int) string { return h.machines[i].Addresses()[0].String() }
+
+// patch changes the machine config of one node, as talosctl patch does.
+func (h *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
+	t.Helper()
+	node, err := talos.Open(t.Context(), h.talosconfig(), m.IPv4.String(), h.Dial)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	config, err := node.MachineConfig(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if config, err = machineconfig.PatchFile(config, []machineconfig.Patch{{Name: "hand", Text: text}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := node.ApplyRunning(t.Context(), config); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (h *unmanagedCluster) adopt(t *testing.T, o cluster.WholeOptions) (cluster.Adoption, error) {
+	t.Helper()
+	return h.Ops.AdoptWhole(t.Context(), h.Manager, "ada", "home", o)
+}
+
+// wantNoRecords fails if something of the cluster is in the records.
+func (h *unmanagedCluster) wantNoRecords(t *testing.T) {
+	t.Helper()
+	clusters, err := h.Store.Clusters(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	servers, err := h.Store.Servers(t.Context(), store.ServerFilter{})
+	if err != nil || len(clusters) > 0 || len(servers) != 3 {
+		t.Errorf("%d clusters and %d servers were written, %v", len(clusters), len(servers), err)
+	}
+}
+
+// A cluster is taken over by nothing but its talosconfig, though somebody changed each node by hand. Then no plan changes a node.
+func TestAWholeClusterIsTakenOver(t *testing.T) {
+	t.Parallel()
+	for version, hand := range map[string]string{
+		"v1.11.6": manualPatch,
+		"v1.14.1": "apiVersion: v1alpha1\nkind: KubeNetworkConfig\npodSubnets: [10.42.0.0/16]\nserviceSubnets: [10.43.0.0/16]",
+	} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				h := newUnmanagedCluster(t, version, hand)
+				h.patch(t, h.machines[0], "machine: {registries: {config: {registry.example.org: {auth: {username: ada, password: not-for-all}}}}}")
+				h.patch(t, h.machines[1], "machine: {sysctls: {vm.max_map_count: '262144'}}")
+				h.patch(t, h.machines[3], "machine: {sysctls: {vm.max_map_count: '262144'}}")
+				tried, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Try: true})
+				if err != nil || len(tried.Nodes) != 4 || len(tried.Left) > 0 {
+					t.Fatalf("%+v, %v", tried, err)
+				}
+				h.wantNoRecords(t)
+
+				done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+				if err != nil || !slices.Equal(done.Over, tried.Over) || strings.Contains(strings.Join(done.Over, " "), "not-for-all") {
+					t.Fatalf("%q, %v", done.Over, err)
+				}
+				for i, n := range done.Nodes {
+					if n.Server.Assignment.Role != map[bool]fleet.Role{true: fleet.ControlPlane, false: fleet.Worker}[i < 3] || n.Added != (i == 3) || !n.Server.IsNode() {
+						t.Errorf("%+v", n.Server)
+					}
+				}
+				h.wantNoDiff(t)
+				if _, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())}); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "cluster adopt home") {
+					t.Errorf("once more: %v; %s", err, fleet.HintOf(err))
+				}
+			})
+		})
+	}
+}
+
+// wantNoDiff fails if a plan would change a node.
+func (h *unmanagedCluster) wantNoDiff(t *testing.T) {
+	t.Helper()
+	p, err := h.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: h.Ops.RunningConfig})
+	if err != nil || len(p.Unchanged) != len(h.machines) || len(p.Silent)+len(p.Broken) > 0 {
+		t.Errorf("a plan changes nodes: %+v, %v", p, err)
+	}
+}
+
+// Where discovery is off, a control plane has Kubernetes say who there is.
+func TestAClusterWithoutDiscoveryIsTakenOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newUnmanagedCluster(t, "v1.13.9", manualPatch+"  discovery: {enabled: false}\n")
+		if done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())}); err != nil || len(done.Nodes) != 4 {
+			t.Fatalf("%+v, %v", done, err)
+		}
+		h.wantNoDiff(t)
+	})
+}
+
+// Servers without IPv4 are found by their networks.
+func TestAClusterWithIPv6OnlyIsTakenOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newUnmanagedClusterWith(t, "v1.13.9", manualPatch, func(m *world.Machine) {
+			m.PowerCut()
+			m.IPv4, m.AutoIPv6 = netip.Addr{}, true
+			m.PowerOn()
+		})
+		done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+		if err != nil || len(done.Nodes) != 4 {
+			t.Fatalf("%+v, %v", done, err)
+		}
+		for i, n := range done.Nodes {
+			at, err := netip.ParseAddr(n.Server.Address())
+			own := func(m *world.Machine) bool { return m.IPv6Net.Contains(at) && (n.Added || m.Name == n.Server.Name) }
+			if err != nil || n.Added != (i == 3) || !slices.ContainsFunc(h.machines, own) {
+				t.Errorf("%s is at %s, added: %t", n.Server.Name, n.Server.Address(), n.Added)
+			}
+		}
+		h.wantNoDiff(t)
+	})
+}
+
+// An address that nodes pass on among them is not recorded as that of a server, though one answers there.
+func TestASharedAddressIsNoServers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newUnmanagedClusterWith(t, "v1.13.9", manualPatch, func(m *world.Machine) { m.AutoIPv6 = true })
+		addresses := h.machines[3].Addresses()
+		h.patch(t, h.machines[3], "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: "+addresses[0].String()+"\nlink: eth0\n")
+		done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+		if err != nil || len(done.Nodes) != 4 {
+			t.Fatalf("%+v, %v", done, err)
+		}
+		if at := done.Nodes[3].Server.Address(); at != addresses[1].String() {
+			t.Errorf("it is at %s, want %s", at, addresses[1])
+		}
+	})
+}
+
+// A file of another cluster is not taken for a port that is shut.
+func TestATalosconfigOfAnotherClusterIsNamed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
+		other, err := machineconfig.QuickSecrets("v1.13.9", time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, err := machineconfig.Generate(machineconfig.GenerateOptions{ClusterName: "home", Endpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13.9", Secrets: other})
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := strings.Replace(string(files.Talosconfig), "endpoints: []", "endpoints: ["+h.address(0)+", "+h.address(1)+"]", 1)
+		if _, err := h.adopt(t, cluster.WholeOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is of another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
+			t.Errorf("%v; %s", err, fleet.HintOf(err))
+		}
+		h.wantNoRecords(t)
+	})
+}
+
+// Nothing is written while nodes do not have the same secrets, or one waits for another config.
+func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
+		other, err := machineconfig.QuickSecrets("v1.13.9", time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		files, err := machineconfig.Generate(machineconfig.GenerateOptions{ClusterName: "home", Endpoint: "https://192.0.2.1:6443", TalosVersion: "v1.13.9", Secrets: other})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ca := func(text []byte) string { // of Kubernetes
+			_, rest, _ := strings.Cut(string(text), "\ncluster:")
+			_, rest, _ = strings.Cut(rest, "\n    ca:\n")
+			lines := strings.SplitN(rest, "\n", 3)
+			return "cluster:\n    ca:\n" + lines[0] + "\n" + lines[1] + "\n"
+		}
+		h.patch(t, h.machines[1], ca(files.ControlPlane))
+		o := cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Sure: true}
+		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not have the same secrets") {
+			t.Errorf("with two authorities: %v", err)
+		}
+		h.patch(t, h.machines[1], ca(h.files.ControlPlane))
+
+		// What is left out is said before.
+		h.machines[3].PowerCut()
+		o.Sure = false
+		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not answer") {
+			t.Errorf("with a node that is off: %v", err)
+		}
+		h.wantNoRecords(t)
+		o.Sure = true
+		if done, err := h.adopt(t, o); err != nil || len(done.Nodes) != 3 {
+			t.Errorf("%+v, %v", done, err)
+		}
+	})
+}
+
+// Where a talosconfig does not open the secrets, it is said why, and the config of a control plane does instead.
+func TestAClusterIsTakenOverByTheConfigOfAControlPlane(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
+		if _, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Context: "work"}); !strings.Contains(fleet.HintOf(err), "it has home") {
+			t.Errorf("another context: %v; %s", err, fleet.HintOf(err))
+		}
+		h.ClockOffset.Store(int64(2 * 365 * 24 * time.Hour))
+		h.Manager.Now = h.Now
+		_, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+		if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "ended on") || !strings.Contains(fleet.HintOf(err), "--secrets @controlplane.yaml") {
+			t.Errorf("an old certificate: %v; %s", err, fleet.HintOf(err))
+		}
+		h.ClockOffset.Store(0)
+		if done, err := h.adopt(t, cluster.WholeOptions{Secrets: string(h.files.ControlPlane)}); err != nil || len(done.Nodes) != 4 {
+			t.Fatalf("%+v, %v", done, err)
+		}
+		h.wantNoDiff(t)
+	})
+}

@@ -1,0 +1,184 @@
+package cluster_test
+
+import (
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// nodeEndpoint is what a node's own config says.
+func nodeEndpoint(t *testing.T, l *operationtest.Lab, c fleet.Cluster, name string) string {
+	t.Helper()
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	access, err := machineconfig.Talosconfig(&c, []string{s.Address()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := talos.Open(t.Context(), access, s.Address(), l.Dial)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+
+	text, err := node.MachineConfig(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	config, err := configloader.NewFromBytes(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return config.K8sClusterConfig().ClusterEndpoint().String()
+}
+
+// An endpoint with a typing error: the cluster comes up all the same, says so, and is given the right one.
+func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		c := l.CreateCluster(t, nil, []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"})
+		right := c.Endpoint
+		c.Endpoint = "https://203.0.113.250:6443"
+		if err := l.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{})
+		var installs []fleet.Operation
+		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"} {
+			installs = append(installs, l.StartInstall(t, name))
+		}
+		for _, op := range installs {
+			l.WaitSuccess(t, op.ID)
+		}
+		boot := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
+		if !l.LogContains(t, boot.ID, "its endpoint https://203.0.113.250:6443 does not") {
+			t.Error("nobody says that the endpoint does not answer")
+		}
+		look, err := l.Ops.LookAtCluster(t.Context(), c.ID)
+		if problems := look.Problems(); err != nil || len(problems) != 1 || !strings.Contains(problems[0], "cluster endpoint prod https://HOST:6443") {
+			t.Errorf("health says %q, %v", problems, err)
+		}
+
+		l.Machine(t, "control-plane-2").PowerCut() // who is dead does not keep the others from it
+		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: right + "/"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.WaitSuccess(t, op.ID)
+		if !l.LogContains(t, op.ID, "control-plane-2 did not answer and have the old endpoint") {
+			t.Error("nobody says who has the old endpoint")
+		}
+		for _, name := range []string{"control-plane-1", "worker-1"} {
+			if got := nodeEndpoint(t, l, c, name); got != right {
+				t.Errorf("%s has %s", name, got)
+			}
+		}
+		if now, err := l.Store.Cluster(t.Context(), c.ID); err != nil || now.Endpoint != right || now.Issuer != c.Endpoint {
+			t.Errorf("the record has endpoint %s, issuer %s, %v", now.Endpoint, now.Issuer, err)
+		}
+	})
+}
+
+// Before Talos 1.14 a new endpoint takes the tokens from the pods: that is said, and done only if somebody wants it.
+func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
+		version, kubernetes := "v1.13.0", "v1.35.0"
+		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{})
+		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+		u, err := url.Parse(c.Endpoint)
+		if err != nil {
+			t.Fatal(err)
+		}
+		options := cluster.EndpointOptions{Endpoint: "https://lb.example.com:" + u.Port()}
+		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Failed || !strings.Contains(op.Hint, "--invalidate-tokens") {
+			t.Fatalf("it is %s: %s; %s", op.State, op.Error, op.Hint)
+		}
+		if got := nodeEndpoint(t, l, c, "control-plane-1"); got != c.Endpoint {
+			t.Errorf("the node was given %s all the same", got)
+		}
+		options.InvalidateTokens = true
+		if op, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", options); err != nil {
+			t.Fatal(err)
+		}
+		op = l.Wait(t, op.ID, 60*time.Second) // nobody is there yet
+		if op.State != fleet.Failed || op.Step != "wait for the endpoint" || !strings.Contains(op.Hint, "lead to port 6443") {
+			t.Errorf("it is %s at %q: %s; %s", op.State, op.Step, op.Error, op.Hint)
+		}
+		if got := nodeEndpoint(t, l, c, "control-plane-1"); got != options.Endpoint {
+			t.Errorf("the node has %s", got)
+		}
+	})
+}
+
+func TestAnEndpointThatIsNoneIsRefused(t *testing.T) {
+	t.Parallel()
+	l := operationtest.New(t)
+	l.CreateCluster(t, nil, []string{"control-plane-1"})
+	for _, text := range []string{"", "prod.example.com", "http://prod.example.com:6443", "https://prod.example.com"} {
+		if _, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: text}); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
+func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewSettled(t, 1)
+		options := cluster.EndpointOptions{Endpoint: "https://api.example.com:6443", InvalidateTokens: true}
+		stage := func() {
+			a.Mu.Lock()
+			defer a.Mu.Unlock()
+			a.Node("worker-2").BootConfig = a.Node("worker-2").Configs[1]
+		}
+
+		a.Crash.Dead.Store(true) // it is ordered, and the config is staged before it begins
+		op, err := a.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stage()
+		a.StartManager(t)
+		if op = a.Wait(t, op.ID, time.Hour); op.State != fleet.Failed || op.Step != "look at the control planes" {
+			t.Errorf("it is %s at %q: %s", op.State, op.Step, op.Error)
+		}
+
+		_, err = a.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		operationtest.WantError(t, "an order", err, "worker-2 has a machine config that waits", "server reboot worker-2")
+		f, err := a.Ops.ForeseeEndpoint(t.Context(), "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		operationtest.WantError(t, "a dry run", f.Problem, "worker-2 has a machine config that waits", "server reboot worker-2")
+		if now := a.ClusterRecord(t).Endpoint; now != a.Cluster.Endpoint {
+			t.Errorf("the record has %s", now)
+		}
+	})
+}

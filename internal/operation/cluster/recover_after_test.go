@@ -1,0 +1,125 @@
+package cluster_test
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Since a snapshot was made, nodes have joined and left, cordons have come and gone, and there is a new rule. Kubernetes forgets all of it.
+func TestWhatChangedSinceASnapshotIsMadeGoodAfterARecovery(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-repaired", "worker-drained", "worker-left")
+		order := func(v verb.Verb, name, options string) {
+			op, err := l.Ops.Start(t.Context(), "test", v.Kind, name, []byte(options))
+			if err != nil {
+				t.Fatalf("%v; %s", err, fleet.HintOf(err))
+			}
+			l.WaitSuccess(t, op.ID)
+		}
+		order(verb.Drain, "worker-repaired", `{"yes": true}`)
+		var data bytes.Buffer
+		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
+
+		order(verb.Uncordon, "worker-repaired", `{}`)
+		order(verb.Drain, "worker-drained", `{"yes": true}`)
+		order(verb.Leave, "worker-left", `{"yes": true}`)
+		l.Sim.AddCloud(operationtest.CloudToken, "worker-joined")
+		if err := l.Reconciler.SyncAll(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		l.Assign(t, l.WaitBooted(t, "worker-joined").Name, fleet.Cluster{Name: "prod"})
+		l.WaitSuccess(t, l.StartInstall(t, "worker-joined").ID)
+		l.AddRule(t, "worker", map[string]string{"tier": "web"})
+		joined := l.SettledNode(t, "worker-joined")
+
+		snapshot, err := l.Ops.TakeSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		if err != nil {
+			t.Fatal(err)
+		}
+		order(verb.Recover, "prod", `{"yes": true, "rollBack": true, "snapshot": "`+snapshot.ID+`"}`)
+		if n := l.SettledNode(t, "worker-repaired"); n.Unschedulable || n.Labels["tier"] != "web" {
+			t.Errorf("the node that was uncordoned is %+v", n)
+		}
+		if n := l.SettledNode(t, "worker-drained"); !n.Unschedulable {
+			t.Error("the node that was drained takes pods")
+		}
+		if n := l.SettledNode(t, "worker-joined"); !n.Ready || n.UID == joined.UID || n.Labels["tier"] != "web" {
+			t.Errorf("the node that joined is %+v", n)
+		}
+		if _, err := l.Kube(t).Node(t.Context(), "worker-left"); fleet.KindOf(err) != fleet.NotFound {
+			t.Errorf("the node that left is back: %v", err)
+		}
+	})
+}
+
+// Right after a recovery, the Node of a snapshot from before an upgrade names the Talos of that time.
+func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const name = "control-plane-1"
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.InstallCluster(t, "v1.14.0", "v1.36.3", name)
+		var data bytes.Buffer
+		l.WithNode(t, name, func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
+		l.WaitSuccess(t, l.Start(t, verb.Upgrade, name, `{"to": "v1.14.1", "yes": true, "loseQuorum": true, "pods": "stop"}`).ID)
+		l.SettledNode(t, name)
+
+		recoverByHand(t, l, name, &data)
+		for answered := 0; answered < 20; time.Sleep(l.Ops.Paced(500 * time.Millisecond)) {
+			if l.Reconciler.LookAtNodes(t.Context()) == nil {
+				answered++
+			}
+			c, err := l.Store.Cluster(t.Context(), "prod")
+			if s := l.Server(t, name); err != nil || c.TalosVersion != "v1.14.1" || s.TalosVersion != "v1.14.1" {
+				t.Fatalf("the cluster has Talos %s, its node %s: %v", c.TalosVersion, s.TalosVersion, err)
+			}
+		}
+	})
+}
+
+func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const plane, worker = "control-plane-1", "worker-1"
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.CreateCluster(t, nil, []string{plane, worker})
+		l.StartEngine(t, workflow.Options{})
+		l.WaitSuccess(t, l.StartInstall(t, plane).ID)
+		var data bytes.Buffer
+		l.WithNode(t, plane, func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
+		l.WaitSuccess(t, l.StartInstall(t, worker).ID)
+		recoverByHand(t, l, plane, &data)
+		time.Sleep(l.Ops.Paced(5 * time.Minute))
+
+		look, err := l.Ops.LookAtCluster(t.Context(), "prod")
+		if err != nil || !slices.ContainsFunc(look.Troubles(), func(x fleet.Trouble) bool {
+			return strings.Contains(x.Hint.Text, "node service worker-1 restart kubelet. If that does not help, ask the node: talosctl")
+		}) {
+			t.Fatalf("health says %+v, %v", look.Troubles(), err)
+		}
+		l.WithNode(t, worker, func(n *talos.Node) error { return n.RestartKubelet(t.Context()) })
+		if n := l.SettledNode(t, worker); !n.Ready {
+			t.Errorf("its node is %+v", n)
+		}
+	})
+}
+
+// recoverByHand does to the only control plane what people do with talosctl.
+func recoverByHand(t *testing.T, l *operationtest.Lab, name string, snapshot *bytes.Buffer) {
+	t.Helper()
+	l.WithNode(t, name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
+	time.Sleep(l.Ops.Paced(5 * time.Minute))
+	l.WithNode(t, name, func(n *talos.Node) error { return n.RecoverEtcd(t.Context(), snapshot, true) })
+}

@@ -1,0 +1,89 @@
+package cluster_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
+	t.Parallel()
+	const well = "has its quorum: there is nothing to recover"
+	for _, c := range []struct{ lost, back, text, hint string }{
+		{"control-plane-2,control-plane-3", "control-plane-2,control-plane-3", well, "etcd status prod"},
+		{"control-plane-2,control-plane-3", "control-plane-3", well, "etcd status prod"},
+		{"control-plane-2,control-plane-3,spare-1", "control-plane-3", "control-plane-3 was said to be lost, and answers again", "cluster recover prod --lost=control-plane-2,spare-1"},
+	} {
+		t.Run(c.back+" of "+c.lost, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				a := operationtest.NewCalm(t)
+				a.AfterStep(t, verb.Recover, "keep a snapshot", func(fleet.Operation) {
+					for name := range strings.SplitSeq(c.back, ",") {
+						a.Node(name).Machine.PowerOn()
+					}
+					a.Sleep(3 * time.Minute)
+				})
+				if strings.Contains(c.lost, "spare-1") {
+					plane := fleet.ControlPlane
+					if _, err := a.Manager.Assign(t.Context(), "test", "spare-1", client.AssignmentChange{Cluster: &a.Cluster.Name, Role: new(string(plane))}); err != nil {
+						t.Fatal(err)
+					}
+					op, err := a.Ops.Install(t.Context(), "test", "spare-1", install.Options{Wipe: true})
+					if err != nil {
+						t.Fatal(err)
+					}
+					a.WaitSuccess(t, op.ID)
+				}
+				if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				operationtest.LoseNodes(strings.Split(c.lost, ",")...)(a)
+				op := a.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "`+c.lost+`"}`)
+				a.WantFailure(t, op.ID, c.text, c.hint)
+				a.WantData(t, "control-plane-1", "control-plane-2", "control-plane-3")
+			})
+		})
+	}
+}
+
+func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewCalm(t)
+		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		operationtest.LoseNodes("control-plane-2", "control-plane-3")(a)
+		a.AfterStep(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
+			if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
+				t.Error(err)
+			}
+		})
+		op := a.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2,control-plane-3"}`)
+		workflowtest.Await(t, a.Store, op.ID, time.Hour, workflowtest.Final)
+
+		time.Sleep(24 * time.Hour)
+		since := time.Now()
+		n := a.Node("control-plane-1")
+		a.Mu.Lock()
+		n.EtcdFailed = true
+		a.Mu.Unlock()
+		n.SetVoting(false)
+		a.Retry(t, op.ID)
+		a.WaitSuccess(t, op.ID)
+		kept, err := a.Store.EtcdSnapshots(t.Context(), a.Cluster.ID)
+		if err != nil || !slices.ContainsFunc(kept, func(s fleet.EtcdSnapshot) bool { return !s.MadeAt.Before(since) }) {
+			t.Errorf("a day is lost: it keeps %+v, %v", kept, err)
+		}
+	})
+}

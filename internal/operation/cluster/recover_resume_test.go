@@ -1,0 +1,65 @@
+package cluster_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// One control plane leaves, and another one is lost right after it. The last one refuses to delete its data, so somebody recovers etcd by
+// hand from the snapshot that was kept.
+func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewSmall(t, 1)
+		a.Luck = nil
+		a.StartManager(t)
+		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		order := func(kind, name, options string) fleet.Operation {
+			t.Helper()
+			op, err := a.TryStart(t, kind, name, options)
+			if err != nil {
+				t.Fatalf("%v; %s", err, fleet.HintOf(err))
+			}
+			return a.Wait(t, op.ID, time.Minute)
+		}
+		a.WaitSuccess(t, order(verb.Leave.Kind, "control-plane-3", `{"yes": true, "pods": "stop"}`).ID)
+		a.CutPower(a.Node("control-plane-2"))
+
+		last := a.Node("control-plane-1")
+		last.RefuseResets(true)
+		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the one that has left is not asked for
+		if op.State != fleet.Failed || a.LogContains(t, op.ID, "was told to delete") || !a.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
+			a.Dump(t, op)
+			t.Fatalf("the recovery is %s", op.State)
+		}
+
+		last.RefuseResets(false)
+		kept, err := a.Store.EtcdSnapshots(t.Context(), a.Cluster.ID)
+		if err != nil || len(kept) != 1 {
+			t.Fatalf("kept are %v, %v", kept, err)
+		}
+		a.WithNode(t, last.Name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
+		a.Sleep(time.Minute)
+		a.WithNode(t, last.Name, func(n *talos.Node) error {
+			return n.RecoverEtcd(t.Context(), a.Store.OpenEtcdSnapshot(t.Context(), kept[0]), kept[0].Hashed)
+		})
+		a.Sleep(time.Minute)
+
+		boots := last.Machine.Boots()
+		if err := a.Ops.Retry(t.Context(), "test", op.ID); err != nil {
+			t.Fatal(err)
+		}
+		a.WantLog(t, a.WaitSuccess(t, op.ID), "only the last steps are done", "programs in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
+		if last.Machine.Boots() != boots {
+			t.Error("the etcd that was recovered by hand was deleted again")
+		}
+	})
+}

@@ -1,0 +1,222 @@
+package cluster_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// startFourControlPlanes installs a cluster with four control planes and a worker. One server is free.
+func startFourControlPlanes(t *testing.T, l *operationtest.Lab) fleet.Cluster {
+	t.Helper()
+	l.Sim.AddCloud(operationtest.CloudToken, "spare-1")
+	names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "control-plane-4", "worker-1"}
+	c := l.CreateCluster(t, nil, names)
+	l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps()})
+	var ids []string
+	for _, name := range names {
+		op, err := l.Ops.Install(t.Context(), "test", name, install.Options{Wipe: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids = append(ids, op.ID)
+	}
+	for _, id := range ids {
+		l.WaitSuccess(t, id)
+	}
+	l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
+	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// Two of four control planes are lost for good, and one of them is where the endpoint leads: the cluster goes on from what the others have, though
+// the program dies after each step. What its log says about the lost ones works right away.
+func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		c := startFourControlPlanes(t, l)
+		order := func(options string) (fleet.Operation, error) {
+			return l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Recover.Kind, "prod", []byte(options))
+		}
+		_, err := order(`{"yes": true}`)
+		operationtest.WantError(t, "an etcd that is well", err, "has its quorum", "etcd status prod")
+		checkBadSnapshotsAreRefused(t, l)
+
+		l.Machine(t, "control-plane-1").PowerCut()
+		l.Machine(t, "control-plane-3").PowerCut()
+		for len(l.EtcdStatus(t).Problems()) == 0 {
+			time.Sleep(time.Second)
+		}
+		_, err = order(`{"yes": true}`)
+		operationtest.WantError(t, "one that may come back", err, "control-plane-1 may still have data", "server power control-plane-1 on")
+		operationtest.WantError(t, "one that may come back", err, "", "cluster recover prod --lost=control-plane-1,control-plane-3")
+		_, err = order(`{"yes": true, "lost": "control-plane-1,control-plane-2,control-plane-3"}`)
+		operationtest.WantError(t, "one that answers", err, "control-plane-2 is no control plane of cluster prod that is lost", "cluster health prod")
+
+		l.Machine(t, "control-plane-2").Fault(func(f *world.Faults) { f.SnapshotEnds = 1 })
+		l.Machine(t, "control-plane-4").Fault(func(f *world.Faults) { f.ResetFails, f.SnapshotEnds = 1, 100 })
+		op, err := order(`{"yes": true, "lost": "control-plane-1,control-plane-3"}`)
+		if err != nil {
+			t.Fatalf("%v; %s", err, fleet.HintOf(err))
+		}
+		approveWithName(t, l, op.ID, "control-plane-4") // whose data would be deleted
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "the data of etcd on control-plane-4 is given up", "is kept as", "etcd starts on control-plane-", "control-plane-4 still has its data of etcd: it is told once more",
+			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost", "the pods of kube-system restart", "programs in other namespaces")
+		l.WantMembers(t, "control-plane-2", "control-plane-4")
+		k, err := l.Ops.Kubernetes(t.Context(), c.ID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer k.Close()
+		nodes, err := k.Nodes(t.Context())
+		var names []string
+		for _, n := range nodes {
+			names = append(names, n.Name)
+		}
+		if err != nil || !strings.Contains(strings.Join(names, " "), "worker-1") {
+			t.Errorf("Kubernetes has the nodes %q, %v", names, err)
+		}
+		wantDaemonsRestarted(t, l, k, "worker-1")
+		checkRecoverFromStoredSnapshot(t, l, order)
+		l.WantMembers(t, "control-plane-2", "control-plane-4")
+		replaceLostControlPlanes(t, l)
+		checkRecoverToOneControlPlane(t, l, order)
+	})
+}
+
+// wantDaemonsRestarted checks that kube-proxy on a node was made anew after the restore, though the DaemonSet has pods on lost nodes.
+func wantDaemonsRestarted(t *testing.T, l *operationtest.Lab, k *kube.Cluster, node string) {
+	t.Helper()
+	time.Sleep(2 * time.Second)
+	pods, err := k.Objects(t.Context(), kube.Which{Kind: "v1/Pod", Namespace: "kube-system"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(pods, func(p map[string]any) bool {
+		text := fmt.Sprint(p)
+		return strings.Contains(text, "name:kube-proxy") && strings.Contains(text, "nodeName:"+node) && strings.Contains(text, "restartedAt")
+	}) {
+		t.Errorf("kube-proxy on %s has the tables of before the restore", node)
+	}
+}
+
+// checkBadSnapshotsAreRefused sends files that a cluster cannot be recovered from.
+func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer packed.Close()
+	foreign, err := gzip.NewReader(packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = l.Ops.TakeSnapshot(t.Context(), "test", "prod", "other.db", foreign)
+	operationtest.WantError(t, "a snapshot of another cluster", err, "other.db is no snapshot of cluster prod", "of this cluster")
+
+	var own bytes.Buffer
+	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &own) })
+	_, err = l.Ops.TakeSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
+	operationtest.WantError(t, "a snapshot that was cut short", err, "cut short", "etcd snapshot")
+	if kept, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(kept) > 0 {
+		t.Errorf("kept are %+v, %v", kept, err)
+	}
+	if kept, err := l.Ops.TakeSnapshot(t.Context(), "test", "prod", "own.db", &own); err != nil || kept.Revision == 0 {
+		t.Errorf("a snapshot of its own: %+v, %v", kept, err)
+	}
+}
+
+// checkRecoverFromStoredSnapshot loses the last data of etcd, and recovers the cluster from the snapshot that the manager has.
+func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order func(string) (fleet.Operation, error)) {
+	t.Helper()
+	for _, name := range []string{"control-plane-2", "control-plane-4"} {
+		l.WithNode(t, name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
+	}
+	const lost = `{"yes": true, "lost": "control-plane-1,control-plane-3"`
+	_, err := order(lost + "}")
+	for n := 0; n < 100 && !strings.Contains(fmt.Sprint(err), "has data of etcd"); n++ { // until it is back
+		time.Sleep(time.Second)
+		_, err = order(lost + "}")
+	}
+	operationtest.WantError(t, "nothing that is left", err, "no control plane of cluster prod that answers has data of etcd", "cluster recover prod --lost=control-plane-1,control-plane-3 --snapshot=")
+
+	_, id, _ := strings.Cut(fleet.HintOf(err), "--snapshot=")
+	op, err := order(lost + `, "snapshot": "` + id + `"}`)
+	if err != nil {
+		t.Fatalf("%v; %s", err, fleet.HintOf(err))
+	}
+	l.WaitSuccessAfterCrashes(t, op.ID)
+}
+
+// replaceLostControlPlanes gives one lost control plane a successor, and takes the other one out.
+func replaceLostControlPlanes(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	f, err := l.Ops.Foresee(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-1", "lost": true}`))
+	if want := "now 2 of 2 members run, 2 are needed; without control-plane-1 2 of 2 members run, 2 are needed; at the end 3 of 3"; err != nil || !strings.Contains(f.Question.Text, want) {
+		t.Errorf("%v, %v: %s", err, f.Problem, f.Question.Text)
+	}
+	l.WaitReplaced(t, l.StartAs(t, operationtest.CrashActor, verb.Replace, "control-plane-1", `{"with": "spare-1", "lost": true, "yes": true}`), "control-plane-1")
+	c, err := l.Store.Cluster(t.Context(), "prod")
+	if old := l.Server(t, "control-plane-1"); err != nil || strings.Contains(c.Endpoint, old.IPv4) {
+		t.Errorf("the endpoint is %s, where nobody is: %v", c.Endpoint, err)
+	}
+	l.Leave(t, operationtest.CrashActor, "control-plane-3", `{"lost": true, "yes": true}`)
+	l.WantMembers(t, "control-plane-2", "control-plane-4", "spare-1")
+	if e := l.EtcdStatus(t); len(e.Problems()) > 0 {
+		t.Errorf("etcd of three: %q", e.Problems())
+	}
+}
+
+// checkRecoverToOneControlPlane loses all control planes but one, which has nobody then who could say that it votes. Its node counts as Ready all the same.
+func checkRecoverToOneControlPlane(t *testing.T, l *operationtest.Lab, order func(string) (fleet.Operation, error)) {
+	t.Helper()
+	l.Machine(t, "control-plane-4").PowerCut()
+	l.Machine(t, "spare-1").PowerCut()
+	for len(l.EtcdStatus(t).Problems()) == 0 {
+		time.Sleep(time.Second)
+	}
+	op, err := order(`{"yes": true, "lost": "control-plane-4,spare-1"}`)
+	if err != nil {
+		t.Fatalf("%v; %s", err, fleet.HintOf(err))
+	}
+	l.WaitSuccessAfterCrashes(t, op.ID)
+	l.WantMembers(t, "control-plane-2")
+}
+
+// One control plane is lost, and etcd of another one has failed: of both that are left, one begins, and the other joins. There is never a second
+// etcd.
+func TestARecoverySurvivesDeathAtEveryPoint(t *testing.T) {
+	before := func(a *operationtest.SmallLab) {
+		a.Mu.Lock()
+		a.Node("control-plane-2").EtcdFailed = true
+		a.Mu.Unlock()
+		a.Node("control-plane-2").SetVoting(false)
+		operationtest.LoseNodes("control-plane-3")(a)
+	}
+	operationtest.KillEverywhere(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`, before, nil, func(t *testing.T, a *operationtest.SmallLab) {
+		for _, name := range []string{"control-plane-1", "control-plane-2"} {
+			if n := a.Node(name); !n.Voting || !n.Member || n.WipeCount[0] != 1 {
+				t.Errorf("%s: its etcd runs: %v, a member: %v; its data was deleted %d times", name, n.Voting, n.Member, n.WipeCount[0])
+			}
+		}
+	})
+}

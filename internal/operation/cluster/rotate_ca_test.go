@@ -1,0 +1,214 @@
+package cluster_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+// tryCredentials says whether files that somebody has open the APIs of a cluster.
+func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig []byte, name string) (ofTalos, ofKubernetes error) {
+	t.Helper()
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	node, err := talos.Open(t.Context(), talosconfig, s.Address(), l.Dial)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	_, ofTalos = node.Version(t.Context())
+	if kubeconfig, err = kube.WithServer(kubeconfig, "https://"+s.Address()+":6443"); err != nil {
+		t.Fatal(err)
+	}
+	k, err := kube.Open(kubeconfig, l.Dial)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	_, ofKubernetes = k.Nodes(t.Context())
+	return ofTalos, ofKubernetes
+}
+
+// fetchCredentials are those that people fetch to open the cluster.
+func fetchCredentials(t *testing.T, l *operationtest.Lab) (talosconfig, kubeconfig []byte) {
+	t.Helper()
+	talosconfig, err := l.Manager.Grant(t.Context(), "test", "prod", manage.NewGrant{Opens: fleet.TalosAPI, For: "anna"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if kubeconfig, err = l.Ops.Kubeconfig(t.Context(), "prod"); err != nil {
+		t.Fatal(err)
+	}
+	return talosconfig, kubeconfig
+}
+
+// waitForNode waits until a node answers.
+func waitForNode(t *testing.T, l *operationtest.Lab, name string) {
+	t.Helper()
+	operationtest.Eventually(t, name+" to be back", func() error {
+		s, err := l.Store.Server(t.Context(), name)
+		if err != nil {
+			return err
+		}
+		_, err = l.Ops.BootID(t.Context(), s)
+		return err
+	})
+}
+
+// wantWarning wants health to name something with this text.
+func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text string) {
+	t.Helper()
+	all, _, err := l.Ops.Checkup(t.Context(), c)
+	if !slices.ContainsFunc(all, func(x fleet.Trouble) bool { return strings.Contains(x.Why, text) }) {
+		t.Errorf("health does not say %q: %v, %v", text, all, err)
+	}
+}
+
+// A cluster gets other authorities. Nothing that opened it before does so afterwards, and all nodes are well.
+func TestAClusterGetsOtherAuthorities(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		before, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil {
+			t.Fatal(err)
+		}
+		talosconfig, kubeconfig := fetchCredentials(t, l)
+		f, err := l.Ops.Foresee(t.Context(), verb.RotateCA.Kind, "prod", nil)
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In its middle, when the new one begins to issue certificates, the files that open it today stop working: 1 that") {
+			t.Fatalf("it asks %q: %v, %v; %s", f.Question.Text, err, f.Problem, fleet.HintOf(f.Problem))
+		}
+
+		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true}`)
+		checkRebootDuringRotation(t, l, op)
+		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "restart pods that remember the old one" })
+		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos == nil || ofKubernetes == nil {
+			t.Errorf("old files work longer than the question says: %v, %v", ofTalos, ofKubernetes)
+		}
+		op = l.WaitSuccess(t, op.ID)
+		l.WantLog(t, op, "files that people have stop working now", "that are void now: 1.", "kube-system/kube-proxy. To reboot a control plane, cancel this first")
+		for _, name := range []string{"control-plane-1", "control-plane-3"} {
+			if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, name); ofTalos == nil || ofKubernetes == nil {
+				t.Errorf("%s still opens for old files: %v, %v", name, ofTalos, ofKubernetes)
+			}
+			fresh, admin := fetchCredentials(t, l)
+			if ofTalos, ofKubernetes := tryCredentials(t, l, fresh, admin, name); ofTalos != nil || ofKubernetes != nil {
+				t.Errorf("%s does not open for new files: %v, %v", name, ofTalos, ofKubernetes)
+			}
+		}
+		after, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil || len(after.Accepts) > 0 || string(after.Secrets) == string(before.Secrets) {
+			t.Errorf("the record has the old secrets, or two: %v", err)
+		}
+		if same, err := machineconfig.SameCluster(before.Secrets, after.Secrets); err != nil || !same {
+			t.Errorf("it is another cluster: %v", err)
+		}
+		time.Sleep(l.Ops.Paced(2 * time.Minute))
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if d := l.ConfigDiff(t); d != "" {
+			t.Errorf("the nodes differ in %s", d)
+		}
+		look, err := l.Ops.LookAtCluster(t.Context(), "prod")
+		if problems := look.Problems(); err != nil || len(problems) > 0 {
+			t.Errorf("health says %q, %v", problems, err)
+		}
+		l.ClockOffset.Store(int64(355 * 24 * time.Hour))
+		wantWarning(t, l, after, "the talosconfig of anna ends on 2000-12-31")
+	})
+}
+
+// checkRebootDuringRotation has the API server of a control plane not come back during an exchange. Who reboots it then would wait for the exchange, which waits for
+// the node; both say so.
+func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, exchange fleet.Operation) {
+	t.Helper()
+	m := l.Machine(t, "control-plane-2")
+	m.Fault(func(f *world.Faults) { f.APIServerTime = 10 * time.Hour })
+	l.WaitForReason(t, exchange.ID, "To reboot a control plane, cancel this first. When it is back: talos-manager operation retry "+exchange.ID)
+	reboot := l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true, "pods": "leave"}`)
+	l.WaitForReason(t, reboot.ID, "operation "+exchange.ID+" (exchange of authorities) has its place")
+	m.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
+	if err := l.Ops.Cancel(t.Context(), "test", exchange.ID); err != nil {
+		t.Fatal(err)
+	}
+	l.WaitSuccess(t, reboot.ID)
+	if err := l.Ops.Retry(t.Context(), "test", exchange.ID); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// An exchange waits for a node that goes away in its middle, which would be locked out. Who stops it loses nothing; the next one goes on with the same
+// authorities, though the program dies all the time.
+func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "worker-1")
+		talosconfig, kubeconfig := fetchCredentials(t, l)
+		l.Machine(t, "worker-1").PowerCut()
+		time.Sleep(l.Ops.Paced(time.Minute))
+		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", nil); !strings.Contains(fmt.Sprint(err), "worker-1 does not answer") {
+			t.Errorf("with a node away, it says %v", err)
+		}
+		l.Machine(t, "worker-1").PowerOn()
+		waitForNode(t, l, "worker-1")
+
+		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true, "restart": "none"}`)
+		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "have all nodes believe them" })
+		l.Machine(t, "worker-1").PowerCut()
+		l.WaitForReason(t, op.ID, "worker-1 to work with the authorities")
+		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
+			t.Fatal(err)
+		}
+		half, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil || len(half.Accepts) == 0 {
+			t.Fatalf("the new authorities are not kept: %v", err)
+		}
+		wantWarning(t, l, half, "half exchanged")
+		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos != nil || ofKubernetes != nil {
+			t.Errorf("in between, old files open nothing: %v, %v", ofTalos, ofKubernetes)
+		}
+		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"api": "talos"}`)); !strings.Contains(fmt.Sprint(err), "between two authorities") {
+			t.Errorf("another exchange in between is answered with %v", err)
+		}
+
+		l.Machine(t, "worker-1").PowerOn()
+		waitForNode(t, l, "worker-1")
+		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.RotateCA, "prod", `{"yes": true}`).ID)
+		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later exchange of authorities has taken its place", "operation retry")
+		whole, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil || string(whole.Secrets) != string(half.Accepts) {
+			t.Errorf("it has made others once more: %v", err)
+		}
+		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "worker-1"); ofTalos == nil || ofKubernetes == nil {
+			t.Errorf("old files still open: %v, %v", ofTalos, ofKubernetes)
+		}
+	})
+}
+
+// The install of a worker was stopped when all was done but the last look.
+func TestNoNodeIsLockedOutByNewAuthorities(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1")
+		l.SetState(t, "worker-1", fleet.Broken)
+		_, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"yes": true, "restart": "none"}`))
+		operationtest.WantError(t, "a node whose install has stopped", err, "worker-1 runs as a node, though its install has stopped", "operation retry")
+	})
+}

@@ -1,0 +1,240 @@
+// Thousands of post-quantum handshakes would cost time and test nothing of ours.
+//
+//go:debug tlsmlkem=0
+
+package etcd_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+func TestEtcdIsRepairedByItsCommands(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		checkRepairs(t, operationtest.NewRunning(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3"))
+	})
+}
+
+// checkRepairs mends the etcd of a cluster with three control planes: a full one, a dead member, and a learner that is stuck.
+func checkRepairs(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	e := l.EtcdStatus(t)
+	before, leads := e.Leader()
+	if problems := e.Problems(); len(problems) > 0 || !leads || len(e.Members) != 3 || before.Size == 0 || before.Version == "" {
+		t.Fatalf("etcd of three: %q, %+v", problems, e.Members)
+	}
+	_, err := l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
+	operationtest.WantError(t, "a member that lives", err, "only a dead one is removed", "talos-manager server leave control-plane-2")
+	_, err = l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "nobody")
+	operationtest.WantError(t, "no member", err, `no member "nobody"`, "etcd members prod")
+	_, err = l.Ops.Start(t.Context(), "test", verb.RenewEtcd.Kind, "control-plane-2", nil)
+	operationtest.WantError(t, "a member that votes", err, "nothing to mend", "etcd status prod")
+	e, err = l.Ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
+	if after, _ := e.Leader(); err != nil || after.ID == before.ID {
+		t.Errorf("%s leads still, %v", after.Name(), err)
+	}
+
+	checkDefragment(t, l)
+	checkRemoveDeadMember(t, l)
+	checkRenewStuckLearner(t, l)
+	checkRenewSplitMember(t, l)
+}
+
+// checkDefragment empties a full etcd, at which the program dies after each step.
+func checkDefragment(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	l.Machine(t, "control-plane-3").Fault(func(f *world.Faults) { f.EtcdFull = 1 })
+	l.EtcdStatus(t)
+	if got := strings.Join(l.EtcdStatus(t).Problems(), " "); !strings.Contains(got, "control-plane-3 has the alarm NOSPACE") || !strings.Contains(got, "talos-manager etcd defragment prod") {
+		t.Errorf("a full etcd: %q", got)
+	}
+	op, err := l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Defragment.Kind, "prod", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.WaitSuccessAfterCrashes(t, op.ID)
+	if !l.LogContains(t, op.ID, "control-plane-3 is done") || !l.LogContains(t, op.ID, "etcd alarms prod --disarm") {
+		t.Error("nobody says what became of the full member, and what is next")
+	}
+	for _, m := range l.EtcdStatus(t).Members {
+		if m.InUse*2 < m.Size {
+			t.Errorf("%s has %d bytes, %d in use", m.Name(), m.Size, m.InUse)
+		}
+	}
+
+	if e, err := l.Ops.Etcd.DisarmAlarms(t.Context(), "test", "prod"); err != nil || len(e.Problems()) > 0 {
+		t.Errorf("disarmed: %q, %v", e.Problems(), err)
+	}
+	_, err = l.Ops.Start(t.Context(), "test", verb.Defragment.Kind, "prod", []byte(`{"member": "control-plane-1"}`))
+	operationtest.WantError(t, "one that is not worth it", err, "more than half of the database is in use", "talos-manager etcd defragment prod control-plane-1 --always")
+}
+
+// checkRemoveDeadMember removes a member whose server is off, but none that only this program does not reach.
+func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	m := l.Machine(t, "control-plane-2")
+	l.Unreachable.Store(m.IPv4.String())
+	_, err := l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
+	operationtest.WantError(t, "one that may live", err, "its node is Ready", "etcd status prod")
+	l.Unreachable.Store("")
+
+	checkBootingMemberStays(t, l, m)
+
+	m.PowerCut()
+	_, err = l.Ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
+	operationtest.WantError(t, "the leadership with a member off", err, "control-plane-2 does not run", "etcd status prod")
+	_, err = l.Ops.Start(t.Context(), "test", verb.Defragment.Kind, "prod", []byte(`{"always": true}`))
+	operationtest.WantError(t, "a defragmentation with a member off", err, "control-plane-2 does not run", "etcd status prod")
+	if got := strings.Join(l.EtcdStatus(t).Problems(), " "); !strings.Contains(got, "talos-manager etcd remove prod control-plane-2") {
+		t.Errorf("a dead member: %q", got)
+	}
+
+	for range 100 {
+		if _, err = l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2"); err == nil {
+			break
+		}
+		time.Sleep(l.WorldSecond())
+	}
+	if e := l.EtcdStatus(t); err != nil || len(e.Members) != 2 || len(e.Problems()) > 0 {
+		t.Fatalf("removed: %v; %+v", err, e.Members)
+	}
+}
+
+// checkBootingMemberStays does not remove a member that has yet to run again after a reboot.
+func checkBootingMemberStays(t *testing.T, l *operationtest.Lab, m *world.Machine) {
+	t.Helper()
+	m.Fault(func(f *world.Faults) { f.EtcdTime = 30 * time.Minute })
+	defer m.Fault(func(f *world.Faults) { f.EtcdTime = 0 })
+	m.PowerCut()
+	m.PowerOn()
+	server := l.Server(t, "control-plane-2")
+	prod, err := l.Store.Cluster(t.Context(), "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := 0; ; n++ {
+		service, err := l.Ops.Etcd.Service(t.Context(), &prod, server)
+		if errors.Is(err, talos.ErrNoEtcd) || err == nil && service.State != "Running" {
+			break
+		}
+		if n == 300 {
+			t.Fatalf("etcd of a node that boots: %+v, %v", service, err)
+		}
+		time.Sleep(l.WorldSecond())
+	}
+	_, err = l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
+	operationtest.WantError(t, "a member whose node boots", err, "start", "etcd status prod")
+}
+
+// checkRenewStuckLearner has a control plane join again that was removed. At first it gets no vote, and keeps all others from joining.
+func checkRenewStuckLearner(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	m := l.Machine(t, "control-plane-2")
+	m.Fault(func(f *world.Faults) { f.EtcdStuck = 1 })
+	m.PowerOn()
+	op := startRenew(t, l)
+	for n := 0; !strings.Contains(op.WaitingFor, "vote"); n++ {
+		if time.Sleep(100 * time.Millisecond); n > 600 || op.State.Final() {
+			l.Dump(t, op)
+			t.Fatalf("it is %s, and waits for %q", op.State, op.WaitingFor)
+		}
+		var err error
+		if op, err = l.Store.Operation(t.Context(), op.ID); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
+		t.Fatal(err)
+	}
+	for l.OperationState(t, op.ID) != fleet.Cancelled {
+		time.Sleep(time.Second)
+	}
+
+	l.ClockOffset.Add(int64(20 * time.Minute)) // Talos has given up by then
+	if got := strings.Join(l.EtcdStatus(t).Problems(), " "); !strings.Contains(got, "talos-manager server renew-etcd control-plane-2") {
+		t.Errorf("a learner that is stuck: %q", got)
+	}
+	l.WaitSuccess(t, startRenew(t, l).ID)
+	if e := l.EtcdStatus(t); len(e.Problems()) > 0 || len(e.Members) != 3 {
+		t.Errorf("renewed: %q, %+v", e.Problems(), e.Members)
+	}
+}
+
+func startRenew(t *testing.T, l *operationtest.Lab) fleet.Operation {
+	t.Helper()
+	op, err := l.Ops.Start(t.Context(), "test", verb.RenewEtcd.Kind, "control-plane-2", []byte(`{"yes": true, "pods": "leave"}`))
+	for n := 0; err != nil && n < 30; n++ { // until Talos answers
+		time.Sleep(time.Second)
+		op, err = l.Ops.Start(t.Context(), "test", verb.RenewEtcd.Kind, "control-plane-2", []byte(`{"yes": true, "pods": "leave"}`))
+	}
+	if err != nil {
+		t.Fatalf("%v; %s", err, fleet.HintOf(err))
+	}
+	return op
+}
+
+// checkRenewSplitMember has a control plane join again that has begun an etcd of its own.
+func checkRenewSplitMember(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	l.Machine(t, "control-plane-2").Fault(func(f *world.Faults) { f.EtcdAlone = 1 })
+	l.WithNode(t, "control-plane-2", func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
+	got := ""
+	for n := 0; !strings.Contains(got, "control-plane-2 runs an etcd of its own"); n++ {
+		if n == 300 {
+			t.Fatalf("an etcd of its own: %q", got)
+		}
+		time.Sleep(time.Second)
+		got = strings.Join(l.EtcdStatus(t).Problems(), " ")
+	}
+	if !strings.Contains(got, "talos-manager server renew-etcd control-plane-2") {
+		t.Errorf("an etcd of its own: %q", got)
+	}
+	l.WaitSuccess(t, startRenew(t, l).ID)
+	l.WantMembers(t, "control-plane-1", "control-plane-2", "control-plane-3")
+}
+
+// What is wrong with etcd is said with the command that helps.
+func TestEtcdSaysWhatIsNotWellAndWhatHelps(t *testing.T) {
+	t.Parallel()
+	member := func(name string, missed ...string) etcd.Member {
+		return etcd.Member{Hostname: name, Server: name, Running: true, State: "Running", Missed: missed}
+	}
+	off := etcd.Member{Hostname: "c", Server: "c", Problem: "no answer in time"}
+	for _, tc := range []struct {
+		why     string
+		members []etcd.Member
+		broken  string // what is wrong with its quorum
+		want    []string
+	}{
+		{"all is well", []etcd.Member{member("a"), member("b")}, "", nil},
+		{"nobody answers", nil, "no control plane says how etcd does", []string{"no control plane says"}},
+		{"a split", []etcd.Member{member("a", "b"), member("b", "a")}, "", []string{"control planes list different members"}},
+		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c does not run (no answer in time). If its server is lost for good: talos-manager etcd remove"}},
+		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
+	} {
+		look := etcd.Look{Members: tc.members, Why: tc.broken}
+		got := etcd.Status{Look: look, Health: operation.ClusterLook{Members: tc.members}.Etcd()}.Problems()
+		if len(got) != len(tc.want) {
+			t.Errorf("%s: %q", tc.why, got)
+			continue
+		}
+		for i := range got {
+			if !strings.HasPrefix(got[i], tc.want[i]) {
+				t.Errorf("%s: %q, want %q", tc.why, got[i], tc.want[i])
+			}
+		}
+	}
+}

@@ -1,0 +1,176 @@
+package install_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// hookedDriver is a driver with something that happens around its first order of a restart, or after it armed the rescue system.
+type hookedDriver struct {
+	provider.Driver
+	*driverHooks
+}
+
+type driverHooks struct {
+	once                             sync.Once
+	armed, looked, ordering, ordered func() error // nil: nothing
+}
+
+func (h *driverHooks) wrap(d provider.Driver) provider.Driver { return hookedDriver{d, h} }
+
+func (h *driverHooks) runOnce(f func() error) (err error) {
+	if f != nil {
+		h.once.Do(func() { err = f() })
+	}
+	return err
+}
+
+func (d hookedDriver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (string, error) {
+	replaced, err := d.Driver.ArmRescue(ctx, id, key)
+	return replaced, errors.Join(err, d.runOnce(d.armed))
+}
+
+func (d hookedDriver) RescueArmed(ctx context.Context, id string) (bool, error) {
+	armed, err := d.Driver.RescueArmed(ctx, id)
+	return armed, errors.Join(err, d.runOnce(d.looked))
+}
+
+func (d hookedDriver) Reset(ctx context.Context, id string, kind provider.Reset) error {
+	if err := d.runOnce(d.ordering); err != nil {
+		return err
+	}
+	if err := d.Driver.Reset(ctx, id, kind); err != nil {
+		return err
+	}
+	return d.runOnce(d.ordered)
+}
+
+// The program dies around the order of a restart, which it has noted: the next one finds out whether it was given. It waits
+// for no boot that nobody ordered, and orders none twice.
+func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		why     string
+		cloud   bool
+		ordered bool
+		within  time.Duration // of the world
+	}{
+		{"Robot was not asked yet", false, false, 6 * time.Minute},
+		{"Robot was asked", false, true, 4 * time.Minute},
+		{"the Cloud was not asked yet", true, false, 2 * time.Minute},
+		{"the Cloud was asked", true, true, time.Minute},
+	} {
+		t.Run(c.why, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l := operationtest.New(t)
+				died := make(chan struct{})
+				killed := func() error {
+					close(died)
+					return errors.New("killed")
+				}
+				l.WrapDriver = (&driverHooks{ordering: killed}).wrap
+				if c.ordered {
+					l.WrapDriver = (&driverHooks{ordered: killed}).wrap
+				}
+				if c.cloud {
+					l.CreateCluster(t, nil, []string{"worker-1"})
+				} else {
+					l.CreateCluster(t, []string{"worker-1"}, nil)
+				}
+				dead := func() error {
+					select {
+					case <-died:
+						return errors.New("killed")
+					default:
+						return nil
+					}
+				}
+				first := l.StartEngine(t, workflow.Options{
+					Replica: "it", AfterStep: func(fleet.Operation, string) error { return dead() }, BeforeWrite: func(fleet.Operation, string) error { return dead() },
+				})
+				boots, begun := l.Machine(t, "worker-1").Boots(), time.Now()
+				op := l.StartRescue(t, "worker-1")
+				<-died
+				ctx, cancel := context.WithCancel(t.Context())
+				cancel()
+				_ = first.Stop(ctx)
+				l.StartEngine(t, workflow.Options{Replica: "it"})
+				l.WaitSuccess(t, op.ID)
+				if took := time.Duration(float64(time.Since(begun)) * l.Speed); took > c.within {
+					t.Errorf("it took %s", took)
+				}
+				if n := l.Machine(t, "worker-1").Boots() - boots; n != 1 {
+					t.Errorf("%d boots", n)
+				}
+				if n := l.Sim.Robot.Counts(operationtest.RobotUser)["POST /reset"].Calls; !c.cloud && n != 1 {
+					t.Errorf("%d resets", n)
+				}
+			})
+		})
+	}
+}
+
+// Somebody else restarts the server at a bad moment: that boot takes the rescue system that was armed for ours.
+func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		why   string
+		cloud bool
+		late  bool // between our last look and the order
+		says  string
+	}{
+		{"Robot, after it was armed", false, false, "another boot used up the rescue system that was armed"},
+		{"Robot, right before the order", false, true, "worker-1 runs another system: the rescue system that was armed is used up"},
+		{"Cloud, after it was armed", true, false, "another boot used up the rescue system that was armed"},
+		{"Cloud, right before the order", true, true, "worker-1 runs another system: the rescue system that was armed is used up"},
+	} {
+		t.Run(c.why, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l := operationtest.New(t)
+				var m *world.Machine
+				restart := func() error {
+					m.Reset()
+					for m.Armed() != nil {
+						time.Sleep(l.WorldSecond())
+					}
+					time.Sleep(time.Second) // Robot tells boots apart by the second
+					return nil
+				}
+				l.WrapDriver = (&driverHooks{armed: restart}).wrap
+				if c.late {
+					l.WrapDriver = (&driverHooks{looked: restart}).wrap
+				}
+				if c.cloud {
+					l.CreateCluster(t, nil, []string{"worker-1"})
+				} else {
+					l.CreateCluster(t, []string{"worker-1"}, nil)
+				}
+				m = l.Machine(t, "worker-1")
+				m.PowerCut()
+				m.OldSystem = true
+				m.PowerOn()
+				time.Sleep(60 * l.WorldSecond())
+				l.StartEngine(t, workflow.Options{})
+				begun := time.Now()
+				wantLogInOrder(t, l, l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID), c.says, "rescue system answers")
+				if took := time.Duration(float64(time.Since(begun)) * l.Speed); took > 8*time.Minute || c.cloud && took > 3*time.Minute {
+					t.Errorf("it took %s", took)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,89 @@
+package install_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/factory"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// A boot that is not ours takes the rescue system, and the server boots its disk. The next restart does not wait for the patience of the first.
+func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
+	t.Parallel()
+	const blank, talos, debian = "blank", "Talos", "Debian"
+	for _, c := range []struct {
+		why    string
+		cloud  bool
+		disk   string
+		early  bool // the other boot was under way at our restart; else it follows ours
+		says   string
+		within time.Duration
+	}{
+		{why: "a boot under way", disk: blank, early: true, says: "used up the rescue system that was armed, before our restart", within: 90 * time.Second},
+		{why: "a restart into nothing", disk: blank, says: "has booted and does not answer", within: 4 * time.Minute},
+		{why: "a restart into Talos", disk: talos, says: "runs another system", within: 2 * time.Minute},
+		{why: "a restart into Debian", disk: debian, says: "host key", within: 3 * time.Minute},
+		{why: "a restart into Talos at the Cloud", cloud: true, disk: talos, says: "runs another system", within: time.Minute},
+		{why: "a restart into nothing at the Cloud", cloud: true, disk: blank, says: "has booted and does not answer", within: 3 * time.Minute},
+	} {
+		t.Run(c.why, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				const name = "worker-1"
+				l := operationtest.NewWith(t, 1, rescuehost.Options{}) // Robot's times are to the second
+				dedicated, cloud := []string{name}, []string(nil)
+				if c.cloud {
+					dedicated, cloud = cloud, dedicated
+				}
+				l.CreateCluster(t, dedicated, cloud)
+				m := l.Machine(t, name)
+				m.PowerCut()
+				m.OldSystem = c.disk == debian
+				if c.disk == talos {
+					writeTalosImage(t, l, m)
+				}
+				m.PowerOn()
+				time.Sleep(2 * time.Minute)
+
+				boots := m.Boots()
+				l.StartEngine(t, workflow.Options{})
+				if c.early {
+					m.Fault(func(f *world.Faults) { f.ResetIgnored = 1 }) // the test presses the button when the other boot is over
+					m.PowerCut()
+					m.PowerOn()
+					time.Sleep(m.BootTime - 10*time.Second)
+				}
+				op := l.StartRescue(t, name)
+				for m.Boots() == boots {
+					time.Sleep(time.Second)
+				}
+				m.Reset()
+
+				op = l.Wait(t, op.ID, time.Hour)
+				restarts, err := l.Ops.Restarts(t.Context(), op.ID, nil)
+				if err != nil || op.State != fleet.Succeeded || len(restarts) != 2 || restarts[1].At.Sub(restarts[0].At) > c.within {
+					l.Dump(t, op)
+					t.Fatalf("it %s after the restarts %+v, %v", op.State, restarts, err)
+				}
+				wantLogInOrder(t, l, op, c.says, "rescue system armed", "rescue system answers", "!at 00:00:00")
+			})
+		})
+	}
+}
+
+func writeTalosImage(t *testing.T, l *operationtest.Lab, m *world.Machine) {
+	t.Helper()
+	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, "v1.14.1", "metal", m.Arch)
+	if err == nil {
+		err = world.InstallImage(m.Disks[0], spec)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}

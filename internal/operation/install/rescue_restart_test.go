@@ -1,0 +1,271 @@
+package install_test
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/provider/providertest"
+	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// wantLogInOrder wants all of these texts in an operation's log, in this order, and none of those that begin with "!".
+func wantLogInOrder(t *testing.T, l *operationtest.Lab, op fleet.Operation, texts ...string) {
+	t.Helper()
+	lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	all := ""
+	for _, line := range lines {
+		all += line.Text + "\n"
+	}
+	rest := all
+	for _, text := range texts {
+		if no, ok := strings.CutPrefix(text, "!"); ok {
+			if strings.Contains(all, no) {
+				t.Errorf("it says %q", no)
+			}
+			continue
+		}
+		_, after, ok := strings.Cut(rest, text)
+		if !ok {
+			l.Dump(t, op)
+			t.Fatalf("it does not say %q, or not in this order", text)
+		}
+		rest = after
+	}
+}
+
+// The reset budget is 50 an hour for all servers: a rescue system of ours is told to reboot.
+func TestARescueSystemOfOursIsRebootedWithoutAReset(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		b := &countingBudget{}
+		l.Budget = b
+		l.CreateCluster(t, []string{"worker-1"}, nil)
+		l.StartEngine(t, workflow.Options{})
+		first := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+		wantLogInOrder(t, l, first, "hard reset ordered at hetzner_robot (one of the account's 50 resets an hour)", "!told to reboot")
+		second := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+		wantLogInOrder(t, l, second, "the rescue system that runs was told to reboot", "rescue system answers", "!reset ordered")
+		if n := b.calls["robot POST /reset"]; n != 1 {
+			t.Errorf("%d resets for two rescue boots", n)
+		}
+	})
+}
+
+// A machine that does not come back is restarted by rougher and rougher means; what comes next, and when, is said.
+func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
+	t.Parallel()
+	t.Run("an older board hangs in its shutdown", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+			l.CreateCluster(t, []string{"old-board"}, nil)
+			l.StartEngine(t, workflow.Options{})
+			l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
+			l.Machine(t, "old-board").Fault(func(f *world.Faults) { f.RebootHangs, f.KeysIgnored = 1, true })
+			op := l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
+			wantLogInOrder(t, l, op,
+				"the rescue system that runs was told to reboot", "waiting for the rescue system to answer SSH; soft reset at ", " if it does not come",
+				"of the SSH reboot: soft reset ordered (one of the account's 50 resets an hour); hard reset at ",
+				"of the soft reset: hard reset ordered", "after hard reset", "rescue system answers")
+			l.WantRestarts(t, op, "SSH reboot", "soft reset", "hard reset")
+		})
+	})
+	t.Run("a board loses its first reset", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+			l.CreateCluster(t, []string{"worker-1"}, nil)
+			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.ResetIgnored = 1 })
+			l.StartEngine(t, workflow.Options{})
+			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+			wantLogInOrder(t, l, op, "hard reset ordered", "; power cycle at ", "of the hard reset: power cycle ordered (two of the account's 50 resets an hour)", "rescue system answers")
+		})
+	})
+	t.Run("it hangs on its way into Talos", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.NewWith(t, 2*operationtest.Speed, rescuehost.Options{})
+			l.CreateCluster(t, nil, []string{"control-plane-1"})
+			l.Machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.RebootHangs = 1 })
+			l.StartEngine(t, workflow.Options{})
+			op := l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+			wantLogInOrder(t, l, op, "rebooting into Talos", "Talos did not come within ", "of the SSH reboot: soft reset ordered", "of the soft reset: hard reset ordered", "config handed over")
+			l.WantRestarts(t, op, "hard reset", "SSH reboot", "soft reset", "hard reset")
+		})
+	})
+	t.Run("nothing helps", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+			l.CreateCluster(t, []string{"worker-1"}, nil)
+			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+			l.StartEngine(t, workflow.Options{})
+			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 60*time.Second)
+			if op.State != fleet.Failed || !strings.Contains(op.Error, "the rescue system of worker-1 did not answer after 2 restarts: hard reset at ") ||
+				!strings.Contains(op.Error, ", power cycle at ") || !strings.Contains(op.Hint, "network must be first") {
+				t.Errorf("%s: %s; hint: %s", op.State, op.Error, op.Hint)
+			}
+		})
+	})
+}
+
+func TestAServerThatIsOffIsSwitchedOn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		l.CreateCluster(t, []string{"worker-1"}, []string{"worker-2"})
+		l.StartEngine(t, workflow.Options{})
+		for _, name := range []string{"worker-1", "worker-2"} {
+			l.Machine(t, name).PowerCut()
+			time.Sleep(30 * l.WorldSecond()) // Robot tells of it some seconds later
+			op := l.WaitSuccess(t, l.StartRescue(t, name).ID)
+			wantLogInOrder(t, l, op, "power on ordered at ", "rescue system answers", "!hard reset ordered")
+		}
+	})
+}
+
+// limitedBudget is a budget with so many resets, then none for a while.
+type limitedBudget struct {
+	provider.MemoryBudget
+	left  atomic.Int64
+	until time.Time // when they are back
+}
+
+// Take implements provider.Budget.
+func (b *limitedBudget) Take(ctx context.Context, group string, limit provider.Limit) (time.Time, error) {
+	if strings.HasPrefix(group, "robot POST /reset") && b.left.Add(-1) < 0 && time.Now().Before(b.until) {
+		return b.until, nil
+	}
+	return b.MemoryBudget.Take(ctx, group, limit)
+}
+
+func TestTheNextResetWaitsForItsBudgetAndSaysSo(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		b := &limitedBudget{until: time.Now().Add(12 * time.Second)}
+		b.left.Store(1)
+		l.Budget = b
+		l.CreateCluster(t, []string{"worker-1"}, nil)
+		l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.ResetIgnored = 1 })
+		l.StartEngine(t, workflow.Options{})
+		op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+		wantLogInOrder(t, l, op, "it can be restarted once more (power cycle) at "+b.until.Format(time.TimeOnly)+", when the budget is back", "power cycle ordered", "rescue system answers")
+	})
+}
+
+func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
+	t.Parallel()
+	t.Run("a technician is at work", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.New(t)
+			l.CreateCluster(t, []string{"worker-1"}, nil)
+			l.Sim.Robot.Inject(hetzner.Fault{Method: "POST", Path: "/reset/*", Times: -1, Status: 409, Code: "RESET_MANUAL_ACTIVE", Message: "manual reset is already active"})
+			l.StartEngine(t, workflow.Options{})
+			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 20*time.Second)
+			if op.State != fleet.Failed || op.Step != "boot the rescue system" || !strings.Contains(op.Error, "a technician is at work on the server") || !strings.Contains(op.Hint, "wait for the mail from Hetzner") {
+				l.Dump(t, op)
+				t.Errorf("%s at %q: %s; hint: %s", op.State, op.Step, op.Error, op.Hint)
+			}
+		})
+	})
+	t.Run("somebody else armed the rescue system", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.New(t)
+			l.CreateCluster(t, []string{"worker-1"}, nil)
+			s, err := l.Store.Server(t.Context(), "worker-1")
+			if err != nil {
+				t.Fatal(err)
+			}
+			d, err := l.Driver(t.Context(), s.AccountID)
+			if err != nil {
+				t.Fatal(err)
+			}
+			theirs := providertest.NewKey(t)
+			if err := d.EnsureKey(t.Context(), "anna's laptop", theirs); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := d.ArmRescue(t.Context(), s.ProviderID, theirs); err != nil {
+				t.Fatal(err)
+			}
+			l.StartEngine(t, workflow.Options{})
+			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+			wantLogInOrder(t, l, op, "armed before was the system linux, for the SSH key anna's laptop", "rescue system answers")
+		})
+	})
+	t.Run("no program can restart it", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.New(t)
+			l.CreateCluster(t, []string{"worker-1"}, nil)
+			m := l.Machine(t, "worker-1")
+			l.Sim.Robot.Inject(hetzner.Fault{Method: "GET", Path: "/reset/*", Times: -1, Status: 404, Code: "RESET_NOT_AVAILABLE", Message: "the server has no reset option"})
+			l.StartEngine(t, workflow.Options{})
+			op := l.StartRescue(t, "worker-1")
+			l.WaitForReason(t, op.ID, "restart the server yourself")
+			m.Reset()
+			wantLogInOrder(t, l, l.WaitSuccess(t, op.ID), "worker-1 cannot be restarted from here", "rescue system answers")
+		})
+	})
+	t.Run("Hetzner migrates the Cloud server", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.New(t)
+			l.CreateCluster(t, nil, []string{"worker-1"})
+			l.Sim.Cloud.Hold(l.Machine(t, "worker-1"), "migrating", 2*time.Minute)
+			l.StartEngine(t, workflow.Options{})
+			op := l.StartRescue(t, "worker-1")
+			l.WaitForReason(t, op.ID, "server worker-1 to be free")
+			l.WaitSuccess(t, op.ID)
+		})
+	})
+	t.Run("Hetzner works on it while its rescue system does not come", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.New(t)
+			l.CreateCluster(t, nil, []string{"worker-1"})
+			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+			l.StartEngine(t, workflow.Options{})
+			op := l.StartRescue(t, "worker-1")
+			l.WaitForReason(t, op.ID, "the rescue system to answer SSH")
+			l.Sim.Cloud.Hold(l.Machine(t, "worker-1"), "migrating", 10*time.Hour)
+			op = l.Wait(t, op.ID, 10*time.Minute)
+			if own := "waited " + fleet.InWords(l.Ops.Paced(operation.BusyPatience)) + " for server worker-1 to be free"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
+				t.Errorf("it is %s, and does not say that it %s: %s", op.State, own, op.Error)
+			}
+		})
+	})
+	t.Run("the Cloud server has IPv6 only", func(t *testing.T) {
+		t.Parallel()
+		synctest.Test(t, func(t *testing.T) {
+			l := operationtest.New(t)
+			m := l.Sim.AddCloud(operationtest.CloudToken, "worker-1")
+			m.PowerCut()
+			m.IPv4 = netip.Addr{}
+			m.PowerOn()
+			l.CreateCluster(t, []string{"control-plane-1"}, nil)
+			l.StartEngine(t, workflow.Options{})
+			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
+			wantLogInOrder(t, l, op, "rescue system answers at "+m.Addresses()[1].String()) // ::2; an installed system has ::1
+		})
+	})
+}

@@ -1,0 +1,198 @@
+package install_test
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/simulator/factory"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+// Somebody sees that it is the wrong disk while the image is only looked at, and cancels: the disk keeps what it has, though what was
+// begun in the rescue system goes on by itself.
+func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, 10, rescuehost.Options{})
+		l.CreateCluster(t, nil, []string{"control-plane-1"})
+		disk := l.Machine(t, "control-plane-1").Disks[0]
+		before := disk.Written()
+		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, step string) error {
+			switch {
+			case step == "release the disk":
+				l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 }) // the rescue system asks for the image again and again
+			case strings.Contains(op.WaitingFor, "(checking"):
+				return l.Ops.Cancel(context.WithoutCancel(t.Context()), "test", op.ID)
+			}
+			return nil
+		}})
+		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 10*time.Minute)
+		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 0 })
+		time.Sleep(time.Minute) // ten of the world
+		if n := disk.Written() - before; n != 0 || op.State != fleet.Cancelled {
+			l.Dump(t, op)
+			t.Errorf("it is %s; %d bytes were written to the disk", op.State, n)
+		}
+		if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != fleet.Known {
+			t.Errorf("its disk has what it had, and it is %s, %v", s.State, err)
+		}
+	})
+}
+
+// What is cancelled before the server was restarted leaves no rescue system armed: the next reboot is an ordinary one.
+func TestWhatIsCancelledLeavesNoRescueSystemArmed(t *testing.T) {
+	t.Parallel()
+	for name, cloud := range map[string]bool{"control-plane-1": false, "control-plane-2": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l := operationtest.New(t)
+				if cloud {
+					l.CreateCluster(t, nil, []string{name})
+				} else {
+					l.CreateCluster(t, []string{name}, nil)
+				}
+				l.CancelAfterStep(t, "ask for the rescue system")
+				op := l.Wait(t, l.StartInstall(t, name).ID, time.Minute)
+				wantDisarmed(t, l, op)
+			})
+		})
+	}
+}
+
+// wantDisarmed sees to it that an operation was cancelled, and that the next boot of its server is an ordinary one.
+func wantDisarmed(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
+	t.Helper()
+	s, err := l.Store.Server(t.Context(), op.ServerID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := l.Driver(t.Context(), s.AccountID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if armed, err := d.RescueArmed(t.Context(), s.ProviderID); err != nil || armed || op.State != fleet.Cancelled {
+		l.Dump(t, op)
+		t.Errorf("it is %s; armed is %v, %v", op.State, armed, err)
+	}
+}
+
+// The provider has armed the rescue system, and before that is written down somebody cancels.
+func TestWhatIsCancelledWhileItArmsTheRescueSystemDisarmsIt(t *testing.T) {
+	t.Parallel()
+	for name, order := range map[string]func(*operationtest.Lab, *testing.T, string) fleet.Operation{"install": (*operationtest.Lab).StartInstall, "rescue": (*operationtest.Lab).StartRescue} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l := operationtest.New(t)
+				l.WrapDriver = (&driverHooks{armed: func() error {
+					all, err := l.Store.Operations(t.Context(), store.OperationFilter{Active: true})
+					if err != nil || len(all) != 1 {
+						t.Errorf("active: %v, %v", all, err)
+						return err
+					}
+					return l.Ops.Cancel(context.WithoutCancel(t.Context()), "test", all[0].ID)
+				}}).wrap
+				l.CreateCluster(t, []string{"worker-1"}, nil)
+				l.StartEngine(t, workflow.Options{})
+				op := l.Wait(t, order(l, t, "worker-1").ID, time.Minute)
+				wantDisarmed(t, l, op)
+			})
+		})
+	}
+}
+
+// A rescue boot waits an hour for the budget of restarts, and somebody cancels it.
+func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		b := &provider.MemoryBudget{}
+		l.Budget = b
+		l.CreateCluster(t, []string{"worker-1"}, nil)
+		if err := b.Exhaust(t.Context(), "robot POST /reset", time.Now().Add(time.Hour)); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{})
+		op := l.StartRescue(t, "worker-1")
+		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "budget") })
+		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
+			t.Fatal(err)
+		}
+		if l.Wait(t, op.ID, time.Minute); !l.LogContains(t, op.ID, "the rescue system is not armed any more") {
+			t.Error("it is armed still")
+		}
+	})
+}
+
+// An install is stopped while it waits for a node, which comes up all the same: nobody installs over it, and it counts as a node again.
+func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		m := l.Machine(t, "worker-1")
+		var stopped atomic.Bool
+		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
+			if op.ServerID == l.ServerID(t, "worker-1") && at == "wait for Kubernetes" && !stopped.Swap(true) {
+				return l.Ops.Cancel(context.WithoutCancel(t.Context()), "test", op.ID)
+			}
+			return nil
+		}})
+		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+		l.Wait(t, l.StartInstall(t, "worker-1").ID, 60*time.Second)
+		if s, err := l.Store.Server(t.Context(), "worker-1"); err != nil || s.State != fleet.Broken {
+			t.Fatalf("a stopped install leaves it %s, %v", s.State, err)
+		}
+
+		boots := m.Boots()
+		op, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{DiskPolicy: fleet.WipeOurs})
+		if err != nil {
+			t.Fatal(err)
+		}
+		op = l.Wait(t, op.ID, 60*time.Second)
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "runs as a node") || !strings.Contains(op.Hint, "server adopt worker-1") {
+			l.Dump(t, op)
+			t.Errorf("an install over it is %s", op.State)
+		}
+		if m.Boots() != boots {
+			t.Errorf("it booted %d times more", m.Boots()-boots)
+		}
+
+		reconcileUntil(t, l, fleet.Ready, "worker-1")
+		l.SetState(t, "control-plane-1", fleet.Broken)
+		l.SetState(t, "worker-1", fleet.Broken)
+		reconcileUntil(t, l, fleet.Ready, "control-plane-1", "worker-1")
+	})
+}
+
+// reconcileUntil looks at the nodes, as the manager does by itself, until servers are in a state.
+func reconcileUntil(t *testing.T, l *operationtest.Lab, state fleet.State, names ...string) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
+		err := l.Reconciler.LookAtNodes(t.Context())
+		missing := ""
+		for _, name := range names {
+			if s, err := l.Store.Server(t.Context(), name); err != nil || s.State != state {
+				missing = name + " is " + string(s.State)
+			}
+		}
+		if missing == "" {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s, want %s: %v", missing, state, err)
+		}
+	}
+}

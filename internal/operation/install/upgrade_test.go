@@ -1,0 +1,90 @@
+package install_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, ctx, newest := operationtest.New(t), t.Context(), machineconfig.NewestTalos()
+		l.StartEngine(t, workflow.Options{})
+		l.AddFormerNode(t, 0, "cp-1", newest)
+		wantLogInOrder(t, l, l.WaitSuccess(t, l.StartInstall(t, "cp-1").ID), "nothing is deleted", "!told to upgrade itself", "!will be lost")
+
+		l.AddFormerNode(t, 1, "worker-1", newest)
+		iscsi, err := l.Manager.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "iscsi", Parts: &fleet.Customization{Extensions: []string{"siderolabs/iscsi-tools"}}})
+		if err == nil {
+			_, err = l.Manager.Assign(ctx, "test", "worker-1", client.AssignmentChange{Schematic: &iscsi.Name})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.WaitSuccess(t, l.StartInstall(t, "worker-1").ID)
+		n, err := l.Ops.OwnNode(ctx, l.Server(t, "worker-1"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		if b, err := n.Booted(ctx); err != nil || !strings.Contains(strings.Join(b.Extensions, " "), "iscsi-tools") {
+			t.Errorf("its extensions are %v, %v", b.Extensions, err)
+		}
+
+		// The second member of etcd takes the quorum with it.
+		second := l.AddFormerNode(t, 2, "cp-2", "v1.14.0")
+		op := l.Wait(t, l.StartInstall(t, "cp-2").ID, time.Minute)
+		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "etcd has two members") || second.Boots() != 1 {
+			l.Dump(t, op)
+			t.Fatalf("it is %s after %d boots, and asks %q", op.State, second.Boots(), op.Question.Text)
+		}
+		if op = answerAndWait(t, l, op.ID, "cp-2", time.Minute); op.State != fleet.Succeeded || l.TalosVersion(t, "cp-2") != newest {
+			l.Dump(t, op)
+			t.Errorf("it is %s, and runs %s", op.State, l.TalosVersion(t, "cp-2"))
+		}
+
+		old := l.AddFormerNode(t, 3, "worker-2", "v1.12.0")
+		const why = "has Talos v1.12.0 on its disk, which cannot join cluster home"
+		dry, err := l.Ops.DryRunInstall(ctx, "worker-2", install.Options{})
+		if err != nil || len(dry.Problems) != 1 || !strings.Contains(dry.Problems[0].Text, why) {
+			t.Errorf("the dry run has the problems %+v, %v", dry.Problems, err)
+		}
+		if op = l.Wait(t, l.StartInstall(t, "worker-2").ID, time.Minute); !strings.Contains(op.Error, why) || world.HasPartition(old.Disks[0], "STATE") {
+			t.Errorf("it is %s: %s", op.State, op.Error)
+		}
+	})
+}
+
+func TestTheUpgradeOfAnInstallSurvivesDeath(t *testing.T) {
+	t.Parallel()
+	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+		l := operationtest.New(t)
+		l.AddFormerNode(t, 0, "cp-1", "v1.14.0")
+		return workflowtest.Scenario{
+			Deaths: 3, Journal: l.Store, Engine: l.NewEngine, Within: time.Minute,
+			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
+				op, err := l.Ops.Install(ctx, "test", "cp-1", install.Options{})
+				return op.ID, err
+			},
+			Check: func(t *testing.T, op fleet.Operation) {
+				if op.State != fleet.Succeeded || l.TalosVersion(t, "cp-1") != machineconfig.NewestTalos() {
+					l.Dump(t, op)
+					t.Errorf("the install is %s", op.State)
+				}
+			},
+		}
+	}, []string{"upgrade the installed Talos"})
+}

@@ -1,0 +1,117 @@
+package node_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+func TestAClusterGetsItsConfigNodeByNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		checkApplyCluster(t, operationtest.NewRunning(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))
+	})
+}
+
+// checkApplyCluster gives a cluster of a worker and three control planes its config: the worker first, and one after the other.
+func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	order := func(actor, options string) fleet.Operation {
+		t.Helper()
+		op := l.StartAs(t, actor, verb.ApplyCluster, "prod", options)
+		return op
+	}
+	each := func(op fleet.Operation) (all []fleet.Operation) {
+		t.Helper()
+		all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID})
+		if err != nil {
+			t.Fatal(err)
+		}
+		slices.Reverse(all)
+		return all
+	}
+
+	// The worker asks about a pod that cannot leave. Who stops it there has changed nothing, and no other node is begun with.
+	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"7\"}}")
+	l.RunPod(t, "worker-1", "stays", map[string]string{"stays": "yes"})
+	op := order("test", `{"mode": "reboot", "yes": true}`)
+	asks := workflowtest.Await(t, l.Store, op.ID, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	l.WantLog(t, asks, "worker-1 asks:", "pod default/stays", "talos-manager operation approve "+each(op)[0].ID)
+	if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
+		t.Fatal(err)
+	}
+	workflowtest.Await(t, l.Store, op.ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
+	if all := each(op); len(all) != 1 {
+		t.Errorf("it began with %d nodes", len(all))
+	}
+	workflowtest.Await(t, l.Store, each(op)[0].ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
+
+	// One that does not answer keeps nobody from it.
+	l.Unreachable.Store(l.Machine(t, "control-plane-2").IPv4.String())
+	f, err := l.Ops.Foresee(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
+	if want := "Give the new machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: In effect: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
+		t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
+	}
+	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "left out, because they do not answer: control-plane-2", "worker-1, worker-2, control-plane-1, control-plane-3")
+	l.Unreachable.Store("")
+
+	op = l.WaitSuccess(t, order("test", `{"yes": true}`).ID)
+	if all := each(op); len(all) != 1 || all[0].State != fleet.Succeeded {
+		t.Errorf("those that have their config get it again: %+v", all)
+	}
+	if d := l.ConfigDiff(t); d != "" {
+		t.Errorf("the nodes differ in %s", d)
+	}
+	l.WantLog(t, l.WaitSuccess(t, order("test", `{"yes": true}`).ID), "run the machine config of the settings already")
+}
+
+// Talos takes a config that cuts its node off, and one with which its kubelet never starts again; Kubernetes says for most of a minute that all is well.
+// The next node does not get it.
+func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ what, patch, why string }{
+		{"cut off", "machine: {sysctls: {net.ipv4.ip_forward: \"0\"}}", "Talos on worker-1 to answer with its new config"},
+		{"kubelet gone", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {max-pods: '3000000000'}\n", `to tell Kubernetes of itself; the kubelet of worker-1 fails: task "kubelet" failed: exit code 1`},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var l *operationtest.Lab
+				l = operationtest.NewRunning(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
+					if c.what == "cut off" && op.Kind == verb.Apply.Kind && at == "give it the config" {
+						l.Unreachable.Store(l.Machine(t, "worker-1").IPv4.String())
+					}
+					return nil
+				}}, "control-plane-1", "worker-1", "worker-2")
+				l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.KubeletDies = c.what == "kubelet gone" })
+				l.SetPatch(t, "bad", c.patch)
+				op := l.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
+				for n := 0; n < 600 && !op.State.Final() && op.State != fleet.Asking; n++ {
+					time.Sleep(l.Ops.Paced(5 * time.Second))
+					if err := l.Reconciler.LookAtNodes(t.Context()); err != nil { // which finds that the node is not well
+						t.Fatal(err)
+					}
+					var err error
+					if op, err = l.Store.Operation(t.Context(), op.ID); err != nil {
+						t.Fatal(err)
+					}
+				}
+				all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID})
+				if err != nil || op.State != fleet.Asking || len(all) != 1 || !strings.Contains(all[0].Error, c.why) {
+					l.Dump(t, op)
+					t.Errorf("it is %s after %d nodes: %+v, %v", op.State, len(all), all, err)
+				}
+			})
+		})
+	}
+}

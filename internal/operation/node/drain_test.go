@@ -1,0 +1,107 @@
+package node_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// A drain that leaves pods says so at its end, and its node shows as cordoned before any checkup has looked.
+func TestADrainSaysWhatStayed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewSmall(t, 1)
+		a.Mu.Lock()
+		for _, p := range a.Pods {
+			p.Blocked = p.Node == "worker-1"
+		}
+		a.Mu.Unlock()
+		a.StartManager(t)
+		do := func(kind verb.Verb, name, options string) (operation, server condition.Condition) {
+			t.Helper()
+			op, err := a.TryStart(t, kind.Kind, name, options)
+			if err != nil {
+				t.Fatal(err)
+			}
+			op = a.WaitSuccess(t, op.ID)
+			s, err := a.Store.Server(t.Context(), name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			standing, err := manage.StandingOf(t.Context(), a.Store)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return condition.OfOperation(op), standing.Server(s)
+		}
+
+		op, server := do(verb.Drain, "worker-1", `{"yes": true, "pods": "leave"}`)
+		if op.Word != "Drained, 1 pod stayed" || op.Level != condition.Attention || server.Word != "Ready, cordoned" {
+			t.Errorf("with a pod that stays: %+v, %+v", op, server)
+		}
+		if op, server = do(verb.Drain, "worker-2", `{"yes": true}`); op.Word != "Done" || !strings.HasSuffix(server.Word, "cordoned") {
+			t.Errorf("with none: %+v, %+v", op, server)
+		}
+		if _, server = do(verb.Uncordon, "worker-1", ""); server.Word != "Ready" {
+			t.Errorf("uncordoned: %+v", server)
+		}
+	})
+}
+
+// A drain leaves its node cordoned on purpose: not if it was cancelled at that moment.
+func TestADrainThatIsCancelledInTheEndLeavesNoCordon(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewSmall(t, 0)
+		a.CancelAfterStep(t, "leave it cordoned")
+		op := a.RunToStep(t, verb.Drain.Kind, "worker-1", `{"yes": true}`, "none")
+		if got := a.OperationState(t, op.ID); got != fleet.Cancelled || a.Node("worker-1").Cordoned {
+			t.Errorf("it is %s, and the node cordoned", got)
+		}
+	})
+}
+
+// One pod can never leave, and a person has it stay. Of a service, two pods are on the same node: the second one goes when the first is ready elsewhere,
+// and does not stay with the pod that it was decided about.
+func TestAPodThatStaysKeepsNoOtherBack(t *testing.T) {
+	t.Parallel()
+	for _, pods := range []string{"ask", "leave"} {
+		t.Run(pods, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				a := operationtest.NewCalm(t)
+				a.Pods = []*operationtest.SmallPod{
+					{Name: "alone", Node: "worker-1", Blocked: true}, {Name: "web-1", Node: "worker-1", Service: "web"}, {Name: "web-2", Node: "worker-1", Service: "web"},
+				}
+				a.AfterStep(t, verb.Reboot, "move its pods", func(fleet.Operation) {
+					a.Mu.Lock()
+					defer a.Mu.Unlock()
+					for _, p := range a.Pods {
+						if stays := p.Node == "worker-1"; stays != p.Blocked {
+							t.Errorf("%s is on %s", p.Name, p.Node)
+						}
+					}
+				})
+				op := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "`+pods+`"}`)
+				if pods == "ask" {
+					asks := a.Wait(t, op.ID, time.Hour)
+					if text := asks.Question.Text; !strings.Contains(text, "default/alone") || strings.Contains(text, "default/web") {
+						t.Errorf("it is %s, and asks %q", asks.State, text)
+					}
+					if err := a.Ops.Approve(t.Context(), "test", op.ID, "leave"); err != nil {
+						t.Fatal(err)
+					}
+				}
+				a.WaitSuccess(t, op.ID)
+				a.CheckEnd(t)
+			})
+		})
+	}
+}

@@ -1,0 +1,67 @@
+package node_test
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// While Kubernetes is upgraded, nodes lose their power, images are missing for a while, and the program dies all the time. Who is asked says: try again.
+// In the end all runs the new version. TALOS_MANAGER_TEST_SEEDS chooses what happens.
+func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
+	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
+		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
+		l, luck := operationtest.NewRunning(t, operationtest.CrashEverywhere(), names...), rand.New(rand.NewPCG(seed, 5))
+		id := l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID
+		for happened := 0; ; {
+			time.Sleep(time.Duration(1+luck.IntN(8)) * time.Second / 2)
+			op, err := l.Store.Operation(t.Context(), id)
+			if err != nil {
+				t.Fatal(err)
+			}
+			switch op.State {
+			case fleet.Asking:
+				err = l.Ops.Approve(t.Context(), "test", id, "retry")
+			case fleet.Failed:
+				err = l.Ops.Retry(t.Context(), "test", id)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if op.State == fleet.Succeeded {
+				break
+			}
+			if happened > 1000 {
+				l.Dump(t, op)
+				t.Fatalf("it does not end: %s at %q, waiting for %s", op.State, op.Step, op.WaitingFor)
+			}
+			if happened++; happened > 12 { // then all is well
+				continue
+			}
+			m := l.Machine(t, names[luck.IntN(len(names))])
+			switch luck.IntN(4) {
+			case 0:
+				m.PowerCut()
+				time.Sleep(l.Sim.World.Real(time.Duration(luck.IntN(900)) * time.Second))
+				m.PowerOn()
+			case 1:
+				m.Fault(func(f *world.Faults) { f.PodImageGone = fleet.KubernetesParts()[luck.IntN(3)] })
+				time.Sleep(l.Sim.World.Real(time.Duration(luck.IntN(900)) * time.Second))
+				m.Fault(func(f *world.Faults) { f.PodImageGone = "" })
+			}
+		}
+		l.WaitSuccess(t, id)
+		for _, name := range names {
+			for part, version := range componentVersions(t, l, name) {
+				if version != "v1.37.0" {
+					t.Errorf("%s on %s is %s", part, name, version)
+				}
+			}
+		}
+	})
+}

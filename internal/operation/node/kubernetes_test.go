@@ -1,0 +1,319 @@
+package node_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+// componentVersions are the versions that run on a node, as the node and Kubernetes say.
+func componentVersions(t *testing.T, l *operationtest.Lab, name string) map[string]string {
+	t.Helper()
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]string{}
+	k, err := l.Ops.Kubernetes(t.Context(), s.Assignment.ClusterID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	n, err := k.Node(t.Context(), s.Hostname())
+	if err != nil {
+		t.Fatal(err)
+	}
+	all[fleet.Kubelet] = n.Version
+	node, err := l.Ops.OwnNode(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	var pods []talos.StaticPod
+	if s.Assignment.Role == fleet.ControlPlane {
+		if pods, err = node.StaticPods(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, p := range pods {
+		_, all[p.Name], _ = strings.Cut(p.Image, ":")
+		if !p.Ready {
+			all[p.Name] += " not ready"
+		}
+	}
+	return all
+}
+
+// wantProxyImage looks whether all nodes run this kube-proxy.
+func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
+	t.Helper()
+	c, err := l.Store.Cluster(t.Context(), "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	k, err := l.Ops.Kubernetes(t.Context(), c.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer k.Close()
+	if left, err := k.RenewDaemon(t.Context(), "kube-system", fleet.Proxy, fleet.Proxy, image); err != nil || left != 0 {
+		t.Errorf("%d nodes do not run %s, %v", left, image, err)
+	}
+}
+
+// Kubernetes is upgraded part by part, each on all nodes. The program dies all the time. Afterwards the settings and the nodes say the same.
+func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		f, err := l.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "1.37.0"}`))
+		if err != nil || f.Problem != nil {
+			t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
+		}
+		for _, words := range []string{"Upgrade Kubernetes of prod from v1.36.3 to v1.37.0?", "control-plane-1, control-plane-2, control-plane-3", "cannot go back"} {
+			if !strings.Contains(f.Question.Text, words) {
+				t.Errorf("it does not say %q: %s", words, f.Question.Text)
+			}
+		}
+
+		if !slices.ContainsFunc(f.Texts, func(c operation.TextChange) bool {
+			return c.Name == "Deployment kube-system/coredns" && strings.Contains(c.Is, ".image: registry.k8s.io/coredns/")
+		}) {
+			t.Errorf("it does not say what becomes of CoreDNS: %+v", f.Texts)
+		}
+
+		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "1.37.0", "yes": true}`).ID)
+		wantProxyImage(t, l, "registry.k8s.io/kube-proxy:v1.37.0")
+		l.WantLog(t, op, "all nodes have the images", "kube-apiserver v1.37.0 comes to control-plane-1, control-plane-2, control-plane-3", "kubelet v1.37.0 comes to worker-1, control-plane-1", "prod runs Kubernetes v1.37.0")
+		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"} {
+			for part, version := range componentVersions(t, l, name) {
+				if version != "v1.37.0" {
+					t.Errorf("%s on %s is %s", part, name, version)
+				}
+			}
+		}
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Error(err)
+		}
+		c, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil || c.KubernetesVersion != "v1.37.0" || c.WantedKubernetes != "" || c.KubernetesAhead.Version != "" {
+			t.Errorf("the cluster has %s, wants %q, ahead are %v; %v", c.KubernetesVersion, c.WantedKubernetes, c.KubernetesAhead, err)
+		}
+		if d := l.ConfigDiff(t); d != "" {
+			t.Errorf("the nodes differ in %s", d)
+		}
+		f, err = l.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "v1.37.0"}`))
+		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "runs Kubernetes v1.37.0 already") || len(f.Texts) > 0 {
+			t.Errorf("after it, it asks %+v, %v", f, err)
+		}
+	})
+}
+
+// One wish brings a cluster to another Talos, and then to a Kubernetes that is two minors away.
+func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.CreateCluster(t, nil, []string{"control-plane-1"})
+		version, kubernetes := "v1.13.9", "v1.35.4"
+		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
+		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"kubernetes": "v1.37.0", "yes": true}`))
+		operationtest.WantError(t, "a Kubernetes that its Talos does not run", err, "too new", "")
+		options := []byte(`{"talos": "newest", "kubernetes": "newest", "loseQuorum": true, "yes": true}`)
+		f, err := l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.13.9 becomes v1.14.1.") || !strings.Contains(f.Question.Text, "v1.36.3, then v1.37.0") {
+			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
+		}
+		op, err := l.Ops.Start(t.Context(), operationtest.CrashActor, verb.UpgradeCluster.Kind, "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod runs Kubernetes v1.36.3", "prod runs Kubernetes v1.37.0")
+		if got := l.TalosVersion(t, "control-plane-1"); got != "v1.14.1" {
+			t.Errorf("it runs Talos %s", got)
+		}
+		for part, version := range componentVersions(t, l, "control-plane-1") {
+			if version != "v1.37.0" {
+				t.Errorf("%s is %s", part, version)
+			}
+		}
+	})
+}
+
+// A Talos that does not run the cluster's Kubernetes is reached all the same: Kubernetes goes first, as far as it has to.
+func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.CreateCluster(t, nil, []string{"control-plane-1"})
+		version, kubernetes := "v1.13.9", "v1.31.4"
+		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
+		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+
+		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1", "loseQuorum": true, "yes": true}`))
+		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes=newest")
+		options := []byte(`{"talos": "newest", "kubernetes": "v1.32.4", "loseQuorum": true, "yes": true}`)
+		f, err := l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
+		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.14.1 does not run Kubernetes v1.31.4, so that goes first.") {
+			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
+		}
+		op, err := l.Ops.Start(t.Context(), operationtest.CrashActor, verb.UpgradeCluster.Kind, "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod runs Kubernetes v1.32.4", "prod is to run Talos v1.14.1")
+		if got := l.TalosVersion(t, "control-plane-1"); got != "v1.14.1" {
+			t.Errorf("it runs Talos %s", got)
+		}
+		if got := componentVersions(t, l, "control-plane-1")[fleet.APIServer]; got != "v1.32.4" {
+			t.Errorf("it runs Kubernetes %s", got)
+		}
+	})
+}
+
+// What Talos has made, and no machine config has any more, stays. It is deleted if somebody wants that.
+func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		l.SetPatch(t, "no-dns", "apiVersion: v1alpha1\nkind: KubeCoreDNSConfig\nenabled: false\n")
+		l.WaitSuccess(t, applyConfig(t, l, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
+		says := func(options, words string, deleted bool) {
+			f, err := l.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(options))
+			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, words) {
+				t.Errorf("%s: %v, %v, %q", options, err, f.Problem, f.Question.Text)
+			}
+			if got := slices.ContainsFunc(f.Texts, func(c operation.TextChange) bool { return c.Name == "Deployment kube-system/coredns is deleted" }); got != deleted {
+				t.Errorf("%s: it shows %+v", options, f.Texts)
+			}
+		}
+		says(`{"to": "v1.37.0"}`, "which Talos has made: Deployment kube-system/coredns. They stay as they are.", false)
+		says(`{"to": "v1.37.0", "prune": true}`, "At the end these are deleted, which Talos has made and no machine config has any more: Deployment kube-system/coredns.", true)
+		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "prune": true, "yes": true}`).ID), "Deployment kube-system/coredns is deleted")
+	})
+}
+
+// What does not come stops the upgrade, which says where and why. What comes after it is not begun.
+func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
+	t.Parallel()
+	for why, tc := range map[string]struct {
+		fault       func(*world.Faults)
+		node, words string
+		later       string // part that must still run the version before
+	}{
+		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodImageGone = fleet.Scheduler }, "control-plane-1", "kube-scheduler does not start: ImagePullBackOff", fleet.Kubelet},
+		"the kubelet runs on as it is":          {func(f *world.Faults) { f.KubeletStays = true }, "worker-1", "its kubelet still runs v1.36.3", ""},
+		"the image is new, the program is not":  {func(f *world.Faults) { f.SameProgram = true }, "control-plane-1", "the program in it says that it is v1.36.3", fleet.Scheduler},
+	} {
+		t.Run(why, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1")
+				l.Machine(t, tc.node).Fault(tc.fault)
+				op := l.Wait(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
+				if op.State != fleet.Asking || !strings.Contains(op.Question.Text, tc.words) || !strings.Contains(op.Question.Text, tc.node) {
+					l.Dump(t, op)
+					t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
+				}
+				if tc.later != "" && componentVersions(t, l, "control-plane-1")[tc.later] != "v1.36.3" {
+					t.Errorf("%s was upgraded all the same: %v", tc.later, componentVersions(t, l, "control-plane-1"))
+				}
+				l.Machine(t, tc.node).Fault(func(f *world.Faults) { *f = world.Faults{} })
+				if tc.later != fleet.Kubelet { // what runs begins anew
+					l.Machine(t, tc.node).PowerCut()
+					l.Machine(t, tc.node).PowerOn()
+				}
+				if err := l.Ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {
+					t.Fatal(err)
+				}
+				l.WaitSuccessAfterCrashes(t, op.ID)
+			})
+		})
+	}
+}
+
+// kube-proxy has its time once, however often the gates of the cluster say yes meanwhile.
+func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		l.Ops.Pace = 15 // gates are asked again after a minute, whatever the pace is
+		if _, err := l.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "nodes"}); err != nil {
+			t.Fatal(err)
+		}
+		readyAfter := func(seconds int) {
+			t.Helper()
+			patch := fmt.Appendf(nil, `{"spec": {"template": {"spec": {"containers": [{"name": "kube-proxy", "readinessProbe": {"initialDelaySeconds": %d}}]}}}}`, seconds)
+			if _, err := l.Clientset(t).AppsV1().DaemonSets("kube-system").Patch(t.Context(), "kube-proxy", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		readyAfter(1e9)
+		op := l.Wait(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
+		if op.State != fleet.Failed || !strings.Contains(op.Error, "waited 2 min for kube-proxy v1.37.0 to run on all nodes") {
+			l.Dump(t, op)
+			t.Fatalf("it is %s: %s", op.State, op.Error)
+		}
+		readyAfter(0)
+		if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
+			t.Fatal(err)
+		}
+		l.WaitSuccessAfterCrashes(t, op.ID)
+		wantProxyImage(t, l, "registry.k8s.io/kube-proxy:v1.37.0")
+	})
+}
+
+func TestAnUpgradeOfKubernetesRefusesWhatDoesNotFit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		start := func(options string) error {
+			_, err := l.Ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(options))
+			return err
+		}
+		operationtest.WantError(t, "an older one", start(`{"to": "v1.35.4"}`), "is older than v1.36.3", "")
+		operationtest.WantError(t, "one that its Talos does not run", start(`{"to": "v1.38.0"}`), "too new", "")
+		operationtest.WantError(t, "no release", start(`{"to": "1.37"}`), "is no release", "--to v1.")
+
+		l.SetPatch(t, "own-image", "apiVersion: v1alpha1\nkind: KubeletConfig\nimage: registry.example/kubelet:v1.36.3\n")
+		operationtest.WantError(t, "a patch that names a version", start(`{"to": "v1.37.0"}`), "gives kubelet the image registry.example/kubelet:v1.36.3", "machine-config explain control-plane-1")
+		l.SetPatch(t, "own-image", "machine: {sysctls: {vm.swappiness: \"7\"}}")
+		operationtest.WantError(t, "a node that differs", start(`{"to": "v1.37.0"}`), "do not run the machine config of the settings: control-plane-1", "cluster apply prod")
+		l.SetPatch(t, "own-image", "machine: {}")
+
+		op := l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0"}`)
+		workflowtest.Await(t, l.Store, op.ID, time.Minute, workflowtest.In(fleet.Asking))
+		operationtest.WantError(t, "a second one", start(`{"to": "v1.37.0"}`), "busy", "")
+	})
+}

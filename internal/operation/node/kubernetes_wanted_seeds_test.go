@@ -1,0 +1,134 @@
+package node_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// nextPatch is the release of Kubernetes after smallKubernetes.
+const nextPatch = "v1.36.4"
+
+// One person upgrades Kubernetes, another one gives the upgrade up at any moment. Then both retry, cancel and apply at random, while nodes
+// hang and the program dies. Rendered configs always match the cluster's record, and in the end no node runs the abandoned version.
+func TestAnUpgradeOfKubernetesThatWasGivenUpStaysAway(t *testing.T) {
+	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
+		a := operationtest.NewSettled(t, seed)
+		a.Start(t, verb.Kubernetes, "prod", `{"yes": true, "to": "`+nextPatch+`"}`)
+		for !a.ClusterRecord(t).KubernetesAhead.Has(fleet.APIServer) {
+			time.Sleep(a.Ops.Paced(time.Second))
+		}
+		time.Sleep(a.Ops.Paced(time.Duration(a.Rand.IntN(90)) * time.Second))
+		if a.Rand.IntN(2) == 0 {
+			cancelAll(t, a)
+		}
+		if _, err := a.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new(operationtest.SmallKubernetes)}); err != nil {
+			t.Fatal(err)
+		}
+
+		for range 3 + a.Rand.IntN(4) {
+			disturbKubernetes(t, a)
+			time.Sleep(a.Ops.Paced(time.Duration(1+a.Rand.IntN(20)) * time.Second))
+			a.Supervise(t, true)
+			checkRenderedKubernetes(t, a)
+		}
+
+		a.Heal()
+		a.StartManager(t)
+		cancelAll(t, a)
+		a.Sleep(time.Minute)
+		applyAll(t, a)
+		checkRunningKubernetes(t, a, operationtest.SmallKubernetes)
+	})
+}
+
+// disturbKubernetes does one thing by which an upgrade might come back.
+func disturbKubernetes(t *testing.T, a *operationtest.SmallLab) {
+	t.Helper()
+	start := func(kind, name, options string) {
+		op, err := a.Ops.Start(t.Context(), "test", kind, name, []byte(options))
+		a.Record("%s %s %s: %s %v", kind, name, options, op.ID, err)
+	}
+	switch a.Rand.IntN(6) {
+	case 0:
+		start(verb.Apply.Kind, operationtest.SmallNames[a.Rand.IntN(3)], `{"yes": true}`)
+	case 1:
+		start(verb.Kubernetes.Kind, "prod", `{"yes": true, "to": "`+operationtest.SmallKubernetes+`"}`)
+	case 2:
+		all, err := a.Store.Operations(t.Context(), store.OperationFilter{Kind: verb.Kubernetes.Kind})
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := all[len(all)-1]
+		a.Record("%s: retry: %v", first.ID, a.Ops.Retry(t.Context(), "test", first.ID))
+	case 3:
+		a.InjectFault()
+	default:
+		a.Record("the nodes are looked at: %v", a.Reconciler.LookAtNodes(t.Context()))
+	}
+}
+
+func cancelAll(t *testing.T, a *operationtest.SmallLab) {
+	t.Helper()
+	for ops := a.ActiveOperations(t); len(ops) > 0; ops = a.ActiveOperations(t) {
+		for _, op := range ops {
+			a.Record("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func applyAll(t *testing.T, a *operationtest.SmallLab) {
+	t.Helper()
+	op := a.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
+	a.WaitSuccessAfterCrashes(t, op.ID)
+}
+
+// checkRenderedKubernetes wants the machine config of a control plane to have only versions that the record names.
+func checkRenderedKubernetes(t *testing.T, a *operationtest.SmallLab) {
+	t.Helper()
+	s, err := a.Store.Server(t.Context(), "control-plane-3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	made, err := a.Ops.Renderer.MachineConfig(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	images, err := machineconfig.KubernetesImages(made.YAML)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := a.ClusterRecord(t)
+	for _, image := range images {
+		if v := machineconfig.ImageVersion(image); v != c.KubernetesVersion && v != c.NextKubernetes() {
+			t.Errorf("the record says %s, and the settings have %s", fleet.Versions(c.KubernetesVersion, c.WantedKubernetes), image)
+		}
+	}
+}
+
+// checkRunningKubernetes wants all nodes and the record to have one version.
+func checkRunningKubernetes(t *testing.T, a *operationtest.SmallLab, version string) {
+	t.Helper()
+	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if c := a.ClusterRecord(t); c.KubernetesVersion != version || c.WantedKubernetes != "" {
+		t.Errorf("the record says %s", fleet.Versions(c.KubernetesVersion, c.WantedKubernetes))
+	}
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	for _, n := range a.Nodes[:5] {
+		for _, part := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler, fleet.Kubelet} {
+			if runs := n.KubernetesVersion(part); runs != version {
+				t.Errorf("%s on %s is %s", part, n.Name, runs)
+			}
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package node_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+// Nodes are wiped, and leave their cluster until one control plane is left. The program dies after each step.
+func TestNodesAreWipedAndLeaveTheirCluster(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
+		c := l.CreateCluster(t, nil, names)
+		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
+		var installs []fleet.Operation
+		for _, name := range names {
+			installs = append(installs, l.StartInstall(t, name))
+		}
+		for _, op := range installs {
+			l.WaitSuccess(t, op.ID)
+		}
+		l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
+
+		checkReset(t, l, "worker-1")
+		l.Leave(t, operationtest.CrashActor, "worker-1", `{"yes": true}`)
+		checkLostNodeLeaves(t, l, "control-plane-3")
+		l.Leave(t, operationtest.CrashActor, "control-plane-2", `{"yes": true}`)
+		_, err := l.Ops.Start(t.Context(), "test", verb.Leave.Kind, "control-plane-1", nil)
+		operationtest.WantError(t, "the last control plane", err, "the last control plane", "talos-manager server reset control-plane-1 --lose-quorum")
+		checkResetLastControlPlane(t, l, "control-plane-1")
+		checkJoinAnotherCluster(t, l, "worker-1")
+	})
+}
+
+// checkReset has a node lose one volume, and come back; then all of them, and be installed again.
+func checkReset(t *testing.T, l *operationtest.Lab, name string) {
+	t.Helper()
+	reset := func(actor, options string) fleet.Operation {
+		t.Helper()
+		op := l.StartAs(t, actor, verb.Reset, name, options)
+		return op
+	}
+	_, err := l.Ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"volumes": "u-data"}`))
+	operationtest.WantError(t, "a volume that is not there", err, `no volume "u-data"`, "EPHEMERAL, STATE")
+	_, err = l.Ops.Start(t.Context(), "test", verb.Reset.Kind, name, []byte(`{"disks": "serial:X", "volumes": "none"}`))
+	operationtest.WantError(t, "a disk that is not there", err, `no other disk "serial:X"`, "beside its system disk")
+
+	op := reset("test", `{"volumes": "EPHEMERAL"}`)
+	if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Asking || !strings.Contains(op.Question.Text, "Talos deletes EPHEMERAL (") || !strings.Contains(op.Question.Text, "These volumes stay: STATE") {
+		t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
+	}
+	if err := l.Ops.Approve(t.Context(), "test", op.ID, name); err != nil {
+		t.Fatal(err)
+	}
+	l.WaitSuccess(t, op.ID)
+	if n := l.KubeNode(t, name); !n.Ready || n.Unschedulable || !l.LogContains(t, op.ID, "back with empty volumes") {
+		t.Errorf("without EPHEMERAL it is Ready %v, unschedulable %v", n.Ready, n.Unschedulable)
+	}
+
+	op = reset("test", `{"yes": true}`)
+	workflowtest.Await(t, l.Store, op.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait until it is wiped" })
+	l.Machine(t, name).PowerCut() // before anything is deleted
+	l.Machine(t, name).PowerOn()
+	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "is not wiped: it has rebooted, and runs as the same node") {
+		l.Dump(t, op)
+		t.Fatalf("it came back with its data, and its reset is %s: %s", op.State, op.Error)
+	}
+	if l.KubeNode(t, name).Unschedulable {
+		t.Error("it came back, and takes no pods")
+	}
+	if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
+		t.Fatal(err)
+	}
+	l.WaitSuccess(t, op.ID)
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil || s.State != fleet.Known || !s.Assignment.Assigned() {
+		t.Errorf("wiped, it is %s in cluster %q, %v", s.State, s.Assignment.ClusterID, err)
+	}
+	reinstall(t, l, name)
+}
+
+// reinstall installs a server with an old Talos of ours on its disk.
+func reinstall(t *testing.T, l *operationtest.Lab, name string) {
+	t.Helper()
+	op, err := l.Ops.Install(t.Context(), "test", name, install.Options{DiskPolicy: fleet.WipeOurs})
+	if err != nil {
+		t.Fatalf("%v; %s", err, fleet.HintOf(err))
+	}
+	l.WaitSuccess(t, op.ID)
+}
+
+// checkResetLastControlPlane wipes the last control plane of a cluster, with all of its disk.
+func checkResetLastControlPlane(t *testing.T, l *operationtest.Lab, name string) {
+	t.Helper()
+	op := l.StartAs(t, operationtest.CrashActor, verb.Reset, name, `{"yes": true, "wholeDisk": true, "loseQuorum": true}`)
+	l.WaitSuccessAfterCrashes(t, op.ID)
+	if m := l.Machine(t, name); m.On() || !l.LogContains(t, op.ID, "it is off") {
+		t.Errorf("with nothing to boot, it is on: %v", m.On())
+	}
+	if _, err := l.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: new(string)}); err != nil {
+		t.Error(err)
+	}
+	if err := l.Manager.DeleteCluster(t.Context(), "test", "prod"); err != nil {
+		t.Error(err)
+	}
+}
+
+// checkJoinAnotherCluster makes a server that is free the control plane of a new cluster.
+func checkJoinAnotherCluster(t *testing.T, l *operationtest.Lab, name string) {
+	t.Helper()
+	bundle, err := operationtest.Secrets()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "next", Endpoint: "https://" + l.Machine(t, name).IPv4.String() + ":6443", Secrets: string(bundle)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name, Role: new(client.ControlPlane)}); err != nil {
+		t.Fatal(err)
+	}
+	reinstall(t, l, name)
+	if s, err := l.Store.Server(t.Context(), name); err != nil || s.State != fleet.Ready || s.Assignment.ClusterID != c.ID {
+		t.Errorf("it is %s, %v", s.State, err)
+	}
+}
+
+// checkLostNodeLeaves takes a control plane out that is lost. While it answers, that is refused.
+func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
+	t.Helper()
+	const lost = `{"yes": true, "lost": true}`
+	_, err := l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, []byte(lost))
+	operationtest.WantError(t, "one that answers", err, "is not lost", "talos-manager server leave "+name)
+	l.Machine(t, name).PowerCut()
+	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
+	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "talos-manager server leave "+name+" --lost")
+	l.Leave(t, "test", name, lost)
+	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateWhy, "It was lost as a node") {
+		t.Errorf("nobody says what is still on it: %q, %v", s.StateWhy, err)
+	}
+}
+
+// wantServer wants a server in a state, in the cluster or free.
+func wantServer(t *testing.T, a *operationtest.SmallLab, name string, state fleet.State, assigned bool) {
+	t.Helper()
+	s, err := a.Store.Server(t.Context(), name)
+	if err != nil || s.State != state || s.Assignment.Assigned() != assigned {
+		t.Errorf("%s is %s, assigned %v; %v", name, s.State, s.Assignment.Assigned(), err)
+	}
+}
+
+func TestALeaveSurvivesDeathAtEveryPoint(t *testing.T) {
+	operationtest.KillEverywhere(t, verb.Leave, "control-plane-1", `{"yes": true}`, nil, nil, func(t *testing.T, a *operationtest.SmallLab) {
+		wantServer(t, a, "control-plane-1", fleet.Known, false)
+		c, err := a.Store.Cluster(t.Context(), "prod")
+		if err != nil || strings.Contains(c.Endpoint, a.Node("control-plane-1").Machine.IPv4.String()) {
+			t.Errorf("the endpoint is %s, where nobody is: %v", c.Endpoint, err)
+		}
+	})
+}
+
+func TestALostNodeLeavesThoughTheProgramDies(t *testing.T) {
+	operationtest.KillEverywhere(t, verb.Leave, "control-plane-3", `{"yes": true, "lost": true}`, operationtest.LoseNodes("control-plane-3"), nil, func(t *testing.T, a *operationtest.SmallLab) {
+		wantServer(t, a, "control-plane-3", fleet.Known, false)
+	})
+}
+
+// One connection of the many that a step makes fails. The last but one control plane leaves etcd all the same before it is wiped.
+func TestALeavingControlPlaneWaitsForTheOthers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewCalm(t)
+		other := a.Node("control-plane-1").Machine.IPv4.String() + ":50000"
+		var looks atomic.Int64
+		a.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
+			if at == "wait for its volumes" && op.WaitingFor == "" && op.ServerID == a.Server(t, "control-plane-2").ID {
+				a.FailDial.Store(func(addr string) bool { return addr == other && looks.Add(1) == 2 })
+			}
+			return nil
+		}})
+		for _, name := range []string{"control-plane-3", "control-plane-2"} {
+			a.WaitSuccess(t, a.Start(t, verb.Leave, name, `{"yes": true}`).ID)
+		}
+		if looks.Load() < 3 {
+			t.Errorf("control-plane-1 was asked %d times", looks.Load())
+		}
+		a.Mu.Lock()
+		defer a.Mu.Unlock()
+		if a.Leader == 0 {
+			t.Error("etcd has lost its quorum")
+		}
+	})
+}
+
+func TestWhoIsBackIsNotLost(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewCalm(t)
+		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		operationtest.LoseNodes("control-plane-3")(a)
+		a.AfterStep(t, verb.Leave, "look at the node", func(fleet.Operation) {
+			a.CutPower(a.Node("control-plane-2"))
+			a.Sleep(10 * time.Second)
+		})
+		op := a.Start(t, verb.Leave, "control-plane-3", `{"yes": true, "lost": true}`)
+		a.WantFailure(t, op.ID, "etcd", "operation retry")
+		a.Node("control-plane-2").Machine.PowerOn()
+		a.Node("control-plane-3").Machine.PowerOn()
+		a.Sleep(5 * time.Minute)
+
+		a.Retry(t, op.ID)
+		a.WantFailure(t, op.ID, "control-plane-3 is not lost: its Talos answers", "server leave control-plane-3")
+		wantServer(t, a, "control-plane-3", fleet.Ready, true)
+		if h := a.EtcdStatus(t).Health; h.Running != 3 {
+			t.Errorf("%d members of etcd run", h.Running)
+		}
+	})
+}

@@ -1,0 +1,127 @@
+package node_test
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// Two people do to the nodes of a cluster what comes to their minds, while servers fail, the Kubernetes API drops, pods may never leave,
+// etcd is slow, and the program dies. Whatever happens: we never take away a control plane while another one is away; no node is cordoned
+// but by an operation that says so; every operation ends, or asks.
+func TestNodesAreSafeWhateverHappens(t *testing.T) {
+	operationtest.EachSeed(t, 40, func(t *testing.T, seed uint64) { runRandomScenario(t, operationtest.NewSmall(t, seed)) })
+}
+
+func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
+	t.Helper()
+	a.StartManager(t)
+	for range 4 + a.Rand.IntN(5) {
+		if a.Rand.IntN(3) == 0 {
+			a.InjectFault()
+		} else {
+			startRandomOperations(t, a)
+		}
+		for range 1 + a.Rand.IntN(5) {
+			a.Sleep(time.Duration(1+a.Rand.IntN(15)) * time.Second)
+			a.Supervise(t, a.Rand.IntN(2) == 0)
+			checkCordons(t, a)
+		}
+	}
+
+	a.Heal()
+	for n := 0; len(a.ActiveOperations(t)) > 0; n++ {
+		if n == 2000 {
+			a.Violation("an operation does not end")
+			break
+		}
+		a.Sleep(20 * time.Second)
+		a.Supervise(t, true)
+		checkCordons(t, a)
+	}
+	a.Sleep(10 * time.Minute)
+	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		a.Violation("%v", err)
+	}
+	checkCordons(t, a)
+	a.CheckRecords(t)
+	a.CheckEnd(t)
+}
+
+// startRandomOperations has one or two people order something.
+func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
+	var people sync.WaitGroup
+	for range 1 + a.Rand.IntN(2) {
+		name, yes := operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))], a.Rand.IntN(5) > 0
+		pods := []string{"ask", "leave", "stop"}[a.Rand.IntN(3)]
+		kind, options := verb.Reboot, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, pods)
+		switch a.Rand.IntN(29) {
+		case 0, 1:
+			options = `{"yes": true, "hard": true}`
+		case 2:
+			kind, options = verb.Drain, fmt.Sprintf(`{"yes": %t}`, yes)
+		case 3:
+			kind, options = verb.Uncordon, ""
+		case 4:
+			kind = verb.Shutdown
+		case 5, 6:
+			kind, options = verb.Power, fmt.Sprintf(`{"yes": true, "state": %q}`, []string{"on", "off", "cycle"}[a.Rand.IntN(3)])
+		case 7, 8, 9:
+			kind = verb.Apply
+		case 10:
+			kind, name, options = verb.Defragment, "prod", `{"always": true}`
+		case 11, 12:
+			kind, options = verb.Upgrade, fmt.Sprintf(`{"yes": %t, "pods": %q, "image": "ghcr.io/siderolabs/installer:v1.14.1"}`, yes, pods)
+		case 13:
+			kind = verb.Rollback
+		case 14, 15:
+			kind, options = verb.Reset, fmt.Sprintf(`{"yes": %t, "pods": %q, "volumes": %q}`, yes, pods, []string{"", "EPHEMERAL"}[a.Rand.IntN(2)])
+		case 16, 17:
+			kind, options = verb.Leave, fmt.Sprintf(`{"yes": %t, "pods": %q, "lost": %t}`, yes, pods, a.Rand.IntN(3) == 0)
+		case 18, 19:
+			kind, options = verb.Replace, fmt.Sprintf(`{"yes": %t, "pods": %q, "lost": %t, "with": %q}`, yes, pods, a.Rand.IntN(3) == 0, operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))])
+		case 20, 21:
+			kind, options = verb.Install, ""
+		case 22:
+			kind, name, options = verb.RebootCluster, "prod", fmt.Sprintf(`{"yes": %t, "pods": %q, "atOnce": "2"}`, yes, pods)
+		case 23, 24:
+			kind, name, options = verb.UpgradeCluster, "prod", fmt.Sprintf(`{"yes": %t, "pods": %q, "talos": "v1.14.1"}`, yes, pods)
+		case 25, 26:
+			kind, options = verb.Encrypt, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, pods)
+			a.Nodes[slices.Index(operationtest.SmallNames, name)].EncryptEphemeral()
+		}
+		people.Go(func() {
+			op, err := a.TryStart(t, kind.Kind, name, options)
+			a.Mu.Lock()
+			defer a.Mu.Unlock()
+			a.Record("%s %s %s: %s %v", kind.Kind, name, options, op.ID, err)
+			if err != nil && fleet.KindOf(err) == fleet.Internal {
+				a.Violations = append(a.Violations, err.Error())
+			}
+		})
+	}
+	people.Wait()
+}
+
+// checkCordons looks for nodes that take no pods though no operation says so. One that had no API to say otherwise is uncordoned later.
+func checkCordons(t testing.TB, a *operationtest.SmallLab) {
+	t.Helper()
+	for _, n := range a.Nodes {
+		if a.IsCordonExplained(t, n) {
+			continue
+		}
+		// A reset that was stopped leaves its cordon on a node that is on its way. If that comes back, the program sees it at its next look.
+		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+			a.Record("nobody looks at the nodes: %v", err)
+		}
+		if !a.IsCordonExplained(t, n) {
+			a.Violation("%s is cordoned, and no operation says so", n.Name)
+		}
+	}
+}

@@ -1,0 +1,176 @@
+package node_test
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// Two people save patches that name nodes, and apply, drain and reboot, while somebody renames nodes with talosctl, servers lose their
+// power and the program dies. The manager never renames a node, and never stops one whose pods run under another name.
+func TestNodesKeepTheirNamesWhateverHappens(t *testing.T) {
+	operationtest.EachSeed(t, 8, func(t *testing.T, seed uint64) {
+		a := &renameScenario{SmallLab: operationtest.NewSmall(t, seed), renamed: map[*operationtest.SmallNode]rename{}}
+		a.run(t)
+	})
+}
+
+// namingPatches are the ways to name a node; %s is the name.
+var namingPatches = []string{
+	operationtest.HostnamePatch + "%s",
+	operationtest.HostnamePatch + "%s.example.com",
+	"apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {hostname-override: '%s'}",
+	operationtest.HostnamePatch + "%s.example.com\n---\napiVersion: v1alpha1\nkind: KubeNodeConfig\nregisterWithFQDN: true",
+}
+
+type renameScenario struct {
+	*operationtest.SmallLab
+	renamed map[*operationtest.SmallNode]rename // with talosctl; the cluster's mutex guards it
+}
+
+type rename struct {
+	name string
+	at   time.Time
+}
+
+func (a *renameScenario) run(t *testing.T) {
+	a.Mu.Lock()
+	a.ShutdownDelay, a.OnKubelet = 2*time.Second, a.checkStop
+	a.Mu.Unlock()
+	a.StartManager(t)
+	for range 5 {
+		name := operationtest.SmallNames[2+a.Rand.IntN(3)]
+		switch a.Rand.IntN(6) {
+		case 0:
+			a.InjectFault()
+		case 1:
+			a.renameByHand(t, a.Node(name))
+		default:
+			a.saveNamePatch(t, name)
+		}
+		a.startRandom(t, name)
+		for range 1 + a.Rand.IntN(4) {
+			a.Sleep(time.Duration(1+a.Rand.IntN(10)) * time.Second)
+			if a.Rand.IntN(10) == 0 { // in the middle of an operation
+				a.renameByHand(t, a.Node(name))
+			}
+			a.Supervise(t, true)
+			a.checkNames()
+		}
+	}
+
+	a.Heal()
+	for n := 0; len(a.ActiveOperations(t)) > 0 && n < 500; n++ {
+		a.Sleep(20 * time.Second)
+		a.Supervise(t, true)
+	}
+	a.checkNames()
+	a.CheckViolations(t)
+}
+
+// saveNamePatch has somebody try to save a patch that names a server's node, in one of its layers.
+func (a *renameScenario) saveNamePatch(t *testing.T, server string) {
+	layers := []patches.LayerRef{
+		{Scope: fleet.ScopeServer, Owner: server}, {Scope: fleet.ScopeRole, Owner: "prod", Role: fleet.Worker}, {Scope: fleet.ScopeCluster, Owner: "prod"},
+	}
+	layer, name := layers[a.Rand.IntN(len(layers))], []string{"db-3", "worker-1", "${hostname}"}[a.Rand.IntN(3)]
+	patch := fleet.Patch{Name: "name", Text: fmt.Sprintf(namingPatches[a.Rand.IntN(len(namingPatches))], name)}
+	_, err := a.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.Save{NextInstall: a.Rand.IntN(2) == 0})
+	a.Record("save %q in %s: %v", patch.Text, layer, err)
+	if err != nil && !strings.Contains(err.Error(), "knows the node by another name") {
+		a.Violation("refused for another reason: %v", err)
+	}
+}
+
+// startRandom has two people order something at once, one of them on this server.
+func (a *renameScenario) startRandom(t *testing.T, server string) {
+	kinds := []verb.Verb{verb.Apply, verb.Apply, verb.Reboot, verb.Shutdown, verb.Drain}
+	var people sync.WaitGroup
+	for _, name := range []string{server, operationtest.SmallNames[a.Rand.IntN(5)]} {
+		kind := kinds[a.Rand.IntN(len(kinds))].Kind
+		people.Go(func() {
+			op, err := a.TryStart(t, kind, name, `{"yes": true, "pods": "leave"}`)
+			a.Mu.Lock()
+			defer a.Mu.Unlock()
+			a.Record("%s %s: %s %v", kind, name, op.ID, err)
+		})
+	}
+	people.Wait()
+}
+
+// renameByHand has somebody give a node another name with talosctl.
+func (a *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	if _, done := a.renamed[n]; done || n.Stopping || !n.KubeletUp {
+		return
+	}
+	patch, err := configpatcher.LoadPatch(fmt.Appendf(nil, namingPatches[a.Rand.IntN(len(namingPatches))], "other-"+n.Name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := configpatcher.Apply(configpatcher.WithConfig(n.RunningConfig), []configpatcher.Patch{patch})
+	if err == nil {
+		n.RunningConfig, err = out.Config()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.BootConfig, a.renamed[n] = n.RunningConfig, rename{operationtest.RegisteredName(n.RunningConfig), time.Now()}
+	a.Record("%s is called %s now", n.Name, operationtest.RegisteredName(n.RunningConfig))
+}
+
+// checkNames looks for a node that got another name from the manager. Even the name that it had before stops its pods.
+func (a *renameScenario) checkNames() {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	for _, n := range a.Nodes {
+		if n.RunningConfig == nil {
+			continue
+		}
+		if want, is := cmp.Or(a.renamed[n].name, n.Name), operationtest.RegisteredName(n.RunningConfig); is != want {
+			a.Violations = append(a.Violations, "the manager renamed node "+want+" to "+is)
+		}
+	}
+}
+
+// checkStop is told of a kubelet that starts, or stops because its node was told to.
+func (a *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
+	a.Mu.Lock()
+	defer a.Mu.Unlock()
+	if r, renamed := a.renamed[n]; renamed && !starts && time.Since(r.at) > a.World.Real(a.ShutdownDelay) {
+		a.Violations = append(a.Violations, n.Name+" was stopped under the pods of node "+r.name)
+	}
+}
+
+// A node that was renamed behind the manager's back is refused with a way back, and that way works.
+func TestARenamedNodeGetsItsNameBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := &renameScenario{SmallLab: operationtest.NewSmall(t, 1), renamed: map[*operationtest.SmallNode]rename{}}
+		a.StartManager(t)
+		a.renameByHand(t, a.Node("worker-2"))
+		for kind, ref := range map[string]string{verb.Reboot.Kind: "worker-2", verb.Drain.Kind: "worker-2", verb.Apply.Kind: "worker-2", verb.RebootCluster.Kind: "prod"} {
+			f, err := a.Ops.Foresee(t.Context(), kind, ref, nil)
+			if err != nil || fleet.KindOf(f.Problem) != fleet.Refused || !strings.Contains(f.Problem.Error(), "runs as node other-worker-2") ||
+				!strings.Contains(fleet.HintOf(f.Problem), "server apply worker-2 --pods=stop") {
+				t.Errorf("%s: %v; %s; %v", kind, f.Problem, fleet.HintOf(f.Problem), err)
+			}
+		}
+		applyConfig(t, a.Lab, "test", "worker-2", `{"yes": true, "pods": "stop"}`)
+		if f, err := a.Ops.Foresee(t.Context(), verb.Reboot.Kind, "worker-2", nil); err != nil || f.Problem != nil {
+			t.Errorf("with its name back: %v; %v", f.Problem, err)
+		}
+	})
+}

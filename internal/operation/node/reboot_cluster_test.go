@@ -1,0 +1,61 @@
+package node_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// The certificate of a kubelet lasts for a year from the boot of its node. Before it ends, the health of the cluster says so, and what helps: the nodes
+// reboot one after the other.
+func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1")
+		c, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil {
+			t.Fatal(err)
+		}
+		ending := func() (nodes []string) {
+			all, _, err := l.Ops.Checkup(t.Context(), c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, trouble := range all {
+				if trouble.Check == fleet.TroubleCertificate+" the kubelet" {
+					nodes = append(nodes, trouble.Node)
+				}
+			}
+			return nodes
+		}
+		if got := ending(); len(got) > 0 {
+			t.Errorf("on its first day, the certificates of %v end", got)
+		}
+		l.ClockOffset.Store(int64(340 * 24 * time.Hour))
+		if got := ending(); !slices.Equal(got, []string{"control-plane-1", "worker-1"}) {
+			t.Errorf("after 340 days, the certificates of %v end", got)
+		}
+
+		options := []byte(`{"ending": true, "loseQuorum": true, "yes": true}`)
+		f, err := l.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", options)
+		if err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, "Reboot 2 nodes of prod? ") || !strings.Contains(f.Question.Text, "The certificate of its kubelet ends on ") {
+			t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
+		}
+		op, err := l.Ops.Start(t.Context(), "test", verb.RebootCluster.Kind, "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.ClockOffset.Store(0)
+		l.WaitSuccess(t, op.ID)
+		if f, err = l.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", options); err != nil || f.Question.Text != "" || f.Question.Title != "The nodes of prod need no reboot." {
+			t.Errorf("afterwards it asks %+v, %v", f.Question, err)
+		}
+	})
+}

@@ -1,0 +1,340 @@
+// Thousands of post-quantum handshakes would cost time and test nothing of ours.
+//
+//go:debug tlsmlkem=0
+
+package node_test
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube/answers"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+func TestNodesAreRebootedDrainedAndSwitchedOff(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewRunning(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
+		l.Machine(t, "control-plane-2").PowerCut()
+		checkReboots(t, l)
+		checkWorkersRebootInTurn(t, l)
+	})
+}
+
+// checkReboots are those of a cluster with a worker, and three control planes of which the second is off.
+func checkReboots(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	_, err := l.Ops.Start(t.Context(), "test", verb.Reboot.Kind, "control-plane-1", nil)
+	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "1 of 3 members would run, 2 are needed") || !strings.Contains(fleet.HintOf(err), "--lose-quorum") {
+		t.Errorf("a control plane without which etcd stops: %v; %s", err, fleet.HintOf(err))
+	}
+	_, err = l.Ops.Start(t.Context(), "test", verb.Reboot.Kind, "control-plane-2", nil)
+	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server reboot control-plane-2 --hard") {
+		t.Errorf("a node that does not answer: %v; %s", err, fleet.HintOf(err))
+	}
+
+	worker := l.Machine(t, "worker-1")
+	boots := worker.Boots()
+	wantRestartedBy(t, l, rebootWithPods(t, l), "restart by Talos")
+	if worker.Boots() != boots { // Talos restarts without the firmware
+		t.Error("it went through its firmware")
+	}
+	checkDrain(t, l)
+	checkShutdownAndPowerOn(t, l)
+	boots = worker.Boots()
+	wantRestartedBy(t, l, l.Start(t, verb.Reboot, "worker-1", `{"hard": true, "yes": true}`).ID, "hard reset")
+	l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Reboot, "worker-1", `{"hard": true, "yes": true}`).ID)
+	if got := worker.Boots() - boots; got != 2 {
+		t.Errorf("2 hard restarts booted it %d times", got)
+	}
+
+	late := l.Machine(t, "control-plane-2")
+	late.Fault(func(f *world.Faults) { f.APIServerTime = 20 * time.Minute })
+	wantRestartedBy(t, l, l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true}`).ID, "power on")
+	prod, err := l.Store.Cluster(t.Context(), "prod")
+	if err == nil { // the endpoint of a cluster may lead to this one only
+		_, err = l.Ops.VersionAt(t.Context(), prod, "https://"+late.IPv4.String()+":6443")
+	}
+	late.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
+	if err != nil {
+		t.Errorf("a control plane is back, and its API server is not: %v", err)
+	}
+	checkControlPlanesRebootInTurn(t, l)
+	checkRescueWaitsForReboot(t, l)
+}
+
+// checkRescueWaitsForReboot boots the rescue system of a control plane that still votes: that waits until the other one is back.
+func checkRescueWaitsForReboot(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	l.SetState(t, "control-plane-3", fleet.Unhealthy)
+	first := l.Start(t, verb.Reboot, "control-plane-1", `{"yes": true}`)
+	workflowtest.Await(t, l.Store, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
+	second, err := l.Ops.Rescue(t.Context(), "test", "control-plane-3")
+	if err != nil {
+		t.Fatal(err)
+	}
+	second, first = l.WaitSuccess(t, second.ID), l.WaitSuccess(t, first.ID)
+	for _, s := range second.Steps {
+		if s.Name == "boot the rescue system" && s.FinishedAt.Before(first.FinishedAt) {
+			t.Errorf("two control planes were away: one until %s, the other from %s on", first.FinishedAt, s.FinishedAt)
+		}
+	}
+}
+
+// runOnWorker begins an operation on the worker, and waits for its end.
+func runOnWorker(t *testing.T, l *operationtest.Lab, kind, options string) fleet.Operation {
+	t.Helper()
+	op, err := l.Ops.Start(t.Context(), "test", kind, "worker-1", []byte(options))
+	if err != nil {
+		t.Fatalf("%s: %v; %s", kind, err, fleet.HintOf(err))
+	}
+	return l.WaitSuccess(t, op.ID)
+}
+
+// checkDrain is a node that stays cordoned until somebody uncordons it: a reboot, or who looks after left cordons, does not.
+func checkDrain(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	l.RunPod(t, "worker-1", "moves", nil)
+	runOnWorker(t, l, verb.Drain.Kind, `{"yes": true}`)
+	if all, err := l.Kube(t).Guests(t.Context(), "worker-1", false); err != nil || len(all) != 0 {
+		t.Errorf("after its drain, the node has %v, %v", all, err)
+	}
+	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true}`)
+	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if n := l.KubeNode(t, "worker-1"); !n.Unschedulable || n.HeldBy != "" {
+		t.Errorf("after drain and reboot: unschedulable %v, held by %q", n.Unschedulable, n.HeldBy)
+	}
+	runOnWorker(t, l, verb.Uncordon.Kind, "")
+	if l.KubeNode(t, "worker-1").Unschedulable {
+		t.Error("it is cordoned still")
+	}
+}
+
+// checkShutdownAndPowerOn shuts a server down, and switches it on again.
+func checkShutdownAndPowerOn(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	runOnWorker(t, l, verb.Shutdown.Kind, `{"yes": true}`)
+	if n := l.KubeNode(t, "worker-1"); l.Machine(t, "worker-1").On() || n.Ready || n.Unschedulable {
+		t.Errorf("it was shut down: on %v, Ready %v, unschedulable %v", l.Machine(t, "worker-1").On(), n.Ready, n.Unschedulable)
+	}
+	runOnWorker(t, l, verb.Power.Kind, `{"state": "on"}`)
+	if n := l.KubeNode(t, "worker-1"); !n.Ready || n.Unschedulable {
+		t.Errorf("it was switched on: Ready %v, unschedulable %v", n.Ready, n.Unschedulable)
+	}
+	runOnWorker(t, l, verb.Power.Kind, `{"state": "cycle", "yes": true}`)
+}
+
+// Older boards do not tell whether they are off, and their reset button does nothing then.
+func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.New(t)
+		l.CreateCluster(t, []string{"control-plane-1", "old-board"}, nil)
+		l.StartEngine(t, workflow.Options{})
+		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "old-board")} {
+			l.WaitSuccess(t, op.ID)
+		}
+
+		order := func(kind, options string) fleet.Operation {
+			t.Helper()
+			op, err := l.Ops.Start(t.Context(), "test", kind, "old-board", []byte(options))
+			if err != nil {
+				t.Fatalf("%s: %v; %s", kind, err, fleet.HintOf(err))
+			}
+			return op
+		}
+		op := l.Wait(t, order(verb.Shutdown.Kind, "").ID, time.Minute)
+		if !strings.Contains(op.Question.Text, "server power old-board on") || !strings.Contains(op.Question.Text, "press its button") {
+			t.Errorf("it asks %q", op.Question.Text)
+		}
+		if err := l.Ops.Approve(t.Context(), "test", op.ID, "old-board"); err != nil {
+			t.Fatal(err)
+		}
+		l.WaitSuccess(t, op.ID)
+		if l.Machine(t, "old-board").On() {
+			t.Error("it was shut down, and is on")
+		}
+		for kind, options := range map[string]string{verb.Power.Kind: `{"state": "on"}`, verb.Reboot.Kind: `{"hard": true, "yes": true, "pods": "stop"}`} {
+			l.Machine(t, "old-board").PowerCut()
+			l.Sim.Robot.Inject(hetzner.Fault{Method: http.MethodPost, Path: "/reset/*", Status: http.StatusServiceUnavailable}) // the node was silent before, too
+			l.WantLog(t, l.WaitSuccess(t, order(kind, options).ID), "attempt 2 of", "hard reset ordered")
+			if !l.Machine(t, "old-board").On() || !l.KubeNode(t, "old-board").Ready {
+				t.Errorf("%s: it is off or not Ready", kind)
+			}
+		}
+	})
+}
+
+// rebootWithPods reboots a worker with a pod that can move, one that its budget keeps, and one that nobody would start again. It is given
+// up once, and then the pod that cannot leave stays.
+func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
+	t.Helper()
+	l.RunPod(t, "worker-1", "free", nil)
+	l.RunPod(t, "worker-1", "kept", map[string]string{"kept": "yes"})
+	open := func(when string) {
+		t.Helper()
+		if n := l.KubeNode(t, "worker-1"); n.Unschedulable || n.HeldBy != "" {
+			t.Errorf("%s, it is cordoned by %q", when, n.HeldBy)
+		}
+	}
+	asks := func(text ...string) fleet.Operation {
+		t.Helper()
+		op := l.Wait(t, id, 60*time.Second)
+		for _, words := range text {
+			if op.State != fleet.Asking || !strings.Contains(op.Question.Text, words) {
+				l.Dump(t, op)
+				t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
+			}
+		}
+		open("while it asks")
+		return op
+	}
+	answer := func(text string) {
+		t.Helper()
+		if err := l.Ops.Approve(t.Context(), "test", id, text); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	id = l.Start(t, verb.Reboot, "worker-1", "").ID
+	asks("will move to other nodes", "These cannot leave now: pod default/kept (disruption budget kept needs 1 healthy pods and has 1)")
+	if err := l.Ops.Cancel(t.Context(), "test", id); err != nil {
+		t.Fatal(err)
+	}
+	for l.OperationState(t, id) != fleet.Cancelled { // its clean-up may take a moment
+		time.Sleep(time.Second)
+	}
+	if err := l.Ops.Retry(t.Context(), "test", id); err != nil {
+		t.Fatal(err)
+	}
+	asks("To go on, answer worker-1")
+	answer("worker-1")
+	asks("pod default/kept", "kubectl -n default edit pdb kept", "Answer wait")
+	answer("give-up")
+	if op := l.Wait(t, id, 30*time.Second); op.State != fleet.Failed || op.Cause.Code != fleet.CodePods {
+		t.Errorf("given up, it is %s: %s", op.State, op.Error)
+	}
+	open("given up")
+
+	if err := l.Ops.Retry(t.Context(), "test", id); err != nil {
+		t.Fatal(err)
+	}
+	asks("pod default/kept")
+	answer("leave")
+	l.WaitSuccess(t, id)
+	open("when it is back")
+	if !l.LogContains(t, id, "stay until the node stops them: pod default/kept") || !l.LogContains(t, id, "node worker-1 takes no new pods") {
+		t.Error("nobody says what becomes of the pods")
+	}
+
+	// A cordon that was left behind is given back.
+	k := l.Kube(t)
+	if held, err := k.Hold(t.Context(), "worker-1", id); err != nil || !held {
+		t.Fatalf("held %v, %v", held, err)
+	}
+	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Error(err)
+	}
+	open("after somebody looked")
+	return id
+}
+
+// wantRestartedBy waits for the end of a restart, and looks what was ordered.
+func wantRestartedBy(t *testing.T, l *operationtest.Lab, id, ordered string) {
+	t.Helper()
+	l.WantRestarts(t, l.WaitSuccess(t, id), ordered)
+}
+
+// checkControlPlanesRebootInTurn restarts two control planes at once: the second goes when the first is back.
+func checkControlPlanesRebootInTurn(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	var all []fleet.Operation
+	for _, name := range []string{"control-plane-1", "control-plane-3"} {
+		all = append(all, l.StartAs(t, operationtest.CrashActor, verb.Reboot, name, `{"yes": true}`))
+	}
+	for i := range all {
+		all[i] = l.WaitSuccessAfterCrashes(t, all[i].ID)
+	}
+	slices.SortFunc(all, func(a, b fleet.Operation) int { return a.FinishedAt.Compare(b.FinishedAt) })
+	for _, s := range all[1].Steps {
+		if s.Name == "reboot the server" && s.FinishedAt.Before(all[0].FinishedAt) {
+			t.Errorf("two control planes were away: one until %s, the other from %s on", all[0].FinishedAt, s.FinishedAt)
+		}
+	}
+}
+
+// checkWorkersRebootInTurn restarts the only two workers at once: a service on them goes on answering, because the second one goes when the first is
+// back. If the first does not come back, the second stays.
+func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	client := startService(t, l)
+	for client.Answering() < 2 {
+		time.Sleep(time.Second)
+	}
+	var both []fleet.Operation
+	for _, name := range []string{"worker-1", "worker-2"} {
+		both = append(both, l.Start(t, verb.Reboot, name, `{"yes": true}`))
+	}
+	for _, op := range both {
+		l.WaitSuccess(t, op.ID)
+	}
+	if who, lost := client.Stop(); len(lost) > 0 || len(who) < 3 {
+		t.Errorf("%v answered, nobody did %d times: %.300q", who, len(lost), lost)
+	}
+
+	first := l.Start(t, verb.Reboot, "worker-1", `{"yes": true}`)
+	workflowtest.Await(t, l.Store, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
+	l.Machine(t, "worker-1").PowerCut()
+	second := l.Start(t, verb.Reboot, "worker-2", `{"yes": true}`)
+	if first = l.Wait(t, first.ID, 5*time.Minute); first.State != fleet.Failed {
+		t.Errorf("a worker without power is %s", first.State)
+	}
+	workflowtest.Await(t, l.Store, second.ID, 60*time.Second, func(op fleet.Operation) bool {
+		return op.Step == "wait for its turn" && strings.Contains(op.WaitingFor, "node worker-1 to be Ready") && strings.Contains(op.WaitingFor, "its reboot has failed")
+	})
+	l.Machine(t, "worker-1").PowerOn()
+	l.WaitSuccess(t, second.ID)
+}
+
+// startService runs two pods behind a service, and asks them.
+func startService(t *testing.T, l *operationtest.Lab) *answers.Counter {
+	t.Helper()
+	admin, two, own := l.Clientset(t), int32(2), map[string]string{"app": "web"}
+	_, err := admin.AppsV1().Deployments("default").Create(t.Context(), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: appsv1.DeploymentSpec{
+		Replicas: &two, Selector: &metav1.LabelSelector{MatchLabels: own},
+		Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: own}, Spec: corev1.PodSpec{Containers: []corev1.Container{{
+			Name: "c", Image: "nginx", Ports: []corev1.ContainerPort{{ContainerPort: 80}},
+			ReadinessProbe: &corev1.Probe{ // it takes longer to start than to stop
+				InitialDelaySeconds: 20, ProbeHandler: corev1.ProbeHandler{HTTPGet: &corev1.HTTPGetAction{Port: intstr.FromInt32(80)}},
+			},
+			Lifecycle: &corev1.Lifecycle{PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: 10}}},
+		}}}},
+	}}, metav1.CreateOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := admin.CoreV1().Services("default").Create(t.Context(), &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: corev1.ServiceSpec{
+		Selector: own, Ports: []corev1.ServicePort{{Port: 80}},
+	}}, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	return answers.Count(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), l.Sim.World.Net.DialContext, "web", 2*l.WorldSecond())
+}

@@ -1,0 +1,224 @@
+package node_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+// Other servers take the place of a worker, of a control plane that runs, and of one that is lost. The program dies after each step, and etcd
+// has its quorum at every moment.
+func TestServersTakeThePlaceOfNodes(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		for _, name := range []string{"spare-1", "spare-2", "spare-3"} {
+			l.Sim.AddCloud(operationtest.CloudToken, name)
+		}
+		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
+		c := l.CreateCluster(t, nil, names)
+		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
+		var installs []fleet.Operation
+		for _, name := range names {
+			installs = append(installs, l.StartInstall(t, name))
+		}
+		for _, op := range installs {
+			l.WaitSuccess(t, op.ID)
+		}
+		l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
+
+		checkReplaceWorker(t, l)
+		checkReplaceControlPlane(t, l)
+		checkReplaceLostNode(t, l)
+		checkReplaceKeepingName(t, l)
+	})
+}
+
+func checkReplaceWorker(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	if err := l.Kube(t).SetLabels(t.Context(), "worker-1", map[string]string{"disk": "ssd"}); err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct{ why, options, text, hint string }{
+		{"nobody", `{}`, "no server is named", "server replace worker-1 --with=NAME"},
+		{"a node", `{"with": "control-plane-1"}`, "runs as a node", "server list"},
+		{"one that answers", `{"with": "spare-1", "lost": true}`, "is not lost", "server replace worker-1 --with=spare-1"},
+	} {
+		_, err := l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "worker-1", []byte(tc.options))
+		operationtest.WantError(t, tc.why, err, tc.text, tc.hint)
+	}
+
+	if err := rescuehost.WriteRAIDMember(l.Machine(t, "spare-1").Disks[0], 0, 8<<30, "rescue:0", 1, 2); err != nil {
+		t.Fatal(err)
+	}
+	op := l.StartAs(t, operationtest.CrashActor, verb.Replace, "worker-1", `{"with": "spare-1", "yes": true}`)
+	checkSuccessorDiskQuestion(t, l, op)
+	l.WaitReplaced(t, op, "worker-1")
+	if n := l.KubeNode(t, "spare-1"); !n.Ready || n.Unschedulable || n.Labels["disk"] != "ssd" {
+		t.Errorf("the new node: Ready %v, unschedulable %v, labels %v", n.Ready, n.Unschedulable, n.Labels)
+	}
+	if _, err := l.Kube(t).Node(t.Context(), "worker-1"); fleet.KindOf(err) != fleet.NotFound {
+		t.Errorf("Kubernetes has the old node: %v", err)
+	}
+}
+
+// checkSuccessorDiskQuestion has the install of the new server ask about its disk. Who cancels that has changed nothing, and can go on.
+func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
+	t.Helper()
+	asks := func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of spare-1") }
+	workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, asks)
+	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID})
+	if err != nil || len(all) != 1 {
+		t.Fatalf("%d operations, %v", len(all), err)
+	}
+	if err := l.Ops.Cancel(t.Context(), "test", all[0].ID); err != nil {
+		t.Fatal(err)
+	}
+	op = workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, workflowtest.Final)
+	if op.State != fleet.Failed || !strings.Contains(op.Hint, "talos-manager operation retry "+op.ID) || l.Server(t, "worker-1").State != fleet.Ready {
+		t.Errorf("it is %s: %s; %s", op.State, op.Error, op.Hint)
+	}
+
+	if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
+		t.Fatal(err)
+	}
+	workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, asks)
+}
+
+// checkReplaceControlPlane replaces the control plane that the endpoint of the cluster leads to.
+func checkReplaceControlPlane(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	f, err := l.Ops.Foresee(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-2"}`))
+	if err != nil || f.Problem != nil {
+		t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
+	}
+	for _, text := range []string{
+		"First: spare-2 becomes a control plane of cluster prod", "Then: control-plane-1 leaves the cluster",
+		"now 3 of 3 members run, 2 are needed; when spare-2 has joined 4 of 4 members run, 3 are needed; at the end 3 of 3", "is an address of control-plane-1",
+	} {
+		if !strings.Contains(f.Question.Text, text) {
+			t.Errorf("the plan does not say %q: %s", text, f.Question.Text)
+		}
+	}
+
+	l.WaitReplaced(t, l.StartAs(t, operationtest.CrashActor, verb.Replace, "control-plane-1", `{"with": "spare-2", "yes": true}`), "control-plane-1")
+	l.WantMembers(t, "control-plane-2", "control-plane-3", "spare-2")
+	c, err := l.Store.Cluster(t.Context(), "prod")
+	if next := l.Server(t, "spare-2"); err != nil || c.Endpoint != "https://"+next.IPv4+":6443" {
+		t.Errorf("the endpoint is %s, %v", c.Endpoint, err)
+	}
+}
+
+// checkReplaceLostNode gives the name of a lost control plane to another server.
+func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	l.Machine(t, "control-plane-2").PowerCut()
+	_, err := l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-2", []byte(`{"with": "spare-3"}`))
+	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "server replace control-plane-2 --with=spare-3 --lost")
+	_, err = l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-3", []byte(`{"with": "spare-3"}`))
+	operationtest.WantError(t, "one that lives while another is lost", err, "is not well", "etcd status prod")
+
+	l.WaitReplaced(t, l.StartAs(t, operationtest.CrashActor, verb.Replace, "control-plane-2", `{"with": "spare-3", "lost": true, "keepName": true, "yes": true}`), "control-plane-2")
+	l.WantMembers(t, "control-plane-2", "control-plane-3", "spare-2")
+	if s := l.Server(t, "spare-3"); s.State != fleet.Ready || s.Hostname() != "control-plane-2" {
+		t.Errorf("the new one is %s, and called %s", s.State, s.Hostname())
+	}
+}
+
+// checkReplaceKeepingName has a server that was replaced take a place again, under the name of a node that runs: that one leaves first.
+func checkReplaceKeepingName(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	op := l.StartAs(t, operationtest.CrashActor, verb.Replace, "spare-1", `{"with": "worker-1", "keepName": true, "yes": true}`)
+	workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	if n := l.KubeNode(t, "spare-1"); !n.Ready || n.Unschedulable {
+		t.Errorf("while its successor asks, the old node is %+v", n)
+	}
+	l.WaitReplaced(t, op, "spare-1")
+	if s, n := l.Server(t, "worker-1"), l.KubeNode(t, "spare-1"); s.State != fleet.Ready || s.Hostname() != "spare-1" || !n.Ready || n.Unschedulable || n.Labels["disk"] != "ssd" {
+		t.Errorf("the new one is %s, and called %s; its node is %+v", s.State, s.Hostname(), n)
+	}
+}
+
+// A control plane has the private address that the endpoint leads to, and which this program does not reach. Another server gets that address, and
+// the endpoint leads to a control plane that is there all the time.
+func TestAServerGetsThePrivateAddressOfAnotherOne(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewCalm(t)
+		a.Cluster.PrivateNetwork, a.Cluster.Endpoint = "10.0.0.0/16", "https://10.0.0.1:6443"
+		if err := a.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: a.Cluster.ID}, a.Cluster); err != nil {
+			t.Fatal(err)
+		}
+		for i, name := range operationtest.SmallNames[:5] {
+			s := a.Server(t, name)
+			s.Assignment.PrivateIP = fmt.Sprintf("10.0.0.%d", i+1)
+			if err := a.Store.Edit(t.Context(), "assign", nil, func(e *store.Edit) error {
+				_, err := e.Assign(t.Context(), s.ID, s.Assignment)
+				return err
+			}); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		a.StartManager(t)
+		op := a.Start(t, verb.Replace, "control-plane-1", `{"yes": true, "with": "spare-1", "keepAddress": true}`)
+		if op = a.Wait(t, op.ID, 30*time.Minute); op.State != fleet.Succeeded {
+			a.Dump(t, op)
+			t.Fatalf("it is %s", op.State)
+		}
+		wantServer(t, a, "control-plane-1", fleet.Known, false)
+		wantServer(t, a, "spare-1", fleet.Ready, true)
+		if s := a.Server(t, "spare-1"); s.Assignment.PrivateIP != "10.0.0.1" {
+			t.Errorf("its address is %s", s.Assignment.PrivateIP)
+		}
+		if c, err := a.Store.Cluster(t.Context(), "prod"); err != nil || c.Endpoint != "https://10.0.0.2:6443" {
+			t.Errorf("the endpoint is %s, %v", c.Endpoint, err)
+		}
+		a.CheckRecords(t)
+		a.CheckEnd(t)
+	})
+}
+
+func TestAReplacementSurvivesDeathAtEveryPoint(t *testing.T) {
+	t.Run("of one that works", func(t *testing.T) {
+		steps := []string{"look at both servers", "assign the new server", "install the new server", "label the new node", "move the endpoint", "reset the server", "free the server"}
+		operationtest.KillEverywhere(t, verb.Replace, "control-plane-1", `{"yes": true, "with": "spare-1"}`, nil, steps, func(t *testing.T, a *operationtest.SmallLab) {
+			wantServer(t, a, "control-plane-1", fleet.Known, false)
+			wantServer(t, a, "spare-1", fleet.Ready, true)
+		})
+	})
+	t.Run("of a lost one", func(t *testing.T) {
+		steps := []string{"look at both servers", "take it out of etcd", "delete its node", "free the server", "assign the new server"}
+		operationtest.KillEverywhere(t, verb.Replace, "control-plane-2", `{"yes": true, "with": "spare-1", "lost": true}`, operationtest.LoseNodes("control-plane-2"), steps, func(t *testing.T, a *operationtest.SmallLab) {
+			wantServer(t, a, "control-plane-2", fleet.Known, false)
+			wantServer(t, a, "spare-1", fleet.Ready, true)
+		})
+	})
+}
+
+func TestANodeStaysUntilItsSuccessorStands(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		a := operationtest.NewCalm(t)
+		var gone fleet.Operation
+		a.AfterStep(t, verb.Replace, "label the new node", func(fleet.Operation) {
+			gone = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
+			workflowtest.Await(t, a.Store, gone.ID, time.Hour, workflowtest.Final)
+		})
+		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
+		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")
+		wantServer(t, a, "spare-1", fleet.Known, false)
+		wantServer(t, a, "worker-1", fleet.Ready, true)
+		a.WantData(t, "worker-1")
+	})
+}

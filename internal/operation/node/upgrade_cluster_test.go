@@ -1,0 +1,173 @@
+package node_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube/answers"
+	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// A cluster goes from Talos 1.12 to 1.14 in one operation: all of its nodes to 1.13 first. The program dies after each step.
+func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		version, kubernetes := "v1.12.4", "v1.34.1"
+		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
+		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
+			l.WaitSuccess(t, op.ID)
+		}
+
+		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1"}`))
+		operationtest.WantError(t, "the only control plane", err, "has no quorum", "cluster upgrade prod --talos=v1.14.1 --lose-quorum")
+		options := []byte(`{"talos": "1.14.1", "loseQuorum": true, "yes": true}`)
+		f, err := l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
+		if err != nil || f.Problem != nil {
+			t.Fatalf("%v, %v", err, f.Problem)
+		}
+		for _, words := range []string{"Upgrade 2 nodes of prod to Talos v1.14.1?", "Talos v1.12.4 becomes v1.14.1.", "All nodes go to Talos v1.13.9 first.", "talos/v1.13/", "talos/v1.14/"} {
+			if !strings.Contains(f.Question.Text, words) {
+				t.Errorf("it does not say %q: %s", words, f.Question.Text)
+			}
+		}
+
+		op, err := l.Ops.Start(t.Context(), operationtest.CrashActor, verb.UpgradeCluster.Kind, "prod", options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "prod is to run Talos v1.14.1", "worker-1, control-plane-1", "go on to the next")
+		for _, name := range []string{"control-plane-1", "worker-1"} {
+			if got := l.TalosVersion(t, name); got != "v1.14.1" {
+				t.Errorf("%s runs %s", name, got)
+			}
+		}
+		if got := len(l.Children(t, op.ID)); got != 4 {
+			t.Errorf("%d upgrades for 2 nodes and 2 minors", got)
+		}
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || c.WantedTalos != "" {
+			t.Errorf("the cluster runs %s, and is to run %s, %v", c.TalosVersion, c.WantedTalos, err)
+		}
+		f, err = l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", nil)
+		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "run that Talos already") {
+			t.Errorf("after it, it asks %+v, %v", f, err)
+		}
+	})
+}
+
+// A cluster whose Kubernetes is real gets another Talos, node by node. A service with a disruption budget answers all the time: a client asks each
+// pod that a proxy would send somebody to, and counts.
+func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
+	t.Parallel()
+	api := &kubetest.Server{}
+	api.Need(t)
+	t.Cleanup(api.Stop)
+	api.Control(t)
+	admin := api.Admin(t)
+	a := operationtest.NewSmallAt(t, 0, 20)
+	a.InstallersSucceed = true
+
+	var client *answers.Counter
+	nodes := map[string]*kubetest.Node{}
+	for i, n := range a.Nodes {
+		if n.Deleted {
+			continue
+		}
+		nodes[n.Name] = &kubetest.Node{
+			T: t, Admin: admin, Name: n.Name, Prefix: "10.250." + string(rune('1'+i)), Net: a.World.Net,
+			Counts: func(address string) bool { return client != nil && client.Counts(address) },
+		}
+		nodes[n.Name].Run(n.BootID)
+	}
+	a.Mu.Lock()
+	a.API, a.Pods = adminProxy(t, api), nil
+	a.OnKubelet = func(n *operationtest.SmallNode, ready bool) {
+		switch k := nodes[n.Name]; {
+		case k == nil:
+		case ready:
+			k.Back(n.BootID)
+		default:
+			k.Away()
+		}
+	}
+	a.Mu.Unlock()
+
+	client = answers.Count(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), a.World.Net.DialContext, "shop", 20*time.Millisecond)
+	two, one, own := int32(2), intstr.FromInt32(1), map[string]string{"app": "shop"}
+	selector := &metav1.LabelSelector{MatchLabels: own}
+	_, err := admin.AppsV1().Deployments("default").Create(t.Context(), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "shop"}, Spec: appsv1.DeploymentSpec{
+		Replicas: &two, Selector: selector, Template: corev1.PodTemplateSpec{ObjectMeta: metav1.ObjectMeta{Labels: own}, Spec: corev1.PodSpec{
+			Containers: []corev1.Container{{Name: "c", Image: "nginx"}},
+		}},
+	}}, metav1.CreateOptions{})
+	if err == nil {
+		_, err = admin.CoreV1().Services("default").Create(t.Context(), &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: "shop"}, Spec: corev1.ServiceSpec{
+			Selector: own, Ports: []corev1.ServicePort{{Port: 80, TargetPort: intstr.FromInt32(kubetest.PodPort)}},
+		}}, metav1.CreateOptions{})
+	}
+	if err == nil {
+		_, err = admin.PolicyV1().PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
+			ObjectMeta: metav1.ObjectMeta{Name: "shop"}, Spec: policyv1.PodDisruptionBudgetSpec{MinAvailable: &one, Selector: selector},
+		}, metav1.CreateOptions{})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for begun := time.Now(); client.Answering() < 2; time.Sleep(20 * time.Millisecond) {
+		if time.Since(begun) > time.Minute {
+			t.Fatal("the service does not answer")
+		}
+	}
+
+	a.StartEngine(t, workflow.Options{})
+	op := a.Start(t, verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "yes": true}`)
+	a.WaitSuccess(t, op.ID)
+	who, lost := client.Stop()
+	if len(lost) > 0 || len(who) < 4 { // each pod had to move, some of them more than once
+		t.Errorf("%v answered, nobody did %d times: %.500q", who, len(lost), lost)
+	}
+	a.CheckEnd(t)
+}
+
+// adminProxy leads to a real API as its administrator, whoever asks.
+func adminProxy(t *testing.T, api *kubetest.Server) http.Handler {
+	t.Helper()
+	to, err := url.Parse(api.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := api.CA.For(t)
+	pool := x509.NewCertPool()
+	pool.AppendCertsFromPEM(ca.PEM())
+	return &httputil.ReverseProxy{
+		Rewrite:       func(r *httputil.ProxyRequest) { r.SetURL(to) },
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{ca.ClientTLS("admin", "system:masters")}, MinVersion: tls.VersionTLS12}},
+		FlushInterval: -1,
+	}
+}

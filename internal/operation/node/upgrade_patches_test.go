@@ -1,0 +1,71 @@
+package node_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// hardening is a patch for Talos 1.13. With it, the API server does not start on 1.14, and each boot stops at the file.
+const hardening = `# what the audit wants
+cluster:
+  apiServer:
+    extraArgs:
+      tls-min-version: VersionTLS12
+      profiling: "false"
+machine:
+  files:
+    - path: /etc/cri/conf.d/20-customization.part
+      op: overwrite
+      content: ""
+`
+
+// A patch that two nodes share is refused by the next Talos. The upgrade of the first node brings it up to date, though the program dies after each
+// step. The other one goes on, and is upgraded later; and the first can go back.
+func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.InstallCluster(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
+		layer := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
+		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardening}, -1, patches.Save{}); err != nil {
+			t.Fatal(err)
+		}
+		applyConfig(t, l, "test", "worker-1", `{"yes": true, "pods": "leave"}`)
+		applyConfig(t, l, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`)
+
+		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"pods": "leave"}`))
+		operationtest.WantError(t, "an old patch", err, "does not take the machine config of worker-1", "talos-manager server upgrade worker-1 --pods=leave --modernise")
+		f, err := l.Ops.Foresee(t.Context(), verb.Upgrade.Kind, "worker-1", []byte(`{"modernise": true}`))
+		if err != nil || f.Problem != nil || len(f.Texts) != 1 || !strings.Contains(f.Question.Text, "cluster prod, patch hardening") {
+			t.Fatalf("the plan is %+v, %v; %v", f, err, f.Problem)
+		}
+		if is := f.Texts[0]; is.Was != hardening || strings.Contains(is.Is, "tls-min-version") || !strings.Contains(is.Is, "op: create") || !strings.Contains(is.Is, "# what the audit wants") {
+			t.Errorf("%s was\n%s\nand would be\n%s", is.Name, is.Was, is.Is)
+		}
+
+		op := l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave", "modernise": true}`).ID)
+		l.WantLog(t, op, "cluster prod, patch hardening: brought up to date for Talos v1.14.1", "the node boots with the machine config of the settings", "it runs Talos v1.14.1")
+		if got := l.TalosVersion(t, "worker-1"); got != "v1.14.1" {
+			t.Errorf("the worker runs %s", got)
+		}
+		downgradeWorker(t, l)
+
+		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", []byte(`{"loseQuorum": true}`))
+		operationtest.WantError(t, "a node that has the old patch", err, "the machine config that is on control-plane-1", "talos-manager server apply control-plane-1")
+		const modernise = `{"yes": true, "loseQuorum": true, "modernise": true}`
+		l.SetPatch(t, "more", firewallPatch(otherNetwork)) // nothing would take it back after the reboot
+		wantFailure(t, l, l.Start(t, verb.Upgrade, "control-plane-1", modernise), "talos-manager server apply control-plane-1")
+		l.SetPatch(t, "more", "machine: {sysctls: {vm.swappiness: \"1\"}}")
+		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", modernise).ID)
+		if got := l.TalosVersion(t, "control-plane-1"); got != "v1.14.1" {
+			t.Errorf("the control plane runs %s", got)
+		}
+	})
+}

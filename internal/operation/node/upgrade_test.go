@@ -1,0 +1,194 @@
+package node_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
+)
+
+// A cluster goes from Talos 1.12, which upgrades itself as a whole, to 1.13 and to 1.14, where we reboot it.
+func TestTalosIsUpgraded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		version, kubernetes := "v1.12.4", "v1.34.1"
+		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
+			t.Fatal(err)
+		}
+		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
+		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
+			l.WaitSuccess(t, op.ID)
+		}
+
+		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.14.1"}`))
+		operationtest.WantError(t, "two minors at once", err, "minor by minor", "server upgrade worker-1 --to v1.13.9")
+		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.12.1"}`))
+		operationtest.WantError(t, "an older one", err, "newer than v1.12.1", "later version")
+		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", nil)
+		operationtest.WantError(t, "the only control plane", err, "has no quorum", "server upgrade control-plane-1 --lose-quorum")
+
+		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true}`).ID)
+		if got := l.TalosVersion(t, "worker-1"); got != "v1.13.9" {
+			t.Errorf("the worker runs %s", got)
+		}
+		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
+		if d := l.ConfigDiff(t); d != "" {
+			t.Errorf("after the upgrade, the nodes differ in %s", d)
+		}
+		checkUpgradeAfterFaults(t, l)
+		checkRollback(t, l)
+		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
+		if d := l.ConfigDiff(t); d != "" {
+			t.Errorf("after the second upgrade, the nodes differ in %s", d)
+		}
+		op := l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{}`).ID)
+		l.WantLog(t, op, "runs Talos v1.14.1 already")
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Error(err)
+		}
+		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || !strings.HasPrefix(c.Form(), "v1.12") {
+			t.Errorf("the cluster runs %s in the form of %s, %v", c.TalosVersion, c.Form(), err)
+		}
+	})
+}
+
+// checkUpgradeAfterFaults upgrades a worker from Talos 1.13 on which everything goes wrong once.
+func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	m := l.Machine(t, "worker-1")
+	fails := func(id string, text ...string) {
+		t.Helper()
+		op := l.Wait(t, id, 60*time.Second)
+		for _, words := range text {
+			if op.State != fleet.Failed || !strings.Contains(op.Error+" "+op.Hint, words) {
+				l.Dump(t, op)
+				t.Fatalf("it is %s and does not say %q: %s; %s", op.State, words, op.Error, op.Hint)
+			}
+		}
+		if got := l.TalosVersion(t, "worker-1"); got != "v1.13.9" || l.KubeNode(t, "worker-1").Unschedulable {
+			t.Errorf("after it has failed, the worker runs %s, or is cordoned", got)
+		}
+	}
+	again := func(id string) {
+		t.Helper()
+		if err := l.Ops.Retry(t.Context(), "test", id); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	l.RunPod(t, "worker-1", "kept", map[string]string{"kept": "yes"})
+	op := l.Wait(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true}`).ID, 60*time.Second)
+	if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "pod default/kept") {
+		t.Fatalf("with a pod that cannot leave, it is %s: %s", op.State, op.Question.Text)
+	}
+	if err := l.Ops.Approve(t.Context(), "test", op.ID, "give-up"); err != nil {
+		t.Fatal(err)
+	}
+	fails(op.ID, "default/kept")
+	if l.LogContains(t, op.ID, "installing Talos") {
+		t.Error("it installs before the pods have left")
+	}
+
+	m.Fault(func(f *world.Faults) { f.InstallerExits = 7 })
+	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
+	fails(id, "the installer ended with exit code 7", "server reboot worker-1", "operation retry")
+	m.Fault(func(f *world.Faults) { f.InstallerExits, f.TalosFails = 0, "v1.14.1" })
+	again(id)
+	fails(id, "may be installed", "reboot it first: talos-manager server reboot worker-1")
+	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true, "pods": "leave"}`)
+	again(id)
+	fails(id, "runs Talos v1.13.9 again", "operation retry")
+
+	m.Fault(func(f *world.Faults) { f.TalosFails = "" })
+	l.RunPod(t, "worker-1", "kept-again", map[string]string{"kept": "yes"})
+	op = l.Wait(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true, "to": "v1.14.1"}`).ID, 15*time.Minute)
+	time.Sleep(90 * 60 * l.WorldSecond()) // nobody reads the question, and Talos deletes the installer
+	if err := l.Ops.Approve(t.Context(), "test", op.ID, "leave"); err != nil {
+		t.Fatal(err)
+	}
+	op = l.WaitSuccessAfterCrashes(t, op.ID)
+	l.WantLog(t, op, "the node has the installer", "installing Talos v1.14.1", "installation of v1.14.1 complete", "it runs Talos v1.14.1")
+	if got := l.TalosVersion(t, "worker-1"); got != "v1.14.1" || l.KubeNode(t, "worker-1").Unschedulable {
+		t.Errorf("the worker runs %s", got)
+	}
+	wantPendingReboot(t, l, "worker-1", "")
+}
+
+// The program dies after every step of an upgrade, and before every write of its journal, and its connections with it. The next one ends the same
+// upgrade: Talos is installed once, the node boots once, and takes pods again.
+func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
+	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
+		a := operationtest.NewSmall(t, 1)
+		a.InstallersSucceed = true
+		n := a.Node("control-plane-2")
+		return workflowtest.Scenario{
+			Deaths:  8,
+			Journal: a.Store,
+			Engine: func(o workflow.Options) (*workflow.Engine, error) {
+				// What was said to the node before the death arrives. An installer that was never begun is another tale: the upgrade fails then, and
+				// says how to try it again.
+				synctest.Wait()
+				a.CloseConnections("")
+				a.Ops = operationtest.NewOperations(a.Ops.Env) // what the program before had in mind is gone
+				return a.NewEngine(o)
+			},
+			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
+				op, err := a.Ops.Start(ctx, "test", verb.Upgrade.Kind, n.Name, []byte(`{"yes": true, "pods": "leave", "image": "ghcr.io/siderolabs/installer:v1.14.1"}`))
+				return op.ID, err
+			},
+			Within: 5 * time.Minute,
+			Check: func(t *testing.T, op fleet.Operation) {
+				a.Mu.Lock()
+				defer a.Mu.Unlock()
+				if op.State != fleet.Succeeded || n.Talos != "v1.14.1" || n.OtherTalos != operationtest.SmallTalos || n.Cordoned || len(a.Violations) > 0 {
+					a.Dump(t, op)
+					t.Errorf("the upgrade is %s; %s runs %s, has %s beside it, and is cordoned: %t; wrong: %q", op.State, n.Name, n.Talos, n.OtherTalos, n.Cordoned, a.Violations)
+				}
+			},
+		}
+	})
+}
+
+// checkRollback takes a worker from Talos 1.14 back to 1.13, and to 1.14 again: the other one is always on its disk.
+func checkRollback(t *testing.T, l *operationtest.Lab) {
+	t.Helper()
+	_, err := l.Ops.Start(t.Context(), "test", verb.Rollback.Kind, "control-plane-1", nil)
+	operationtest.WantError(t, "the only control plane", err, "has no quorum", "server rollback control-plane-1 --lose-quorum")
+	own := patches.LayerRef{Scope: fleet.ScopeServer, Owner: "worker-1"}
+	added := fleet.Patch{Name: "new", Text: "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {vm.swappiness: \"1\"}\n"}
+	if _, err := l.Manager.AddPatch(t.Context(), "test", own, added, -1, patches.Save{}); err != nil {
+		t.Fatal(err)
+	}
+	applyConfig(t, l, "test", "worker-1", `{"yes": true}`)
+	_, err = l.Ops.Start(t.Context(), "test", verb.Rollback.Kind, "worker-1", []byte(`{"pods": "leave"}`))
+	operationtest.WantError(t, "a setting that the Talos before does not know", err, "SysctlConfig is known since Talos v1.14", "server apply worker-1")
+	if _, err := l.Manager.RemovePatch(t.Context(), "test", own, "new", patches.Save{}); err != nil {
+		t.Fatal(err)
+	}
+	applyConfig(t, l, "test", "worker-1", `{"yes": true}`)
+
+	for _, c := range []struct{ actor, runs string }{{operationtest.CrashActor, "v1.13.9"}, {"test", "v1.14.1"}} {
+		op, err := l.Ops.Start(t.Context(), c.actor, verb.Rollback.Kind, "worker-1", []byte(`{"yes": true, "pods": "leave"}`))
+		if err != nil {
+			t.Fatalf("%v; %s", err, fleet.HintOf(err))
+		}
+		l.WaitSuccessAfterCrashes(t, op.ID)
+		if got := l.TalosVersion(t, "worker-1"); got != c.runs || l.KubeNode(t, "worker-1").Unschedulable {
+			l.Dump(t, op)
+			t.Errorf("the worker runs %s, not %s", got, c.runs)
+		}
+	}
+}

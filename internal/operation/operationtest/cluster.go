@@ -1,0 +1,204 @@
+package operationtest
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/simulator/factory"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/wait"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Secrets returns the secrets that all clusters share, because new RSA keys take a second. They are valid from before the year 2000, when
+// the clock of a bubble begins.
+var Secrets = sync.OnceValues(func() ([]byte, error) {
+	return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC))
+})
+
+// CreateCluster rents servers and assigns them to the new cluster "prod". Servers with control-plane in their name become control planes.
+// It waits for their first boot, which would otherwise use up an armed rescue system.
+func (l *Lab) CreateCluster(t testing.TB, dedicated, cloud []string) fleet.Cluster {
+	t.Helper()
+	ctx := t.Context()
+	endpoint := ""
+	for _, name := range dedicated {
+		add := l.Sim.AddDedicated
+		if strings.Contains(name, "-arm") {
+			add = l.Sim.AddAuctionARM
+		}
+		m := add(RobotUser, name)
+		if endpoint == "" {
+			endpoint = m.IPv4.String()
+		}
+	}
+
+	for _, name := range cloud {
+		m := l.Sim.AddCloud(CloudToken, name)
+		if endpoint == "" {
+			endpoint = m.IPv4.String()
+		}
+	}
+
+	for _, a := range []client.NewAccount{{Name: "robot", Provider: client.HetznerRobot, User: RobotUser, Password: RobotPassword}, {Name: "cloud", Provider: client.HetznerCloud, Token: CloudToken}} {
+		if _, err := l.Manager.AddAccount(ctx, "test", a); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if err := l.Reconciler.SyncAll(ctx); err != nil {
+		t.Fatal(err)
+	}
+	bundle, err := Secrets()
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	c, err := l.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "prod", Endpoint: "https://" + endpoint + ":6443", Secrets: string(bundle)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range append(dedicated, cloud...) {
+		l.Assign(t, name, c)
+		l.WaitBooted(t, name)
+	}
+	return c
+}
+
+// Assign assigns a server to a cluster. A dedicated server gets its first disk as the install disk.
+func (l *Lab) Assign(t testing.TB, name string, c fleet.Cluster) {
+	t.Helper()
+	change := client.AssignmentChange{Cluster: &c.Name}
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.Provider == fleet.HetznerRobot {
+		change.InstallDisk = &l.Machine(t, name).Disks[0].WWN
+	}
+	if _, err := l.Manager.Assign(t.Context(), "test", name, change); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// WaitBooted waits until a machine has booted once.
+func (l *Lab) WaitBooted(t testing.TB, name string) *world.Machine {
+	t.Helper()
+	m := l.Machine(t, name)
+	err := wait.Until(t.Context(), "the machine to run", 5*time.Millisecond, func(context.Context) (bool, error) { return m.Boots() > 0, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// NewRunning returns a lab with a running engine, and a cluster of these nodes on Kubernetes v1.36.3.
+func NewRunning(t *testing.T, o workflow.Options, names ...string) *Lab {
+	t.Helper()
+	l := NewWith(t, FastSpeed, rescuehost.Options{})
+	l.CreateCluster(t, nil, names)
+	version := "v1.36.3"
+	if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: &version}); err != nil {
+		t.Fatal(err)
+	}
+	l.StartEngine(t, o)
+	var begun []string
+	for _, name := range names {
+		begun = append(begun, l.StartInstall(t, name).ID)
+	}
+	for _, id := range begun {
+		l.WaitSuccess(t, id)
+	}
+	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return l
+}
+
+// InstallCluster starts an engine that obeys CrashActor and CancelActor, and installs a cluster with these versions.
+func (l *Lab) InstallCluster(t *testing.T, talos, kubernetes string, names ...string) fleet.Cluster {
+	t.Helper()
+	c := l.CreateCluster(t, nil, names)
+	if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &talos, KubernetesVersion: &kubernetes}); err != nil {
+		t.Fatal(err)
+	}
+	dies := CrashAfterSteps()
+	l.StartEngine(t, workflow.Options{Lease: 6 * time.Second, AfterStep: func(op fleet.Operation, step string) error {
+		done := slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == "install Talos" && s.State == fleet.Succeeded })
+		if op.Actor == CancelActor && step == "install Talos" && done {
+			return l.Ops.Cancel(t.Context(), CancelActor, op.ID)
+		}
+		return dies(op, step)
+	}})
+	var installs []fleet.Operation
+	for _, name := range names {
+		installs = append(installs, l.StartInstall(t, name))
+	}
+	for _, op := range installs {
+		l.WaitSuccess(t, op.ID)
+	}
+	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// CancelActor is an actor whose upgrades are cancelled as soon as Talos is installed.
+const CancelActor = "hesitant"
+
+// AddFormerNode adds the nth manual server as it is after it has left a cluster: in maintenance mode, with Talos on its disk. Server 0
+// also creates the cluster "home".
+func (l *Lab) AddFormerNode(t *testing.T, n int, name, version string) *world.Machine {
+	t.Helper()
+	ctx, address := t.Context(), fmt.Sprint("192.0.2.", 10+n)
+	m := l.Sim.World.AddMachine(world.Spec{
+		Number: int64(100 + n), Name: name, BootTime: 5 * time.Second, IPv4: netip.MustParseAddr(address), Gateway: netip.MustParseAddr("192.0.2.254"),
+		Disks: []*world.Disk{{Name: "sda", Serial: fmt.Sprint("B", n), WWN: fmt.Sprint("0x5000c500a1b2c3d", n), SizeBytes: 256 << 30, Transport: "sata"}},
+	})
+	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, version, "metal", "amd64")
+	if err == nil {
+		err = world.InstallImage(m.Disks[0], spec)
+	}
+	if err == nil {
+		_, err = l.Manager.AddServer(ctx, "test", client.NewServer{Name: name, Address: address})
+	}
+	if err == nil && n == 0 {
+		bundle, _ := Secrets()
+		_, err = l.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "home", Endpoint: "https://" + address + ":6443", Secrets: string(bundle)})
+	}
+	if err == nil {
+		_, err = l.Manager.Assign(ctx, "test", name, client.AssignmentChange{Cluster: new("home")})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m.PowerOn()
+	Eventually(t, name+" to tell its facts", func() error {
+		p, err := l.Ops.Probe(ctx, "test", name)
+		if err == nil && (len(p.Facts.Disks) == 0 || p.Facts.Disks[0].Blank()) {
+			err = fmt.Errorf("it says %q", p.Text)
+		}
+		return err
+	})
+	return m
+}
+
+// SwapAddresses restarts two Cloud servers with each other's addresses. The records keep the old ones until the next sync.
+func (l *Lab) SwapAddresses(t *testing.T, a, b string) {
+	t.Helper()
+	first, second := l.Machine(t, a), l.Machine(t, b)
+	l.Sim.Cloud.SwapAddresses(first, second)
+	first.PowerOn()
+	second.PowerOn()
+}

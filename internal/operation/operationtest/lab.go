@@ -1,0 +1,278 @@
+// Package operationtest runs operations against the simulator, for the tests of package operation and the packages below it.
+//
+// A Lab has simulated servers with disks, rescue systems and Talos. A SmallLab has a running cluster of much simpler nodes; it is cheap
+// enough for hundreds of seeds and crashes, and it records every violation of a safety rule.
+package operationtest
+
+import (
+	"cmp"
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/riverqueue/river/riverdriver/riversqlite"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/talos-manager/talos-manager/internal/bootconfig"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/imagefactory"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/cluster"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
+	"github.com/talos-manager/talos-manager/internal/operation/node"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/provider"
+	"github.com/talos-manager/talos-manager/internal/provider/hcloud"
+	"github.com/talos-manager/talos-manager/internal/provider/manual"
+	"github.com/talos-manager/talos-manager/internal/provider/robot"
+	"github.com/talos-manager/talos-manager/internal/reconcile"
+	"github.com/talos-manager/talos-manager/internal/simulator"
+	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// How many times faster than the test's clock the simulated world runs.
+const (
+	Speed     = 60
+	FastSpeed = 4 * Speed // for tests that wait for timeouts
+)
+
+// The credentials of the simulated Robot account.
+const (
+	RobotUser     = "#ws+test"
+	RobotPassword = "secret"
+)
+
+// CloudToken is the token of the simulated Cloud project.
+var CloudToken = hetzner.Token("test")
+
+// Lab is a manager without pages, API and commands, on a simulated Hetzner. Tests use it in a bubble of testing/synctest, where time
+// passes only while all goroutines wait, so a busy machine causes no timeout.
+type Lab struct {
+	Sim          *simulator.Simulator
+	Store        *store.Store
+	Manager      *manage.Manager
+	Ops          *install.Operations
+	Reconciler   *reconcile.Reconciler
+	HTTP         *http.Client
+	ConfigServer *httptest.Server
+	Speed        float64
+	ClockOffset  atomic.Int64                          // nanoseconds by which the manager's clock is ahead
+	Budget       provider.Budget                       // shared by all accounts; nil gives each driver its own
+	Logins       *robot.Logins                         // shared by all accounts; nil gives each driver its own
+	Unreachable  atomic.Value                          // an IP address that the manager cannot dial, although the machine is up
+	FailDial     atomic.Value                          // a func(addr string) bool that makes single dials fail
+	WrapDriver   func(provider.Driver) provider.Driver // may be nil
+	InstallSteps []workflow.Step                       // replace the steps of an install, unless nil
+	conns        sync.Map                              // the address of each connection that Dial has opened
+}
+
+// New returns a lab without servers or records. Its engine does not run yet.
+func New(t testing.TB) *Lab {
+	t.Helper()
+	return NewWith(t, Speed, rescuehost.Options{})
+}
+
+// NewWith is New with another speed of the world and options for its rescue systems.
+func NewWith(t testing.TB, speed float64, rescue rescuehost.Options) *Lab {
+	t.Helper()
+	return newWithDatabase(t, storetest.SQLite(t), speed, rescue)
+}
+
+func newWithDatabase(t testing.TB, records storetest.Database, speed float64, rescue rescuehost.Options) *Lab {
+	t.Helper()
+	sim, err := simulator.New(simulator.Options{
+		World:  world.Options{Speed: speed, Seed: 1},
+		Robot:  hetzner.RobotOptions{Logins: []hetzner.Login{{User: RobotUser, Password: RobotPassword}}, SoftwareReset: isOldBoard},
+		Cloud:  hetzner.CloudOptions{Projects: []hetzner.Project{{Token: CloudToken}}},
+		Rescue: rescue,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	t.Cleanup(sim.Close)
+	l := &Lab{Sim: sim, Store: records.Open(t), Speed: speed}
+	l.HTTP = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: sim.Dial}}
+	t.Cleanup(l.HTTP.CloseIdleConnections)
+	factory, err := imagefactory.New(sim.FactoryURL(), l.HTTP)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	log := slog.New(slog.NewTextHandler(t.Output(), nil))
+	renderer := patches.NewRenderer(l.Store, factory, 1<<24)
+	l.ConfigServer = httptest.NewUnstartedServer(&bootconfig.Handler{Store: l.Store, Renderer: renderer, Log: log, Now: l.Now})
+	l.ConfigServer.Listener.Close()
+	if l.ConfigServer.Listener, err = sim.World.Net.Listen("bootconfig.sim:80"); err != nil {
+		t.Fatal(err)
+	}
+
+	l.ConfigServer.Start()
+	t.Cleanup(l.ConfigServer.Close)
+	l.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: l, Factory: factory, Log: log, Now: time.Now}
+	_, private, err := ed25519.GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	key, err := ssh.NewSignerFromKey(private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Ops = NewOperations(operation.Env{Store: l.Store, Drivers: l, Factory: factory, Renderer: renderer, Key: key, Dial: l.Dial, URL: l.ConfigServer.URL, Pace: speed, Log: log, Now: l.Now})
+	l.Reconciler = &reconcile.Reconciler{Store: l.Store, Drivers: l, Operations: l.Ops.Runner, Log: log, Now: time.Now}
+	return l
+}
+
+// NewOperations returns a new set of all operations, as a manager has it after a start.
+func NewOperations(env operation.Env) *install.Operations {
+	all := operation.New(env)
+	node.New(all)
+	return install.New(cluster.New(all))
+}
+
+// isOldBoard reports whether a machine has only the buttons of older boards: Ctrl-Alt-Del and reset, and no power state.
+func isOldBoard(m *world.Machine) bool { return strings.Contains(m.Name, "old-board") }
+
+// Now returns the time on the manager's clock.
+func (l *Lab) Now() time.Time { return time.Now().Add(time.Duration(l.ClockOffset.Load())) }
+
+// Dial connects the manager to the simulated world. Its timeout is short, because a second here is a minute there.
+func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if host, _, _ := net.SplitHostPort(addr); host == l.Unreachable.Load() {
+		return nil, errors.New("no route to host")
+	}
+	if fails, ok := l.FailDial.Load().(func(addr string) bool); ok && fails(addr) {
+		return nil, errors.New("connection reset by peer")
+	}
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	conn, err := l.Sim.Dial(ctx, network, addr)
+	if err == nil {
+		l.conns.Store(conn, addr)
+	}
+	return conn, err
+}
+
+// CloseConnections closes the manager's connections to a machine, or to all machines if name is empty.
+func (l *Lab) CloseConnections(name string) {
+	l.conns.Range(func(line, addr any) bool {
+		host, _, _ := net.SplitHostPort(addr.(string))
+		for _, m := range l.Sim.World.Machines() {
+			if (name == "" || m.Name == name) && m.IPv4.String() == host {
+				_ = line.(net.Conn).Close()
+				l.conns.Delete(line)
+			}
+		}
+		return true
+	})
+}
+
+// UsePlainImage makes installs write the image at url instead of the factory's.
+func (l *Lab) UsePlainImage(url string) {
+	env := l.Ops.Env
+	env.Images = map[fleet.Architecture]string{fleet.AMD64: url}
+	l.Ops = NewOperations(env)
+	l.Reconciler.Operations = l.Ops.Runner
+}
+
+// Driver implements manage.Drivers.
+func (l *Lab) Driver(ctx context.Context, accountID string) (provider.Driver, error) {
+	a, err := l.Store.Account(ctx, accountID)
+	if err != nil {
+		return nil, err
+	}
+	d, err := l.New(a)
+	if l.WrapDriver != nil {
+		d = l.WrapDriver(d)
+	}
+	return d, err
+}
+
+// New implements manage.Drivers.
+func (l *Lab) New(a fleet.Account) (provider.Driver, error) {
+	if a.Provider == fleet.Manual {
+		return manual.Driver{}, nil
+	}
+	if a.Provider == fleet.HetznerRobot {
+		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: l.Sim.RobotURL(), HTTP: l.HTTP, Budget: l.Budget, Logins: l.Logins, Members: true, RetryEvery: 2 * l.WorldSecond()}), nil
+	}
+	return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: l.Sim.CloudURL(), HTTP: l.HTTP, Budget: l.Budget, PollEvery: l.WorldSecond()}), nil
+}
+
+// WorldSecond returns how long a second of the simulated world takes on the test's clock.
+func (l *Lab) WorldSecond() time.Duration { return time.Duration(float64(time.Second) / l.Speed) }
+
+// StartEngine runs the operations until the test ends.
+func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
+	t.Helper()
+	e, err := l.NewEngine(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := e.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		if err := e.Stop(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	return e
+}
+
+// NewEngine returns an engine for all operations, which is not started yet.
+func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
+	o.SingleReplica = true
+	o.Poll = cmp.Or(o.Poll, time.Second) // it is told of jobs, and a test's clock has many seconds
+	kinds := l.Ops.Kinds()
+	for i := range kinds {
+		if l.InstallSteps != nil && kinds[i].Name == verb.Install.Kind {
+			kinds[i].Steps = l.replacedInstallSteps
+		}
+	}
+	e, err := workflow.NewEngine(riversqlite.New(l.Store.SQLite()), l.Store, kinds, o)
+	if err == nil {
+		l.Ops.Use(e)
+	}
+	return e, err
+}
+
+// replacedInstallSteps returns InstallSteps. Like a real install, they can be held after the disk is chosen.
+func (l *Lab) replacedInstallSteps(run *workflow.Run) ([]workflow.Step, error) {
+	hold, err := l.Ops.Hold(run)
+	chosen := slices.IndexFunc(l.InstallSteps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
+	return slices.Insert(slices.Clone(l.InstallSteps), chosen+1, hold...), err
+}
+
+// Machine returns the simulated machine of a server.
+func (l *Lab) Machine(t testing.TB, name string) *world.Machine {
+	t.Helper()
+	for _, m := range l.Sim.World.Machines() {
+		if m.Name == name {
+			return m
+		}
+	}
+	t.Fatalf("no machine %s", name)
+	return nil
+}

@@ -1,0 +1,184 @@
+package operationtest
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// WithNode calls do with the Talos API of a node, and ends the test if do fails.
+func (l *Lab) WithNode(t *testing.T, name string, do func(n *talos.Node) error) {
+	t.Helper()
+	node, err := l.Ops.OwnNode(t.Context(), l.Server(t, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer node.Close()
+	if err := do(node); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TalosVersion returns the version that a node runs, and checks that its record agrees.
+func (l *Lab) TalosVersion(t *testing.T, name string) string {
+	t.Helper()
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n, err := l.Ops.OwnNode(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	v, err := n.Version(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s.TalosVersion != v.Tag {
+		t.Errorf("%s runs Talos %s, its record has %s", name, v.Tag, s.TalosVersion)
+	}
+	return v.Tag
+}
+
+// EtcdStatus queries the etcd of the cluster "prod".
+func (l *Lab) EtcdStatus(t *testing.T) etcd.Status {
+	t.Helper()
+	e, err := l.Ops.Etcd.Status(t.Context(), "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return e
+}
+
+// WantMembers checks that etcd has exactly these members, and that all of them vote.
+func (l *Lab) WantMembers(t *testing.T, want ...string) {
+	t.Helper()
+	var names []string
+	e := l.EtcdStatus(t)
+	for _, m := range e.Members {
+		if m.Running && !m.Learner {
+			names = append(names, m.Hostname)
+		}
+	}
+	if !slices.Equal(names, want) || len(e.Members) != len(want) {
+		t.Errorf("etcd has %v of %d members, want %v", names, len(e.Members), want)
+	}
+}
+
+// Kube opens the Kubernetes API of the cluster "prod" until the test ends.
+func (l *Lab) Kube(t *testing.T) *kube.Cluster {
+	t.Helper()
+	c, err := l.Store.Cluster(t.Context(), "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	k, err := l.Ops.Kubernetes(t.Context(), c.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(k.Close)
+	return k
+}
+
+// KubeNode returns a node as Kubernetes reports it.
+func (l *Lab) KubeNode(t *testing.T, name string) kube.Node {
+	t.Helper()
+	n, err := l.Kube(t).Node(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// Clientset returns a client-go client, for calls that the manager never makes.
+func (l *Lab) Clientset(t *testing.T) kubernetes.Interface {
+	t.Helper()
+	c, err := l.Store.Cluster(t.Context(), "prod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := l.Ops.Kubeconfig(t.Context(), c.ID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text, err = kube.WithServer(text, c.Endpoint); err != nil { // a control plane that was off may have an older one
+		t.Fatal(err)
+	}
+	config, err := clientcmd.RESTConfigFromKubeConfig(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.Dial = l.Dial
+	admin, err := kubernetes.NewForConfig(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return admin
+}
+
+// RunPod starts a pod on a node. A pod with labels also gets a disruption budget that forbids its eviction.
+func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) {
+	t.Helper()
+	admin := l.Clientset(t)
+	if labels != nil {
+		least := intstr.FromInt32(1)
+		if _, err := admin.PolicyV1().PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
+			ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: policyv1.PodDisruptionBudgetSpec{MinAvailable: &least, Selector: &metav1.LabelSelector{MatchLabels: labels}},
+		}, metav1.CreateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	yes := true
+	if _, err := admin.CoreV1().Pods("default").Create(t.Context(), &corev1.Pod{
+		ObjectMeta: metav1.ObjectMeta{
+			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: name, UID: "1", Controller: &yes}},
+		},
+		Spec: corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "c", Image: "nginx"}}, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}}},
+	}, metav1.CreateOptions{}); err != nil {
+		t.Fatal(err)
+	}
+
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(50 * time.Millisecond) {
+		p, err := admin.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		counted := labels == nil
+		if !counted {
+			b, err := admin.PolicyV1().PodDisruptionBudgets("default").Get(t.Context(), name, metav1.GetOptions{})
+			counted = err == nil && b.Status.CurrentHealthy == 1
+		}
+		if p.Status.Phase == corev1.PodRunning && counted {
+			return
+		}
+	}
+	t.Fatalf("pod %s does not run on %s", name, node)
+}
+
+// SettledNode returns a node after Talos and two rounds of reconcile have acted on it.
+func (l *Lab) SettledNode(t *testing.T, name string) kube.Node {
+	t.Helper()
+	for range 2 {
+		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(l.Ops.Paced(90 * time.Second))
+	}
+	n, err := l.Kube(t).Node(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}

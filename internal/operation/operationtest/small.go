@@ -1,0 +1,526 @@
+package operationtest
+
+import (
+	"archive/tar"
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"log"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cosi-project/runtime/api/v1alpha1"
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/cosi-project/runtime/pkg/resource/protobuf"
+	"github.com/google/uuid"
+	"github.com/siderolabs/talos/pkg/machinery/api/common"
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	configs "github.com/siderolabs/talos/pkg/machinery/resources/config"
+	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// SmallCluster is a running cluster on machines of the simulated Hetzner. Its nodes implement only as much of the APIs of Talos and
+// Kubernetes as operations on running nodes need. They have no disks and boot in seconds.
+type SmallCluster struct {
+	World *world.World
+	ca    []byte
+	cert  tls.Certificate // of every server
+
+	Mu                sync.Mutex
+	Nodes             []*SmallNode
+	Pods              []*SmallPod
+	Leader            uint64
+	term              uint64
+	joined            uint64                         // how many have joined etcd since it began
+	apiDownUntil      time.Time                      // until when the Kubernetes API answers nobody
+	etcdSlowUntil     time.Time                      // until when etcd lags behind on who comes back
+	lastOutage        time.Time                      // when the Kubernetes API last did not answer
+	ShutdownDelay     time.Duration                  // that a node runs on which was told to stop; 0: some seconds
+	Violations        []string                       // what must never happen, and did
+	PullTime          time.Duration                  // that an image takes to be fetched
+	Luck              *rand.Rand                     // of installers
+	API               http.Handler                   // Kubernetes, if it is another one than this
+	OnKubelet         func(n *SmallNode, ready bool) // what a kubelet says there
+	InstallersSucceed bool                           // they need none
+}
+
+// SmallNode is a node of a SmallCluster, running or not. The cluster's Mu guards it.
+type SmallNode struct {
+	c        *SmallCluster
+	Name     string
+	Machine  *world.Machine
+	plane    bool
+	MemberID uint64 // of its member
+
+	BootID                    string    // id
+	Voting                    bool      // its member answers and votes
+	lagsUntil                 time.Time // until when it has to catch up
+	size                      int64     // of its database
+	KubeletUp                 bool
+	lastHeartbeat             time.Time // when its kubelet was last heard
+	reportedBootID            string    // id of the boot that Kubernetes knows of
+	Deleted                   bool      // Kubernetes has no object of it
+	Cordoned                  bool
+	cordonedBy                string // who cordoned it, as the annotation says
+	version                   int
+	accident                  bool      // it is down, or is about to be, because of what this test did
+	downSince                 time.Time // since when it does not vote
+	halt                      chan world.Halt
+	RunningConfig, BootConfig config.Provider
+	Configs                   []config.Provider // the config of the settings, and three that differ from it
+	smallSystems
+	smallData
+}
+
+// smallTimes are those of a node, in the world.
+const (
+	smallBoot    = 6 * time.Second
+	smallEtcd    = 2 * time.Second
+	smallKubelet = 3 * time.Second
+)
+
+// Node returns the node of a server.
+func (c *SmallCluster) Node(name string) *SmallNode {
+	i := slices.IndexFunc(c.Nodes, func(n *SmallNode) bool { return n.Name == name })
+	return c.Nodes[i]
+}
+
+// Run implements world.System: one boot.
+func (n *SmallNode) Run(ctx context.Context) world.Halt {
+	c, w, told := n.c, n.c.World, make(chan world.Halt, 1)
+	if !w.Sleep(ctx, smallBoot) {
+		return world.PowerOff
+	}
+	c.Mu.Lock()
+	n.BootID, n.halt, n.RunningConfig = uuid.NewString(), told, n.BootConfig
+	n.selectSystem()
+	blank := n.Blank
+	c.Mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if blank {
+		return n.runMaintenance(ctx)
+	}
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer cancel()
+
+	w.Net.Up(n.Machine.Addresses()...)
+	defer w.Net.Down(n.Machine.Addresses()...)
+	all.Go(func() { n.serveTalos(ctx) })
+	if n.plane {
+		all.Go(func() { n.serveKubernetes(ctx) })
+	}
+	all.Go(func() {
+		if w.Sleep(ctx, smallEtcd) && n.waitForEtcd(ctx) {
+			n.SetVoting(true)
+		}
+		if w.Sleep(ctx, smallKubelet) {
+			n.setKubelet(true)
+		}
+	})
+
+	halt := world.PowerOff
+	select {
+	case <-ctx.Done(): // its power was cut
+	case halt = <-told:
+		w.Sleep(ctx, cmp.Or(c.ShutdownDelay, time.Duration(1+w.IntN(20))*time.Second)) // its pods end, and etcd works on
+		n.setKubelet(false)
+		n.applyReset()
+	}
+	cancel()
+	all.Wait()
+	c.Mu.Lock()
+	n.KubeletUp, n.BootID = false, ""
+	c.Mu.Unlock()
+	n.SetVoting(false)
+	return halt
+}
+
+// SetVoting starts or stops the node's etcd. It records a violation if the manager takes a control plane away while another one is away.
+func (n *SmallNode) SetVoting(yes bool) {
+	c := n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if !n.plane || n.Voting == yes {
+		return
+	}
+	n.Voting = yes
+	if yes {
+		n.joinEtcd()
+		n.downSince, n.accident = time.Time{}, false
+		if n.lagsUntil = time.Now(); c.etcdSlowUntil.After(n.lagsUntil) {
+			n.lagsUntil = c.etcdSlowUntil
+		}
+		c.elect()
+		return
+	}
+
+	n.downSince = time.Now()
+	for _, o := range c.Nodes {
+		switch {
+		case o == n || !o.Member || n.accident || c.Leader == 0: // nothing is lost without a quorum
+		case !o.Voting && (!o.accident || time.Since(o.downSince) > c.World.Real(time.Minute)):
+			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s was away since %s", n.Name, o.Name, o.downSince.Format(time.TimeOnly)))
+		case o.Voting && o.lagsUntil.After(time.Now().Add(c.World.Real(time.Minute))):
+			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s had to catch up", n.Name, o.Name))
+		}
+	}
+	c.elect()
+}
+
+// elect finds a leader if there is a quorum. The mutex is held.
+func (c *SmallCluster) elect() {
+	var up []uint64
+	all := 0
+	for _, n := range c.Nodes {
+		if !n.Member {
+			continue
+		}
+		if all++; n.Voting {
+			up = append(up, n.MemberID)
+		}
+	}
+	if len(up) < all/2+1 {
+		c.Leader = 0
+	} else if !slices.Contains(up, c.Leader) {
+		c.Leader = up[0]
+		c.term++
+	}
+}
+
+// requestHalt ends the current boot. Like Talos, it returns before anything stops, and ignores a second request.
+func (n *SmallNode) requestHalt(halt world.Halt) (heard bool) {
+	n.c.Mu.Lock()
+	defer n.c.Mu.Unlock()
+	select {
+	case n.halt <- halt:
+		n.Stopping = true
+		return true
+	default:
+		return false
+	}
+}
+
+func (n *SmallNode) listen(port string) net.Listener {
+	l, err := n.c.World.Net.Listen(net.JoinHostPort(n.Machine.IPv4.String(), port))
+	if err != nil {
+		panic(err) // two systems run on one machine
+	}
+	return l
+}
+
+func (n *SmallNode) serveTalos(ctx context.Context) {
+	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{n.c.cert}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"}})))
+	machine.RegisterMachineServiceServer(s, &machineService{n: n})
+	machine.RegisterImageServiceServer(s, imageService{c: n.c})
+	machine.RegisterLifecycleServiceServer(s, &lifecycleService{n: n})
+	v1alpha1.RegisterStateServer(s, &stateService{n: n})
+	l := n.listen("50000")
+	done := make(chan struct{})
+	go func() { defer close(done); _ = s.Serve(l) }()
+	<-ctx.Done()
+	s.Stop()
+	<-done
+}
+
+func (n *SmallNode) serveKubernetes(ctx context.Context) {
+	web := &http.Server{
+		Handler: http.HandlerFunc(n.c.serveAPI), ReadHeaderTimeout: time.Minute, ErrorLog: log.New(io.Discard, "", 0),
+		TLSConfig: &tls.Config{Certificates: []tls.Certificate{n.c.cert}, MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}},
+	}
+	l := n.listen("6443")
+	done := make(chan struct{})
+	go func() { defer close(done); _ = web.ServeTLS(l, "", "") }()
+	<-ctx.Done()
+	web.Close()
+	<-done
+}
+
+// serveAPI serves the Kubernetes API of a control plane.
+func (c *SmallCluster) serveAPI(w http.ResponseWriter, r *http.Request) {
+	c.Mu.Lock()
+	api := cmp.Or[http.Handler](c.API, c)
+	c.Mu.Unlock()
+	api.ServeHTTP(w, r)
+}
+
+// machineService implements the machine API of a node.
+type machineService struct {
+	machine.UnimplementedMachineServiceServer
+	n *SmallNode
+}
+
+func (v *machineService) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
+	v.n.c.Mu.Lock()
+	defer v.n.c.Mu.Unlock()
+	return &machine.VersionResponse{Messages: []*machine.Version{{
+		Version: &machine.VersionInfo{Tag: v.n.Talos, Arch: "amd64"}, Platform: &machine.PlatformInfo{Name: "hcloud"},
+	}}}, nil
+}
+
+func (v *machineService) Read(in *machine.ReadRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	v.n.c.Mu.Lock()
+	boot := v.n.BootID
+	v.n.c.Mu.Unlock()
+	if in.GetPath() == "/proc/cmdline" {
+		boot = "talos.platform=hcloud"
+	}
+	return out.Send(&common.Data{Bytes: []byte(boot + "\n")})
+}
+
+func (v *machineService) Reboot(context.Context, *machine.RebootRequest) (*machine.RebootResponse, error) {
+	v.n.requestHalt(world.Reboot)
+	return &machine.RebootResponse{Messages: []*machine.Reboot{{}}}, nil
+}
+
+func (v *machineService) Shutdown(context.Context, *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
+	v.n.requestHalt(world.PowerOff)
+	return &machine.ShutdownResponse{Messages: []*machine.Shutdown{{}}}, nil
+}
+
+func (v *machineService) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
+	v.n.c.Mu.Lock()
+	defer v.n.c.Mu.Unlock()
+	s := &machine.ServiceInfo{Id: "etcd", State: "Preparing", Health: &machine.ServiceHealth{Unknown: true}}
+	if v.n.RemovedFromEtcd || v.n.EtcdFailed {
+		s.State, s.Health = "Failed", &machine.ServiceHealth{LastMessage: "it exits with code 1"}
+	}
+	if v.n.Voting {
+		s.State, s.Health = "Running", &machine.ServiceHealth{Healthy: true}
+	}
+	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: []*machine.ServiceInfo{s}}}}, nil
+}
+
+// List tells of the folder of etcd: it has data since the node was a member, until that is thrown out.
+func (v *machineService) List(in *machine.ListRequest, out grpc.ServerStreamingServer[machine.FileInfo]) error {
+	v.n.c.Mu.Lock()
+	data := v.n.Voting || v.n.RemovedFromEtcd || v.n.EtcdFailed
+	v.n.c.Mu.Unlock()
+	if err := out.Send(&machine.FileInfo{Name: in.GetRoot(), RelativeName: ".", IsDir: true}); err != nil || !data {
+		return err
+	}
+	return out.Send(&machine.FileInfo{Name: in.GetRoot() + "/member", RelativeName: "member", IsDir: true})
+}
+
+// requireEtcd hangs for a while and then fails if the node's etcd does not run.
+func (v *machineService) requireEtcd(ctx context.Context) error {
+	v.n.c.Mu.Lock()
+	runs := v.n.Voting
+	v.n.c.Mu.Unlock()
+	if runs {
+		return nil
+	}
+	v.n.c.World.Sleep(ctx, time.Second)
+	return status.Error(codes.DeadlineExceeded, "context deadline exceeded")
+}
+
+func (v *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
+	if err := v.requireEtcd(ctx); err != nil {
+		return nil, err
+	}
+	n, c := v.n, v.n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	index := uint64(time.Now().Unix())
+	s := &machine.EtcdMemberStatus{
+		StorageVersion: "3.6.0", ProtocolVersion: "3.6.12", MemberId: n.MemberID, Leader: c.Leader, RaftTerm: c.term,
+		RaftIndex: index, RaftAppliedIndex: index, DbSize: n.size, DbSizeInUse: 1 << 20,
+	}
+	if n.lagsUntil.After(time.Now()) {
+		s.RaftAppliedIndex -= 5000
+	}
+	if c.Leader == 0 {
+		s.Errors = []string{"etcdserver: no leader"}
+	}
+	return &machine.EtcdStatusResponse{Messages: []*machine.EtcdStatus{{MemberStatus: s}}}, nil
+}
+
+func (v *machineService) EtcdMemberList(ctx context.Context, _ *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
+	if err := v.requireEtcd(ctx); err != nil {
+		return nil, err
+	}
+	c := v.n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	if c.Leader == 0 {
+		return nil, status.Error(codes.Unknown, "etcdserver: no leader")
+	}
+	all := &machine.EtcdMembers{}
+	for _, n := range c.Nodes {
+		if n.Member {
+			all.Members = append(all.Members, &machine.EtcdMember{Id: n.MemberID, Hostname: n.Name, ClientUrls: []string{"https://" + n.Machine.IPv4.String() + ":2379"}})
+		}
+	}
+	return &machine.EtcdMemberListResponse{Messages: []*machine.EtcdMembers{all}}, nil
+}
+
+func (v *machineService) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
+	if err := v.requireEtcd(ctx); err != nil {
+		return nil, err
+	}
+	c := v.n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	to := ""
+	for _, n := range c.Nodes {
+		if c.Leader == v.n.MemberID && n.Voting && n != v.n {
+			c.Leader, to = n.MemberID, n.Name
+			c.term++
+		}
+	}
+	return &machine.EtcdForfeitLeadershipResponse{Messages: []*machine.EtcdForfeitLeadership{{Member: to}}}, nil
+}
+
+// EtcdDefragment has the member answer nobody for a moment.
+func (v *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
+	if err := v.requireEtcd(ctx); err != nil {
+		return nil, err
+	}
+	n, c := v.n, v.n.c
+	c.Mu.Lock()
+	boot := n.BootID
+	c.Mu.Unlock()
+	n.SetVoting(false)
+	c.World.Sleep(c.World.Context(), 2*time.Second) // whoever asked for it may be gone
+	c.Mu.Lock()
+	n.size = 1 << 20
+	runs := n.BootID == boot
+	c.Mu.Unlock()
+	if runs {
+		n.SetVoting(true)
+	}
+	return &machine.EtcdDefragmentResponse{Messages: []*machine.EtcdDefragment{{}}}, nil
+}
+
+func (v *machineService) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
+	given, err := configloader.NewFromBytes(in.GetData())
+	if err != nil {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
+	v.n.c.Mu.Lock()
+	defer v.n.c.Mu.Unlock()
+	did := &machine.ApplyConfiguration{Mode: in.GetMode()}
+	switch {
+	case in.GetDryRun():
+		did.Mode = machine.ApplyConfigurationRequest_NO_REBOOT
+	case in.GetMode() == machine.ApplyConfigurationRequest_STAGED:
+		v.n.BootConfig = given
+	default:
+		v.n.BootConfig, v.n.RunningConfig = given, given
+	}
+	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{did}}, nil
+}
+
+// smallKubeconfig is for a server that asks nobody who they are.
+const smallKubeconfig = `{apiVersion: v1, kind: Config, current-context: a, contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, user: {}}],
+clusters: [{name: a, cluster: {server: "https://%s:6443", certificate-authority-data: %s}}]}`
+
+func (v *machineService) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
+	text := fmt.Appendf(nil, smallKubeconfig, v.n.c.Nodes[0].Machine.IPv4, base64.StdEncoding.EncodeToString(v.n.c.ca))
+	var packed bytes.Buffer
+	zip := gzip.NewWriter(&packed)
+	files := tar.NewWriter(zip)
+	_ = files.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "kubeconfig", Size: int64(len(text)), Mode: 0o600})
+	_, _ = files.Write(text)
+	_ = files.Close()
+	_ = zip.Close()
+	return out.Send(&common.Data{Bytes: packed.Bytes()})
+}
+
+// stateService serves the resources of a node.
+type stateService struct {
+	v1alpha1.UnimplementedStateServer
+	n *SmallNode
+}
+
+func (v *stateService) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
+	v.n.c.Mu.Lock()
+	defer v.n.c.Mu.Unlock()
+	held := map[string]config.Provider{configs.ActiveID: v.n.RunningConfig, configs.PersistentID: v.n.BootConfig}[in.GetId()]
+	back := v.n.upgradeMetaKey(in.GetId())
+	var found resource.Resource
+	switch {
+	case strings.EqualFold(in.GetType(), configs.MachineConfigType) && held != nil:
+		found = configs.NewMachineConfigWithID(held, in.GetId())
+	case strings.EqualFold(in.GetType(), hardware.SystemInformationType):
+		info := hardware.NewSystemInformation(hardware.SystemInformationID)
+		info.TypedSpec().UUID, info.TypedSpec().SerialNumber = v.n.Machine.UUID, v.n.Machine.Serial
+		found = info
+	case strings.EqualFold(in.GetType(), k8s.NodenameType) && v.n.RunningConfig != nil:
+		found = v.n.nodename()
+	case strings.EqualFold(in.GetType(), k8s.KubeletSpecType) && v.n.RunningConfig != nil:
+		found = v.n.kubeletSpec()
+	case strings.EqualFold(in.GetType(), runtime.MachineStatusType):
+		found = v.n.stage()
+	case strings.EqualFold(in.GetType(), runtime.MetaKeyType) && back != nil:
+		found = back
+	default:
+		return nil, status.Error(codes.NotFound, "resource doesn't exist")
+	}
+	out, err := marshalResource(found)
+	return &v1alpha1.GetResponse{Resource: out}, err
+}
+
+func marshalResource(r resource.Resource) (*v1alpha1.Resource, error) {
+	p, err := protobuf.FromResource(r)
+	if err != nil {
+		return nil, err
+	}
+	return p.Marshal()
+}
+
+// List tells of the API server and of volumes, and of nothing else.
+func (v *stateService) List(in *v1alpha1.ListRequest, out grpc.ServerStreamingServer[v1alpha1.ListResponse]) error {
+	v.n.c.Mu.Lock()
+	var all []resource.Resource
+	switch {
+	case strings.EqualFold(in.GetType(), block.VolumeStatusType):
+		all = v.n.volumes()
+	case strings.EqualFold(in.GetType(), runtime.ExtensionStatusType):
+		all = v.n.extensions()
+	case v.n.Voting && strings.EqualFold(in.GetType(), k8s.StaticPodStatusType):
+		for _, name := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
+			pod := k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+name+"-"+v.n.Name)
+			pod.TypedSpec().PodStatus = map[string]any{
+				"conditions":        []any{map[string]any{"type": "Ready", "status": "True"}},
+				"containerStatuses": []any{map[string]any{"name": name, "image": "registry.k8s.io/" + name + ":" + v.n.KubernetesVersion(name)}},
+			}
+			all = append(all, pod)
+		}
+	}
+	v.n.c.Mu.Unlock()
+	for _, found := range all {
+		r, err := marshalResource(found)
+		if err != nil {
+			return err
+		}
+		if err := out.Send(&v1alpha1.ListResponse{Resource: r}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,327 @@
+package operationtest
+
+import (
+	"context"
+	"crypto/tls"
+	stdx509 "crypto/x509"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/siderolabs/crypto/x509"
+	"github.com/siderolabs/talos/pkg/machinery/config"
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
+	talossecrets "github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
+	"go.yaml.in/yaml/v4"
+
+	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// SmallNames are the servers of a small lab. The last one is free.
+var SmallNames = []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2", "spare-1"}
+
+var cachedRecords [2]struct {
+	once    sync.Once
+	records smallRecords
+}
+
+// smallRecords hold the database and the credentials of a small cluster, so that tests can share the work of making them.
+type smallRecords struct {
+	file    []byte // the database
+	ca      []byte
+	cert    tls.Certificate
+	configs map[string][]config.Provider // by node: that of the settings, and others
+}
+
+func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
+	t.Helper()
+	records := storetest.SQLite(t)
+	l := newWithDatabase(t, records, Speed, rescuehost.Options{})
+	l.Sim.World.BootDisk = func(*world.Machine) world.System { return nil }
+	machines := l.addSmallMachines(names)
+	if _, err := l.Manager.AddAccount(t.Context(), "test", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: CloudToken}); err != nil {
+		t.Fatal(err)
+	}
+	bundle, err := Secrets()
+	if time.Now().Year() > 2001 {
+		bundle, err = machineconfig.QuickSecrets(SmallTalos, time.Now().Add(-time.Hour))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	cluster, err := l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://" + machines[0].IPv4.String() + ":6443", Secrets: string(bundle), TalosVersion: SmallTalos, KubernetesVersion: SmallKubernetes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(l.Reconciler.SyncAll(t.Context()), l.Store.MarkBootstrapped(t.Context(), cluster.ID, time.Now())); err != nil {
+		t.Fatal(err)
+	}
+
+	r.configs = map[string][]config.Provider{}
+	var at []net.IP
+	for _, m := range machines {
+		if at = append(at, m.IPv4.AsSlice()); m.Name == "spare-1" {
+			continue
+		}
+		l.Assign(t, m.Name, cluster)
+		l.SetState(t, m.Name, fleet.Ready)
+		if len(r.configs) < len(SmallNames) {
+			r.configs[m.Name] = l.configVariants(t, m.Name)
+		} else { // as another worker
+			r.configs[m.Name] = r.configs["worker-1"]
+		}
+	}
+	r.ca, r.cert = issueCertificate(t, bundle, at)
+	if err := l.Store.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if r.file, err = os.ReadFile(filepath.Join(records.Options.DataDir, store.FileName)); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func (l *Lab) addSmallMachines(names []string) (all []*world.Machine) {
+	for i, name := range names {
+		all = append(all, l.Sim.World.AddMachine(world.Spec{
+			Kind: world.Cloud, Number: int64(4_000_001 + i), Name: name, Project: CloudToken, Product: "cx33", Location: "fsn1", BootTime: 2 * time.Second,
+			IPv4: netip.AddrFrom4([4]byte{198, 19, byte((i + 1) >> 8), byte(i + 1)}), Disks: []*world.Disk{{Name: "sda", Serial: name, SizeBytes: 80 << 30}},
+		}))
+	}
+	return all
+}
+
+// configVariants returns the machine config of the settings and three variants. They differ in a setting that applies at once, one that
+// restarts a service, and one that needs a reboot.
+func (l *Lab) configVariants(t testing.TB, name string) (all []config.Provider) {
+	t.Helper()
+	s, err := l.Store.Server(t.Context(), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	made, err := l.Ops.Renderer.MachineConfig(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{"", "machine: {sysctls: {vm.swappiness: \"1\"}}", "machine: {kubelet: {extraArgs: {v: \"2\"}}}", "machine: {env: {GRPC_GO_LOG_VERBOSITY_LEVEL: \"99\"}}"} {
+		whole := made.YAML
+		if text != "" {
+			patch, err := configpatcher.LoadPatch([]byte(text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			out, err := configpatcher.Apply(configpatcher.WithBytes(whole), []configpatcher.Patch{patch})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if whole, err = out.Bytes(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		config, err := configloader.NewFromBytes(whole)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, config)
+	}
+	return all
+}
+
+// issueCertificate issues one certificate for all nodes, signed by the CA of Talos.
+func issueCertificate(t testing.TB, text []byte, at []net.IP) (ca []byte, cert tls.Certificate) {
+	t.Helper()
+	var bundle talossecrets.Bundle
+	if err := yaml.Unmarshal(text, &bundle); err != nil {
+		t.Fatal(err)
+	}
+	authority, err := x509.NewCertificateAuthorityFromCertificateAndKey(bundle.Certs.OS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := x509.NewKeyPair(authority, x509.IPAddresses(at), x509.NotBefore(time.Now().Add(-time.Hour)), x509.NotAfter(time.Now().AddDate(1, 0, 0)),
+		x509.KeyUsage(stdx509.KeyUsageDigitalSignature), x509.ExtKeyUsage([]stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return bundle.Certs.OS.Crt, *pair.Certificate
+}
+
+// SmallLab is a Lab with a running SmallCluster, in which everything random follows from one seed.
+type SmallLab struct {
+	*Lab
+	*SmallCluster
+	Rand    *rand.Rand
+	Cluster fleet.Cluster
+	engine  *workflow.Engine
+	Crash   *crashCounter
+	Healed  bool
+	events  []string // what happened
+}
+
+// NewSmall returns a small lab whose nodes run outdated configs and have blocked pods at random. Its engine does not run yet.
+func NewSmall(t testing.TB, seed uint64) *SmallLab { return NewSmallAt(t, seed, FastSpeed) }
+
+// NewSmallAt is NewSmall with another speed of the world.
+func NewSmallAt(t testing.TB, seed uint64, speed float64) *SmallLab {
+	t.Helper()
+	at := &cachedRecords[0]
+	if time.Now().Year() > 2001 { // certificates of a bubble's time are worth nothing outside
+		at = &cachedRecords[1]
+	}
+	at.once.Do(func() { at.records = newSmallRecords(t, SmallNames) })
+	return newSmallFrom(t, seed, speed, at.records, SmallNames)
+}
+
+// NewSmallOf returns a small lab with other servers than SmallNames. The first three are control planes.
+func NewSmallOf(t testing.TB, names []string) *SmallLab {
+	t.Helper()
+	return newSmallFrom(t, 0, Speed, newSmallRecords(t, names), names)
+}
+
+func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallRecords, names []string) *SmallLab {
+	t.Helper()
+	records := storetest.SQLite(t)
+	if err := os.WriteFile(filepath.Join(records.Options.DataDir, store.FileName), r.file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l := newWithDatabase(t, records, speed, rescuehost.Options{})
+	l.Ops.Pace = min(speed, 60) // nodes are quick, so that they are not looked at a hundred times
+	a := &SmallLab{Lab: l, Rand: rand.New(rand.NewPCG(seed, 3))}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(strings.Join(a.events, "\n"))
+		}
+	})
+	a.SmallCluster = &SmallCluster{World: l.Sim.World, ca: r.ca, cert: r.cert, Luck: rand.New(rand.NewPCG(seed, 4))}
+	l.Sim.World.BootDisk = func(m *world.Machine) world.System { return a.Node(m.Name) }
+	for i, m := range l.addSmallMachines(names) {
+		n := &SmallNode{c: a.SmallCluster, Name: m.Name, Machine: m, plane: i < 3, MemberID: uint64(i + 1), size: 9 << 20, smallSystems: smallSystems{Talos: SmallTalos}}
+		a.Nodes = append(a.Nodes, n)
+		if r.configs[m.Name] == nil {
+			n.Blank, n.Deleted = true, true
+			continue
+		}
+		n.Configs = r.configs[m.Name]
+		n.BootConfig, n.Member = n.Configs[a.Rand.IntN(4)], n.plane
+		a.Pods = append(a.Pods, &SmallPod{Name: "pod-" + m.Name, Node: m.Name, Blocked: a.Rand.IntN(8) == 0})
+	}
+	for _, n := range a.Nodes {
+		n.Machine.PowerOn()
+	}
+	a.Sleep(20 * time.Second)
+	a.InstallSteps = []workflow.Step{{Name: "check the records", Do: a.InstallStep}, {Name: "wait for Kubernetes", Do: a.awaitInstalled}}
+
+	var err error
+	if a.Cluster, err = l.Store.Cluster(t.Context(), "prod"); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// Sleep waits until d has passed in the simulated world.
+func (a *SmallLab) Sleep(d time.Duration) { time.Sleep(a.World.Real(d)) }
+
+// CutPower cuts the power of a node. Its absence then counts as an accident, not as the manager's doing.
+func (a *SmallLab) CutPower(n *SmallNode) {
+	a.Mu.Lock()
+	n.accident = true
+	a.Record("%s loses its power", n.Name)
+	a.Mu.Unlock()
+	n.Machine.PowerCut()
+}
+
+// NewCalm returns a small lab in which no reset fails and no pod is blocked.
+func NewCalm(t *testing.T) *SmallLab {
+	t.Helper()
+	a := NewSmall(t, 1)
+	a.Luck = nil
+	for _, p := range a.Pods {
+		p.Blocked = false
+	}
+	return a
+}
+
+// LoseNodes returns a function that cuts the power of nodes and waits until Kubernetes has noticed.
+func LoseNodes(names ...string) func(*SmallLab) {
+	return func(a *SmallLab) {
+		for _, name := range names {
+			a.CutPower(a.Node(name))
+		}
+		a.Sleep(2 * time.Minute)
+	}
+}
+
+// NewSettled returns a small lab with a running engine, whose nodes run the machine configs of the settings.
+func NewSettled(t *testing.T, seed uint64) *SmallLab {
+	t.Helper()
+	a := NewSmall(t, seed)
+	a.Mu.Lock()
+	for _, n := range a.Nodes {
+		if n.Configs != nil {
+			n.RunningConfig, n.BootConfig = n.Configs[0], n.Configs[0]
+		}
+	}
+	a.Mu.Unlock()
+	a.StartManager(t)
+	return a
+}
+
+// InstallStep stands in for an install: it gives a server the machine config of its records and boots it.
+func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
+	s, _, err := a.Ops.Server(ctx, run)
+	if err != nil || s.IsNode() {
+		return err
+	}
+	if err := a.Ops.NoMember(ctx, s); err != nil {
+		return err
+	}
+	made, err := a.Ops.Renderer.MachineConfig(ctx, s)
+	if err != nil {
+		return err
+	}
+	config, err := configloader.NewFromBytes(made.YAML)
+	if err != nil {
+		return err
+	}
+	if s.State != fleet.Installing {
+		if err := a.Store.SetState(ctx, s.ID, s.State, fleet.Installing); err != nil {
+			return err
+		}
+	}
+
+	n := a.Node(s.Name)
+	n.Machine.PowerCut()
+	a.Mu.Lock()
+	n.plane, n.BootConfig = s.Assignment.Role == fleet.ControlPlane, config
+	n.Blank, n.EtcdEmpty, n.RemovedFromEtcd = false, true, false
+	n.smallSystems = smallSystems{Talos: SmallTalos}
+	a.Mu.Unlock()
+	n.Machine.PowerOn()
+	return a.Store.SetState(ctx, s.ID, fleet.Installing, fleet.Configured)
+}
+
+func (a *SmallLab) awaitInstalled(ctx context.Context, run *workflow.Run) error {
+	s, _, err := a.Ops.Server(ctx, run)
+	if err != nil {
+		return err
+	}
+	if err := a.Ops.AwaitReady(ctx, run, s, a.Ops.NotReady); err != nil {
+		return err
+	}
+	return a.Ops.Becomes(ctx, s, fleet.Ready)
+}

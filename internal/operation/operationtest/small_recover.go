@@ -1,0 +1,106 @@
+package operationtest
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"sync"
+
+	"github.com/siderolabs/talos/pkg/machinery/api/common"
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// etcdDatabase returns a database that a real etcd wrote, which stands for the data of every member.
+var etcdDatabase = sync.OnceValues(func() ([]byte, error) {
+	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz") // from a package below operation
+	if err != nil {
+		return nil, err
+	}
+	defer packed.Close()
+	unpacked, err := gzip.NewReader(packed)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(unpacked)
+})
+
+// EtcdSnapshot needs a member that runs, and no quorum.
+func (v *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	if err := v.requireEtcd(out.Context()); err != nil {
+		return err
+	}
+	data, err := etcdDatabase()
+	if err != nil {
+		return err
+	}
+	return out.Send(&common.Data{Bytes: data})
+}
+
+// Copy packs the database file of a member that does not run. It has no checksum.
+func (v *machineService) Copy(_ *machine.CopyRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	data, err := etcdDatabase()
+	if err != nil {
+		return err
+	}
+	data = data[:len(data)/512*512]
+	var packed bytes.Buffer
+	zip := gzip.NewWriter(&packed)
+	files := tar.NewWriter(zip)
+	_ = files.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "db", Size: int64(len(data)), Mode: 0o600})
+	_, _ = files.Write(data)
+	_ = files.Close()
+	_ = zip.Close()
+	return out.Send(&common.Data{Bytes: packed.Bytes()})
+}
+
+// EtcdRecover takes a snapshot, which is gone with the next boot.
+func (v *machineService) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
+	size := 0
+	for {
+		part, err := in.Recv()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		size += len(part.GetBytes())
+	}
+	v.n.c.Mu.Lock()
+	v.n.snapshotSize = size
+	v.n.c.Mu.Unlock()
+	return in.SendAndClose(&machine.EtcdRecoverResponse{Messages: []*machine.EtcdRecover{{}}})
+}
+
+// Bootstrap begins an etcd from the snapshot that was sent. There must be no other one.
+func (v *machineService) Bootstrap(_ context.Context, in *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
+	n, c := v.n, v.n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	switch {
+	case n.Voting || !n.EtcdEmpty:
+		return nil, status.Error(codes.AlreadyExists, "etcd data directory is not empty")
+	case !in.GetRecoverEtcd() || n.snapshotSize == 0:
+		return nil, status.Error(codes.FailedPrecondition, "no snapshot was uploaded")
+	}
+	for _, o := range c.Nodes {
+		if o.Member && !o.EtcdEmpty && o.Machine.On() {
+			c.Violations = append(c.Violations, "a second etcd begins on "+n.Name+" while "+o.Name+" has the data of another one")
+		}
+		o.Member = false
+	}
+	c.joined++
+	n.MemberID, n.Member, n.EtcdEmpty, n.snapshotSize = 100+c.joined, true, false, 0
+	return &machine.BootstrapResponse{Messages: []*machine.Bootstrap{{}}}, nil
+}
+
+func (v *machineService) ServiceRestart(context.Context, *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
+	return &machine.ServiceRestartResponse{Messages: []*machine.ServiceRestart{{}}}, nil
+}

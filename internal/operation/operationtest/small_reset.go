@@ -1,0 +1,209 @@
+package operationtest
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cosi-project/runtime/api/v1alpha1"
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/resources/block"
+	"github.com/siderolabs/talos/pkg/machinery/resources/hardware"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// smallData is what a node keeps on its disks, and what etcd keeps of it. The cluster's mutex guards it.
+type smallData struct {
+	Blank           bool                  // it has no machine config, and waits for one in maintenance mode
+	Member          bool                  // etcd counts it
+	EtcdEmpty       bool                  // it has no data of etcd
+	RemovedFromEtcd bool                  // its data is of a member that etcd has thrown out: with that, it never joins
+	EtcdFailed      bool                  // its etcd has failed, with all its data
+	encrypted       bool                  // somebody has encrypted its EPHEMERAL, which the settings do not say
+	refusesResets   bool                  // it refuses resets
+	snapshotSize    int                   // size of the snapshot that it was sent to begin from
+	WipeCount       [4]int                // how often each of smallVolumes was made anew
+	wipedInBoot     [4]int                // in which of the machine's boots they were made
+	PendingReset    *machine.ResetRequest // that it does before it reboots
+}
+
+// SmallVolumes are those of Talos, a partition of machine.disks, and swap.
+var SmallVolumes = []string{"EPHEMERAL", "STATE", "/dev/sdb-1", "s-swap"}
+
+// volumes each get another partition when they are made anew. The UUID of a file system is told only from the next boot on.
+func (n *SmallNode) volumes() (all []resource.Resource) {
+	for i, name := range SmallVolumes {
+		v := block.NewVolumeStatus(block.NamespaceName, name)
+		s := v.TypedSpec()
+		s.Location, s.ParentLocation, s.PartitionUUID, s.Filesystem = "/dev/sda1", "/dev/sda", fmt.Sprint(name, n.WipeCount[i]), block.FilesystemTypeXFS
+		if name == "/dev/sdb-1" {
+			s.Location, s.ParentLocation = "/dev/sdb1", "/dev/sdb"
+		}
+		if n.Machine.Boots() > max(n.wipedInBoot[i], 1) {
+			s.UUID = "xfs-" + s.PartitionUUID
+		}
+		if n.encrypted && name == "EPHEMERAL" {
+			s.EncryptionProvider = block.EncryptionProviderLUKS2
+		}
+		all = append(all, v)
+	}
+	return all
+}
+
+// EncryptEphemeral encrypts EPHEMERAL without a change of the settings.
+func (n *SmallNode) EncryptEphemeral() {
+	n.c.Mu.Lock()
+	defer n.c.Mu.Unlock()
+	n.encrypted = true
+}
+
+// RefuseResets sets whether the node rejects resets.
+func (n *SmallNode) RefuseResets(yes bool) {
+	n.c.Mu.Lock()
+	defer n.c.Mu.Unlock()
+	n.refusesResets = yes
+}
+
+// Reset has a node wipe itself before it reboots.
+func (v *machineService) Reset(_ context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
+	v.n.c.Mu.Lock()
+	refuses := v.n.refusesResets
+	v.n.c.Mu.Unlock()
+	if refuses {
+		return nil, status.Error(codes.Unknown, "failed to reset: volume is not located")
+	}
+	halt := world.PowerOff
+	if in.GetReboot() {
+		halt = world.Reboot
+	}
+	if v.n.requestHalt(halt) {
+		v.n.c.Mu.Lock()
+		v.n.PendingReset = in
+		v.n.c.Mu.Unlock()
+	}
+	return &machine.ResetResponse{Messages: []*machine.Reset{{}}}, nil
+}
+
+// applyReset wipes what a pending reset names. With Luck it sometimes fails silently, and the node keeps its data.
+func (n *SmallNode) applyReset() {
+	c := n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	w := n.PendingReset
+	if n.PendingReset = nil; w == nil {
+		return
+	}
+	if w.GetGraceful() && n.Member {
+		if c.Leader == 0 { // it tries for minutes, and gives up
+			return
+		}
+		n.Member, n.EtcdEmpty = false, true
+		c.elect()
+	}
+	if c.Luck != nil && c.Luck.IntN(5) == 0 {
+		return
+	}
+	goes := func(label string) bool {
+		return slices.ContainsFunc(w.GetSystemPartitionsToWipe(), func(p *machine.ResetPartitionSpec) bool { return p.GetLabel() == label && p.GetWipe() })
+	}
+	if goes("EPHEMERAL") {
+		n.EtcdEmpty, n.RemovedFromEtcd, n.EtcdFailed, n.encrypted = true, false, false, false
+	}
+	n.Blank = goes("STATE")
+	for i, name := range SmallVolumes {
+		if goes(name) {
+			n.WipeCount[i]++
+			n.wipedInBoot[i] = n.Machine.Boots() + 1
+		}
+	}
+}
+
+// runMaintenance is a boot without a machine config. Its API asks for no client certificate.
+func (n *SmallNode) runMaintenance(ctx context.Context) world.Halt {
+	w := n.c.World
+	w.Net.Up(n.Machine.Addresses()...)
+	defer w.Net.Down(n.Machine.Addresses()...)
+	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{n.c.cert}, MinVersion: tls.VersionTLS13})))
+	v1alpha1.RegisterStateServer(s, maintenanceState{uuid: n.Machine.UUID})
+	l := n.listen("50000")
+	done := make(chan struct{})
+	go func() { defer close(done); _ = s.Serve(l) }()
+	<-ctx.Done()
+	s.Stop()
+	<-done
+	return world.PowerOff
+}
+
+// maintenanceState serves the UUID of a machine in maintenance mode.
+type maintenanceState struct {
+	v1alpha1.UnimplementedStateServer
+	uuid string
+}
+
+func (v maintenanceState) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
+	if !strings.EqualFold(in.GetType(), hardware.SystemInformationType) {
+		return nil, status.Error(codes.NotFound, "resource doesn't exist")
+	}
+	info := hardware.NewSystemInformation(hardware.SystemInformationID)
+	info.TypedSpec().UUID = v.uuid
+	out, err := marshalResource(info)
+	return &v1alpha1.GetResponse{Resource: out}, err
+}
+
+func (maintenanceState) List(*v1alpha1.ListRequest, grpc.ServerStreamingServer[v1alpha1.ListResponse]) error {
+	return nil
+}
+
+// waitForEtcd waits until the node's etcd can start or join. A member that was removed waits for ever.
+func (n *SmallNode) waitForEtcd(ctx context.Context) bool {
+	for {
+		n.c.Mu.Lock()
+		ready := !n.plane || !n.RemovedFromEtcd && !n.EtcdFailed && (n.Member && !n.EtcdEmpty || n.c.Leader != 0)
+		n.c.Mu.Unlock()
+		if ready {
+			return true
+		}
+		if !n.c.World.Sleep(ctx, time.Second) {
+			return false
+		}
+	}
+}
+
+// joinEtcd makes a node without data a new member. The caller holds Mu.
+func (n *SmallNode) joinEtcd() {
+	if !n.Member || n.EtcdEmpty {
+		n.c.joined++
+		n.MemberID, n.Member, n.EtcdEmpty = 100+n.c.joined, true, false
+	}
+}
+
+// EtcdRemoveMemberByID throws a member out.
+func (v *machineService) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
+	if err := v.requireEtcd(ctx); err != nil {
+		return nil, err
+	}
+	c := v.n.c
+	c.Mu.Lock()
+	defer c.Mu.Unlock()
+	i := slices.IndexFunc(c.Nodes, func(n *SmallNode) bool { return n.Member && n.MemberID == in.GetMemberId() })
+	switch {
+	case c.Leader == 0:
+		return nil, status.Error(codes.Unknown, "etcdserver: no leader")
+	case i < 0:
+		return nil, status.Error(codes.NotFound, "etcdserver: member not found")
+	}
+	n := c.Nodes[i]
+	n.Member, n.Voting = false, false
+	n.RemovedFromEtcd = !n.EtcdEmpty && !n.Blank
+	c.elect()
+	return &machine.EtcdRemoveMemberByIDResponse{Messages: []*machine.EtcdRemoveMemberByID{{}}}, nil
+}

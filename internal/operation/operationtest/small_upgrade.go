@@ -1,0 +1,147 @@
+package operationtest
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/extensions"
+	"github.com/siderolabs/talos/pkg/machinery/meta"
+	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+)
+
+// smallSystems are the two versions of Talos on the disk of a node. The cluster's mutex guards them.
+type smallSystems struct {
+	Talos      string            // version
+	OtherTalos string            // on the disk beside it, "" if there is none
+	switches   bool              // the next boot takes the other one
+	otherFails bool              // which does not start: the node goes back by itself
+	OnTrial    bool              // it would go back if it failed: until it was Ready once
+	Installing bool              // an installer works
+	written    string            // id of the boot in which one has written to the disk
+	Stopping   bool              // it was told to end this boot
+	schematics map[string]string // schematics of the installers that brought a version, by that
+}
+
+// extensions are what tells the schematic of the Talos that runs.
+func (s *smallSystems) extensions() (all []resource.Resource) {
+	if id := s.schematics[s.Talos]; id != "" {
+		e := runtime.NewExtensionStatus(runtime.NamespaceName, "0")
+		e.TypedSpec().Metadata = extensions.Metadata{Name: "schematic", Version: id}
+		all = append(all, e)
+	}
+	return all
+}
+
+// selectSystem chooses the Talos for a new boot.
+func (s *smallSystems) selectSystem() {
+	s.Installing, s.Stopping = false, false
+	if s.switches && !s.otherFails {
+		s.Talos, s.OtherTalos, s.OnTrial = s.OtherTalos, s.Talos, true
+	}
+	s.switches, s.otherFails = false, false
+}
+
+// imageService has every image.
+type imageService struct {
+	machine.UnimplementedImageServiceServer
+	c *SmallCluster
+}
+
+func (v imageService) Pull(in *machine.ImageServicePullRequest, out grpc.ServerStreamingServer[machine.ImageServicePullResponse]) error {
+	v.c.World.Sleep(out.Context(), v.c.PullTime)
+	return out.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: in.GetImageRef()}})
+}
+
+// lifecycleService installs another Talos beside the running one. At random it fails, or installs a Talos that does not boot.
+type lifecycleService struct {
+	machine.UnimplementedLifecycleServiceServer
+	n *SmallNode
+}
+
+func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, out grpc.ServerStreamingServer[machine.LifecycleServiceUpgradeResponse]) error {
+	n, c, image := v.n, v.n.c, in.GetSource().GetImageName()
+	c.Mu.Lock()
+	boot, busy := n.BootID, n.Installing
+	if image != "" && !busy {
+		if n.written == boot {
+			c.Violations = append(c.Violations, "a second installer writes over the Talos that runs on "+n.Name)
+		}
+		n.Installing, n.written = true, boot
+	}
+	c.Mu.Unlock()
+	switch {
+	case busy:
+		return status.Error(codes.FailedPrecondition, "another installation/upgrade is already in progress")
+	case image == "":
+		return status.Error(codes.InvalidArgument, "installer image name is required")
+	}
+
+	c.World.Sleep(c.World.Context(), 10*time.Second) // whoever asked for it may be gone
+	code := int32(0)
+	c.Mu.Lock()
+	if n.BootID == boot {
+		n.Installing = false
+		switch luck := c.Luck.IntN(8); {
+		case luck == 0 && !c.InstallersSucceed:
+			code, n.written = 2, "" // it refuses, and has written nothing
+		case luck == 1 && !c.InstallersSucceed:
+			code = 7
+		default:
+			from, version, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
+			n.OtherTalos, n.switches, n.otherFails = version, true, c.Luck.IntN(5) == 0 && !c.InstallersSucceed
+			if len(from) == sha256.Size*2 {
+				n.schematics = map[string]string{version: from}
+			}
+		}
+	}
+	c.Mu.Unlock()
+	return out.Send(&machine.LifecycleServiceUpgradeResponse{Progress: &machine.LifecycleServiceInstallProgress{
+		Response: &machine.LifecycleServiceInstallProgress_ExitCode{ExitCode: code},
+	}})
+}
+
+// Rollback has the other system boot, or gives up one that was to.
+func (v *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
+	n := v.n
+	n.c.Mu.Lock()
+	there := n.OtherTalos != ""
+	if there {
+		n.switches, n.otherFails = !n.switches, false
+	}
+	n.c.Mu.Unlock()
+	if !there {
+		return nil, fmt.Errorf("previous UKI not found")
+	}
+	n.requestHalt(world.Reboot)
+	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
+}
+
+// stage says whether a node is about to end its boot.
+func (n *SmallNode) stage() *runtime.MachineStatus {
+	s := runtime.NewMachineStatus()
+	s.TypedSpec().Stage = runtime.MachineStageRunning
+	if n.Stopping {
+		s.TypedSpec().Stage = runtime.MachineStageRebooting
+	}
+	return s
+}
+
+// upgradeMetaKey returns the META key that lets a node fall back, or nil.
+func (n *SmallNode) upgradeMetaKey(id string) *runtime.MetaKey {
+	if !n.OnTrial || id != runtime.MetaKeyTagToID(meta.Upgrade) {
+		return nil
+	}
+	k := runtime.NewMetaKey(runtime.NamespaceName, id)
+	k.TypedSpec().Value = "A"
+	return k
+}

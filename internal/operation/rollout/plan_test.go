@@ -1,0 +1,27 @@
+package rollout_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// The plan of a roll-out over 1,000 nodes: each node is asked what it runs, and Kubernetes which of its pods can leave.
+func BenchmarkRolloutPlan(b *testing.B) {
+	names := append([]string(nil), operationtest.SmallNames[:3]...)
+	for i := range 997 {
+		names = append(names, fmt.Sprintf("worker-%d", i+1))
+	}
+	a := operationtest.NewSmallOf(b, names)
+	for b.Loop() {
+		begun := time.Now()
+		f, err := a.Ops.Foresee(b.Context(), verb.RebootCluster.Kind, "prod", nil)
+		if err != nil || f.Problem != nil || f.Question.Text == "" {
+			b.Fatalf("%v, %v, %q", err, f.Problem, f.Question.Text)
+		}
+		b.ReportMetric(time.Since(begun).Seconds(), "s-plan-of-1000(<2)")
+	}
+}
