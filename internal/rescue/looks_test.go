@@ -55,7 +55,7 @@ func TestLooksDoNotDisturbEachOther(t *testing.T) {
 		looks.Go(func() { again("beside other looks") })
 	}
 	looks.Wait()
-	r.shell(t, `for device in $(realpath /dev/disk/by-partlabel/STATE) /dev/sda1 /dev/sda15; do
+	r.shell(t, `for device in $(lsblk -nrpo NAME,PARTLABEL | sed -n 's/ STATE$//p') /dev/sda1 /dev/sda15; do
 	at=$(mktemp -d) && mount -o ro "$device" "$at" || exit
 done
 [ "$(grep -c '^/dev/sd' /proc/mounts)" = 3 ]`)

@@ -5,113 +5,176 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"maps"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
-	"mvdan.cc/sh/v3/syntax"
+	"github.com/spf13/pflag"
 )
 
-// tool is a command of the system; it gives its exit status.
-type tool func(c *call) int
+// tool is a program of the system. An error other than an *exitError makes it exit with status 1.
+type tool func(c *call) error
 
-// call is one execution of a tool.
+func allTools() map[string]tool {
+	return map[string]tool{
+		"bash": runBash, "flock": runFlock, "nohup": runDetached, "setsid": runDetached, "sleep": runSleep, "timeout": runTimeout, "which": runWhich,
+
+		"basename": runBasename, "cp": runCp, "df": runDf, "dirname": runDirname, "ls": runLs, "mkdir": runMkdir, "mktemp": runMktemp,
+		"mv": runMv, "rm": runRm, "rmdir": runRmdir,
+
+		"cat": runCat, "cut": runCut, "grep": runGrep, "head": runHead, "sed": runSed, "sort": runSort, "tac": runTac, "tail": runTail,
+		"tee": runTee, "tr": runTr,
+
+		"base64": runBase64, "cksum": runCksum, "cmp": runCmp, "curl": runCurl, "dd": runDd, "gzip": runGzip, "od": runOd,
+		"sha256sum": runSha256sum, "xz": runXz, "zstd": runZstd,
+
+		"blkid": runBlkid, "blockdev": runBlockdev, "fallocate": runFallocate, "lsblk": runLsblk, "sfdisk": runSfdisk, "sgdisk": runSgdisk,
+		"wipefs": runWipefs,
+
+		"cryptsetup": runCryptsetup, "dmsetup": runDmsetup, "mdadm": runMdadm, "pvs": runPvs, "swapoff": runSwapoff, "vgchange": runVgchange,
+
+		"mount": runMount, "mountpoint": runMountpoint, "sync": runSync, "umount": runUmount,
+
+		"date": runDate, "dmesg": runDmesg, "dmidecode": runDmidecode, "efibootmgr": runEfibootmgr, "hostname": runHostname, "id": runID,
+		"ip": runIP, "kexec": runKexec, "lscpu": runLscpu, "nvme": runNvme, "reboot": runReboot, "smartctl": runSmartctl, "uname": runUname,
+	}
+}
+
+// Exit statuses of a process that a signal ended.
+const (
+	statusKilled     = 128 + 9
+	statusBrokenPipe = 128 + 13
+)
+
+// exitError ends a tool with a status, and with a message on stderr unless that is empty.
+type exitError struct {
+	status  int
+	message string
+}
+
+func (e *exitError) Error() string { return e.message }
+
+func failf(status int, format string, args ...any) error {
+	return &exitError{status, fmt.Sprintf(format, args...)}
+}
+
+// exitWith returns an error that ends a tool silently with a status, or nil for 0.
+func exitWith(status int) error {
+	if status == 0 {
+		return nil
+	}
+	return &exitError{status: status}
+}
+
+// fileError returns an error as GNU tools print it: "name: No such file or directory".
+func fileError(status int, name string, err error) error {
+	return failf(status, "%s: %s", name, strerror(err))
+}
+
+// strerror returns an error in the words of the C library.
+func strerror(err error) string {
+	errno, ok := errors.AsType[syscall.Errno](err)
+	if !ok {
+		return err.Error()
+	}
+	text := errno.Error()
+	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// call is one run of a tool.
 type call struct {
-	h       *Host
-	proc    *proc // its own process
-	shell   *proc // the process that called it
-	session *session
-	name    string
-	args    []string // without the name
-	env     []string
-	dir     string
-	in      io.Reader
-	out     io.Writer
-	err     io.Writer
+	ctx            context.Context
+	host           *Host
+	session        *session
+	process        *process // of the calling shell or job
+	name           string
+	args           []string // without the name
+	env            []string
+	dir            string
+	stdin          io.Reader
+	stdout, stderr io.Writer
 }
 
-func (c *call) ctx() context.Context { return c.proc.ctx }
+// run runs a command line with the environment and streams of c, and returns its exit status.
+func (c call) run(command []string) int {
+	c.name, c.args = command[0], command[1:]
+	run, ok := c.host.tools[c.name]
+	if !ok {
+		fmt.Fprintf(c.stderr, "bash: line 1: %s: command not found\n", c.name)
+		return 127
+	}
+	if c.readsHungDisk() {
+		<-c.ctx.Done()
+		return statusKilled
+	}
 
-// fail prints "name: message" and gives the status.
-func (c *call) fail(status int, format string, a ...any) int {
-	fmt.Fprintf(c.err, "%s: %s\n", path.Base(c.name), fmt.Sprintf(format, a...))
-	return status
+	defer c.interruptPipesOnCancel()()
+	err := run(&c)
+	switch {
+	case err == nil:
+		return 0
+	case c.ctx.Err() != nil:
+		return statusKilled
+	case isBrokenPipe(err):
+		return statusBrokenPipe
+	}
+	return c.report(err)
 }
 
-func (c *call) printf(format string, a ...any) { fmt.Fprintf(c.out, format, a...) }
+// report prints an error, and returns its exit status.
+func (c *call) report(err error) int {
+	if message := strerror(err); message != "" {
+		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, message)
+	}
+	if exit, ok := errors.AsType[*exitError](err); ok {
+		return exit.status
+	}
+	return 1
+}
 
-func (c *call) abs(name string) string { return absolute(c.dir, name) }
+// isBrokenPipe reports whether a write failed because its reader is gone. A closed SSH channel returns io.EOF.
+func isBrokenPipe(err error) bool {
+	return errors.Is(err, syscall.EPIPE) || errors.Is(err, os.ErrClosed) || errors.Is(err, io.EOF)
+}
 
-func (c *call) getenv(name string) string {
-	for i := len(c.env) - 1; i >= 0; i-- {
-		if k, v, _ := strings.Cut(c.env[i], "="); k == name {
-			return v
+// interruptPipesOnCancel makes blocked reads and writes return when the call's context ends. The returned function makes
+// the pipes usable again for later commands.
+func (c *call) interruptPipesOnCancel() (restore func()) {
+	setDeadline := func(t time.Time) {
+		if f, ok := c.stdin.(*os.File); ok {
+			_ = f.SetReadDeadline(t)
+		}
+		if f, ok := c.stdout.(*os.File); ok {
+			_ = f.SetWriteDeadline(t)
 		}
 	}
-	return ""
-}
-
-// open opens a file for reading; "-" is the input.
-func (c *call) open(name string) (io.ReadCloser, error) {
-	switch {
-	case name == "-" || name == "/dev/stdin":
-		return io.NopCloser(c.in), nil
-	case isSubstitution(name):
-		return os.Open(name)
-	case strings.HasPrefix(name, "/dev/fd/"):
-		d, err := c.proc.fd(strings.TrimPrefix(name, "/dev/fd/"))
-		if err != nil {
-			return nil, err
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(c.ctx, func() {
+		setDeadline(time.Unix(1, 0))
+		close(interrupted)
+	})
+	return func() {
+		if !stop() {
+			<-interrupted
+			setDeadline(time.Time{})
 		}
-		return io.NopCloser(d.io), nil
 	}
-	f, err := c.h.open(c.abs(name), os.O_RDONLY, 0)
-	if err != nil {
-		return nil, err
-	}
-	if f.node.kids != nil {
-		return nil, pathError("read", name, syscall.EISDIR)
-	}
-	return f, nil
 }
 
-// create opens a file for writing.
-func (c *call) create(name string, flag int) (io.WriteCloser, error) {
-	switch {
-	case name == "-" || name == "/dev/stdout":
-		return writerOf{c.out}, nil
-	case name == "/dev/stderr":
-		return writerOf{c.err}, nil
-	case isSubstitution(name):
-		return os.OpenFile(name, os.O_WRONLY, 0)
-	}
-	return c.h.open(c.abs(name), os.O_WRONLY|flag, 0o644)
-}
-
-// why words an error of a file as GNU tools do: "name: No such file or directory".
-func why(name string, err error) string {
-	var pe *os.PathError
-	if errors.As(err, &pe) {
-		err = pe.Err
-	}
-	return name + ": " + errText(err)
-}
-
-// asksSilent says whether a command reads a disk that does not answer.
-func (h *Host) asksSilent(c *call) bool {
-	silent := h.m.Faulty().DiskSilent
-	if silent == "" {
+// readsHungDisk reports whether the command would read the disk that the fault DiskSilent names.
+func (c *call) readsHungDisk() bool {
+	hung := c.host.machine.Faulty().DiskSilent
+	if hung == "" {
 		return false
 	}
-	named := slices.ContainsFunc(c.args, func(arg string) bool { return strings.Contains(arg, "/dev/"+silent) })
+	args := strings.Join(c.args, " ")
+	named := strings.Contains(args, "/dev/"+hung)
 	switch c.name {
-	case "mdadm": // without names it asks all
-		return named || !slices.ContainsFunc(c.args, func(arg string) bool { return strings.HasPrefix(arg, "/dev/") })
-	case "pvs":
+	case "mdadm": // reads all disks unless it is given some
+		return named || !strings.Contains(args, "/dev/")
+	case "pvs": // reads all disks unless it is given a filter
 		return named || !slices.Contains(c.args, "--config")
 	case "blkid", "wipefs", "head", "dd", "mount":
 		return named
@@ -119,184 +182,34 @@ func (h *Host) asksSilent(c *call) bool {
 	return false
 }
 
-// exec runs a command by name.
-func (h *Host) exec(c *call) int {
-	name := c.name
-	if strings.Contains(name, "/") {
-		return h.execPath(c)
-	}
-	if t, ok := h.tools[name]; ok {
-		if h.asksSilent(c) {
-			<-c.ctx().Done()
-			return 137
-		}
-		return t(c)
-	}
-	for dir := range strings.SplitSeq(c.getenv("PATH"), ":") {
-		if i, err := h.tree.stat(path.Join(dir, name), true); err == nil && i.Mode().IsRegular() && i.Mode()&0o111 != 0 {
-			c.name = path.Join(dir, name)
-			return h.execPath(c)
-		}
-	}
-	if slices.Contains(alsoCommands, name) {
-		return c.runBuiltin()
-	}
-	fmt.Fprintf(c.err, "bash: line 1: %s: command not found\n", name)
-	return 127
-}
-
-// alsoCommands are builtins that exist as programs too, for those who run them by xargs, timeout or env.
-var alsoCommands = []string{"echo", "printf", "true", "false", "test", "[", "pwd"}
-
-func (c *call) runBuiltin() int {
-	words := make([]string, 0, len(c.args)+1)
-	for _, a := range append([]string{c.name}, c.args...) {
-		q, err := syntax.Quote(a, syntax.LangBash)
-		if err != nil {
-			return c.fail(1, "%v", err)
-		}
-		words = append(words, q)
-	}
-	return c.runScript(c.name, strings.Join(words, " "), nil, nil)
-}
-
-// execPath runs a command by its path: a script in the file system, or one of the tools.
-func (h *Host) execPath(c *call) int {
-	where := c.abs(c.name)
-	if dir := path.Dir(where); dir == "/bin" || dir == "/sbin" || dir == "/usr/bin" || dir == "/usr/sbin" {
-		if t, ok := h.tools[path.Base(where)]; ok {
-			return t(c)
-		}
-	}
-	data, err := h.tree.readFile(where)
-	if err != nil {
-		fmt.Fprintf(c.err, "bash: line 1: %s: %s\n", c.name, errText(errOf(err)))
-		if errors.Is(err, fs.ErrNotExist) {
-			return 127
-		}
-		return 126
-	}
-	if i, err := h.tree.stat(where, true); err == nil && i.Mode()&0o111 == 0 {
-		fmt.Fprintf(c.err, "bash: line 1: %s: Permission denied\n", c.name)
-		return 126
-	}
-	return c.runScript(c.name, string(data), nil, c.args)
-}
-
-func errOf(err error) error {
-	var pe *os.PathError
-	if errors.As(err, &pe) {
-		return pe.Err
-	}
+func (c *call) printf(format string, args ...any) error {
+	_, err := fmt.Fprintf(c.stdout, format, args...)
 	return err
 }
 
-// runScript runs a script in a shell that takes the place of the call's process.
-func (c *call) runScript(name, script string, options, params []string) int {
-	s := &shellRun{
-		proc: c.proc, name: name, script: script, params: append(append(options, "--"), params...), env: c.env, dir: c.dir,
-		stdin: c.in, stdout: c.out, stderr: c.err, session: c.session,
-	}
-	return c.h.run(s)
+// unsupported returns the error for arguments that the simulated tool does not implement.
+func (c *call) unsupported() error {
+	return failf(2, "not simulated with these arguments: %s", strings.Join(c.args, " "))
 }
 
-// become runs another command in this call's process.
-func (c *call) become(args []string) int {
-	if len(args) == 0 {
-		return 0
+// matches reports whether the arguments are the words of form. It serves tools that are called in a few fixed forms.
+// A "*" stands for one operand, and a final "..." for any number of them. No operand may look like an option.
+func (c *call) matches(form string) bool {
+	words := strings.Fields(form)
+	if n := len(words) - 1; n >= 0 && words[n] == "..." {
+		words = append(words[:n], slices.Repeat([]string{"*"}, max(0, len(c.args)-n))...)
 	}
-	next := *c
-	next.name, next.args = args[0], args[1:]
-	c.proc.rename(args)
-	return c.h.exec(&next)
-}
-
-// spawn runs another command in a process of its own and waits for it.
-func (c *call) spawn(args []string) (*proc, func() int) {
-	next := *c
-	next.name, next.args = args[0], args[1:]
-	next.proc = c.h.procs.start(c.h.ctx, c.proc, args)
-	next.shell = c.proc
-	return next.proc, func() int {
-		status := c.h.exec(&next)
-		if sig, dead := next.proc.dead(); dead {
-			status = 128 + int(sig)
+	return slices.EqualFunc(words, c.args, func(word, arg string) bool {
+		if word == "*" {
+			return arg == "-" || !strings.HasPrefix(arg, "-")
 		}
-		c.h.procs.end(next.proc, status)
-		return status
-	}
+		return word == arg
+	})
 }
 
-// option is one that getopt found; a long one has its whole name.
-type option struct{ name, value string }
-
-// getopt parses options as GNU getopt_long does: short like "ab:", long like "force" or "size=". Options may stand
-// behind arguments, except with a leading "+" in short.
-func getopt(args []string, short string, long ...string) (opts []option, rest []string, err error) {
-	first := strings.HasPrefix(short, "+")
-	for i := 0; i < len(args); i++ {
-		a := args[i]
-		switch {
-		case a == "--":
-			return opts, append(rest, args[i+1:]...), nil
-		case strings.HasPrefix(a, "--"):
-			name, value, has := strings.Cut(a[2:], "=")
-			full, wants, err := longOption(name, long)
-			if err != nil {
-				return nil, nil, err
-			}
-			if wants && !has {
-				if i++; i >= len(args) {
-					return nil, nil, fmt.Errorf("option '--%s' requires an argument", full)
-				}
-				value = args[i]
-			}
-			opts = append(opts, option{full, value})
-		case len(a) > 1 && a[0] == '-':
-			for j := 1; j < len(a); j++ {
-				at := strings.IndexByte(short, a[j])
-				if at < 0 || a[j] == ':' {
-					return nil, nil, fmt.Errorf("invalid option -- '%c'", a[j])
-				}
-				if at+1 >= len(short) || short[at+1] != ':' {
-					opts = append(opts, option{name: a[j : j+1]})
-					continue
-				}
-				value := a[j+1:]
-				if value == "" {
-					if i++; i >= len(args) {
-						return nil, nil, fmt.Errorf("option requires an argument -- '%c'", a[j])
-					}
-					value = args[i]
-				}
-				opts = append(opts, option{a[j : j+1], value})
-				break
-			}
-		case first:
-			return opts, args[i:], nil
-		default:
-			rest = append(rest, a)
-		}
-	}
-
-	return opts, rest, nil
-}
-
-func longOption(name string, long []string) (full string, wants bool, err error) {
-	for _, l := range long {
-		bare := strings.TrimSuffix(l, "=")
-		if bare == name {
-			return bare, bare != l, nil
-		}
-	}
-	return "", false, fmt.Errorf("unrecognized option '--%s'", name)
-}
-
-// toolbox is every tool by name.
-func toolbox() map[string]tool {
-	all := map[string]tool{}
-	for _, box := range []map[string]tool{shellTools(), fileTools(), textTools(), streamTools(), blockTools(), partitionTools(), systemTools(), networkTools()} {
-		maps.Copy(all, box)
-	}
-	return all
+// newFlags returns a flag set for a tool whose options are combined freely.
+func newFlags() *pflag.FlagSet {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	return flags
 }

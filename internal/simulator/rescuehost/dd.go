@@ -1,398 +1,184 @@
 package rescuehost
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 )
 
-// copyJob is a dd.
-type copyJob struct {
-	c                                        *call
-	from, to                                 string
-	in, out                                  int64 // block sizes
-	count, skip, seek                        int64
-	countBytes, skipBytes, seekBytes         bool
-	full, notrunc, nocreat, sparse, progress bool
-	quiet                                    bool
-	noerror                                  bool
+// progressInterval is how many bytes dd copies between two lines of progress.
+const progressInterval = 8 << 20
 
-	r              io.Reader
-	w              io.Writer
-	at             io.WriterAt // of w, where blocks can be left out
-	off            int64
-	held           []byte // for output blocks other than input blocks
-	inFull, inPart int64
-	wrote, written int64
-	outPart        int64
-	started        time.Time
-	said           int64
-	skipped        bool // the last block was left out
+// ddFlags are the known values of the operands that take a list. Nothing is cached here, so fsync and direct change
+// nothing, and every block is read in full.
+var ddFlags = map[string][]string{
+	"conv":   {"fsync", "nocreat", "notrunc", "sparse"},
+	"iflag":  {"count_bytes", "direct", "fullblock"},
+	"oflag":  {"direct"},
+	"status": {"none", "progress"},
 }
 
-// toolDd copies blocks as GNU dd does: a short read of a pipe is a short block unless iflag=fullblock.
-func toolDd(c *call) int {
-	j := &copyJob{c: c, in: 512, out: 512, count: -1, started: time.Now()}
-	for _, a := range c.args {
-		name, value, ok := strings.Cut(a, "=")
-		if !ok {
-			return c.fail(1, "unrecognized operand ‘%s’", a)
-		}
-		if err := j.operand(name, value); err != nil {
-			return c.fail(1, "%v", err)
-		}
-	}
-	if status := j.open(); status != 0 {
-		return status
-	}
-	status := j.copy()
-	if f, ok := j.w.(io.Closer); ok && j.to != "" {
-		_ = f.Close()
-	}
-	if f, ok := j.r.(io.Closer); ok && j.from != "" {
-		_ = f.Close()
-	}
-	j.report()
-	return status
+// dd is one run of GNU dd.
+type dd struct {
+	*call
+	input, output                string // file names; "" means stdin or stdout
+	blockSize, count, skip, seek int64  // count is -1 without a limit
+	flags                        []string
+
+	startedAt        time.Time
+	copied, reported int64
 }
 
-func (j *copyJob) operand(name, value string) error {
-	switch name {
-	case "if":
-		j.from = value
-		return nil
-	case "of":
-		j.to = value
-		return nil
-	case "status":
-		j.progress, j.quiet = value == "progress", value == "none"
-		return nil
-	case "conv", "iflag", "oflag":
-		return j.flags(name, value)
+func runDd(c *call) error {
+	d := &dd{call: c, blockSize: 512, count: -1, startedAt: time.Now()}
+	if !d.parseOperands() {
+		return c.unsupported()
 	}
-
-	n, err := number(strings.TrimSuffix(value, "c"))
+	r, err := d.openSource()
 	if err != nil {
-		return fmt.Errorf("invalid number: ‘%s’", value)
+		return failf(1, "failed to open '%s': %s", d.input, strerror(err))
 	}
-	switch name {
-	case "bs":
-		j.in, j.out = n, n
-	case "ibs":
-		j.in = n
-	case "obs":
-		j.out = n
-	case "count":
-		j.count = n
-		j.countBytes = j.countBytes || strings.HasSuffix(value, "B")
-	case "skip", "iseek":
-		j.skip = n
-		j.skipBytes = j.skipBytes || strings.HasSuffix(value, "B")
-	case "seek", "oseek":
-		j.seek = n
-		j.seekBytes = j.seekBytes || strings.HasSuffix(value, "B")
-	default:
-		return fmt.Errorf("unrecognized operand ‘%s=%s’", name, value)
-	}
-
-	if n <= 0 && strings.HasSuffix(name, "bs") {
-		return fmt.Errorf("invalid number: ‘%s’", value)
-	}
-	return nil
-}
-
-func (j *copyJob) flags(name, value string) error {
-	for f := range strings.SplitSeq(value, ",") {
-		switch f {
-		case "fullblock":
-			j.full = true
-		case "count_bytes":
-			j.countBytes = true
-		case "skip_bytes":
-			j.skipBytes = true
-		case "seek_bytes":
-			j.seekBytes = true
-		case "notrunc":
-			j.notrunc = true
-		case "nocreat":
-			j.nocreat = true
-		case "sparse":
-			j.sparse = true
-		case "noerror":
-			j.noerror = true
-		case "fsync", "fdatasync", "direct", "sync", "dsync", "nonblock", "noatime", "nocache", "excl":
-		default:
-			return fmt.Errorf("invalid %s flag: ‘%s’", name, f)
-		}
-	}
-
-	return nil
-}
-
-func scale(n, block int64, bytes bool) int64 {
-	if bytes {
-		return n
-	}
-	return n * block
-}
-
-func (j *copyJob) open() int {
-	c := j.c
-	j.r, j.w = c.in, c.out
-	skip, seek := scale(j.skip, j.in, j.skipBytes), scale(j.seek, j.out, j.seekBytes)
-	if j.from != "" && j.from != "/dev/stdin" {
-		f, err := c.open(j.from)
+	w := c.stdout
+	if d.output != "" {
+		f, err := d.openTarget()
 		if err != nil {
-			return c.fail(1, "failed to open '%s': %s", j.from, errText(errOf(err)))
+			return failf(1, "failed to open '%s': %s", d.output, strerror(err))
 		}
-		j.r = f
-		if f, ok := f.(*file); ok && skip > 0 {
-			f.off, skip = skip, 0
-		}
-	}
-
-	if skip > 0 {
-		if _, err := io.CopyN(io.Discard, j.r, skip); err != nil && err != io.EOF {
-			return c.fail(1, "error reading '%s': %s", j.from, errText(err))
+		defer f.Close()
+		if w = f; d.has("sparse") {
+			w = sparseWriter(f)
 		}
 	}
 
-	if j.to == "" || j.to == "/dev/stdout" {
-		return 0
+	err = d.copy(w, r)
+	if isBrokenPipe(err) {
+		return err
 	}
-	flag := os.O_CREATE
-	if j.nocreat {
-		flag = 0
-	}
+	return d.printSummary(err)
+}
 
-	if !j.notrunc && seek == 0 {
+func (d *dd) has(flag string) bool { return slices.Contains(d.flags, flag) }
+
+// parseOperands reports whether all operands are supported.
+func (d *dd) parseOperands() bool {
+	files := map[string]*string{"if": &d.input, "of": &d.output}
+	numbers := map[string]*int64{"bs": &d.blockSize, "count": &d.count, "skip": &d.skip, "seek": &d.seek}
+	for _, arg := range d.args {
+		switch name, value, _ := strings.Cut(arg, "="); {
+		case files[name] != nil:
+			*files[name] = value
+		case numbers[name] != nil:
+			n, err := parseSize(value)
+			if err != nil || n < 0 {
+				return false
+			}
+			*numbers[name] = n
+		default:
+			for flag := range strings.SplitSeq(value, ",") {
+				if !slices.Contains(ddFlags[name], flag) {
+					return false
+				}
+				d.flags = append(d.flags, flag)
+			}
+		}
+	}
+	// On a pipe, the real dd would count short reads as blocks.
+	return d.blockSize > 0 && (d.input != "" || d.count < 0 && d.skip == 0) && (d.output != "" || d.seek == 0)
+}
+
+// parseSize parses a number with an optional suffix k or M.
+func parseSize(s string) (int64, error) {
+	unit := int64(1)
+	if digits, ok := strings.CutSuffix(s, "k"); ok {
+		s, unit = digits, 1<<10
+	} else if digits, ok := strings.CutSuffix(s, "M"); ok {
+		s, unit = digits, 1<<20
+	}
+	n, err := strconv.ParseInt(s, 10, 64)
+	return n * unit, err
+}
+
+func (d *dd) openSource() (io.Reader, error) {
+	if d.input == "" {
+		return d.stdin, nil
+	}
+	f, err := d.host.open(d.abs(d.input), os.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	f.offset = d.skip * d.blockSize
+
+	switch {
+	case d.count < 0:
+		return f, nil
+	case d.has("count_bytes"):
+		return io.LimitReader(f, d.count), nil
+	}
+	return io.LimitReader(f, d.count*d.blockSize), nil
+}
+
+func (d *dd) openTarget() (*file, error) {
+	flag := os.O_WRONLY
+	if !d.has("nocreat") {
+		flag |= os.O_CREATE
+	}
+	if !d.has("notrunc") && d.seek == 0 {
 		flag |= os.O_TRUNC
 	}
-	w, err := c.create(j.to, flag)
+	f, err := d.host.open(d.abs(d.output), flag)
+	if err == nil {
+		f.offset = d.seek * d.blockSize
+	}
+	return f, err
+}
+
+func (d *dd) copy(w io.Writer, r io.Reader) error {
+	buf := chunks.Get().(*[chunkSize]byte)
+	defer chunks.Put(buf)
+	r = d.cancelable(r)
+	for {
+		n, readErr := io.ReadFull(r, buf[:])
+		n, err := w.Write(buf[:n])
+		d.copied += int64(n)
+		switch {
+		case isBrokenPipe(err):
+			return err
+		case err != nil:
+			return failf(1, "error writing '%s': %s", cmp.Or(d.output, "standard output"), strerror(err))
+		case readErr == io.EOF || readErr == io.ErrUnexpectedEOF:
+			return nil
+		case readErr != nil:
+			return failf(1, "error reading '%s': %s", cmp.Or(d.input, "standard input"), strerror(readErr))
+		}
+
+		if d.has("progress") && d.copied-d.reported >= progressInterval {
+			d.reported = d.copied
+			fmt.Fprintf(d.stderr, "\r%s", d.progress())
+		}
+	}
+}
+
+func (d *dd) progress() string {
+	return fmt.Sprintf("%d bytes copied, %.3f s", d.copied, d.host.worldTimeSince(d.startedAt).Seconds())
+}
+
+// printSummary prints the error of the copy, if any, and then the totals. It returns dd's exit status as an error.
+func (d *dd) printSummary(err error) error {
+	if d.reported > 0 {
+		fmt.Fprintln(d.stderr)
+	}
+	status := 0
 	if err != nil {
-		return c.fail(1, "failed to open '%s': %s", j.to, errText(errOf(err)))
+		status = d.report(err)
 	}
-
-	j.w = w
-	if f, ok := w.(*file); ok {
-		if seek > 0 && !j.notrunc && f.node.dev == nil {
-			_ = f.truncate(seek)
-		}
-		f.off, j.off = seek, seek
-		j.at = f
+	if !d.has("none") {
+		records := fmt.Sprintf("%d+%d records", d.copied/d.blockSize, min(1, d.copied%d.blockSize))
+		fmt.Fprintf(d.stderr, "%s in\n%s out\n%s\n", records, records, d.progress())
 	}
-	return 0
-}
-
-// moveAtOnce is how much of a block is moved at once: a block may be large, and many machines copy at the same time.
-const moveAtOnce = 256 << 10
-
-// copy moves blocks until the end, the count, or an error.
-func (j *copyJob) copy() int {
-	buf := make([]byte, min(j.in, moveAtOnce))
-	left := int64(-1)
-	if j.count >= 0 {
-		left = scale(j.count, j.in, j.countBytes)
-	}
-
-	for blocks := int64(0); j.countBytes || j.count < 0 || blocks < j.count; blocks++ {
-		want := j.in
-		if j.countBytes && left >= 0 {
-			want = min(want, left)
-		}
-		if want == 0 {
-			break
-		}
-		n, err, status := j.block(buf, want)
-		if status != 0 {
-			return status
-		}
-		left -= n
-		if err == io.EOF || err == io.ErrUnexpectedEOF {
-			break
-		}
-		if err != nil && j.c.ctx().Err() == nil {
-			return j.c.fail(1, "error reading '%s': %s", nameOr(j.from, "standard input"), errText(errOf(err)))
-		}
-		if j.c.ctx().Err() != nil {
-			return 143
-		}
-	}
-
-	return j.finish()
-}
-
-// block moves one block: one read of a pipe, else as much as the block holds.
-func (j *copyJob) block(buf []byte, want int64) (moved int64, err error, status int) {
-	_, isFile := j.r.(*file)
-	for moved < want && err == nil {
-		p, n := buf[:min(int64(len(buf)), want-moved)], 0
-		if j.full || isFile {
-			n, err = io.ReadFull(j.r, p)
-		} else {
-			n, err = j.r.Read(p)
-		}
-		moved += int64(n)
-		if n > 0 {
-			if status = j.put(p[:n]); status != 0 {
-				break
-			}
-		}
-		if !j.full && !isFile {
-			break
-		}
-	}
-	if moved > 0 {
-		j.countIn(moved)
-	}
-	return moved, err, status
-}
-
-func nameOr(name, or string) string {
-	if name == "" {
-		return or
-	}
-	return name
-}
-
-// countIn counts an input block, and the output block that it becomes when both have one size.
-func (j *copyJob) countIn(n int64) {
-	full := n == j.in
-	if full {
-		j.inFull++
-	} else {
-		j.inPart++
-	}
-	if j.in != j.out {
-		return
-	}
-	if full {
-		j.wrote++
-	} else {
-		j.outPart++
-	}
-}
-
-// put writes a block, gathered to output blocks if their size is another.
-func (j *copyJob) put(p []byte) int {
-	if j.in == j.out {
-		return j.write(p)
-	}
-	j.held = append(j.held, p...)
-	for int64(len(j.held)) >= j.out {
-		if status := j.write(j.held[:j.out]); status != 0 {
-			return status
-		}
-		j.held = j.held[j.out:]
-	}
-	return 0
-}
-
-func (j *copyJob) write(p []byte) int {
-	if j.sparse && j.at != nil && blank(p) {
-		j.w.(*file).off += int64(len(p))
-		j.skipped = true
-	} else {
-		n, err := j.w.Write(p)
-		j.skipped = false
-		if err != nil {
-			j.written += int64(n)
-			if isPipe(err) {
-				return 141
-			}
-			if j.said > 0 {
-				fmt.Fprintln(j.c.err) // an error does not stand behind the progress
-			}
-			return j.c.fail(1, "error writing '%s': %s", nameOr(j.to, "standard output"), errText(errOf(err)))
-		}
-	}
-
-	j.written += int64(len(p))
-	if j.in != j.out {
-		if int64(len(p)) == j.out {
-			j.wrote++
-		} else {
-			j.outPart++
-		}
-	}
-
-	if j.progress && j.written-j.said >= 8<<20 {
-		j.said = j.written
-		fmt.Fprintf(j.c.err, "\r%s", j.line())
-	}
-	return 0
-}
-
-func blank(p []byte) bool {
-	for len(p) >= 8 {
-		if p[0]|p[1]|p[2]|p[3]|p[4]|p[5]|p[6]|p[7] != 0 {
-			return false
-		}
-		p = p[8:]
-	}
-	for _, b := range p {
-		if b != 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// finish writes what is left, and the length of a sparse file.
-func (j *copyJob) finish() int {
-	if len(j.held) > 0 {
-		if status := j.write(j.held); status != 0 {
-			return status
-		}
-	}
-	if f, ok := j.w.(*file); ok && j.skipped && f.node.dev == nil && f.off > f.size() {
-		_ = f.truncate(f.off)
-	}
-	return 0
-}
-
-func (j *copyJob) line() string {
-	took := max(j.c.worldSince(j.started).Seconds(), 0.000001)
-	human := ""
-	if j.written >= 1000 {
-		human = fmt.Sprintf(" (%s, %s)", decimal(float64(j.written), 1000, "kMGTP", "B"), decimal(float64(j.written), 1024, "KMGTP", "iB"))
-	}
-	return fmt.Sprintf("%d bytes%s copied, %s s, %s/s", j.written, human, strconv.FormatFloat(took, 'g', 6, 64), decimal(float64(j.written)/took, 1000, "kMGTP", "B"))
-}
-
-func decimal(n, base float64, units, suffix string) string {
-	i := -1
-	for n >= base && i < len(units)-1 {
-		n /= base
-		i++
-	}
-	if i < 0 {
-		return fmt.Sprintf("%.0f B", n)
-	}
-	if n < 10 {
-		return fmt.Sprintf("%.1f %c%s", n, units[i], suffix)
-	}
-	return fmt.Sprintf("%.0f %c%s", n, units[i], suffix)
-}
-
-func (j *copyJob) report() {
-	if j.quiet {
-		return
-	}
-	if j.progress && j.written > 0 {
-		fmt.Fprintf(j.c.err, "\r%s\n", j.line())
-	}
-	fmt.Fprintf(j.c.err, "%d+%d records in\n%d+%d records out\n%s\n", j.inFull, j.inPart, j.wrote, j.outPart, j.line())
-}
-
-// worldSince is the time of the world since a moment of the wall clock.
-func (c *call) worldSince(t time.Time) time.Duration {
-	second := c.h.w.Real(time.Second)
-	if second <= 0 {
-		return time.Since(t)
-	}
-	return time.Duration(float64(time.Since(t)) / float64(second) * float64(time.Second))
+	return exitWith(status)
 }

@@ -1,22 +1,17 @@
 package rescuehost
 
-import (
-	"strings"
+import "github.com/talos-manager/talos-manager/internal/simulator/world"
 
-	"github.com/talos-manager/talos-manager/internal/simulator/world"
-)
-
-// Foreign is a rescue system that is not Hetzner's: of another provider, or a live system that somebody booted. What
-// differs is how it shows itself; its tools are the same.
+// Foreign describes another provider's rescue system, or a live system. It has the same tools as Hetzner's.
 type Foreign struct {
 	Hostname string
 	Greeting string   // /etc/motd
 	Mounts   []string // as in /proc/mounts, the root first
-	Port     uint16   // of sshd; 0 is 22
-	Used     []string // devices with a file system that the kernel has open, as in /sys/fs/ext4
+	Port     uint16   // sshd's port; 0 means 22
+	Used     []string // the entries of /sys/fs/ext4: devices whose file system the kernel has open
 }
 
-// OVH is the rescue system of another provider: its hostname is that of Hetzner's.
+// OVH returns another provider's rescue system, which has the same hostname as Hetzner's.
 func OVH() *Foreign {
 	return &Foreign{
 		Hostname: "rescue", Greeting: "rescue mode: your data is on the disks, mount them to look at it\n",
@@ -28,7 +23,7 @@ func OVH() *Foreign {
 	}
 }
 
-// DebianLive is a live system from a USB stick or an ISO. Debian's live-boot mounts it so.
+// DebianLive returns a live system from a USB stick or an ISO, with the mounts of Debian's live-boot.
 func DebianLive() *Foreign {
 	return &Foreign{
 		Hostname: "debian", Greeting: "The programs included with the Debian GNU/Linux system are free software\n",
@@ -42,7 +37,7 @@ func DebianLive() *Foreign {
 	}
 }
 
-// Impermanent is an installed system whose root is in memory, and all that it boots from on a disk.
+// Impermanent returns an installed NixOS with its root in memory and everything else on a disk.
 func Impermanent() *Foreign {
 	return &Foreign{
 		Hostname: "nixos", Greeting: "Welcome to NixOS\n",
@@ -55,41 +50,9 @@ func Impermanent() *Foreign {
 	}
 }
 
-// NewForeign makes a rescue system of another make. Who may log in, and with which host keys, is as for New.
+// NewForeign returns a rescue system that is not Hetzner's. Logins and host keys are as for New.
 func NewForeign(m *world.Machine, r world.Rescue, o Options, f *Foreign) world.System {
 	h := newHost(m, r, o)
-	h.name, h.foreign = f.Hostname, f
+	h.hostname, h.foreign = f.Hostname, f
 	return h
-}
-
-// furnish makes the file system look as the foreign one's.
-func (f *Foreign) furnish(h *Host) {
-	if f == nil {
-		return
-	}
-	h.tree.text("/etc/motd", f.Greeting)
-	for _, path := range []string{"/root/.oldroot", "/root/.ssh/robot_user_keys"} {
-		_ = h.tree.remove(path, true)
-	}
-	for _, dev := range f.Used {
-		_ = h.tree.mkdir("/sys/fs/ext4/"+dev, true)
-	}
-}
-
-// mounts are what it has mounted besides what every system has.
-func (f *Foreign) mounts() []*mounted {
-	var all []*mounted
-	for _, line := range f.Mounts {
-		word := strings.Fields(line)
-		all = append(all, &mounted{source: word[0], target: word[1], kind: word[2], opts: word[3]})
-	}
-	return all
-}
-
-// sshPort is where sshd listens.
-func (h *Host) sshPort() uint16 {
-	if h.foreign != nil && h.foreign.Port != 0 {
-		return h.foreign.Port
-	}
-	return 22
 }

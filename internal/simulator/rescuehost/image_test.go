@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// What GNU's tools and zstd's print for the same input.
+// The expected output is from GNU coreutils and zstd.
 func TestChecksumsAndDumpsAreThoseOfTheRealTools(t *testing.T) {
 	c := newRig(t, Options{}, nil).dial()
 	for _, tc := range []struct{ command, want string }{
@@ -16,6 +16,8 @@ func TestChecksumsAndDumpsAreThoseOfTheRealTools(t *testing.T) {
 		{"printf abcdef | od -An -v -tu1 -N4 -w32", "  97  98  99 100\n"},
 		{"printf abcdef | od -An -v -tx1 -w3", " 61 62 63\n 64 65 66\n"},
 		{"date -u -d 'Fri, 20 Nov 2026 17:00:54 GMT' +%s", "1795194054\n"},
+		{"date -u -d @1795194054 '+%F %R'", "2026-11-20 17:00\n"},
+		{`printf '\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03\x4b\x04\x00\x43\xbe\xb7\xe8\x01\x00\x00\x00' | gzip -dqc`, "a"},
 	} {
 		if got := script(t, c, tc.command); got != tc.want {
 			t.Errorf("%s: got %q, want %q", tc.command, got, tc.want)
@@ -24,8 +26,8 @@ func TestChecksumsAndDumpsAreThoseOfTheRealTools(t *testing.T) {
 }
 
 func TestAHoleReadsAsZeroWhereTheDiskCanMakeOne(t *testing.T) {
-	const fill = "head -c 8192 /dev/zero | tr '\\0' x | dd of=/dev/nvme0n1 bs=4k conv=fsync status=none; "
-	const look = "; echo $?; dd if=/dev/nvme0n1 bs=4k count=2 status=none | tr -d '\\0' | wc -c; read -ra s </sys/block/nvme0n1/stat; echo ${s[6]}"
+	const fill = "printf %8192s | tr ' ' x | dd of=/dev/nvme0n1 bs=4k conv=fsync status=none; "
+	const check = "; echo $?; dd if=/dev/nvme0n1 bs=4k count=2 status=none | tr -cd '[:print:]' | cksum | sed 's/.* //'; read -ra s </sys/block/nvme0n1/stat; echo ${s[6]}"
 	for _, tc := range []struct {
 		why, command, want string
 		o                  Options
@@ -36,7 +38,7 @@ func TestAHoleReadsAsZeroWhereTheDiskCanMakeOne(t *testing.T) {
 		{"zstd leaves zeroes out", "{ printf a; head -c 9000000 /dev/zero; printf b; } | zstd -q -c | zstd -dqf --sparse -o /dev/nvme0n1", "0\n", Options{}},
 	} {
 		c := newRig(t, tc.o, nil).dial()
-		if got := script(t, c, fill+tc.command+look); !strings.HasPrefix(got, tc.want) {
+		if got := script(t, c, fill+tc.command+check); !strings.HasPrefix(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", tc.why, got, tc.want)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -14,11 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func is(err, want error) bool {
-	return want == nil && err == nil || want != nil && errors.Is(err, want)
-}
-
-// until waits for something to become true.
+// until polls f until it returns true.
 func until(t *testing.T, what string, f func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !f(); time.Sleep(time.Millisecond) {
@@ -49,7 +46,7 @@ func TestAPowerCutStopsEverythingAtOnce(t *testing.T) {
 	select {
 	case <-done:
 	case <-time.After(time.Minute):
-		t.Fatal("the machine does not get dark")
+		t.Fatal("the machine does not power off")
 	}
 
 	was := d.Written()
@@ -74,10 +71,10 @@ func (endless) Read(p []byte) (int, error) {
 
 func TestNothingSurvivesAReboot(t *testing.T) {
 	r := newRig(t, Options{}, nil)
-	run(t, r.dial(), "echo x >/root/left; flock -n /run/l sleep 100000 >/dev/null 2>&1 &", nil)
+	run(t, r.dial(), "echo x >/root/left; exec 9>/run/l; flock -n 9; sleep 100000 >/dev/null 2>&1 &", nil)
 	r.arm()
 	r.m.Reset()
-	script(t, r.dial(), "[ ! -e /root/left ]; flock -n /run/l true; ! pgrep sleep")
+	script(t, r.dial(), "[ ! -e /root/left ] && flock -n /run/l true")
 }
 
 func TestASessionIsOpenWhileAJobHasItsOutput(t *testing.T) {
@@ -101,36 +98,18 @@ func TestACommandGoesOnWhenItsClientIsGone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Only what prints to nobody dies: here a subshell, and then the script.
-	if err := s.Start("cat >/tmp/in; (while sleep 0.1; do echo x; done; date >/tmp/no); date >/tmp/done; echo x; echo x; date >/tmp/no"); err != nil {
+	// A shell dies only when it prints to the closed session: first the subshell, then the script.
+	if err := s.Start("exec 9>/run/l; flock -n 9; cat >/tmp/in; (while sleep 0.1; do echo x; done; : >/tmp/no); : >/tmp/done; echo x; echo x; : >/tmp/no"); err != nil {
 		t.Fatal(err)
 	}
 	c.Close()
 	c = r.dial()
 	until(t, "the script ends", func() bool {
-		_, _, status := run(t, c, "test -s /tmp/done && ! pgrep -f /tmp/done", nil)
+		_, _, status := run(t, c, "test -e /tmp/done && flock -n /run/l true", nil)
 		return status == 0
 	})
 	if _, _, status := run(t, c, "test -e /tmp/no", nil); status == 0 {
-		t.Error("a shell went on after it had printed to nobody")
-	}
-}
-
-func TestProcessesAreListedAndKilled(t *testing.T) {
-	c := newRig(t, Options{}, nil).dial()
-	for _, x := range []struct{ why, script, out string }{
-		{"by name", "sleep 100000 >/dev/null 2>&1 & while ! pgrep -x sleep >/dev/null; do :; done; pkill sleep; pgrep sleep || echo gone", "gone\n"},
-		{"by id, in another session's file", "setsid nohup sleep 100000 >/dev/null 2>&1 </dev/null & echo $! >/tmp/pid; while ! pgrep -x sleep >/dev/null; do :; done; ps -o args= -p $(cat /tmp/pid); kill $(cat /tmp/pid); kill -0 $(cat /tmp/pid) 2>/dev/null || echo dead", "sleep 100000\ndead\n"},
-		{"a whole group", "setsid bash -c 'sleep 100000 & sleep 100000' >/dev/null 2>&1 & p=$!; while [ $(pgrep -c sleep) -lt 2 ]; do :; done; kill -- -$p; while pgrep sleep >/dev/null; do :; done; echo none", "none\n"},
-		{"killing a shell leaves its children", "bash -c 'sleep 100000; echo never' >/tmp/o 2>&1 & p=$!; while ! pgrep sleep >/dev/null; do :; done; kill $p; wait $p; echo $?; pgrep -c sleep; pkill sleep; cat /tmp/o", "143\n1\n"},
-		{"a killed shell runs its exit trap", "bash -c 'trap \"echo bye >/tmp/bye\" EXIT; while :; do sleep 0.01; done' >/dev/null 2>&1 & p=$!; sleep 5; kill $p; while [ ! -s /tmp/bye ]; do :; done; cat /tmp/bye", "bye\n"},
-	} {
-		t.Run(x.why, func(t *testing.T) {
-			out, eout, _ := run(t, c, x.script, nil)
-			if out != x.out {
-				t.Errorf("got %q (%s), want %q", out, eout, x.out)
-			}
-		})
+		t.Error("a shell continued after it printed to the closed session")
 	}
 }
 
@@ -155,36 +134,27 @@ func TestManySessionsAtOnce(t *testing.T) {
 	}
 }
 
-func TestTheOldSystemIsNoRescueSystem(t *testing.T) {
+func TestTheOldSystemRejectsOurKey(t *testing.T) {
 	w := world.New(world.Options{Speed: 1000})
 	defer w.Close()
-	key := signer(t)
-	w.BootDisk = func(m *world.Machine) world.System {
-		return NewOld(m, Options{OldKeys: []ssh.PublicKey{key.PublicKey()}})
-	}
-	r := &rig{t: t, w: w}
-	m := w.AddMachine(world.Spec{Number: 1, IPv4: newRig(t, Options{}, nil).m.IPv4, OldSystem: true, BootTime: time.Second, Disks: []*world.Disk{{Name: "sda", SizeBytes: 1 << 30}}})
-	m.PowerOn()
-	var client *ssh.Client
+	w.BootDisk = func(m *world.Machine) world.System { return NewOld(m, Options{}) }
+	w.AddMachine(world.Spec{
+		Number: 1, IPv4: netip.MustParseAddr("203.0.113.10"), OldSystem: true, BootTime: time.Second, Disks: []*world.Disk{{Name: "sda", SizeBytes: 1 << 30}},
+	}).PowerOn()
+
 	until(t, "the old system answers", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
-		conn, err := r.w.Net.DialContext(ctx, "tcp", "203.0.113.10:22")
+		conn, err := w.Net.DialContext(ctx, "tcp", "203.0.113.10:22")
 		if err != nil {
 			return false
 		}
-		c, channels, requests, err := ssh.NewClientConn(conn, "x", &ssh.ClientConfig{User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey()})
-		if err != nil {
-			t.Fatal(err)
+		_, _, _, err = ssh.NewClientConn(conn, "x", &ssh.ClientConfig{User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(signer(t))}, HostKeyCallback: ssh.InsecureIgnoreHostKey()})
+		if err == nil || !strings.Contains(err.Error(), "unable to authenticate") {
+			t.Errorf("login: %v", err)
 		}
-		client = ssh.NewClient(c, channels, requests)
 		return true
 	})
-	defer client.Close()
-	out, _, _ := run(t, client, "hostname; grep -c 'Hetzner Rescue' /etc/motd; ls -d /root/.oldroot", nil)
-	if out != "debian\n0\n" {
-		t.Errorf("the old system says %q", out)
-	}
 }
 
 func TestCurlFailsLikeCurl(t *testing.T) {
@@ -195,7 +165,7 @@ func TestCurlFailsLikeCurl(t *testing.T) {
 		why, command, out string
 		status            int
 	}{
-		{"a whole file", "curl -fsSL http://factory.sim/f | wc -c", "1000\n", 0},
+		{"a whole file", "curl -fsSL http://factory.sim/f | tail -c +991", "0123456789", 0},
 		{"a part", "curl -s -r 10-14 http://factory.sim/f", "01234", 0},
 		{"its head", "curl -sI http://factory.sim/f | tr -d '\\r' | grep -i content-length", "Content-Length: 1000\n", 0},
 		{"not found", "curl -fsS -o /dev/null -w '%{http_code}' http://factory.sim/none", "404", 22},
@@ -203,8 +173,7 @@ func TestCurlFailsLikeCurl(t *testing.T) {
 		{"no such name", "curl -s http://nowhere.example/", "", 6},
 		{"refused", "curl -s http://203.0.113.10:81/", "", 7},
 		{"nobody there", "curl -s --connect-timeout 5 http://198.51.100.1/", "", 28},
-		{"wget to a pipe", "wget http://factory.sim/f -q -O - | tail -c 3", "789", 0},
-		{"wget not found", "wget -q -O - http://factory.sim/none", "", 8},
+		{"the rest of a file", "curl -s -C 997 http://factory.sim/f", "789", 0},
 	} {
 		t.Run(x.why, func(t *testing.T) {
 			out, eout, status := run(t, c, x.command, nil)
@@ -215,11 +184,42 @@ func TestCurlFailsLikeCurl(t *testing.T) {
 	}
 }
 
-func TestAnUnknownOptionIsAnError(t *testing.T) {
+func TestWhatIsNotSimulatedFailsWithAMessage(t *testing.T) {
 	c := newRig(t, Options{}, nil).dial()
-	for _, command := range []string{"lsblk --nonsense", "wipefs -y /dev/sda", "dd if=/dev/zero conv=nonsense", "sgdisk --nonsense /dev/sda", "curl --nonsense http://x"} {
+	commands := []string{
+		"wget http://x", "dd if=/dev/zero conv=nonsense", "sgdisk -p /dev/sda", "lsblk -o VENDOR", "mount -o bind /tmp /mnt", "date +%Y", "date -s now",
+		"echo a | sed 1d", "echo a | sed s/a/b/I", "echo a | tr a-z A-Z", "echo a | od -c", "echo $$", "kill 1", "eval true", "true 3>/tmp/x", "exec >/tmp/x",
+	}
+	for name := range allTools() {
+		commands = append(commands, name+" --nonsense")
+	}
+	for _, command := range commands {
 		if _, eout, status := run(t, c, command, nil); status == 0 || strings.TrimSpace(eout) == "" {
 			t.Errorf("%q ends with %d and says %q", command, status, eout)
+		}
+	}
+}
+
+// The docs and hints name these commands, or the scripts call them only when something is wrong.
+func TestCommandsForTroubleshooting(t *testing.T) {
+	c := rigWithImage(t).dial()
+	for command, want := range map[string]string{
+		"lsblk": "└─nvme0n1p4 1M",
+		"lsblk --output NAME,TYPE,SIZE,UUID,MODEL,WWN --bytes --json && id -un && cat /etc/os-release": "}\nroot\nPRETTY_NAME=\"Debian",
+
+		"dmesg":                       "sda: 7814037168 512-byte logical blocks",
+		"df -h /run":                  "0% /run",
+		"smartctl -H /dev/sda":        "PASSED",
+		"nvme smart-log /dev/nvme0n1": "critical_warning",
+		"dmidecode -s system-uuid":    "4c4c4544-0042-3510-8050-b4c04f384833",
+		"lscpu":                       "Model name:",
+		"vgchange -ay && echo ok":     "ok",
+		"dmsetup remove /dev/x 2>&1":  "No such device",
+		"cryptsetup close x 2>&1":     "not active",
+		"swapoff /dev/sda 2>&1":       "Invalid argument",
+	} {
+		if out, eout, _ := run(t, c, command, nil); !strings.Contains(out, want) {
+			t.Errorf("%s: no %q in\n%s%s", command, want, out, eout)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func TestATerminalGetsAPrompt(t *testing.T) {
 	}
 }
 
-func TestAShellReadsStatementsAsTheyCome(t *testing.T) {
+func TestAShellWithoutATerminalRunsItsInput(t *testing.T) {
 	c := newRig(t, Options{}, nil).dial()
 	s, err := c.NewSession()
 	if err != nil {
@@ -272,12 +272,12 @@ func TestAShellReadsStatementsAsTheyCome(t *testing.T) {
 
 func TestWWNsAppearLate(t *testing.T) {
 	c := newRig(t, Options{LateWWN: 2000 * time.Second}, nil).dial()
-	first := script(t, c, "lsblk -n -d -o WWN /dev/sda; ls /dev/disk/by-id | grep -c wwn || true")
-	if strings.TrimSpace(first) != "0" {
-		t.Errorf("at first: %q", first)
+	const command = "lsblk -nro WWN /dev/sda; cat /sys/block/sda/device/wwid"
+	if out, _, _ := run(t, c, command, nil); out != "\n" {
+		t.Errorf("at first: %q", out)
 	}
 	until(t, "the WWN appears", func() bool {
-		out, _, _ := run(t, c, "lsblk -n -d -o WWN /dev/sda; ls /dev/disk/by-id | grep wwn", nil)
-		return out == "0x5000c500a1b2c3d4\nwwn-0x5000c500a1b2c3d4\n"
+		out, _, _ := run(t, c, command, nil)
+		return out == "0x5000c500a1b2c3d4\nnaa.5000c500a1b2c3d4\n"
 	})
 }

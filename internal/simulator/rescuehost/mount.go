@@ -2,9 +2,9 @@ package rescuehost
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -14,163 +14,238 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// mounted is a mount. Those of a volume of the world (world.Volume) show its files and write them back when they
-// are unmounted or synced, if they changed.
-type mounted struct {
-	source, target, kind, opts string
-	dev                        block // nil: not a device
-	volume                     *world.Volume
-	root, covered, parent      *node
-	base                       string
+// mount is an entry of the mount table. The mount of a device shows the files of its world.Volume, and writes them back
+// on sync and umount.
+type mount struct {
+	source, target, fsType, options string
+
+	device blockDevice // nil for other mounts, as are the fields below
+	volume *world.Volume
+	root   *node // shared by all mounts of the device
+	hidden *node // the directory that the mount covers
 }
 
-// readOnly says whether a mount may not be written to.
-func (m *mounted) readOnly() bool { return strings.Contains(","+m.opts+",", ",ro,") }
+func hasOption(options, name string) bool { return slices.Contains(strings.Split(options, ","), name) }
 
-// mount mounts a device's volume. Several mounts of one device show the same files, and all of them may be written to, or
-// none: where it is read-only already, a further one is read-only too, which mount(8) only warns of.
-func (h *Host) mount(b block, target, kind, opts string) (warning string, err error) {
-	v, err := world.ReadVolume(b, 0, b.Size())
-	switch {
-	case errors.Is(err, world.ErrNoVolume):
-		return "", errors.New("wrong fs type, bad option, bad superblock on /dev/" + b.base() + ", missing codepage or helper program, or other error.")
-	case err != nil:
-		return "", errors.New("mount(2) system call failed: Structure needs cleaning.")
-	case kind != "" && kind != "auto" && kind != v.Kind:
-		return "", errors.New("wrong fs type, bad option, bad superblock on /dev/" + b.base() + ", missing codepage or helper program, or other error.")
-	}
+func (m *mount) isReadOnly() bool { return hasOption(m.options, "ro") }
 
-	m := &mounted{source: "/dev/" + b.base(), target: path.Clean(target), kind: v.Kind, opts: opts, dev: b, volume: v}
-	others := h.mountsOf(b)
-	if len(others) > 0 {
-		first := others[0]
-		if m.readOnly() && !first.readOnly() || slices.ContainsFunc(others, func(o *mounted) bool { return o.target == m.target }) {
-			return "", fmt.Errorf("%s already mounted on %s.", m.source, first.target)
-		}
-		if first.readOnly() && !m.readOnly() {
-			warning = "WARNING: source write-protected, mounted read-only."
-		}
-		m.opts, m.volume, m.root = first.opts, first.volume, first.root
-	}
-	t := h.tree
-	t.mu.Lock()
-	n, parent, base, err := t.walk(target, true)
-	if err != nil || n.kids == nil || parent == nil {
-		t.mu.Unlock()
-		return "", errors.New("mount point does not exist.")
-	}
-
-	m.covered, m.parent, m.base = n, parent, base
-	fresh := m.root == nil
-	if fresh {
-		m.root = t.newDir()
-	}
-	parent.kids[base] = m.root
-	if fresh {
-		for name, data := range v.Files {
-			dir := t.mkdirs(path.Join(target, path.Dir(name)))
-			dir.kids[path.Base(name)] = &node{mode: 0o644, mtime: t.now(), data: slices.Clone(data)}
-			t.used += int64(len(data))
-		}
-	}
-	t.mu.Unlock()
+func (h *Host) addMount(m *mount) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.mounts = append(h.mounts, m)
-	return warning, nil
 }
 
-// mountsOf gives the mounts of a device, the oldest first.
-func (h *Host) mountsOf(b block) (all []*mounted) {
+// listMounts returns a copy of the mount table, oldest first.
+func (h *Host) listMounts() []mount {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, m := range h.mounts {
-		if m.dev != nil && m.dev.base() == b.base() {
-			all = append(all, m)
-		}
+	all := make([]mount, len(h.mounts))
+	for i, m := range h.mounts {
+		all[i] = *m
 	}
 	return all
 }
 
-// unmount ends a mount given by its target or its device.
-func (h *Host) unmount(name string) error {
-	h.mu.Lock()
-	i := len(h.mounts) - 1 // the last one goes first
-	for ; i >= 0; i-- {
-		if m := h.mounts[i]; m.target == name || m.source == name && m.dev != nil {
-			break
-		}
-	}
-	if i < 0 {
-		h.mu.Unlock()
-		return syscall.EINVAL
-	}
-	m := h.mounts[i]
-	h.mounts = slices.Delete(h.mounts, i, i+1)
-	shared := slices.ContainsFunc(h.mounts, func(o *mounted) bool { return o.root != nil && o.root == m.root })
-	h.mu.Unlock()
-	err := h.flush(m)
-	if m.root == nil {
-		return err
-	}
-	h.tree.mu.Lock()
-	defer h.tree.mu.Unlock()
-	if !shared {
-		h.tree.used -= sizeOf(m.root)
-	}
-	m.parent.kids[m.base] = m.covered
-	return err
+func (h *Host) mountsOf(b blockDevice) []mount {
+	return slices.DeleteFunc(h.listMounts(), func(m mount) bool { return m.device != b })
 }
 
-// flush writes a volume back if its files changed.
-func (h *Host) flush(m *mounted) error {
-	if m.volume == nil || m.readOnly() {
+func runMount(c *call) error {
+	if c.matches("") {
+		var lines []string
+		for _, m := range c.host.listMounts() {
+			lines = append(lines, fmt.Sprintf("%s on %s type %s (%s)", m.source, m.target, m.fsType, m.options))
+		}
+		return c.printLines(lines)
+	}
+	if c.matches("-o remount,rw *") || c.matches("-o remount,ro *") {
+		return c.host.remount(c.abs(c.args[2]), strings.TrimPrefix(c.args[1], "remount,"))
+	}
+
+	flags := newFlags()
+	fsType := flags.StringP("types", "t", "", "")
+	options := flags.StringP("options", "o", "rw", "")
+	if flags.Parse(c.args) != nil || flags.NArg() != 2 || !areKnownMountOptions(*options) {
+		return c.unsupported()
+	}
+	m := &mount{source: flags.Arg(0), target: c.abs(flags.Arg(1)), fsType: *fsType, options: *options + ",relatime"}
+	if !c.host.fs.isDir(m.target) || m.target == "/" {
+		return failf(32, "%s: mount point does not exist.", m.target)
+	}
+	if m.fsType == "tmpfs" { // its files stay in the root, which is in memory too
+		c.host.addMount(m)
+		return nil
+	}
+	return c.mountDevice(m)
+}
+
+func areKnownMountOptions(options string) bool {
+	for option := range strings.SplitSeq(options, ",") {
+		name, _, _ := strings.Cut(option, "=")
+		if !slices.Contains([]string{"ro", "rw", "noload", "norecovery", "size", "mode"}, name) {
+			return false
+		}
+	}
+	return true
+}
+
+// mountDevice mounts m.source. As in Linux 6, all mounts of a device show the same files, and either all or none are
+// writable. mount(8) only warns when it falls back to read-only.
+func (c *call) mountDevice(m *mount) (err error) {
+	h := c.host
+	if m.device, err = c.findDevice(m.source); err != nil {
+		return failf(32, "%s: special device %s does not exist.", m.target, m.source)
+	}
+	m.volume, err = world.ReadVolume(m.device, 0, m.device.Size())
+	if err != nil && !errors.Is(err, world.ErrNoVolume) {
+		return failf(32, "%s: mount(2) system call failed: Structure needs cleaning.", m.target)
+	}
+	if err != nil || cmp.Or(m.fsType, m.volume.Kind) != m.volume.Kind {
+		return failf(32, "%s: wrong fs type, bad option, bad superblock on %s, missing codepage or helper program, or other error.", m.target, m.source)
+	}
+	m.fsType = m.volume.Kind
+
+	others := h.mountsOf(m.device)
+	if len(others) > 0 {
+		first := others[0]
+		if m.isReadOnly() && !first.isReadOnly() || slices.ContainsFunc(others, func(o mount) bool { return o.target == m.target }) {
+			return failf(32, "%s: %s already mounted on %s.", m.target, m.source, first.target)
+		}
+		if first.isReadOnly() && !m.isReadOnly() {
+			fmt.Fprintf(c.stderr, "mount: %s: WARNING: source write-protected, mounted read-only.\n", m.target)
+		}
+		m.options, m.volume, m.root = first.options, first.volume, first.root
+	}
+
+	h.fs.attach(m)
+	h.addMount(m)
+	return nil
+}
+
+// attach puts the files of a mount over its target, and loads them from the volume on the device's first mount.
+func (m *memFS) attach(mnt *mount) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if mnt.root == nil {
+		mnt.root = newDir()
+		for name, data := range mnt.volume.Files {
+			mnt.root.put(name, &node{data: slices.Clone(data)})
+		}
+		m.used += mnt.root.size()
+	}
+	mnt.hidden, _, _ = m.lookup(mnt.target)
+	m.root.put(mnt.target, mnt.root)
+}
+
+// detach uncovers the target of a mount. isLast says that the device has no other mounts.
+func (m *memFS) detach(mnt *mount, isLast bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if isLast {
+		m.used -= mnt.root.size()
+	}
+	m.root.put(mnt.target, mnt.hidden)
+}
+
+// remount changes a mount to mode, which is "rw" or "ro".
+func (h *Host) remount(target, mode string) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, m := range h.mounts {
+		if m.target == target {
+			_, rest, _ := strings.Cut(m.options, ",")
+			m.options = mode + "," + rest
+			return nil
+		}
+	}
+	return failf(32, "%s: mount point not mounted or bad option.", target)
+}
+
+func runUmount(c *call) error {
+	if !c.matches("*") {
+		return c.unsupported()
+	}
+	h := c.host
+	m := h.removeMount(c.abs(c.args[0]))
+	if m == nil {
+		return failf(32, "%s: not mounted.", c.args[0])
+	}
+	if m.device == nil {
+		return nil
+	}
+
+	err := h.writeBack(m)
+	h.fs.detach(m, len(h.mountsOf(m.device)) == 0)
+	if err != nil {
+		return fileError(32, c.args[0], err)
+	}
+	return nil
+}
+
+// removeMount removes and returns the newest mount with that target or device, or returns nil.
+func (h *Host) removeMount(name string) *mount {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for i, m := range slices.Backward(h.mounts) {
+		if m.target == name || m.source == name && m.device != nil {
+			h.mounts = slices.Delete(h.mounts, i, i+1)
+			return m
+		}
+	}
+	return nil
+}
+
+// writeBack writes the files of a mount to its device if they have changed.
+func (h *Host) writeBack(m *mount) error {
+	if m.device == nil || m.isReadOnly() {
 		return nil
 	}
 	files := map[string][]byte{}
-	h.tree.mu.RLock()
-	collect(m.root, "", files)
-	h.tree.mu.RUnlock()
+	h.fs.mu.RLock()
+	collectFiles(m.root, "", files)
+	h.fs.mu.RUnlock()
 	if maps.EqualFunc(files, m.volume.Files, bytes.Equal) {
 		return nil
 	}
+
 	m.volume.Files = files
-	d, start := place(m.dev)
+	d, offset := locate(m.device)
 	if d == nil || h.ctx.Err() != nil {
 		return syscall.EIO
 	}
-	return m.volume.Write(d.Disk, start, m.dev.Size())
+	return m.volume.Write(d.Disk, offset, m.device.Size())
 }
 
-func collect(n *node, at string, into map[string][]byte) {
-	for name, kid := range n.kids {
-		where := path.Join(at, name)
-		if kid.kids != nil {
-			collect(kid, where, into)
-			continue
-		}
-		if kid.mode&fs.ModeType == 0 {
-			into[where] = slices.Clone(kid.data)
+func collectFiles(dir *node, dirName string, files map[string][]byte) {
+	for name, child := range dir.children {
+		if child.children != nil {
+			collectFiles(child, path.Join(dirName, name), files)
+		} else {
+			files[path.Join(dirName, name)] = slices.Clone(child.data)
 		}
 	}
 }
 
-// sync writes everything back.
-func (h *Host) sync() {
-	h.mu.Lock()
-	all := slices.Clone(h.mounts)
-	h.mu.Unlock()
-	for _, m := range all {
-		_ = h.flush(m)
+func (h *Host) syncMounts() {
+	for _, m := range h.listMounts() {
+		_ = h.writeBack(&m) // sync(2) reports no errors
 	}
 }
 
-// unmountAll is what a clean shutdown does.
-func (h *Host) unmountAll() { h.sync() }
+func runSync(c *call) error {
+	if !c.matches("") && !c.matches("*") {
+		return c.unsupported()
+	}
+	c.host.syncMounts()
+	return nil
+}
 
-// mountLines is what mount prints; /proc/mounts is close to it.
-func (h *Host) mountLines() []*mounted {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return slices.Clone(h.mounts)
+func runMountpoint(c *call) error {
+	if !c.matches("-q *") {
+		return c.unsupported()
+	}
+	if !slices.ContainsFunc(c.host.listMounts(), func(m mount) bool { return m.target == c.abs(c.args[1]) }) {
+		return exitWith(32)
+	}
+	return nil
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// rig is a machine in its rescue system.
+// rig is a simulated machine that boots into its rescue system.
 type rig struct {
 	t    *testing.T
 	w    *world.World
@@ -70,7 +70,7 @@ func (r *rig) arm() {
 	r.m.Arm(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, At: time.Now(), OS: "linux"})
 }
 
-// dial logs in, trying until sshd is up.
+// dial logs in, and retries until sshd is up.
 func (r *rig) dial(auth ...ssh.AuthMethod) *ssh.Client {
 	r.t.Helper()
 	if len(auth) == 0 {
@@ -96,7 +96,7 @@ func (r *rig) dial(auth ...ssh.AuthMethod) *ssh.Client {
 	return nil
 }
 
-// run runs a command and gives its output, its errors and its exit status (-1: none came).
+// run returns the stdout, stderr and exit status of a command. The status is -1 if the server sent none.
 func run(t *testing.T, c *ssh.Client, command string, stdin io.Reader) (string, string, int) {
 	t.Helper()
 	s, err := c.NewSession()
@@ -117,10 +117,10 @@ func run(t *testing.T, c *ssh.Client, command string, stdin io.Reader) (string, 
 	return out.String(), eout.String(), -1
 }
 
-// script runs a script by "bash -s" and gives its output; it must succeed.
+// script runs a script as internal/rescue does, and returns its output. The script must succeed.
 func script(t *testing.T, c *ssh.Client, text string) string {
 	t.Helper()
-	out, eout, status := run(t, c, "bash -s", strings.NewReader(text))
+	out, eout, status := run(t, c, "bash -s --", strings.NewReader(text))
 	if status != 0 {
 		t.Fatalf("status %d\n%s\n%s", status, out, eout)
 	}
@@ -131,7 +131,7 @@ func spec() world.ImageSpec {
 	return world.ImageSpec{Version: "v1.14.1", Arch: "amd64", Platform: "metal", Schematic: strings.Repeat("ab", 32)}
 }
 
-// serveImage serves an image, zstd-compressed, at http://factory.sim/image.zst.
+// serve serves files by their paths at http://factory.sim.
 func (r *rig) serve(files map[string][]byte) {
 	r.t.Helper()
 	l, err := r.w.Net.Listen("factory.sim:80")
@@ -169,32 +169,30 @@ func TestLoginByKeyAndByPassword(t *testing.T) {
 func TestScriptsBehaveAsInBash(t *testing.T) {
 	c := newRig(t, Options{}, nil).dial()
 	for _, x := range []struct{ why, script, out string }{
-		{"pipelines and pipefail", "set -euo pipefail; false | true || echo failed; printf '%s\\n' b a | sort", "failed\na\nb\n"},
-		{"errexit does not look behind !", "set -euo pipefail; ! echo a | grep -q b; ! { false; }; f() { ! ls /no 2>/dev/null | cat; }; f; echo on", "on\n"},
+		{"pipelines and pipefail", "set -euo pipefail; false | true || echo failed; printf '%s\\n' b a b | sort -u", "failed\na\nb\n"},
 		{"functions, locals, command substitution", "f() { local x=$1; echo \"<$x>\"; }; y=$(f hi); echo \"$y $(hostname)\"", "<hi> rescue\n"},
 		{"here documents", "cat <<EOF\na $((1+2))\nEOF\ncat <<'EOF'\n$x\nEOF", "a 3\n$x\n"},
 		{"[[ ]] and patterns", `x=nvme0n1; [[ $x == nvme* && $x =~ ^nvme([0-9]+) ]] && echo "${BASH_REMATCH[1]}"`, "0\n"},
 		{"while read", "printf 'a 1\\nb 2\\n' | while read -r k v; do echo \"$k=$v\"; done", "a=1\nb=2\n"},
-		{"a trap on EXIT sees the status", "set -e; trap 'code=$?; echo bye $code' EXIT INT TERM; false || true; (exit 3) || echo three; echo end", "three\nend\nbye 0\n"},
+		{"a trap on EXIT sees the status", `bash -c 'set -e; f() { code=$?; echo bye $code; }; trap f EXIT; exit 3' || echo $?`, "bye 3\n3\n"},
 		{"arrays and loops", "a=(x y z); for i in \"${!a[@]}\"; do echo \"$i:${a[$i]}\"; done; echo ${#a[@]}", "0:x\n1:y\n2:z\n3\n"},
-		{"background jobs have ids and statuses", "(exit 4) & p=$!; s=0; wait $p || s=$?; [ $p -gt 1 ] && echo $s; sleep 1000 & kill -0 $!; kill $!; s=0; wait $! || s=$?; echo $s", "4\n143\n"},
 		{"a job outlives its subshell and writes when it is ready", "( (sleep 1; echo done >/tmp/x) & ); while [ ! -s /tmp/x ]; do sleep 0.1; done; cat /tmp/x", "done\n"},
-		{"locks by descriptor", "exec 9>/run/l; flock -n 9 && echo got; ( exec 8>/run/l; flock -n 8 || echo busy ); flock -u 9; flock -n /run/l echo free", "got\nbusy\nfree\n"},
-		{"a lock of a subshell ends with it", "( flock -n 9 || exit 1; echo in ) 9>/run/m; flock -n /run/m true && echo out", "in\nout\n"},
-		{"output to a saved descriptor", "exec 3>&1; x=$(echo shown >&3; echo kept); echo $x", "shown\nkept\n"},
-		{"files, appending, redirecting both", "cd /tmp; { echo a; echo b >&2; } >f 2>&1; echo c >>f; wc -l <f; rm f; [ -e f ] || echo gone", "3\ngone\n"},
-		{"command -v knows the tools and no others", "command -v zstd; command -v python3 || echo none; command -v cd", "/usr/bin/zstd\nnone\ncd\n"},
-		{"sed, grep, cut, tr", `printf 'token=abc\nphase=x\n' >/tmp/s; sed -n 's/^phase=//p' /tmp/s; grep -qx 'token=abc' /tmp/s && echo yes; printf 'a b c' | cut -d ' ' -f 2; printf '1\r2\r' | tr '\r' '\n' | tail -n 1`, "x\nyes\nb\n2\n"},
+		{"a lock ends with its shell", "bash -c 'exec 9>/run/l; flock -n 9 && echo got; flock -n /run/l true || echo busy'; flock -n /run/l true && echo free", "got\nbusy\nfree\n"},
+		{"a job inherits the lock", `bash -c 'exec 9>/run/m; flock -n 9; while [ ! -e /tmp/go ]; do sleep 1; done &'; flock -n /run/m true || echo busy; : >/tmp/go; until flock -n /run/m true; do sleep 1; done`, "busy\n"},
+		{"files, appending, redirecting both", "cd /tmp; { echo a; echo b >&2; } >f 2>&1; echo c >>f; tac <f; rm -f f; [ -e f ] || echo gone", "c\nb\na\ngone\n"},
+		{"command -v knows the tools and no others", "command -v zstd; command -v python3 || echo none", "/usr/bin/zstd\nnone\n"},
+		{"sed, grep, cut, tr", `printf 'token=abc\nphase=x\n' >/tmp/s; sed -n 's/^phase=//p' /tmp/s; grep -qx 'token=abc' /tmp/s && echo yes; printf 'a b c' | cut -d ' ' -f 1; printf '1\r2\r' | tr '\r' '\n' | tail -n 1`, "x\nyes\na\n2\n"},
 		{
 			"sed -i with an escaped replacement", `echo 'linux /A/vmlinuz talos.platform=metal x' >/tmp/g; e=$(printf '%s' 'talos.config=http://h/c?uuid=${uuid}&m=1' | sed 's/[&|\\]/\\&/g'); sed -i "s|talos.platform=metal|talos.platform=metal $e|" /tmp/g; cat /tmp/g`,
 			"linux /A/vmlinuz talos.platform=metal talos.config=http://h/c?uuid=${uuid}&m=1 x\n",
 		},
-		{"xargs and find", "mkdir -p /tmp/d/e; touch /tmp/d/e/1.txt; find /tmp/d -name '*.txt' -type f | xargs -n 1 basename", "1.txt\n"},
-		{"scripts as files", "printf '#!/bin/bash\\necho \"$0 $1 $#\"\\n' >/root/x.sh; chmod +x /root/x.sh; /root/x.sh one; bash /root/x.sh a b", "/root/x.sh one 1\n/root/x.sh a 2\n"},
-		{"source and eval", "echo 'v=7; g() { echo g$v; }' >/tmp/lib; . /tmp/lib; g; eval 'sleep 1 & wait $!; echo ok'", "g7\nok\n"},
-		{"printf -v and set -E", "set -Eeuo pipefail; printf -v s '%03d' 7; echo $s", "007\n"},
-		{"time-outs", "s=0; timeout 5 sleep 100 || s=$?; echo $s; timeout 100 echo fine", "124\nfine\n"},
-		{"process substitution", "cmp <(echo a) <(echo a) && echo same; read -r x < <(echo in); echo $x", "same\nin\n"},
+		{"sed with ranges and groups", `printf 'a:\n x: 1\nb:\n x: 2\n x: 3\n' | sed -n '/^a:/,/^b/!{ s/^ \{1,2\}x: \(.\)$/<\1&>/p }; $s/>/!/p'`, "<2 x: 2>\n<3 x: 3>\n<3 x: 3!\n"},
+		{"sed and grep on a kernel log", `echo '[ 1.5] I/O error, dev sda, sector 8' | grep -E '(error|fail).*[ /]sda[, :]' | sed 's/^\[[^]]*\] //; s/^..*/ (&)/'`, " (I/O error, dev sda, sector 8)\n"},
+		{"grep in a binary file", `printf 'x\001talos.config=a\002b' | grep -ao 'talos\.config=[^ [:cntrl:]]*'`, "talos.config=a\n"},
+		{"a serial number behind a header", `printf '\001\002\003\004S1\001' >/tmp/vpd; tail -c +5 /tmp/vpd | head -c 100 | tr -cd '[:print:]'`, "S1"},
+		{"scripts as files", "printf '#!/bin/bash\\necho \"$0 $1 $#\"\\n' >/root/x.sh; bash /root/x.sh a b", "/root/x.sh a 2\n"},
+		{"time-outs", "s=0; timeout 5 sleep 100 || s=$?; echo $s; timeout 100 hostname", "124\nrescue\n"},
+		{"process substitution", "echo a | tee >(cat >/tmp/p); until [ -s /tmp/p ]; do sleep 1; done; cat /tmp/p", "a\na\n"},
 	} {
 		t.Run(x.why, func(t *testing.T) {
 			if got := script(t, c, x.script); got != x.out {
@@ -213,6 +211,7 @@ func TestNothingOfTheRealMachineIsVisible(t *testing.T) {
 	for _, command := range []string{
 		"[ -e F ] && echo leaked", "cat F", "echo x <F", ". F", "F", "bash F", "command -v F", "cd $(dirname F) && echo leaked",
 		"echo $(<F)", "ls $(dirname F)/*.sh", "PATH=$(dirname F) real.sh", "PATH=$(dirname F) type real.sh", "echo leaked >F",
+		"echo changed | tee F", "echo changed | dd of=F", "cp /etc/motd F", "rm -f F", "source F", "builtin source F", "type F",
 	} {
 		if out, _, _ := run(t, c, strings.ReplaceAll(command, "F", real), nil); strings.Contains(out, "leaked") || strings.Contains(out, "real.sh\n") && !strings.Contains(out, "*") {
 			t.Errorf("%q says %q", command, out)
@@ -221,16 +220,15 @@ func TestNothingOfTheRealMachineIsVisible(t *testing.T) {
 	if data, err := os.ReadFile(real); err != nil || string(data) != "echo leaked\n" {
 		t.Errorf("the real file now holds %q, %v", data, err)
 	}
-	if out := script(t, c, "ls /; env | cut -d = -f 1 | sort | tr '\\n' ' '"); out != "bin\ndev\netc\nhome\nlib\nmedia\nmnt\nopt\nproc\nroot\nrun\nsbin\nsys\ntmp\nusr\nvar\n"+
-		"HOME LANG LOGNAME PATH PWD SHELL SSH_CLIENT SSH_CONNECTION USER " {
+	if out := script(t, c, "ls /"); out != "dev\netc\nmnt\nproc\nroot\nrun\nsys\ntmp\n" {
 		t.Errorf("the system shows %q", out)
 	}
 }
 
 func TestExitStatusesReachTheClient(t *testing.T) {
 	c := newRig(t, Options{}, nil).dial()
-	for command, want := range map[string]int{"exit 7": 7, "false": 1, "nosuchtool": 127, "set -e; false; true": 1, "cat /nowhere": 1, "kill -TERM $$; echo no": -1, "(": 2} {
-		if _, _, status := run(t, c, command, nil); status != want && !(want == -1 && status != 0) {
+	for command, want := range map[string]int{"exit 7": 7, "false": 1, "nosuchtool": 127, "set -e; false; true": 1, "cat /nowhere": 1, "(": 2} {
+		if _, _, status := run(t, c, command, nil); status != want {
 			t.Errorf("%q ends with %d, want %d", command, status, want)
 		}
 	}
@@ -244,15 +242,15 @@ func TestAnImageIsStreamedThroughSSHToADisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, eout, status := run(t, c, "set -o pipefail; zstd -dc | dd of=/dev/nvme0n1 bs=4M iflag=fullblock conv=fsync", bytes.NewReader(compressed(t, img)))
-	if status != 0 || !strings.Contains(eout, "16777216 bytes (17 MB, 16 MiB) copied") || !strings.Contains(eout, "4+0 records in") {
+	if status != 0 || !strings.Contains(eout, "16777216 bytes copied") || !strings.Contains(eout, "4+0 records in") {
 		t.Fatalf("status %d: %s", status, eout)
 	}
 	info, err := world.ReadBoot(r.m.Disks[0])
 	if err != nil || info.Version != "v1.14.1" {
 		t.Errorf("the disk boots %+v, %v", info, err)
 	}
-	out := script(t, c, "dd if=/dev/nvme0n1 bs=1M count=64 status=none | sha256sum; ls /dev/disk/by-partlabel; blockdev --getsize64 /dev/nvme0n1p4")
-	if !strings.HasSuffix(out, "BIOS\nBOOT\nEFI\nMETA\n1048576\n") {
+	out := script(t, c, "lsblk -nro PARTLABEL /dev/nvme0n1 | sort -u; blockdev --getsize64 /dev/nvme0n1p4")
+	if out != "\nBIOS\nBOOT\nEFI\nMETA\n1048576\n" {
 		t.Errorf("read back: %s", out)
 	}
 }
@@ -272,8 +270,7 @@ trap 'echo $? >/run/w/exit' EXIT
 curl -fsSL --retry 3 "$1" | zstd -dc | dd of="$2" bs=4M iflag=fullblock conv=fsync status=progress 2>/run/w/dd
 sync
 EOF
-setsid nohup flock -n /run/w/lock bash /run/w/job.sh http://factory.sim/image.zst /dev/sda >/run/w/log 2>&1 </dev/null &
-echo $! >/run/w/pid`)
+setsid nohup bash /run/w/job.sh http://factory.sim/image.zst /dev/sda >/run/w/log 2>&1 </dev/null &`)
 	c.Close()
 	c = r.dial()
 	var out string
@@ -282,7 +279,7 @@ echo $! >/run/w/pid`)
 	}
 
 	if out != "0\n" {
-		log, _, _ := run(t, c, "cat /run/w/log /run/w/dd; ps aux", nil)
+		log, _, _ := run(t, c, "cat /run/w/log /run/w/dd", nil)
 		t.Fatalf("the job ended with %q\n%s", out, log)
 	}
 	if _, err := world.ReadBoot(r.m.Disks[1]); err != nil {

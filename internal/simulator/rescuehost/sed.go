@@ -1,319 +1,232 @@
 package rescuehost
 
 import (
-	"bytes"
-	"io"
-	"os"
-	"strconv"
+	"errors"
+	"fmt"
+	"regexp"
 	"strings"
 )
 
-// toolSed knows the common part of sed.
-func toolSed(c *call) int {
-	opts, rest, err := getopt(c.args, "nrEsi:e:f:uz", "quiet", "silent", "regexp-extended", "in-place", "in-place=", "expression=", "file=", "version")
-	args := c.args
-	if err != nil || hasBareI(args) {
-		opts, rest, err = getopt(bareI(args), "nrEse:f:uz", "quiet", "silent", "regexp-extended", "in-place", "in-place=", "expression=", "file=")
+// runSed knows the options -n and -i, the command s with the flags g and p, groups, negation, and the addresses /RE/ and $.
+func runSed(c *call) error {
+	flags := newFlags()
+	quiet := flags.BoolP("quiet", "n", false, "")
+	inPlace := flags.BoolP("in-place", "i", false, "")
+	if flags.Parse(c.args) != nil || flags.NArg() == 0 || *inPlace && flags.NArg() != 2 {
+		return c.unsupported()
 	}
-
+	parser := sedParser{rest: flags.Arg(0)}
+	commands, err := parser.parseCommands(false)
 	if err != nil {
-		return c.fail(1, "%v", err)
+		return failf(1, "-e expression #1: %v", err)
 	}
-	var scripts []string
-	quiet, extended, inPlace := false, false, false
-	for _, o := range opts {
-		switch o.name {
-		case "n", "quiet", "silent":
-			quiet = true
-		case "r", "E", "regexp-extended":
-			extended = true
-		case "i", "in-place":
-			inPlace = true
-		case "e", "expression":
-			scripts = append(scripts, o.value)
-		case "f", "file":
-			data, err := c.h.tree.readFile(c.abs(o.value))
-			if err != nil {
-				return c.fail(1, "couldn't open file %s", why(o.value, err))
-			}
-			scripts = append(scripts, string(data))
-		}
-	}
-
-	if len(scripts) == 0 {
-		if len(rest) == 0 {
-			return c.fail(1, "no script specified")
-		}
-		scripts, rest = rest[:1], rest[1:]
-	}
-
-	p := &sedParser{s: strings.Join(scripts, "\n"), extended: extended}
-	program, err := p.commands(false)
+	in, err := c.openInput(flags.Args()[1:])
 	if err != nil {
-		return c.fail(1, "-e expression #1: %v", err)
+		return failf(2, "can't read %v", err)
 	}
-
-	if len(rest) == 0 {
-		rest = []string{"-"}
-	}
-	if inPlace {
-		return c.sedInPlace(program, rest, quiet)
-	}
-	return c.sedFiles(program, rest, quiet)
-}
-
-// hasBareI: -i takes its suffix only when joined to it.
-func hasBareI(args []string) bool {
-	for _, a := range args {
-		if a == "--" {
-			return false
-		}
-		if len(a) > 1 && a[0] == '-' && a[1] != '-' && strings.Contains(a, "i") && !strings.HasPrefix(a, "-e") {
-			return true
-		}
-	}
-	return false
-}
-
-// bareI replaces -i, alone or among other flags, by --in-place.
-func bareI(args []string) []string {
-	var out []string
-	for _, a := range args {
-		if len(a) > 1 && a[0] == '-' && a[1] != '-' && !strings.HasPrefix(a, "-e") {
-			if i := strings.IndexByte(a, 'i'); i > 0 {
-				out = append(out, "--in-place")
-				if i > 1 {
-					out = append(out, a[:i])
-				}
-				continue
-			}
-		}
-		out = append(out, a)
-	}
-	return out
-}
-
-func (c *call) sedFiles(program []*sedCommand, files []string, quiet bool) int {
-	var all []io.Reader
-	status := 0
-	for _, name := range files {
-		r, err := c.open(name)
-		if err != nil {
-			status = c.fail(2, "can't read %s", why(name, err))
-			continue
-		}
-		defer r.Close()
-		all = append(all, r)
-	}
-	code, err := runSed(program, io.MultiReader(all...), c.out, quiet)
+	lines, err := readLines(in)
 	if err != nil {
-		return c.fail(4, "%v", err)
+		return err
 	}
-	return max(status, code)
-}
 
-func (c *call) sedInPlace(program []*sedCommand, files []string, quiet bool) int {
-	for _, name := range files {
-		data, err := c.h.tree.readFile(c.abs(name))
-		if err != nil {
-			return c.fail(4, "can't read %s", why(name, err))
-		}
-		var out bytes.Buffer
-		if _, err := runSed(program, bytes.NewReader(data), &out, quiet); err != nil {
-			return c.fail(4, "%v", err)
-		}
-		f, err := c.create(name, os.O_TRUNC)
-		if err == nil {
-			_, err = f.Write(out.Bytes())
-			_ = f.Close()
-		}
-		if err != nil {
-			return c.fail(4, "couldn't open file %s", why(name, err))
+	var state sedState
+	for i, line := range lines {
+		state.line, state.isLast = line, i == len(lines)-1
+		state.run(commands)
+		if !*quiet {
+			state.print()
 		}
 	}
-	return 0
+	if !*inPlace {
+		return c.printf("%s", state.output)
+	}
+	if err := c.writeFile(flags.Arg(1), state.output); err != nil {
+		return fileError(4, "couldn't write "+flags.Arg(1), err)
+	}
+	return nil
 }
 
-// sedRun is the state of a run.
-type sedRun struct {
-	out    io.Writer
+// sedCommand is a substitution, or a group of commands if pattern is nil.
+type sedCommand struct {
+	from, to sedAddress // nil if absent
+	negated  bool
+	inRange  bool // from has matched, and to has not yet
+
+	pattern       *regexp.Regexp
+	replacement   string
+	global, print bool
+	group         []*sedCommand
+}
+
+// sedAddress reports whether it selects the current line.
+type sedAddress func(*sedState) bool
+
+type sedState struct {
 	line   string
-	number int
-	last   bool
-	after  []string
-	quit   bool
-	status int
-	err    error
+	isLast bool
+	output []byte
 }
 
-func runSed(program []*sedCommand, in io.Reader, out io.Writer, quiet bool) (int, error) {
-	run := &sedRun{out: out}
-	next, has := "", false
-	step := func(line string, last bool) bool {
-		run.line, run.last, run.after = line, last, nil
-		run.number++
-		kept := run.apply(program)
-		if kept && !quiet {
-			run.print(run.line)
-		}
-		for _, a := range run.after {
-			run.print(a)
-		}
-		return !run.quit && run.err == nil
-	}
-	err := lines(in, func(line string) bool {
-		goOn := true
-		if has {
-			goOn = step(next, false)
-		}
-		next, has = line, goOn
-		return goOn
-	})
-	if has && !run.quit && run.err == nil {
-		step(next, true)
-	}
+func (s *sedState) print() { s.output = append(s.output, s.line+"\n"...) }
 
-	if err == nil {
-		err = run.err
-	}
-	return run.status, err
-}
-
-func (r *sedRun) print(s string) {
-	if _, err := io.WriteString(r.out, s+"\n"); err != nil && r.err == nil {
-		r.err = err
+func (s *sedState) run(commands []*sedCommand) {
+	for _, c := range commands {
+		switch {
+		case c.selects(s) == c.negated:
+		case c.pattern == nil:
+			s.run(c.group)
+		default:
+			s.substitute(c)
+		}
 	}
 }
 
-// apply runs commands on the line; false if it was deleted.
-func (r *sedRun) apply(program []*sedCommand) bool {
-	for _, c := range program {
-		if c.selects(r) == c.negated {
-			continue
-		}
-		switch c.verb {
-		case 's':
-			r.substitute(c)
-		case 'p':
-			r.print(r.line)
-		case 'd':
-			return false
-		case '=':
-			r.print(strconv.Itoa(r.number))
-		case 'q', 'Q':
-			r.quit = true
-			r.status, _ = strconv.Atoi(c.text)
-			return c.verb == 'q'
-		case 'a':
-			r.after = append(r.after, c.text)
-		case 'i':
-			r.print(c.text)
-		case 'c':
-			r.print(c.text)
-			return false
-		case 'y':
-			r.line = transliterate(r.line, c.text)
-		case '{':
-			if !r.apply(c.block) || r.quit {
-				return !r.quit
-			}
-		}
-	}
-
-	return true
-}
-
-func transliterate(line, text string) string {
-	from, to, _ := strings.Cut(text, "\x00")
-	f, t := []rune(from), []rune(to)
-	return strings.Map(func(x rune) rune {
-		for i := range f {
-			if f[i] == x && i < len(t) {
-				return t[i]
-			}
-		}
-		return x
-	}, line)
-}
-
-func (c *sedCommand) selects(r *sedRun) bool {
-	if c.from == nil {
+func (c *sedCommand) selects(s *sedState) bool {
+	switch {
+	case c.from == nil:
+		return true
+	case c.to == nil:
+		return c.from(s)
+	case c.inRange:
+		c.inRange = !c.to(s)
 		return true
 	}
-	if c.to == nil {
-		return c.from.matches(r)
-	}
-	if c.active {
-		c.active = !(c.to.matches(r) || c.to.line > 0 && r.number >= c.to.line)
-		return c.to.line == 0 || r.number <= c.to.line
-	}
-	if !c.from.matches(r) {
-		return false
-	}
-	c.active = c.to.line == 0 || c.to.line > r.number
-	return true
+	c.inRange = c.from(s)
+	return c.inRange
 }
 
-func (a *sedAddress) matches(r *sedRun) bool {
-	switch {
-	case a.re != nil:
-		return a.re.MatchString(r.line)
-	case a.last:
-		return r.last
+func (s *sedState) substitute(c *sedCommand) {
+	limit := 1
+	if c.global {
+		limit = -1
 	}
-	return a.line == r.number
-}
-
-func (r *sedRun) substitute(c *sedCommand) {
-	var b strings.Builder
-	at, n, changed := 0, 0, false
-	for _, m := range c.re.FindAllStringSubmatchIndex(r.line, -1) {
-		n++
-		if c.which > 0 && n < c.which {
-			continue
-		}
-		if (c.which > 0 && n > c.which || c.which == 0 && n > 1) && !c.global {
-			break
-		}
-		b.WriteString(r.line[at:m[0]])
-		b.WriteString(expandSed(c.text, r.line, m))
-		at, changed = m[1], true
-	}
-	if !changed {
+	matches := c.pattern.FindAllStringSubmatchIndex(s.line, limit)
+	if matches == nil {
 		return
 	}
-	b.WriteString(r.line[at:])
-	r.line = b.String()
+
+	var line []byte
+	end := 0
+	for _, m := range matches {
+		line = append(line, s.line[end:m[0]]...)
+		line = c.pattern.ExpandString(line, c.replacement, s.line, m)
+		end = m[1]
+	}
+	s.line = string(line) + s.line[end:]
 	if c.print {
-		r.print(r.line)
+		s.print()
 	}
 }
 
-// expandSed fills & and \1 into a replacement.
-func expandSed(text, line string, m []int) string {
-	var b strings.Builder
-	for i := 0; i < len(text); i++ {
-		switch ch := text[i]; {
-		case ch == '&':
-			b.WriteString(line[m[0]:m[1]])
-		case ch == '\\' && i+1 < len(text):
-			i++
-			switch d := text[i]; {
-			case d >= '0' && d <= '9':
-				if k := 2 * int(d-'0'); k+1 < len(m) && m[k] >= 0 {
-					b.WriteString(line[m[k]:m[k+1]])
-				}
-			case d == 'n':
-				b.WriteByte('\n')
-			case d == 't':
-				b.WriteByte('\t')
-			default:
-				b.WriteByte(d)
-			}
+var replacementToken = regexp.MustCompile(`\\.|[&$]`)
+
+// translateReplacement converts & and \1 to the syntax of regexp.Expand.
+func translateReplacement(text string) string {
+	return replacementToken.ReplaceAllStringFunc(text, func(token string) string {
+		switch last := token[len(token)-1:]; {
+		case token == "&":
+			return "${0}"
+		case token == `\n`:
+			return "\n"
+		case last == "$":
+			return "$$"
+		case last >= "0" && last <= "9":
+			return "${" + last + "}"
 		default:
-			b.WriteByte(ch)
+			return last
+		}
+	})
+}
+
+type sedParser struct {
+	rest string // the part of the script that is not parsed yet
+}
+
+func (p *sedParser) consume(prefix string) (found bool) {
+	p.rest, found = strings.CutPrefix(p.rest, prefix)
+	return found
+}
+
+// parseCommands parses up to the end of the script, or up to the } of a group.
+func (p *sedParser) parseCommands(inGroup bool) ([]*sedCommand, error) {
+	var all []*sedCommand
+	for {
+		p.rest = strings.TrimLeft(p.rest, " \t\n;")
+		if inGroup && p.consume("}") || !inGroup && p.rest == "" {
+			return all, nil
+		}
+		c, err := p.parseCommand()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, c)
+	}
+}
+
+func (p *sedParser) parseCommand() (c *sedCommand, err error) {
+	c = &sedCommand{}
+	if c.from, err = p.parseAddress(); err != nil {
+		return nil, err
+	}
+	if c.from != nil && p.consume(",") {
+		if c.to, err = p.parseAddress(); err != nil {
+			return nil, err
 		}
 	}
+	c.negated = p.consume("!")
 
-	return b.String()
+	if p.consume("{") {
+		c.group, err = p.parseCommands(true)
+		return c, err
+	}
+	if len(p.rest) < 2 || !p.consume("s") {
+		return nil, fmt.Errorf("command not simulated: %q", p.rest)
+	}
+	delimiter := p.rest[:1]
+	p.consume(delimiter)
+	if c.pattern, err = p.parsePattern(delimiter); err != nil {
+		return nil, err
+	}
+	replacement, err := p.readUntil(delimiter, escapedOrAny)
+	c.replacement, c.global, c.print = translateReplacement(replacement), p.consume("g"), p.consume("p")
+	return c, err
+}
+
+// parseAddress returns nil if no address follows.
+func (p *sedParser) parseAddress() (sedAddress, error) {
+	switch {
+	case p.consume("$"):
+		return func(s *sedState) bool { return s.isLast }, nil
+	case p.consume("/"):
+		re, err := p.parsePattern("/")
+		return func(s *sedState) bool { return re.MatchString(s.line) }, err
+	}
+	return nil, nil
+}
+
+func (p *sedParser) parsePattern(delimiter string) (*regexp.Regexp, error) {
+	pattern, err := p.readUntil(delimiter, regexpToken)
+	if err != nil {
+		return nil, err
+	}
+	return compileLongest(translateRegexp(pattern, false))
+}
+
+var escapedOrAny = regexp.MustCompile(`(?s)\\.|.`)
+
+// readUntil returns the tokens before the delimiter, and consumes them with it. An escaped delimiter loses its backslash.
+func (p *sedParser) readUntil(delimiter string, tokens *regexp.Regexp) (string, error) {
+	var text strings.Builder
+	for !p.consume(delimiter) {
+		token := tokens.FindString(p.rest)
+		if token == "" {
+			return "", errors.New("unterminated command")
+		}
+		p.consume(token)
+		if token == `\`+delimiter {
+			token = delimiter
+		}
+		text.WriteString(token)
+	}
+	return text.String(), nil
 }

@@ -2,167 +2,157 @@ package rescuehost
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
-	"io"
+	"hash/fnv"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// signature is what blkid and wipefs find on a device.
+// Kinds of signatures for WriteMember, as libblkid names them.
+const (
+	LUKS  = "crypto_LUKS"
+	LVM   = "LVM2_member" // the name is the volume group's
+	ZFS   = "zfs_member"  // the name is the pool's
+	Btrfs = "btrfs"       // the name is the label
+	Ceph  = "ceph_bluestore"
+)
+
+const (
+	headerSize = 8192 // the part of a device that is probed
+
+	luksMagic      = "LUKS\xba\xbe"
+	cephMagic      = "bluestore block device\n"
+	gptMagic       = "EFI PART"
+	lvmMagic       = "LVM2 001"
+	lvmMagicOffset = 0x218
+	lvmNameOffset  = 5120
+	poolOffset     = 7168 // of our marks for ZFS and Btrfs; the real ones lie further into the device
+)
+
+// WriteMember writes a signature of the kind at an offset of a disk. Members with the same name belong together.
+func WriteMember(d *world.Disk, off int64, kind, name string) error {
+	b, uuid := make([]byte, headerSize), memberUUID(kind, name)
+	switch kind {
+	case LUKS:
+		copy(b, luksMagic+"\x00\x01")
+		copy(b[168:208], uuid)
+	case LVM:
+		copy(b[0x200:], "LABELONE")
+		copy(b[lvmMagicOffset:], lvmMagic+strings.ReplaceAll(uuid, "-", ""))
+		copy(b[lvmNameOffset:], name+" {\n")
+	case Ceph:
+		copy(b, cephMagic+uuid+"\n")
+	case ZFS, Btrfs:
+		copy(b[poolOffset:], kind+"\n"+name+"\n")
+	default:
+		return fmt.Errorf("unknown kind of signature %q", kind)
+	}
+	_, err := d.WriteAt(b, off)
+	return err
+}
+
+// memberUUID derives the UUID of a volume group, pool or volume from its name.
+func memberUUID(kind, name string) string {
+	hash := fnv.New64a()
+	hash.Write([]byte(kind + name))
+	sum := hash.Sum64()
+	return fmt.Sprintf("%08x-%04x-4000-8000-%012x", uint32(sum), uint16(sum>>32), sum>>16&0xffffffffffff)
+}
+
+// signature is a file system, a member of something, or a partition table that libblkid recognizes.
 type signature struct {
 	kind        string // xfs, gpt, linux_raid_member, …
-	usage       string // filesystem, raid, crypto, other, partition-table
 	label, uuid string
-	at          []span // the bytes that wipefs erases, the main one first
+	offset      int64 // of the magic bytes, which wipefs erases
+	length      int
 }
 
-type span struct {
-	off int64
-	n   int
+func (s signature) isPartitionTable() bool { return s.kind == "gpt" || s.kind == "PMBR" }
+
+func readHeader(b blockDevice) []byte {
+	header := make([]byte, headerSize)
+	_, _ = b.ReadAt(header, 0) // what cannot be read has no signature
+	return header
 }
 
-// signatures probes a device as libblkid does, in the order of their offsets.
-func signatures(b block) []signature {
-	head := make([]byte, 8192)
-	if n, _ := b.ReadAt(head, 0); n < len(head) {
-		clear(head[n:])
-	}
+func trimPadding(b []byte) string { return strings.TrimRight(string(b), "\x00 ") }
+
+func isLVMMember(header []byte) bool {
+	return bytes.HasPrefix(header[lvmMagicOffset:], []byte(lvmMagic))
+}
+
+// probeSignatures returns all signatures on a device.
+func probeSignatures(b blockDevice) []signature {
+	header := readHeader(b)
 	var all []signature
+	switch kind, label, uuid := world.Signature(b, 0); kind {
+	case "xfs":
+		all = append(all, signature{kind, label, uuid, 0, 4})
+	case "ext4":
+		all = append(all, signature{kind, label, uuid, 0x438, 2})
+	case "vfat":
+		all = append(all, signature{kind, label, uuid, 0x52, 8})
+	}
+	all = append(all, memberSignatures(header)...)
+	return append(all, gptSignatures(b, header)...)
+}
 
-	add := func(s signature) { all = append(all, s) }
-	if kind, label, uuid := world.Signature(b, 0); kind != "" {
-		at := map[string][]span{"xfs": {{0, 4}}, "ext4": {{0x438, 2}}, "vfat": {{0x52, 8}, {0x1fe, 2}, {0, 3}}}[kind]
-		add(signature{kind, "filesystem", label, uuid, at})
+func memberSignatures(header []byte) []signature {
+	var all []signature
+	if bytes.HasPrefix(header, []byte(luksMagic)) {
+		all = append(all, signature{LUKS, "", trimPadding(header[168:208]), 0, len(luksMagic)})
 	}
-	if string(head[:6]) == "LUKS\xba\xbe" {
-		add(signature{kind: "crypto_LUKS", usage: "crypto", uuid: text(head[168:208]), at: []span{{0, 6}}})
+	if isLVMMember(header) {
+		all = append(all, signature{LVM, "", trimPadding(header[0x220:0x240]), lvmMagicOffset, len(lvmMagic)})
 	}
-
-	if string(head[0x218:0x220]) == "LVM2 001" {
-		add(signature{kind: "LVM2_member", usage: "raid", uuid: text(head[0x220:0x240]), at: []span{{0x218, 8}}})
+	if uuid, ok := lineAfter(header, cephMagic); ok {
+		all = append(all, signature{Ceph, "", uuid, 0, len(cephMagic)})
 	}
-	all = append(all, members(head)...)
-	if string(head[4086:4096]) == "SWAPSPACE2" {
-		add(signature{kind: "swap", usage: "other", at: []span{{4086, 10}}})
+	for _, kind := range []string{ZFS, Btrfs} {
+		if name, ok := lineAfter(header[poolOffset:], kind+"\n"); ok {
+			all = append(all, signature{kind, name, memberUUID(kind, name), poolOffset, len(kind)})
+		}
 	}
-
-	if string(head[512:520]) == "EFI PART" || tailMagic(b) {
-		add(gptSignature(b, head))
-	} else if head[510] == 0x55 && head[511] == 0xaa && len(all) == 0 && head[446+4] != 0 {
-		add(signature{kind: "dos", usage: "partition-table", at: []span{{0x1fe, 2}}})
-	}
-
-	if m := raidMember(head); m != nil {
-		add(signature{"linux_raid_member", "raid", m.label, m.uuid, []span{{4096, 4}}})
+	if super, ok := parseRAIDSuperblock(header); ok {
+		all = append(all, signature{"linux_raid_member", super.label, super.uuid, raidOffset, 4})
 	}
 	return all
 }
 
-func text(b []byte) string { return strings.TrimRight(string(b), "\x00 ") }
-
-func tailMagic(b block) bool {
-	magic := make([]byte, 8)
-	_, err := b.ReadAt(magic, b.Size()-world.Sector)
-	return (err == nil || err == io.EOF) && string(magic) == "EFI PART"
+// lineAfter returns the line that follows prefix, and reports whether b begins with prefix.
+func lineAfter(b []byte, prefix string) (string, bool) {
+	rest, ok := bytes.CutPrefix(b, []byte(prefix))
+	if !ok {
+		return "", false
+	}
+	line, _, _ := bytes.Cut(rest, []byte("\n"))
+	return string(line), true
 }
 
-// gptSignature is a partition table: primary header, backup header, protective MBR.
-func gptSignature(b block, head []byte) signature {
-	s := signature{kind: "gpt", usage: "partition-table"}
-	if g, err := world.ReadGPT(b, b.Size()); err == nil {
-		s.uuid = g.DiskGUID
-	}
-	if string(head[512:520]) == "EFI PART" {
-		s.at = append(s.at, span{512, 8})
-	}
-	if tailMagic(b) {
-		s.at = append(s.at, span{b.Size() - world.Sector, 8})
-	}
-	if head[510] == 0x55 && head[511] == 0xaa {
-		s.at = append(s.at, span{510, 2})
-	}
-	return s
-}
-
-// fileSystem is what lsblk shows in FSTYPE: anything but a partition table.
-func fileSystem(b block) *signature {
-	for _, s := range signatures(b) {
-		if s.usage != "partition-table" {
-			return &s
+// gptSignatures returns the primary header, the backup header and the protective MBR, as far as they exist.
+func gptSignatures(b blockDevice, header []byte) []signature {
+	var all []signature
+	for _, offset := range []int64{world.Sector, b.Size() - world.Sector} {
+		magic := make([]byte, len(gptMagic))
+		if _, _ = b.ReadAt(magic, offset); string(magic) == gptMagic {
+			all = append(all, signature{kind: "gpt", offset: offset, length: len(gptMagic)})
 		}
 	}
-	return nil
+	if len(all) > 0 && header[510] == 0x55 && header[511] == 0xaa {
+		all = append(all, signature{kind: "PMBR", offset: 510, length: 2})
+	}
+	return all
 }
 
-// partitionTable gives gpt, dos or "".
-func partitionTable(b block) string {
-	for _, s := range signatures(b) {
-		if s.usage == "partition-table" {
-			return s.kind
+// probeContents returns the signature that lsblk and blkid show as a device's type, and the type of its partition table.
+func probeContents(b blockDevice) (contents signature, tableType string) {
+	for _, s := range probeSignatures(b) {
+		if s.isPartitionTable() {
+			tableType = "gpt"
+		} else if contents.kind == "" {
+			contents = s
 		}
 	}
-	return ""
-}
-
-// raidSuper is a version 1.2 superblock of Linux md (struct mdp_superblock_1, 4 KiB into the member).
-type raidSuper struct {
-	uuid, label string
-	level       int
-	offset      int64
-	size        int64
-	disks       int
-}
-
-func raidMember(head []byte) *raidSuper {
-	b, le := head[4096:], binary.LittleEndian
-	if le.Uint32(b) != 0xa92b4efc {
-		return nil
-	}
-	id := b[16:32]
-	return &raidSuper{
-		uuid: fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]), label: text(b[32:64]),
-		level: int(int32(le.Uint32(b[72:]))), size: int64(le.Uint64(b[80:])) * world.Sector,
-		disks: int(le.Uint32(b[92:])), offset: int64(le.Uint64(b[128:])) * world.Sector,
-	}
-}
-
-// WriteRAIDMember makes a range of a disk a member of an md array of that level over count disks, as an earlier
-// owner's installimage left it. name is like "rescue:0"; members of one array share it.
-func WriteRAIDMember(d *world.Disk, off, size int64, name string, level, count int) error {
-	b, le := make([]byte, 256), binary.LittleEndian
-	le.PutUint32(b, 0xa92b4efc)
-	le.PutUint32(b[4:], 1)
-	copy(b[16:32], bytes.Repeat([]byte(name+"................"), 1)[:16])
-	copy(b[32:64], name)
-	le.PutUint32(b[72:], uint32(level))
-	le.PutUint64(b[80:], uint64((size-(1<<20))/world.Sector))
-	le.PutUint32(b[92:], uint32(count))
-	le.PutUint64(b[128:], (1<<20)/world.Sector)
-	_, err := d.WriteAt(b, off+4096)
-	return err
-}
-
-// assemble starts the arrays found on disks and partitions, as mdadm does when the rescue system starts: until they
-// are stopped, their disks are busy, and nobody can wipe them.
-func (h *Host) assemble() {
-	members := map[string]*array{}
-	for _, b := range h.blocks() {
-		head := make([]byte, 8192)
-		_, _ = b.ReadAt(head, 0)
-		s := raidMember(head)
-		if s == nil {
-			continue
-		}
-		a := members[s.uuid]
-		if a == nil {
-			a = &array{uuid: s.uuid, label: s.label, level: s.level, offset: s.offset, size: s.size, name: fmt.Sprintf("md%d", len(members))}
-			members[s.uuid] = a
-			h.mu.Lock()
-			h.arrays = append(h.arrays, a)
-			h.mu.Unlock()
-		}
-		a.members = append(a.members, b)
-	}
+	return contents, tableType
 }

@@ -2,251 +2,180 @@ package rescuehost
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"io"
-	"math"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
-	"time"
 )
 
-func textTools() map[string]tool {
-	return map[string]tool{
-		"cat": toolCat, "tac": toolTac, "head": toolHead, "tail": toolTail, "grep": toolGrep, "egrep": toolGrep, "fgrep": toolGrep, "sed": toolSed,
-		"cut": toolCut, "tr": toolTr, "sort": toolSort, "uniq": toolUniq, "wc": toolWc, "tee": toolTee, "seq": toolSeq, "expr": toolExpr, "yes": toolYes,
-	}
-}
-
-// inputs opens the files of the arguments, or the input if there are none; it says which could not be opened.
-func (c *call) inputs(names []string) (io.Reader, int) {
-	if len(names) == 0 {
-		return c.in, 0
+// runCat continues after a file that it cannot open, and fails at the end.
+func runCat(c *call) error {
+	if !c.matches("...") {
+		return c.unsupported()
 	}
 	status := 0
-	var all []io.Reader
-	for _, name := range names {
+	for _, name := range operandsOrStdin(c.args) {
 		r, err := c.open(name)
 		if err != nil {
-			status = c.fail(1, "%s", why(name, err))
+			status = c.report(fileError(1, name, err))
 			continue
 		}
-		all = append(all, r)
+		if _, err := copyBuffered(c.stdout, r); err != nil {
+			return err
+		}
 	}
-	return io.MultiReader(all...), status
+	return exitWith(status)
 }
 
-// rooms are what is copied through. Shells start many tools for a few bytes.
-var rooms = sync.Pool{New: func() any { return new([256 << 10]byte) }}
-
-// through copies in large pieces, whatever reader and writer could do instead.
-func through(w io.Writer, r io.Reader) (int64, error) {
-	room := rooms.Get().(*[256 << 10]byte)
-	defer rooms.Put(room)
-	return io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{r}, room[:])
-}
-
-// pump copies until the end of the input; an output nobody reads ends the process by SIGPIPE, quietly.
-func (c *call) pump(w io.Writer, r io.Reader) int {
-	_, err := through(w, c.bounded(r))
-	switch {
-	case err == nil:
-		return 0
-	case c.ctx().Err() != nil:
-		return 143
-	case isPipe(err):
-		return 141
-	}
-	return c.fail(1, "%s", errText(errOf(err)))
-}
-
-func isPipe(err error) bool {
-	return errors.Is(err, os.ErrClosed) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "broken pipe")
-}
-
-func toolCat(c *call) int {
-	opts, rest, err := getopt(c.args, "nvAeEtTus")
-	if err != nil {
-		return c.fail(1, "%v", err)
-	}
-	status := 0
-
-	if len(rest) == 0 {
-		rest = []string{"-"}
-	}
-	for _, name := range rest {
-		r, err := c.open(name)
+// runTee copies its input to stdout and to process substitutions.
+func runTee(c *call) error {
+	writers := []io.Writer{c.stdout}
+	for _, name := range c.args {
+		if !isProcessSubstitution(name) {
+			return c.unsupported()
+		}
+		pipe, err := os.OpenFile(name, os.O_WRONLY, 0)
 		if err != nil {
-			status = c.fail(1, "%s", why(name, err))
-			continue
+			return fileError(1, name, err)
 		}
-		if len(opts) > 0 && opts[0].name == "n" {
-			n := 0
-			_ = lines(r, func(l string) bool { n++; c.printf("%6d\t%s\n", n, l); return true })
-			continue
-		}
-		s := c.pump(c.out, r)
-		_ = r.Close()
-		if s != 0 {
-			return s
-		}
+		defer pipe.Close()
+		writers = append(writers, pipe)
 	}
-
-	return status
+	_, err := copyBuffered(io.MultiWriter(writers...), c.cancelable(c.stdin))
+	return err
 }
 
-func toolTac(c *call) int {
-	in, status := c.inputs(c.args)
-	var all []string
-	_ = lines(in, func(l string) bool { all = append(all, l); return true })
-	for _, l := range slices.Backward(all) {
-		c.printf("%s\n", l)
-	}
-	return status
-}
-
-// counted reads -n 5, -c 5 and the old -5 of head and tail.
-func (c *call) counted() (n int64, bytesWanted, fromStart bool, rest []string, follow bool, err error) {
-	args := slices.Clone(c.args)
-	for i, a := range args {
-		if len(a) > 1 && a[0] == '-' && a[1] >= '0' && a[1] <= '9' {
-			args[i] = "-n" + a[1:]
-		}
-	}
-
-	opts, rest, err := getopt(args, "n:c:qvfFs:", "lines=", "bytes=", "quiet", "silent", "follow", "pid=", "retry")
-	n = 10
-	for _, o := range opts {
-		switch o.name {
-		case "n", "lines", "c", "bytes":
-			bytesWanted = o.name == "c" || o.name == "bytes"
-			fromStart = strings.HasPrefix(o.value, "+")
-			if n, err = number(strings.TrimLeft(o.value, "+-")); err != nil {
-				return
-			}
-			if strings.HasPrefix(o.value, "-") && c.isNamed("head") {
-				n = -n
-			}
-		case "f", "F", "follow":
-			follow = true
-		}
-	}
-
-	return
-}
-
-func toolHead(c *call) int {
-	n, byBytes, _, rest, _, err := c.counted()
+// filterLines reads all lines of stdin, and prints what f makes of them.
+func (c *call) filterLines(f func(lines []string) []string) error {
+	lines, err := readLines(c.stdin)
 	if err != nil {
-		return c.fail(1, "invalid number: %v", err)
+		return err
 	}
+	return c.printLines(f(lines))
+}
 
-	in, status := c.inputs(rest)
-	if byBytes && n >= 0 {
-		if s := c.pump(c.out, io.LimitReader(in, n)); s != 0 {
-			return s
+func runTac(c *call) error {
+	if !c.matches("") {
+		return c.unsupported()
+	}
+	return c.filterLines(func(lines []string) []string {
+		slices.Reverse(lines)
+		return lines
+	})
+}
+
+func runSort(c *call) error {
+	if !c.matches("-u") {
+		return c.unsupported()
+	}
+	return c.filterLines(func(lines []string) []string {
+		slices.Sort(lines)
+		return slices.Compact(lines)
+	})
+}
+
+func runCut(c *call) error {
+	if !c.matches("-d * -f 1") {
+		return c.unsupported()
+	}
+	return c.filterLines(func(lines []string) []string {
+		for i, line := range lines {
+			lines[i], _, _ = strings.Cut(line, c.args[1])
 		}
-		return status
+		return lines
+	})
+}
+
+// parseCount parses the arguments of head and tail, "-n COUNT [FILE]" or "-c COUNT [FILE]", and opens the input.
+func (c *call) parseCount() (count int, in io.Reader, err error) {
+	if !c.matches("-n * ...") && !c.matches("-c * ...") {
+		return 0, nil, c.unsupported()
+	}
+	if count, err = strconv.Atoi(c.args[1]); err != nil || count < 1 {
+		return 0, nil, c.unsupported()
+	}
+	in, err = c.openInput(c.args[2:])
+	return count, in, err
+}
+
+// runHead stops reading as soon as it has enough, so the command before it may get SIGPIPE.
+func runHead(c *call) error {
+	count, in, err := c.parseCount()
+	if err != nil {
+		return err
+	}
+	if c.args[0] == "-c" {
+		_, err := copyBuffered(c.stdout, io.LimitReader(in, int64(count)))
+		return err
 	}
 
-	var held []string
-	count := int64(0)
-	if n == 0 {
-		return status
-	}
-
-	err = lines(in, func(l string) bool {
-		if n < 0 {
-			if held = append(held, l); int64(len(held)) > -n {
-				c.printf("%s\n", held[0])
-				held = held[1:]
-			}
-			return true
-		}
-		count++
-		_, e := fmt.Fprintln(c.out, l)
-		return count < n && e == nil
+	var lines []string
+	err = eachLine(in, func(line string) bool {
+		lines = append(lines, line)
+		return len(lines) < count
 	})
 	if err != nil {
-		return c.fail(1, "error reading: %v", err)
+		return err
 	}
-
-	return status
+	return c.printLines(lines)
 }
 
-func toolTail(c *call) int {
-	n, byBytes, fromStart, rest, follow, err := c.counted()
+func runTail(c *call) error {
+	count, in, err := c.parseCount()
 	if err != nil {
-		return c.fail(1, "invalid number: %v", err)
+		return err
 	}
-	in, status := c.inputs(rest)
-	last := ending{most: n} // of what may be an image of a disk
-	if !byBytes || fromStart {
-		last.most = math.MaxInt64
+	switch fromStart := strings.HasPrefix(c.args[1], "+"); {
+	case c.args[0] == "-n" && fromStart:
+		return c.unsupported()
+	case c.args[0] == "-n":
+		lines, err := readLines(in)
+		if err != nil {
+			return err
+		}
+		return c.printLines(lines[max(0, len(lines)-count):])
+	case fromStart:
+		_, _ = io.CopyN(io.Discard, in, int64(count-1)) // a shorter input prints nothing
+		_, err := copyBuffered(c.stdout, in)
+		return err
 	}
-	_, _ = io.Copy(&last, c.bounded(in))
-	data := last.data
-	switch {
-	case byBytes && fromStart:
-		data = data[min(max(0, n-1), int64(len(data))):]
-	case !byBytes:
-		data = lastLines(data, n, fromStart)
-	}
-	if _, err := c.out.Write(data); err != nil {
-		return 141
-	}
-	if follow && len(rest) > 0 {
-		return c.follow(rest[0])
-	}
-	return status
-}
 
-// ending keeps the last bytes that are written to it.
-type ending struct {
-	most int64
-	data []byte
-}
-
-func (e *ending) Write(p []byte) (int, error) {
-	if int64(len(p)) >= e.most {
-		e.data = append(e.data[:0], p[int64(len(p))-e.most:]...)
+	var last []byte // the input may be a whole image, so only its end is kept
+	_, err = copyBuffered(writerFunc(func(p []byte) (int, error) {
+		last = append(last, p[max(0, len(p)-count):]...)
+		last = last[max(0, len(last)-count):]
 		return len(p), nil
+	}), in)
+	if err != nil {
+		return err
 	}
-	if over := int64(len(e.data)+len(p)) - e.most; over > 0 {
-		e.data = append(e.data[:0], e.data[over:]...)
-	}
-	e.data = append(e.data, p...)
-	return len(p), nil
+	return c.printf("%s", last)
 }
 
-func lastLines(data []byte, n int64, fromStart bool) []byte {
-	all := bytes.SplitAfter(data, []byte("\n"))
-	if len(all) > 0 && len(all[len(all)-1]) == 0 {
-		all = all[:len(all)-1]
+// runTr deletes a set of characters, keeps only the printable ones, or replaces one character with another.
+func runTr(c *call) error {
+	unescape := strings.NewReplacer(`\n`, "\n", `\r`, "\r").Replace
+	var edit func(p []byte) []byte
+	switch {
+	case c.matches("-cd [:print:]"):
+		edit = func(p []byte) []byte { return slices.DeleteFunc(p, func(b byte) bool { return b < ' ' || b > '~' }) }
+	case c.matches("-d *") && !strings.ContainsAny(unescape(c.args[1]), `-[\`): // no ranges, classes or other escapes
+		set := unescape(c.args[1])
+		edit = func(p []byte) []byte {
+			return slices.DeleteFunc(p, func(b byte) bool { return strings.IndexByte(set, b) >= 0 })
+		}
+	case c.matches("* *") && len(unescape(c.args[0])) == 1 && len(unescape(c.args[1])) == 1:
+		edit = func(p []byte) []byte {
+			return bytes.ReplaceAll(p, []byte(unescape(c.args[0])), []byte(unescape(c.args[1])))
+		}
+	default:
+		return c.unsupported()
 	}
-	if fromStart {
-		all = all[min(max(0, n-1), int64(len(all))):]
-	} else {
-		all = all[max(0, int64(len(all))-n):]
-	}
-	return bytes.Join(all, nil)
-}
 
-// follow prints what is added to a file, until the process ends.
-func (c *call) follow(name string) int {
-	data, _ := c.h.tree.readFile(c.abs(name))
-	at := len(data)
-	for c.h.pause(c.ctx(), time.Second) {
-		data, _ := c.h.tree.readFile(c.abs(name))
-		if at > len(data) {
-			at = 0
-		}
-		if _, err := c.out.Write(data[at:]); err != nil {
-			return 141
-		}
-		at = len(data)
-	}
-	return 143
+	_, err := copyBuffered(writerFunc(func(p []byte) (int, error) {
+		_, err := c.stdout.Write(edit(p))
+		return len(p), err
+	}), c.cancelable(c.stdin))
+	return err
 }
