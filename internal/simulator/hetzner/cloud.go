@@ -10,11 +10,14 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
@@ -153,7 +156,7 @@ func (cl *Cloud) answer(header http.Header, req *http.Request, body []byte, faul
 	cl.calls++
 	header.Set("X-Correlation-Id", fmt.Sprintf("%016x", cl.calls))
 	a := cl.handle(header, req, body, fault)
-	return a, a.encode()
+	return a, zuluTime.ReplaceAll(a.encode(), []byte(`${1}+00:00"`))
 }
 
 // handle goes in the API's order: is there such a route, who is it, too many calls, may they write, do it.
@@ -250,20 +253,19 @@ func defaultAddresses(id int64) (netip.Addr, netip.Prefix) {
 	return v4, netip.PrefixFrom(v6, 64)
 }
 
-// stamp is a time as the API writes it.
-type stamp time.Time
+// apiTime returns a time as the API reports it: in UTC, to the second.
+func apiTime(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
 
-// MarshalJSON writes RFC 3339 with a numeric zone.
-func (s stamp) MarshalJSON() ([]byte, error) {
-	return []byte(time.Time(s).UTC().Format(`"2006-01-02T15:04:05-07:00"`)), nil
-}
+// zuluTime matches a time in an encoded answer. Go writes UTC as "Z", and the API writes it as "+00:00".
+var zuluTime = regexp.MustCompile(`("(?:created|started|finished)":"[-0-9T:]+)Z"`)
 
 // refuse is an error without details.
 func refuse(status int, code, message string) answer { return refuseFor(status, code, message, nil) }
 
 // refuseFor is an error; details must be an object or nil, since hcloud-go loses the error over anything else.
 func refuseFor(status int, code, message string, details any) answer {
-	return answer{status: status, body: wrap("error", map[string]any{"code": code, "message": message, "details": details})}
+	raw, _ := json.Marshal(details) // plain maps and structs
+	return answer{status: status, body: schema.ErrorResponse{Error: schema.Error{Code: code, Message: message, DetailsRaw: raw}}}
 }
 
 // wrongField is invalid_input for a field.
@@ -292,36 +294,17 @@ func read[T any](c *cloudCall) (v T, refusal answer, ok bool) {
 	var wrong *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &wrong):
-		return v, wrongField(wrong.Field, "has the wrong type"), false
+		name := strings.TrimPrefix(wrong.Field, "ServerCreateRequest.") // embedded in createRequest
+		return v, wrongField(name, "has the wrong type"), false
 	case err != nil:
 		return v, refuse(http.StatusBadRequest, "json_error", "the request body is not valid JSON"), false
 	}
 	return v, answer{}, true
 }
 
-// reference is an id or a name; a name may be digits only, then it is an id.
-type reference struct {
-	id   int64
-	name string
+func refersTo(ref schema.IDOrName, id int64, name string) bool {
+	return ref.ID == id && id != 0 || ref.Name == name && name != ""
 }
-
-// UnmarshalJSON takes a number or a string.
-func (r *reference) UnmarshalJSON(b []byte) error {
-	if err := json.Unmarshal(b, &r.id); err == nil {
-		return nil
-	}
-	if err := json.Unmarshal(b, &r.name); err != nil {
-		return err
-	}
-	r.id, _ = strconv.ParseInt(r.name, 10, 64)
-	return nil
-}
-
-func (r reference) is(id int64, name string) bool {
-	return r.id == id && id != 0 || r.name == name && name != ""
-}
-
-func (r reference) empty() bool { return r.id == 0 && r.name == "" }
 
 // number reads an id of the path, 0 if it is none.
 func number(s string) int64 {
@@ -341,7 +324,7 @@ func absent(what string) func(*cloudCall) answer {
 // gone is what /datacenters answers since 2026-10-01.
 func gone(*cloudCall) answer {
 	return refuseFor(http.StatusGone, "deprecated_api_endpoint", "this endpoint was removed",
-		map[string]any{"announcement": "https://docs.hetzner.cloud/changelog#2026-06-02-datacenters-deprecated"})
+		schema.ErrorDetailsDeprecatedAPIEndpoint{Announcement: "https://docs.hetzner.cloud/changelog#2026-06-02-datacenters-deprecated"})
 }
 
 // cloneLabels keeps the caller's map out of the state; labels are never null.

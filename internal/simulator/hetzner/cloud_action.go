@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 )
 
 // action is asynchronous work: running for its time, then success or error.
@@ -17,24 +19,7 @@ type action struct {
 	took     time.Duration
 	finished time.Time
 	failed   string // code of its error
-	targets  []target
-}
-
-// target is what an action works on.
-type target struct {
-	ID   int64  `json:"id"`
-	Type string `json:"type"`
-}
-
-type actionView struct {
-	ID        int64    `json:"id"`
-	Command   string   `json:"command"`
-	Status    string   `json:"status"`
-	Progress  int      `json:"progress"`
-	Started   stamp    `json:"started"`
-	Finished  *stamp   `json:"finished"`
-	Resources []target `json:"resources"`
-	Error     any      `json:"error"`
+	targets  []schema.ActionResourceReference
 }
 
 func (a *action) status() string {
@@ -47,15 +32,15 @@ func (a *action) status() string {
 	return "success"
 }
 
-func (a *action) view() actionView {
-	v := actionView{ID: a.ID, Command: a.Command, Status: a.status(), Progress: 100, Started: stamp(a.started), Resources: a.targets}
+func (a *action) view() schema.Action {
+	v := schema.Action{ID: a.ID, Command: a.Command, Status: a.status(), Progress: 100, Started: apiTime(a.started), Resources: a.targets}
 	if a.finished.IsZero() {
 		v.Progress = int(min(99, 100*time.Since(a.begun)/max(a.took, 1)))
 		return v
 	}
-	v.Finished = new(stamp(a.finished))
+	v.Finished = new(apiTime(a.finished))
 	if a.failed != "" {
-		v.Error = map[string]string{"code": a.failed, "message": "Action failed"}
+		v.Error = &schema.ActionError{Code: a.failed, Message: "Action failed"}
 	}
 	return v
 }
@@ -69,7 +54,7 @@ func (a *action) item() item {
 
 // begin starts an action that takes its time in the world, then does its effect without the lock, then done with
 // it. An action that is to fail does neither.
-func (cl *Cloud) begin(c *cloudCall, command string, took time.Duration, targets []target, effect, done func()) *action {
+func (cl *Cloud) begin(c *cloudCall, command string, took time.Duration, targets []schema.ActionResourceReference, effect, done func()) *action {
 	a := &action{ID: cl.id(), Command: command, started: c.now, begun: time.Now(), took: cl.world.Real(took), targets: targets}
 	if cl.trouble.ActionFails > 0 {
 		cl.trouble.ActionFails--
@@ -124,13 +109,17 @@ func (p *project) actionItems(which func(*action) bool) []item {
 func (cl *Cloud) listKindActions(kind string) func(*cloudCall) answer {
 	return func(c *cloudCall) answer {
 		return list(c, "actions", c.actionItems(func(a *action) bool {
-			return slices.ContainsFunc(a.targets, func(t target) bool { return t.Type == kind })
+			return slices.ContainsFunc(a.targets, func(t schema.ActionResourceReference) bool { return t.Type == kind })
 		}))
 	}
 }
 
+func (v *virtual) resource() schema.ActionResourceReference {
+	return schema.ActionResourceReference{ID: v.Number, Type: "server"}
+}
+
 func (cl *Cloud) listServerActions(c *cloudCall, v *virtual) answer {
-	return list(c, "actions", c.actionItems(func(a *action) bool { return slices.Contains(a.targets, target{v.Number, "server"}) }))
+	return list(c, "actions", c.actionItems(func(a *action) bool { return slices.Contains(a.targets, v.resource()) }))
 }
 
 // getAction takes the id from the last variable of the path.
@@ -138,7 +127,7 @@ func (cl *Cloud) getAction(c *cloudCall) answer {
 	id := number(c.args[len(c.args)-1])
 	for _, a := range c.actions {
 		if a.ID == id {
-			return ok(map[string]any{"action": a.view()})
+			return ok(schema.ActionGetResponse{Action: a.view()})
 		}
 	}
 	return notFound("action")

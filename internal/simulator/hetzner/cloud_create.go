@@ -7,28 +7,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
+
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// createRequest is the body of POST /servers.
+// createRequest is the body of POST /servers. The API also accepts SSH keys by name, which the library's type cannot hold.
 type createRequest struct {
-	Name             string             `json:"name"`
-	ServerType       reference          `json:"server_type"`
-	Image            reference          `json:"image"`
-	Location         string             `json:"location"`
-	SSHKeys          []reference        `json:"ssh_keys"`
-	UserData         string             `json:"user_data"`
-	StartAfterCreate *bool              `json:"start_after_create"`
-	Labels           *map[string]string `json:"labels"`
-	Networks         []int64            `json:"networks"`
-	Firewalls        []struct {
-		Firewall int64 `json:"firewall"`
-	} `json:"firewalls"`
-	PlacementGroup int64 `json:"placement_group"`
-	PublicNet      *struct {
-		IPv4 bool `json:"enable_ipv4"`
-		IPv6 bool `json:"enable_ipv6"`
-	} `json:"public_net"`
+	schema.ServerCreateRequest
+	SSHKeys []schema.IDOrName `json:"ssh_keys"`
 }
 
 // createServer answers with a server that is initializing and locked; its machine is in the world already.
@@ -52,7 +39,7 @@ func (cl *Cloud) createServer(c *cloudCall) answer {
 
 	v := cl.build(c, in, kind, place, img)
 	for _, n := range in.Networks {
-		if a, refused := cl.attach(c, v, n, ""); refused {
+		if a, refused := cl.attach(c, v, n, nil); refused {
 			cl.world.RemoveMachine(v.Machine) // it never ran, so this does not wait
 			return a
 		}
@@ -66,9 +53,9 @@ func (cl *Cloud) badCreate(c *cloudCall, in createRequest) (answer, bool) {
 	switch {
 	case in.Name == "":
 		return wrongField("name", "is required"), true
-	case in.ServerType.empty():
+	case in.ServerType == schema.IDOrName{}:
 		return wrongField("server_type", "is required"), true
-	case in.Image.empty():
+	case in.Image == schema.IDOrName{}:
 		return wrongField("image", "is required"), true
 	case len(in.UserData) > 32<<10:
 		return wrongField("user_data", "is longer than 32 KiB"), true
@@ -77,7 +64,7 @@ func (cl *Cloud) badCreate(c *cloudCall, in createRequest) (answer, bool) {
 	}
 
 	for _, k := range in.SSHKeys {
-		if !slices.ContainsFunc(c.shelves["ssh_keys"], func(t thing) bool { return k.is(t.top().ID, t.top().Name) }) {
+		if !slices.ContainsFunc(c.shelves["ssh_keys"], func(t thing) bool { return refersTo(k, t.top().ID, t.top().Name) }) {
 			return notFound("ssh key"), true
 		}
 	}
@@ -95,8 +82,8 @@ func (cl *Cloud) badCreate(c *cloudCall, in createRequest) (answer, bool) {
 }
 
 // choose finds type and image; the image must be of the type's architecture.
-func (cl *Cloud) choose(in createRequest) (serverType, *image, answer) {
-	i := slices.IndexFunc(cl.catalog.types, func(t serverType) bool { return in.ServerType.is(t.ID, t.Name) })
+func (cl *Cloud) choose(in createRequest) (serverType, *schema.Image, answer) {
+	i := slices.IndexFunc(cl.catalog.types, func(t serverType) bool { return refersTo(in.ServerType, t.ID, t.Name) })
 	if i < 0 {
 		return serverType{}, nil, wrongField("server_type", "unknown server type")
 	}
@@ -108,17 +95,17 @@ func (cl *Cloud) choose(in createRequest) (serverType, *image, answer) {
 }
 
 // build puts the machine into the world.
-func (cl *Cloud) build(c *cloudCall, in createRequest, kind serverType, place location, img *image) *virtual {
+func (cl *Cloud) build(c *cloudCall, in createRequest, kind serverType, place schema.Location, img *schema.Image) *virtual {
 	id := cl.id()
 	for slices.ContainsFunc(cl.world.Machines(), func(m *world.Machine) bool { return m.Kind == world.Cloud && m.Number == id }) {
 		id = cl.id()
 	}
 
 	ipv4, ipv6 := cl.o.Addresses(id)
-	if in.PublicNet != nil && !in.PublicNet.IPv4 {
+	if in.PublicNet != nil && !in.PublicNet.EnableIPv4 {
 		ipv4 = netip.Addr{}
 	}
-	if in.PublicNet != nil && !in.PublicNet.IPv6 {
+	if in.PublicNet != nil && !in.PublicNet.EnableIPv6 {
 		ipv6 = netip.Prefix{}
 	}
 
@@ -153,7 +140,7 @@ func (cl *Cloud) bringUp(c *cloudCall, v *virtual, in createRequest) answer {
 	v.phase = "initializing"
 	installed := make(chan struct{})
 	a := cl.work(c, v, "create_server", 4*time.Second, func() { defer close(installed); cl.install(v.Machine, *v.image) }, func() {})
-	next := []actionView{}
+	next := []schema.Action{}
 	if start && a.failed == "" {
 		b := cl.work(c, v, "start_server", 6*time.Second, func() { <-installed; v.PowerOn() }, func() {})
 		next = append(next, b.view())
@@ -166,12 +153,12 @@ func (cl *Cloud) bringUp(c *cloudCall, v *virtual, in createRequest) answer {
 }
 
 // attach gives the server an address in a network.
-func (cl *Cloud) attach(c *cloudCall, v *virtual, id int64, want string) (answer, bool) {
+func (cl *Cloud) attach(c *cloudCall, v *virtual, id int64, want *string) (answer, bool) {
 	n, known := c.thing("networks", id).(*network)
 	if !known {
 		return notFound("network"), true
 	}
-	if slices.ContainsFunc(v.nets, func(a attachment) bool { return a.Network == id }) {
+	if slices.ContainsFunc(v.nets, func(a schema.ServerPrivateNet) bool { return a.Network == id }) {
 		return refuse(http.StatusUnprocessableEntity, "server_already_attached", "server is already attached to this network"), true
 	}
 	used := map[string]bool{}
@@ -184,7 +171,7 @@ func (cl *Cloud) attach(c *cloudCall, v *virtual, id int64, want string) (answer
 	if !found {
 		return refuse(http.StatusUnprocessableEntity, "no_subnet_available", "no free address in the network"), true
 	}
-	v.nets = append(v.nets, attachment{
+	v.nets = append(v.nets, schema.ServerPrivateNet{
 		Network: id, IP: ip, AliasIPs: []string{},
 		MACAddress: fmt.Sprintf("86:00:%02x:%02x:%02x:%02x", byte(id), byte(v.Number>>16), byte(v.Number>>8), byte(v.Number)),
 	})
@@ -192,10 +179,7 @@ func (cl *Cloud) attach(c *cloudCall, v *virtual, id int64, want string) (answer
 }
 
 func (cl *Cloud) attachToNetwork(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		Network int64  `json:"network"`
-		IP      string `json:"ip"`
-	}](c)
+	in, refusal, good := read[schema.ServerActionAttachToNetworkRequest](c)
 	if !good {
 		return refusal
 	}
@@ -206,13 +190,11 @@ func (cl *Cloud) attachToNetwork(c *cloudCall, v *virtual) answer {
 }
 
 func (cl *Cloud) detachFromNetwork(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		Network int64 `json:"network"`
-	}](c)
+	in, refusal, good := read[schema.ServerActionDetachFromNetworkRequest](c)
 	if !good {
 		return refusal
 	}
-	i := slices.IndexFunc(v.nets, func(a attachment) bool { return a.Network == in.Network })
+	i := slices.IndexFunc(v.nets, func(a schema.ServerPrivateNet) bool { return a.Network == in.Network })
 	if i < 0 {
 		return notFound("network attachment")
 	}

@@ -20,7 +20,7 @@ type item struct {
 	view    func() any
 }
 
-// pagination is null where there is no such page.
+// pagination has null for a page that does not exist. schema.MetaPagination would send 0.
 type pagination struct {
 	Page         int  `json:"page"`
 	PerPage      int  `json:"per_page"`

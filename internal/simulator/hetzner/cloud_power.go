@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -22,7 +23,7 @@ func (v *virtual) busy() (answer, bool) {
 // work runs an action on a server and locks it meanwhile.
 func (cl *Cloud) work(c *cloudCall, v *virtual, command string, took time.Duration, effect, done func()) *action {
 	var a *action
-	a = cl.begin(c, command, took, []target{{v.Number, "server"}}, effect, func() {
+	a = cl.begin(c, command, took, []schema.ActionResourceReference{v.resource()}, effect, func() {
 		if v.running == a {
 			v.running, v.phase = nil, ""
 		}
@@ -145,15 +146,12 @@ func press(v *virtual) {
 
 // enableRescue arms the next boot; it does not reboot. No host keys are told.
 func (cl *Cloud) enableRescue(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		Type    string  `json:"type"`
-		SSHKeys []int64 `json:"ssh_keys"`
-	}](c)
+	in, refusal, good := read[schema.ServerActionEnableRescueRequest](c)
 	if !good {
 		return refusal
 	}
 
-	if in.Type != "" && in.Type != "linux64" {
+	if in.Type != nil && *in.Type != "" && *in.Type != "linux64" {
 		return wrongField("type", "unknown rescue type")
 	}
 	armed := &world.Rescue{Password: password(16), OS: "linux"}
@@ -189,10 +187,7 @@ func (cl *Cloud) requestConsole(c *cloudCall, v *virtual) answer {
 
 // changeProtection: delete and rebuild must have the same value.
 func (cl *Cloud) changeProtection(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		Delete  *bool `json:"delete"`
-		Rebuild *bool `json:"rebuild"`
-	}](c)
+	in, refusal, good := read[schema.ServerActionChangeProtectionRequest](c)
 	switch {
 	case !good:
 		return refusal
@@ -203,13 +198,11 @@ func (cl *Cloud) changeProtection(c *cloudCall, v *virtual) answer {
 }
 
 func (cl *Cloud) attachISO(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		ISO reference `json:"iso"`
-	}](c)
+	in, refusal, good := read[schema.ServerActionAttachISORequest](c)
 	if !good {
 		return refusal
 	}
-	i := slices.IndexFunc(cl.catalog.isos, func(i iso) bool { return in.ISO.is(i.ID, i.Name) })
+	i := slices.IndexFunc(cl.catalog.isos, func(i schema.ISO) bool { return refersTo(in.ISO, i.ID, i.Name) })
 	if i < 0 {
 		return notFound("iso")
 	}
@@ -222,10 +215,7 @@ func (cl *Cloud) detachISO(c *cloudCall, v *virtual) answer {
 
 // rebuild puts an image on the disk and starts the server.
 func (cl *Cloud) rebuild(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		Image    reference `json:"image"`
-		UserData *string   `json:"user_data"`
-	}](c)
+	in, refusal, good := read[schema.ServerActionRebuildRequest](c)
 	switch {
 	case !good:
 		return refusal
@@ -255,15 +245,15 @@ func (cl *Cloud) rebuild(c *cloudCall, v *virtual) answer {
 	return created(a, map[string]any{"root_password": password(16)})
 }
 
-func (cl *Cloud) install(m *world.Machine, img image) {
+func (cl *Cloud) install(m *world.Machine, img schema.Image) {
 	if cl.o.Install != nil {
 		cl.o.Install(m, *img.Name)
 	}
 }
 
 // image finds an image for an architecture.
-func (c *catalog) image(ref reference, arch string) *image {
-	i := slices.IndexFunc(c.images, func(i image) bool { return ref.is(i.ID, *i.Name) && i.Architecture == arch })
+func (c *catalog) image(ref schema.IDOrName, arch string) *schema.Image {
+	i := slices.IndexFunc(c.images, func(i schema.Image) bool { return refersTo(ref, i.ID, *i.Name) && i.Architecture == arch })
 	if i < 0 {
 		return nil
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
+
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
@@ -19,11 +21,11 @@ type virtual struct {
 	labels   map[string]string
 	created  time.Time
 	kind     serverType
-	place    location
-	image    *image
-	iso      *iso
+	place    schema.Location
+	image    *schema.Image
+	iso      *schema.ISO
 	guarded  bool // against delete and rebuild
-	nets     []attachment
+	nets     []schema.ServerPrivateNet
 	walls    []int64 // firewalls
 	group    int64   // placement group, 0 if none
 	v4, v6   int64   // ids of the primary IPs
@@ -38,61 +40,18 @@ type virtual struct {
 	rebooting bool       // it goes off, and is to be switched on again
 }
 
-// attachment of a server to a network. It does not tell the gateway.
-type attachment struct {
-	Network    int64    `json:"network"`
-	IP         string   `json:"ip"`
-	AliasIPs   []string `json:"alias_ips"`
-	MACAddress string   `json:"mac_address"`
-}
-
-// serverView is the whole object; datacenter was removed from it on 2026-07-01.
+// serverView replaces the two fields that the library cannot encode as the API does.
 type serverView struct {
-	ID              int64             `json:"id"`
-	Name            string            `json:"name"`
-	Status          string            `json:"status"`
-	Created         stamp             `json:"created"`
-	PublicNet       publicNet         `json:"public_net"`
-	PrivateNet      []attachment      `json:"private_net"`
-	ServerType      serverType        `json:"server_type"`
-	Location        location          `json:"location"`
-	Image           *image            `json:"image"`
-	ISO             *iso              `json:"iso"`
-	RescueEnabled   bool              `json:"rescue_enabled"`
-	Locked          bool              `json:"locked"`
-	BackupWindow    *string           `json:"backup_window"`
-	OutgoingTraffic *int64            `json:"outgoing_traffic"`
-	IngoingTraffic  *int64            `json:"ingoing_traffic"`
-	IncludedTraffic int64             `json:"included_traffic"`
-	Protection      map[string]bool   `json:"protection"`
-	Labels          map[string]string `json:"labels"`
-	Volumes         []int64           `json:"volumes"`
-	LoadBalancers   []int64           `json:"load_balancers"`
-	PrimaryDiskSize int               `json:"primary_disk_size"`
-	PlacementGroup  thing             `json:"placement_group"`
+	schema.Server
+	PublicNet  publicNet  `json:"public_net"`
+	ServerType serverType `json:"server_type"`
 }
 
-// publicNet: an address that the server does not have is null.
+// publicNet has null for an address that the server lacks. The library's type would send an empty object.
 type publicNet struct {
-	IPv4        *publicIPv4      `json:"ipv4"`
-	IPv6        *publicIPv6      `json:"ipv6"`
-	FloatingIPs []int64          `json:"floating_ips"`
-	Firewalls   []map[string]any `json:"firewalls"`
-}
-
-type publicIPv4 struct {
-	ID      int64  `json:"id"`
-	IP      string `json:"ip"`
-	Blocked bool   `json:"blocked"`
-	DNSPtr  string `json:"dns_ptr"`
-}
-
-// publicIPv6 is a network, fe80::1 its gateway and ::1 the host by convention.
-type publicIPv6 struct {
-	ID      int64  `json:"id"`
-	IP      string `json:"ip"`
-	Blocked bool   `json:"blocked"`
-	DNSPtr  []any  `json:"dns_ptr"`
+	schema.ServerPublicNet
+	IPv4 *schema.ServerPublicNetIPv4 `json:"ipv4"`
+	IPv6 *schema.ServerPublicNetIPv6 `json:"ipv6"`
 }
 
 // all gives the servers of the caller.
@@ -116,7 +75,7 @@ func (cl *Cloud) know(c *cloudCall, m *world.Machine) *virtual {
 		place, _ := cl.catalog.place(m.Location)
 		v = &virtual{Machine: m, name: m.Name, labels: map[string]string{}, created: c.now, kind: cl.catalog.typeOf(m), place: place}
 		if m.OldSystem {
-			v.image = cl.catalog.image(reference{name: DefaultImage}, v.kind.Architecture)
+			v.image = cl.catalog.image(schema.IDOrName{Name: DefaultImage}, v.kind.Architecture)
 		}
 		cl.address(v)
 		c.servers[m] = v
@@ -172,30 +131,30 @@ func (cl *Cloud) rescued(v *virtual, now time.Time) bool {
 }
 
 func (cl *Cloud) view(c *cloudCall, v *virtual) serverView {
-	s := serverView{
-		ID: v.Number, Name: v.name, Status: v.status(), Created: stamp(v.created), PublicNet: v.public(),
-		PrivateNet: append([]attachment{}, v.nets...), ServerType: v.kind, Location: v.place, Image: v.image, ISO: v.iso,
+	s := schema.Server{
+		ID: v.Number, Name: v.name, Status: v.status(), Created: apiTime(v.created),
+		PrivateNet: append([]schema.ServerPrivateNet{}, v.nets...), Location: v.place, Image: v.image, ISO: v.iso,
 		RescueEnabled: cl.rescued(v, c.now), Locked: v.running != nil, IncludedTraffic: 20 << 40,
-		Protection: map[string]bool{"delete": v.guarded, "rebuild": v.guarded}, Labels: v.labels,
+		Protection: schema.ServerProtection{Delete: v.guarded, Rebuild: v.guarded}, Labels: v.labels,
 		Volumes: []int64{}, LoadBalancers: []int64{}, PrimaryDiskSize: v.kind.Disk,
 	}
-	if g := c.thing("placement_groups", v.group); g != nil {
-		s.PlacementGroup = cl.refresh(c, g)
+	if g, ok := c.thing("placement_groups", v.group).(*placementGroup); ok {
+		s.PlacementGroup = new(g.view(cl.all(c)).(schema.PlacementGroup))
 	}
-	return s
+	return serverView{Server: s, PublicNet: v.public(), ServerType: v.kind}
 }
 
 func (v *virtual) public() publicNet {
-	p := publicNet{FloatingIPs: []int64{}, Firewalls: []map[string]any{}}
+	p := publicNet{ServerPublicNet: schema.ServerPublicNet{FloatingIPs: []int64{}, Firewalls: []schema.ServerFirewall{}}}
 	if v.v4 != 0 {
 		ip := v.IPv4.String()
-		p.IPv4 = &publicIPv4{ID: v.v4, IP: ip, DNSPtr: "static." + ip + ".clients.your-server.de"}
+		p.IPv4 = &schema.ServerPublicNetIPv4{ID: v.v4, IP: ip, DNSPtr: "static." + ip + ".clients.your-server.de"}
 	}
 	if v.v6 != 0 {
-		p.IPv6 = &publicIPv6{ID: v.v6, IP: v.IPv6Net.Masked().String(), DNSPtr: []any{}}
+		p.IPv6 = &schema.ServerPublicNetIPv6{ID: v.v6, IP: v.IPv6Net.Masked().String(), DNSPtr: []schema.ServerPublicNetIPv6DNSPtr{}}
 	}
 	for _, id := range v.walls {
-		p.Firewalls = append(p.Firewalls, map[string]any{"id": id, "status": "applied"})
+		p.Firewalls = append(p.Firewalls, schema.ServerFirewall{ID: id, Status: "applied"})
 	}
 	return p
 }
@@ -217,10 +176,7 @@ func (cl *Cloud) getServer(c *cloudCall, v *virtual) answer {
 
 // update changes the name, or replaces all labels; what is absent stays.
 func (cl *Cloud) updateServer(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[struct {
-		Name   string             `json:"name"`
-		Labels *map[string]string `json:"labels"`
-	}](c)
+	in, refusal, good := read[schema.ServerUpdateRequest](c)
 	if !good {
 		return refusal
 	}
@@ -264,7 +220,7 @@ func (cl *Cloud) deleteServer(c *cloudCall, v *virtual) answer {
 	a := cl.work(c, v, "delete_server", 2*time.Second, func() { cl.world.RemoveMachine(v.Machine) }, func() {
 		delete(c.servers, v.Machine)
 	})
-	return ok(map[string]any{"action": a.view()})
+	return ok(schema.ServerDeleteResponse{Action: a.view()})
 }
 
 // UserData gives what a server was created with, "" if nothing; for the metadata service.
@@ -277,31 +233,15 @@ func (cl *Cloud) UserData(m *world.Machine) string {
 	return ""
 }
 
-// primaryIP is one address of a server; this simulator has no unassigned ones.
-type primaryIP struct {
-	ID           int64             `json:"id"`
-	IP           string            `json:"ip"`
-	Type         string            `json:"type"`
-	Name         string            `json:"name"`
-	AssigneeID   *int64            `json:"assignee_id"`
-	AssigneeType string            `json:"assignee_type"`
-	AutoDelete   bool              `json:"auto_delete"`
-	Blocked      bool              `json:"blocked"`
-	DNSPtr       []any             `json:"dns_ptr"`
-	Location     location          `json:"location"`
-	Protection   map[string]bool   `json:"protection"`
-	Labels       map[string]string `json:"labels"`
-	Created      stamp             `json:"created"`
-}
-
+// primaryIPs lists the addresses of the servers. The simulator has no unassigned ones.
 func (cl *Cloud) primaryIPs(c *cloudCall) []item {
 	var all []item
 	add := func(v *virtual, id int64, kind, ip string) {
 		name := "primary_ip-" + strconv.FormatInt(id, 10)
-		all = append(all, item{id: id, name: name, created: v.created, fields: map[string]string{"ip": ip}, view: show(primaryIP{
+		all = append(all, item{id: id, name: name, created: v.created, fields: map[string]string{"ip": ip}, view: show(schema.PrimaryIP{
 			ID: id, IP: ip, Type: kind,
-			Name: name, AssigneeID: &v.Number, AssigneeType: "server", AutoDelete: true, DNSPtr: []any{}, Location: v.place,
-			Protection: map[string]bool{"delete": false}, Labels: map[string]string{}, Created: stamp(v.created),
+			Name: name, AssigneeID: &v.Number, AssigneeType: "server", AutoDelete: true, DNSPtr: []schema.PrimaryIPDNSPTR{}, Location: v.place,
+			Labels: map[string]string{}, Created: apiTime(v.created),
 		})})
 	}
 	for _, v := range cl.all(c) {

@@ -608,6 +608,9 @@ func TestCloudAnswersInTheRecordedShapes(t *testing.T) {
 	sameShape(t, "cloud/server.json", ask("PUT", "/servers/321", `{"labels":{"role":"cp"}}`))
 	sameShape(t, "cloud/error-invalid.json", ask("PUT", "/servers/321", `{"name":"not a host"}`))
 	sameShape(t, "cloud/action.json", ask("POST", "/servers/321/actions/poweron", ""))
+	if got := string(ask("GET", "/servers/321", "")); !strings.Contains(got, `+00:00"`) || strings.Contains(got, `Z"`) {
+		t.Errorf("times have no numeric zone: %s", got)
+	}
 	var listing map[string]any
 	if err := json.Unmarshal(ask("GET", "/servers", ""), &listing); err != nil {
 		t.Fatal(err)

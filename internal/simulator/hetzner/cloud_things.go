@@ -1,79 +1,105 @@
 package hetzner
 
 import (
-	"encoding/json"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
 	"golang.org/x/crypto/ssh"
 )
 
 // thing is an object of a project that is only kept: an SSH key, a network, a firewall, a placement group.
-type thing interface{ top() *head }
+type thing interface {
+	top() *head
+	// view returns the object as the API sends it. servers are all servers of the project.
+	view(servers []*virtual) any
+}
 
 // head is what they have in common.
 type head struct {
-	ID      int64             `json:"id"`
-	Name    string            `json:"name"`
-	Labels  map[string]string `json:"labels"`
-	Created stamp             `json:"created"`
+	ID      int64
+	Name    string
+	Labels  map[string]string
+	Created time.Time
 }
 
 func (h *head) top() *head { return h }
 
 type sshKey struct {
 	head
-	Fingerprint string `json:"fingerprint"`
-	PublicKey   string `json:"public_key"`
+	Fingerprint string
+	PublicKey   string
 	public      ssh.PublicKey
+}
+
+func (k *sshKey) view([]*virtual) any {
+	return schema.SSHKey{ID: k.ID, Name: k.Name, Labels: k.Labels, Created: k.Created, Fingerprint: k.Fingerprint, PublicKey: k.PublicKey}
 }
 
 type network struct {
 	head
-	IPRange               string          `json:"ip_range"`
-	Subnets               []subnet        `json:"subnets"`
-	Routes                []networkRoute  `json:"routes"`
-	Servers               []int64         `json:"servers"`
-	LoadBalancers         []int64         `json:"load_balancers"`
-	Protection            map[string]bool `json:"protection"`
-	ExposeRoutesToVSwitch bool            `json:"expose_routes_to_vswitch"`
+	request schema.NetworkCreateRequest
+	Subnets []subnet
 }
 
+// subnet has null for vswitch_id unless it is on a vSwitch. The library's type would omit the field.
 type subnet struct {
-	Type        string `json:"type"`
-	IPRange     string `json:"ip_range"`
-	NetworkZone string `json:"network_zone"`
-	Gateway     string `json:"gateway"`
-	VSwitchID   *int64 `json:"vswitch_id"`
+	schema.NetworkSubnet
+	VSwitchID *int64 `json:"vswitch_id"`
 }
 
-type networkRoute struct {
-	Destination string `json:"destination"`
-	Gateway     string `json:"gateway"`
+func (n *network) view(servers []*virtual) any {
+	isAttached := func(v *virtual) bool {
+		return slices.ContainsFunc(v.nets, func(a schema.ServerPrivateNet) bool { return a.Network == n.ID })
+	}
+	return struct {
+		schema.Network
+		Subnets []subnet `json:"subnets"`
+	}{schema.Network{
+		ID: n.ID, Name: n.Name, Labels: n.Labels, Created: n.Created,
+		IPRange: n.request.IPRange, Routes: append([]schema.NetworkRoute{}, n.request.Routes...), ExposeRoutesToVSwitch: n.request.ExposeRoutesToVSwitch,
+		Servers: serverIDs(servers, isAttached), LoadBalancers: []int64{},
+	}, n.Subnets}
 }
 
 type cloudFirewall struct {
 	head
-	Rules     []cloudRule `json:"rules"`
-	AppliedTo []any       `json:"applied_to"`
+	Rules []schema.FirewallRule
 }
 
-type cloudRule struct {
-	Direction      string   `json:"direction"`
-	SourceIPs      []string `json:"source_ips"`
-	DestinationIPs []string `json:"destination_ips"`
-	Protocol       string   `json:"protocol"`
-	Port           *string  `json:"port"`
-	Description    *string  `json:"description"`
+func (f *cloudFirewall) appliesTo(v *virtual) bool { return slices.Contains(v.walls, f.ID) }
+
+func (f *cloudFirewall) view(servers []*virtual) any {
+	appliedTo := []schema.FirewallResource{}
+	for _, id := range serverIDs(servers, f.appliesTo) {
+		appliedTo = append(appliedTo, schema.FirewallResource{Type: "server", Server: &schema.FirewallResourceServer{ID: id}})
+	}
+	return schema.Firewall{ID: f.ID, Name: f.Name, Labels: f.Labels, Created: f.Created, Rules: f.Rules, AppliedTo: appliedTo}
 }
 
-type placementGroup struct {
-	head
-	Type    string  `json:"type"`
-	Servers []int64 `json:"servers"`
+type placementGroup struct{ head }
+
+func (g *placementGroup) view(servers []*virtual) any {
+	members := serverIDs(servers, func(v *virtual) bool { return v.group == g.ID })
+	return schema.PlacementGroup{ID: g.ID, Name: g.Name, Labels: g.Labels, Created: g.Created, Type: "spread", Servers: members}
 }
+
+// serverIDs returns the ids of the matching servers. It never returns nil, which would be sent as null.
+func serverIDs(servers []*virtual, matches func(*virtual) bool) []int64 {
+	ids := []int64{}
+	for _, v := range servers {
+		if matches(v) {
+			ids = append(ids, v.Number)
+		}
+	}
+	return ids
+}
+
+// thingRequest has the fields that all requests to create or update a thing share.
+type thingRequest = schema.SSHKeyUpdateRequest
 
 // shelf serves one kind of thing.
 type shelf struct {
@@ -100,46 +126,12 @@ func (p *project) thing(plural string, id int64) thing {
 	return nil
 }
 
-// refresh fills in the servers that use a thing, and gives a copy to show.
-func (cl *Cloud) refresh(c *cloudCall, t thing) thing {
-	users := func(uses func(*virtual) bool) []int64 {
-		ids := []int64{}
-		for _, v := range cl.all(c) {
-			if uses(v) {
-				ids = append(ids, v.Number)
-			}
-		}
-		return ids
-	}
-	switch t := t.(type) {
-	case *network:
-		n := *t
-		n.Servers = users(func(v *virtual) bool {
-			return slices.ContainsFunc(v.nets, func(a attachment) bool { return a.Network == t.ID })
-		})
-		return &n
-	case *placementGroup:
-		g := *t
-		g.Servers = users(func(v *virtual) bool { return v.group == t.ID })
-		return &g
-	case *cloudFirewall:
-		f := *t
-		f.AppliedTo = []any{}
-		for _, id := range users(func(v *virtual) bool { return slices.Contains(v.walls, t.ID) }) {
-			f.AppliedTo = append(f.AppliedTo, map[string]any{"type": "server", "server": map[string]any{"id": id}})
-		}
-		return &f
-	}
-
-	return t
-}
-
 func (cl *Cloud) listThings(s shelf) func(*cloudCall) answer {
 	return func(c *cloudCall) answer {
 		var all []item
 		for _, t := range c.shelves[s.plural] {
 			h := t.top()
-			i := item{id: h.ID, name: h.Name, labels: h.Labels, view: func() any { return cl.refresh(c, t) }}
+			i := item{id: h.ID, name: h.Name, labels: h.Labels, view: func() any { return t.view(cl.all(c)) }}
 			if k, isKey := t.(*sshKey); isKey {
 				i.fields = map[string]string{"fingerprint": k.Fingerprint}
 			}
@@ -160,15 +152,12 @@ func (cl *Cloud) withThing(s shelf, handle func(*cloudCall, thing) answer) func(
 }
 
 func (cl *Cloud) getThing(s shelf) func(*cloudCall) answer {
-	return cl.withThing(s, func(c *cloudCall, t thing) answer { return ok(map[string]any{s.singular: cl.refresh(c, t)}) })
+	return cl.withThing(s, func(c *cloudCall, t thing) answer { return ok(map[string]any{s.singular: t.view(cl.all(c))}) })
 }
 
 func (cl *Cloud) createThing(s shelf) func(*cloudCall) answer {
 	return func(c *cloudCall) answer {
-		in, refusal, good := read[struct {
-			Name   string             `json:"name"`
-			Labels *map[string]string `json:"labels"`
-		}](c)
+		in, refusal, good := read[thingRequest](c)
 		switch {
 		case !good:
 			return refusal
@@ -178,7 +167,7 @@ func (cl *Cloud) createThing(s shelf) func(*cloudCall) answer {
 		if a, wrong := badLabels(in.Labels); wrong {
 			return a
 		}
-		h := head{ID: cl.id(), Name: in.Name, Labels: map[string]string{}, Created: stamp(c.now)}
+		h := head{ID: cl.id(), Name: in.Name, Labels: map[string]string{}, Created: apiTime(c.now)}
 		if in.Labels != nil {
 			h.Labels = cloneLabels(*in.Labels)
 		}
@@ -190,7 +179,7 @@ func (cl *Cloud) createThing(s shelf) func(*cloudCall) answer {
 			return notUniqueField("name")
 		}
 		c.shelves[s.plural] = append(c.shelves[s.plural], t)
-		body := map[string]any{s.singular: cl.refresh(c, t)}
+		body := map[string]any{s.singular: t.view(cl.all(c))}
 		if s.plural == "firewalls" {
 			body["actions"] = []any{}
 		}
@@ -204,10 +193,7 @@ func (p *project) named(s shelf, name string) bool {
 
 func (cl *Cloud) updateThing(s shelf) func(*cloudCall) answer {
 	return cl.withThing(s, func(c *cloudCall, t thing) answer {
-		in, refusal, good := read[struct {
-			Name   string             `json:"name"`
-			Labels *map[string]string `json:"labels"`
-		}](c)
+		in, refusal, good := read[thingRequest](c)
 		if !good {
 			return refusal
 		}
@@ -223,17 +209,17 @@ func (cl *Cloud) updateThing(s shelf) func(*cloudCall) answer {
 		if in.Labels != nil {
 			t.top().Labels = cloneLabels(*in.Labels)
 		}
-		return ok(map[string]any{s.singular: cl.refresh(c, t)})
+		return ok(map[string]any{s.singular: t.view(cl.all(c))})
 	})
 }
 
 func (cl *Cloud) deleteThing(s shelf) func(*cloudCall) answer {
 	return cl.withThing(s, func(c *cloudCall, t thing) answer {
-		if f, isWall := cl.refresh(c, t).(*cloudFirewall); isWall && len(f.AppliedTo) > 0 {
+		if f, isWall := t.(*cloudFirewall); isWall && slices.ContainsFunc(cl.all(c), f.appliesTo) {
 			return refuse(http.StatusUnprocessableEntity, "resource_in_use", "firewall is still in use")
 		}
 		for _, v := range cl.all(c) { // deleting a network or a group detaches its servers
-			v.nets = slices.DeleteFunc(v.nets, func(a attachment) bool { return a.Network == t.top().ID })
+			v.nets = slices.DeleteFunc(v.nets, func(a schema.ServerPrivateNet) bool { return a.Network == t.top().ID })
 			if v.group == t.top().ID {
 				v.group = 0
 			}
@@ -245,7 +231,7 @@ func (cl *Cloud) deleteThing(s shelf) func(*cloudCall) answer {
 
 // newSSHKey: the fingerprint is as unique as the name.
 func newSSHKey(c *cloudCall, h head) (thing, answer) {
-	in, refusal, good := read[sshKey](c)
+	in, refusal, good := read[schema.SSHKeyCreateRequest](c)
 	if !good {
 		return nil, refusal
 	}
@@ -261,7 +247,7 @@ func newSSHKey(c *cloudCall, h head) (thing, answer) {
 }
 
 func newNetwork(c *cloudCall, h head) (thing, answer) {
-	in, refusal, good := read[network](c)
+	in, refusal, good := read[schema.NetworkCreateRequest](c)
 	if !good {
 		return nil, refusal
 	}
@@ -269,31 +255,32 @@ func newNetwork(c *cloudCall, h head) (thing, answer) {
 	if err != nil {
 		return nil, wrongField("ip_range", "is not a network")
 	}
-	n := &network{
-		head: h, IPRange: in.IPRange, Subnets: []subnet{}, Routes: append([]networkRoute{}, in.Routes...), LoadBalancers: []int64{},
-		Protection: map[string]bool{"delete": false}, ExposeRoutesToVSwitch: in.ExposeRoutesToVSwitch,
-	}
+	n := &network{head: h, request: in, Subnets: []subnet{}}
 	for _, s := range in.Subnets {
 		r, err := netip.ParsePrefix(s.IPRange)
 		if err != nil || !whole.Contains(r.Addr()) {
 			return nil, wrongField("subnets", "is not inside of the network")
 		}
 		s.Gateway = whole.Masked().Addr().Next().String() // of the whole network
-		n.Subnets = append(n.Subnets, s)
+		next := subnet{NetworkSubnet: s}
+		if s.VSwitchID != 0 {
+			next.VSwitchID = &s.VSwitchID
+		}
+		n.Subnets = append(n.Subnets, next)
 	}
 	return n, answer{}
 }
 
 // free gives the wanted address, or the first of a subnet that nobody has; the first two are the network's.
-func (n *network) free(want string, used map[string]bool) (string, bool) {
+func (n *network) free(want *string, used map[string]bool) (string, bool) {
 	for _, s := range n.Subnets {
 		r, err := netip.ParsePrefix(s.IPRange)
 		if err != nil {
 			continue
 		}
-		if want != "" {
-			if a, err := netip.ParseAddr(want); err == nil && r.Contains(a) && !used[want] {
-				return want, true
+		if want != nil && *want != "" {
+			if a, err := netip.ParseAddr(*want); err == nil && r.Contains(a) && !used[*want] {
+				return *want, true
 			}
 			continue
 		}
@@ -307,31 +294,28 @@ func (n *network) free(want string, used map[string]bool) (string, bool) {
 }
 
 func newCloudFirewall(c *cloudCall, h head) (thing, answer) {
-	in, refusal, good := read[cloudFirewall](c)
+	in, refusal, good := read[schema.FirewallCreateRequest](c)
 	if !good {
 		return nil, refusal
 	}
 	if len(in.Rules) > 50 {
 		return nil, wrongField("rules", "too many rules")
 	}
-	f := &cloudFirewall{head: h, Rules: []cloudRule{}}
+	f := &cloudFirewall{head: h, Rules: []schema.FirewallRule{}}
 	for _, r := range in.Rules {
 		r.SourceIPs, r.DestinationIPs = append([]string{}, r.SourceIPs...), append([]string{}, r.DestinationIPs...)
-		f.Rules = append(f.Rules, r)
+		f.Rules = append(f.Rules, schema.FirewallRule(r))
 	}
 	return f, answer{}
 }
 
 func newPlacementGroup(c *cloudCall, h head) (thing, answer) {
-	in, refusal, good := read[placementGroup](c)
+	in, refusal, good := read[schema.PlacementGroupCreateRequest](c)
 	switch {
 	case !good:
 		return nil, refusal
 	case in.Type != "spread":
 		return nil, wrongField("type", "must be spread")
 	}
-	return &placementGroup{head: h, Type: in.Type}, answer{}
+	return &placementGroup{head: h}, answer{}
 }
-
-// UnmarshalJSON keeps created out of requests, which never carry it.
-func (s *stamp) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, new(any)) }
