@@ -63,7 +63,7 @@ func TestTheWaitAfterAWholeDiskCanBeSkipped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)
-		a.Ops.Drivers = noPowerDrivers{a.Lab}
+		a.WrapDriver = func(d provider.Driver) provider.Driver { return noPowerDriver{d} }
 		a.StartManager(t)
 		op, err := a.TryStart(t, verb.Reset.Kind, "worker-1", `{"yes": true, "pods": "stop", "wholeDisk": true}`)
 		if err != nil {
@@ -77,14 +77,7 @@ func TestTheWaitAfterAWholeDiskCanBeSkipped(t *testing.T) {
 	})
 }
 
-// noPowerDrivers has drivers that cannot tell whether a server is on.
-type noPowerDrivers struct{ *operationtest.Lab }
-
-func (p noPowerDrivers) Driver(ctx context.Context, account string) (provider.Driver, error) {
-	d, err := p.Driver(ctx, account)
-	return noPowerDriver{d}, err
-}
-
+// noPowerDriver cannot tell whether a server is on.
 type noPowerDriver struct{ provider.Driver }
 
 func (noPowerDriver) Power(context.Context, string) (fleet.Power, error) {
