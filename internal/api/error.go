@@ -115,7 +115,7 @@ func ownErrors(ctx huma.Context, _ string, v any) (any, error) {
 		}
 		message := d.Message
 		if words, ok := strings.CutPrefix(message, `expected value to be one of "`); ok {
-			words = strings.TrimSuffix(words, `"`)
+			words = strings.TrimPrefix(strings.TrimSuffix(words, `"`), ", ") // an enum may begin with the empty value
 			message = "use " + words
 			if near := fleet.Nearest(fmt.Sprint(d.Value), strings.Split(words, ", ")); len(near) > 0 {
 				e.Hint = "did you mean " + strings.Join(near, " or ") + "?"
