@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -40,19 +41,29 @@ func (s *server) authenticate(r *http.Request) (identity, bool) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 || s.conf.TLS.ClientCAs == nil {
 		return identity{}, false
 	}
-	chain := x509.NewCertPool()
-	for _, c := range r.TLS.PeerCertificates[1:] {
-		chain.AddCert(c)
-	}
 	cert := r.TLS.PeerCertificates[0]
-	_, err := cert.Verify(x509.VerifyOptions{
-		Roots: s.conf.TLS.ClientCAs, Intermediates: chain,
-		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	})
-	if err != nil || cert.Subject.CommonName == "" {
+	if !s.trusts(cert, r.TLS.PeerCertificates[1:]) || cert.Subject.CommonName == "" {
 		return identity{}, false
 	}
 	return identity{name: cert.Subject.CommonName, groups: append(slices.Clone(cert.Subject.Organization), authenticated)}, true
+}
+
+// trusts reports whether a client certificate is valid now. Signatures are checked once, because kubelets send requests all the time.
+func (s *server) trusts(cert *x509.Certificate, intermediates []*x509.Certificate) bool {
+	if until, ok := s.verified.Load(string(cert.Raw)); ok && time.Now().Before(until.(time.Time)) {
+		return true
+	}
+	pool := x509.NewCertPool()
+	for _, c := range intermediates {
+		pool.AddCert(c)
+	}
+	chains, err := cert.Verify(x509.VerifyOptions{Roots: s.conf.TLS.ClientCAs, Intermediates: pool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	if err != nil {
+		return false
+	}
+	first := slices.MinFunc(chains[0], func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	s.verified.Store(string(cert.Raw), first.NotAfter)
+	return true
 }
 
 // authorize lets masters do everything, nodes what kubelets do, and everybody ask about himself.

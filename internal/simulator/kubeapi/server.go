@@ -22,6 +22,7 @@ type server struct {
 	*cluster
 	conf     world.APIServer
 	inflight sync.WaitGroup
+	verified sync.Map // until when a client certificate is valid, by its bytes
 }
 
 func (s *server) quorum() bool { return s.conf.HasQuorum == nil || s.conf.HasQuorum() }
