@@ -14,7 +14,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
-	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // A cluster is asked: before it runs, while it does, and when one of its machines is dark.
@@ -27,10 +26,7 @@ func TestALookAtAClusterTellsWhoAnswersAndWhoDoesNot(t *testing.T) {
 		if err != nil || len(before.Nodes) != 0 || !strings.Contains(before.Kubernetes.Problem, "not bootstrapped") {
 			t.Errorf("before anything is installed: %+v, %v", before, err)
 		}
-		l.StartEngine(t, workflow.Options{})
-		for _, name := range []string{"control-plane-1", "worker-1"} {
-			l.WaitSuccess(t, l.StartInstall(t, name).ID)
-		}
+		l.BootNodes(t, "control-plane-1", "worker-1")
 		look, err := l.Ops.LookAtCluster(t.Context(), c.ID)
 		if err != nil || len(look.Nodes) != 2 {
 			t.Fatalf("it tells of %d nodes, %v", len(look.Nodes), err)

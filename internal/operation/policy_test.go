@@ -13,11 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // setPolicy gives the cluster a policy, and sets the clock of the program to a time. All looks of policies come from the test.
@@ -82,8 +80,7 @@ func runPolicy(t *testing.T, l *operationtest.Lab) (all []fleet.Operation) {
 func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 		setPolicy(t, l, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
 		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 becomes v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
 			t.Errorf("on Monday, it says %q", got)
@@ -109,7 +106,7 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 		if all = runPolicy(t, l); len(all) != 2 {
 			t.Fatalf("%d roll-outs after a week", len(all))
 		}
-		op := workflowtest.Await(t, l.Store, all[0].ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "maintenance window") })
+		op := l.WaitUntil(t, all[0].ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "maintenance window") })
 		if want := "the maintenance window on Saturday, 15 January, 02:00: this one has had 1 node"; op.WaitingFor != want {
 			t.Errorf("it waits for %q", op.WaitingFor)
 		}
@@ -201,7 +198,7 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 		if err := a.Ops.Approve(t.Context(), "anna", asks.ID, "prod"); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, a.Store, asks.ID, time.Minute, func(op fleet.Operation) bool {
+		a.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool {
 			return op.WaitingFor == "the maintenance window on Saturday, 1 January, 02:00"
 		})
 		if got := a.RolloutSummary(t, asks.ID); strings.Contains(got, "done") {
@@ -211,7 +208,7 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 		if err := engine.Wake(t.Context(), asks.ID); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, a.Store, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
+		a.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
 	})
 }
 

@@ -4,13 +4,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 	"github.com/talos-manager/talos-manager/internal/manage"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -22,15 +20,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
-		l.StartEngine(t, workflow.Options{})
-		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
-			l.Dump(t, op)
-			t.Fatalf("install is %s", op.State)
-		}
+		l.BootNodes(t, "control-plane-1")
 		plan := func() patches.Plan {
 			t.Helper()
 			p, err := l.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: l.Ops.RunningConfig})
@@ -55,7 +45,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 			t.Errorf("difference:\n%s", text)
 		}
 		// Nodes are never taken back to an older version.
-		_, err = l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.35.0")})
+		_, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.35.0")})
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "which runs") {
 			t.Errorf("another version for a running cluster: %v", err)
 		}

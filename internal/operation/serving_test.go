@@ -19,9 +19,7 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
 		l.SetPatch(t, "rotate", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {rotate-server-certificates: \"true\"}")
 		l.StartEngine(t, workflow.Options{})
-		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
-			l.WaitSuccess(t, op.ID)
-		}
+		l.BootNodes(t, "control-plane-1", "worker-1")
 		wait := func(want ...string) {
 			t.Helper()
 			if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {

@@ -63,6 +63,10 @@ type Options struct {
 	Now           func() time.Time
 	Ended         func(op fleet.Operation) // hears of each operation that ends here, with its steps
 
+	// WaitInterval returns when a waiting step runs again, given the interval that it requested and for how long its reason has
+	// been the same. By default the interval grows slowly. Tests let it grow faster, since most of their work is polling.
+	WaitInterval func(requested, unchanged time.Duration) time.Duration
+
 	// AfterStep and BeforeWrite are for tests that kill the program. They see the operation as it is about to be
 	// written, after a step's call returned and before every write of a slice. An error makes the slice die on the
 	// spot: nothing more is written, its lease stays.
@@ -128,7 +132,7 @@ func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds [
 		journal:  journal,
 		kinds:    map[string]Kind{},
 		o:        o,
-		policy:   policy{maxAttempts: o.MaxAttempts, backoff: o.Backoff, maxBackoff: o.MaxBackoff},
+		policy:   policy{maxAttempts: o.MaxAttempts, backoff: o.Backoff, maxBackoff: o.MaxBackoff, interval: o.WaitInterval},
 		slots:    make(chan struct{}, o.Workers),
 		stopping: make(chan struct{}),
 		held:     map[string]*hold{},

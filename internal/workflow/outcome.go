@@ -150,11 +150,12 @@ type outcome struct {
 	memo       memo
 }
 
-// policy is the part of Options that decides about errors.
+// policy is the part of Options that decides about errors and waits.
 type policy struct {
 	maxAttempts int
 	backoff     time.Duration // the first; doubles
 	maxBackoff  time.Duration
+	interval    func(requested, unchanged time.Duration) time.Duration // may be nil
 }
 
 const shortestWait = 10 * time.Millisecond
@@ -173,7 +174,7 @@ func (p policy) choose(err error, m memo, now time.Time) outcome {
 		return outcome{state: fleet.Succeeded}
 	}
 	if pause, ok := errors.AsType[*Pause](err); ok {
-		return pause.outcome(m, now)
+		return pause.outcome(m, now, p.interval)
 	}
 
 	if q, ok := errors.AsType[*question](err); ok {
@@ -206,7 +207,7 @@ func (p policy) choose(err error, m memo, now time.Time) outcome {
 	}
 }
 
-func (p *Pause) outcome(m memo, now time.Time) outcome {
+func (p *Pause) outcome(m memo, now time.Time, interval func(requested, unchanged time.Duration) time.Duration) outcome {
 	m.Errors = 0
 	if m.Waiting.IsZero() {
 		m.Waiting = now
@@ -223,9 +224,12 @@ func (p *Pause) outcome(m memo, now time.Time) outcome {
 	if m.Same.IsZero() {
 		m.Same = now
 	}
+	if interval == nil {
+		interval = rarer
+	}
 	until := p.until
 	if until.IsZero() {
-		until = now.Add(max(rarer(p.again, now.Sub(m.Same)), shortestWait))
+		until = now.Add(max(interval(p.again, now.Sub(m.Same)), shortestWait))
 	}
 	return outcome{state: fleet.Waiting, until: until, waitingFor: p.text(), memo: m}
 }

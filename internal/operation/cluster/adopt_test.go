@@ -206,9 +206,7 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 		l := operationtest.New(t)
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1", "spare-1"})
 		l.StartEngine(t, workflow.Options{})
-		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
-			l.WaitSuccess(t, op.ID)
-		}
+		l.InstallNodes(t, "control-plane-1", "worker-1")
 		l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
 		known, err := l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "known", Endpoint: c.Endpoint, Secrets: string(c.Secrets)})
 		if err != nil {

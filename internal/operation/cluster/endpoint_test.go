@@ -9,7 +9,6 @@ import (
 
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 
-	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
@@ -60,13 +59,7 @@ func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})
-		var installs []fleet.Operation
-		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"} {
-			installs = append(installs, l.StartInstall(t, name))
-		}
-		for _, op := range installs {
-			l.WaitSuccess(t, op.ID)
-		}
+		l.InstallNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
 		boot := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
 		if !l.LogContains(t, boot.ID, "its endpoint https://203.0.113.250:6443 does not") {
 			t.Error("nobody says that the endpoint does not answer")
@@ -100,14 +93,8 @@ func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
 func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
-		version, kubernetes := "v1.13.0", "v1.35.0"
-		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.StartEngine(t, workflow.Options{})
-		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
+		l := operationtest.NewRunningVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
+		c := l.ClusterRecord(t)
 		u, err := url.Parse(c.Endpoint)
 		if err != nil {
 			t.Fatal(err)

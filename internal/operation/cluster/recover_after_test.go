@@ -10,7 +10,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -69,8 +68,7 @@ func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.14.0", "v1.36.3", name)
+		l := operationtest.NewRunningVersions(t, "v1.14.0", "v1.36.3", name)
 		var data bytes.Buffer
 		l.WithNode(t, name, func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, name, `{"to": "v1.14.1", "yes": true, "loseQuorum": true, "pods": "stop"}`).ID)
@@ -93,7 +91,7 @@ func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const plane, worker = "control-plane-1", "worker-1"
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{plane, worker})
 		l.StartEngine(t, workflow.Options{})
 		l.WaitSuccess(t, l.StartInstall(t, plane).ID)

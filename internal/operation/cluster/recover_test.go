@@ -13,7 +13,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -27,19 +26,8 @@ func startFourControlPlanes(t *testing.T, l *operationtest.Lab) fleet.Cluster {
 	l.Sim.AddCloud(operationtest.CloudToken, "spare-1")
 	names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "control-plane-4", "worker-1"}
 	c := l.CreateCluster(t, nil, names)
+	l.BootNodes(t, names...)
 	l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps()})
-	var ids []string
-	for _, name := range names {
-		op, err := l.Ops.Install(t.Context(), "test", name, install.Options{Wipe: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ids = append(ids, op.ID)
-	}
-	for _, id := range ids {
-		l.WaitSuccess(t, id)
-	}
-	l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
 	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // tryCredentials says whether files that somebody has open the APIs of a cluster.
@@ -97,7 +96,7 @@ func TestAClusterGetsOtherAuthorities(t *testing.T) {
 
 		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true}`)
 		checkRebootDuringRotation(t, l, op)
-		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "restart pods that remember the old one" })
+		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "restart pods that remember the old one" })
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos == nil || ofKubernetes == nil {
 			t.Errorf("old files work longer than the question says: %v, %v", ofTalos, ofKubernetes)
 		}
@@ -170,7 +169,7 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 		waitForNode(t, l, "worker-1")
 
 		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true, "restart": "none"}`)
-		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "have all nodes believe them" })
+		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "have all nodes believe them" })
 		l.Machine(t, "worker-1").PowerCut()
 		l.WaitForReason(t, op.ID, "worker-1 to work with the authorities")
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
@@ -206,7 +205,10 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 func TestNoNodeIsLockedOutByNewAuthorities(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1")
+		l := operationtest.New(t)
+		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
+		l.StartEngine(t, workflow.Options{})
+		l.InstallNodes(t, "control-plane-1", "worker-1")
 		l.SetState(t, "worker-1", fleet.Broken)
 		_, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", []byte(`{"yes": true, "restart": "none"}`))
 		operationtest.WantError(t, "a node whose install has stopped", err, "worker-1 runs as a node, though its install has stopped", "operation retry")

@@ -18,10 +18,7 @@ func TestAControlPlaneThatEtcdCountsIsNotWiped(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1", "control-plane-2"})
 		l.StartEngine(t, workflow.Options{})
-		ids := []string{l.StartInstall(t, "control-plane-1").ID, l.StartInstall(t, "control-plane-2").ID}
-		for _, id := range ids {
-			l.WaitSuccess(t, id)
-		}
+		l.BootNodes(t, "control-plane-1", "control-plane-2")
 		again := func(text, hint string) {
 			t.Helper()
 			m := l.Machine(t, "control-plane-2")

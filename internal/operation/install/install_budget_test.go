@@ -40,7 +40,7 @@ func (b *countingBudget) Take(ctx context.Context, group string, limit provider.
 func TestAnInstallIsSparingWithRobotsBudgets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		b := &countingBudget{}
 		l.Budget = b
 		servers := []string{"control-plane-1", "worker-1", "worker-2"}
@@ -98,7 +98,7 @@ func TestAnInstallWaitsForBudgets(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				l := operationtest.New(t)
+				l := operationtest.New(t).WithExactPolling()
 				b := &refusingBudget{refused: map[string]bool{}, step: func(id string) string {
 					op, err := l.Store.Operation(t.Context(), id)
 					if err != nil {

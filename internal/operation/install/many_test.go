@@ -19,7 +19,7 @@ import (
 // newRealTimeLab is a lab whose time runs as ours, with Robot's limits of an hour and of two calls at a time.
 func newRealTimeLab(t *testing.T) *operationtest.Lab {
 	t.Helper()
-	l := operationtest.NewWith(t, 1, rescuehost.Options{})
+	l := operationtest.NewWith(t, 1, rescuehost.Options{}).WithExactPolling()
 	l.Budget, l.Logins = &provider.MemoryBudget{}, &robot.Logins{}
 	return l
 }

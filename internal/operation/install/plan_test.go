@@ -90,7 +90,7 @@ func restartOffsets(at []time.Time) []time.Duration {
 func TestAPlanIsWhatHappens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		const window = 12 * time.Second
 		env := l.Ops.Env
 		env.Drivers = lowBudgetDrivers{l, provider.Limit{Calls: 2, Window: window}}
@@ -174,7 +174,7 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 			cloud bool
 			most  int // that a call more or less may be
 		}{{"control-plane-1", false, 2}, {"control-plane-1", true, 12}} {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			b := &countingBudget{}
 			l.Budget = b
 			if c.cloud {
@@ -219,7 +219,7 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 1000 }) // nobody is asked
 		before, err := l.Store.Server(t.Context(), "control-plane-1")
@@ -289,7 +289,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 func TestAPlanNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		c := l.CreateCluster(t, []string{"worker-1"}, nil)
 		p, err := l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{})
 		if err != nil {
@@ -316,7 +316,7 @@ func TestAPlanNamesWhatIsMissing(t *testing.T) {
 func TestAServerInOurRescueSystemTakesNoRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		b := &countingBudget{}
 		l.Budget = b
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
@@ -354,7 +354,7 @@ func TestAServerInOurRescueSystemTakesNoRestart(t *testing.T) {
 func TestARestartThatWasOrderedIsNotPlannedAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		l.CreateCluster(t, []string{"control-plane-1", "worker-1"}, nil)
 		l.Machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
 		l.StartEngine(t, workflow.Options{})
@@ -374,7 +374,7 @@ func TestARestartThatWasOrderedIsNotPlannedAgain(t *testing.T) {
 func TestWhatIsUnderWayIsForecastByTheWayItBoots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		c := l.CreateCluster(t, []string{"control-plane-1", "worker-1"}, nil)
 		s, err := l.Store.Server(t.Context(), "control-plane-1")
 		if err != nil {

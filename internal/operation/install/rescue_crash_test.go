@@ -75,7 +75,7 @@ func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				l := operationtest.New(t)
+				l := operationtest.New(t).WithExactPolling()
 				died := make(chan struct{})
 				killed := func() error {
 					close(died)
@@ -140,7 +140,7 @@ func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				l := operationtest.New(t)
+				l := operationtest.New(t).WithExactPolling()
 				var m *world.Machine
 				restart := func() error {
 					m.Reset()

@@ -36,7 +36,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				const name = "worker-1"
-				l := operationtest.NewWith(t, 1, rescuehost.Options{}) // Robot's times are to the second
+				l := operationtest.NewWith(t, 1, rescuehost.Options{}).WithExactPolling() // Robot's times are to the second
 				dedicated, cloud := []string{name}, []string(nil)
 				if c.cloud {
 					dedicated, cloud = cloud, dedicated

@@ -236,7 +236,7 @@ func waitForIdentity(t *testing.T, l *operationtest.Lab) {
 func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		newServerInMaintenance(t, l)
 		l.StartEngine(t, workflow.Options{})
 		waitForIdentity(t, l)

@@ -53,7 +53,7 @@ func wantLogInOrder(t *testing.T, l *operationtest.Lab, op fleet.Operation, text
 func TestARescueSystemOfOursIsRebootedWithoutAReset(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		b := &countingBudget{}
 		l.Budget = b
 		l.CreateCluster(t, []string{"worker-1"}, nil)
@@ -74,7 +74,7 @@ func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
 	t.Run("an older board hangs in its shutdown", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, []string{"old-board"}, nil)
 			l.StartEngine(t, workflow.Options{})
 			l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
@@ -90,7 +90,7 @@ func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
 	t.Run("a board loses its first reset", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
 			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.ResetIgnored = 1 })
 			l.StartEngine(t, workflow.Options{})
@@ -101,7 +101,7 @@ func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
 	t.Run("it hangs on its way into Talos", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.NewWith(t, 2*operationtest.Speed, rescuehost.Options{})
+			l := operationtest.NewWith(t, 2*operationtest.Speed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"control-plane-1"})
 			l.Machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.RebootHangs = 1 })
 			l.StartEngine(t, workflow.Options{})
@@ -113,7 +113,7 @@ func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
 	t.Run("nothing helps", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
 			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
 			l.StartEngine(t, workflow.Options{})
@@ -129,7 +129,7 @@ func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
 func TestAServerThatIsOffIsSwitchedOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		l.CreateCluster(t, []string{"worker-1"}, []string{"worker-2"})
 		l.StartEngine(t, workflow.Options{})
 		for _, name := range []string{"worker-1", "worker-2"} {
@@ -159,7 +159,7 @@ func (b *limitedBudget) Take(ctx context.Context, group string, limit provider.L
 func TestTheNextResetWaitsForItsBudgetAndSaysSo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{}).WithExactPolling()
 		b := &limitedBudget{until: time.Now().Add(12 * time.Second)}
 		b.left.Store(1)
 		l.Budget = b
@@ -176,7 +176,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 	t.Run("a technician is at work", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
 			l.Sim.Robot.Inject(hetzner.Fault{Method: "POST", Path: "/reset/*", Times: -1, Status: 409, Code: "RESET_MANUAL_ACTIVE", Message: "manual reset is already active"})
 			l.StartEngine(t, workflow.Options{})
@@ -190,7 +190,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 	t.Run("somebody else armed the rescue system", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
 			s, err := l.Store.Server(t.Context(), "worker-1")
 			if err != nil {
@@ -215,7 +215,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 	t.Run("no program can restart it", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
 			m := l.Machine(t, "worker-1")
 			l.Sim.Robot.Inject(hetzner.Fault{Method: "GET", Path: "/reset/*", Times: -1, Status: 404, Code: "RESET_NOT_AVAILABLE", Message: "the server has no reset option"})
@@ -229,7 +229,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 	t.Run("Hetzner migrates the Cloud server", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"worker-1"})
 			l.Sim.Cloud.Hold(l.Machine(t, "worker-1"), "migrating", 2*time.Minute)
 			l.StartEngine(t, workflow.Options{})
@@ -241,7 +241,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 	t.Run("Hetzner works on it while its rescue system does not come", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"worker-1"})
 			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
 			l.StartEngine(t, workflow.Options{})
@@ -257,7 +257,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 	t.Run("the Cloud server has IPv6 only", func(t *testing.T) {
 		t.Parallel()
 		synctest.Test(t, func(t *testing.T) {
-			l := operationtest.New(t)
+			l := operationtest.New(t).WithExactPolling()
 			m := l.Sim.AddCloud(operationtest.CloudToken, "worker-1")
 			m.PowerCut()
 			m.IPv4 = netip.Addr{}

@@ -239,7 +239,7 @@ func TestAnUpgradeThatIsTriedAgainInstallsWhatIsWantedNow(t *testing.T) {
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, a.Store, op.ID, time.Minute, workflowtest.Final)
+		a.WaitUntil(t, op.ID, time.Minute, workflowtest.Final)
 		a.Sleep(2 * time.Minute)
 
 		more := &fleet.Customization{Extensions: []string{"siderolabs/gvisor"}}

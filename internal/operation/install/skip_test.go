@@ -45,7 +45,7 @@ func blockKubernetes(t *testing.T, l *operationtest.Lab, off *atomic.Bool) {
 // waitSkippable waits until an operation can be skipped at a step.
 func waitSkippable(t *testing.T, l *operationtest.Lab, id, step string) fleet.Operation {
 	t.Helper()
-	return workflowtest.Await(t, l.Store, id, 60*time.Second, func(op fleet.Operation) bool { return op.Step == step && l.Ops.Skippable(op) != "" })
+	return l.WaitUntil(t, id, 60*time.Second, func(op fleet.Operation) bool { return op.Step == step && l.Ops.Skippable(op) != "" })
 }
 
 func TestOnlyTheLastStepsOfANodeCanBeSkipped(t *testing.T) {

@@ -16,7 +16,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // Somebody sees that it is the wrong disk while the image is only looked at, and cancels: the disk keeps what it has, though what was
@@ -126,7 +125,7 @@ func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartRescue(t, "worker-1")
-		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "budget") })
+		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "budget") })
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}

@@ -36,7 +36,7 @@ func createVSwitch(t *testing.T, l *operationtest.Lab, name string, vlan int) {
 func TestAServerIsMovedFromOneVSwitchToAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		c := l.CreateCluster(t, []string{"worker-1"}, []string{"worker-2"})
 		createVSwitch(t, l, "lan", 4000)
 		createVSwitch(t, l, "san", 4001)
@@ -84,7 +84,7 @@ func TestAServerIsMovedFromOneVSwitchToAnother(t *testing.T) {
 func TestServersOfOneVSwitchAreMovedWithOneCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.New(t)
+		l := operationtest.New(t).WithExactPolling()
 		b := &countingBudget{}
 		l.Budget = b
 		names := []string{"worker-1", "worker-2", "worker-3", "worker-4", "worker-5"}

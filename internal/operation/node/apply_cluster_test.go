@@ -45,16 +45,16 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"7\"}}")
 	l.RunPod(t, "worker-1", "stays", map[string]string{"stays": "yes"})
 	op := order("test", `{"mode": "reboot", "yes": true}`)
-	asks := workflowtest.Await(t, l.Store, op.ID, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	asks := l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
 	l.WantLog(t, asks, "worker-1 asks:", "pod default/stays", "talos-manager operation approve "+each(op)[0].ID)
 	if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 		t.Fatal(err)
 	}
-	workflowtest.Await(t, l.Store, op.ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
+	l.WaitUntil(t, op.ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
 	if all := each(op); len(all) != 1 {
 		t.Errorf("it began with %d nodes", len(all))
 	}
-	workflowtest.Await(t, l.Store, each(op)[0].ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
+	l.WaitUntil(t, each(op)[0].ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
 
 	// One that does not answer keeps nobody from it.
 	l.Unreachable.Store(l.Machine(t, "control-plane-2").IPv4.String())

@@ -12,7 +12,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -193,8 +192,7 @@ func wantDifferingFields(t *testing.T, l *operationtest.Lab, name string, fields
 func TestAnOlderTalosGetsConfigsAndEncryptsItsState(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.13.0", "v1.35.0", "control-plane-1")
+		l := operationtest.NewRunningVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
 		checkApplyToOlderTalos(t, l, "control-plane-1")
 		checkEncryptOlderTalos(t, l, "control-plane-1")
 	})

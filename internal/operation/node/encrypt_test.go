@@ -10,7 +10,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -25,7 +24,7 @@ func volumePatch(name string, keys ...string) string {
 func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l := operationtest.New(t)
 		names := []string{"control-plane-1", "worker-1"}
 		c := l.CreateCluster(t, nil, names)
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})

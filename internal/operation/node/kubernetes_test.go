@@ -11,11 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -130,17 +128,7 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.CreateCluster(t, nil, []string{"control-plane-1"})
-		version, kubernetes := "v1.13.9", "v1.35.4"
-		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.35.4", "control-plane-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"kubernetes": "v1.37.0", "yes": true}`))
 		operationtest.WantError(t, "a Kubernetes that its Talos does not run", err, "too new", "")
@@ -169,17 +157,7 @@ func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
 func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.CreateCluster(t, nil, []string{"control-plane-1"})
-		version, kubernetes := "v1.13.9", "v1.31.4"
-		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.31.4", "control-plane-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1", "loseQuorum": true, "yes": true}`))
 		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes=newest")
@@ -313,7 +291,7 @@ func TestAnUpgradeOfKubernetesRefusesWhatDoesNotFit(t *testing.T) {
 		l.SetPatch(t, "own-image", "machine: {}")
 
 		op := l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0"}`)
-		workflowtest.Await(t, l.Store, op.ID, time.Minute, workflowtest.In(fleet.Asking))
+		l.WaitUntil(t, op.ID, time.Minute, workflowtest.In(fleet.Asking))
 		operationtest.WantError(t, "a second one", start(`{"to": "v1.37.0"}`), "busy", "")
 	})
 }

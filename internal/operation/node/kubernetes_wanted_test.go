@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // cancelHalfWay orders an upgrade, and cancels it when one API server has the new version.
@@ -70,7 +69,7 @@ func TestTheWayBackWaitsForEveryControlPlane(t *testing.T) {
 		ahead := n.RunningConfig
 
 		op := a.Start(t, verb.Kubernetes, "prod", `{"yes": true, "to": "`+operationtest.SmallKubernetes+`"}`)
-		op = workflowtest.Await(t, a.Store, op.ID, time.Minute, func(op fleet.Operation) bool {
+		op = a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool {
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
 			n.RunningConfig, n.BootConfig = ahead, ahead // as if it had been left out

@@ -11,28 +11,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // Nodes are wiped, and leave their cluster until one control plane is left. The program dies after each step.
 func TestNodesAreWipedAndLeaveTheirCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l := operationtest.New(t)
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
-		c := l.CreateCluster(t, nil, names)
+		l.CreateCluster(t, nil, names)
+		l.BootNodes(t, names...)
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		var installs []fleet.Operation
-		for _, name := range names {
-			installs = append(installs, l.StartInstall(t, name))
-		}
-		for _, op := range installs {
-			l.WaitSuccess(t, op.ID)
-		}
-		l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
 
 		checkReset(t, l, "worker-1")
 		l.Leave(t, operationtest.CrashActor, "worker-1", `{"yes": true}`)
@@ -71,7 +62,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 	}
 
 	op = reset("test", `{"yes": true}`)
-	workflowtest.Await(t, l.Store, op.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait until it is wiped" })
+	l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait until it is wiped" })
 	l.Machine(t, name).PowerCut() // before anything is deleted
 	l.Machine(t, name).PowerOn()
 	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "is not wiped: it has rebooted, and runs as the same node") {

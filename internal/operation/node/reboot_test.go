@@ -24,7 +24,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 func TestNodesAreRebootedDrainedAndSwitchedOff(t *testing.T) {
@@ -84,7 +83,7 @@ func checkRescueWaitsForReboot(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.SetState(t, "control-plane-3", fleet.Unhealthy)
 	first := l.Start(t, verb.Reboot, "control-plane-1", `{"yes": true}`)
-	workflowtest.Await(t, l.Store, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
+	l.WaitUntil(t, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
 	second, err := l.Ops.Rescue(t.Context(), "test", "control-plane-3")
 	if err != nil {
 		t.Fatal(err)
@@ -149,9 +148,7 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1", "old-board"}, nil)
 		l.StartEngine(t, workflow.Options{})
-		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "old-board")} {
-			l.WaitSuccess(t, op.ID)
-		}
+		l.BootNodes(t, "control-plane-1", "old-board")
 
 		order := func(kind, options string) fleet.Operation {
 			t.Helper()
@@ -245,7 +242,8 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 		t.Error("nobody says what becomes of the pods")
 	}
 
-	// A cordon that was left behind is given back.
+	// A cordon that was left behind is given back, a minute after the end of its operation.
+	time.Sleep(l.Ops.Paced(time.Minute))
 	k := l.Kube(t)
 	if held, err := k.Hold(t.Context(), "worker-1", id); err != nil || !held {
 		t.Fatalf("held %v, %v", held, err)
@@ -301,13 +299,13 @@ func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	}
 
 	first := l.Start(t, verb.Reboot, "worker-1", `{"yes": true}`)
-	workflowtest.Await(t, l.Store, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
+	l.WaitUntil(t, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
 	l.Machine(t, "worker-1").PowerCut()
 	second := l.Start(t, verb.Reboot, "worker-2", `{"yes": true}`)
 	if first = l.Wait(t, first.ID, 5*time.Minute); first.State != fleet.Failed {
 		t.Errorf("a worker without power is %s", first.State)
 	}
-	workflowtest.Await(t, l.Store, second.ID, 60*time.Second, func(op fleet.Operation) bool {
+	l.WaitUntil(t, second.ID, 60*time.Second, func(op fleet.Operation) bool {
 		return op.Step == "wait for its turn" && strings.Contains(op.WaitingFor, "node worker-1 to be Ready") && strings.Contains(op.WaitingFor, "its reboot has failed")
 	})
 	l.Machine(t, "worker-1").PowerOn()

@@ -21,21 +21,14 @@ import (
 func TestServersTakeThePlaceOfNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l := operationtest.New(t)
 		for _, name := range []string{"spare-1", "spare-2", "spare-3"} {
 			l.Sim.AddCloud(operationtest.CloudToken, name)
 		}
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
-		c := l.CreateCluster(t, nil, names)
+		l.CreateCluster(t, nil, names)
+		l.BootNodes(t, names...)
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		var installs []fleet.Operation
-		for _, name := range names {
-			installs = append(installs, l.StartInstall(t, name))
-		}
-		for _, op := range installs {
-			l.WaitSuccess(t, op.ID)
-		}
-		l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
 
 		checkReplaceWorker(t, l)
 		checkReplaceControlPlane(t, l)
@@ -76,7 +69,7 @@ func checkReplaceWorker(t *testing.T, l *operationtest.Lab) {
 func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 	t.Helper()
 	asks := func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of spare-1") }
-	workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, asks)
+	l.WaitUntil(t, op.ID, 15*time.Minute, asks)
 	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID})
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%d operations, %v", len(all), err)
@@ -84,7 +77,7 @@ func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Ope
 	if err := l.Ops.Cancel(t.Context(), "test", all[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	op = workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, workflowtest.Final)
+	op = l.WaitUntil(t, op.ID, 15*time.Minute, workflowtest.Final)
 	if op.State != fleet.Failed || !strings.Contains(op.Hint, "talos-manager operation retry "+op.ID) || l.Server(t, "worker-1").State != fleet.Ready {
 		t.Errorf("it is %s: %s; %s", op.State, op.Error, op.Hint)
 	}
@@ -92,7 +85,7 @@ func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Ope
 	if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 		t.Fatal(err)
 	}
-	workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, asks)
+	l.WaitUntil(t, op.ID, 15*time.Minute, asks)
 }
 
 // checkReplaceControlPlane replaces the control plane that the endpoint of the cluster leads to.
@@ -139,7 +132,7 @@ func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
 func checkReplaceKeepingName(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	op := l.StartAs(t, operationtest.CrashActor, verb.Replace, "spare-1", `{"with": "worker-1", "keepName": true, "yes": true}`)
-	workflowtest.Await(t, l.Store, op.ID, 15*time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
+	l.WaitUntil(t, op.ID, 15*time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of worker-1") })
 	if n := l.KubeNode(t, "spare-1"); !n.Ready || n.Unschedulable {
 		t.Errorf("while its successor asks, the old node is %+v", n)
 	}
@@ -213,7 +206,7 @@ func TestANodeStaysUntilItsSuccessorStands(t *testing.T) {
 		var gone fleet.Operation
 		a.AfterStep(t, verb.Replace, "label the new node", func(fleet.Operation) {
 			gone = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
-			workflowtest.Await(t, a.Store, gone.ID, time.Hour, workflowtest.Final)
+			a.WaitUntil(t, gone.ID, time.Hour, workflowtest.Final)
 		})
 		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
 		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")

@@ -11,23 +11,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/provider"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // A node that another manager has installed asks that one for a config once it is wiped, and never reaches maintenance mode.
 func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
+		l := operationtest.New(t).WithExactPolling()
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
 		l.StartEngine(t, workflow.Options{})
-		plane, worker := l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")
-		l.WaitSuccess(t, plane.ID)
-		l.WaitSuccess(t, worker.ID)
+		l.InstallNodes(t, "control-plane-1", "worker-1")
 		l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
 		l.ConfigServer.Close()
 		l.Ops.URL = "http://new-manager.sim"
@@ -48,7 +44,7 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 			}
 		}()
 		op := l.Start(t, verb.Leave, "worker-1", `{"yes": true}`)
-		workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "a system with SSH answers") })
+		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "a system with SSH answers") })
 		ssh.Close()
 
 		l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-1 is wiped: it is up and opens no API", "keeps asking bootconfig.sim:80")
@@ -69,7 +65,7 @@ func TestTheWaitAfterAWholeDiskCanBeSkipped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, a.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "worker-1 to stay off") })
+		a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "worker-1 to stay off") })
 		if err := a.Ops.SkipStep(t.Context(), "test", op.ID, "make sure that it stays off"); err != nil {
 			t.Fatal(err)
 		}

@@ -17,12 +17,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -31,16 +28,7 @@ import (
 func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
-		version, kubernetes := "v1.12.4", "v1.34.1"
-		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
-			l.WaitSuccess(t, op.ID)
-		}
+		l := operationtest.NewRunningVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1"}`))
 		operationtest.WantError(t, "the only control plane", err, "has no quorum", "cluster upgrade prod --talos=v1.14.1 --lose-quorum")
@@ -91,6 +79,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	api.Control(t)
 	admin := api.Admin(t)
 	a := operationtest.NewSmallAt(t, 0, 20)
+	a.WithExactPolling() // time is real here
 	a.InstallersSucceed = true
 
 	var client *answers.Counter

@@ -8,7 +8,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -38,8 +37,8 @@ func wantWorkerQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, text st
 func TestAnUpgradeThatGoesAnotherWayEndsWell(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		c := l.InstallCluster(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
+		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
+		c := l.ClusterRecord(t)
 		checkRollbackWithoutUpgrade(t, l)
 		checkLostInstallerConnection(t, l)
 		checkCancelAfterInstall(t, l)
@@ -67,7 +66,7 @@ func checkRollbackWithoutUpgrade(t *testing.T, l *operationtest.Lab) {
 func checkLostInstallerConnection(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
-	workflowtest.Await(t, l.Store, id, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "the installer of Talos") })
+	l.WaitUntil(t, id, 60*time.Second, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "the installer of Talos") })
 	l.CloseConnections("worker-1")
 	l.WantLog(t, l.WaitSuccess(t, id), "nobody has heard how the installer ended", "it runs Talos v1.14.1")
 	downgradeWorker(t, l)
@@ -160,10 +159,10 @@ func TestNobodyRebootsWhileAnInstallerWrites(t *testing.T) {
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, workflowtest.Await(t, a.Store, op.ID, time.Hour, workflowtest.Final), "the installer of Talos v1.14.1 works on: nobody can stop it")
+		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.Final), "the installer of Talos v1.14.1 works on: nobody can stop it")
 
 		reboot := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "stop"}`)
-		waits := workflowtest.Await(t, a.Store, reboot.ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "installer") || op.State.Final() })
+		waits := a.WaitUntil(t, reboot.ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "installer") || op.State.Final() })
 		if !works() || waits.State.Final() {
 			t.Errorf("the reboot %s while the installer works %v", waits.State, works())
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -18,8 +17,7 @@ func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.7.7", "v1.30.1", name)
+		l := operationtest.NewRunningVersions(t, "v1.7.7", "v1.30.1", name)
 
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "try", "as": "swap", "patch": "machine: {sysctls: {vm.swappiness: '7'}}"}`)
 		keep, err := l.Ops.Start(t.Context(), "test", verb.Keep.Kind, name, nil)
@@ -47,8 +45,7 @@ func TestTheInstallerJudgesTheRunningConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.12.11", "v1.34.1", name)
+		l := operationtest.NewRunningVersions(t, "v1.12.11", "v1.34.1", name)
 		l.SetPatch(t, "oom", "apiVersion: v1alpha1\nkind: OOMConfig\nstrictCgroupClassOrdering: true\n")
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "no-reboot"}`)
 		l.SetPatch(t, "oom", "machine: {}")

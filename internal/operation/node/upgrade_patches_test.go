@@ -8,7 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
@@ -31,8 +30,7 @@ machine:
 func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
+		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
 		layer := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
 		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardening}, -1, patches.Save{}); err != nil {
 			t.Fatal(err)

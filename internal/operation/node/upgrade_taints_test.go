@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
@@ -19,8 +18,7 @@ func TestAWorkerWhoseTalosIsRefusedIsUpgradedAndFollowsRules(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "worker-1"
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.InstallCluster(t, "v1.12.4", "v1.34.1", "control-plane-1", name)
+		l := operationtest.NewRunningVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", name)
 		configure := func(patch string) {
 			l.SetPatch(t, "marks", patch)
 			applyConfig(t, l, "test", name, `{"yes": true}`)

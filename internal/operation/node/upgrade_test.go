@@ -7,11 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/patches"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -22,16 +20,7 @@ import (
 func TestTalosIsUpgraded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
-		l.CreateCluster(t, nil, []string{"control-plane-1", "worker-1"})
-		version, kubernetes := "v1.12.4", "v1.34.1"
-		if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &version, KubernetesVersion: &kubernetes}); err != nil {
-			t.Fatal(err)
-		}
-		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		for _, op := range []fleet.Operation{l.StartInstall(t, "control-plane-1"), l.StartInstall(t, "worker-1")} {
-			l.WaitSuccess(t, op.ID)
-		}
+		l := operationtest.NewRunningVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.14.1"}`))
 		operationtest.WantError(t, "two minors at once", err, "minor by minor", "server upgrade worker-1 --to v1.13.9")

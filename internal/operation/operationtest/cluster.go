@@ -14,7 +14,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
-	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/wait"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -102,44 +101,51 @@ func (l *Lab) WaitBooted(t testing.TB, name string) *world.Machine {
 	return m
 }
 
-// NewRunning returns a lab with a running engine, and a cluster of these nodes on Kubernetes v1.36.3.
+// NewRunning returns a lab with a running engine, and a cluster of these Cloud servers on Kubernetes v1.36.3.
 func NewRunning(t *testing.T, o workflow.Options, names ...string) *Lab {
 	t.Helper()
-	l := NewWith(t, FastSpeed, rescuehost.Options{})
-	l.CreateCluster(t, nil, names)
-	version := "v1.36.3"
-	if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: &version}); err != nil {
-		t.Fatal(err)
-	}
+	l := New(t)
 	l.StartEngine(t, o)
-	var begun []string
-	for _, name := range names {
-		begun = append(begun, l.StartInstall(t, name).ID)
-	}
-	for _, id := range begun {
-		l.WaitSuccess(t, id)
-	}
-	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	l.bootCluster(t, client.ClusterChange{KubernetesVersion: new("v1.36.3")}, names)
 	return l
 }
 
-// InstallCluster starts an engine that obeys CrashActor and CancelActor, and installs a cluster with these versions.
-func (l *Lab) InstallCluster(t *testing.T, talos, kubernetes string, names ...string) fleet.Cluster {
+// NewRunningVersions is NewRunning with other versions, and with an engine that obeys CrashActor and CancelActor.
+func NewRunningVersions(t *testing.T, talos, kubernetes string, names ...string) *Lab {
 	t.Helper()
-	c := l.CreateCluster(t, nil, names)
-	if _, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: &talos, KubernetesVersion: &kubernetes}); err != nil {
-		t.Fatal(err)
-	}
-	dies := CrashAfterSteps()
+	l := New(t)
+	crash := CrashAfterSteps()
 	l.StartEngine(t, workflow.Options{Lease: 6 * time.Second, AfterStep: func(op fleet.Operation, step string) error {
 		done := slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == "install Talos" && s.State == fleet.Succeeded })
 		if op.Actor == CancelActor && step == "install Talos" && done {
 			return l.Ops.Cancel(t.Context(), CancelActor, op.ID)
 		}
-		return dies(op, step)
+		return crash(op, step)
 	}})
+	l.bootCluster(t, client.ClusterChange{TalosVersion: &talos, KubernetesVersion: &kubernetes}, names)
+	return l
+}
+
+func (l *Lab) bootCluster(t *testing.T, versions client.ClusterChange, names []string) {
+	t.Helper()
+	l.CreateCluster(t, nil, names)
+	c, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", versions)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if machineconfig.Older(c.TalosVersion, "v1.8.0") { // it cannot report its disks, which BootNodes needs
+		l.InstallNodes(t, names...)
+	} else {
+		l.BootNodes(t, names...)
+	}
+	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// InstallNodes installs servers side by side, and waits until all have succeeded. BootNodes is cheaper.
+func (l *Lab) InstallNodes(t *testing.T, names ...string) {
+	t.Helper()
 	var installs []fleet.Operation
 	for _, name := range names {
 		installs = append(installs, l.StartInstall(t, name))
@@ -147,10 +153,6 @@ func (l *Lab) InstallCluster(t *testing.T, talos, kubernetes string, names ...st
 	for _, op := range installs {
 		l.WaitSuccess(t, op.ID)
 	}
-	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return c
 }
 
 // CancelActor is an actor whose upgrades are cancelled as soon as Talos is installed.

@@ -81,7 +81,8 @@ type Lab struct {
 	FailDial     atomic.Value                          // a func(addr string) bool that makes single dials fail
 	WrapDriver   func(provider.Driver) provider.Driver // may be nil
 	InstallSteps []workflow.Step                       // replace the steps of an install, unless nil
-	conns        sync.Map                              // the address of each connection that Dial has opened
+	exactPolling bool
+	conns        sync.Map // the address of each connection that Dial has opened
 }
 
 // New returns a lab without servers or records. Its engine does not run yet.
@@ -245,6 +246,9 @@ func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
 func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 	o.SingleReplica = true
 	o.Poll = cmp.Or(o.Poll, time.Second) // it is told of jobs, and a test's clock has many seconds
+	if !l.exactPolling {
+		o.WaitInterval = growQuickly
+	}
 	kinds := l.Ops.Kinds()
 	for i := range kinds {
 		if l.InstallSteps != nil && kinds[i].Name == verb.Install.Kind {
@@ -256,6 +260,17 @@ func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 		l.Ops.Use(e)
 	}
 	return e, err
+}
+
+// WithExactPolling makes steps poll as often as in production, for tests that count calls or measure times. It returns l.
+func (l *Lab) WithExactPolling() *Lab {
+	l.exactPolling = true
+	return l
+}
+
+// growQuickly makes a step that keeps waiting for the same thing poll less and less often. It is late by at most a third of its wait.
+func growQuickly(requested, unchanged time.Duration) time.Duration {
+	return max(requested, min(unchanged/3, 20*requested, time.Minute))
 }
 
 // replacedInstallSteps returns InstallSteps. Like a real install, they can be held after the disk is chosen.

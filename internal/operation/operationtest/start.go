@@ -10,7 +10,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
-	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
 // Start starts an operation on a server or cluster. options is JSON.
@@ -167,7 +166,7 @@ func (l *Lab) RunToStep(t *testing.T, kind, name, options, step string) fleet.Op
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
-	workflowtest.Await(t, l.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == step || op.State.Final() })
+	l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == step || op.State.Final() })
 	return op
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// Wait waits until an operation has ended or asks a question. It reads the operation only after writes, because polling through a
+// WaitUntil waits until an operation is in the wanted state. It reads the operation only after writes, because polling through a
 // simulated hour would cost more than the rest of a test.
-func (l *Lab) Wait(t testing.TB, id string, within time.Duration) fleet.Operation {
+func (l *Lab) WaitUntil(t testing.TB, id string, within time.Duration, want func(fleet.Operation) bool) fleet.Operation {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -24,12 +24,12 @@ func (l *Lab) Wait(t testing.TB, id string, within time.Duration) fleet.Operatio
 		if err != nil {
 			t.Fatal(err)
 		}
-		if op.State.Final() || op.State == fleet.Asking {
+		if want(op) {
 			return op
 		}
 		if time.Now().After(deadline) {
 			l.Dump(t, op)
-			t.Fatalf("operation %s did not end within %s: step %q, waiting for %s", op.Kind, within, op.Step, op.WaitingFor)
+			t.Fatalf("after %s, operation %s is %s at step %q, waiting for %s", within, op.Kind, op.State, op.Step, op.WaitingFor)
 		}
 	}
 }
@@ -42,13 +42,28 @@ func awaitWrite(changes <-chan store.Change, id string) {
 			if !open {
 				changes = nil // the store is closed
 			} else if c.ID == id || c.ID == "" {
-				time.Sleep(20 * time.Millisecond)
+				time.Sleep(5 * time.Millisecond) // one read then covers all writes of this moment
+				for len(changes) > 0 {
+					<-changes
+				}
 				return
 			}
 		case <-enough:
 			return
 		}
 	}
+}
+
+// Wait waits until an operation has ended or asks a question.
+func (l *Lab) Wait(t testing.TB, id string, within time.Duration) fleet.Operation {
+	t.Helper()
+	return l.WaitUntil(t, id, within, func(op fleet.Operation) bool { return op.State.Final() || op.State == fleet.Asking })
+}
+
+// WaitForReason waits until an operation waits for a reason that contains text.
+func (l *Lab) WaitForReason(t *testing.T, id, text string) {
+	t.Helper()
+	l.WaitUntil(t, id, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, text) })
 }
 
 // Dump logs the steps and the log of an operation.
@@ -93,24 +108,6 @@ func (l *Lab) OperationState(t *testing.T, id string) fleet.OperationState {
 		t.Fatal(err)
 	}
 	return op.State
-}
-
-// WaitForReason waits until an operation waits for a reason that contains text.
-func (l *Lab) WaitForReason(t *testing.T, id, text string) {
-	t.Helper()
-	for deadline := time.Now().Add(60 * time.Second); ; <-time.After(20 * time.Millisecond) {
-		op, err := l.Store.Operation(t.Context(), id)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(op.WaitingFor, text) {
-			return
-		}
-		if op.State.Final() || time.Now().After(deadline) {
-			l.Dump(t, op)
-			t.Fatalf("it is %s and waits for %q, not for %q", op.State, op.WaitingFor, text)
-		}
-	}
 }
 
 // Eventually calls f until it returns nil, for 30 seconds at most.
@@ -177,7 +174,7 @@ func (l *Lab) WantRestarts(t *testing.T, op fleet.Operation, ordered ...string) 
 // WantFailure waits for an operation to fail, and checks that its error contains text and its hint contains hint.
 func (l *Lab) WantFailure(t *testing.T, id, text, hint string) {
 	t.Helper()
-	op := workflowtest.Await(t, l.Store, id, time.Hour, workflowtest.Final)
+	op := l.WaitUntil(t, id, time.Hour, workflowtest.Final)
 	if op.State != fleet.Failed || !strings.Contains(op.Error, text) || !strings.Contains(op.Hint, hint) {
 		l.Dump(t, op)
 		t.Errorf("it %s: %s; %s", op.State, op.Error, op.Hint)

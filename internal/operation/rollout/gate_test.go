@@ -34,7 +34,7 @@ func TestNoNodeGoesBeforeTheGatesAreOpen(t *testing.T) {
 		"one says no, and a person is asked": func(t *testing.T, a *operationtest.SmallLab, s *operationtest.Website) {
 			s.Status.Store(http.StatusFound)
 			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "gate shop: 302") })
+			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "gate shop: 302") })
 			asks := a.Wait(t, op.ID, time.Hour)
 			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "It saw: 302 after") || !strings.Contains(asks.Question.Text, "These have not begun: worker-1, worker-2.") {
 				t.Fatalf("it is %s and asks %q", asks.State, asks.Question.Text)
@@ -62,11 +62,11 @@ func TestNoNodeGoesBeforeTheGatesAreOpen(t *testing.T) {
 			a.Pods = append(a.Pods, &operationtest.SmallPod{Name: "ill", Node: "control-plane-1", NeverReady: true})
 			a.Mu.Unlock()
 			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, func(fleet.Operation) bool { return len(a.Children(t, op.ID)) > 0 })
+			a.WaitUntil(t, op.ID, time.Minute, func(fleet.Operation) bool { return len(a.Children(t, op.ID)) > 0 })
 			if err := rollout.New(a.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))
+			a.WaitUntil(t, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))
 			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("it was stopped at %s", got)
 			}

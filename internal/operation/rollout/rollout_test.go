@@ -57,7 +57,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			if err := rollout.New(a.Ops.Runner).Pause(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "anna has paused it") })
+			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "anna has paused it") })
 			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("while it is paused: %s", got)
 			}
@@ -77,7 +77,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			if err := rollout.New(a.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))
+			a.WaitUntil(t, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))
 			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("it was stopped at %s", got)
 			}
@@ -110,7 +110,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 		"who takes several at once lets a node go first that is at work": func(t *testing.T, a *operationtest.SmallLab) {
 			reboot := a.Wait(t, a.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
 			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
+			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
 			if err := a.Ops.Approve(t.Context(), "test", reboot.ID, "worker-1"); err != nil {
 				t.Fatal(err)
 			}
@@ -125,11 +125,11 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			a.Node("worker-1").Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
 			reboot := a.Wait(t, a.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
 			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
-			workflowtest.Await(t, a.Store, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
+			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
 			if err := a.Ops.Approve(t.Context(), "test", reboot.ID, "worker-1"); err != nil {
 				t.Fatal(err)
 			}
-			workflowtest.Await(t, a.Store, op.ID, time.Hour, func(op fleet.Operation) bool {
+			a.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool {
 				return strings.Contains(op.WaitingFor, "To go on without it, cancel this")
 			})
 			a.WantFailure(t, op.ID, "waited 4 min for node worker-1 to be Ready", "operation retry")

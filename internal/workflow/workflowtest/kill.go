@@ -126,7 +126,7 @@ func run(t *testing.T, s Scenario, k *killer) fleet.Operation {
 	over := make(chan struct{})
 	background.Go(func() {
 		defer close(over)
-		await(ctx, s.Journal, id, s.Within, Final)
+		await(ctx, s.Journal, id, s.Within, 100*time.Millisecond, Final)
 	})
 	for alive := true; alive; {
 		life, until := e, died

@@ -44,7 +44,7 @@ func Driver(t testing.TB) riverdriver.Driver[*sql.Tx] {
 // Await polls until an operation is as wanted, and gives it; the test fails when it is not within the time.
 func Await(t testing.TB, j workflow.Journal, id string, within time.Duration, want func(fleet.Operation) bool) fleet.Operation {
 	t.Helper()
-	op, ok := await(t.Context(), j, id, within, want)
+	op, ok := await(t.Context(), j, id, within, 5*time.Millisecond, want)
 	if !ok {
 		t.Fatalf("operation %s (%s) is %s at step %q, waiting for %q, error %q, after %s", id, op.Kind, op.State, op.Step, op.WaitingFor, op.Error, within)
 	}
@@ -59,10 +59,10 @@ func In(s fleet.OperationState) func(fleet.Operation) bool {
 	return func(op fleet.Operation) bool { return op.State == s }
 }
 
-func await(ctx context.Context, j workflow.Journal, id string, within time.Duration, want func(fleet.Operation) bool) (op fleet.Operation, ok bool) {
+func await(ctx context.Context, j workflow.Journal, id string, within, interval time.Duration, want func(fleet.Operation) bool) (op fleet.Operation, ok bool) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	tick := time.NewTicker(5 * time.Millisecond)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		now, err := j.Operation(ctx, id)

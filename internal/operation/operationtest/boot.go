@@ -1,0 +1,125 @@
+package operationtest
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// BootNodes turns assigned servers into a running cluster, with the records that their installs would leave. It skips the rescue
+// system and runs no operation: the image is put on the disk directly, and the config is pushed in maintenance mode. The first
+// server is a control plane, and is bootstrapped.
+func (l *Lab) BootNodes(t *testing.T, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		l.writeImage(t, l.Server(t, name))
+	}
+	for _, name := range names {
+		l.retry(t, name+" to take its config", func(ctx context.Context) error { return l.pushConfig(ctx, l.Server(t, name)) })
+	}
+
+	first := l.Server(t, names[0])
+	l.retry(t, "the bootstrap", func(ctx context.Context) error { return l.bootstrap(ctx, first) })
+	for _, name := range names {
+		l.retry(t, name+" to be Ready", func(ctx context.Context) error {
+			why, err := l.Ops.NotReady(ctx, l.Server(t, name))
+			if why != "" {
+				return errors.New(why)
+			}
+			return err
+		})
+		l.SetState(t, name, fleet.Ready)
+	}
+}
+
+// retry calls f every 20 seconds of the world until it succeeds. Each call costs TLS handshakes, while waiting costs almost nothing.
+func (l *Lab) retry(t *testing.T, what string, f func(context.Context) error) {
+	t.Helper()
+	for attempt := 1; ; attempt++ {
+		err := talos.Look(t.Context(), f)
+		if err == nil {
+			return
+		}
+		if attempt == 30 {
+			t.Fatalf("wait for %s: %v", what, err)
+		}
+		time.Sleep(20 * l.WorldSecond())
+	}
+}
+
+// writeImage puts the Talos of a server's settings on its first disk, and boots it.
+func (l *Lab) writeImage(t *testing.T, s fleet.Server) {
+	t.Helper()
+	made, err := l.Ops.Renderer.MachineConfig(t.Context(), s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	schematic, err := l.Ops.Factory.CreateSchematic(t.Context(), made.Schematic.YAML)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := l.Machine(t, s.Name)
+	image, err := l.Sim.Factory.ImageSpec(schematic, made.Input.TalosVersion, "metal", m.Arch)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	m.PowerCut()
+	if err := world.InstallImage(m.Disks[0], image); err != nil {
+		t.Fatal(err)
+	}
+	m.StartBooted()
+}
+
+// pushConfig reads the facts of a server in maintenance mode, gives it its config, and records it as installed.
+func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
+	node, err := talos.OpenMaintenance(ctx, s.Address(), "", l.Dial)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	facts, err := node.Facts(ctx)
+	if err != nil {
+		return err
+	}
+	if len(facts.Disks) == 0 {
+		return errors.New("it has not found its disks")
+	}
+	made, err := l.Ops.Renderer.MachineConfig(ctx, s)
+	if err != nil {
+		return err
+	}
+	if _, err := node.Apply(ctx, made.YAML); err != nil {
+		return err
+	}
+
+	facts.At, facts.Architecture = l.Now(), s.Architecture
+	disk := facts.Disks[0]
+	return errors.Join(
+		l.Store.SetFacts(ctx, s.ID, facts),
+		l.Store.SetInstalled(ctx, s.ID, fleet.Installed{Disk: disk.ID(), Serial: disk.Serial, ClusterID: made.Cluster.ID, Cluster: made.Cluster.Name, At: l.Now()}),
+		l.Store.SetVersions(ctx, s.ID, made.Input.TalosVersion, ""),
+		l.Store.SetRanAs(ctx, s.ID, facts.UUID),
+		l.Store.SetState(ctx, s.ID, s.State, fleet.Configured),
+	)
+}
+
+func (l *Lab) bootstrap(ctx context.Context, s fleet.Server) error {
+	node, err := l.Ops.OwnNode(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	if err := node.Bootstrap(ctx); err != nil {
+		return err
+	}
+	if _, err := l.Store.ClaimBootstrap(ctx, s.Assignment.ClusterID, s.ID); err != nil {
+		return err
+	}
+	return l.Store.MarkBootstrapped(ctx, s.Assignment.ClusterID, l.Now())
+}
