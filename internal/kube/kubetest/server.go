@@ -96,7 +96,13 @@ func binary() string {
 	if path := os.Getenv(binaryVariable); path != "" {
 		return path
 	}
-	return filepath.Join("..", "..", "bin", "kube-apiserver", "kube-apiserver")
+	root, _ := os.Getwd() // the directory of the package under test
+	for ; root != filepath.Dir(root); root = filepath.Dir(root) {
+		if _, err := os.Stat(filepath.Join(root, "go.mod")); err == nil {
+			break
+		}
+	}
+	return filepath.Join(root, "bin", "kube-apiserver", "kube-apiserver")
 }
 
 // Control has Kubernetes' own controllers and its scheduler look after it until the test ends.
