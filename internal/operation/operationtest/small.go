@@ -91,6 +91,7 @@ type SmallNode struct {
 	halt                      chan world.Halt
 	RunningConfig, BootConfig config.Provider
 	Configs                   []config.Provider // the config of the settings, and three that differ from it
+	sharesConfig              bool              // Configs are another worker's, so their hostname is not its own
 	smallSystems
 	smallData
 }

@@ -329,11 +329,16 @@ func RegisteredName(c config.Provider) string {
 func (n *SmallNode) nodename() *k8s.Nodename {
 	r := k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID)
 	r.TypedSpec().Nodename = talosNodename(n.RunningConfig)
+	if n.sharesConfig {
+		r.TypedSpec().Nodename = n.Name
+	}
 	return r
 }
 
 func (n *SmallNode) kubeletSpec() *k8s.KubeletSpec {
 	r := k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID)
-	r.TypedSpec().Args = []string{"--hostname-override=" + RegisteredName(n.RunningConfig)}
+	if !n.sharesConfig {
+		r.TypedSpec().Args = []string{"--hostname-override=" + RegisteredName(n.RunningConfig)}
+	}
 	return r
 }

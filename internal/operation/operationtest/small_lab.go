@@ -216,7 +216,7 @@ func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallRecords, name
 			n.Blank, n.Deleted = true, true
 			continue
 		}
-		n.Configs = r.configs[m.Name]
+		n.Configs, n.sharesConfig = r.configs[m.Name], i >= len(SmallNames)
 		n.BootConfig, n.Member = n.Configs[a.Rand.IntN(4)], n.plane
 		a.Pods = append(a.Pods, &SmallPod{Name: "pod-" + m.Name, Node: m.Name, Blocked: a.Rand.IntN(8) == 0})
 	}
