@@ -36,8 +36,9 @@ func TestAReleaseIsWhole(t *testing.T) {
 		skip.UnlessCI(t, "a package for Debian is made on Debian: %v", err)
 	}
 	dist := filepath.Join(t.TempDir(), "dist")
-	// With the flags of other tests Go need not compile everything once more.
-	ran(t, "../..", []string{"VERSION=v9.9.9", "DIST=" + dist, "TARGETS=linux/" + runtime.GOARCH, "BUILD="}, "bash", "scripts/release.sh")
+	// With the flags of other tests Go need not compile everything once more. The best compression would take most of the time.
+	env := []string{"VERSION=v9.9.9", "DIST=" + dist, "TARGETS=linux/" + runtime.GOARCH, "BUILD=", "DPKG_DEB_COMPRESSOR_LEVEL=1"}
+	ran(t, "../..", env, "bash", "scripts/release.sh")
 	ran(t, dist, nil, "sha256sum", "--check", "--strict", "SHA256SUMS")
 
 	var parts struct{ Components []struct{ Name string } }

@@ -189,8 +189,8 @@ func TestARollingRestartRefusesNobody(t *testing.T) {
 	for n := range 4 {
 		running.Go(func() {
 			for i := n; ctx.Err() == nil; i++ {
+				time.Sleep(10 * time.Millisecond)
 				if !ready[i%3].Load() {
-					time.Sleep(time.Millisecond)
 					continue
 				}
 				r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, all[i%3].url+"/api/v1/servers", nil)

@@ -19,15 +19,16 @@ import (
 
 var quiet = slog.New(slog.DiscardHandler)
 
+// It has more workers than usual. The test of the upgrade has the default of five servers.
 func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Once: true, Dir: dir, Speed: 60 / slower, Listen: "127.0.0.1:0", Out: &out, Log: quiet})
+	err := Run(t.Context(), Options{Once: true, Servers: 7, Dir: dir, Speed: 60 / slower, Listen: "127.0.0.1:0", Out: &out, Log: quiet})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 
-	for _, want := range []string{"all 5 nodes are Ready", "control-plane-1", "etcd bootstrapped, once"} {
+	for _, want := range []string{"all 7 nodes are Ready", "control-plane-1", "etcd bootstrapped, once"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not shown:\n%s", want, out.String())
 		}
@@ -44,7 +45,7 @@ func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 	if err != nil || !strings.Contains(string(env), "TALOS_MANAGER_TOKEN='tm_") || strings.Contains(string(env), "KUBECONFIG=") {
 		t.Errorf("env.sh: %s, %v", env, err)
 	}
-	if all, err := filepath.Glob(filepath.Join(dir, "data", "logs", "*", "*.zst")); err != nil || len(all) < 5 {
+	if all, err := filepath.Glob(filepath.Join(dir, "data", "logs", "*", "*.zst")); err != nil || len(all) < 7 {
 		t.Errorf("the manager has logs of %d nodes: %v, %v", len(all), all, err)
 	}
 	if strings.Contains(out.String(), "Look at it") {

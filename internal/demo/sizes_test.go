@@ -15,7 +15,6 @@ func TestDemosOfEverySizeAndWithEveryMisfortuneBecomeHealthy(t *testing.T) {
 		faults  uint64
 	}{
 		{"a control plane alone", 1, 0},
-		{"more workers than usual", 7, 0},
 		{"misfortune", 5, 1},
 	} {
 		t.Run(c.why, func(t *testing.T) {

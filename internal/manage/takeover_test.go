@@ -198,11 +198,12 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	e := toolsClusters[slices.IndexFunc(toolsClusters, func(e elsewhere) bool { return e.tool == "the Rails application" })]
+	l := newLab(t)
+	nodes := e.nodes(t)
+	before := everything(t, l.Store.SQLite())
+	dieAt := failWrites(t, l.Store.SQLite())
 	for n := 1; ; n++ {
-		l := newLab(t)
-		nodes := e.nodes(t)
-		before := everything(t, l.Store.SQLite())
-		diesAt(t, l.Store.SQLite(), n)
+		dieAt(n)
 		_, err := l.TakeOverWhole(t.Context(), "ada", manage.WholeCluster{Name: "home", Nodes: nodes})
 		if err == nil {
 			if n < 10 {
@@ -216,12 +217,12 @@ func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
-// diesAt has the nth row from now on that is written not be written, nor any after it.
-func diesAt(t *testing.T, db *sql.DB, n int) {
+// failWrites returns a function that makes the nth next write of a row fail, and all writes after it.
+func failWrites(t *testing.T, db *sql.DB) func(n int) {
 	t.Helper()
 	run := func(statement string) { ok(db.ExecContext(t.Context(), statement))(t) }
 	tables := tablesOf(t, db)
-	run(fmt.Sprintf("CREATE TABLE life AS SELECT %d AS writes", n))
+	run("CREATE TABLE life AS SELECT 0 AS writes")
 	for _, table := range tables {
 		for _, what := range []string{"INSERT", "UPDATE", "DELETE"} {
 			run(fmt.Sprintf(`CREATE TRIGGER dies_%s_%s BEFORE %s ON %s BEGIN
@@ -230,6 +231,7 @@ func diesAt(t *testing.T, db *sql.DB, n int) {
 			END`, table, what, what, table))
 		}
 	}
+	return func(n int) { run(fmt.Sprintf("UPDATE life SET writes = %d", n)) }
 }
 
 func tablesOf(t *testing.T, db *sql.DB) []string {

@@ -133,7 +133,10 @@ func (s *Server) Stop() error {
 }
 
 // Remove ends the server and removes its data.
-func (s *Server) Remove() error { return s.lifeline.Close() }
+func (s *Server) Remove() error {
+	go s.running.Wait() //nolint:errcheck // the watcher polls for as long as the process exists, even as a zombie
+	return s.lifeline.Close()
+}
 
 // Address is the connection string for a database of the server.
 func (s *Server) Address(database string) string {
