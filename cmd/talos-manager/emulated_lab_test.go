@@ -97,10 +97,11 @@ func (l *emulatedLab) manage(c emulatedCase, factory string) {
 	}
 	settings, err := app.Read(values, func(string) string { return "" }, "")
 	l.must(err)
+	settings.Pace = 0.5 // each poll is an SSH login, which takes the machine's processor from its work
 	l.app, err = app.New(l.Context(), settings, app.Options{
 		Version: "test", Dial: l.dial, QuickSecrets: true, Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		// An emulated processor that shares a real one takes ten times as long for everything.
-		Engine: workflow.Options{Poll: 100 * time.Millisecond, Backoff: 100 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
+		Engine: workflow.Options{Poll: 500 * time.Millisecond, Backoff: 100 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 	})
 	l.must(err)
 	ctx, stop := context.WithCancel(context.Background())
@@ -155,7 +156,7 @@ func (l *emulatedLab) assign(c emulatedCase) {
 func (l *emulatedLab) past(id, step string, within time.Duration) client.Operation {
 	l.Helper()
 	var op client.Operation
-	for deadline := time.Now().Add(within); ; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(within); ; time.Sleep(time.Second) {
 		var err error
 		op, err = l.client.Operation(l.Context(), id)
 		l.must(err)
@@ -176,7 +177,7 @@ func (l *emulatedLab) past(id, step string, within time.Duration) client.Operati
 // asked waits until an operation asks a person.
 func (l *emulatedLab) asked(id string) {
 	l.Helper()
-	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
 		op, err := l.client.Operation(l.Context(), id)
 		l.must(err)
 		if op.State == client.Asking {

@@ -122,7 +122,7 @@ var allowed = map[string][]string{
 	"internal/simulator/bucket":              {},
 	"internal/simulator/emulated":            {"skip"},
 	// a disk image for emulated machines, and the programs in it
-	"internal/simulator/emulated/image":             {"simulator/factory", "simulator/world", "skip"},
+	"internal/simulator/emulated/image":             {"simulator/emulated", "simulator/factory", "simulator/world", "skip"},
 	"internal/simulator/emulated/image/console":     {},
 	"internal/simulator/emulated/image/init":        {"simulator/emulated/image/console"},
 	"internal/simulator/emulated/image/maintenance": {"simulator/emulated/image/console", "simulator/talosnode/apid", "simulator/talosnode/resources", "simulator/world"},

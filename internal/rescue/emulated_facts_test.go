@@ -88,8 +88,11 @@ func TestLeftoversOnRealDisksAreSeenAndClearedAway(t *testing.T) {
 		t.Logf("%s", text)
 	}
 	seen(t, f)
-	released(t, s, f)
-	disarmed(t, m, s, f)
+	release(t, s, f)
+	rivals := disarm(t, s, f)
+	after := emulatedFacts(t, s)
+	released(t, after)
+	disarmed(t, m, s, after, rivals)
 }
 
 // seen checks what the facts say.
@@ -168,8 +171,8 @@ func seen(t *testing.T, f fleet.Facts) {
 	}
 }
 
-// released checks that disks are let go of, one by one, and what an array is on is not touched.
-func released(t *testing.T, s *rescue.Session, f fleet.Facts) {
+// release releases the disks one by one.
+func release(t *testing.T, s *rescue.Session, f fleet.Facts) {
 	t.Helper()
 	for _, tc := range []struct{ serial, text string }{
 		{"MIRROR-A", "array md1 stopped"}, {"GROUP-A", "vg0-root switched off"}, {"VAULT", "secret closed"}, {"BLANK", ""},
@@ -179,7 +182,11 @@ func released(t *testing.T, s *rescue.Session, f fleet.Facts) {
 			t.Errorf("disk %s: %v, %v", tc.serial, done, err)
 		}
 	}
-	after := emulatedFacts(t, s)
+}
+
+// released checks that no array runs, and that their members are untouched.
+func released(t *testing.T, after fleet.Facts) {
+	t.Helper()
 	for _, a := range after.Arrays {
 		if a.Active {
 			t.Errorf("%s %s still runs", a.Kind, a.Name)
@@ -193,11 +200,10 @@ func released(t *testing.T, s *rescue.Session, f fleet.Facts) {
 	}
 }
 
-// disarmed checks that nothing on another disk wins over Talos on the chosen one, and that all of it can be undone.
-func disarmed(t *testing.T, m *emulated.Machine, s *rescue.Session, f fleet.Facts) {
+// disarm disarms the rivals of Talos on MIRROR-A and returns them.
+func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.Rival {
 	t.Helper()
-	chosen := bySerial(t, f, "MIRROR-A")
-	rivals := verdict.Rivals(f, chosen, "")
+	rivals := verdict.Rivals(f, bySerial(t, f, "MIRROR-A"), "")
 	if len(rivals) != 4 { // META, STATE and EPHEMERAL of the old Talos, the loaders of Debian; the EFI of the old Talos is empty
 		t.Fatalf("rivals: %+v", rivals)
 	}
@@ -209,8 +215,13 @@ func disarmed(t *testing.T, m *emulated.Machine, s *rescue.Session, f fleet.Fact
 			}
 		}
 	}
+	return rivals
+}
 
-	after := emulatedFacts(t, s)
+// disarmed checks that nothing on another disk wins over Talos on the chosen one, and that all of it can be undone.
+func disarmed(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, rivals []verdict.Rival) {
+	t.Helper()
+	chosen := bySerial(t, after, "MIRROR-A")
 	for _, r := range rivals {
 		if done, err := s.Disarm(t.Context(), after, r); done != "" || err != nil {
 			t.Errorf("%s is disarmed once more: %s, %v", r.Text, done, err)

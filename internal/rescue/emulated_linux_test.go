@@ -56,7 +56,7 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	}
 	before := [][32]byte{fileSum(t, m.DiskFile(1)), fileSum(t, m.DiskFile(2))}
 
-	img := diskImage(t, t.TempDir(), 96<<20, 20<<20, loaderX64)
+	img := diskImage(t, t.TempDir(), 32<<20, 6<<20, loaderX64)
 	w := rescue.Write{Token: "op-1", Disk: d, URL: fromTheGuest(t, newSource(t).add("a.raw.zst", packed(t, t.TempDir(), img, "zst")))}
 	writeToEnd(t, ctx, s, w)
 	if !bytes.Equal(head(t, m.DiskFile(0), len(img)), img) {
@@ -118,7 +118,7 @@ func writeToEnd(t *testing.T, ctx context.Context, s *rescue.Session, w rescue.W
 	if err := s.StartWrite(ctx, w); err != nil {
 		t.Fatal(err)
 	}
-	tick := time.NewTicker(500 * time.Millisecond)
+	tick := time.NewTicker(2 * time.Second)
 	defer tick.Stop()
 
 	for {

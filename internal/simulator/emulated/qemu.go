@@ -8,8 +8,14 @@ import (
 	"strings"
 )
 
+// KernelArgs turn off the kernel's hardening, accounting, self-tests and chatter. They are slow on an emulated processor, and no test
+// depends on them.
+const KernelArgs = "loglevel=4 mitigations=off pti=off nokaslr norandmaps init_on_alloc=0 rodata=off hardened_usercopy=off randomize_kstack_offset=off " +
+	"lsm=capability audit=0 cgroup_disable=memory,pressure transparent_hugepage=never preempt=none nowatchdog tsc=reliable no_timer_check edd=off " +
+	"cryptomgr.notests initcall_blacklist=jent_mod_init,tracer_init_tracefs,i8042_init loop.max_loop=1"
+
 // bootHead is the kernel command line of the rescue system. Hetzner's NIC is always eth0.
-const bootHead = "console=ttyS0 net.ifnames=0 loglevel=4 mitigations=off nokaslr norandmaps edd=off panic=-1"
+const bootHead = "console=ttyS0 net.ifnames=0 panic=-1 " + KernelArgs
 
 // arguments of QEMU for the next boot. Descriptor 3 is its monitor's.
 func (m *Machine) arguments(rescue bool) []string {
@@ -17,7 +23,8 @@ func (m *Machine) arguments(rescue bool) []string {
 	args := []string{
 		"-name", o.Name, "-nodefaults", "-no-user-config", "-display", "none", "-serial", "stdio", "-no-reboot",
 		"-chardev", "socket,id=qmp,fd=3", "-mon", "chardev=qmp,mode=control",
-		"-machine", "q35,graphics=off", "-accel", "tcg,tb-size=512", "-cpu", "Nehalem", "-smp", "1", "-m", strconv.Itoa(o.MemoryMB),
+		"-machine", "q35,graphics=off", "-accel", "tcg,tb-size=512", "-smp", "1", "-m", strconv.Itoa(o.MemoryMB),
+		"-cpu", "qemu64", // newer vector instructions are slower to emulate than plain code
 		"-device", "virtio-rng-pci",
 		"-smbios", "type=0,vendor=American Megatrends Inc.,version=1.0",
 		"-smbios", fields("type=1", "manufacturer", o.Manufacturer, "product", o.Product, "serial", o.Serial, "uuid", o.UUID),

@@ -20,6 +20,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
@@ -93,7 +94,8 @@ func Build(ctx context.Context, dir string, p Parts, o Options) (Image, error) {
 	if o.Version == "" {
 		o.Version = "v1.14.1"
 	}
-	spec := world.ImageSpec{Version: o.Version, Arch: "amd64", Platform: "metal", KernelArgs: append([]string{"console=ttyS0"}, o.KernelArgs...)}
+	args := append(strings.Fields("console=ttyS0 "+emulated.KernelArgs), o.KernelArgs...)
+	spec := world.ImageSpec{Version: o.Version, Arch: "amd64", Platform: "metal", KernelArgs: args}
 	i := Image{
 		Raw: filepath.Join(dir, "metal-amd64.raw"), Kernel: p.Kernel, Initramfs: p.Initramfs,
 		UKI: filepath.Join(dir, "metal-amd64-uki.efi"), Cmdline: spec.Cmdline(),
