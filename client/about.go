@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// Version of a manager and of what it knows.
+// Version describes a manager's build and its default Talos and Kubernetes versions.
 type Version struct {
-	Version    string `json:"version" doc:"of the manager"`
-	Commit     string `json:"commit,omitempty" doc:"it was built from, hex"`
-	Talos      string `json:"talos" doc:"newest Talos it knows: the default of new clusters"`
-	Kubernetes string `json:"kubernetes" doc:"default of new clusters"`
+	Version    string `json:"version" doc:"version of the manager"`
+	Commit     string `json:"commit,omitempty" doc:"commit that it was built from, hex"`
+	Talos      string `json:"talos" doc:"newest supported Talos version; the default for new clusters"`
+	Kubernetes string `json:"kubernetes" doc:"default Kubernetes version for new clusters"`
 }
 
-// SSHKey is the public half of the key that opens rescue systems.
+// SSHKey is the public key that the manager uses to log in to rescue systems.
 type SSHKey struct {
 	Public string `json:"public" doc:"as a line of authorized_keys"`
 	SHA256 string `json:"sha256" doc:"fingerprint as ssh-keygen and the Cloud show it: SHA256:…"`
@@ -28,10 +28,10 @@ type VSwitch struct {
 	ProviderID   string    `json:"providerID" doc:"Robot's number"`
 	Name         string    `json:"name"`
 	VLAN         int       `json:"vlan" doc:"4000 to 4091"`
-	MissingSince time.Time `json:"missingSince,omitzero" doc:"its account does not list it since then"`
+	MissingSince time.Time `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
 }
 
-// AuditEvent is a line of the audit log: who did what, or what happened by itself and why.
+// AuditEvent is an entry in the audit log. It records an action of a user or of the manager.
 type AuditEvent struct {
 	ID      string    `json:"id"`
 	At      time.Time `json:"at"`
@@ -42,31 +42,31 @@ type AuditEvent struct {
 	Text    string    `json:"text"`
 }
 
-// EventFilter chooses events; zero fields choose all, of which a page has 100.
+// EventFilter selects events. Zero fields match everything; the default page size is 100.
 type EventFilter struct {
 	Subject string `query:"subject" doc:"server, cluster, account, …"`
-	Target  string `query:"target" doc:"id of the subject; of a server, cluster or account its name will do"`
+	Target  string `query:"target" doc:"id of the subject; a server, cluster or account can also be given by name"`
 	Limit   int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
-	Before  string `query:"before" doc:"id of the last event of the page before"`
+	Before  string `query:"before" doc:"id of the last event on the previous page"`
 }
 
-// Token is an API token. Only the person who made it knows its text.
+// Token describes an API token. Its value is returned only once, by CreateToken.
 type Token struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name" doc:"name that events show for its user"`
-	Actor     string    `json:"actor" doc:"who made it"`
+	Actor     string    `json:"actor" doc:"who created it"`
 	CreatedAt time.Time `json:"createdAt"`
-	UsedAt    time.Time `json:"usedAt,omitzero" doc:"to the minute"`
+	UsedAt    time.Time `json:"usedAt,omitzero" doc:"last use, to the minute"`
 	ExpiresAt time.Time `json:"expiresAt,omitzero" doc:"when it stops working; absent: never"`
 }
 
-// NewToken is what a token is made from.
+// NewToken is the request for CreateToken.
 type NewToken struct {
 	Name      string    `json:"name" doc:"1 to 63 of a-z, 0-9 and '-'"`
 	ExpiresAt time.Time `json:"expiresAt,omitzero" doc:"when it stops working; absent: never"`
 }
 
-// CreatedToken is a new token, with its text, which is shown this once.
+// CreatedToken is a new API token, including its value, which cannot be read again.
 type CreatedToken struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
@@ -75,52 +75,51 @@ type CreatedToken struct {
 	Token     string    `json:"token" doc:"tm_…; send it as Authorization: Bearer"`
 }
 
-// AddressCheck is one thing that was looked at of the manager's public address.
+// AddressCheck is the result of one check of the manager's public address.
 type AddressCheck struct {
-	What    string `json:"what" doc:"It is an HTTPS address, …"`
-	Problem string `json:"problem,omitempty" doc:"why not; absent: all is well"`
+	What    string `json:"what" doc:"what was checked, such as: It is an HTTPS address"`
+	Problem string `json:"problem,omitempty" doc:"why the check failed; absent: it passed"`
 	Hint    string `json:"hint,omitempty" doc:"what to do about it"`
-	Warning bool   `json:"warning,omitempty" doc:"machines may get along with the problem"`
+	Warning bool   `json:"warning,omitempty" doc:"servers may work despite the problem"`
 }
 
-// CheckAddress has the manager look whether its public address answers as machines need it. It ends at the first thing
-// that keeps machines from it.
+// CheckAddress asks the manager to check that servers can use its public address. The checks stop at the first blocking problem.
 func (c *Client) CheckAddress(ctx context.Context) (l List[AddressCheck], err error) {
-	return l, c.call(ctx, http.MethodPost, at("/address/check"), nil, nil, &l)
+	return l, c.call(ctx, http.MethodPost, apiPath("/address/check"), nil, nil, &l)
 }
 
-// Version asks what the manager is.
+// Version returns the manager's version.
 func (c *Client) Version(ctx context.Context) (v Version, err error) {
-	return v, c.call(ctx, http.MethodGet, at("/version"), nil, nil, &v)
+	return v, c.call(ctx, http.MethodGet, apiPath("/version"), nil, nil, &v)
 }
 
-// SSHKey reads the public key of rescue systems.
+// SSHKey returns the manager's public key for rescue systems.
 func (c *Client) SSHKey(ctx context.Context) (k SSHKey, err error) {
-	return k, c.call(ctx, http.MethodGet, at("/ssh-key"), nil, nil, &k)
+	return k, c.call(ctx, http.MethodGet, apiPath("/ssh-key"), nil, nil, &k)
 }
 
 // VSwitches lists the vSwitches of all accounts.
 func (c *Client) VSwitches(ctx context.Context) (l List[VSwitch], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/vswitches"), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/vswitches"), nil, nil, &l)
 }
 
 // Events lists events, newest first.
 func (c *Client) Events(ctx context.Context, f EventFilter) (l List[AuditEvent], err error) {
-	q := set{}.add("subject", f.Subject).add("target", f.Target).number("limit", f.Limit).add("before", f.Before)
-	return l, c.call(ctx, http.MethodGet, at("/events"), (map[string][]string)(q), nil, &l)
+	q := queryParams{}.add("subject", f.Subject).add("target", f.Target).addInt("limit", f.Limit).add("before", f.Before)
+	return l, c.call(ctx, http.MethodGet, apiPath("/events"), (map[string][]string)(q), nil, &l)
 }
 
 // Tokens lists the API tokens.
 func (c *Client) Tokens(ctx context.Context) (l List[Token], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/tokens"), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/tokens"), nil, nil, &l)
 }
 
-// CreateToken makes an API token.
+// CreateToken creates an API token.
 func (c *Client) CreateToken(ctx context.Context, n NewToken) (t CreatedToken, err error) {
-	return t, c.call(ctx, http.MethodPost, at("/tokens"), nil, n, &t)
+	return t, c.call(ctx, http.MethodPost, apiPath("/tokens"), nil, n, &t)
 }
 
-// DeleteToken revokes a token, by its id or name.
+// DeleteToken revokes a token by ID or name.
 func (c *Client) DeleteToken(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, at("/tokens/%s", ref), nil, nil, nil)
+	return c.call(ctx, http.MethodDelete, apiPath("/tokens/%s", ref), nil, nil, nil)
 }

@@ -5,32 +5,32 @@ import (
 	"net/http"
 )
 
-// Accept says which layer of the settings gets what a node runs.
+// Accept is the request for AcceptRunning and PreviewAccept. It selects the layer that gets the patches.
 type Accept struct {
-	Layer string `json:"layer,omitempty" enum:"cluster,role,server" doc:"the layer that gets the patch; absent: the widest one whose nodes all run the same"`
+	Layer string `json:"layer,omitempty" enum:"cluster,role,server" doc:"layer that gets the patch; absent: the widest layer whose nodes all run the same settings"`
 }
 
-// Accepted is what a node runs otherwise than its settings say, and the patches with which they say the same.
+// Accepted describes how a node's running config differs from its settings, and the patches that record the difference.
 type Accepted struct {
 	Server   Ref             `json:"server"`
 	Layers   []AcceptedLayer `json:"layers" nullable:"false" doc:"layers that the patches fit into; they go into the first"`
-	Patches  []Patch         `json:"patches" nullable:"false" doc:"none: there is nothing to accept"`
-	Settings []string        `json:"settings" nullable:"false" doc:"what the patches say, from what the settings say to what the node runs"`
-	Left     []string        `json:"left,omitempty" doc:"what no patch says, and why"`
+	Patches  []Patch         `json:"patches" nullable:"false" doc:"empty if there is nothing to accept"`
+	Settings []string        `json:"settings" nullable:"false" doc:"each accepted change, from the configured to the running value"`
+	Left     []string        `json:"left,omitempty" doc:"differences that no patch covers, with the reason"`
 }
 
-// AcceptedLayer is a layer in which the patches change nothing for any node.
+// AcceptedLayer is a layer that can take the patches without changing any node.
 type AcceptedLayer struct {
 	LayerRef
-	Nodes int `json:"nodes" doc:"nodes of this layer; all of them run the same"`
+	Nodes int `json:"nodes" doc:"number of nodes in this layer; all run the same settings"`
 }
 
-// AcceptRunning takes what a node runs otherwise than its settings say into the settings, as a patch. Nothing of the node changes.
+// AcceptRunning adds the drift of a node's running config to its settings, as a patch. The node is not changed.
 func (c *Client) AcceptRunning(ctx context.Context, server string, a Accept) (out Accepted, err error) {
-	return out, c.call(ctx, http.MethodPost, at("/servers/%s/accept", server), nil, a, &out)
+	return out, c.call(ctx, http.MethodPost, apiPath("/servers/%s/accept", server), nil, a, &out)
 }
 
-// PreviewAccept says what AcceptRunning would take over, and where.
+// PreviewAccept returns the patches that AcceptRunning would save, and the layers they fit into.
 func (c *Client) PreviewAccept(ctx context.Context, server string, a Accept) (out Accepted, err error) {
-	return out, c.call(ctx, http.MethodPost, at("/servers/%s/accept/preview", server), nil, a, &out)
+	return out, c.call(ctx, http.MethodPost, apiPath("/servers/%s/accept/preview", server), nil, a, &out)
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Access is a talosconfig or kubeconfig that was handed out. Nobody can take it back alone: it opens the cluster until it ends, or until the cluster has
-// new certificate authorities.
+// Access describes an issued talosconfig or kubeconfig. It cannot be revoked individually: it stays valid until it expires or
+// the cluster's CAs are rotated.
 type Access struct {
 	Opens string    `json:"opens" enum:"talos,kubernetes"`
 	For   string    `json:"for" doc:"who uses it"`
@@ -19,27 +19,27 @@ type Access struct {
 	Certificate string `json:"certificate,omitempty" doc:"SHA-256 of the client certificate in the file, hex"`
 }
 
-// NewAccess is what a talosconfig or kubeconfig is to open, for whom and for how long.
+// NewAccess is the request for GiveAccess: the API, holder, roles and lifetime of a talosconfig or kubeconfig.
 type NewAccess struct {
 	Opens     string   `json:"opens" enum:"talos,kubernetes"`
-	For       string   `json:"for,omitempty" doc:"who uses it. For kubernetes, this is the name by which Kubernetes knows the person; roles there say what they may do"`
-	As        []string `json:"as,omitempty" doc:"roles of Talos, as os:reader, by default os:admin; or groups of Kubernetes"`
-	Lasts     string   `json:"lasts,omitempty" doc:"how long it opens the cluster, as 12h or 30d; a year by default"`
-	Endpoints []string `json:"endpoints,omitempty" doc:"of a talosconfig; the control planes by default"`
-	Nodes     []string `json:"nodes,omitempty" doc:"that talosctl asks when nobody names one; a control plane by default"`
+	For       string   `json:"for,omitempty" doc:"who uses it. For kubernetes, this is the user name, and roles in the cluster define its permissions"`
+	As        []string `json:"as,omitempty" doc:"Talos roles, such as os:reader (default: os:admin), or Kubernetes groups"`
+	Lasts     string   `json:"lasts,omitempty" doc:"how long it is valid, such as 12h or 30d; a year by default"`
+	Endpoints []string `json:"endpoints,omitempty" doc:"endpoints of a talosconfig; the control planes by default"`
+	Nodes     []string `json:"nodes,omitempty" doc:"default nodes of talosctl; a control plane by default"`
 }
 
-// GivenAccess is a file that opens a cluster.
+// GivenAccess holds a newly issued talosconfig or kubeconfig.
 type GivenAccess struct {
 	Config string `json:"config" doc:"talosconfig or kubeconfig, YAML"`
 }
 
-// Accesses lists who has a talosconfig or kubeconfig of a cluster, the newest first.
+// Accesses lists the talosconfigs and kubeconfigs issued for a cluster, newest first.
 func (c *Client) Accesses(ctx context.Context, cluster string) (l List[Access], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/clusters/%s/access", cluster), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/access", cluster), nil, nil, &l)
 }
 
-// GiveAccess makes a talosconfig or kubeconfig with chosen rights. This is noted in the events.
+// GiveAccess issues a talosconfig or kubeconfig with the given roles. The call is recorded in the audit log.
 func (c *Client) GiveAccess(ctx context.Context, cluster string, n NewAccess) (g GivenAccess, err error) {
-	return g, c.call(ctx, http.MethodPost, at("/clusters/%s/access", cluster), nil, n, &g)
+	return g, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/access", cluster), nil, n, &g)
 }

@@ -6,27 +6,27 @@ import (
 	"time"
 )
 
-// The providers.
+// Providers of accounts and servers.
 const (
 	HetznerCloud = "hetzner_cloud"
 	HetznerRobot = "hetzner_robot"
-	Manual       = "manual" // servers that somebody added by address
+	Manual       = "manual" // servers added by address
 )
 
-// Account is access to one Cloud project or one Robot login. Credentials never come back from the server.
+// Account is a Cloud project or a Robot login. The API never returns its credentials.
 type Account struct {
 	ID        string    `json:"id"`
 	Name      string    `json:"name"`
 	Provider  string    `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
 	User      string    `json:"user,omitempty" doc:"Robot webservice user; its password is not shown"`
-	Servers   int       `json:"servers" doc:"how many it lists"`
+	Servers   int       `json:"servers" doc:"number of servers that it lists"`
 	Problem   string    `json:"problem,omitempty" doc:"why the last check or sync failed; absent if it did not"`
 	CreatedAt time.Time `json:"createdAt"`
 	CheckedAt time.Time `json:"checkedAt,omitzero"`
 	SyncedAt  time.Time `json:"syncedAt,omitzero"`
 }
 
-// NewAccount is what an account is made from. The credentials are tried before they are kept.
+// NewAccount is the request for AddAccount.
 type NewAccount struct {
 	Name     string `json:"name" doc:"name of the account: 1 to 63 of a-z, 0-9 and '-'"`
 	Provider string `json:"provider" enum:"hetzner_cloud,hetzner_robot"`
@@ -35,26 +35,26 @@ type NewAccount struct {
 	Password string `json:"password,omitempty" writeOnly:"true" doc:"password of the Robot webservice user"`
 }
 
-// Credentials are what opens an account: the token of a Cloud project, or the login of a Robot webservice user.
+// Credentials hold the token of a Cloud project, or the login of a Robot webservice user.
 type Credentials struct {
 	Token    string `json:"token,omitempty" writeOnly:"true" doc:"API token of the same Cloud project, with read and write access"`
-	User     string `json:"user,omitempty" doc:"Robot webservice user, #ws+…; absent: the one that the account has"`
+	User     string `json:"user,omitempty" doc:"Robot webservice user, #ws+…; absent: the account's current user"`
 	Password string `json:"password,omitempty" writeOnly:"true"`
 }
 
-// Budget is how many calls of a group of endpoints a provider lets an account make.
+// Budget is an account's rate limit for one group of provider endpoints.
 type Budget struct {
 	Account       Ref       `json:"account"`
 	Group         string    `json:"group" doc:"robot POST /reset, …"`
-	What          string    `json:"what" doc:"what such calls do"`
-	Calls         int       `json:"calls" doc:"how many are allowed in a window"`
+	What          string    `json:"what" doc:"purpose of these calls"`
+	Calls         int       `json:"calls" doc:"number of calls allowed in a window"`
 	WindowSeconds int       `json:"windowSeconds"`
-	Left          int       `json:"left" doc:"how many can be made now"`
-	Evenly        bool      `json:"evenly,omitempty" doc:"used ones come back one by one; absent: all at once, at the end of the window"`
-	BackAt        time.Time `json:"backAt,omitzero" doc:"when all of them are back; absent: none is used"`
+	Left          int       `json:"left" doc:"number of calls available now"`
+	Evenly        bool      `json:"evenly,omitempty" doc:"used calls are refilled one by one; absent: all at once, at the end of the window"`
+	BackAt        time.Time `json:"backAt,omitzero" doc:"when all calls are available again; absent: none is used"`
 }
 
-// Synced is what a listing of an account changed: names of servers.
+// Synced lists, by name, the servers that a sync of an account changed.
 type Synced struct {
 	Account Ref      `json:"account"`
 	Added   []string `json:"added,omitempty" doc:"servers that are new"`
@@ -66,45 +66,45 @@ type Synced struct {
 
 // Accounts lists the accounts.
 func (c *Client) Accounts(ctx context.Context) (l List[Account], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/accounts"), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/accounts"), nil, nil, &l)
 }
 
-// Account reads one by id or name.
+// Account returns an account by ID or name.
 func (c *Client) Account(ctx context.Context, ref string) (a Account, err error) {
-	return a, c.call(ctx, http.MethodGet, at("/accounts/%s", ref), nil, nil, &a)
+	return a, c.call(ctx, http.MethodGet, apiPath("/accounts/%s", ref), nil, nil, &a)
 }
 
-// AddAccount tries the credentials and keeps the account.
+// AddAccount verifies the credentials with the provider and stores the account.
 func (c *Client) AddAccount(ctx context.Context, n NewAccount) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPost, at("/accounts"), nil, n, &a)
+	return a, c.call(ctx, http.MethodPost, apiPath("/accounts"), nil, n, &a)
 }
 
-// RemoveAccount forgets an account. At the provider nothing happens. It is refused while its servers are in use.
+// RemoveAccount deletes an account from the manager; nothing changes at the provider. It fails while the account's servers are in use.
 func (c *Client) RemoveAccount(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, at("/accounts/%s", ref), nil, nil, nil)
+	return c.call(ctx, http.MethodDelete, apiPath("/accounts/%s", ref), nil, nil, nil)
 }
 
-// CheckAccount tries the credentials; the error says what is wrong with them.
+// CheckAccount verifies an account's credentials and returns an error if they do not work.
 func (c *Client) CheckAccount(ctx context.Context, ref string) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPost, at("/accounts/%s/check", ref), nil, nil, &a)
+	return a, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/check", ref), nil, nil, &a)
 }
 
-// RotateAccount gives an account other credentials. They are tried first, and have to list servers that the account has.
+// RotateAccount replaces an account's credentials. The new credentials must work and must list servers that the account already has.
 func (c *Client) RotateAccount(ctx context.Context, ref string, to Credentials) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPut, at("/accounts/%s/credentials", ref), nil, to, &a)
+	return a, c.call(ctx, http.MethodPut, apiPath("/accounts/%s/credentials", ref), nil, to, &a)
 }
 
-// Budgets reads what is left of the calls that the account's provider allows, the scarcest first. The provider is not asked.
+// Budgets returns the account's remaining provider calls, scarcest first. It does not contact the provider.
 func (c *Client) Budgets(ctx context.Context, ref string) (l List[Budget], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/accounts/%s/budgets", ref), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/accounts/%s/budgets", ref), nil, nil, &l)
 }
 
-// SyncAccount lists the servers of an account at its provider now.
+// SyncAccount reads an account's servers from its provider now.
 func (c *Client) SyncAccount(ctx context.Context, ref string) (s Synced, err error) {
-	return s, c.call(ctx, http.MethodPost, at("/accounts/%s/sync", ref), nil, nil, &s)
+	return s, c.call(ctx, http.MethodPost, apiPath("/accounts/%s/sync", ref), nil, nil, &s)
 }
 
-// SyncServers lists the servers of all accounts now. An account that fails says so in its item; it is no error.
+// SyncServers reads the servers of all accounts now. A failed account is reported in its item's Error field, not as an error of the call.
 func (c *Client) SyncServers(ctx context.Context) (l List[Synced], err error) {
-	return l, c.call(ctx, http.MethodPost, at("/servers/sync"), nil, nil, &l)
+	return l, c.call(ctx, http.MethodPost, apiPath("/servers/sync"), nil, nil, &l)
 }

@@ -7,83 +7,83 @@ import (
 	"time"
 )
 
-// BackupPlan says where backups of a cluster go, who can read them, and how long they stay.
+// BackupPlan defines where a cluster's backups are stored, who can decrypt them, and how long they are kept.
 type BackupPlan struct {
-	To        string `json:"to,omitempty" doc:"a folder of the machine that the manager runs on, or https://HOST/BUCKET/FOLDER of a storage that speaks S3; empty: there are no backups"`
-	Region    string `json:"region,omitempty" doc:"of the storage, if it wants one"`
+	To        string `json:"to,omitempty" doc:"a folder on the manager's machine, or https://HOST/BUCKET/FOLDER of S3-compatible storage; empty: no backups"`
+	Region    string `json:"region,omitempty" doc:"region of the storage, if it needs one"`
 	KeyID     string `json:"keyId,omitempty" doc:"ID of the access key of the storage"`
-	Secret    string `json:"secret,omitempty" doc:"of the access key. It is never shown; without it, the one before stays"`
+	Secret    string `json:"secret,omitempty" doc:"secret of the access key. It is never shown; if absent, the previous one is kept"`
 	Recipient string `json:"recipient,omitempty" doc:"who can read the backups: the public key of age-keygen, or an SSH key"`
-	Every     string `json:"every,omitempty" doc:"how often one is made, as 6h or 1d; empty: only when somebody says so"`
-	Keep      int    `json:"keep,omitempty" minimum:"0" doc:"how many stay; 0: all"`
-	KeepFor   string `json:"keepFor,omitempty" doc:"how long one stays, as 90d; empty: for ever. The newest always stays"`
-	Warning   string `json:"warning,omitempty" readOnly:"true" doc:"what somebody has to see to, so that all backups are there when they are needed"`
+	Every     string `json:"every,omitempty" doc:"interval between backups, such as 6h or 1d; empty: only on request"`
+	Keep      int    `json:"keep,omitempty" minimum:"0" doc:"number of backups to keep; 0: all"`
+	KeepFor   string `json:"keepFor,omitempty" doc:"how long to keep a backup, such as 90d; empty: for ever. The newest is always kept"`
+	Warning   string `json:"warning,omitempty" readOnly:"true" doc:"what you must ensure so that all backups are available when needed"`
 }
 
-// Backup is a file that holds what a cluster needs to live again. Only its recipient can read it.
+// Backup is an encrypted file with everything needed to restore a cluster. Only its recipient can decrypt it.
 type Backup struct {
 	ID       string    `json:"id"`
-	Name     string    `json:"name" doc:"of the file"`
-	To       string    `json:"to" doc:"where it was put"`
+	Name     string    `json:"name" doc:"file name"`
+	To       string    `json:"to" doc:"where it is stored"`
 	At       time.Time `json:"at"`
-	Revision int64     `json:"revision" doc:"of etcd: the higher, the newer"`
+	Revision int64     `json:"revision" doc:"etcd revision; higher is newer"`
 	Source   string    `json:"source" doc:"the member of etcd that wrote the snapshot"`
-	Members  []string  `json:"members" doc:"of etcd at that time"`
-	Size     int64     `json:"size" doc:"bytes of the file"`
-	SHA256   string    `json:"sha256" doc:"of the file"`
-	Drill    *Drill    `json:"drill,omitempty" doc:"the last one with it, if there was one"`
+	Members  []string  `json:"members" doc:"etcd members at that time"`
+	Size     int64     `json:"size" doc:"file size in bytes"`
+	SHA256   string    `json:"sha256" doc:"file name"`
+	Drill    *Drill    `json:"drill,omitempty" doc:"the last drill with this backup, if any"`
 }
 
-// DrillResult says how far a drill came.
+// DrillResult is the outcome of a drill.
 type DrillResult string
 
 // Results of drills.
 const (
 	DrillPassed     DrillResult = "passed"
-	DrillNotStarted DrillResult = "not started" // the backup was read to its end and is whole, but nothing was started from it
+	DrillNotStarted DrillResult = "not started" // the backup is intact, but nothing was started from it
 	DrillFailed     DrillResult = "failed"
 )
 
-// Drill is a try whether a cluster comes back from a backup. Who has the key of the backup runs it, and tells the manager.
+// Drill is a test restore from a backup. The holder of the backup's key runs it and reports the result to the manager.
 type Drill struct {
 	ID         string      `json:"id,omitempty" readOnly:"true"`
 	At         time.Time   `json:"at,omitzero" readOnly:"true"`
-	Backup     string      `json:"backup,omitempty" readOnly:"true" doc:"its ID; it may be gone by now"`
-	Name       string      `json:"name,omitempty" readOnly:"true" doc:"of its file"`
+	Backup     string      `json:"backup,omitempty" readOnly:"true" doc:"ID of the backup, which may have been deleted since"`
+	Name       string      `json:"name,omitempty" readOnly:"true" doc:"file name of the backup"`
 	Actor      string      `json:"actor,omitempty" readOnly:"true" doc:"who ran it"`
-	Result     DrillResult `json:"result" enum:"passed,not started,failed" doc:"not started: the backup is whole, but nothing was started from it"`
-	Why        string      `json:"why,omitempty" maxLength:"2000" doc:"it did not pass"`
-	Nodes      int         `json:"nodes,omitempty" minimum:"0" doc:"of the cluster that was started"`
+	Result     DrillResult `json:"result" enum:"passed,not started,failed" doc:"not started: the backup is intact, but nothing was started from it"`
+	Why        string      `json:"why,omitempty" maxLength:"2000" doc:"why it did not pass"`
+	Nodes      int         `json:"nodes,omitempty" minimum:"0" doc:"number of nodes in the restored cluster"`
 	Namespaces int         `json:"namespaces,omitempty" minimum:"0"`
-	Secrets    int         `json:"secrets,omitempty" minimum:"0" doc:"that could be decrypted, which is all"`
+	Secrets    int         `json:"secrets,omitempty" minimum:"0" doc:"number of secrets; all of them could be decrypted"`
 }
 
-// BackupPlan says where backups of a cluster go.
+// BackupPlan returns a cluster's backup plan.
 func (c *Client) BackupPlan(ctx context.Context, cluster string) (p BackupPlan, err error) {
-	return p, c.call(ctx, http.MethodGet, at("/clusters/%s/backup-plan", cluster), nil, nil, &p)
+	return p, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/backup-plan", cluster), nil, nil, &p)
 }
 
-// SetBackupPlan says where backups of a cluster are to go. The place is tried first.
+// SetBackupPlan sets a cluster's backup plan. The manager first tests that it can write to the destination.
 func (c *Client) SetBackupPlan(ctx context.Context, cluster string, p BackupPlan) (out BackupPlan, err error) {
-	return out, c.call(ctx, http.MethodPut, at("/clusters/%s/backup-plan", cluster), nil, p, &out)
+	return out, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/backup-plan", cluster), nil, p, &out)
 }
 
-// Backups lists the backups of a cluster, the newest first.
+// Backups lists a cluster's backups, newest first.
 func (c *Client) Backups(ctx context.Context, cluster string) (l List[Backup], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/clusters/%s/backups", cluster), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/backups", cluster), nil, nil, &l)
 }
 
-// ReadBackup writes the file of a backup as it is stored.
+// ReadBackup downloads a backup, still encrypted, into to.
 func (c *Client) ReadBackup(ctx context.Context, cluster, id string, to io.Writer) error {
-	return c.readInto(ctx, at("/clusters/%s/backups/%s", cluster, id), to)
+	return c.download(ctx, apiPath("/clusters/%s/backups/%s", cluster, id), to)
 }
 
-// Drills lists the drills with backups of a cluster, the newest first.
+// Drills lists a cluster's backup drills, newest first.
 func (c *Client) Drills(ctx context.Context, cluster string) (l List[Drill], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/clusters/%s/drills", cluster), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/drills", cluster), nil, nil, &l)
 }
 
-// NoteDrill tells the manager what came of a drill with a backup.
+// NoteDrill reports the result of a drill to the manager.
 func (c *Client) NoteDrill(ctx context.Context, cluster, backup string, d Drill) (out Drill, err error) {
-	return out, c.call(ctx, http.MethodPost, at("/clusters/%s/backups/%s/drills", cluster, backup), nil, d, &out)
+	return out, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/backups/%s/drills", cluster, backup), nil, d, &out)
 }

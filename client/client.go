@@ -1,11 +1,10 @@
-// Package client speaks the REST API of a running Talos Manager. One method per route, one type per record; the
-// types are what the server itself sends, so they are the reference of the API together with /openapi.json.
+// Package client is the Go client for the REST API of Talos Manager. It has one method for each route and one type for each
+// record. The server uses the same types, so they document the API together with /openapi.json.
 //
-// It promises typed errors (*Error, with the kind and the hint that the server gave) and streams that survive a
-// restart of the server (Follow). It refuses to decide: it tries no call again by itself, except the stream, and
-// knows no defaults beyond the server's.
+// Errors are of type *Error and carry the server's kind and hint. Streams (Follow) survive a restart of the server. Other calls
+// are never retried, and the client adds no defaults of its own.
 //
-// It depends on the standard library only.
+// The package depends only on the standard library.
 package client
 
 import (
@@ -20,17 +19,17 @@ import (
 	"strings"
 )
 
-// Options say where the manager is and who asks.
+// Options configure a Client.
 type Options struct {
 	URL   string // https://talos-manager.example.com; a path is allowed, /api/v1 is appended
-	Token string // API token, tm_…; wins over Password
-	// Password of the web page, for the one call that everything begins with: making a token.
+	Token string // API token, tm_…; takes precedence over Password
+	// Password is the password of the web interface. Use it to create the first token.
 	Password string
-	// HTTP makes the calls; nil is a client without a time-out of its own: contexts end calls.
+	// HTTP is the HTTP client to use. If nil, a client without a timeout is used, so only contexts limit calls.
 	HTTP *http.Client
 }
 
-// Client of one manager. It is safe for concurrent use.
+// Client calls the API of one manager. It is safe for concurrent use.
 type Client struct {
 	base     *url.URL
 	token    string
@@ -38,19 +37,19 @@ type Client struct {
 	http     *http.Client
 }
 
-// List is a page of records. Total counts all that the filter chose, where the route can page.
+// List is a page of records. On routes with paging, Total is the number of records that match the filter.
 type List[T any] struct {
 	Items []T `json:"items" nullable:"false"`
-	Total int `json:"total,omitempty" doc:"how many there are on all pages; only where there are pages"`
+	Total int `json:"total,omitempty" doc:"number of records on all pages; only on routes with paging"`
 }
 
-// Ref names a record: by an id that never changes and a name that people know.
+// Ref identifies a record by its permanent ID and its display name.
 type Ref struct {
 	ID   string `json:"id" doc:"20 characters of 0-9a-v"`
 	Name string `json:"name,omitempty"`
 }
 
-// New makes a client; it does not connect.
+// New returns a client. It validates the URL but does not connect.
 func New(o Options) (*Client, error) {
 	base, err := url.Parse(strings.TrimRight(o.URL, "/"))
 	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
@@ -62,13 +61,13 @@ func New(o Options) (*Client, error) {
 	return &Client{base: base, token: o.Token, password: o.Password, http: o.HTTP}, nil
 }
 
-// URL is the address of the manager.
+// URL returns the manager's base URL.
 func (c *Client) URL() string { return c.base.String() }
 
-// largest is more than any answer has: 10,000 servers are some 10 MB.
-const largest = 256 << 20
+// maxResponseBytes is far above any real response: 10,000 servers take about 10 MB.
+const maxResponseBytes = 256 << 20
 
-// call sends in (JSON, unless nil) and reads the answer into out (unless nil).
+// call sends in as JSON and decodes the response into out. Either may be nil.
 func (c *Client) call(ctx context.Context, method, path string, query url.Values, in, out any) error {
 	resp, err := c.send(ctx, method, path, query, in, http.Header{"Accept": {"application/json"}})
 	if err != nil {
@@ -78,27 +77,26 @@ func (c *Client) call(ctx context.Context, method, path string, query url.Values
 	if out == nil {
 		return nil
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, largest)).Decode(out); err != nil {
-		return c.strange(method, path, err)
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(out); err != nil {
+		return c.decodeError(method, path, err)
 	}
 	return nil
 }
 
-// text reads an answer that is not JSON.
-func (c *Client) text(ctx context.Context, path string, query url.Values) ([]byte, error) {
+func (c *Client) getYAML(ctx context.Context, path string, query url.Values) ([]byte, error) {
 	resp, err := c.send(ctx, http.MethodGet, path, query, nil, http.Header{"Accept": {"text/yaml"}})
 	if err != nil {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, largest))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
-		return nil, c.unreachable(ctx, err)
+		return nil, c.transportError(ctx, err)
 	}
 	return text, nil
 }
 
-// send makes one request; the answer is a success and its body open, or the error says what it was.
+// send performs one request. On success the caller must close the response body; any other status is returned as an error.
 func (c *Client) send(ctx context.Context, method, path string, query url.Values, in any, header http.Header) (*http.Response, error) {
 	body, raw := in.(io.Reader)
 	if raw {
@@ -128,16 +126,16 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, c.unreachable(ctx, err)
+		return nil, c.transportError(ctx, err)
 	}
 	if resp.StatusCode >= 300 {
 		defer resp.Body.Close()
-		return nil, c.refusal(resp)
+		return nil, c.responseError(resp)
 	}
 	return resp, nil
 }
 
-func (c *Client) unreachable(ctx context.Context, err error) error {
+func (c *Client) transportError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -153,12 +151,12 @@ func (c *Client) unreachable(ctx context.Context, err error) error {
 	return &Error{Kind: Unavailable, Message: "the manager at " + c.base.String() + " does not answer: " + err.Error(), Hint: "is it running, and is the address right?", Err: err}
 }
 
-func (c *Client) strange(method, path string, err error) error {
+func (c *Client) decodeError(method, path string, err error) error {
 	return &Error{Kind: Internal, Message: fmt.Sprintf("%s %s: the answer is not what this client knows: %v", method, c.base.String()+path, err), Hint: "compare the versions of client and server: talos-manager version", Err: err}
 }
 
-// at makes the path of a route; arguments are escaped.
-func at(format string, refs ...string) string {
+// apiPath formats the path of a route, escaping the arguments.
+func apiPath(format string, refs ...string) string {
 	escaped := make([]any, len(refs))
 	for i, r := range refs {
 		escaped[i] = url.PathEscape(r)
@@ -166,26 +164,26 @@ func at(format string, refs ...string) string {
 	return "/api/v1" + fmt.Sprintf(format, escaped...)
 }
 
-// set collects query parameters, without the empty ones.
-type set url.Values
+// queryParams collects query parameters, omitting zero values.
+type queryParams url.Values
 
-func (s set) add(name, value string) set {
+func (p queryParams) add(name, value string) queryParams {
 	if value != "" {
-		url.Values(s).Add(name, value)
+		url.Values(p).Add(name, value)
 	}
-	return s
+	return p
 }
 
-func (s set) number(name string, n int) set {
+func (p queryParams) addInt(name string, n int) queryParams {
 	if n == 0 {
-		return s
+		return p
 	}
-	return s.add(name, fmt.Sprint(n))
+	return p.add(name, fmt.Sprint(n))
 }
 
-func (s set) flag(name string, on bool) set {
+func (p queryParams) addBool(name string, on bool) queryParams {
 	if !on {
-		return s
+		return p
 	}
-	return s.add(name, "true")
+	return p.add(name, "true")
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// answering gives a client of a server that answers with this.
-func answering(t *testing.T, h http.HandlerFunc) *Client {
+// newTestClient returns a client for a test server that uses h.
+func newTestClient(t *testing.T, h http.HandlerFunc) *Client {
 	t.Helper()
 	s := httptest.NewServer(h)
 	t.Cleanup(s.Close)
@@ -24,7 +24,7 @@ func answering(t *testing.T, h http.HandlerFunc) *Client {
 	return c
 }
 
-func TestAnAddressMustBeOne(t *testing.T) {
+func TestAnInvalidURLIsRejected(t *testing.T) {
 	for _, url := range []string{"", "manager.example.com", "ftp://x", "http://", "://"} {
 		if _, err := New(Options{URL: url}); err == nil {
 			t.Errorf("%q is taken", url)
@@ -34,7 +34,7 @@ func TestAnAddressMustBeOne(t *testing.T) {
 
 func TestRequestsAreWrittenWell(t *testing.T) {
 	var got *http.Request
-	c := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		got = r
 		fmt.Fprint(w, `{"items":[]}`)
 	})
@@ -69,7 +69,7 @@ func TestEveryAnswerThatIsNoSuccessIsAnError(t *testing.T) {
 		{"another program", `404 page not found`, 404, Error{Status: 404, Kind: NotFound, Message: "page not found"}},
 		{"another program's JSON", `{"error":"nope"}`, 400, Error{Status: 400, Kind: Internal, Message: "400 Bad Request"}},
 	} {
-		client := answering(t, func(w http.ResponseWriter, _ *http.Request) {
+		client := newTestClient(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)
 		})
@@ -80,14 +80,14 @@ func TestEveryAnswerThatIsNoSuccessIsAnError(t *testing.T) {
 		}
 	}
 
-	_, err := answering(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") }).Version(t.Context())
+	_, err := newTestClient(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") }).Version(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "the answer is not what this client knows") {
 		t.Errorf("a page instead of JSON: %v", err)
 	}
 }
 
 func TestAnEndedContextIsTheError(t *testing.T) {
-	c := answering(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	c := newTestClient(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	why := errors.New("enough")
 	ctx, cancel := context.WithTimeoutCause(t.Context(), 20*time.Millisecond, why)
 	defer cancel()
@@ -98,12 +98,12 @@ func TestAnEndedContextIsTheError(t *testing.T) {
 
 func TestAStreamIsReadByItsRules(t *testing.T) {
 	calls := 0
-	c := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		calls++
 		w.Header().Set("Content-Type", "text/event-stream")
 		if calls == 1 {
 			fmt.Fprint(w, ": a comment\n\nid: 1\nevent: log\ndata: {\"seq\":1,\ndata: \"text\":\"of two lines\"}\n\nevent: of-the-future\ndata: ?\n\nretry: 5\n\n")
-			fmt.Fprint(w, "id: 2\nevent: log\ndata: {\"seq\":2,\"text\":\"cut off\"}\n") // without its end: it does not count
+			fmt.Fprint(w, "id: 2\nevent: log\ndata: {\"seq\":2,\"text\":\"cut off\"}\n") // an unterminated event is ignored
 			return
 		}
 		if last := r.Header.Get("Last-Event-ID"); last != "1" {
@@ -129,7 +129,7 @@ func TestAStreamIsReadByItsRules(t *testing.T) {
 
 func TestAStreamWaitsForAManagerThatCannotAnswerYet(t *testing.T) {
 	calls := 0
-	c := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		if calls++; calls < 3 {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			fmt.Fprint(w, `{"error":{"kind":"unavailable","message":"the database does not answer"}}`)
@@ -158,7 +158,7 @@ func TestAnOperationSaysHowItEnded(t *testing.T) {
 	}
 }
 
-// Times that are not known are left out of what is sent, as every other empty field.
+// Zero times are omitted from the JSON, like every other empty field.
 func TestEmptyFieldsAreLeftOut(t *testing.T) {
 	text, err := json.Marshal(Operation{ID: "1"})
 	if err != nil {
@@ -192,7 +192,7 @@ func ExampleClient_WaitOperation() {
 	// succeeded <nil> <nil>
 }
 
-func TestAWrongSchemeIsCalledSo(t *testing.T) {
+func TestAWrongSchemeIsReported(t *testing.T) {
 	plain, tls := httptest.NewServer(http.NotFoundHandler()), httptest.NewTLSServer(http.NotFoundHandler())
 	defer plain.Close()
 	defer tls.Close()

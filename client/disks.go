@@ -6,12 +6,13 @@ import (
 	"time"
 )
 
-// DiskWindow is until when the encrypted disks of a server may be opened from any address.
+// DiskWindow is the time until which a server may unlock its encrypted disks from any address.
 type DiskWindow struct {
 	Until time.Time `json:"until"`
 }
 
-// OpenDisks lets the encrypted disks of a server be opened from any address for a while, as 1h. At its own addresses they always are.
+// OpenDisks lets a server unlock its encrypted disks from any address for a duration such as "1h". It can always unlock them
+// from its own addresses.
 func (c *Client) OpenDisks(ctx context.Context, server, lasts string) (w DiskWindow, err error) {
-	return w, c.call(ctx, http.MethodPost, at("/servers/%s/disk-window", server), nil, map[string]string{"lasts": lasts}, &w)
+	return w, c.call(ctx, http.MethodPost, apiPath("/servers/%s/disk-window", server), nil, map[string]string{"lasts": lasts}, &w)
 }

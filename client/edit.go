@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// Trial is a machine config that a node runs for a while. If nobody keeps it, the node takes it back.
+// Trial is a machine config that a node runs temporarily. The node reverts it unless it is confirmed.
 type Trial struct {
 	Until time.Time `json:"until"`
-	Patch string    `json:"patch,omitempty" doc:"the patch that is tried, and saved if the node keeps it"`
-	Layer string    `json:"layer,omitempty" doc:"where it is saved then, as cluster/prod"`
+	Patch string    `json:"patch,omitempty" doc:"the patch on trial; it is saved if the node keeps it"`
+	Layer string    `json:"layer,omitempty" doc:"the layer that it is saved to, such as cluster/prod"`
 }
 
-// ConfigEdit is a machine config as somebody has changed it.
+// ConfigEdit is the request for EditMachineConfig: a machine config before and after editing.
 type ConfigEdit struct {
 	From   string `json:"from" minLength:"1" doc:"the machine config as it was read, without secrets"`
-	To     string `json:"to" minLength:"1" doc:"what you made of it; [secret] keeps a secret as it is"`
-	Why    string `json:"why,omitempty" doc:"for those who read the history"`
-	DryRun bool   `json:"dryRun,omitempty" doc:"only say which patches it becomes"`
-	// NextInstall is that of LayerSave.
+	To     string `json:"to" minLength:"1" doc:"the edited machine config; [secret] keeps a secret unchanged"`
+	Why    string `json:"why,omitempty" doc:"reason; the history shows it"`
+	DryRun bool   `json:"dryRun,omitempty" doc:"only return the resulting patches"`
+	// NextInstall has the same meaning as in LayerSave.
 	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: the node that runs would not survive it, and keeps the config that it has"`
 }
 
-// EditMachineConfig keeps what you have changed in the machine config of a server, as patches of the server's own layer. It gives these
-// patches; none if nothing differs. Nodes that run keep the config that they have until it is applied.
+// EditMachineConfig saves edits of a server's machine config as patches in the server's layer. It returns the patches, or none
+// if nothing differs. A running node keeps its config until the new one is applied.
 func (c *Client) EditMachineConfig(ctx context.Context, server string, e ConfigEdit) (l List[Patch], err error) {
-	return l, c.call(ctx, http.MethodPost, at("/servers/%s/machine-config", server), nil, e, &l)
+	return l, c.call(ctx, http.MethodPost, apiPath("/servers/%s/machine-config", server), nil, e, &l)
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Etcd is what the members of a cluster's etcd say at one moment.
+// Etcd is the status of a cluster's etcd members at one moment.
 type Etcd struct {
 	At       time.Time `json:"at"`
-	Problems []string  `json:"problems,omitempty" doc:"what is not well, each with what helps, the most urgent first; absent: nothing"`
+	Problems []string  `json:"problems,omitempty" doc:"problems with their remedies, most urgent first; absent: none"`
 	Notes    []string  `json:"notes,omitempty" doc:"notes about healthy members: one joins, or catches up"`
 	EtcdHealth
 }
@@ -19,22 +19,22 @@ type EtcdMemberRef struct {
 	Member string `json:"member,omitempty" doc:"its hostname, its server or its ID"`
 }
 
-// Etcd asks every member of a cluster's etcd how it does: some seconds at most.
+// Etcd queries the status of every etcd member of a cluster. It takes a few seconds at most.
 func (c *Client) Etcd(ctx context.Context, cluster string) (e Etcd, err error) {
-	return e, c.call(ctx, http.MethodGet, at("/clusters/%s/etcd", cluster), nil, nil, &e)
+	return e, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/etcd", cluster), nil, nil, &e)
 }
 
-// ForfeitEtcdLeadership has another member lead etcd. member is who gives it up; "" for whoever leads.
+// ForfeitEtcdLeadership makes member give up the etcd leadership. An empty member means the current leader.
 func (c *Client) ForfeitEtcdLeadership(ctx context.Context, cluster, member string) (e Etcd, err error) {
-	return e, c.call(ctx, http.MethodPost, at("/clusters/%s/etcd/forfeit", cluster), nil, EtcdMemberRef{member}, &e)
+	return e, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/etcd/forfeit", cluster), nil, EtcdMemberRef{member}, &e)
 }
 
-// DisarmEtcdAlarms takes back the alarms of all members. One whose reason is still there comes again.
+// DisarmEtcdAlarms clears the alarms of all members. An alarm returns if its cause persists.
 func (c *Client) DisarmEtcdAlarms(ctx context.Context, cluster string) (e Etcd, err error) {
-	return e, c.call(ctx, http.MethodPost, at("/clusters/%s/etcd/disarm", cluster), nil, nil, &e)
+	return e, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/etcd/disarm", cluster), nil, nil, &e)
 }
 
-// RemoveEtcdMember takes a dead member out of etcd. One that lives is refused, and one without which there is no quorum.
+// RemoveEtcdMember removes a dead member from etcd. It fails if the member is alive or the quorum needs it.
 func (c *Client) RemoveEtcdMember(ctx context.Context, cluster, member string) (e Etcd, err error) {
-	return e, c.call(ctx, http.MethodPost, at("/clusters/%s/etcd/remove", cluster), nil, EtcdMemberRef{member}, &e)
+	return e, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/etcd/remove", cluster), nil, EtcdMemberRef{member}, &e)
 }

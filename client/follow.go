@@ -13,76 +13,79 @@ import (
 	"time"
 )
 
-// Event is one thing that happened to an operation: exactly one field is set.
+// Event is an update from Follow. Exactly one field is set.
 type Event struct {
-	Line      *LogLine   // a line was added to its log
-	Operation *Operation // it changed: state, step, progress
-	Lost      error      // the connection broke; Follow connects again and misses nothing
+	Line      *LogLine   // a new log line
+	Operation *Operation // the state, step or progress changed
+	Lost      error      // the connection broke; Follow reconnects and misses nothing
 }
 
 const (
-	firstPause = 300 * time.Millisecond // before the first new connection; doubles
-	lastPause  = 5 * time.Second
-	silence    = 45 * time.Second // the server sends something every 15 s
+	minReconnectDelay = 300 * time.Millisecond // doubles with each attempt
+	maxReconnectDelay = 5 * time.Second
+	streamIdleTimeout = 45 * time.Second // the server sends a heartbeat every 15 s
 )
 
-// Follow calls f for each line of an operation's log after the line of this number, and for each change of its
-// state, until the operation is over (nil), ctx ends, or the server refuses. A connection that breaks, because the
-// manager is restarted for instance, is made again; no line is lost or comes twice. The first one is given some five
-// seconds where the manager answers that it cannot at the moment, and none where nobody answers.
+// Follow calls f for each log line of an operation with a sequence number greater than after, and for each change of the
+// operation. It returns nil when the operation finishes, and an error if ctx is done or the server rejects the request.
+//
+// If the connection breaks, for example when the manager restarts, Follow reconnects without losing or repeating a line. The
+// first connection is retried for about five seconds if the manager responds that it is unavailable, and not at all if nothing
+// responds.
 func (c *Client) Follow(ctx context.Context, id string, after int64, f func(Event)) error {
-	s := &stream{client: c, id: id, last: after, f: f}
-	return c.again(ctx, func() (int, error) {
+	s := &stream{client: c, id: id, lastSeq: after, onEvent: f}
+	return c.streamWithRetry(ctx, func() (int, error) {
 		before := s.events
-		err := s.once(ctx)
+		err := s.readConnection(ctx)
 		return s.events - before, err
 	}, func(err error) { f(Event{Lost: err}) })
 }
 
-// errOver ends a stream that has told all that there is.
-var errOver = errors.New("the stream is over")
+// errStreamDone signals the normal end of a stream.
+var errStreamDone = errors.New("the stream is over")
 
-// again reads a stream until it is over (nil), ctx ends, or the server refuses. Once says how many events a connection brought.
-func (c *Client) again(ctx context.Context, once func() (events int, err error), lost func(error)) error {
-	pause, all := firstPause, 0
+// streamWithRetry calls connect until the stream ends normally, ctx is done or the server rejects the request. connect returns
+// the number of events that it received.
+func (c *Client) streamWithRetry(ctx context.Context, connect func() (events int, err error), onLost func(error)) error {
+	delay, all := minReconnectDelay, 0
 	for {
-		events, err := once()
-		if errors.Is(err, errOver) {
+		events, err := connect()
+		if errors.Is(err, errStreamDone) {
 			return nil
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if all += events; refused(err) || all == 0 && err != nil && (!answered(err) || pause == lastPause) {
+		if all += events; isRejected(err) || all == 0 && err != nil && (!isTemporarilyUnavailable(err) || delay == maxReconnectDelay) {
 			return err
 		}
 		if events > 0 {
-			pause = firstPause
+			delay = minReconnectDelay
 		}
-		lost(err)
+		onLost(err)
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(pause):
+		case <-time.After(delay):
 		}
-		pause = min(2*pause, lastPause)
+		delay = min(2*delay, maxReconnectDelay)
 	}
 }
 
-// refused says whether the server itself said no, as opposed to being out of reach.
-func refused(err error) bool {
+// isRejected reports whether the server rejected the request, as opposed to being unreachable.
+func isRejected(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Status >= 400 && e.Kind != Unavailable
 }
 
-// answered says that the manager is there, but cannot answer at the moment: its database has just been restarted, say.
-func answered(err error) bool {
+// isTemporarilyUnavailable reports whether the manager responded with 503, for example while its database restarts.
+func isTemporarilyUnavailable(err error) bool {
 	var e *Error
 	return errors.As(err, &e) && e.Status == http.StatusServiceUnavailable
 }
 
-// WaitOperation follows an operation until it is over and returns how it ended. f, which may be nil, is told what
-// happens meanwhile. The error is about the following only; Operation.Err says whether the operation succeeded.
+// WaitOperation follows an operation until it finishes and returns its final state. If f is not nil, it receives each event. The
+// error reports only a failure to follow; use Operation.Err to see whether the operation succeeded.
 func (c *Client) WaitOperation(ctx context.Context, id string, f func(Event)) (Operation, error) {
 	var last Operation
 	err := c.Follow(ctx, id, 0, func(h Event) {
@@ -96,23 +99,23 @@ func (c *Client) WaitOperation(ctx context.Context, id string, f func(Event)) (O
 	return last, err
 }
 
-// stream is the state of one Follow across its connections.
+// stream holds the state of one Follow call across reconnects.
 type stream struct {
-	client *Client
-	id     string
-	last   int64 // number of the last line
-	events int
-	f      func(Event)
+	client  *Client
+	id      string
+	lastSeq int64 // of the last log line received
+	events  int
+	onEvent func(Event)
 }
 
-// once reads one connection to its end.
-func (s *stream) once(ctx context.Context) error {
-	header := http.Header{"Last-Event-Id": {strconv.FormatInt(s.last, 10)}}
-	return s.client.listen(ctx, at("/operations/%s/follow", s.id), nil, header, s.take)
+// readConnection connects once and reads events until the connection ends.
+func (s *stream) readConnection(ctx context.Context) error {
+	header := http.Header{"Last-Event-Id": {strconv.FormatInt(s.lastSeq, 10)}}
+	return s.client.readEvents(ctx, apiPath("/operations/%s/follow", s.id), nil, header, s.dispatch)
 }
 
-// listen reads the events of one connection. What take says is over ends with errOver.
-func (c *Client) listen(ctx context.Context, path string, query url.Values, header http.Header, take func(message) (over bool, err error)) error {
+// readEvents passes the server-sent events of one connection to handle. It returns errStreamDone when handle reports done.
+func (c *Client) readEvents(ctx context.Context, path string, query url.Values, header http.Header, handle func(message) (done bool, err error)) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if header == nil {
@@ -124,27 +127,27 @@ func (c *Client) listen(ctx context.Context, path string, query url.Values, head
 		return err
 	}
 	defer resp.Body.Close()
-	quiet := time.AfterFunc(silence, func() { cancel(errors.New("the manager has become silent")) })
+	quiet := time.AfterFunc(streamIdleTimeout, func() { cancel(errors.New("the manager has become silent")) })
 	defer quiet.Stop()
 
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, 4<<20)
 	var e message
 	for lines.Scan() {
-		quiet.Reset(silence)
+		quiet.Reset(streamIdleTimeout)
 		if line := lines.Text(); line != "" {
-			e.add(line)
+			e.parseLine(line)
 			continue
 		}
-		if over, err := take(e); over {
-			return errOver
+		if done, err := handle(e); done {
+			return errStreamDone
 		} else if err != nil {
 			return err
 		}
 		e = message{}
 	}
 	if err := lines.Err(); err != nil {
-		return c.unreachable(ctx, err)
+		return c.transportError(ctx, err)
 	}
 	return errors.New("the manager ended the connection")
 }
@@ -154,7 +157,7 @@ type message struct {
 	id, name, data string
 }
 
-func (e *message) add(line string) {
+func (e *message) parseLine(line string) {
 	field, value, _ := strings.Cut(line, ":")
 	value = strings.TrimPrefix(value, " ")
 	switch field {
@@ -170,8 +173,8 @@ func (e *message) add(line string) {
 	}
 }
 
-// take hands an event on. Events of names that this client does not know are passed over: servers may be newer.
-func (s *stream) take(e message) (over bool, err error) {
+// dispatch decodes an event and passes it to the callback. It ignores unknown event names, because the server may be newer.
+func (s *stream) dispatch(e message) (done bool, err error) {
 	var h Event
 	switch e.name {
 	case "log":
@@ -188,8 +191,8 @@ func (s *stream) take(e message) (over bool, err error) {
 	}
 	s.events++
 	if h.Line != nil {
-		s.last = h.Line.Seq
+		s.lastSeq = h.Line.Seq
 	}
-	s.f(h)
+	s.onEvent(h)
 	return h.Operation != nil && h.Operation.Final(), nil
 }

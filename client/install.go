@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// What an install may overwrite without asking, how the config takes to the machine, and how Talos gets to run on it.
+// Disk policies (what an install may overwrite without asking), delivery methods for the machine config, and boot methods.
 const (
-	CleanOnly = "clean-only" // blank disks
-	WipeOurs  = "wipe-ours"  // and the disk that an install of ours wrote on this server before
-	WipeAll   = "wipe-all"   // and whatever is listed on the chosen disk
+	CleanOnly = "clean-only" // only blank disks
+	WipeOurs  = "wipe-ours"  // also the disk of an earlier install by this manager on this server
+	WipeAll   = "wipe-all"   // also any data on the chosen disk
 
 	Pull = "pull" // the machine fetches its config from the manager
-	Push = "push" // the manager hands it to the machine
+	Push = "push" // the manager sends the config to the machine
 
-	BootImage = "image" // an image is written to the disk, and the disk is booted
-	BootKexec = "kexec" // Talos is started from the rescue system, and installs itself
-	BootAuto  = "auto"  // kexec when the budget of restarts is short, else image
+	BootImage = "image" // write an image to the disk and boot from it
+	BootKexec = "kexec" // start Talos from the rescue system; it installs itself
+	BootAuto  = "auto"  // kexec if few provider restarts are left, otherwise image
 )
 
-// InstallOptions are how to install.
+// InstallOptions are the options of an install.
 type InstallOptions struct {
 	Wipe          bool   `json:"wipe,omitempty" doc:"overwrite data without a question: the same as the disk policy wipe-all"`
 	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what to overwrite without a question; absent: the policy of the server or its cluster"`
@@ -32,22 +32,21 @@ type InstallOptions struct {
 	ImageSHA256   string `json:"imageSHA256,omitempty" doc:"checksum of the image file, hex"`
 }
 
-// InstallPlanRequest names the servers of a plan, in the order they are to be installed in.
+// InstallPlanRequest lists the servers to plan or install, in install order.
 type InstallPlanRequest struct {
 	Servers []string `json:"servers" minItems:"1" doc:"names or ids"`
 	InstallOptions
 }
 
-// InstallPlan says how installs of some servers would go if they were ordered now. Times are typical ones, or the median
-// of what was measured.
+// InstallPlan predicts the course of several installs if they started now. Durations are medians of past installs, or typical values.
 type InstallPlan struct {
 	At      time.Time        `json:"at"`
-	End     time.Time        `json:"end,omitzero" doc:"of the last install; absent if none can end by itself"`
-	Servers []PlannedInstall `json:"servers" nullable:"false" doc:"in the order they are to be installed in"`
-	Budgets []PlannedBudget  `json:"budgets,omitempty" doc:"of calls that the installs need"`
+	End     time.Time        `json:"end,omitzero" doc:"end of the last install; absent if none can finish unattended"`
+	Servers []PlannedInstall `json:"servers" nullable:"false" doc:"in install order"`
+	Budgets []PlannedBudget  `json:"budgets,omitempty" doc:"rate limits that the installs use"`
 	Times   []PhaseTime      `json:"times,omitempty" doc:"times that the plan uses"`
-	AtOnce  int              `json:"atOnce" doc:"how many are worked on at the same time; an install that waits does not count"`
-	Shorter []ShorterPlan    `json:"shorter,omitempty" doc:"quicker ways, the best first"`
+	AtOnce  int              `json:"atOnce" doc:"number of installs that run in parallel; a waiting install does not count"`
+	Shorter []ShorterPlan    `json:"shorter,omitempty" doc:"ways to finish sooner, best first"`
 }
 
 // PlannedInstall is the forecast for one server.
@@ -57,21 +56,21 @@ type PlannedInstall struct {
 	Role      string         `json:"role,omitempty"`
 	Account   string         `json:"account,omitempty"`
 	Start     time.Time      `json:"start,omitzero"`
-	End       time.Time      `json:"end,omitzero" doc:"absent: it would not end by itself"`
-	Restarts  int            `json:"restarts,omitempty" doc:"that it takes from its account's budget"`
+	End       time.Time      `json:"end,omitzero" doc:"absent: it would not finish unattended"`
+	Restarts  int            `json:"restarts,omitempty" doc:"restarts that it uses from its account's budget"`
 	Phases    []PlannedPhase `json:"phases,omitempty"`
 	Problems  []Problem      `json:"problems,omitempty" doc:"why it would be refused, or fail"`
 	Questions []string       `json:"questions,omitempty" doc:"what it would ask a person"`
-	Warnings  []Problem      `json:"warnings,omitempty" doc:"what goes wrong after an install that succeeds"`
+	Warnings  []Problem      `json:"warnings,omitempty" doc:"problems that would appear after a successful install"`
 }
 
-// Problem is what stands in the way of an install, and what to do about it.
+// Problem is an obstacle to an install or another operation, with a hint on how to fix it.
 type Problem struct {
 	Text string `json:"text"`
 	Hint string `json:"hint,omitempty"`
 }
 
-// PlannedPhase is a stretch of an install: first it waits, then it works.
+// PlannedPhase is a phase of an install. It waits from Start to Works, then runs until End.
 type PlannedPhase struct {
 	Name     string    `json:"name"`
 	Start    time.Time `json:"start"`
@@ -80,36 +79,36 @@ type PlannedPhase struct {
 	WaitsFor string    `json:"waitsFor,omitempty"`
 }
 
-// PlannedBudget is what a plan takes from a budget of calls.
+// PlannedBudget is a plan's use of one provider rate limit.
 type PlannedBudget struct {
 	Account string    `json:"account"`
-	Group   string    `json:"group" doc:"of endpoints"`
-	Calls   int       `json:"calls" doc:"it allows"`
-	Seconds float64   `json:"seconds" doc:"in so long a time"`
-	Used    int       `json:"used" doc:"now"`
-	Back    time.Time `json:"back,omitzero" doc:"when what is used now is back"`
-	Needed  int       `json:"needed" doc:"by the plan"`
-	Last    time.Time `json:"last,omitzero" doc:"when the plan takes the last of it"`
+	Group   string    `json:"group" doc:"group of endpoints"`
+	Calls   int       `json:"calls" doc:"number of calls allowed in a window"`
+	Seconds float64   `json:"seconds" doc:"length of the window"`
+	Used    int       `json:"used" doc:"calls used now"`
+	Back    time.Time `json:"back,omitzero" doc:"when the used calls are available again"`
+	Needed  int       `json:"needed" doc:"calls that the plan needs"`
+	Last    time.Time `json:"last,omitzero" doc:"when the plan makes its last call"`
 }
 
-// PhaseTime is how long a phase is reckoned to take.
+// PhaseTime is the estimated duration of a phase.
 type PhaseTime struct {
 	Provider string  `json:"provider"`
 	Phase    string  `json:"phase"`
 	Seconds  float64 `json:"seconds"`
-	Measured int     `json:"measured,omitempty" doc:"past operations it is the median of; absent: a typical time"`
+	Measured int     `json:"measured,omitempty" doc:"number of past operations that the median is based on; absent: a typical time"`
 }
 
-// ShorterPlan is a way to be done earlier.
+// ShorterPlan is a suggestion for finishing the installs sooner.
 type ShorterPlan struct {
 	What    string    `json:"what"`
 	How     string    `json:"how,omitempty" doc:"a command"`
-	Seconds float64   `json:"savesSeconds" doc:"until all are done"`
-	Each    float64   `json:"savesSecondsEach,omitempty" doc:"until one of them is done, on the average"`
+	Seconds float64   `json:"savesSeconds" doc:"time saved until all installs are done"`
+	Each    float64   `json:"savesSecondsEach,omitempty" doc:"average time saved per install"`
 	End     time.Time `json:"end,omitzero"`
 }
 
-// InstallPreview is what an install would do to a server, as far as the records and its last facts tell.
+// InstallPreview predicts what an install would do to a server, based on the records and its last facts.
 type InstallPreview struct {
 	Server       string          `json:"server"`
 	Cluster      string          `json:"cluster,omitempty"`
@@ -118,21 +117,21 @@ type InstallPreview struct {
 	Image        string          `json:"image,omitempty"`
 	Kernel       string          `json:"kernel,omitempty" doc:"for kexec, in place of an image"`
 	Initramfs    string          `json:"initramfs,omitempty"`
-	Plain        bool            `json:"plain,omitempty" doc:"an image of the settings, not the factory's"`
+	Plain        bool            `json:"plain,omitempty" doc:"an image from the manager's settings, not from the factory"`
 	Delivery     string          `json:"delivery"`
 	Boot         string          `json:"boot"`
 	Maintenance  bool            `json:"maintenance,omitempty" doc:"Talos in maintenance mode answers: it gets its machine config and installs itself, without rescue system, image and scripts"`
 	FactsAt      time.Time       `json:"factsAt,omitzero" doc:"when its hardware was read; absent: never"`
 	Disk         *Disk           `json:"disk,omitempty"`
-	Contents     []string        `json:"contents,omitempty" doc:"of the disk, that would be lost"`
+	Contents     []string        `json:"contents,omitempty" doc:"contents of the disk that would be lost"`
 	DiskPolicy   string          `json:"diskPolicy"`
-	Verdict      string          `json:"verdict,omitempty" doc:"what the policy says of that disk"`
-	Question     string          `json:"question,omitempty" doc:"that would be asked"`
+	Verdict      string          `json:"verdict,omitempty" doc:"what the disk policy decides for that disk"`
+	Question     string          `json:"question,omitempty" doc:"the question that the install would ask"`
 	Meta         []PreviewMeta   `json:"meta,omitempty" doc:"what would be written to the META partition"`
 	Steps        []string        `json:"steps" nullable:"false"`
-	Scripts      []PreviewScript `json:"scripts,omitempty" doc:"that would be run on the machine, in order"`
+	Scripts      []PreviewScript `json:"scripts,omitempty" doc:"scripts that would run on the machine, in order"`
 	Problems     []Problem       `json:"problems,omitempty" doc:"why it would be refused, or fail"`
-	Warnings     []Problem       `json:"warnings,omitempty" doc:"what goes wrong after an install that succeeds"`
+	Warnings     []Problem       `json:"warnings,omitempty" doc:"problems that would appear after a successful install"`
 }
 
 // PreviewMeta is a value for the META partition.
@@ -142,41 +141,41 @@ type PreviewMeta struct {
 	Value string `json:"value" doc:"… for the one-time code, which is made when it is written"`
 }
 
-// PreviewScript is a script that would be run on the machine.
+// PreviewScript is a script that the install would run on the machine.
 type PreviewScript struct {
 	Step string `json:"step"`
 	Name string `json:"name"`
-	Line string `json:"line" doc:"as it would be called; … for what only the run knows"`
+	Line string `json:"line" doc:"the command line; … stands for values known only at run time"`
 	Why  string `json:"why,omitempty"`
 	Text string `json:"text"`
 }
 
-// InstallServer puts Talos on an assigned server and makes it a node of its cluster.
+// InstallServer starts installing Talos on an assigned server, as a node of its cluster.
 func (c *Client) InstallServer(ctx context.Context, ref string, options InstallOptions) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/servers/%s/install", ref), nil, options, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/install", ref), nil, options, &o)
 }
 
-// Ordered is what became of the order to install one of several servers.
+// Ordered is the result of InstallServers for one server.
 type Ordered struct {
 	Server    Ref        `json:"server"`
-	Operation *Operation `json:"operation,omitempty" doc:"that was begun"`
-	Error     *Error     `json:"error,omitempty" doc:"why none was"`
+	Operation *Operation `json:"operation,omitempty" doc:"the operation that was started"`
+	Error     *Error     `json:"error,omitempty" doc:"why no operation was started"`
 }
 
-// InstallServers is InstallServer for several, in their order. If one name is none, nothing is begun; one that is refused does
-// not keep the others from it.
+// InstallServers starts installs on several servers, in order. If any name is unknown, nothing starts. A rejected install does
+// not prevent the others.
 func (c *Client) InstallServers(ctx context.Context, order InstallPlanRequest) (l List[Ordered], err error) {
-	return l, c.call(ctx, http.MethodPost, at("/servers/install"), nil, order, &l)
+	return l, c.call(ctx, http.MethodPost, apiPath("/servers/install"), nil, order, &l)
 }
 
-// PreviewInstall says what an install of a server would do. Nothing is done. Of a server that was added by hand it is looked
-// whether a Talos in maintenance mode answers.
+// PreviewInstall returns what an install would do, without changing anything. A manually added server is probed for Talos in
+// maintenance mode.
 func (c *Client) PreviewInstall(ctx context.Context, ref string, options InstallOptions) (p InstallPreview, err error) {
-	return p, c.call(ctx, http.MethodPost, at("/servers/%s/install/preview", ref), nil, options, &p)
+	return p, c.call(ctx, http.MethodPost, apiPath("/servers/%s/install/preview", ref), nil, options, &p)
 }
 
-// PlanInstalls says how long installs of these servers would take, and who waits for what. Nothing is done; servers that
-// were added by hand are looked at as by PreviewInstall.
+// PlanInstalls predicts how long installs on these servers would take and what each would wait for. It changes nothing, but
+// probes manually added servers as PreviewInstall does.
 func (c *Client) PlanInstalls(ctx context.Context, r InstallPlanRequest) (p InstallPlan, err error) {
-	return p, c.call(ctx, http.MethodPost, at("/servers/install-plan"), nil, r, &p)
+	return p, c.call(ctx, http.MethodPost, apiPath("/servers/install-plan"), nil, r, &p)
 }

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// The scopes of layers, in the order they are applied: later ones win.
+// Scopes of layers, in the order in which they are applied. Later ones win.
 const (
 	ScopeCluster = "cluster" // every server of a cluster
 	ScopeRole    = "role"    // the control planes or the workers of a cluster
-	ScopeConfig  = "config"  // every server of a config
+	ScopeConfig  = "config"  // every server that uses a config
 	ScopeServer  = "server"  // one server
 )
 
@@ -20,12 +20,12 @@ const (
 type LayerRef struct {
 	Scope string `json:"scope" path:"scope" enum:"cluster,role,config,server"`
 	Owner string `json:"owner" path:"owner" doc:"cluster, config or server, by name or id"`
-	Role  string `json:"role,omitempty" query:"role" enum:"controlplane,worker" doc:"of scope role"`
+	Role  string `json:"role,omitempty" query:"role" enum:"controlplane,worker" doc:"only for the scope role"`
 }
 
-// Place is a place in a patch that an error is about.
+// Place is the location of an error in a patch.
 type Place struct {
-	Layer   *LayerRef `json:"layer,omitempty" doc:"whose patch it is; absent if each of several servers has it"`
+	Layer   *LayerRef `json:"layer,omitempty" doc:"layer of the patch; absent if each of several servers has its own copy"`
 	Patch   string    `json:"patch"`
 	Line    int       `json:"line,omitempty" doc:"from 1; absent if the error is about all of the patch"`
 	Column  int       `json:"column,omitempty" doc:"from 1"`
@@ -33,7 +33,7 @@ type Place struct {
 	Message string    `json:"message" doc:"what is wrong there"`
 }
 
-// ParseLayer reads a layer's name as commands take it: config/base, cluster/prod, role/prod/worker, server/db-1.
+// ParseLayer parses a layer name as the CLI writes it: config/base, cluster/prod, role/prod/worker or server/db-1.
 func ParseLayer(name string) (LayerRef, error) {
 	parts := strings.Split(name, "/")
 	switch {
@@ -48,7 +48,7 @@ func ParseLayer(name string) (LayerRef, error) {
 	}
 }
 
-// String is the name that ParseLayer reads.
+// String returns the layer name in the form that ParseLayer accepts.
 func (l LayerRef) String() string {
 	if l.Scope == ScopeRole {
 		return l.Scope + "/" + l.Owner + "/" + l.Role
@@ -56,53 +56,53 @@ func (l LayerRef) String() string {
 	return l.Scope + "/" + l.Owner
 }
 
-// Layer is what one scope adds to machine configs. Every save makes a revision.
+// Layer holds the patches and variables of one scope. Each save creates a revision.
 type Layer struct {
 	Scope    string          `json:"scope" enum:"cluster,role,config,server"`
 	Owner    Ref             `json:"owner" doc:"cluster, config or server"`
-	Role     string          `json:"role,omitempty" doc:"of scope role"`
+	Role     string          `json:"role,omitempty" doc:"only for the scope role"`
 	Revision string          `json:"revision,omitempty" doc:"sha256 of the contents, hex; absent: never saved"`
-	Base     string          `json:"base" doc:"what to give as the base of your next save: the revision, or none if it was never saved"`
+	Base     string          `json:"base" doc:"the base to send with your next save: the revision, or none if it was never saved"`
 	SavedAt  *time.Time      `json:"savedAt,omitempty"`
 	Draft    *LayerDraft     `json:"draft,omitempty" doc:"saved as a draft, without effect"`
-	Hidden   bool            `json:"hidden,omitempty" doc:"secrets were taken out of the texts"`
+	Hidden   bool            `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
 	NotOn    []Ref           `json:"notOn,omitempty" doc:"nodes of this layer that do not run the saved settings yet; server apply gives them to a node"`
-	Warnings []BrokenServers `json:"warnings,omitempty" doc:"what speaks against the machine configs that it is a part of"`
+	Warnings []BrokenServers `json:"warnings,omitempty" doc:"warnings about the machine configs that use this layer"`
 	ConfigContents
 }
 
-// LayerDraft is a revision that is kept beside the one in effect.
+// LayerDraft is a saved revision that is not in effect yet.
 type LayerDraft struct {
 	Revision string `json:"revision" doc:"sha256 of the contents, hex"`
 	Base     string `json:"base,omitempty" doc:"the revision that was in effect when it was saved"`
-	Hidden   bool   `json:"hidden,omitempty" doc:"secrets were taken out of the texts"`
+	Hidden   bool   `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
 	ConfigContents
 }
 
-// LayerSave says how a change of a layer is saved.
+// LayerSave holds the options for saving a change to a layer.
 type LayerSave struct {
 	Why       string `json:"why,omitempty" doc:"reason; the history shows it"`
 	Base      string `json:"base,omitempty" doc:"revision that you changed; a conflict if it is not the current one; none: never saved; absent: not checked"`
 	Draft     bool   `json:"draft,omitempty" doc:"save it as a draft; it may be broken"`
-	Modernise bool   `json:"modernise,omitempty" doc:"rewrite the patches that this brings for the Talos version they are used with; what belongs into the schematic stays in a comment"`
-	// NextInstall is for what nodes that run would not survive, as the encryption of their disks.
+	Modernise bool   `json:"modernise,omitempty" doc:"rewrite the submitted patches for the Talos version they are used with; parts that belong in the schematic stay in a comment"`
+	// NextInstall allows a change that running nodes would not survive, such as disk encryption.
 	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: running nodes would not survive it, and keep the config that they have"`
 }
 
-// LayerUpdate replaces the contents of a layer. Installer image, Kubernetes version and KubeSpan are of configs only.
+// LayerUpdate replaces the contents of a layer. Only configs can set InstallImage, KubernetesVersion and KubeSpan.
 type LayerUpdate struct {
 	LayerSave
 	ConfigContents
 }
 
-// NewPatch adds a patch to a layer.
+// NewPatch is the request for AddPatch.
 type NewPatch struct {
 	LayerSave
 	Patch Patch `json:"patch"`
-	Place *int  `json:"place,omitempty" minimum:"0" doc:"before the patch at this place; 0 is applied first; absent: at the end"`
+	Place *int  `json:"place,omitempty" minimum:"0" doc:"position to insert it at; 0 is applied first; absent: at the end"`
 }
 
-// PatchChange changes a patch of a layer; what is absent stays. A place is changed alone.
+// PatchChange is a partial update of a patch. Nil fields stay unchanged. Place cannot be combined with other changes.
 type PatchChange struct {
 	LayerSave
 	Name         *string `json:"name,omitempty"`
@@ -114,19 +114,19 @@ type PatchChange struct {
 	Place        *int    `json:"place,omitempty" minimum:"0" doc:"new position; 0 is applied first"`
 }
 
-// VariableChange sets an own variable.
+// VariableChange is the request for SetVariable.
 type VariableChange struct {
 	LayerSave
 	Value string `json:"value"`
 }
 
-// LayerRevert makes an old revision effective again.
+// LayerRevert is the request for RevertLayer.
 type LayerRevert struct {
 	LayerSave
-	Revision string `json:"revision" doc:"its hash, or the beginning of it"`
+	Revision string `json:"revision" doc:"its hash, or a prefix of it"`
 }
 
-// LayerRevision says who saved what when, and why.
+// LayerRevision is an entry in a layer's history.
 type LayerRevision struct {
 	Revision string    `json:"revision" doc:"sha256 of the contents, hex"`
 	Verb     string    `json:"verb" doc:"save, draft, publish, discard or revert"`
@@ -135,37 +135,37 @@ type LayerRevision struct {
 	At       time.Time `json:"at"`
 }
 
-// LayerContentsAt is what a revision holds.
+// LayerContentsAt holds the contents of one revision.
 type LayerContentsAt struct {
 	Revision string `json:"revision" doc:"whole hash; empty: nothing was ever saved"`
-	Hidden   bool   `json:"hidden,omitempty" doc:"secrets were taken out of the texts"`
+	Hidden   bool   `json:"hidden,omitempty" doc:"secrets were redacted from the texts"`
 	ConfigContents
 }
 
-// LayerDiff is what two revisions differ in, without secrets.
+// LayerDiff is the difference between two revisions, with secrets redacted.
 type LayerDiff struct {
 	From    string      `json:"from"`
 	To      string      `json:"to"`
 	Patches []PatchDiff `json:"patches" nullable:"false"`
-	Fields  []FieldDiff `json:"fields" nullable:"false" doc:"variables, and of configs the installer image, Kubernetes version and KubeSpan"`
+	Fields  []FieldDiff `json:"fields" nullable:"false" doc:"variables and, for configs, the installer image, Kubernetes version and KubeSpan"`
 }
 
-// PatchDiff is a patch that differs.
+// PatchDiff is the difference in one patch.
 type PatchDiff struct {
 	Name  string     `json:"name"`
 	Op    string     `json:"op" doc:"added, removed, changed or moved"`
-	From  string     `json:"from,omitempty" doc:"step, and what it waited for"`
+	From  string     `json:"from,omitempty" doc:"its earlier position and restrictions; absent: it did not exist"`
 	To    string     `json:"to,omitempty"`
 	Lines []LineDiff `json:"lines,omitempty" doc:"the whole text, unchanged lines too"`
 }
 
-// LineDiff is a line that both texts have, or only one.
+// LineDiff is an added, removed or unchanged line.
 type LineDiff struct {
 	Op   string `json:"op,omitempty" doc:"added, removed, or absent for both"`
 	Text string `json:"text"`
 }
 
-// FieldDiff is a value that differs; empty is none.
+// FieldDiff is a changed value. An empty string means unset.
 type FieldDiff struct {
 	Name string `json:"name"`
 	Old  string `json:"old"`
@@ -187,83 +187,83 @@ type BlameLine struct {
 	Why      string    `json:"why,omitempty"`
 }
 
-// Layer reads a layer, with its draft; secrets are taken out of the texts.
+// Layer returns a layer and its draft, with secrets redacted.
 func (c *Client) Layer(ctx context.Context, l LayerRef) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodGet, l, "", nil, nil, &v)
+	return v, c.callLayer(ctx, http.MethodGet, l, "", nil, nil, &v)
 }
 
-// LayerWithSecrets reads a layer to change its texts. That secrets were shown is noted in the events.
+// LayerWithSecrets is like Layer, but includes the secrets, so that the texts can be edited. Showing secrets is recorded in the audit log.
 func (c *Client) LayerWithSecrets(ctx context.Context, l LayerRef) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodGet, l, "", url.Values{"secrets": {"true"}}, nil, &v)
+	return v, c.callLayer(ctx, http.MethodGet, l, "", url.Values{"secrets": {"true"}}, nil, &v)
 }
 
-// UpdateLayer gives a layer new contents. It is refused if that would break a server, unless it is a draft.
+// UpdateLayer replaces a layer's contents. Unless it saves a draft, it fails if the change would break a server.
 func (c *Client) UpdateLayer(ctx context.Context, l LayerRef, u LayerUpdate) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPut, l, "", nil, u, &v)
+	return v, c.callLayer(ctx, http.MethodPut, l, "", nil, u, &v)
 }
 
 // AddPatch adds a patch to a layer.
 func (c *Client) AddPatch(ctx context.Context, l LayerRef, n NewPatch) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPost, l, "/patches", nil, n, &v)
+	return v, c.callLayer(ctx, http.MethodPost, l, "/patches", nil, n, &v)
 }
 
-// ChangePatch changes, moves or switches a patch of a layer.
+// ChangePatch changes, moves, enables or disables a patch of a layer.
 func (c *Client) ChangePatch(ctx context.Context, l LayerRef, name string, change PatchChange) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPatch, l, "/patches/"+url.PathEscape(name), nil, change, &v)
+	return v, c.callLayer(ctx, http.MethodPatch, l, "/patches/"+url.PathEscape(name), nil, change, &v)
 }
 
 // RemovePatch removes a patch of a layer.
 func (c *Client) RemovePatch(ctx context.Context, l LayerRef, name string, how LayerSave) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/remove", nil, how, &v)
+	return v, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/remove", nil, how, &v)
 }
 
-// SetVariable sets an own variable of a layer.
+// SetVariable sets a user-defined variable in a layer.
 func (c *Client) SetVariable(ctx context.Context, l LayerRef, name string, change VariableChange) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPut, l, "/variables/"+url.PathEscape(name), nil, change, &v)
+	return v, c.callLayer(ctx, http.MethodPut, l, "/variables/"+url.PathEscape(name), nil, change, &v)
 }
 
-// UnsetVariable takes an own variable away from a layer.
+// UnsetVariable removes a user-defined variable from a layer.
 func (c *Client) UnsetVariable(ctx context.Context, l LayerRef, name string, how LayerSave) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPost, l, "/variables/"+url.PathEscape(name)+"/remove", nil, how, &v)
+	return v, c.callLayer(ctx, http.MethodPost, l, "/variables/"+url.PathEscape(name)+"/remove", nil, how, &v)
 }
 
-// LayerRevisions lists who saved what of a layer, newest first.
+// LayerRevisions returns a layer's history, newest first.
 func (c *Client) LayerRevisions(ctx context.Context, l LayerRef) (v List[LayerRevision], err error) {
-	return v, c.layer(ctx, http.MethodGet, l, "/revisions", nil, nil, &v)
+	return v, c.callLayer(ctx, http.MethodGet, l, "/revisions", nil, nil, &v)
 }
 
-// LayerAt reads a revision of a layer: its hash, the beginning of it, "current" or "draft". With secrets it is noted in
-// the events.
+// LayerAt returns a revision of a layer. revision is a hash, a prefix of one, "current" or "draft". Showing secrets is recorded
+// in the audit log.
 func (c *Client) LayerAt(ctx context.Context, l LayerRef, revision string, secrets bool) (v LayerContentsAt, err error) {
-	return v, c.layer(ctx, http.MethodGet, l, "/revisions/"+url.PathEscape(revision), url.Values(set{}.flag("secrets", secrets)), nil, &v)
+	return v, c.callLayer(ctx, http.MethodGet, l, "/revisions/"+url.PathEscape(revision), url.Values(queryParams{}.addBool("secrets", secrets)), nil, &v)
 }
 
-// DiffLayer says what two revisions of a layer differ in.
+// DiffLayer compares two revisions of a layer.
 func (c *Client) DiffLayer(ctx context.Context, l LayerRef, from, to string) (v LayerDiff, err error) {
-	return v, c.layer(ctx, http.MethodGet, l, "/diff", url.Values{"from": {from}, "to": {to}}, nil, &v)
+	return v, c.callLayer(ctx, http.MethodGet, l, "/diff", url.Values{"from": {from}, "to": {to}}, nil, &v)
 }
 
-// BlameLayer shows who wrote each line of the published patches.
+// BlameLayer returns the author of each line of the published patches.
 func (c *Client) BlameLayer(ctx context.Context, l LayerRef) (v List[PatchBlame], err error) {
-	return v, c.layer(ctx, http.MethodGet, l, "/blame", nil, nil, &v)
+	return v, c.callLayer(ctx, http.MethodGet, l, "/blame", nil, nil, &v)
 }
 
-// RevertLayer makes an old revision effective again, as a new save.
+// RevertLayer restores an old revision, as a new save.
 func (c *Client) RevertLayer(ctx context.Context, l LayerRef, r LayerRevert) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPost, l, "/revert", nil, r, &v)
+	return v, c.callLayer(ctx, http.MethodPost, l, "/revert", nil, r, &v)
 }
 
-// PublishLayer makes the draft of a layer effective. It is checked as any save.
+// PublishLayer puts a layer's draft into effect. It is validated like any other save.
 func (c *Client) PublishLayer(ctx context.Context, l LayerRef, how LayerSave) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPost, l, "/publish", nil, how, &v)
+	return v, c.callLayer(ctx, http.MethodPost, l, "/publish", nil, how, &v)
 }
 
-// DiscardLayer throws the draft of a layer away; it stays in the history.
+// DiscardLayer discards a layer's draft. The draft stays in the history.
 func (c *Client) DiscardLayer(ctx context.Context, l LayerRef, how LayerSave) (v Layer, err error) {
-	return v, c.layer(ctx, http.MethodPost, l, "/discard", nil, how, &v)
+	return v, c.callLayer(ctx, http.MethodPost, l, "/discard", nil, how, &v)
 }
 
-// Draft is a layer that has one.
+// Draft identifies a layer's unpublished draft.
 type Draft struct {
 	LayerRef
 	Revision string `json:"revision" doc:"sha256 of the contents, hex"`
@@ -272,15 +272,15 @@ type Draft struct {
 
 // Drafts lists the drafts of all layers.
 func (c *Client) Drafts(ctx context.Context) (l List[Draft], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/drafts"), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/drafts"), nil, nil, &l)
 }
 
-func (c *Client) layer(ctx context.Context, method string, l LayerRef, below string, query url.Values, in, out any) error {
+func (c *Client) callLayer(ctx context.Context, method string, l LayerRef, subpath string, query url.Values, in, out any) error {
 	if query == nil {
 		query = url.Values{}
 	}
 	if l.Role != "" {
 		query.Set("role", l.Role)
 	}
-	return c.call(ctx, method, at("/layers/%s/%s", l.Scope, l.Owner)+below, query, in, out)
+	return c.call(ctx, method, apiPath("/layers/%s/%s", l.Scope, l.Owner)+subpath, query, in, out)
 }

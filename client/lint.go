@@ -6,74 +6,73 @@ import (
 	"net/url"
 )
 
-// Finding is one thing wrong with a patch or machine config, at its place in the text.
+// Finding is a problem at a position in a patch or machine config.
 type Finding struct {
 	Line     int    `json:"line"`
 	Column   int    `json:"column"`
-	Kind     string `json:"kind,omitempty" doc:"of the document; v1alpha1 for the one with machine: and cluster:"`
-	Name     string `json:"name,omitempty" doc:"of the document"`
+	Kind     string `json:"kind,omitempty" doc:"kind of the document; v1alpha1 for the document with machine: and cluster:"`
+	Name     string `json:"name,omitempty" doc:"name of the document"`
 	Path     string `json:"path,omitempty" doc:"machine.network.interfaces[0].addresses"`
-	Severity string `json:"severity" doc:"error: a node of the version refuses it; warning: it takes it, but does not do it, or not for long"`
-	Problem  string `json:"problem" doc:"its sort: too-new, gone, deprecated, unknown-field, …"`
+	Severity string `json:"severity" doc:"error: a node of this version rejects it; warning: the node accepts it, but ignores it or will stop supporting it"`
+	Problem  string `json:"problem" doc:"type of problem: too-new, gone, deprecated, unknown-field, …"`
 	Message  string `json:"message"`
 	Instead  string `json:"instead,omitempty" doc:"what to write for this version"`
 }
 
-// LintRequest asks what a Talos version would refuse or ignore of a text.
+// LintRequest is the request for Lint.
 type LintRequest struct {
 	Text              string `json:"text" doc:"patch (strategic merge or RFC 6902, YAML or JSON) or machine config; may hold ${variables}"`
 	TalosVersion      string `json:"talosVersion" doc:"v1.14.1"`
-	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"v1.36.3; absent: the one that this Talos brings"`
-	From              string `json:"from,omitempty" doc:"list only what this version does not find"`
+	KubernetesVersion string `json:"kubernetesVersion,omitempty" doc:"v1.36.3; absent: the default of this Talos version"`
+	From              string `json:"from,omitempty" doc:"report only findings that this earlier Talos version does not have"`
 }
 
-// UpgradeLint is what another Talos version would make of the patches in effect for the servers of a cluster. It holds
-// no secrets.
+// UpgradeLint lists the problems that a cluster's patches would have with another Talos version. It contains no secrets.
 type UpgradeLint struct {
 	Cluster  Ref             `json:"cluster"`
 	From     string          `json:"from" doc:"Talos version of the cluster"`
 	To       string          `json:"to"`
-	Form     string          `json:"form,omitempty" doc:"Talos version in whose form machine configs and patches stay, if that is an earlier one: a cluster that runs keeps it in an upgrade"`
-	Patches  []PatchLint     `json:"patches" nullable:"false" doc:"those with findings, in the order of application"`
-	Broken   []BrokenServers `json:"broken" nullable:"false" doc:"servers whose configs could not be made for that version with the patches as they are"`
-	Warnings []BrokenServers `json:"warnings,omitempty" doc:"what speaks against the configs of the others"`
+	Form     string          `json:"form,omitempty" doc:"Talos version whose config format stays in use, if it is an earlier one; a running cluster keeps its format in an upgrade"`
+	Patches  []PatchLint     `json:"patches" nullable:"false" doc:"patches with findings, in the order they are applied"`
+	Broken   []BrokenServers `json:"broken" nullable:"false" doc:"servers whose configs could not be generated for that version with the current patches"`
+	Warnings []BrokenServers `json:"warnings,omitempty" doc:"warnings about the configs of the other servers"`
 }
 
-// PatchLint is a patch that the version would refuse something of, or ignore.
+// PatchLint holds the findings for a patch that the target version would partly reject or ignore.
 type PatchLint struct {
 	Layer     LayerRef         `json:"layer"`
 	Patch     string           `json:"patch"`
-	Servers   []string         `json:"servers" nullable:"false" doc:"names of those that use it"`
+	Servers   []string         `json:"servers" nullable:"false" doc:"names of the servers that use it"`
 	Findings  []UpgradeFinding `json:"findings" nullable:"false"`
-	Modernise string           `json:"modernise,omitempty" doc:"what a rewriting would be proven to be: equal, equal-on-older, differs, unproven or refused; absent: there is nothing to rewrite"`
+	Modernise string           `json:"modernise,omitempty" doc:"predicted verdict of a rewrite: equal, equal-on-older, differs, unproven or refused; absent: there is nothing to rewrite"`
 	Problem   string           `json:"problem,omitempty" doc:"why it cannot be rewritten, or proven"`
 }
 
-// UpgradeFinding is one thing wrong with a patch in another version.
+// UpgradeFinding is a problem that a patch has with the target version.
 type UpgradeFinding struct {
 	Finding
-	Before bool `json:"before,omitempty" doc:"the present version finds it too"`
+	Before bool `json:"before,omitempty" doc:"the current version has this finding too"`
 }
 
-// ModerniseRequest asks for a text to be rewritten.
+// ModerniseRequest is the request for Modernise.
 type ModerniseRequest struct {
 	Text         string `json:"text" doc:"patch: strategic merge or RFC 6902, YAML or JSON; may hold ${variables}"`
-	TalosVersion string `json:"talosVersion" doc:"v1.14.1: to write for"`
-	Role         string `json:"role,omitempty" enum:"controlplane,worker" doc:"of the nodes that get the patch; absent: both"`
-	All          bool   `json:"all,omitempty" doc:"rewrite what the version still takes but calls deprecated, too"`
+	TalosVersion string `json:"talosVersion" doc:"target version, such as v1.14.1"`
+	Role         string `json:"role,omitempty" enum:"controlplane,worker" doc:"role of the nodes that get the patch; absent: both"`
+	All          bool   `json:"all,omitempty" doc:"also rewrite fields that are deprecated but still accepted"`
 }
 
-// Rewriting is a rewritten patch, and what was done to it.
+// Rewriting is a rewritten patch with a description of the changes.
 type Rewriting struct {
-	Text         string          `json:"text" doc:"for every node of the role; empty when nothing is left"`
-	ControlPlane string          `json:"controlPlane,omitempty" doc:"what only control planes take: a patch of its own, after the other"`
+	Text         string          `json:"text" doc:"patch for every node of the role; empty if nothing is left"`
+	ControlPlane string          `json:"controlPlane,omitempty" doc:"a separate patch for control planes only, applied after text"`
 	Changed      bool            `json:"changed"`
 	Changes      []FieldRewrite  `json:"changes,omitempty"`
 	Notes        []RewriteNote   `json:"notes,omitempty"`
-	KernelArgs   []string        `json:"kernelArgs,omitempty" doc:"they left the patch, and belong into the schematic"`
-	Extensions   []string        `json:"extensions,omitempty" doc:"they left the patch, and belong into the schematic"`
-	Verdict      string          `json:"verdict" doc:"of the proof that nodes do the same: equal, equal-on-older, differs, unproven or refused"`
-	Against      string          `json:"against,omitempty" doc:"the Talos version that the old patch was tried on, where this one refuses it"`
+	KernelArgs   []string        `json:"kernelArgs,omitempty" doc:"removed from the patch; they belong in the schematic"`
+	Extensions   []string        `json:"extensions,omitempty" doc:"removed from the patch; they belong in the schematic"`
+	Verdict      string          `json:"verdict" doc:"whether nodes are proven to behave the same: equal, equal-on-older, differs, unproven or refused"`
+	Against      string          `json:"against,omitempty" doc:"Talos version that the old patch was tested on, if the target version rejects it"`
 	Problem      string          `json:"problem,omitempty" doc:"why there is no proof"`
 	Differences  []RewriteChange `json:"differences,omitempty"`
 }
@@ -82,12 +81,12 @@ type Rewriting struct {
 type FieldRewrite struct {
 	Line  int      `json:"line,omitempty"`
 	Path  string   `json:"path,omitempty"`
-	To    []string `json:"to,omitempty" doc:"documents; absent: it was dropped"`
+	To    []string `json:"to,omitempty" doc:"documents that replace it; absent: it was dropped"`
 	Why   string   `json:"why,omitempty"`
-	Since string   `json:"since,omitempty" doc:"from which Talos on there is the new form"`
+	Since string   `json:"since,omitempty" doc:"first Talos version that has the new form"`
 }
 
-// RewriteNote is something a rewritten patch cannot say by itself.
+// RewriteNote describes something that the rewritten patch cannot express.
 type RewriteNote struct {
 	Kind string `json:"kind" doc:"schematic, by-hand or hint"`
 	Line int    `json:"line,omitempty"`
@@ -95,7 +94,7 @@ type RewriteNote struct {
 	Text string `json:"text,omitempty"`
 }
 
-// RewriteChange is one thing that a node would do otherwise, without secrets.
+// RewriteChange is a difference in a node's behaviour after a rewrite. It contains no secrets.
 type RewriteChange struct {
 	Role string `json:"role"`
 	Path string `json:"path,omitempty"`
@@ -104,29 +103,28 @@ type RewriteChange struct {
 	Why  string `json:"why,omitempty"`
 }
 
-// PatchModernise says how a patch of a layer is rewritten in place. It is refused where the result is not proven to mean
-// the same, unless it is kept as a draft.
+// PatchModernise is the request for ModernisePatch. A rewrite that is not proven equivalent is rejected, unless it is saved as a draft.
 type PatchModernise struct {
 	LayerSave
-	TalosVersion string `json:"talosVersion,omitempty" doc:"to write for; absent: that of the clusters the layer is used in"`
-	All          bool   `json:"all,omitempty" doc:"rewrite what the version still takes but calls deprecated, too"`
+	TalosVersion string `json:"talosVersion,omitempty" doc:"target version; absent: the version of the clusters that use the layer"`
+	All          bool   `json:"all,omitempty" doc:"also rewrite fields that are deprecated but still accepted"`
 	DryRun       bool   `json:"dryRun,omitempty" doc:"only show what would be done"`
-	Schematic    string `json:"schematic,omitempty" doc:"name or id of one that gets what leaves the patch for a schematic"`
+	Schematic    string `json:"schematic,omitempty" doc:"name or id of the schematic that receives the extensions and kernel arguments removed from the patch"`
 }
 
-// ModernisedPatch is what became of a patch of a layer. It holds no secrets.
+// ModernisedPatch is the result of ModernisePatch. It contains no secrets.
 type ModernisedPatch struct {
 	Rewriting
 	TalosVersion string   `json:"talosVersion"`
-	Patches      []string `json:"patches" nullable:"false" doc:"what the patch is now: names; none when nothing was left"`
-	Schematics   []string `json:"schematics,omitempty" doc:"those of the servers that get the patch, by name; empty for the plain one; only where something belongs into them"`
-	Schematic    *Ref     `json:"schematic,omitempty" doc:"that was added to"`
+	Patches      []string `json:"patches" nullable:"false" doc:"names of the resulting patches; empty if nothing was left"`
+	Schematics   []string `json:"schematics,omitempty" doc:"names of the schematics of the affected servers, empty for the plain one; only if something must be added to them"`
+	Schematic    *Ref     `json:"schematic,omitempty" doc:"the schematic that was updated"`
 	Plan         Plan     `json:"plan"`
 	Saved        bool     `json:"saved"`
-	Layer        *Layer   `json:"layer,omitempty" doc:"as it was saved"`
+	Layer        *Layer   `json:"layer,omitempty" doc:"the layer as saved"`
 }
 
-// EditorPosition is a place in a text that somebody writes.
+// EditorPosition is a cursor position in a text.
 type EditorPosition struct {
 	Text         string `json:"text"`
 	Line         int    `json:"line" minimum:"1"`
@@ -134,59 +132,59 @@ type EditorPosition struct {
 	TalosVersion string `json:"talosVersion" doc:"v1.14.1"`
 }
 
-// Completion is what can be written at a place.
+// Completion is a suggestion for a cursor position.
 type Completion struct {
-	Label  string    `json:"label" doc:"what is shown: the key, kind or value"`
-	Insert string    `json:"insert" doc:"what is written instead of the word before the cursor"`
+	Label  string    `json:"label" doc:"text to display: the key, kind or value"`
+	Insert string    `json:"insert" doc:"text that replaces the word before the cursor"`
 	Field  FieldInfo `json:"field"`
 }
 
-// Hover is what is known of the field at a place.
+// Hover describes the field at a cursor position.
 type Hover struct {
 	Field *FieldInfo `json:"field,omitempty" doc:"absent: nothing is known there"`
 }
 
-// FieldInfo is what is known of a document kind or a field of it.
+// FieldInfo documents a kind of config document or one of its fields.
 type FieldInfo struct {
 	Kind        string   `json:"kind,omitempty"`
 	Path        string   `json:"path,omitempty" doc:"empty for the document itself"`
-	Type        string   `json:"type,omitempty" doc:"for people: text, list of maps, size like 10GB"`
-	Values      []string `json:"values,omitempty" doc:"those it can have, where they are known"`
+	Type        string   `json:"type,omitempty" doc:"type as text: text, list of maps, size like 10GB"`
+	Values      []string `json:"values,omitempty" doc:"allowed values, if known"`
 	Required    bool     `json:"required,omitempty"`
 	Since       string   `json:"since,omitempty" doc:"first Talos version that knows it"`
 	Until       string   `json:"until,omitempty" doc:"last Talos version that knows it"`
 	Deprecated  string   `json:"deprecated,omitempty" doc:"first Talos version that calls it deprecated"`
-	Instead     string   `json:"instead,omitempty" doc:"what to write then"`
+	Instead     string   `json:"instead,omitempty" doc:"what to write instead"`
 	Description string   `json:"description,omitempty"`
 	Examples    []string `json:"examples,omitempty"`
 }
 
-// Lint says what a Talos version would refuse or ignore of a text.
+// Lint reports the parts of a text that a Talos version would reject or ignore.
 func (c *Client) Lint(ctx context.Context, r LintRequest) (l List[Finding], err error) {
-	return l, c.call(ctx, http.MethodPost, at("/lint"), nil, r, &l)
+	return l, c.call(ctx, http.MethodPost, apiPath("/lint"), nil, r, &l)
 }
 
-// LintCluster says what another Talos version would make of the patches of a cluster.
+// LintCluster checks a cluster's patches against another Talos version.
 func (c *Client) LintCluster(ctx context.Context, ref, talosVersion string) (l UpgradeLint, err error) {
-	return l, c.call(ctx, http.MethodGet, at("/clusters/%s/lint", ref), url.Values{"talosVersion": {talosVersion}}, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/lint", ref), url.Values{"talosVersion": {talosVersion}}, nil, &l)
 }
 
 // Modernise rewrites a text for a Talos version; nothing is saved.
 func (c *Client) Modernise(ctx context.Context, r ModerniseRequest) (w Rewriting, err error) {
-	return w, c.call(ctx, http.MethodPost, at("/modernise"), nil, r, &w)
+	return w, c.call(ctx, http.MethodPost, apiPath("/modernise"), nil, r, &w)
 }
 
 // ModernisePatch rewrites a patch of a layer in place.
 func (c *Client) ModernisePatch(ctx context.Context, l LayerRef, name string, how PatchModernise) (m ModernisedPatch, err error) {
-	return m, c.layer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/modernise", nil, how, &m)
+	return m, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/modernise", nil, how, &m)
 }
 
-// Complete lists what can be written at a place of a text.
+// Complete lists the completions at a cursor position.
 func (c *Client) Complete(ctx context.Context, p EditorPosition) (l List[Completion], err error) {
-	return l, c.call(ctx, http.MethodPost, at("/schema/complete"), nil, p, &l)
+	return l, c.call(ctx, http.MethodPost, apiPath("/schema/complete"), nil, p, &l)
 }
 
-// Hover explains what stands at a place of a text.
+// Hover describes the field at a cursor position.
 func (c *Client) Hover(ctx context.Context, p EditorPosition) (h Hover, err error) {
-	return h, c.call(ctx, http.MethodPost, at("/schema/hover"), nil, p, &h)
+	return h, c.call(ctx, http.MethodPost, apiPath("/schema/hover"), nil, p, &h)
 }

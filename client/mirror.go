@@ -6,42 +6,42 @@ import (
 	"time"
 )
 
-// MirrorStatus is what the manager gives nodes of the images of registries.
+// MirrorStatus is the status of the manager's registry mirror.
 type MirrorStatus struct {
-	Registries []MirrorRegistry `json:"registries" nullable:"false" doc:"whose images are given"`
-	Bytes      int64            `json:"bytes" doc:"on disk"`
+	Registries []MirrorRegistry `json:"registries" nullable:"false" doc:"mirrored registries"`
+	Bytes      int64            `json:"bytes" doc:"bytes on disk"`
 	MaxBytes   int64            `json:"maxBytes"`
-	Given      int64            `json:"given" doc:"bytes that nodes got of these images"`
-	Fetched    int64            `json:"fetched" doc:"bytes that came from registries for it"`
-	Images     []MirrorImage    `json:"images" nullable:"false" doc:"the one that was asked for last first"`
-	Strangers  []MirrorStranger `json:"strangers" nullable:"false" doc:"who asked and got nothing, because no node has the address"`
+	Given      int64            `json:"given" doc:"bytes served to nodes"`
+	Fetched    int64            `json:"fetched" doc:"bytes fetched from registries"`
+	Images     []MirrorImage    `json:"images" nullable:"false" doc:"most recently requested first"`
+	Strangers  []MirrorStranger `json:"strangers" nullable:"false" doc:"clients that were rejected because no node has their address"`
 }
 
-// MirrorRegistry is a registry whose images are given.
+// MirrorRegistry is a mirrored registry.
 type MirrorRegistry struct {
-	Name string `json:"name" doc:"as images have it, like ghcr.io"`
-	URL  string `json:"url" doc:"where it answers"`
+	Name string `json:"name" doc:"as in image names, such as ghcr.io"`
+	URL  string `json:"url" doc:"URL of the registry"`
 }
 
-// MirrorImage is what is known of the images of one name.
+// MirrorImage holds the statistics for all tags of one image.
 type MirrorImage struct {
 	Name     string    `json:"name" doc:"without a tag"`
-	Tags     []string  `json:"tags" nullable:"false" doc:"that nodes asked for, the last first"`
-	Given    int64     `json:"given" doc:"bytes that nodes got"`
+	Tags     []string  `json:"tags" nullable:"false" doc:"tags that nodes requested, most recent first"`
+	Given    int64     `json:"given" doc:"bytes served to nodes"`
 	Fetched  int64     `json:"fetched" doc:"bytes that came from the registry"`
-	Last     time.Time `json:"last" doc:"when a node asked"`
-	Lacked   string    `json:"lacked,omitempty" doc:"why a node did not get something the last time; absent: it did"`
+	Last     time.Time `json:"last" doc:"time of the last request"`
+	Lacked   string    `json:"lacked,omitempty" doc:"why the last request failed; absent: it succeeded"`
 	LackedAt time.Time `json:"lackedAt,omitzero"`
 }
 
-// MirrorStranger asked for images and got nothing.
+// MirrorStranger is a client that the mirror rejected because no node has its address.
 type MirrorStranger struct {
 	Address  string    `json:"address"`
 	Requests int64     `json:"requests"`
 	Last     time.Time `json:"last"`
 }
 
-// Mirror says which images of registries nodes got from the manager, and which they did not get.
+// Mirror returns the status of the registry mirror, including the images that it served or failed to serve.
 func (c *Client) Mirror(ctx context.Context) (s MirrorStatus, err error) {
-	return s, c.call(ctx, http.MethodGet, at("/mirror"), nil, nil, &s)
+	return s, c.call(ctx, http.MethodGet, apiPath("/mirror"), nil, nil, &s)
 }

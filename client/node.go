@@ -10,21 +10,21 @@ import (
 	"time"
 )
 
-// NodeInside is what a node says of itself at this moment. What was not asked for is absent.
+// NodeInside holds live details of a node. Parts that were not requested are empty.
 type NodeInside struct {
 	Node         Ref               `json:"node"`
 	Services     []NodeService     `json:"services,omitempty"`
 	Load         *NodeLoad         `json:"load,omitempty"`
 	Memory       *NodeMemory       `json:"memory,omitempty"`
-	Processes    []NodeProcess     `json:"processes,omitempty" doc:"those that work most come first"`
+	Processes    []NodeProcess     `json:"processes,omitempty" doc:"busiest first"`
 	Disks        []NodeDisk        `json:"disks,omitempty"`
 	Volumes      []NodeVolume      `json:"volumes,omitempty"`
 	Links        []NodeLink        `json:"links,omitempty"`
 	Peers        []NodePeer        `json:"peers,omitempty" doc:"other nodes in the network of KubeSpan"`
 	Containers   []NodeContainer   `json:"containers,omitempty"`
 	Extensions   []NodeExtension   `json:"extensions,omitempty"`
-	Modules      []string          `json:"modules,omitempty" doc:"of the kernel"`
-	Arguments    []string          `json:"arguments,omitempty" doc:"of the kernel"`
+	Modules      []string          `json:"modules,omitempty" doc:"for the kernel"`
+	Arguments    []string          `json:"arguments,omitempty" doc:"for the kernel"`
 	Events       []NodeEvent       `json:"events,omitempty"`
 	Certificates []NodeCertificate `json:"certificates,omitempty"`
 }
@@ -33,14 +33,14 @@ type NodeInside struct {
 type NodeService struct {
 	ID        string    `json:"id"`
 	State     string    `json:"state" doc:"Running, Preparing, …"`
-	Health    string    `json:"health,omitempty" enum:"ok,fails" doc:"absent: nobody looks"`
+	Health    string    `json:"health,omitempty" enum:"ok,fails" doc:"absent: the service has no health check"`
 	Since     time.Time `json:"since,omitzero"`
 	Message   string    `json:"message,omitempty"`
 	Extension bool      `json:"extension,omitempty"`
-	Can       []string  `json:"can,omitempty" doc:"what Talos lets people do to it: start, stop, restart"`
+	Can       []string  `json:"can,omitempty" doc:"actions that Talos allows: start, stop, restart"`
 }
 
-// NodeLoad is how busy a node is.
+// NodeLoad is a node's CPU load.
 type NodeLoad struct {
 	Booted  time.Time  `json:"booted"`
 	Cores   int        `json:"cores"`
@@ -48,7 +48,7 @@ type NodeLoad struct {
 	Average [3]float64 `json:"average" doc:"processes that ran or waited, over 1, 5 and 15 minutes"`
 }
 
-// NodeMemory is that of a node, in bytes.
+// NodeMemory is a node's memory use, in bytes.
 type NodeMemory struct {
 	Total     uint64 `json:"total"`
 	Available uint64 `json:"available"`
@@ -57,14 +57,14 @@ type NodeMemory struct {
 	Buffers   uint64 `json:"buffers"`
 }
 
-// NodeProcess is a program that runs on a node.
+// NodeProcess is a process on a node.
 type NodeProcess struct {
 	PID       int32   `json:"pid"`
 	Parent    int32   `json:"parent"`
 	State     string  `json:"state"`
 	Threads   int32   `json:"threads"`
 	Busy      float64 `json:"busy" doc:"percent of one processor, just now"`
-	Seconds   float64 `json:"seconds" doc:"of processors, since it began"`
+	Seconds   float64 `json:"seconds" doc:"CPU time since it started"`
 	Memory    uint64  `json:"memory" doc:"resident, in bytes"`
 	Command   string  `json:"command"`
 	Arguments string  `json:"arguments,omitempty"`
@@ -81,7 +81,7 @@ type NodeDisk struct {
 	System     bool   `json:"system,omitempty" doc:"Talos is on it"`
 }
 
-// NodeVolume is something that Talos has made on a disk.
+// NodeVolume is a volume that Talos manages on a disk.
 type NodeVolume struct {
 	Name       string `json:"name"`
 	At         string `json:"at"`
@@ -94,7 +94,7 @@ type NodeVolume struct {
 	Problem    string `json:"problem,omitempty"`
 }
 
-// NodeLink is a network card, or something that acts as one.
+// NodeLink is a physical or virtual network interface.
 type NodeLink struct {
 	Name      string   `json:"name"`
 	Kind      string   `json:"kind,omitempty"`
@@ -105,7 +105,7 @@ type NodeLink struct {
 	Addresses []string `json:"addresses,omitempty"`
 }
 
-// NodePeer is another node in the network of KubeSpan.
+// NodePeer is a KubeSpan peer.
 type NodePeer struct {
 	Name      string    `json:"name"`
 	Endpoint  string    `json:"endpoint"`
@@ -117,13 +117,13 @@ type NodePeer struct {
 
 // NodeContainer is a container on a node.
 type NodeContainer struct {
-	ID     string `json:"id" doc:"its logs have this name"`
+	ID     string `json:"id" doc:"also the name of its log"`
 	Name   string `json:"name"`
 	Pod    string `json:"pod,omitempty"`
 	Image  string `json:"image"`
 	State  string `json:"state"`
 	PID    uint32 `json:"pid,omitempty"`
-	System bool   `json:"system,omitempty" doc:"it is a service of Talos, and of no pod"`
+	System bool   `json:"system,omitempty" doc:"it is a Talos service, not part of a pod"`
 }
 
 // NodeExtension is a system extension.
@@ -134,65 +134,66 @@ type NodeExtension struct {
 	Description string `json:"description,omitempty"`
 }
 
-// NodeEvent is something that has happened on a node.
+// NodeEvent is a Talos event on a node.
 type NodeEvent struct {
 	ID   string `json:"id"`
 	Kind string `json:"kind"`
 	Text string `json:"text"`
 }
 
-// NodeCertificate is one that a node presents.
+// NodeCertificate is a certificate that a node presents.
 type NodeCertificate struct {
 	Of    string    `json:"of" doc:"Talos, the Kubernetes API, the kubelet"`
 	Until time.Time `json:"until"`
 }
 
-// NodeParts are what a node can say of itself.
+// NodeParts lists the parts that Inside can request.
 var NodeParts = []string{"services", "load", "processes", "disks", "network", "containers", "system", "events", "certificates"}
 
-// Inside asks a node for parts of what it can say: see NodeParts.
+// Inside fetches live details from a node. See NodeParts for the valid parts.
 func (c *Client) Inside(ctx context.Context, server string, parts ...string) (n NodeInside, err error) {
-	return n, c.call(ctx, http.MethodGet, at("/nodes/%s", server), (map[string][]string)(set{}.add("show", strings.Join(parts, ","))), nil, &n)
+	return n, c.call(ctx, http.MethodGet, apiPath("/nodes/%s", server), (map[string][]string)(queryParams{}.add("show", strings.Join(parts, ","))), nil, &n)
 }
 
-// ChangeService starts, stops or restarts a service of a node. Talos allows it for kubelet and for those of extensions.
+// ChangeService starts, stops or restarts a service on a node. Talos allows this for the kubelet and for extension services.
 func (c *Client) ChangeService(ctx context.Context, server, service, do string) error {
-	return c.call(ctx, http.MethodPost, at("/nodes/%s/services/%s/%s", server, service, do), nil, nil, nil)
+	return c.call(ctx, http.MethodPost, apiPath("/nodes/%s/services/%s/%s", server, service, do), nil, nil, nil)
 }
 
-// NodeFile reads a file of a node that has no secrets.
+// NodeFile reads a non-secret file from a node.
 func (c *Client) NodeFile(ctx context.Context, server, path string) ([]byte, error) {
 	var out struct {
 		Text []byte `json:"Text"`
 	}
-	return out.Text, c.call(ctx, http.MethodGet, at("/nodes/%s/file", server), (map[string][]string)(set{}.add("path", path)), nil, &out)
+	return out.Text, c.call(ctx, http.MethodGet, apiPath("/nodes/%s/file", server), (map[string][]string)(queryParams{}.add("path", path)), nil, &out)
 }
 
-// Support writes a ZIP file with what helps others to find out what is wrong with nodes. It has no secrets.
+// Support downloads a support bundle for the nodes into to. It is a ZIP file without secrets.
 func (c *Client) Support(ctx context.Context, servers []string, to io.Writer) error {
-	resp, err := c.send(ctx, http.MethodGet, at("/support"), (map[string][]string)(set{}.add("node", strings.Join(servers, ","))), nil, http.Header{"Accept": {"application/zip"}})
+	resp, err := c.send(ctx, http.MethodGet, apiPath("/support"), (map[string][]string)(queryParams{}.add("node", strings.Join(servers, ","))), nil, http.Header{"Accept": {"application/zip"}})
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	if _, err := io.Copy(to, resp.Body); err != nil {
-		return c.unreachable(ctx, err)
+		return c.transportError(ctx, err)
 	}
 	return nil
 }
 
-// NodeLogOptions choose lines of one log of a node.
+// NodeLogOptions select lines from one log of a node.
 type NodeLogOptions struct {
-	Source string // kernel, events, a service, or the id of a container
-	Last   int    // lines; 0: 100, -1: all
-	Follow bool   // go on with each line that comes
+	Source string // "kernel", "events", a service or a container ID
+	Last   int    // number of lines; 0 means 100, -1 means all
+	Follow bool   // keep streaming new lines
 }
 
-// NodeLines calls g for lines that a node itself has, until they are over, ctx ends or the node goes away.
+// NodeLines streams a log directly from a node and calls g for each line. It returns when the log ends, ctx is done or the node
+// becomes unreachable.
 func (c *Client) NodeLines(ctx context.Context, server string, o NodeLogOptions, g func(line string)) error {
-	query := (map[string][]string)(set{}.add("source", o.Source).number("last", o.Last).flag("follow", o.Follow))
+	query := (map[string][]string)(queryParams{}.add("source", o.Source).addInt("last", o.Last).addBool("follow", o.Follow))
 	var failed error
-	err := c.listen(ctx, at("/nodes/%s/log", server), query, nil, func(m message) (over bool, err error) {
+	err := c.readEvents(ctx, apiPath("/nodes/%s/log", server), query, nil, func(m message) (done bool, err error) {
 		switch m.name {
 		case "line":
 			var line string
@@ -212,7 +213,7 @@ func (c *Client) NodeLines(ctx context.Context, server string, o NodeLogOptions,
 		}
 		return false, nil
 	})
-	if errors.Is(err, errOver) {
+	if errors.Is(err, errStreamDone) {
 		return failed
 	}
 	return err

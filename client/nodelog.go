@@ -8,113 +8,113 @@ import (
 	"time"
 )
 
-// NodeLogFilter chooses lines that nodes have logged. What is empty chooses all.
+// NodeLogFilter selects log lines that the manager has received from nodes. Zero fields match everything.
 type NodeLogFilter struct {
 	Nodes    []string  `query:"node" doc:"only of these servers, by name or id"`
 	Services []string  `query:"service" doc:"only of these services: kubelet, kernel, ext-tailscale, …"`
 	Since    time.Time `query:"since" doc:"only from this time on"`
 	Until    time.Time `query:"until" doc:"only before this time"`
-	Text     string    `query:"text" doc:"only with this text; capitals matter if it has some"`
-	Regexp   string    `query:"regexp" doc:"only those that match this regular expression (RE2)"`
-	Level    string    `query:"level" enum:"debug,info,warn,error" doc:"only of this level and worse ones"`
-	Limit    int       `query:"limit" minimum:"0" maximum:"10000" doc:"how many at most; 0: 200"`
-	// After and Before are ids of lines; Oldest asks for the first lines after one, not the last.
+	Text     string    `query:"text" doc:"only lines with this text; case-sensitive if it has capitals"`
+	Regexp   string    `query:"regexp" doc:"only lines that match this regular expression (RE2)"`
+	Level    string    `query:"level" enum:"debug,info,warn,error" doc:"only lines of this level or more severe"`
+	Limit    int       `query:"limit" minimum:"0" maximum:"10000" doc:"maximum number of lines; 0: 200"`
+	// After and Before are line IDs. Oldest returns the first matching lines instead of the last.
 	After  string `query:"after" doc:"only later than the line with this id"`
 	Before string `query:"before" doc:"only earlier than the line with this id"`
-	Oldest bool   `query:"oldest" doc:"the oldest of them, not the newest"`
+	Oldest bool   `query:"oldest" doc:"return the oldest matches instead of the newest"`
 }
 
 // NodeLine is a line that a node has logged.
 type NodeLine struct {
-	ID      string         `json:"id" doc:"for after and before"`
+	ID      string         `json:"id" doc:"for use in after and before"`
 	At      time.Time      `json:"at"`
-	Node    Ref            `json:"node" doc:"the server; without an id: a sender that is none"`
-	Service string         `json:"service,omitempty" doc:"kubelet, kernel, ext-tailscale, …; absent: it did not say"`
-	Level   string         `json:"level,omitempty" doc:"debug, info, warn, error, and worse ones; absent: it did not say"`
+	Node    Ref            `json:"node" doc:"the server; a sender that is not a server has no id"`
+	Service string         `json:"service,omitempty" doc:"kubelet, kernel, ext-tailscale, …; absent: not reported"`
+	Level   string         `json:"level,omitempty" doc:"debug, info, warn, error or more severe; absent: not reported"`
 	Text    string         `json:"text"`
-	Fields  map[string]any `json:"fields,omitempty" doc:"what else the service said"`
+	Fields  map[string]any `json:"fields,omitempty" doc:"other fields that the service logged"`
 }
 
-// NodeLines are lines that were found, the oldest first.
+// NodeLines is the result of a log search, oldest line first.
 type NodeLines struct {
 	Items []NodeLine `json:"items" nullable:"false"`
-	More  bool       `json:"more,omitempty" doc:"there are more that the filter chooses"`
+	More  bool       `json:"more,omitempty" doc:"more lines match the filter"`
 }
 
-// NodeLogStatus is how the manager receives logs.
+// NodeLogStatus holds the statistics of the manager's log receiver.
 type NodeLogStatus struct {
-	Connections int64         `json:"connections" doc:"over TCP: a node has one for its services and one for its kernel"`
-	Received    int64         `json:"received" doc:"lines since the start of the manager; so are all that follow"`
-	Kept        int64         `json:"kept" doc:"lines"`
+	Connections int64         `json:"connections" doc:"TCP connections; a node has one for its services and one for its kernel"`
+	Received    int64         `json:"received" doc:"lines received; all counters start when the manager starts"`
+	Kept        int64         `json:"kept" doc:"lines stored"`
 	Lost        int64         `json:"lost" doc:"lines that could not be kept"`
 	LostWhy     string        `json:"lostWhy,omitempty"`
-	Refused     int64         `json:"refused" doc:"lines of senders that are no known servers"`
-	Dropped     *int64        `json:"dropped,omitempty" doc:"packets over UDP that the kernel has thrown away; absent: it does not say"`
-	Bytes       int64         `json:"bytes" doc:"on disk"`
+	Refused     int64         `json:"refused" doc:"lines from senders that are not known servers"`
+	Dropped     *int64        `json:"dropped,omitempty" doc:"UDP packets that the kernel dropped; absent: unknown"`
+	Bytes       int64         `json:"bytes" doc:"bytes on disk"`
 	MaxBytes    int64         `json:"maxBytes"`
 	Oldest      time.Time     `json:"oldest,omitzero" doc:"the oldest line that is kept"`
-	Nodes       []NodeLogs    `json:"nodes" nullable:"false" doc:"whose logs are kept"`
-	Strangers   []LogStranger `json:"strangers" nullable:"false" doc:"whose lines are refused"`
-	Forward     *LogForward   `json:"forward,omitempty" doc:"absent: lines are not passed on"`
+	Nodes       []NodeLogs    `json:"nodes" nullable:"false" doc:"nodes with stored logs"`
+	Strangers   []LogStranger `json:"strangers" nullable:"false" doc:"senders whose lines are rejected"`
+	Forward     *LogForward   `json:"forward,omitempty" doc:"absent: lines are not forwarded"`
 }
 
-// LogForward is how lines are passed on.
+// LogForward is the status of log forwarding.
 type LogForward struct {
-	To      string `json:"to" doc:"without a password"`
+	To      string `json:"to" doc:"destination, without its password"`
 	Sent    int64  `json:"sent" doc:"lines since the start of the manager"`
-	Lost    int64  `json:"lost" doc:"lines that the other side did not get"`
-	Problem string `json:"problem,omitempty" doc:"why it gets none at the moment; absent: it does"`
+	Lost    int64  `json:"lost" doc:"lines that the destination did not receive"`
+	Problem string `json:"problem,omitempty" doc:"why forwarding is failing; absent: it works"`
 }
 
-// NodeLogs are the logs of one node.
+// NodeLogs summarises the stored logs of one node.
 type NodeLogs struct {
 	Node  Ref       `json:"node"`
-	Bytes int64     `json:"bytes" doc:"on disk"`
-	Last  time.Time `json:"last" doc:"its newest line"`
+	Bytes int64     `json:"bytes" doc:"bytes on disk"`
+	Last  time.Time `json:"last" doc:"time of its newest line"`
 }
 
-// LogStranger sends logs, but is no known server.
+// LogStranger is a log sender that is not a known server.
 type LogStranger struct {
 	Address string    `json:"address"`
-	Name    string    `json:"name,omitempty" doc:"what it calls its node"`
+	Name    string    `json:"name,omitempty" doc:"the node name that it reports"`
 	Lines   int64     `json:"lines"`
 	Last    time.Time `json:"last"`
 }
 
-// NodeLogNews is what NodeLogFollow tells: exactly one field is set.
+// NodeLogNews is an update from FollowNodeLog. Exactly one field is set.
 type NodeLogNews struct {
 	Line   *NodeLine
-	Missed int64 // lines that came faster than they could be read
-	Lost   error // the connection broke; it is made again
+	Missed int64 // number of lines dropped because the client read too slowly
+	Lost   error // the connection broke; FollowNodeLog reconnects
 }
 
-func (f NodeLogFilter) query() set {
+func (f NodeLogFilter) query() queryParams {
 	stamp := func(t time.Time) string {
 		if t.IsZero() {
 			return ""
 		}
 		return t.Format(time.RFC3339Nano)
 	}
-	return set{}.add("node", strings.Join(f.Nodes, ",")).add("service", strings.Join(f.Services, ",")).add("since", stamp(f.Since)).add("until", stamp(f.Until)).
-		add("text", f.Text).add("regexp", f.Regexp).add("level", f.Level).number("limit", f.Limit).add("after", f.After).add("before", f.Before).flag("oldest", f.Oldest)
+	return queryParams{}.add("node", strings.Join(f.Nodes, ",")).add("service", strings.Join(f.Services, ",")).add("since", stamp(f.Since)).add("until", stamp(f.Until)).
+		add("text", f.Text).add("regexp", f.Regexp).add("level", f.Level).addInt("limit", f.Limit).add("after", f.After).add("before", f.Before).addBool("oldest", f.Oldest)
 }
 
-// NodeLog finds lines that nodes have logged.
+// NodeLog searches the logs that the manager has received from nodes.
 func (c *Client) NodeLog(ctx context.Context, f NodeLogFilter) (l NodeLines, err error) {
-	return l, c.call(ctx, http.MethodGet, at("/logs"), (map[string][]string)(f.query()), nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/logs"), (map[string][]string)(f.query()), nil, &l)
 }
 
-// NodeLogStatus says what is received from nodes, and what is lost.
+// NodeLogStatus returns statistics of received and lost log lines.
 func (c *Client) NodeLogStatus(ctx context.Context) (s NodeLogStatus, err error) {
-	return s, c.call(ctx, http.MethodGet, at("/logs/status"), nil, nil, &s)
+	return s, c.call(ctx, http.MethodGet, apiPath("/logs/status"), nil, nil, &s)
 }
 
-// FollowNodeLog calls g for the last lines that the filter chooses, and for each that comes from then on, until ctx ends or the server refuses. A
-// connection that breaks is made again, and goes on after the last line.
+// FollowNodeLog calls g for the most recent matching lines and then for each new one, until ctx is done or the server rejects
+// the request. If the connection breaks, it reconnects and resumes after the last line.
 func (c *Client) FollowNodeLog(ctx context.Context, f NodeLogFilter, g func(NodeLogNews)) error {
-	return c.again(ctx, func() (events int, err error) {
+	return c.streamWithRetry(ctx, func() (events int, err error) {
 		query := (map[string][]string)(f.query())
-		return events, c.listen(ctx, at("/logs/follow"), query, nil, func(e message) (over bool, err error) {
+		return events, c.readEvents(ctx, apiPath("/logs/follow"), query, nil, func(e message) (done bool, err error) {
 			var n NodeLogNews
 			switch e.name {
 			case "line":

@@ -10,87 +10,87 @@ import (
 
 // The states of an operation. The last three are final.
 const (
-	Pending   = "pending"   // nobody took it up yet
-	Running   = "running"   // a step is being done
-	Waiting   = "waiting"   // for the world
-	Asking    = "asking"    // for a person
+	Pending   = "pending"   // not started yet
+	Running   = "running"   // a step is running
+	Waiting   = "waiting"   // for an external event
+	Asking    = "asking"    // waiting for a user's answer
 	Succeeded = "succeeded" // done
 	Failed    = "failed"    // may be retried
-	Cancelled = "cancelled" // by a person; may be retried
+	Cancelled = "cancelled" // by a user; may be retried
 )
 
-// Skipped is the state of a step that a person had left out; no operation is in it.
+// Skipped is the state of a step that a user skipped. Operations never have this state.
 const Skipped = "skipped"
 
-// Operation is something being done to machines: a list of named steps with a log.
+// Operation is a task on servers or a cluster: a list of named steps with a log.
 type Operation struct {
 	ID         string    `json:"id"`
 	Kind       string    `json:"kind" doc:"server.rescue, server.install, cluster.bootstrap, …"`
 	Server     *Ref      `json:"server,omitempty"`
 	Cluster    *Ref      `json:"cluster,omitempty"`
 	Parent     string    `json:"parent,omitempty" doc:"id of the operation it belongs to"`
-	Actor      string    `json:"actor" doc:"who asked for it"`
+	Actor      string    `json:"actor" doc:"who started it"`
 	State      string    `json:"state" enum:"pending,running,waiting,asking,succeeded,failed,cancelled"`
-	Step       string    `json:"step,omitempty" doc:"name of the step it stands at"`
+	Step       string    `json:"step,omitempty" doc:"name of its current step"`
 	Steps      []Step    `json:"steps,omitempty" doc:"not in lists"`
-	WaitingFor string    `json:"waitingFor,omitempty" doc:"while waiting"`
+	WaitingFor string    `json:"waitingFor,omitempty" doc:"what it waits for, in state waiting"`
 	WaitUntil  time.Time `json:"waitUntil,omitzero" doc:"when it checks again, while it waits"`
-	Question   string    `json:"question,omitempty" doc:"while asking"`
-	Asked      *Question `json:"asked,omitempty" doc:"the question as facts, while asking"`
-	Error      string    `json:"error,omitempty" doc:"when failed, or of the attempt that is being retried"`
+	Question   string    `json:"question,omitempty" doc:"its question, in state asking"`
+	Asked      *Question `json:"asked,omitempty" doc:"the question in structured form, in state asking"`
+	Error      string    `json:"error,omitempty" doc:"error of a failed operation, or of the attempt that is being retried"`
 	Hint       string    `json:"hint,omitempty" doc:"what to do about the error"`
-	Cause      *Cause    `json:"cause,omitempty" doc:"of the error, as data; absent if an earlier release stopped there"`
-	Outcome    string    `json:"outcome,omitempty" doc:"when it succeeded only in part, as a drain that left pods on the node"`
-	Progress   *Progress `json:"progress,omitempty" doc:"of the step it stands at"`
-	Nodes      []Rolled  `json:"nodes,omitempty" doc:"of a roll-out, in their order; not in lists"`
-	Skippable  string    `json:"skippable,omitempty" doc:"what is not done if the step it stands at is skipped, while that can be asked for; not in lists"`
+	Cause      *Cause    `json:"cause,omitempty" doc:"the error in structured form; absent if the operation stopped under an earlier release"`
+	Outcome    string    `json:"outcome,omitempty" doc:"set if it succeeded only in part, such as a drain that left pods on the node"`
+	Progress   *Progress `json:"progress,omitempty" doc:"progress of the current step"`
+	Nodes      []Rolled  `json:"nodes,omitempty" doc:"nodes of a roll-out, in order; not in lists"`
+	Skippable  string    `json:"skippable,omitempty" doc:"what is left undone if the current step is skipped; absent: it cannot be skipped now; not in lists"`
 	CreatedAt  time.Time `json:"createdAt"`
 	UpdatedAt  time.Time `json:"updatedAt"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
 }
 
-// Question is what an operation asks, for who shows it in words of their own.
+// Question is the structured form of an operation's question, for clients that present it themselves.
 type Question struct {
 	Title   string      `json:"title" doc:"its first sentence"`
-	Disks   []AskedDisk `json:"disks,omitempty" doc:"that it is about, or among which to choose"`
-	Answers []string    `json:"answers,omitempty" doc:"that are accepted; absent: any is"`
-	All     bool        `json:"all,omitempty" doc:"the answer has to name each of the answers, not one"`
+	Disks   []AskedDisk `json:"disks,omitempty" doc:"disks that the question is about, or to choose from"`
+	Answers []string    `json:"answers,omitempty" doc:"accepted answers; absent: any answer"`
+	All     bool        `json:"all,omitempty" doc:"the answer must name all of the answers, not just one"`
 	Shared  string      `json:"shared,omitempty" doc:"a word that answers this question and others like it: smallest (the smallest disk, which is blank) or hide (leftovers on other disks are hidden, nothing is lost)"`
 }
 
 // AskedDisk is a disk that a question is about.
 type AskedDisk struct {
-	Name    string   `json:"name" doc:"by which an answer calls it: its serial number, if it has one"`
+	Name    string   `json:"name" doc:"its name in an answer: its serial number, if it has one"`
 	Disk    Disk     `json:"disk"`
 	Lost    bool     `json:"lost,omitempty" doc:"everything on it is lost"`
-	Becomes []string `json:"becomes,omitempty" doc:"what is on it, and what becomes of that"`
+	Becomes []string `json:"becomes,omitempty" doc:"its contents, and what would happen to them"`
 }
 
-// Cause is why an operation stopped, for programs, and for who shows it in words of their own.
+// Cause is the structured reason why an operation stopped, for programs and for clients that present it themselves.
 type Cause struct {
-	Code    string   `json:"code,omitempty" doc:"stays the same in later releases: rescue-silent, checksum, no-disk, …"`
+	Code    string   `json:"code,omitempty" doc:"stable across releases: rescue-silent, checksum, no-disk, …"`
 	Title   string   `json:"title,omitempty" doc:"what the code means, in a few words"`
-	Disks   []Disk   `json:"disks,omitempty" doc:"that it is about, or of which none will do"`
-	Servers []string `json:"servers,omitempty" doc:"other servers that it is about, by name"`
-	Address string   `json:"address,omitempty" doc:"that does not answer, or where somebody else does"`
-	Ways    []Way    `json:"ways,omitempty" doc:"on, as the hint has them"`
+	Disks   []Disk   `json:"disks,omitempty" doc:"disks involved, or the disks that were all unsuitable"`
+	Servers []string `json:"servers,omitempty" doc:"names of other servers involved"`
+	Address string   `json:"address,omitempty" doc:"address that does not answer, or where the wrong machine answers"`
+	Ways    []Way    `json:"ways,omitempty" doc:"the remedies from the hint"`
 }
 
-// Way is one thing that a person can do to go on.
+// Way is a command that a user can run to resolve a problem.
 type Way struct {
 	Do      string `json:"do,omitempty" doc:"noun and verb of the command, as server install; absent if another program does it"`
 	About   string `json:"about,omitempty" doc:"the server, cluster or account by name, the operation by id"`
-	Command string `json:"command" doc:"all of it, as a terminal takes it"`
+	Command string `json:"command" doc:"the complete command line"`
 }
 
-// Progress of a step.
+// Progress is the progress of a step.
 type Progress struct {
 	Done  int64  `json:"done"`
 	Total int64  `json:"total" doc:"0 if unknown"`
 	Unit  string `json:"unit,omitempty" doc:"bytes, …"`
 }
 
-// Step of an operation.
+// Step is one step of an operation.
 type Step struct {
 	Name       string    `json:"name"`
 	State      string    `json:"state" enum:"pending,running,waiting,asking,succeeded,failed,cancelled,skipped"`
@@ -109,12 +109,12 @@ type LogLine struct {
 	Text  string    `json:"text"`
 }
 
-// Final says whether nothing more happens by itself.
+// Final reports whether the operation has succeeded, failed or been cancelled.
 func (o *Operation) Final() bool {
 	return o.State == Succeeded || o.State == Failed || o.State == Cancelled
 }
 
-// Subject names what it is done to: the server, or else the cluster.
+// Subject returns the name of the operation's server, or else of its cluster.
 func (o *Operation) Subject() string {
 	for _, r := range []*Ref{o.Server, o.Cluster} {
 		if r != nil && r.Name != "" {
@@ -127,7 +127,7 @@ func (o *Operation) Subject() string {
 	return ""
 }
 
-// Err is nil unless the operation failed or was cancelled; then it is an *Error of kind OperationFailed.
+// Err returns an *Error of kind OperationFailed if the operation failed or was cancelled, and nil otherwise.
 func (o *Operation) Err() error {
 	if o.State != Failed && o.State != Cancelled {
 		return nil
@@ -145,7 +145,7 @@ func (o *Operation) Err() error {
 	return e
 }
 
-// OperationFilter chooses operations; zero fields choose all, of which a page has 100.
+// OperationFilter selects operations. Zero fields match everything; the default page size is 100.
 type OperationFilter struct {
 	States  []string `query:"state" doc:"any of these, comma-separated; active stands for all that are not final" enum:"pending,running,waiting,asking,succeeded,failed,cancelled,active"`
 	Server  string   `query:"server" doc:"name or id"`
@@ -157,105 +157,105 @@ type OperationFilter struct {
 
 // Operations lists operations without their steps, newest first.
 func (c *Client) Operations(ctx context.Context, f OperationFilter) (l List[Operation], err error) {
-	q := set{}.add("state", strings.Join(f.States, ",")).add("server", f.Server).add("cluster", f.Cluster).
-		add("kind", f.Kind).number("limit", f.Limit).add("before", f.Before)
-	return l, c.call(ctx, http.MethodGet, at("/operations"), (map[string][]string)(q), nil, &l)
+	q := queryParams{}.add("state", strings.Join(f.States, ",")).add("server", f.Server).add("cluster", f.Cluster).
+		add("kind", f.Kind).addInt("limit", f.Limit).add("before", f.Before)
+	return l, c.call(ctx, http.MethodGet, apiPath("/operations"), (map[string][]string)(q), nil, &l)
 }
 
-// Operation reads one with its steps.
+// Operation returns an operation with its steps.
 func (c *Client) Operation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodGet, at("/operations/%s", id), nil, nil, &o)
+	return o, c.call(ctx, http.MethodGet, apiPath("/operations/%s", id), nil, nil, &o)
 }
 
-// OperationLog reads the lines of a log after the line of this number.
+// OperationLog returns an operation's log lines with a sequence number greater than after.
 func (c *Client) OperationLog(ctx context.Context, id string, after int64) (l List[LogLine], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/operations/%s/log", id), (map[string][]string)(set{}.number("after", int(after))), nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/operations/%s/log", id), (map[string][]string)(queryParams{}.addInt("after", int(after))), nil, &l)
 }
 
-// CancelOperation stops an operation. What was done to the machine stays done.
+// CancelOperation stops an operation. It does not undo changes already made to the machine.
 func (c *Client) CancelOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/cancel", id), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/cancel", id), nil, nil, &o)
 }
 
 // RetryOperation continues a failed or cancelled operation at the step where it stopped.
 func (c *Client) RetryOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/retry", id), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/retry", id), nil, nil, &o)
 }
 
-// RetryChange is what to change when an operation is tried again; what is absent stays.
+// RetryChange holds the options to change when an operation is retried. Nil fields stay unchanged.
 type RetryChange struct {
-	ImageSHA256 *string `json:"imageSHA256,omitempty" doc:"of an install: the checksum of the image file, hex; empty: unknown"`
+	ImageSHA256 *string `json:"imageSHA256,omitempty" doc:"for an install: the checksum of the image file, hex; empty: unknown"`
 }
 
-// RetryOperationWith is RetryOperation with something changed.
+// RetryOperationWith is like RetryOperation, but changes options first.
 func (c *Client) RetryOperationWith(ctx context.Context, id string, change RetryChange) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/retry", id), nil, change, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/retry", id), nil, change, &o)
 }
 
-// StepSkip asks for a step to be left out.
+// StepSkip is the request for SkipStep.
 type StepSkip struct {
-	Step string `json:"step" minLength:"1" doc:"the one that the operation stands at: of two who ask at once, one is refused"`
+	Step string `json:"step" minLength:"1" doc:"the operation's current step; if two requests race, one is rejected"`
 }
 
-// SkipStep has an operation go on after the step that it waits or failed at. Only some may be left out.
+// SkipStep skips the step at which an operation is waiting or has failed. Only some steps can be skipped.
 func (c *Client) SkipStep(ctx context.Context, id, step string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/skip", id), nil, StepSkip{step}, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/skip", id), nil, StepSkip{step}, &o)
 }
 
-// Answer to the question of an operation.
+// Answer is the request for ApproveOperation.
 type Answer struct {
 	Answer string `json:"answer" minLength:"1"`
 }
 
 // ApproveOperation answers the question that an operation asks.
 func (c *Client) ApproveOperation(ctx context.Context, id, answer string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/approve", id), nil, Answer{answer}, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/approve", id), nil, Answer{answer}, &o)
 }
 
-// Outcome is what became of what was asked of one of several operations.
+// Outcome is the result of a bulk action for one operation.
 type Outcome struct {
-	Operation Operation `json:"operation" doc:"as it stands now, without its steps"`
-	Error     *Error    `json:"error,omitempty" doc:"why it was refused; absent: it is done"`
+	Operation Operation `json:"operation" doc:"its current state, without its steps"`
+	Error     *Error    `json:"error,omitempty" doc:"why the action was rejected; absent: it succeeded"`
 }
 
-// Several names operations to do one thing to.
+// Several lists the operations of a bulk action.
 type Several struct {
 	Operations []string `json:"operations" minItems:"1" maxItems:"1000" doc:"ids; if one is wrong, nothing starts"`
 }
 
-// SeveralRetries are operations to try again, with something changed in each.
+// SeveralRetries is the request for RetryOperations.
 type SeveralRetries struct {
 	Several
 	RetryChange
 }
 
-// SharedAnswer answers the questions of several operations.
+// SharedAnswer is the request for ApproveOperations.
 type SharedAnswer struct {
 	Several
-	Answer string `json:"answer" minLength:"1" doc:"an answer that all of them accept: field shared of their questions"`
+	Answer string `json:"answer" minLength:"1" doc:"an answer that all of them accept: the field shared of their questions"`
 }
 
-// OperationsAlike lists the operations that stopped for the same reason as this one, or ask the same, itself among them.
+// OperationsAlike lists the operations that stopped for the same reason or ask the same question as this one, including this one.
 func (c *Client) OperationsAlike(ctx context.Context, id string) (l List[Operation], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/operations/%s/alike", id), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/operations/%s/alike", id), nil, nil, &l)
 }
 
-// RetryOperations is RetryOperation for several. One that is refused does not keep the others from it; one that was taken up
-// meanwhile is not taken up twice.
+// RetryOperations retries several operations. A rejected retry does not prevent the others, and an operation that was already
+// retried is not retried twice.
 func (c *Client) RetryOperations(ctx context.Context, change RetryChange, ids ...string) (List[Outcome], error) {
-	return c.several(ctx, "/operations/retry", SeveralRetries{Several{ids}, change})
+	return c.callBulk(ctx, "/operations/retry", SeveralRetries{Several{ids}, change})
 }
 
-// ApproveOperations is ApproveOperation for several that accept the same answer.
+// ApproveOperations gives the same answer to several operations.
 func (c *Client) ApproveOperations(ctx context.Context, answer string, ids ...string) (List[Outcome], error) {
-	return c.several(ctx, "/operations/approve", SharedAnswer{Several{ids}, answer})
+	return c.callBulk(ctx, "/operations/approve", SharedAnswer{Several{ids}, answer})
 }
 
-func (c *Client) several(ctx context.Context, path string, ask any) (l List[Outcome], err error) {
-	err = c.call(ctx, http.MethodPost, at(path), nil, ask, &l)
+func (c *Client) callBulk(ctx context.Context, path string, request any) (l List[Outcome], err error) {
+	err = c.call(ctx, http.MethodPost, apiPath(path), nil, request, &l)
 	for _, o := range l.Items {
 		if o.Error != nil {
-			o.Error.Status = http.StatusOK // it was answered
+			o.Error.Status = http.StatusOK // the request itself succeeded
 		}
 	}
 	return l, err

@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// Policy is how a cluster stays current by itself: it upgrades Talos in maintenance windows.
+// Policy configures automatic Talos upgrades of a cluster in maintenance windows.
 type Policy struct {
 	Channel       string   `json:"channel,omitempty" enum:"patch,minor,pinned" doc:"which releases it follows: patch releases of its minor, later minors as well, or none. Absent: the policy is off"`
 	Windows       []string `json:"windows,omitempty" flag:"window" label:"maintenance windows" row:"windows" placeholder:"Sat 02:00-06:00" doc:"when nodes may begin: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00; a node that is at work at the end comes back first"`
@@ -13,25 +13,25 @@ type Policy struct {
 	Freeze        []string `json:"freeze,omitempty" label:"days without maintenance" row:"no maintenance" placeholder:"2026-12-20..2027-01-06" doc:"days on which no window opens: 2026-12-24, or 2026-12-20..2027-01-06"`
 	Approve       bool     `json:"approve,omitempty" label:"ask before each version" row:"asks first" doc:"a person approves each version; the policy asks as soon as there is one"`
 	Nodes         int      `json:"nodes,omitempty" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
-	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that are upgraded first: their names, or what they have in common, as role=worker,location=fsn1"`
+	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that are upgraded first: their names, or a selector such as role=worker,location=fsn1"`
 	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"cluster that goes first" row:"waits for cluster" doc:"cluster that has to run a version first, by name or id"`
 	Soak          string   `json:"soak,omitempty" label:"the others wait for" row:"others wait" placeholder:"72h" doc:"how long the others wait after the first nodes or the first cluster, as 72h"`
 }
 
-// PolicyState is a policy, and what it does next.
+// PolicyState is a policy with its next action.
 type PolicyState struct {
 	Policy
 	Next      string `json:"next" doc:"what it does next, and when"`
 	Stopped   bool   `json:"stopped,omitempty" doc:"it needs a person"`
-	Operation string `json:"operation,omitempty" doc:"that is at it, or has stopped it, by id"`
+	Operation string `json:"operation,omitempty" doc:"id of the operation that is running for it, or that stopped it"`
 }
 
-// Policy reads how a cluster stays current, and what happens next.
+// Policy returns a cluster's upgrade policy and its next action.
 func (c *Client) Policy(ctx context.Context, cluster string) (p PolicyState, err error) {
-	return p, c.call(ctx, http.MethodGet, at("/clusters/%s/policy", cluster), nil, nil, &p)
+	return p, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/policy", cluster), nil, nil, &p)
 }
 
-// SetPolicy says how a cluster stays current. A policy that has stopped goes on.
+// SetPolicy sets a cluster's upgrade policy. It also resumes a policy that has stopped.
 func (c *Client) SetPolicy(ctx context.Context, cluster string, p Policy) (s PolicyState, err error) {
-	return s, c.call(ctx, http.MethodPut, at("/clusters/%s/policy", cluster), nil, p, &s)
+	return s, c.call(ctx, http.MethodPut, apiPath("/clusters/%s/policy", cluster), nil, p, &s)
 }

@@ -5,36 +5,36 @@ import (
 	"net/http"
 )
 
-// Rolled is a node of a roll-out: an operation that does to one node of a cluster after the other what another one does to a single one.
+// Rolled is the progress of one node in a roll-out. A roll-out runs an operation on the nodes of a cluster, one after another.
 type Rolled struct {
 	Name      string `json:"name"`
 	Turn      string `json:"turn" enum:"waiting,under way,done,failed,left out"`
-	Operation string `json:"operation,omitempty" doc:"that is done to it, by id"`
-	Why       string `json:"why,omitempty" doc:"it failed or is left out"`
+	Operation string `json:"operation,omitempty" doc:"id of the operation on this node"`
+	Why       string `json:"why,omitempty" doc:"why it failed or was left out"`
 }
 
-// PauseOperation has a roll-out begin with no other node until it is resumed.
+// PauseOperation keeps a roll-out from starting on further nodes until it is resumed.
 func (c *Client) PauseOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/pause", id), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/pause", id), nil, nil, &o)
 }
 
-// ResumeOperation has a paused roll-out go on.
+// ResumeOperation resumes a paused roll-out.
 func (c *Client) ResumeOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/resume", id), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/resume", id), nil, nil, &o)
 }
 
-// StopOperation has a roll-out end when the nodes that are away are back.
+// StopOperation ends a roll-out once the nodes in progress are back.
 func (c *Client) StopOperation(ctx context.Context, id string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/stop", id), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/stop", id), nil, nil, &o)
 }
 
-// LeftOut is a node that a roll-out is to leave out.
+// LeftOut is the request for LeaveOut.
 type LeftOut struct {
 	Node string `json:"node" minLength:"1" doc:"name of its server"`
-	Why  string `json:"why,omitempty" doc:"for those who look at the roll-out"`
+	Why  string `json:"why,omitempty" doc:"reason; the roll-out shows it"`
 }
 
-// LeaveOut has a roll-out leave out a node that it has not begun with.
+// LeaveOut excludes a node from a roll-out that has not started on it yet.
 func (c *Client) LeaveOut(ctx context.Context, id string, node LeftOut) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/operations/%s/leave-out", id), nil, node, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/operations/%s/leave-out", id), nil, node, &o)
 }

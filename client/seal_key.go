@@ -5,14 +5,14 @@ import (
 	"net/http"
 )
 
-// SealKey is the key that encrypts secrets in the database. It is not shown.
+// SealKey describes the key that encrypts secrets in the database. The key itself is never returned.
 type SealKey struct {
 	ID     string `json:"id" doc:"a public name of the key"`
-	Place  string `json:"place" doc:"where the key itself is"`
-	Sealed int    `json:"sealed" doc:"how many secrets were sealed with it now"`
+	Place  string `json:"place" doc:"where the key is stored"`
+	Sealed int    `json:"sealed" doc:"number of secrets that were just encrypted with it"`
 }
 
-// ChangeSealKey seals all secrets in the database with a new key, while the manager runs.
+// ChangeSealKey re-encrypts all secrets in the database with a new key, while the manager keeps running.
 func (c *Client) ChangeSealKey(ctx context.Context) (k SealKey, err error) {
-	return k, c.call(ctx, http.MethodPost, at("/seal-key"), nil, nil, &k)
+	return k, c.call(ctx, http.MethodPost, apiPath("/seal-key"), nil, nil, &k)
 }

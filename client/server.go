@@ -13,21 +13,21 @@ const (
 	Worker       = "worker"
 )
 
-// The problems that servers are chosen by.
+// Values for ServerFilter.Problem.
 const (
-	ProblemUUID  = "uuid"  // the UUID is missing, a placeholder, or that of another server, too
+	ProblemUUID  = "uuid"  // the UUID is missing, a placeholder or a duplicate
 	ProblemGone  = "gone"  // missing or cancelled, and in a cluster
 	ProblemDraft = "draft" // its assignment is a draft
-	// ProblemConfig is that its node runs another machine config than the settings make.
+	// ProblemConfig means that the node's running config differs from its settings.
 	ProblemConfig = "config"
-	// ProblemReboot is that its node has settings that it does not follow before its next boot.
+	// ProblemReboot means that the node has settings that take effect at its next boot.
 	ProblemReboot = "reboot"
 )
 
 // Server is a rented machine.
 type Server struct {
 	ID                 string      `json:"id"`
-	Name               string      `json:"name" doc:"at the provider"`
+	Name               string      `json:"name" doc:"name at the provider"`
 	Account            Ref         `json:"account"`
 	Provider           string      `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
 	ProviderID         string      `json:"providerID" doc:"Robot server number or Cloud server id; ADDRESS:PORT of SSH if it was added by hand"`
@@ -35,7 +35,7 @@ type Server struct {
 	Location           string      `json:"location,omitempty" doc:"FSN1-DC8, fsn1, …"`
 	Architecture       string      `json:"architecture,omitempty" enum:"amd64,arm64"`
 	State              string      `json:"state" enum:"known,installing,configured,ready,unhealthy,broken" doc:"state of the server in this manager"`
-	Condition          *Condition  `json:"condition,omitempty" doc:"how it does"`
+	Condition          *Condition  `json:"condition,omitempty" doc:"summary of its health"`
 	Status             string      `json:"status,omitempty" doc:"the provider's own word: ready, running, …"`
 	Power              string      `json:"power" enum:"on,off,unknown"`
 	Locked             bool        `json:"locked,omitempty" doc:"the provider is busy with it"`
@@ -49,25 +49,25 @@ type Server struct {
 	Facts              *Facts      `json:"facts,omitempty" doc:"its hardware, read in the rescue system; not in lists"`
 	Changes            []Change    `json:"changes,omitempty" doc:"changes of its hardware, newest first; not in lists"`
 	Installed          *Installed  `json:"installed,omitempty" doc:"what an install wrote last; not in lists"`
-	Lost               *Lost       `json:"lost,omitempty" doc:"that it was given up as lost, and has not been installed since; not in lists"`
+	Lost               *Lost       `json:"lost,omitempty" doc:"set if it was given up as lost and has not been installed since; not in lists"`
 	UUIDOverride       string      `json:"uuidOverride,omitempty" doc:"UUID that META gives to Talos in place of the board's"`
-	RanAs              string      `json:"ranAs,omitempty" doc:"UUID by which its Talos was last seen to run"`
-	TalosVersion       string      `json:"talosVersion,omitempty" doc:"that its node was last seen to run"`
-	WantedTalosVersion string      `json:"wantedTalosVersion,omitempty" doc:"that its node is to run, if that is another version; not in lists"`
-	KubernetesVersion  string      `json:"kubernetesVersion,omitempty" doc:"that its node was last seen to run"`
-	HostKeys           []string    `json:"hostKeys,omitempty" doc:"of its rescue system, as an operator gave them: SHA256:…"`
+	RanAs              string      `json:"ranAs,omitempty" doc:"UUID that its Talos last reported"`
+	TalosVersion       string      `json:"talosVersion,omitempty" doc:"version that its node was last seen to run"`
+	WantedTalosVersion string      `json:"wantedTalosVersion,omitempty" doc:"target version of its node, if it differs from the running one; not in lists"`
+	KubernetesVersion  string      `json:"kubernetesVersion,omitempty" doc:"version that its node was last seen to run"`
+	HostKeys           []string    `json:"hostKeys,omitempty" doc:"host keys of its rescue system, as a user entered them: SHA256:…"`
 	UUIDProblem        string      `json:"uuidProblem,omitempty" doc:"why its SMBIOS UUID cannot be used"`
 	UUIDMail           string      `json:"uuidMail,omitempty" doc:"mail to send to Hetzner about it"`
-	Differs            int         `json:"differs,omitempty" doc:"in how many fields the machine config that its node runs differs from the settings"`
+	Differs            int         `json:"differs,omitempty" doc:"number of fields in which its node's running config differs from the settings"`
 	DiffersSince       time.Time   `json:"differsSince,omitzero"`
-	Trial              *Trial      `json:"trial,omitempty" doc:"the machine config that its node tries now; not in lists"`
-	AtReboot           *AtReboot   `json:"atReboot,omitempty" doc:"settings that its node has, and does not follow before its next boot"`
-	CreatedAt          time.Time   `json:"createdAt,omitzero" doc:"at the provider"`
+	Trial              *Trial      `json:"trial,omitempty" doc:"the machine config that its node has on trial; not in lists"`
+	AtReboot           *AtReboot   `json:"atReboot,omitempty" doc:"settings that take effect at its node's next boot"`
+	CreatedAt          time.Time   `json:"createdAt,omitzero" doc:"name at the provider"`
 	SeenAt             time.Time   `json:"seenAt,omitzero" doc:"last listing that contained it"`
-	MissingSince       time.Time   `json:"missingSince,omitzero" doc:"its account does not list it since then"`
+	MissingSince       time.Time   `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
 }
 
-// Address is where the server is reached: IPv4 if it has one.
+// Address returns the server's IPv4 address, or its IPv6 address if it has none.
 func (s *Server) Address() string {
 	if s.IPv4 != "" {
 		return s.IPv4
@@ -75,15 +75,15 @@ func (s *Server) Address() string {
 	return s.IPv6
 }
 
-// Lost says what a server was when its cluster gave it up. Nothing on its disks was deleted.
+// Lost records a server's former role in the cluster that gave it up. Its disks were not wiped.
 type Lost struct {
 	At       time.Time `json:"at"`
-	Cluster  string    `json:"cluster,omitempty" doc:"its name; absent: it is deleted, or not known"`
+	Cluster  string    `json:"cluster,omitempty" doc:"name of the cluster; absent: deleted or unknown"`
 	Role     string    `json:"role" enum:"controlplane,worker"`
-	Hostname string    `json:"hostname" doc:"of its node"`
+	Hostname string    `json:"hostname" doc:"address of its node"`
 }
 
-// AtReboot is which settings wait for the next boot of a node.
+// AtReboot lists the settings that take effect at a node's next boot.
 type AtReboot struct {
 	Settings []string  `json:"settings" nullable:"false"`
 	Since    time.Time `json:"since"`
@@ -94,7 +94,7 @@ type Assignment struct {
 	Cluster       Ref    `json:"cluster"`
 	Role          string `json:"role" enum:"controlplane,worker"`
 	Hostname      string `json:"hostname" doc:"name of its node"`
-	HostnameNote  string `json:"hostnameNote,omitempty" doc:"what follows from a node that is called otherwise than its server at Hetzner"`
+	HostnameNote  string `json:"hostnameNote,omitempty" doc:"consequences of a node name that differs from the server's name at Hetzner"`
 	Config        *Ref   `json:"config,omitempty" doc:"absent: the cluster's"`
 	Schematic     *Ref   `json:"schematic,omitempty" doc:"absent: the cluster's"`
 	PrivateIP     string `json:"privateIP,omitempty"`
@@ -105,7 +105,7 @@ type Assignment struct {
 	Draft         bool   `json:"draft,omitempty" doc:"a draft: publish it before you install the server"`
 }
 
-// Active is an operation that is not over, in short.
+// Active summarises an unfinished operation.
 type Active struct {
 	ID    string `json:"id"`
 	Kind  string `json:"kind"`
@@ -113,7 +113,7 @@ type Active struct {
 	Step  string `json:"step,omitempty"`
 }
 
-// ServerFilter chooses servers; zero fields choose all that their accounts list.
+// ServerFilter selects servers. The zero filter matches all servers that their accounts still list.
 type ServerFilter struct {
 	Account    string   `query:"account" doc:"name or id"`
 	Cluster    string   `query:"cluster" doc:"name or id"`
@@ -122,15 +122,15 @@ type ServerFilter struct {
 	Conditions []string `query:"condition" doc:"any of these, comma-separated" enum:"free,not-installed,runs-already,busy,joining,ready,not-ready,stopped,asks,in-rescue,missing"`
 	Role       string   `query:"role" enum:"controlplane,worker"`
 	Location   string   `query:"location" doc:"FSN1-DC8, fsn1, …"`
-	Problem    string   `query:"problem" enum:"uuid,gone,draft,config,reboot" doc:"uuid: it is missing, a placeholder, or that of another server, too; gone: missing or cancelled, and in a cluster; draft: its assignment is a draft; config: its node runs another machine config than the settings make; reboot: its node has settings that wait for its next boot"`
+	Problem    string   `query:"problem" enum:"uuid,gone,draft,config,reboot" doc:"uuid: it is missing, a placeholder or a duplicate; gone: missing or cancelled, and in a cluster; draft: its assignment is a draft; config: its node's running config differs from the settings; reboot: its node has settings that wait for its next boot"`
 	Search     string   `query:"search" doc:"part of name, hostname, address, product, location or provider id, in any case"`
-	Missing    bool     `query:"missing" doc:"also those that their accounts do not list any more"`
+	Missing    bool     `query:"missing" doc:"also include servers that their accounts no longer list"`
 	Sort       string   `query:"sort" doc:"name (default), hostname, product, location, state, power, role, private, cores, memory, disks, seen or created; with - in front for backwards"`
 	Limit      int      `query:"limit" minimum:"0" doc:"0: all"`
 	Offset     int      `query:"offset" minimum:"0"`
 }
 
-// NewServer is a server of any make: one that has a rescue system with root SSH, or sits in Talos' maintenance mode.
+// NewServer is the request for AddServer. The server must run a rescue system with root SSH, or Talos in maintenance mode.
 type NewServer struct {
 	Name         string `json:"name" flag:"-" doc:"a DNS label that no other server has"`
 	Address      string `json:"address" flag:"-" doc:"IP address of its rescue system or Talos, with the port of SSH unless it is 22"`
@@ -139,27 +139,27 @@ type NewServer struct {
 	Account      string `json:"account,omitempty" label:"account" placeholder:"manual" empty:"manual" doc:"account for such servers, by name or id; a new name creates an account"`
 }
 
-// Probed is what answers at a server's address.
+// Probed is the result of ProbeServer.
 type Probed struct {
 	Found       string `json:"found" enum:"nothing,rescue,installed,stranger,maintenance,talos"`
-	Text        string `json:"text" doc:"in a sentence"`
+	Text        string `json:"text" doc:"the result as a sentence"`
 	Hint        string `json:"hint,omitempty" doc:"what to do next"`
 	HostKey     string `json:"hostKey,omitempty" doc:"fingerprint of the SSH host key that answered"`
 	Certificate string `json:"certificate,omitempty" doc:"fingerprint of the Talos certificate that answered"`
 	Facts       *Facts `json:"facts,omitempty" doc:"its hardware"`
 }
 
-// ServerChange is what to change at the provider; nil leaves it as it is.
+// ServerChange is a partial update of a server. Nil fields stay unchanged.
 type ServerChange struct {
 	Name    *string `json:"name,omitempty" doc:"new name, a DNS label"`
 	VSwitch *string `json:"vSwitch,omitempty" doc:"id of the vSwitch to move a dedicated server into; empty takes it out"`
-	Address *string `json:"address,omitempty" doc:"of a server that was added by hand: IP address, with the port of SSH unless it is 22"`
-	UUID    *string `json:"uuidOverride,omitempty" doc:"UUID that the next install has META give to Talos in place of the board's; empty: the board's"`
-	HostKey *string `json:"hostKey,omitempty" doc:"of a server that was added by hand: fingerprints of its rescue system's host keys, SHA256:…; empty: none is known"`
+	Address *string `json:"address,omitempty" doc:"for a server that was added by hand: IP address, with the port of SSH unless it is 22"`
+	UUID    *string `json:"uuidOverride,omitempty" doc:"UUID that the next install writes to META, to override the board's; empty: the board's"`
+	HostKey *string `json:"hostKey,omitempty" doc:"for a server that was added by hand: fingerprints of its rescue system's host keys, SHA256:…; empty: none is known"`
 }
 
-// AssignmentChange is what to change of an assignment; nil leaves a field as it is, empty clears it. An empty cluster
-// takes the server out of its cluster.
+// AssignmentChange is a partial update of an assignment. A nil field stays unchanged, and an empty one is cleared. An empty
+// Cluster removes the server from its cluster.
 type AssignmentChange struct {
 	Cluster       *string `json:"cluster,omitempty" doc:"cluster of the server, by name or id; empty: none"`
 	Role          *string `json:"role,omitempty" enum:"controlplane,worker" doc:"role of its node"`
@@ -171,17 +171,17 @@ type AssignmentChange struct {
 	DiskPolicy    *string `json:"diskPolicy,omitempty" values:"clean-only,wipe-ours,wipe-all" doc:"what an install may overwrite without a question; empty: as for the cluster"`
 	EphemeralDisk *string `json:"ephemeralDisk,omitempty" doc:"disk (wwid:…) or md array (uuid:…) for the EPHEMERAL volume"`
 	Patch         *string `json:"patch,omitempty" doc:"patch for this server, YAML; empty removes it"`
-	Modernise     bool    `json:"modernise,omitempty" doc:"rewrite the patch for the Talos version of the cluster; what belongs into the schematic stays in a comment"`
+	Modernise     bool    `json:"modernise,omitempty" doc:"rewrite the patch for the Talos version of the cluster; parts that belong in the schematic stay in a comment"`
 	Draft         bool    `json:"draft,omitempty" doc:"save it as a draft, even if the config would break; publish it before you install"`
 	Force         bool    `json:"force,omitempty" form:"-" doc:"remove a control plane even if etcd still counts it as a member"`
 }
 
-// MachineConfig is the config a server has or would get, from the records as they are now.
+// MachineConfig is a server's machine config, rendered from the current records.
 type MachineConfig struct {
 	Server            Ref    `json:"server"`
 	Cluster           Ref    `json:"cluster"`
 	Config            *Ref   `json:"config,omitempty"`
-	Revision          string `json:"revision,omitempty" doc:"of the config, sha256 of its contents, hex"`
+	Revision          string `json:"revision,omitempty" doc:"revision of the config: sha256 of its contents, hex"`
 	TalosVersion      string `json:"talosVersion"`
 	KubernetesVersion string `json:"kubernetesVersion"`
 	Secrets           bool   `json:"secrets" doc:"whether secrets are in it, or [secret] in their place"`
@@ -190,88 +190,87 @@ type MachineConfig struct {
 
 // Servers lists servers, without their facts.
 func (c *Client) Servers(ctx context.Context, f ServerFilter) (l List[Server], err error) {
-	q := set{}.add("account", f.Account).add("cluster", f.Cluster).flag("unassigned", f.Unassigned).
+	q := queryParams{}.add("account", f.Account).add("cluster", f.Cluster).addBool("unassigned", f.Unassigned).
 		add("state", strings.Join(f.States, ",")).add("condition", strings.Join(f.Conditions, ",")).add("role", f.Role).add("location", f.Location).add("problem", f.Problem).add("search", f.Search).
-		flag("missing", f.Missing).add("sort", f.Sort).number("limit", f.Limit).number("offset", f.Offset)
-	return l, c.call(ctx, http.MethodGet, at("/servers"), (map[string][]string)(q), nil, &l)
+		addBool("missing", f.Missing).add("sort", f.Sort).addInt("limit", f.Limit).addInt("offset", f.Offset)
+	return l, c.call(ctx, http.MethodGet, apiPath("/servers"), (map[string][]string)(q), nil, &l)
 }
 
-// Server reads one by id or name.
+// Server returns a server by ID or name.
 func (c *Client) Server(ctx context.Context, ref string) (s Server, err error) {
-	return s, c.call(ctx, http.MethodGet, at("/servers/%s", ref), nil, nil, &s)
+	return s, c.call(ctx, http.MethodGet, apiPath("/servers/%s", ref), nil, nil, &s)
 }
 
 // ChangeServer changes a server at its provider.
 func (c *Client) ChangeServer(ctx context.Context, ref string, change ServerChange) (s Server, err error) {
-	return s, c.call(ctx, http.MethodPatch, at("/servers/%s", ref), nil, change, &s)
+	return s, c.call(ctx, http.MethodPatch, apiPath("/servers/%s", ref), nil, change, &s)
 }
 
-// AddServer notes a server that no account lists. Nothing is asked of the machine: see ProbeServer.
+// AddServer adds a server that no account lists. It does not contact the machine; see ProbeServer.
 func (c *Client) AddServer(ctx context.Context, n NewServer) (s Server, err error) {
-	return s, c.call(ctx, http.MethodPost, at("/servers"), nil, n, &s)
+	return s, c.call(ctx, http.MethodPost, apiPath("/servers"), nil, n, &s)
 }
 
-// RemoveServer forgets a server that was added by hand, or that its account does not list any more. Nothing happens to
-// the machine.
+// RemoveServer deletes a server that was added manually or is no longer listed by its account. The machine is not touched.
 func (c *Client) RemoveServer(ctx context.Context, ref string) error {
-	return c.call(ctx, http.MethodDelete, at("/servers/%s", ref), nil, nil, nil)
+	return c.call(ctx, http.MethodDelete, apiPath("/servers/%s", ref), nil, nil, nil)
 }
 
-// ProbeServer looks at what answers at the address of a server that was added by hand, and keeps what a rescue system or
-// a Talos in maintenance mode says of itself.
+// ProbeServer checks what is running at the address of a manually added server. It stores the facts that a rescue system or
+// Talos in maintenance mode reports.
 func (c *Client) ProbeServer(ctx context.Context, ref string) (p Probed, err error) {
-	return p, c.call(ctx, http.MethodPost, at("/servers/%s/probe", ref), nil, nil, &p)
+	return p, c.call(ctx, http.MethodPost, apiPath("/servers/%s/probe", ref), nil, nil, &p)
 }
 
 // AssignServer changes the assignment of a server.
 func (c *Client) AssignServer(ctx context.Context, ref string, change AssignmentChange) (s Server, err error) {
-	return s, c.call(ctx, http.MethodPatch, at("/servers/%s/assignment", ref), nil, change, &s)
+	return s, c.call(ctx, http.MethodPatch, apiPath("/servers/%s/assignment", ref), nil, change, &s)
 }
 
-// UUIDRecovery is what a recovery of a UUID is ordered with.
+// UUIDRecovery is the request for RecoverUUID.
 type UUIDRecovery struct {
-	UUID string `json:"uuid,omitempty" doc:"absent: the one by which its Talos was last seen to run"`
+	UUID string `json:"uuid,omitempty" doc:"absent: the UUID that its Talos last reported"`
 }
 
-// RecoverUUID has META give a server's Talos the UUID back by which it ran, after an exchange of its mainboard.
+// RecoverUUID starts an operation that restores a node's former UUID through META, after its mainboard was replaced.
 func (c *Client) RecoverUUID(ctx context.Context, ref string, r UUIDRecovery) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/servers/%s/recover-uuid", ref), nil, r, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/recover-uuid", ref), nil, r, &o)
 }
 
-// BootServer leads a server out of the rescue system: it boots what is on its disks.
+// BootServer restarts a server from the rescue system into the system on its disks.
 func (c *Client) BootServer(ctx context.Context, ref string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/servers/%s/boot", ref), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/boot", ref), nil, nil, &o)
 }
 
-// PublicKey is a public SSH key of a person.
+// PublicKey is a user's public SSH key.
 type PublicKey struct {
-	Key string `json:"key" minLength:"1" doc:"as it stands in ~/.ssh/id_ed25519.pub"`
+	Key string `json:"key" minLength:"1" doc:"the contents of a file such as ~/.ssh/id_ed25519.pub"`
 }
 
-// SSHAccess is where to log in as root.
+// SSHAccess holds the details for logging in to a rescue system as root.
 type SSHAccess struct {
 	User    string `json:"user"`
 	Address string `json:"address"`
 	Port    int    `json:"port"`
-	HostKey string `json:"hostKey" doc:"type and key, as files of known hosts have it behind the name"`
+	HostKey string `json:"hostKey" doc:"type and key, as in a known_hosts line after the name"`
 }
 
-// LetIn lets a key log in to the rescue system that a server is in, until it boots again.
+// LetIn authorizes an SSH key in a server's running rescue system, until the next boot.
 func (c *Client) LetIn(ctx context.Context, ref, publicKey string) (a SSHAccess, err error) {
-	return a, c.call(ctx, http.MethodPost, at("/servers/%s/ssh", ref), nil, PublicKey{publicKey}, &a)
+	return a, c.call(ctx, http.MethodPost, apiPath("/servers/%s/ssh", ref), nil, PublicKey{publicKey}, &a)
 }
 
-// RescueServer boots a server into the rescue system and has its facts read.
+// RescueServer boots a server into the rescue system and reads its facts.
 func (c *Client) RescueServer(ctx context.Context, ref string) (o Operation, err error) {
-	return o, c.call(ctx, http.MethodPost, at("/servers/%s/rescue", ref), nil, nil, &o)
+	return o, c.call(ctx, http.MethodPost, apiPath("/servers/%s/rescue", ref), nil, nil, &o)
 }
 
-// MachineConfig reads the machine config of an assigned server. Reading it with secrets is noted in the events.
+// MachineConfig returns the machine config of an assigned server. Showing secrets is recorded in the audit log.
 func (c *Client) MachineConfig(ctx context.Context, ref string, secrets bool) (m MachineConfig, err error) {
-	return m, c.call(ctx, http.MethodGet, at("/servers/%s/machine-config", ref), (map[string][]string)(set{}.flag("secrets", secrets)), nil, &m)
+	return m, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config", ref), (map[string][]string)(queryParams{}.addBool("secrets", secrets)), nil, &m)
 }
 
-// RunningMachineConfig reads the machine config that a node runs now, from the node.
+// RunningMachineConfig fetches the running machine config from a node.
 func (c *Client) RunningMachineConfig(ctx context.Context, ref string, secrets bool) (m MachineConfig, err error) {
-	return m, c.call(ctx, http.MethodGet, at("/servers/%s/machine-config", ref), (map[string][]string)(set{}.flag("secrets", secrets).flag("running", true)), nil, &m)
+	return m, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config", ref), (map[string][]string)(queryParams{}.addBool("secrets", secrets).addBool("running", true)), nil, &m)
 }

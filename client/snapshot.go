@@ -8,40 +8,40 @@ import (
 	"time"
 )
 
-// EtcdSnapshot is a copy of the database of a cluster's etcd, which the manager keeps for some days.
+// EtcdSnapshot describes a copy of a cluster's etcd database. The manager keeps it for a few days.
 type EtcdSnapshot struct {
 	ID       string    `json:"id"`
-	Source   string    `json:"source" doc:"the server that it is of, or the name of the file that it came in"`
-	Revision int64     `json:"revision" doc:"of etcd: the higher, the newer"`
+	Source   string    `json:"source" doc:"the server that it was taken from, or the name of the uploaded file"`
+	Revision int64     `json:"revision" doc:"etcd revision; higher is newer"`
 	Size     int64     `json:"size" doc:"bytes"`
 	MadeAt   time.Time `json:"madeAt"`
 }
 
-// EtcdSnapshots lists the snapshots of a cluster, the newest first.
+// EtcdSnapshots lists a cluster's snapshots, newest first.
 func (c *Client) EtcdSnapshots(ctx context.Context, cluster string) (l List[EtcdSnapshot], err error) {
-	return l, c.call(ctx, http.MethodGet, at("/clusters/%s/etcd/snapshots", cluster), nil, nil, &l)
+	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/etcd/snapshots", cluster), nil, nil, &l)
 }
 
-// TakeEtcdSnapshot sends a snapshot, to recover the cluster from it. file is what it is called. One that is not whole is refused, and one of
-// another cluster.
+// TakeEtcdSnapshot uploads a snapshot to recover the cluster from; it does not create one. file is the snapshot's file name.
+// Incomplete snapshots and snapshots of another cluster are rejected.
 func (c *Client) TakeEtcdSnapshot(ctx context.Context, cluster, file string, data io.Reader) (s EtcdSnapshot, err error) {
-	return s, c.call(ctx, http.MethodPost, at("/clusters/%s/etcd/snapshots", cluster), url.Values(set{}.add("file", file)), data, &s)
+	return s, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/etcd/snapshots", cluster), url.Values(queryParams{}.add("file", file)), data, &s)
 }
 
-// ReadEtcdSnapshot writes the data of a snapshot, with the secrets of the cluster that are in it.
+// ReadEtcdSnapshot downloads a snapshot into to. The snapshot contains the cluster's secrets.
 func (c *Client) ReadEtcdSnapshot(ctx context.Context, cluster, id string, to io.Writer) error {
-	return c.readInto(ctx, at("/clusters/%s/etcd/snapshots/%s", cluster, id), to)
+	return c.download(ctx, apiPath("/clusters/%s/etcd/snapshots/%s", cluster, id), to)
 }
 
-// readInto writes an answer that may be larger than there is memory.
-func (c *Client) readInto(ctx context.Context, path string, to io.Writer) error {
+// download streams a response, which may not fit into memory.
+func (c *Client) download(ctx context.Context, path string, to io.Writer) error {
 	resp, err := c.send(ctx, http.MethodGet, path, nil, nil, http.Header{})
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
 	if _, err := io.Copy(to, resp.Body); err != nil {
-		return c.unreachable(ctx, err)
+		return c.transportError(ctx, err)
 	}
 	return nil
 }
