@@ -11,20 +11,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// The whole story by clicks alone: from an empty program and its guide to a cluster of five Ready nodes, on a simulated
-// Hetzner. What the pages propose is taken, nothing is known from elsewhere: the dedicated servers have two disks each, of which
-// nobody has chosen one, and the first control plane, whose address is the endpoint, stops. A second browser looks on, and the
-// first one is loaded anew in the middle.
+// The test goes by clicks alone from an empty manager and its guide to five Ready nodes on a simulated Hetzner. It accepts what
+// the pages propose and uses no outside knowledge. The dedicated servers have two disks, with none chosen, and the install of
+// the first control plane, whose address is the endpoint, stops. A second browser watches, and the first is reloaded halfway.
 func TestAClusterIsMadeByClicks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3, 2)
 	first := l.machines[0]
 	first.Fault(func(f *world.Faults) { f.WrongHostKey = true }) // another machine answers at its address
-	p := serve(t, l)
+	p := newSimulatedManager(t, l)
 	p.start()
-	b := logIn(t, p)
+	b := openLoggedInTab(t, p)
 	b.Says("From nothing to the first cluster")
-	picture(b, "guide")
+	takeScreenshots(b, "guide")
 	b.Type("#guide-account-name", "robot")
 	b.Type("#guide-account-user", l.login.User)
 	b.Type("#guide-account-password", l.login.Password)
@@ -48,70 +47,69 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	b.Says("Install Talos on 5 servers")
 	b.Press("Go on to the disks")
 	b.Says("What may be overwritten")
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	picture(b, "disks")
+	takeScreenshots(b, "disks")
 	b.Press("Go on to boot and config")
 	b.Press("Show the plan")
 	b.Says("5 servers done in")
-	picture(b, "plan")
+	takeScreenshots(b, "plan")
 	b.Click("form[action='/install/start'] button.danger")
-	onlooker := logIn(t, p)
+	onlooker := openLoggedInTab(t, p)
 	onlooker.Go(b.Path())
 	onlooker.Says("control-plane-1", "worker-2")
 	b.Says("2 servers ask on which disk to install", "SSH answers with a host key that was not expected")
 	b.Reload()
-	picture(b, "installs")
+	takeScreenshots(b, "installs")
 	b.Press("Install each on its smallest disk")
 	b.Says("Answered: 2 servers")
 	first.Fault(func(f *world.Faults) { f.WrongHostKey = false })
 	b.Press("Retry")
 	b.Says("Tried again at", "On which disk is Talos to be installed?")
 	b.Press("Install on " + first.Disks[0].Name)
-	l.allReady(ctx, t, p.client)
-	for _, each := range []*webtest.Tab{b, onlooker} { // neither was loaded anew
+	l.waitForAllReady(ctx, t, p.client)
+	for _, each := range []*webtest.Tab{b, onlooker} { // neither was reloaded
 		each.Says("5 done")
 	}
 	b.Press("Clusters")
 	b.Press(clusterName)
 	b.Says("3 of 3 ready", "2 of 2 ready")
-	picture(b, "cluster")
+	takeScreenshots(b, "cluster")
 	b.Press("Nodes")
 	b.Press("Ask the nodes now")
 	b.Says("5 of 5 nodes answered", "3 members", "control-plane-2")
-	picture(b, "nodes")
+	takeScreenshots(b, "nodes")
 	b.Press("Operations")
 	b.Click("tbody a[href^='/operations/']")
 	b.Says("Done", "Timeline")
-	picture(b, "operation")
+	takeScreenshots(b, "operation")
 	b.Press("Overview")
 	b.Until("the guide is gone", "!document.body.innerText.includes('From nothing to the first cluster')")
-	picture(b, "overview")
+	takeScreenshots(b, "overview")
 	b.Press("Servers")
-	picture(b, "servers")
+	takeScreenshots(b, "servers")
 	b.Press("worker-1")
-	picture(b, "server")
-	l.settingsByClicks(t, b, p.client)
-	l.rebootsByClicks(t, b, p.client)
-	l.written()
-	l.etcd(ctx, p.client)
+	takeScreenshots(b, "server")
+	l.changeSettingsByClicks(t, b, p.client)
+	l.rebootByClicks(t, b, p.client)
+	l.assertImageWrittenOnce()
+	l.assertSingleEtcdCluster(ctx, p.client)
 }
 
-// picture shows what a browser shows, in light and dark colours and on a phone, where SCREENSHOTS says: make screenshots.
-func picture(b *webtest.Tab, name string) {
+// takeScreenshots saves the page in light, dark and phone variants if SCREENSHOTS names a directory, as in make screenshots.
+func takeScreenshots(b *webtest.Tab, name string) {
 	dir := os.Getenv("SCREENSHOTS")
 	if dir == "" {
 		return
 	}
-	for look, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
+	for variant, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
 		b.Become(o)
-		b.Screen(filepath.Join(dir, name+"-"+look+".webp"))
+		b.Screen(filepath.Join(dir, name+"-"+variant+".webp"))
 	}
 	b.Become(webtest.Options{})
 }
 
-// logIn is a browser's tab of somebody who has the password.
-func logIn(t *testing.T, p *program) *webtest.Tab {
+func openLoggedInTab(t *testing.T, p *managerProcess) *webtest.Tab {
 	t.Helper()
 	b := webtest.Open(t, p.url, webtest.Options{})
 	b.Go("/")
@@ -121,8 +119,8 @@ func logIn(t *testing.T, p *program) *webtest.Tab {
 	return b
 }
 
-// allReady waits until every machine is a Ready node by the program's own account.
-func (l *lab) allReady(ctx context.Context, t *testing.T, c *client.Client) {
+// waitForAllReady waits until the manager reports every server as a ready node.
+func (l *lab) waitForAllReady(ctx context.Context, t *testing.T, c *client.Client) {
 	t.Helper()
 	eventually(t, "all nodes are Ready", func() bool {
 		all, err := c.Servers(ctx, client.ServerFilter{})

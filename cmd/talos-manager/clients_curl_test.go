@@ -14,12 +14,12 @@ import (
 )
 
 var (
-	consoles = regexp.MustCompile("(?ms)^```console\n(.*?)^```")
-	typed    = regexp.MustCompile(`(?m)^\$ (.*(?:\n    .*)*)`) // what continues a command is indented
+	consoleBlockPattern = regexp.MustCompile("(?ms)^```console\n(.*?)^```")
+	commandPattern      = regexp.MustCompile(`(?m)^\$ (.*(?:\n    .*)*)`) // continuation lines are indented
 )
 
-// restPage runs the commands of docs/rest-api.md in their order, in one shell, as its readers do.
-func (g *tour) restPage(t *testing.T) {
+// testRESTDocs runs the commands of docs/rest-api.md in order in one shell, as a reader would.
+func (g *clientSuite) testRESTDocs(t *testing.T) {
 	for _, tool := range []string{"bash", "curl", "jq"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			skip.UnlessCI(t, "%v: install %s", err, tool)
@@ -30,8 +30,8 @@ func (g *tour) restPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	script := "set -e -o pipefail\n"
-	for _, block := range consoles.FindAllStringSubmatch(string(page), -1) {
-		for _, command := range typed.FindAllStringSubmatch(block[1], -1) {
+	for _, block := range consoleBlockPattern.FindAllStringSubmatch(string(page), -1) {
+		for _, command := range commandPattern.FindAllStringSubmatch(block[1], -1) {
 			script += command[1] + "\n"
 		}
 	}
@@ -40,7 +40,7 @@ func (g *tour) restPage(t *testing.T) {
 	if err := os.Symlink(g.dir, filepath.Join(dir, "talos-manager-demo")); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-v", "-c", script)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second

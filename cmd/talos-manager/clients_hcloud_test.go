@@ -15,8 +15,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// hcloudReads: server list and describe, pages, what does not exist, a wrong token.
-func (g *tour) hcloudReads(t *testing.T) {
+// testHcloudReads covers server list and describe, pagination, missing resources and a wrong token.
+func (g *clientSuite) testHcloudReads(t *testing.T) {
 	all, err := g.hcloud.Server.All(g.ctx)
 	if err != nil || len(all) != 3 {
 		t.Fatalf("%d servers, %v", len(all), err)
@@ -56,15 +56,14 @@ func (g *tour) hcloudReads(t *testing.T) {
 	if response.Header.Get("RateLimit-Limit") == "" || response.Header.Get("RateLimit-Remaining") == "" {
 		t.Errorf("no budget in %v", response.Header)
 	}
-	stranger := hcloud.NewClient(hcloud.WithEndpoint(g.values["HCLOUD_ENDPOINT"]), hcloud.WithToken("wrong"))
+	stranger := hcloud.NewClient(hcloud.WithEndpoint(g.envValues["HCLOUD_ENDPOINT"]), hcloud.WithToken("wrong"))
 	if _, err := stranger.Server.All(g.ctx); !hcloud.IsError(err, hcloud.ErrorCodeUnauthorized) {
 		t.Errorf("a wrong token: %v", err)
 	}
-	g.rename(t, one)
+	g.checkServerUpdate(t, one)
 }
 
-// rename is server update.
-func (g *tour) rename(t *testing.T, s *hcloud.Server) {
+func (g *clientSuite) checkServerUpdate(t *testing.T, s *hcloud.Server) {
 	renamed, _, err := g.hcloud.Server.Update(g.ctx, s, hcloud.ServerUpdateOpts{Name: "renamed", Labels: map[string]string{"a": "b"}})
 	if err != nil || renamed.Name != "renamed" || renamed.Labels["a"] != "b" {
 		t.Errorf("update: %+v, %v", renamed, err)
@@ -84,13 +83,13 @@ func (g *tour) rename(t *testing.T, s *hcloud.Server) {
 	}
 }
 
-// hcloudKeys: ssh-key list and create, with its errors.
-func (g *tour) hcloudKeys(t *testing.T) {
+// testHcloudSSHKeys covers ssh-key list and create, including their errors.
+func (g *clientSuite) testHcloudSSHKeys(t *testing.T) {
 	all, err := g.hcloud.SSHKey.All(g.ctx)
 	if err != nil || len(all) != 1 || all[0].Name != "talos-manager" || all[0].Fingerprint == "" {
 		t.Fatalf("%+v, %v", all, err)
 	}
-	public, _ := keyPair(t)
+	public, _ := newSSHKeyPair(t)
 	text := string(ssh.MarshalAuthorizedKey(public))
 	made, response, err := g.hcloud.SSHKey.Create(g.ctx, hcloud.SSHKeyCreateOpts{Name: "visitor", PublicKey: text, Labels: map[string]string{"of": "test"}})
 	if err != nil || response.StatusCode != 201 || made.ID == 0 || made.Fingerprint != ssh.FingerprintLegacyMD5(public) || made.Created.IsZero() || made.Labels["of"] != "test" {
@@ -119,8 +118,8 @@ func (g *tour) hcloudKeys(t *testing.T) {
 	}
 }
 
-// keyPair makes a key and a file of its private half.
-func keyPair(t *testing.T) (ssh.PublicKey, string) {
+// newSSHKeyPair returns a public key and the path of a file with the private key.
+func newSSHKeyPair(t *testing.T) (ssh.PublicKey, string) {
 	t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -141,8 +140,8 @@ func keyPair(t *testing.T) (ssh.PublicKey, string) {
 	return key, file
 }
 
-// hcloudPower: reboot, reset, poweroff, poweron, each an action that ends; a node comes back after each.
-func (g *tour) hcloudPower(t *testing.T) {
+// testHcloudPower covers reboot, reset, poweroff and poweron. Each action must finish, and the node must come back.
+func (g *clientSuite) testHcloudPower(t *testing.T) {
 	s, _, err := g.hcloud.Server.GetByName(g.ctx, "worker-2")
 	if err != nil || s == nil {
 		t.Fatal(err)
@@ -161,15 +160,15 @@ func (g *tour) hcloudPower(t *testing.T) {
 		if err != nil || response.StatusCode != 201 || a.Command != c.what || a.ID == 0 || a.Started.IsZero() || len(a.Resources) != 1 || a.Resources[0].ID != s.ID {
 			t.Fatalf("%s: %+v, %v", c.what, a, err)
 		}
-		g.done(t, a)
+		g.waitForActions(t, a)
 		if now, _, err := g.hcloud.Server.GetByID(g.ctx, s.ID); err != nil || now.Status != c.then {
 			t.Errorf("after %s it is %s, %v", c.what, now.Status, err)
 		}
 	}
-	eventually(t, "the node is back", func() bool { return ready(node(t, g, g.kube(t), "worker-2")) })
+	eventually(t, "the node is back", func() bool { return isNodeReady(getNode(t, g, g.kubeClient(t), "worker-2")) })
 }
 
-func (g *tour) done(t *testing.T, all ...*hcloud.Action) {
+func (g *clientSuite) waitForActions(t *testing.T, all ...*hcloud.Action) {
 	t.Helper()
 	if err := g.hcloud.Action.WaitFor(g.ctx, all...); err != nil {
 		t.Fatal(err)
@@ -181,10 +180,10 @@ func (g *tour) done(t *testing.T, all ...*hcloud.Action) {
 	}
 }
 
-// rescue boots a server into its rescue system with a key of ours.
-func (g *tour) rescue(t *testing.T, name string) (keyFile string) {
+// bootRescue boots a server into its rescue system with a new SSH key.
+func (g *clientSuite) bootRescue(t *testing.T, name string) (keyFile string) {
 	t.Helper()
-	public, file := keyPair(t)
+	public, file := newSSHKeyPair(t)
 	key, _, err := g.hcloud.SSHKey.Create(g.ctx, hcloud.SSHKeyCreateOpts{Name: "rescuer", PublicKey: string(ssh.MarshalAuthorizedKey(public))})
 	if err != nil {
 		t.Fatal(err)
@@ -199,7 +198,7 @@ func (g *tour) rescue(t *testing.T, name string) (keyFile string) {
 		t.Fatalf("enable rescue: %+v, %v", armed, err)
 	}
 
-	g.done(t, armed.Action)
+	g.waitForActions(t, armed.Action)
 	if now, _, err := g.hcloud.Server.GetByID(g.ctx, s.ID); err != nil || !now.RescueEnabled {
 		t.Errorf("rescue is not enabled: %v", err)
 	}
@@ -207,7 +206,7 @@ func (g *tour) rescue(t *testing.T, name string) (keyFile string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.done(t, reset)
+	g.waitForActions(t, reset)
 
 	return file
 }

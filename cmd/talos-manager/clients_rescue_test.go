@@ -18,16 +18,15 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// vanilla is the factory's schematic without any customisation.
-const vanilla = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+const vanillaSchematicID = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
-// rescueAndMaintenance resets a worker: it asks the manager for a config that nobody has ordered, and is refused.
-// Then it gets a plain image by hand in its rescue system, comes up in maintenance mode, takes its config without
-// certificates, and is a node again.
-func (g *tour) rescueAndMaintenance(t *testing.T) {
+// testRescueAndMaintenance resets a worker, which then requests a config without a pending install and is rejected. The test
+// writes a plain image from the rescue system. The worker boots into maintenance mode, accepts its config without certificates,
+// and becomes a node again.
+func (g *clientSuite) testRescueAndMaintenance(t *testing.T) {
 	const name = "worker-2"
-	address := g.address(t, name)
-	c := g.node(t, g.talos, address)
+	address := g.cloudServerAddress(t, name)
+	c := g.talosClient(t, g.talos, address)
 	mc, err := safe.StateGetByID[*config.MachineConfig](g.ctx, c.COSI, config.ActiveID)
 	if err != nil {
 		t.Fatal(err)
@@ -42,38 +41,38 @@ func (g *tour) rescueAndMaintenance(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	g.wipe(t, c)
-	key := g.rescue(t, name)
-	g.lookAround(t, address, key)
-	image := fmt.Sprintf("%s/image/%s/%s/hcloud-amd64.raw.xz", g.values["FACTORY_URL"], vanilla, version.Messages[0].Version.Tag)
-	g.ssh(t, address, key, "set -o pipefail; wget -q -O - '"+image+"' | xz -d | dd of=/dev/sda bs=4M && sync")
+	g.resetNode(t, c)
+	key := g.bootRescue(t, name)
+	g.checkRescueSystem(t, address, key)
+	image := fmt.Sprintf("%s/image/%s/%s/hcloud-amd64.raw.xz", g.envValues["FACTORY_URL"], vanillaSchematicID, version.Messages[0].Version.Tag)
+	g.runSSH(t, address, key, "set -o pipefail; wget -q -O - '"+image+"' | xz -d | dd of=/dev/sda bs=4M && sync")
 
-	if out, err := g.client(address, key, "reboot").CombinedOutput(); err != nil { // it takes its connection away
+	if out, err := g.sshCommand(address, key, "reboot").CombinedOutput(); err != nil { // the reboot drops the connection
 		t.Logf("reboot: %v %s", err, out)
 	}
-	m := insecure(g.ctx, t, address)
+	m := maintenanceClient(g.ctx, t, address)
 	eventually(t, "maintenance mode", func() bool {
 		s, err := safe.StateGetByID[*runtime.MachineStatus](g.ctx, m.COSI, runtime.MachineStatusID)
 		return err == nil && s.TypedSpec().Stage == runtime.MachineStageMaintenance
 	})
-	g.inMaintenance(t, m, text)
-	kube := g.kube(t)
+	g.checkMaintenanceMode(t, m, text)
+	kube := g.kubeClient(t)
 	eventually(t, "the node is back", func() bool {
 		s, err := safe.StateGetByID[*runtime.MachineStatus](g.ctx, c.COSI, runtime.MachineStatusID)
-		return err == nil && s.TypedSpec().Status.Ready && ready(node(t, g, kube, name))
+		return err == nil && s.TypedSpec().Status.Ready && isNodeReady(getNode(t, g, kube, name))
 	})
 }
 
-// wipe is talosctl reset of STATE and EPHEMERAL. The kernel argument stays: the machine fetches its config, which is
-// handed out once only.
-func (g *tour) wipe(t *testing.T, c *talos.Client) {
+// resetNode wipes STATE and EPHEMERAL like talosctl reset. The kernel argument remains, so the server requests its config, which
+// is only handed out once.
+func (g *clientSuite) resetNode(t *testing.T, c *talos.Client) {
 	t.Helper()
 	if err := c.ResetGeneric(g.ctx, &machine.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machine.ResetPartitionSpec{
 		{Label: "STATE", Wipe: true}, {Label: "EPHEMERAL", Wipe: true},
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	manager, err := client.New(client.Options{URL: g.values["TALOS_MANAGER_URL"], Token: g.values["TALOS_MANAGER_TOKEN"]})
+	manager, err := client.New(client.Options{URL: g.envValues["TALOS_MANAGER_URL"], Token: g.envValues["TALOS_MANAGER_TOKEN"]})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,31 +90,31 @@ func (g *tour) wipe(t *testing.T, c *talos.Client) {
 	})
 }
 
-// ssh runs a command with the system's own client.
-func (g *tour) ssh(t *testing.T, address, key, command string) string {
+// runSSH runs a command with the system's ssh client.
+func (g *clientSuite) runSSH(t *testing.T, address, key, command string) string {
 	t.Helper()
-	out, err := g.client(address, key, command).CombinedOutput()
+	out, err := g.sshCommand(address, key, command).CombinedOutput()
 	if err != nil {
 		t.Fatalf("ssh: %v\n%s", err, out)
 	}
 	return string(out)
 }
 
-func (g *tour) client(address, key, command string) *exec.Cmd {
+func (g *clientSuite) sshCommand(address, key, command string) *exec.Cmd {
 	return exec.CommandContext(g.ctx, "ssh", "-F", "none", "-i", key, "-p", "2222", "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR",
 		"-o", "StrictHostKeyChecking=accept-new", "-o", "UserKnownHostsFile="+filepath.Join(filepath.Dir(key), "known_hosts"), "root@"+address, command)
 }
 
-// lookAround waits for SSH of the rescue system and runs what one runs there first.
-func (g *tour) lookAround(t *testing.T, address, key string) {
+// checkRescueSystem waits for the rescue system's SSH and runs the usual first commands.
+func (g *clientSuite) checkRescueSystem(t *testing.T, address, key string) {
 	t.Helper()
 	eventually(t, "SSH of the rescue system", func() bool {
 		return exec.CommandContext(g.ctx, "ssh-keyscan", "-T", "2", "-p", "2222", address).Run() == nil
 	})
-	if said := g.ssh(t, address, key, "hostname"); !strings.Contains(said, "rescue") {
+	if said := g.runSSH(t, address, key, "hostname"); !strings.Contains(said, "rescue") {
 		t.Errorf("hostname: %q", said)
 	}
-	said := g.ssh(t, address, key, "lsblk --output NAME,TYPE,SIZE,UUID,MODEL,WWN --bytes --json && id -un && cat /etc/os-release")
+	said := g.runSSH(t, address, key, "lsblk --output NAME,TYPE,SIZE,UUID,MODEL,WWN --bytes --json && id -un && cat /etc/os-release")
 	for _, want := range []string{`"blockdevices"`, `"sda"`, "root", "Debian"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("no %s in: %s", want, said)
@@ -128,8 +127,8 @@ func (g *tour) lookAround(t *testing.T, address, key string) {
 	}
 }
 
-// inMaintenance: what may be asked, what may not, and apply-config --insecure.
-func (g *tour) inMaintenance(t *testing.T, m *talos.Client, text []byte) {
+// checkMaintenanceMode covers allowed and forbidden calls, and apply-config --insecure.
+func (g *clientSuite) checkMaintenanceMode(t *testing.T, m *talos.Client, text []byte) {
 	t.Helper()
 	if v, err := m.Version(g.ctx); err != nil || v.Messages[0].Version.Tag == "" {
 		t.Errorf("version: %v", err)

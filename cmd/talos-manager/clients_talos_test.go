@@ -27,15 +27,15 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-func (g *tour) plane(t *testing.T) *talos.Client {
+func (g *clientSuite) controlPlaneClient(t *testing.T) *talos.Client {
 	t.Helper()
-	return g.node(t, g.talos, g.address(t, "control-plane-2"))
+	return g.talosClient(t, g.talos, g.cloudServerAddress(t, "control-plane-2"))
 }
 
-// talosReads: version, services, etcd members and status, memory, processes, containers, mounts, time, list, read,
-// usage, kubeconfig.
-func (g *tour) talosReads(t *testing.T) {
-	c := g.plane(t)
+// testTalosReads covers version, services, etcd members and status, memory, processes, containers, mounts, time, list, read,
+// usage and kubeconfig.
+func (g *clientSuite) testTalosReads(t *testing.T) {
+	c := g.controlPlaneClient(t)
 	for _, r := range []struct {
 		what string
 		good func() (bool, error)
@@ -84,12 +84,12 @@ func (g *tour) talosReads(t *testing.T) {
 		}},
 		{"list", func() (bool, error) {
 			stream, err := c.LS(g.ctx, &machine.ListRequest{Root: "/"})
-			names, err := gather(stream, err, (*machine.FileInfo).GetRelativeName)
+			names, err := collectStream(stream, err, (*machine.FileInfo).GetRelativeName)
 			return slices.Contains(names, "etc") && slices.Contains(names, "var"), err
 		}},
 		{"usage", func() (bool, error) {
 			stream, err := c.DiskUsage(g.ctx, &machine.DiskUsageRequest{Paths: []string{"/var"}})
-			sizes, err := gather(stream, err, (*machine.DiskUsageInfo).GetSize)
+			sizes, err := collectStream(stream, err, (*machine.DiskUsageInfo).GetSize)
 			return len(sizes) > 0 && sizes[0] > 0, err
 		}},
 		{"read", func() (bool, error) {
@@ -110,7 +110,7 @@ func (g *tour) talosReads(t *testing.T) {
 				return false, err
 			}
 			data, err := io.ReadAll(r)
-			return len(data)%512 == 32, err // talosctl looks for the checksum behind it
+			return len(data)%512 == 32, err // talosctl expects a trailing checksum
 		}},
 		{"copy", func() (bool, error) {
 			r, err := c.Copy(g.ctx, "/etc/hosts")
@@ -127,9 +127,9 @@ func (g *tour) talosReads(t *testing.T) {
 	}
 }
 
-// talosResources are those of talosctl get.
-func (g *tour) talosResources(t *testing.T) {
-	c := g.plane(t)
+// testTalosResources covers talosctl get.
+func (g *clientSuite) testTalosResources(t *testing.T) {
+	c := g.controlPlaneClient(t)
 	if all, err := safe.StateListAll[*cluster.Member](g.ctx, c.COSI); err != nil || all.Len() != 5 {
 		t.Errorf("members: %d, %v", all.Len(), err)
 	}
@@ -150,7 +150,7 @@ func (g *tour) talosResources(t *testing.T) {
 	if err != nil || links.Len() < 2 {
 		t.Errorf("links: %d, %v", links.Len(), err)
 	}
-	if _, err := safe.StateGetByID[*network.AddressStatus](g.ctx, c.COSI, "enp1s0/"+g.address(t, "control-plane-2")+"/32"); err != nil {
+	if _, err := safe.StateGetByID[*network.AddressStatus](g.ctx, c.COSI, "enp1s0/"+g.cloudServerAddress(t, "control-plane-2")+"/32"); err != nil {
 		t.Errorf("addresses: %v", err)
 	}
 
@@ -169,33 +169,32 @@ func (g *tour) talosResources(t *testing.T) {
 	}
 }
 
-// talosStreams: logs and dmesg, with and without following.
-func (g *tour) talosStreams(t *testing.T) {
-	c := g.plane(t)
+// testTalosStreams covers logs and dmesg, with and without following.
+func (g *clientSuite) testTalosStreams(t *testing.T) {
+	c := g.controlPlaneClient(t)
 	for _, follow := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(g.ctx)
 		logs, err := c.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "kubelet", follow, -1)
-		if text := streamed(t, logs, err, "Health check successful"); text == "" {
+		if text := readStreamUntil(t, logs, err, "Health check successful"); text == "" {
 			t.Errorf("logs, follow %v", follow)
 		}
 		dmesg, err := c.Dmesg(ctx, follow, false)
-		if text := streamed(t, dmesg, err, "boot sequence"); text == "" {
+		if text := readStreamUntil(t, dmesg, err, "boot sequence"); text == "" {
 			t.Errorf("dmesg, follow %v", follow)
 		}
 		cancel()
 	}
 	logs, err := c.Logs(g.ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "nosuch", false, -1)
-	if _, err = gather(logs, err, (*common.Data).GetBytes); err == nil || !strings.Contains(err.Error(), "nosuch") {
+	if _, err = collectStream(logs, err, (*common.Data).GetBytes); err == nil || !strings.Contains(err.Error(), "nosuch") {
 		t.Errorf("the log of nothing: %v", err)
 	}
 }
 
-// gather reads a stream to its end.
-func gather[M, V any](stream interface{ Recv() (*M, error) }, err error, of func(*M) V) (all []V, _ error) {
+func collectStream[M, V any](stream interface{ Recv() (*M, error) }, err error, convert func(*M) V) (all []V, _ error) {
 	for err == nil {
 		var m *M
 		if m, err = stream.Recv(); err == nil {
-			all = append(all, of(m))
+			all = append(all, convert(m))
 		}
 	}
 	if errors.Is(err, io.EOF) {
@@ -204,8 +203,8 @@ func gather[M, V any](stream interface{ Recv() (*M, error) }, err error, of func
 	return all, err
 }
 
-// streamed reads a stream until it has said something.
-func streamed(t *testing.T, stream interface{ Recv() (*common.Data, error) }, err error, what string) string {
+// readStreamUntil reads a stream until its text contains what.
+func readStreamUntil(t *testing.T, stream interface{ Recv() (*common.Data, error) }, err error, what string) string {
 	t.Helper()
 	var text strings.Builder
 	for err == nil && !strings.Contains(text.String(), what) {
@@ -230,9 +229,9 @@ func gunzip(t *testing.T, r io.Reader) io.Reader {
 	return z
 }
 
-// talosHealth is what talosctl health --server asks for.
-func (g *tour) talosHealth(t *testing.T) {
-	stream, err := g.plane(t).ClusterHealthCheck(g.ctx, 20*time.Second, nil)
+// testTalosHealth makes the call behind talosctl health --server.
+func (g *clientSuite) testTalosHealth(t *testing.T) {
+	stream, err := g.controlPlaneClient(t).ClusterHealthCheck(g.ctx, 20*time.Second, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -252,10 +251,10 @@ func (g *tour) talosHealth(t *testing.T) {
 	}
 }
 
-// talosRoles are those of the RBAC guide.
-func (g *tour) talosRoles(t *testing.T) {
-	address := g.address(t, "control-plane-2")
-	admin := g.plane(t)
+// testTalosRoles covers the roles in Talos' RBAC guide.
+func (g *clientSuite) testTalosRoles(t *testing.T) {
+	address := g.cloudServerAddress(t, "control-plane-2")
+	admin := g.controlPlaneClient(t)
 	calls := map[string]func(c *talos.Client) error{
 		"version":  func(c *talos.Client) error { _, err := c.Version(g.ctx); return err },
 		"services": func(c *talos.Client) error { _, err := c.ServiceList(g.ctx); return err },
@@ -304,7 +303,7 @@ func (g *tour) talosRoles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := g.node(t, cfg, address)
+		c := g.talosClient(t, cfg, address)
 		for name, call := range calls {
 			denied := talos.StatusCode(call(c)) == codes.PermissionDenied
 			if denied == slices.Contains(may, name) {
@@ -314,19 +313,19 @@ func (g *tour) talosRoles(t *testing.T) {
 	}
 }
 
-// talosRefuses: a second bootstrap, on a control plane and on a worker; a config that makes no sense.
-func (g *tour) talosRefuses(t *testing.T) {
-	if err := g.plane(t).Bootstrap(g.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.AlreadyExists {
+// testTalosRejections covers a second bootstrap, on a control plane and on a worker, and an invalid config.
+func (g *clientSuite) testTalosRejections(t *testing.T) {
+	if err := g.controlPlaneClient(t).Bootstrap(g.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.AlreadyExists {
 		t.Errorf("a second bootstrap: %v", err)
 	}
-	worker := g.node(t, g.talos, g.address(t, "worker-2"))
+	worker := g.talosClient(t, g.talos, g.cloudServerAddress(t, "worker-2"))
 	if err := worker.Bootstrap(g.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.Unimplemented {
 		t.Errorf("bootstrap of a worker: %v", err)
 	}
 	if _, err := worker.ApplyConfiguration(g.ctx, &machine.ApplyConfigurationRequest{Data: []byte("machine: {type: nonsense}\n"), Mode: machine.ApplyConfigurationRequest_AUTO}); talos.StatusCode(err) != codes.InvalidArgument {
 		t.Errorf("nonsense as config: %v", err)
 	}
-	if _, err := insecure(g.ctx, t, g.address(t, "worker-2")).Version(g.ctx); err == nil {
+	if _, err := maintenanceClient(g.ctx, t, g.cloudServerAddress(t, "worker-2")).Version(g.ctx); err == nil {
 		t.Error("a configured node answers without a certificate")
 	}
 }

@@ -21,56 +21,56 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// tour is an exposed demo, seen with the official clients and nothing but the files it writes.
-type tour struct {
-	*demo
-	ctx    context.Context
-	values map[string]string
-	hcloud *hcloud.Client
-	talos  *clientconfig.Config
+// clientSuite tests an exposed demo with the official clients, using only the files that the demo writes.
+type clientSuite struct {
+	*demoProcess
+	ctx       context.Context
+	envValues map[string]string
+	hcloud    *hcloud.Client
+	talos     *clientconfig.Config
 }
 
-// The tour's stations need one demo, in this order: the last ones take a worker apart and put it together again.
+// The subtests share one demo and must run in this order: the last ones wipe a worker and restore it.
 func TestOfficialClientsWorkOnAnExposedDemo(t *testing.T) {
 	t.Parallel()
 	d := startDemo(t, "--expose", "--speed", "40")
 	seen := watchPort(t, 2222)
-	said := d.says(40*time.Second, staysUp)
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	said := d.waitForOutput(40*time.Second, staysUp)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	g := &tour{demo: d, ctx: ctx, values: d.env()}
-	g.files(said)
+	g := &clientSuite{demoProcess: d, ctx: ctx, envValues: d.readEnv()}
+	g.checkEnvFile(said)
 	var err error
-	if g.talos, err = clientconfig.Open(g.values["TALOSCONFIG"]); err != nil {
+	if g.talos, err = clientconfig.Open(g.envValues["TALOSCONFIG"]); err != nil {
 		t.Fatal(err)
 	}
 
-	g.hcloud = hcloud.NewClient(hcloud.WithEndpoint(g.values["HCLOUD_ENDPOINT"]), hcloud.WithToken(g.values["HCLOUD_TOKEN"]),
+	g.hcloud = hcloud.NewClient(hcloud.WithEndpoint(g.envValues["HCLOUD_ENDPOINT"]), hcloud.WithToken(g.envValues["HCLOUD_TOKEN"]),
 		hcloud.WithPollOpts(hcloud.PollOpts{BackoffFunc: hcloud.ConstantBackoff(10 * time.Millisecond)}))
-	t.Run("every server has its own addresses", func(t *testing.T) { g.ports(t, seen()) })
-	t.Run("hcloud reads", g.hcloudReads)
-	t.Run("hcloud keys", g.hcloudKeys)
-	t.Run("hcloud power", g.hcloudPower)
-	t.Run("Kubernetes", g.kubernetes)
-	t.Run("Talos reads", g.talosReads)
-	t.Run("Talos resources", g.talosResources)
-	t.Run("Talos streams", g.talosStreams)
-	t.Run("Talos health", g.talosHealth)
-	t.Run("Talos roles", g.talosRoles)
-	t.Run("Talos refuses", g.talosRefuses)
-	t.Run("rescue and maintenance", g.rescueAndMaintenance)
-	t.Run("in and out of the rescue system", g.inAndOut)
-	t.Run("the page about the REST API", g.restPage)
+	t.Run("every server has its own addresses", func(t *testing.T) { g.checkPorts(t, seen()) })
+	t.Run("hcloud reads", g.testHcloudReads)
+	t.Run("hcloud keys", g.testHcloudSSHKeys)
+	t.Run("hcloud power", g.testHcloudPower)
+	t.Run("Kubernetes", g.testKubernetes)
+	t.Run("Talos reads", g.testTalosReads)
+	t.Run("Talos resources", g.testTalosResources)
+	t.Run("Talos streams", g.testTalosStreams)
+	t.Run("Talos health", g.testTalosHealth)
+	t.Run("Talos roles", g.testTalosRoles)
+	t.Run("Talos refuses", g.testTalosRejections)
+	t.Run("rescue and maintenance", g.testRescueAndMaintenance)
+	t.Run("in and out of the rescue system", g.testRescueSSH)
+	t.Run("the page about the REST API", g.testRESTDocs)
 }
 
-// files: env.sh names everything that is needed, and the text says how.
-func (g *tour) files(said string) {
+// checkEnvFile checks that env.sh sets every needed variable and that the demo's output explains its use.
+func (g *clientSuite) checkEnvFile(said string) {
 	g.t.Helper()
 	for _, name := range []string{
 		"TALOS_MANAGER_URL", "TALOS_MANAGER_TOKEN", "TALOSCONFIG", "KUBECONFIG", "HCLOUD_ENDPOINT", "HCLOUD_TOKEN",
 		"ROBOT_URL", "HETZNER_WEBSERVICE_USER", "HETZNER_WEBSERVICE_PASSWORD", "FACTORY_URL",
 	} {
-		if g.values[name] == "" {
+		if g.envValues[name] == "" {
 			g.t.Errorf("env.sh lacks %s", name)
 		}
 	}
@@ -86,7 +86,7 @@ func (g *tour) files(said string) {
 	}
 }
 
-// watchPort notes which loopback addresses have this port open at any time from now on.
+// watchPort records which loopback addresses open this port from now on. The returned function stops it and lists them.
 func watchPort(t *testing.T, port int) func() []string {
 	t.Helper()
 	stop, done := make(chan struct{}), make(chan struct{})
@@ -98,7 +98,7 @@ func watchPort(t *testing.T, port int) func() []string {
 			text, err := os.ReadFile("/proc/net/tcp")
 			for line := range strings.Lines(string(text)) {
 				if f := strings.Fields(line); err == nil && len(f) > 3 && f[3] == "0A" && strings.HasSuffix(f[1], suffix) {
-					seen[socketAddress(f[1])] = true
+					seen[parseProcNetAddress(f[1])] = true
 				}
 			}
 			select {
@@ -127,11 +127,11 @@ func watchPort(t *testing.T, port int) func() []string {
 	return end
 }
 
-// ports: Talos on 50000 of every server's own loopback address, Kubernetes on 6443 of every control plane's, and SSH
-// was on 2222 of each while it was in rescue: this user may not open 22.
-func (g *tour) ports(t *testing.T, rescue []string) {
+// checkPorts expects Talos on port 50000 of each server's own loopback address and Kubernetes on 6443 of each control plane. SSH
+// must have been on 2222 during rescue, because this user may not bind port 22.
+func (g *clientSuite) checkPorts(t *testing.T, rescue []string) {
 	own := map[string]bool{}
-	for _, c := range g.addresses(t) {
+	for _, c := range g.nodeAddresses(t) {
 		if !net.ParseIP(c).IsLoopback() || c == "127.0.0.1" || own[c] {
 			t.Errorf("address %s", c)
 		}
@@ -148,7 +148,7 @@ func (g *tour) ports(t *testing.T, rescue []string) {
 			}
 			// The API server of a joining control plane comes up after its node is Ready.
 			eventually(t, address+" listens on "+port, func() bool {
-				return slices.Contains(listening(t, g.cmd.Process.Pid), net.JoinHostPort(address, port))
+				return slices.Contains(listeningAddresses(t, g.cmd.Process.Pid), net.JoinHostPort(address, port))
 			})
 		}
 		if !slices.Contains(rescue, net.JoinHostPort(address, "2222")) {
@@ -157,10 +157,10 @@ func (g *tour) ports(t *testing.T, rescue []string) {
 	}
 }
 
-// addresses of the nodes, as Kubernetes has them.
-func (g *tour) addresses(t *testing.T) (all []string) {
+// nodeAddresses returns the nodes' addresses according to Kubernetes.
+func (g *clientSuite) nodeAddresses(t *testing.T) (all []string) {
 	t.Helper()
-	nodes, err := g.kube(t).CoreV1().Nodes().List(g.ctx, metav1.ListOptions{})
+	nodes, err := g.kubeClient(t).CoreV1().Nodes().List(g.ctx, metav1.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,9 +174,9 @@ func (g *tour) addresses(t *testing.T) (all []string) {
 	return all
 }
 
-func (g *tour) kube(t *testing.T) *kubernetes.Clientset {
+func (g *clientSuite) kubeClient(t *testing.T) *kubernetes.Clientset {
 	t.Helper()
-	config, err := clientcmd.BuildConfigFromFlags("", g.values["KUBECONFIG"])
+	config, err := clientcmd.BuildConfigFromFlags("", g.envValues["KUBECONFIG"])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -187,9 +187,9 @@ func (g *tour) kube(t *testing.T) *kubernetes.Clientset {
 	return c
 }
 
-// kubernetes: what kubectl get, cordon and taint ask for.
-func (g *tour) kubernetes(t *testing.T) {
-	c := g.kube(t)
+// testKubernetes makes the calls behind kubectl get, cordon and taint.
+func (g *clientSuite) testKubernetes(t *testing.T) {
+	c := g.kubeClient(t)
 	version, err := c.ServerVersion()
 	if err != nil || !strings.HasPrefix(version.GitVersion, "v1.") {
 		t.Fatalf("version %v, %v", version, err)
@@ -200,8 +200,8 @@ func (g *tour) kubernetes(t *testing.T) {
 		t.Fatalf("%d nodes, %v", len(nodes.Items), err)
 	}
 	for _, n := range nodes.Items {
-		if !ready(&n) || n.Status.NodeInfo.KubeletVersion != version.GitVersion {
-			t.Errorf("%s: ready %v, %s", n.Name, ready(&n), n.Status.NodeInfo.KubeletVersion)
+		if !isNodeReady(&n) || n.Status.NodeInfo.KubeletVersion != version.GitVersion {
+			t.Errorf("%s: ready %v, %s", n.Name, isNodeReady(&n), n.Status.NodeInfo.KubeletVersion)
 		}
 		_, plane := n.Labels["node-role.kubernetes.io/control-plane"]
 		if _, worker := n.Labels["node-role.kubernetes.io/worker"]; plane == worker || plane != strings.HasPrefix(n.Name, "control-plane") {
@@ -209,7 +209,7 @@ func (g *tour) kubernetes(t *testing.T) {
 		}
 	}
 
-	if taints := node(t, g, c, "worker-1").Spec.Taints; len(taints) != 1 || taints[0] != (corev1.Taint{Key: "role", Value: "database", Effect: "NoSchedule"}) {
+	if taints := getNode(t, g, c, "worker-1").Spec.Taints; len(taints) != 1 || taints[0] != (corev1.Taint{Key: "role", Value: "database", Effect: "NoSchedule"}) {
 		t.Errorf("taints of worker-1: %v", taints)
 	}
 	patch := []byte(`{"spec":{"unschedulable":true}}`)
@@ -227,7 +227,7 @@ func (g *tour) kubernetes(t *testing.T) {
 	}
 }
 
-func node(t *testing.T, g *tour, c *kubernetes.Clientset, name string) *corev1.Node {
+func getNode(t *testing.T, g *clientSuite, c *kubernetes.Clientset, name string) *corev1.Node {
 	t.Helper()
 	n, err := c.CoreV1().Nodes().Get(g.ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -236,14 +236,14 @@ func node(t *testing.T, g *tour, c *kubernetes.Clientset, name string) *corev1.N
 	return n
 }
 
-func ready(n *corev1.Node) bool {
+func isNodeReady(n *corev1.Node) bool {
 	return slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
 		return c.Type == corev1.NodeReady && c.Status == corev1.ConditionTrue
 	})
 }
 
-// node is the official Talos client with a config, for one node.
-func (g *tour) node(t *testing.T, config *clientconfig.Config, address string) *talos.Client {
+// talosClient returns the official Talos client for one node.
+func (g *clientSuite) talosClient(t *testing.T, config *clientconfig.Config, address string) *talos.Client {
 	t.Helper()
 	c, err := talos.New(g.ctx, talos.WithConfig(config), talos.WithEndpoints(address))
 	if err != nil {
@@ -253,8 +253,7 @@ func (g *tour) node(t *testing.T, config *clientconfig.Config, address string) *
 	return c
 }
 
-// address of a Cloud server.
-func (g *tour) address(t *testing.T, name string) string {
+func (g *clientSuite) cloudServerAddress(t *testing.T, name string) string {
 	t.Helper()
 	s, _, err := g.hcloud.Server.GetByName(g.ctx, name)
 	if err != nil || s == nil {

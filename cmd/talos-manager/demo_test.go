@@ -15,24 +15,24 @@ import (
 	"time"
 )
 
-// demo is `talos-manager demo` as a process of its own, with nothing in its environment.
-type demo struct {
+// demoProcess is `talos-manager demo` running as a separate process with an empty environment.
+type demoProcess struct {
 	t    *testing.T
 	dir  string
 	cmd  *exec.Cmd
-	out  *output
+	out  *syncBuffer
 	done chan struct{}
 }
 
-// startDemo starts one, as a user without rights if this is root.
-func startDemo(t *testing.T, args ...string) *demo {
+// startDemo starts a demo, as an unprivileged user if the test runs as root.
+func startDemo(t *testing.T, args ...string) *demoProcess {
 	t.Helper()
 	home := t.TempDir()
-	d := &demo{t: t, dir: filepath.Join(home, "demo"), out: &output{}, done: make(chan struct{})}
-	d.cmd = exec.Command(binary(t), append([]string{"demo", "--dir", d.dir}, args...)...)
+	d := &demoProcess{t: t, dir: filepath.Join(home, "demo"), out: &syncBuffer{}, done: make(chan struct{})}
+	d.cmd = exec.Command(binaryPath(t), append([]string{"demo", "--dir", d.dir}, args...)...)
 	d.cmd.Dir, d.cmd.Env = home, []string{"HOME=" + home}
 	d.cmd.Stdout, d.cmd.Stderr = d.out, d.out
-	withoutRights(t, d.cmd, home)
+	dropPrivileges(t, d.cmd, home)
 	if err := d.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -50,8 +50,8 @@ func startDemo(t *testing.T, args ...string) *demo {
 	return d
 }
 
-// withoutRights has a command run as somebody who may do nothing special, and gives that user the folder.
-func withoutRights(t *testing.T, cmd *exec.Cmd, folder string) {
+// dropPrivileges makes cmd run as the user nobody and hands folder over to that user. It does nothing unless the test runs as root.
+func dropPrivileges(t *testing.T, cmd *exec.Cmd, folder string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		return
@@ -68,20 +68,20 @@ func withoutRights(t *testing.T, cmd *exec.Cmd, folder string) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 }
 
-// says waits until it has said something, and gives all it has said.
-func (d *demo) says(within time.Duration, what string) string {
+// waitForOutput waits until the output contains what, and returns all of it.
+func (d *demoProcess) waitForOutput(timeout time.Duration, what string) string {
 	d.t.Helper()
-	for deadline := time.Now().Add(within); ; time.Sleep(10 * time.Millisecond) {
-		ended := d.ended()
+	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
+		ended := d.hasExited()
 		if said := d.out.String(); strings.Contains(said, what) {
 			return said
 		} else if ended || time.Now().After(deadline) {
-			d.t.Fatalf("it ended, or %s passed, and it did not say %q", within, what)
+			d.t.Fatalf("it ended, or %s passed, and it did not say %q", timeout, what)
 		}
 	}
 }
 
-func (d *demo) ended() bool {
+func (d *demoProcess) hasExited() bool {
 	select {
 	case <-d.done:
 		return true
@@ -90,27 +90,27 @@ func (d *demo) ended() bool {
 	}
 }
 
-// ends waits for the end and gives the exit code.
-func (d *demo) ends(within time.Duration) int {
+// waitForExit returns the exit code.
+func (d *demoProcess) waitForExit(timeout time.Duration) int {
 	d.t.Helper()
 	select {
 	case <-d.done:
 		return d.cmd.ProcessState.ExitCode()
-	case <-time.After(within):
-		d.t.Fatalf("it does not end within %s", within)
+	case <-time.After(timeout):
+		d.t.Fatalf("it does not end within %s", timeout)
 		return -1
 	}
 }
 
-func (d *demo) interrupt() {
+func (d *demoProcess) interrupt() {
 	d.t.Helper()
 	if err := d.cmd.Process.Signal(os.Interrupt); err != nil {
 		d.t.Fatal(err)
 	}
 }
 
-// env reads env.sh.
-func (d *demo) env() map[string]string {
+// readEnv parses env.sh.
+func (d *demoProcess) readEnv() map[string]string {
 	d.t.Helper()
 	f, err := os.Open(filepath.Join(d.dir, "env.sh"))
 	if err != nil {
@@ -128,11 +128,11 @@ func (d *demo) env() map[string]string {
 
 const staysUp = "It stays up"
 
-// With port 8080 taken, no environment and no rights, a demo makes its cluster; the only socket it listens on is the
-// manager's; Ctrl-C ends it.
+// A demo creates its cluster with port 8080 taken, no environment and no privileges. It listens on the manager's socket only,
+// and Ctrl-C ends it.
 func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 	t.Parallel()
-	for range 100 { // another demo may have it, and end
+	for range 100 { // another demo may hold the port and then release it
 		l, err := net.Listen("tcp", "127.0.0.1:8080")
 		if err == nil {
 			defer l.Close()
@@ -141,25 +141,25 @@ func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	d := startDemo(t, "--speed", "40")
-	said := d.says(40*time.Second, staysUp)
-	url := d.env()["TALOS_MANAGER_URL"]
+	said := d.waitForOutput(40*time.Second, staysUp)
+	url := d.readEnv()["TALOS_MANAGER_URL"]
 	if url == "" || strings.HasSuffix(url, ":8080") || !strings.Contains(said, url) {
 		t.Errorf("it is at %q", url)
 	}
-	if got := listening(t, d.cmd.Process.Pid); len(got) != 1 || "http://"+got[0] != url {
+	if got := listeningAddresses(t, d.cmd.Process.Pid); len(got) != 1 || "http://"+got[0] != url {
 		t.Errorf("it listens on %v, want the manager's %s alone", got, url)
 	}
-	if strings.Contains(said, "hcloud server list") || d.env()["HCLOUD_ENDPOINT"] != "" {
+	if strings.Contains(said, "hcloud server list") || d.readEnv()["HCLOUD_ENDPOINT"] != "" {
 		t.Error("it tells of APIs that nobody can reach")
 	}
 	d.interrupt()
-	if code := d.ends(10 * time.Second); code != 0 {
+	if code := d.waitForExit(10 * time.Second); code != 0 {
 		t.Errorf("exit code %d after Ctrl-C", code)
 	}
 }
 
-// listening lists the TCP and UDP addresses that a process has open for others.
-func listening(t *testing.T, pid int) (addresses []string) {
+// listeningAddresses returns the TCP and UDP addresses that a process listens on.
+func listeningAddresses(t *testing.T, pid int) (addresses []string) {
 	t.Helper()
 	own := map[string]bool{}
 	links, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
@@ -185,7 +185,7 @@ func listening(t *testing.T, pid int) (addresses []string) {
 		for line := range strings.Lines(string(text)) {
 			f := strings.Fields(line)
 			if len(f) > 9 && own[f[9]] && (f[3] == listen || strings.HasPrefix(table, "udp") && f[3] == udp) {
-				addresses = append(addresses, socketAddress(f[1]))
+				addresses = append(addresses, parseProcNetAddress(f[1]))
 			}
 		}
 	}
@@ -193,8 +193,8 @@ func listening(t *testing.T, pid int) (addresses []string) {
 	return addresses
 }
 
-// socketAddress reads an address of /proc/net/tcp: IPv4 in the host's order, which is little-endian where we test.
-func socketAddress(text string) string {
+// parseProcNetAddress parses an address of /proc/net/tcp. IPv4 is in host byte order, which is little-endian on our test machines.
+func parseProcNetAddress(text string) string {
 	var a, b, c, d, port int
 	if n, _ := fmt.Sscanf(text, "%02X%02X%02X%02X:%04X", &d, &c, &b, &a, &port); n != 5 || len(text) != len("0100007F:1F90") {
 		return text
@@ -202,7 +202,7 @@ func socketAddress(text string) string {
 	return fmt.Sprintf("%d.%d.%d.%d:%d", a, b, c, d, port)
 }
 
-// Each of these demos ends by itself or is ended, and its exit code and its last line say why.
+// Each of these demos exits or is stopped. Its exit code and last line must give the reason.
 func TestADemoThatCannotSucceedSaysWhy(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -224,7 +224,7 @@ func TestADemoThatCannotSucceedSaysWhy(t *testing.T) {
 		{"the time is too short", []string{"--once", "--within", "3s"}, 8, "not healthy after 3s: "},
 		{"the folder is a file", []string{"--once", "--dir", filepath.Join(somebodys, "thesis.txt")}, 3, "--dir: "},
 		{"the folder cannot be made", []string{"--once", "--dir", "/proc/demo"}, 3, "--dir: "},
-		{"the folder may not be written to", []string{"--once", "--dir", readOnly(t)}, 3, "--dir: "},
+		{"the folder may not be written to", []string{"--once", "--dir", readOnlyDir(t)}, 3, "--dir: "},
 		{"the folder holds something else", []string{"--once", "--dir", somebodys}, 6, "is not empty and no demo made it"},
 		{"the address is taken", []string{"--once", "--listen", taken.Addr().String()}, 3, "address already in use"},
 		{"no servers", []string{"--once", "--servers", "0"}, 2, "--servers 0"},
@@ -232,7 +232,7 @@ func TestADemoThatCannotSucceedSaysWhy(t *testing.T) {
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			d := startDemo(t, c.args...)
-			if code := d.ends(20 * time.Second); code != c.code || !strings.Contains(d.out.String(), c.says) {
+			if code := d.waitForExit(20 * time.Second); code != c.code || !strings.Contains(d.out.String(), c.says) {
 				t.Errorf("exit code %d, want %d and %q", code, c.code, c.says)
 			}
 		})
@@ -243,8 +243,7 @@ func TestADemoThatCannotSucceedSaysWhy(t *testing.T) {
 	}
 }
 
-// readOnly is a folder that its user may not write to.
-func readOnly(t *testing.T) string {
+func readOnlyDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	for up := dir; up != os.TempDir() && up != "/"; up = filepath.Dir(up) {
@@ -258,7 +257,7 @@ func readOnly(t *testing.T) string {
 	return dir
 }
 
-// Ctrl-C in the middle of the job: with --once it is no success.
+// With --once, Ctrl-C in the middle of the story counts as a failure.
 func TestCtrlCInTheMiddleOfTheJob(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -271,10 +270,10 @@ func TestCtrlCInTheMiddleOfTheJob(t *testing.T) {
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			d := startDemo(t, c.args...)
-			d.says(20*time.Second, "installs started")
+			d.waitForOutput(20*time.Second, "installs started")
 			d.interrupt()
 			begun := time.Now()
-			if code := d.ends(20 * time.Second); code != c.code {
+			if code := d.waitForExit(20 * time.Second); code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
 			if took := time.Since(begun); took > 8*time.Second {
@@ -284,26 +283,26 @@ func TestCtrlCInTheMiddleOfTheJob(t *testing.T) {
 	}
 }
 
-// Two demos run side by side, exposed ones too; a second one in the same folder is refused, and harms nothing.
+// Two demos can run side by side, even exposed ones. A second demo in the same directory is rejected and does no harm.
 func TestDemosDoNotDisturbEachOther(t *testing.T) {
 	t.Parallel()
 	a := startDemo(t, "--servers", "2", "--speed", "40", "--expose")
 	b := startDemo(t, "--servers", "2", "--speed", "40", "--expose")
-	a.says(20*time.Second, "installs started")
-	c := exec.Command(binary(t), "demo", "--once", "--dir", a.dir)
-	withoutRights(t, c, filepath.Dir(a.dir))
+	a.waitForOutput(20*time.Second, "installs started")
+	c := exec.Command(binaryPath(t), "demo", "--once", "--dir", a.dir)
+	dropPrivileges(t, c, filepath.Dir(a.dir))
 	out, err := c.CombinedOutput()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.ExitCode() != 5 || !strings.Contains(string(out), "a demo runs in --dir "+a.dir) {
 		t.Errorf("a second demo in one folder: %v %s", err, out)
 	}
-	for _, d := range []*demo{a, b} {
-		if said := d.says(40*time.Second, staysUp); !strings.Contains(said, "all 2 nodes are Ready") {
+	for _, d := range []*demoProcess{a, b} {
+		if said := d.waitForOutput(40*time.Second, staysUp); !strings.Contains(said, "all 2 nodes are Ready") {
 			t.Error("it is not healthy")
 		}
 	}
-	for name, value := range a.env() {
-		if strings.Contains(value, "127.0.0.1") && value == b.env()[name] {
+	for name, value := range a.readEnv() {
+		if strings.Contains(value, "127.0.0.1") && value == b.readEnv()[name] {
 			t.Errorf("both have %s=%s", name, value)
 		}
 	}

@@ -26,8 +26,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// rendered are the objects of the Helm chart.
-func rendered(t *testing.T, set ...string) ([]*unstructured.Unstructured, error) {
+// renderChart returns the objects of the Helm chart.
+func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, error) {
 	t.Helper()
 	const helm = "../../bin/helm/helm"
 	if _, err := os.Stat(helm); err != nil {
@@ -54,7 +54,7 @@ func rendered(t *testing.T, set ...string) ([]*unstructured.Unstructured, error)
 	}
 }
 
-// The chart is taken by a real Kubernetes, in a namespace that lets nothing in but what is restricted, and its controllers make the pods.
+// A real Kubernetes accepts the chart in a namespace that enforces the restricted profile, and its controllers create the pods.
 func TestTheChartIsTakenByKubernetes(t *testing.T) {
 	t.Parallel()
 	cluster := &kubetest.Server{}
@@ -85,7 +85,7 @@ func TestTheChartIsTakenByKubernetes(t *testing.T) {
 		if _, err := admin.CoreV1().ServiceAccounts(name).Create(t.Context(), account, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		all, err := rendered(t, set...)
+		all, err := renderChart(t, set...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,10 +106,10 @@ func TestTheChartIsTakenByKubernetes(t *testing.T) {
 	}
 }
 
-// Snapshots of etcd go through the ingress. That of nginx takes a megabyte, if nobody says otherwise.
+// etcd snapshots pass through the ingress, and nginx limits bodies to one megabyte by default.
 func TestTheIngressTakesSnapshotsOfAnySize(t *testing.T) {
 	t.Parallel()
-	all, err := rendered(t, "image=x", "host=tm.example.com", "secret=x", "ingress.enabled=true", "ingress.annotations.mine=stays")
+	all, err := renderChart(t, "image=x", "host=tm.example.com", "secret=x", "ingress.enabled=true", "ingress.annotations.mine=stays")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestTheIngressTakesSnapshotsOfAnySize(t *testing.T) {
 
 func TestTheChartTakesLogsOverTCPAndUDP(t *testing.T) {
 	t.Parallel()
-	all, err := rendered(t, "image=x", "host=tm.example.com", "secret=x", "nodes.logs=30044", "nodes.kms=30050")
+	all, err := renderChart(t, "image=x", "host=tm.example.com", "secret=x", "nodes.logs=30044", "nodes.kms=30050")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,13 +149,13 @@ func TestTheChartSaysWhatIsMissing(t *testing.T) {
 	for missing, set := range map[string][]string{
 		"set image": {"host=tm.example.com", "secret=x"}, "set host": {"image=x", "secret=x"}, "set secret": {"image=x", "host=tm.example.com"},
 	} {
-		if _, err := rendered(t, set...); err == nil || !strings.Contains(err.Error(), missing) {
+		if _, err := renderChart(t, set...); err == nil || !strings.Contains(err.Error(), missing) {
 			t.Errorf("%s: %v", missing, err)
 		}
 	}
 }
 
-// The unit has no mistake that systemd sees, and little that the program could do harm with.
+// systemd finds no error in the unit, and the unit leaves the program few privileges.
 func TestTheUnitIsHardened(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
@@ -166,7 +166,7 @@ func TestTheUnitIsHardened(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := t.TempDir() + "/talos-manager.service"
-	if err := os.WriteFile(file, bytes.ReplaceAll(unit, []byte("/usr/bin/talos-manager"), []byte(binary(t))), 0o600); err != nil {
+	if err := os.WriteFile(file, bytes.ReplaceAll(unit, []byte("/usr/bin/talos-manager"), []byte(binaryPath(t))), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	out, err := exec.CommandContext(t.Context(), "systemd-analyze", "verify", "--man=no", file).CombinedOutput()

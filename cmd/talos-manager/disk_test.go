@@ -18,36 +18,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// The disk under SQLite takes nothing more while a server is installed. What is ordered then is refused with the name
-// of the database and what to do; what was stored can be read; and as soon as there is room again the install goes
-// on where it stood.
-func TestAnInstallSurvivesADiskThatTakesNothingMore(t *testing.T) {
+// The disk under SQLite fills up during an install. Writes are rejected with the database's name and a hint, and reads still
+// work. The install resumes as soon as there is space again.
+func TestAnInstallSurvivesAFullDisk(t *testing.T) {
 	for _, c := range []struct {
 		why  string
-		disk func(t *testing.T) disk
+		disk func(t *testing.T) fillableDisk
 		says string
 	}{
-		{"its file system is full", smallDisk, "disk full"},
-		{"writes fail", func(t *testing.T) disk { return &limit{dir: t.TempDir()} }, "cannot be read or written"},
+		{"its file system is full", mountSmallDisk, "disk full"},
+		{"writes fail", func(t *testing.T) fillableDisk { return &fileSizeLimit{dir: t.TempDir()} }, "cannot be read or written"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
 			d := c.disk(t)
 			l := newLab(t, 0, 2)
-			p := serve(t, l, "DATA_DIR="+d.path())
+			p := newSimulatedManager(t, l, "DATA_DIR="+d.path())
 			p.start()
-			ctx, cancel := context.WithTimeout(t.Context(), story)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
-			l.accounts(ctx, p.client)
-			ops := l.install(ctx, p.client)
+			l.addAccounts(ctx, p.client)
+			ops := l.startInstalls(ctx, p.client)
 			eventually(t, "it writes the image", func() bool {
 				op, err := p.client.Operation(ctx, ops[0].ID)
 				return err == nil && op.Step == "write the image"
 			})
 			d.fill(t, p)
 			begun := time.Now()
-			refused(ctx, t, p, d.path(), c.says)
-			// A long time for the machine: rescue, image and boot would be over.
+			assertWriteRejected(ctx, t, p, d.path(), c.says)
+			// This is long for the simulated server: rescue, image and boot would have finished.
 			eventually(t, "", func() bool { return time.Since(begun) > 3*time.Second })
 			if list, err := p.client.Servers(ctx, client.ServerFilter{}); err != nil || list.Total != 2 {
 				t.Errorf("reading: %d servers, %v", list.Total, err)
@@ -58,15 +57,15 @@ func TestAnInstallSurvivesADiskThatTakesNothingMore(t *testing.T) {
 				}
 			}
 			d.free(t, p)
-			l.finished(ctx, p.client, ops)
-			l.written()
-			l.etcd(ctx, p.client)
+			l.waitForSuccess(ctx, p.client, ops)
+			l.assertImageWrittenOnce()
+			l.assertSingleEtcdCluster(ctx, p.client)
 		})
 	}
 }
 
-// refused orders something that has to be stored, in the API and at the shell.
-func refused(ctx context.Context, t *testing.T, p *program, path, says string) {
+// assertWriteRejected attempts a write through the API and through the CLI, and checks both errors.
+func assertWriteRejected(ctx context.Context, t *testing.T, p *managerProcess, path, says string) {
 	t.Helper()
 	_, err := p.client.CreateRule(ctx, client.NewRule{Cluster: clusterName, Match: "worker", Labels: map[string]string{"a": "b"}})
 	e := new(client.Error)
@@ -79,17 +78,17 @@ func refused(ctx context.Context, t *testing.T, p *program, path, says string) {
 	}
 }
 
-// disk is what can be filled, and what has room again.
-type disk interface {
+// fillableDisk is a disk that a test can fill and free again.
+type fillableDisk interface {
 	path() string
-	fill(t *testing.T, p *program)
-	free(t *testing.T, p *program)
+	fill(t *testing.T, p *managerProcess)
+	free(t *testing.T, p *managerProcess)
 }
 
-// tmpfs is a file system of 12 MB.
+// tmpfs is a 12 MB file system.
 type tmpfs struct{ dir string }
 
-func smallDisk(t *testing.T) disk {
+func mountSmallDisk(t *testing.T) fillableDisk {
 	t.Helper()
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=12m,mode=700"); err != nil {
@@ -105,7 +104,7 @@ func smallDisk(t *testing.T) disk {
 
 func (d tmpfs) path() string { return d.dir }
 
-func (d tmpfs) fill(t *testing.T, _ *program) {
+func (d tmpfs) fill(t *testing.T, _ *managerProcess) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(d.dir, "ballast"))
 	if err != nil {
@@ -120,35 +119,35 @@ func (d tmpfs) fill(t *testing.T, _ *program) {
 	}
 }
 
-func (d tmpfs) free(t *testing.T, _ *program) {
+func (d tmpfs) free(t *testing.T, _ *managerProcess) {
 	t.Helper()
 	if err := os.Remove(filepath.Join(d.dir, "ballast")); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// limit is a limit on the size of files that the process may write (RLIMIT_FSIZE): a quota, which root has too.
-type limit struct {
+// fileSizeLimit simulates a full disk with RLIMIT_FSIZE, which also applies to root.
+type fileSizeLimit struct {
 	dir string
 	old unix.Rlimit
 }
 
-func (d *limit) path() string { return d.dir }
+func (l *fileSizeLimit) path() string { return l.dir }
 
-func (d *limit) fill(t *testing.T, p *program) {
+func (l *fileSizeLimit) fill(t *testing.T, p *managerProcess) {
 	t.Helper()
 	pid := p.process.Process.Pid
-	if err := unix.Prlimit(pid, unix.RLIMIT_FSIZE, nil, &d.old); err != nil {
+	if err := unix.Prlimit(pid, unix.RLIMIT_FSIZE, nil, &l.old); err != nil {
 		t.Fatal(err)
 	}
-	if err := unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 1, Max: d.old.Max}, nil); err != nil {
+	if err := unix.Prlimit(pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 1, Max: l.old.Max}, nil); err != nil {
 		t.Fatal(fmt.Errorf("limit files: %w", err))
 	}
 }
 
-func (d *limit) free(t *testing.T, p *program) {
+func (l *fileSizeLimit) free(t *testing.T, p *managerProcess) {
 	t.Helper()
-	if err := unix.Prlimit(p.process.Process.Pid, unix.RLIMIT_FSIZE, &d.old, nil); err != nil {
+	if err := unix.Prlimit(p.process.Process.Pid, unix.RLIMIT_FSIZE, &l.old, nil); err != nil {
 		t.Fatal(err)
 	}
 }

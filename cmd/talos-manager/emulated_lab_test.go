@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	emulatedAddress = "203.0.113.10" // of the machine, for the manager
-	loopbackOfGuest = "10.0.2.2"     // what the machine calls this machine's loopback
+	emulatedAddress = "203.0.113.10" // the machine's address as the manager sees it
+	loopbackOfGuest = "10.0.2.2"     // the host's loopback as the guest sees it
 )
 
-// emulatedLab is a manager, an image factory and one emulated machine whose rescue system is up. Nothing in it is simulated but
-// what the machine is made of, and its Talos.
+// emulatedLab is a manager, an image factory and one emulated machine running its rescue system. Only the machine's hardware and
+// its Talos are simulated.
 type emulatedLab struct {
 	*testing.T
 	machine *emulated.Machine
@@ -36,20 +36,20 @@ type emulatedLab struct {
 	port    string // of the manager
 }
 
-// emulatedCase is how a machine is made and installed.
+// emulatedCase describes a machine and how to install it.
 type emulatedCase struct {
-	firmware emulated.Firmware
-	uuid     string // "": a good one
-	memoryMB int
-	disks    []emulated.Disk
-	furnish  map[int]emulated.Layout // what is on them before
-	wwid     string                  // of the disk to install on, as Talos calls it
-	plain    bool                    // the image comes from an address of ours and knows nothing of /config
-	options  client.InstallOptions
-	answer   string // to the question that is asked; "": none is
+	firmware        emulated.Firmware
+	uuid            string // "" for a unique UUID
+	memoryMB        int
+	disks           []emulated.Disk
+	existingLayouts map[int]emulated.Layout // contents of the disks before the install
+	wwid            string                  // of the install disk, as Talos names it
+	plainImage      bool                    // use an image from our own URL that knows nothing of /config
+	options         client.InstallOptions
+	answer          string // to the expected question; "" if none is expected
 }
 
-// newEmulatedLab starts it all. A rescue system boots in some 20 s.
+// newEmulatedLab starts all parts. The rescue system takes about 20 s to boot.
 func newEmulatedLab(t *testing.T, p image.Parts, c emulatedCase) *emulatedLab {
 	t.Helper()
 	l := &emulatedLab{T: t, machine: emulated.New(t, emulated.Options{Firmware: c.firmware, UUID: c.uuid, MemoryMB: c.memoryMB, Disks: c.disks})}
@@ -62,12 +62,12 @@ func newEmulatedLab(t *testing.T, p image.Parts, c emulatedCase) *emulatedLab {
 	t.Cleanup(server.Close)
 	_, port, err := net.SplitHostPort(server.Listener.Addr().String())
 	l.must(err)
-	l.manage(c, "http://"+net.JoinHostPort(loopbackOfGuest, port))
+	l.startManager(c, "http://"+net.JoinHostPort(loopbackOfGuest, port))
 	l.machine.ArmRescue(l.app.Key.PublicKey())
 	l.machine.PowerOn()
-	if len(c.furnish) > 0 {
+	if len(c.existingLayouts) > 0 {
 		l.must(l.machine.AwaitRescue(t.Context()))
-		for i, layout := range c.furnish {
+		for i, layout := range c.existingLayouts {
 			l.must(l.machine.Furnish(t.Context(), layout, i))
 		}
 	}
@@ -81,8 +81,7 @@ func (l *emulatedLab) must(err error) {
 	}
 }
 
-// manage starts a manager.
-func (l *emulatedLab) manage(c emulatedCase, factory string) {
+func (l *emulatedLab) startManager(c emulatedCase, factory string) {
 	l.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	l.must(err)
@@ -92,15 +91,15 @@ func (l *emulatedLab) manage(c emulatedCase, factory string) {
 		"data-dir": l.TempDir(), "password": "secret", "host": "http://" + net.JoinHostPort(loopbackOfGuest, l.port), "factory-url": factory,
 	}
 
-	if c.plain {
-		values["talos-amd64-image-url"] = factory + "/image/" + vanilla + "/v1.14.1/metal-amd64.raw.zst"
+	if c.plainImage {
+		values["talos-amd64-image-url"] = factory + "/image/" + vanillaSchematicID + "/v1.14.1/metal-amd64.raw.zst"
 	}
 	settings, err := app.Read(values, func(string) string { return "" }, "")
 	l.must(err)
 	settings.Pace = 0.5 // each poll is an SSH login, which takes the machine's processor from its work
 	l.app, err = app.New(l.Context(), settings, app.Options{
 		Version: "test", Dial: l.dial, QuickSecrets: true, Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
-		// An emulated processor that shares a real one takes ten times as long for everything.
+		// An emulated CPU that shares a real core is ten times slower.
 		Engine: workflow.Options{Poll: 500 * time.Millisecond, Backoff: 100 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 	})
 	l.must(err)
@@ -124,8 +123,8 @@ func (l *emulatedLab) manage(c emulatedCase, factory string) {
 	l.must(err)
 }
 
-// dial is the manager's network: the machine has the address that it was added by, and the guest's name for our loopback is good
-// for us, too.
+// dial is the manager's dialer. It routes the address by which the server was added to the emulated machine, and the guest's
+// name for the host to our loopback.
 func (l *emulatedLab) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -152,11 +151,11 @@ func (l *emulatedLab) assign(c emulatedCase) {
 	l.must(err)
 }
 
-// past waits until an operation has done a step.
-func (l *emulatedLab) past(id, step string, within time.Duration) client.Operation {
+// waitForStep waits until a step of an operation has succeeded.
+func (l *emulatedLab) waitForStep(id, step string, timeout time.Duration) client.Operation {
 	l.Helper()
 	var op client.Operation
-	for deadline := time.Now().Add(within); ; time.Sleep(time.Second) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(time.Second) {
 		var err error
 		op, err = l.client.Operation(l.Context(), id)
 		l.must(err)
@@ -169,13 +168,12 @@ func (l *emulatedLab) past(id, step string, within time.Duration) client.Operati
 			break
 		}
 	}
-	l.story(op)
+	l.dumpLog(op)
 	l.Fatalf("the operation is %s at %q, not past %q: %s%s%s", op.State, op.Step, step, op.WaitingFor, op.Question, op.Error)
 	return op
 }
 
-// asked waits until an operation asks a person.
-func (l *emulatedLab) asked(id string) {
+func (l *emulatedLab) waitForQuestion(id string) {
 	l.Helper()
 	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(time.Second) {
 		op, err := l.client.Operation(l.Context(), id)
@@ -184,14 +182,13 @@ func (l *emulatedLab) asked(id string) {
 			return
 		}
 		if op.Final() || time.Now().After(deadline) {
-			l.story(op)
+			l.dumpLog(op)
 			l.Fatalf("the operation asks nothing: it is %s at %q", op.State, op.Step)
 		}
 	}
 }
 
-// story prints an operation's log.
-func (l *emulatedLab) story(op client.Operation) {
+func (l *emulatedLab) dumpLog(op client.Operation) {
 	l.Helper()
 	lines, err := l.client.OperationLog(l.Context(), op.ID, 0)
 	l.must(err)
@@ -200,8 +197,8 @@ func (l *emulatedLab) story(op client.Operation) {
 	}
 }
 
-// says gives the last thing of a kind that the installed system said.
-func (l *emulatedLab) says(name string) console.Event {
+// waitForConsoleEvent returns the latest event of this name on the installed system's console.
+func (l *emulatedLab) waitForConsoleEvent(name string) console.Event {
 	l.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		if e, ok := console.Last(l.machine.Console().String(), name); ok {
@@ -213,8 +210,8 @@ func (l *emulatedLab) says(name string) console.Event {
 	}
 }
 
-// status of a GET of the manager, at the address that the machine used.
-func (l *emulatedLab) status(url string) int {
+// getStatusCode requests a URL that the machine used to reach the manager.
+func (l *emulatedLab) getStatusCode(url string) int {
 	l.Helper()
 	resp, err := http.Get(strings.Replace(url, loopbackOfGuest, "127.0.0.1", 1))
 	l.must(err)

@@ -26,12 +26,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"
 )
 
-// dummy is a UUID that many boards of one maker have.
-const dummy = "03000200-0400-0500-0006-000700080009"
+// placeholderUUID is shared by many boards of one vendor.
+const placeholderUUID = "03000200-0400-0500-0006-000700080009"
 
-// The whole way of a server: its rescue system is asked what it is, an image is written to the right one of its disks, the
-// firmware starts its boot loader, the kernel is told where the config is, META holds the one-time code, and the config comes,
-// once. Or the kernel is started from the rescue system; or the config is pushed.
+// The test covers a whole install. The rescue system reports its facts, the image is written to the right disk, the firmware
+// starts the boot loader, the kernel gets the config URL, META holds the one-time code, and the config is served once. Variants
+// start the kernel from the rescue system or push the config.
 func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
 	emulated.Need(t)
 	image.Need(t)
@@ -60,14 +60,14 @@ func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
 		}},
 		{"an image of a schematic by UEFI, though another disk has a boot loader, and a config that is pushed", emulatedCase{
 			firmware: emulated.UEFI, disks: []emulated.Disk{{Bus: emulated.NVMe, Serial: "STALE", Size: 1 << 30}, sata}, wwid: naa,
-			furnish: map[int]emulated.Layout{0: emulated.ESP}, answer: "STALE", options: client.InstallOptions{Delivery: "push"},
+			existingLayouts: map[int]emulated.Layout{0: emulated.ESP}, answer: "STALE", options: client.InstallOptions{Delivery: "push"},
 		}},
 		{"a plain image by BIOS, in place of another Talos, with a UUID of our own", emulatedCase{
-			firmware: emulated.BIOS, disks: []emulated.Disk{sata}, wwid: naa, plain: true, uuid: dummy, furnish: map[int]emulated.Layout{0: emulated.Talos},
+			firmware: emulated.BIOS, disks: []emulated.Disk{sata}, wwid: naa, plainImage: true, uuid: placeholderUUID, existingLayouts: map[int]emulated.Layout{0: emulated.Talos},
 			options: client.InstallOptions{OverrideUUID: true, Wipe: true},
 		}},
 		{"a plain image by UEFI, from the manager", emulatedCase{
-			firmware: emulated.UEFI, disks: []emulated.Disk{nvme}, wwid: eui, plain: true,
+			firmware: emulated.UEFI, disks: []emulated.Disk{nvme}, wwid: eui, plainImage: true,
 			options: client.InstallOptions{ViaManager: true},
 		}},
 		{"kernel and initramfs by kexec", emulatedCase{
@@ -100,23 +100,23 @@ func installEmulated(t *testing.T, parts image.Parts, c emulatedCase) {
 	l.must(err)
 
 	if c.answer != "" {
-		l.asked(op.ID)
+		l.waitForQuestion(op.ID)
 		_, err = l.client.ApproveOperation(t.Context(), op.ID, c.answer)
 		l.must(err)
 	}
 
-	op = l.past(op.ID, "hand over the config", 10*time.Minute)
-	l.recognised(c)
+	op = l.waitForStep(op.ID, "hand over the config", 10*time.Minute)
+	l.checkIdentity(c)
 	if c.options.Delivery == "push" {
-		l.pushed()
+		l.checkPushedConfig()
 	} else {
-		l.pulled(c)
+		l.checkPulledConfig(c)
 	}
 
 	if now, err := os.ReadFile(other); err != nil || !bytes.Equal(now, content) {
 		t.Errorf("the other disk was written to: %v", err)
 	}
-	want := 2 // kexec is no boot
+	want := 2 // kexec does not count as a boot
 	if c.options.Boot == "kexec" {
 		want = 1
 	}
@@ -125,28 +125,28 @@ func installEmulated(t *testing.T, parts image.Parts, c emulatedCase) {
 		t.Errorf("it booted %+v", boots)
 	}
 	if t.Failed() || testing.Verbose() {
-		l.story(op)
+		l.dumpLog(op)
 	}
-	_, err = l.client.CancelOperation(t.Context(), op.ID) // this Talos is none that could become a node
+	_, err = l.client.CancelOperation(t.Context(), op.ID) // this stand-in Talos cannot become a node
 	l.must(err)
 }
 
-// recognised checks what is known of the machine against what it came up as.
-func (l *emulatedLab) recognised(c emulatedCase) {
+// checkIdentity compares the stored facts with what the booted system reports.
+func (l *emulatedLab) checkIdentity(c emulatedCase) {
 	l.Helper()
 	s, err := l.client.Server(l.Context(), "node-1")
 	l.must(err)
-	id := l.says(console.Identity)
+	id := l.waitForConsoleEvent(console.Identity)
 	if s.Facts == nil || s.Facts.UUID != id.UUID || s.Facts.Serial != id.Serial || s.Facts.Firmware != string(c.firmware) {
 		l.Errorf("the facts are %+v, the machine says %+v", s.Facts, id)
 	}
-	if from := l.says(console.Network).Values["from"]; (from == "META") != c.options.StaticNetwork {
+	if from := l.waitForConsoleEvent(console.Network).Values["from"]; (from == "META") != c.options.StaticNetwork {
 		l.Errorf("its network is of %s", from)
 	}
-	cmdline := l.says(console.Started).Text
+	cmdline := l.waitForConsoleEvent(console.Started).Text
 	want := "talos.config=http://" + loopbackOfGuest + ":" + l.port + "/config?uuid=${uuid}&code=${code}"
 	if c.options.Boot == "kexec" {
-		want = strings.TrimSuffix(want, "${code}") // it is the code itself: there is no META yet
+		want = strings.TrimSuffix(want, "${code}") // the URL has the code itself, because there is no META yet
 	}
 	times := 1
 	if c.options.Delivery == "push" {
@@ -157,49 +157,49 @@ func (l *emulatedLab) recognised(c emulatedCase) {
 	}
 }
 
-// pulled checks the config that the machine fetched, and that it is gone.
-func (l *emulatedLab) pulled(c emulatedCase) {
+// checkPulledConfig checks the config that the machine fetched, and that it cannot be fetched again.
+func (l *emulatedLab) checkPulledConfig(c emulatedCase) {
 	l.Helper()
-	got := l.says(console.Config)
+	got := l.waitForConsoleEvent(console.Config)
 	u, err := url.Parse(got.URL)
 	l.must(err)
 	var meta console.Event
 
 	code := ""
 	if c.options.Boot == "kexec" {
-		_, code, _ = strings.Cut(l.says(console.Started).Text, "&code=")
+		_, code, _ = strings.Cut(l.waitForConsoleEvent(console.Started).Text, "&code=")
 		code, _, _ = strings.Cut(code, " ")
 	} else {
-		meta = l.says(console.Meta)
+		meta = l.waitForConsoleEvent(console.Meta)
 		code = meta.Values["0xb"]
 	}
 
 	if code == "" || u.Query().Get("code") != code {
 		l.Errorf("it asked for %s, META is %+v", got.URL, meta)
 	}
-	uuid := l.says(console.Identity).UUID
+	uuid := l.waitForConsoleEvent(console.Identity).UUID
 	if c.options.OverrideUUID {
 		uuid = meta.Values["0xf"]
 	}
 
-	if u.Query().Get("uuid") != uuid || uuid == dummy {
+	if u.Query().Get("uuid") != uuid || uuid == placeholderUUID {
 		l.Errorf("it asked for %s, its UUID is %s", got.URL, uuid)
 	}
-	l.isConfig(got)
-	if status := l.status(strings.Replace(got.URL, uuid, "0f6d2c1e-7a54-4d1b-9d1b-2f6a7c3e5b90", 1)); status != http.StatusForbidden {
+	l.assertGotMachineConfig(got)
+	if status := l.getStatusCode(strings.Replace(got.URL, uuid, "0f6d2c1e-7a54-4d1b-9d1b-2f6a7c3e5b90", 1)); status != http.StatusForbidden {
 		l.Errorf("another machine that knows its code gets status %d", status)
 	}
 }
 
-// pushed checks the config that was pushed to the machine, which answers those who know its cluster from then on.
-func (l *emulatedLab) pushed() {
+// checkPushedConfig checks the config that was pushed to the machine, and that the machine then accepts the cluster's credentials.
+func (l *emulatedLab) checkPushedConfig() {
 	l.Helper()
-	l.isConfig(l.says(console.Applied))
+	l.assertGotMachineConfig(l.waitForConsoleEvent(console.Applied))
 	text, err := l.client.Talosconfig(l.Context(), "prod")
 	l.must(err)
 	config, err := clientconfig.FromBytes(text)
 	l.must(err)
-	const own = "10.0.2.15" // the address that it knows of
+	const own = "10.0.2.15" // the guest's own address
 	node, err := talos.New(l.Context(), talos.WithConfig(config), talos.WithEndpoints(own), talos.WithGRPCDialOptions(grpc.WithContextDialer(
 		func(ctx context.Context, addr string) (net.Conn, error) { return l.machine.Dial(ctx, "tcp", addr) })))
 	l.must(err)
@@ -214,8 +214,7 @@ func (l *emulatedLab) pushed() {
 	}
 }
 
-// isConfig checks that what the machine got is the server's machine config.
-func (l *emulatedLab) isConfig(got console.Event) {
+func (l *emulatedLab) assertGotMachineConfig(got console.Event) {
 	l.Helper()
 	made, err := l.client.MachineConfig(l.Context(), "node-1", true)
 	l.must(err)

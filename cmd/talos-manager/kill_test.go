@@ -11,23 +11,23 @@ import (
 func TestServeIsKilledAfterEveryStepAndFinishesTheInstall(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 0, 1)
-	p := serve(t, l)
+	p := newSimulatedManager(t, l)
 	p.start()
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	l.accounts(ctx, p.client)
-	ops := l.install(ctx, p.client)
+	l.addAccounts(ctx, p.client)
+	ops := l.startInstalls(ctx, p.client)
 	killed := p.killAfterEveryStep(ctx, ops[0].ID)
-	l.finished(ctx, p.client, ops)
+	l.waitForSuccess(ctx, p.client, ops)
 	if killed < 10 {
 		t.Errorf("it was killed %d times only", killed)
 	}
-	l.written()
+	l.assertImageWrittenOnce()
 	t.Logf("killed %d times", killed)
 }
 
-// killAfterEveryStep kills the program as soon as the operation has one more finished step, and starts it again.
-func (p *program) killAfterEveryStep(ctx context.Context, id string) int {
+// killAfterEveryStep kills and restarts the program whenever the operation finishes another step. It returns the number of kills.
+func (p *managerProcess) killAfterEveryStep(ctx context.Context, id string) int {
 	p.t.Helper()
 	killed, done := 0, 0
 	for ctx.Err() == nil {

@@ -30,7 +30,7 @@ type lab struct {
 	machines []*world.Machine
 }
 
-// newLab rents servers: dedicated ones first, all of them control planes but those from the fourth on.
+// newLab starts a simulator with servers, dedicated ones first. The first three are control planes.
 func newLab(t *testing.T, dedicated, cloud int) *lab {
 	t.Helper()
 	l := &lab{t: t, login: hetzner.Login{User: "#ws+e2e", Password: "secret-of-robot"}, token: hetzner.Token(t.Name())}
@@ -60,8 +60,8 @@ func newLab(t *testing.T, dedicated, cloud int) *lab {
 	return l
 }
 
-// accounts adds the accounts that have servers, and lists them.
-func (l *lab) accounts(ctx context.Context, c *client.Client) {
+// addAccounts adds and syncs the accounts that have servers.
+func (l *lab) addAccounts(ctx context.Context, c *client.Client) {
 	l.t.Helper()
 	has := func(k world.Kind) bool {
 		return slices.ContainsFunc(l.machines, func(m *world.Machine) bool { return m.Kind == k })
@@ -85,8 +85,8 @@ func (l *lab) accounts(ctx context.Context, c *client.Client) {
 
 const clusterName = "prod"
 
-// install makes a cluster of all servers and orders their installs.
-func (l *lab) install(ctx context.Context, c *client.Client) []client.Operation {
+// startInstalls creates a cluster of all servers and starts their installs.
+func (l *lab) startInstalls(ctx context.Context, c *client.Client) []client.Operation {
 	l.t.Helper()
 	name := clusterName
 	if _, err := c.CreateCluster(ctx, client.NewCluster{Name: name, Endpoint: "https://" + l.machines[0].IPv4.String() + ":6443"}); err != nil {
@@ -114,8 +114,7 @@ func (l *lab) install(ctx context.Context, c *client.Client) []client.Operation 
 	return all
 }
 
-// finished waits for the operations to succeed.
-func (l *lab) finished(ctx context.Context, c *client.Client, all []client.Operation) {
+func (l *lab) waitForSuccess(ctx context.Context, c *client.Client, all []client.Operation) {
 	l.t.Helper()
 	for _, op := range all {
 		last, err := c.WaitOperation(ctx, op.ID, nil)
@@ -133,8 +132,8 @@ func (l *lab) finished(ctx context.Context, c *client.Client, all []client.Opera
 	}
 }
 
-// written looks for a second hand on a disk: an image is written once, only to the disk that was chosen.
-func (l *lab) written() {
+// assertImageWrittenOnce checks that each server got the image once, and only on the chosen disk.
+func (l *lab) assertImageWrittenOnce() {
 	l.t.Helper()
 	for _, m := range l.machines {
 		for i, d := range m.Disks {
@@ -145,13 +144,13 @@ func (l *lab) written() {
 	}
 }
 
-// etcd asks every control plane by itself who is a member, which differs after a second bootstrap.
-func (l *lab) etcd(ctx context.Context, c *client.Client) {
+// assertSingleEtcdCluster compares the member lists of all control planes. They differ after a second bootstrap.
+func (l *lab) assertSingleEtcdCluster(ctx context.Context, c *client.Client) {
 	l.t.Helper()
 	planes := l.machines[:min(3, len(l.machines))]
 	var first []string
 	for _, m := range planes {
-		node := l.talos(ctx, c, m)
+		node := l.talosClient(ctx, c, m)
 		// A joining member has no name until it started, and becomes a voter some seconds after its node is Ready.
 		eventually(l.t, m.Name+" knows all members of etcd", func() bool {
 			r, err := node.EtcdMemberList(ctx, &machine.EtcdMemberListRequest{})
@@ -177,8 +176,8 @@ func (l *lab) etcd(ctx context.Context, c *client.Client) {
 	}
 }
 
-// talos is the official client for one node, with the credentials that the manager hands out.
-func (l *lab) talos(ctx context.Context, c *client.Client, m *world.Machine) *talos.Client {
+// talosClient returns the official client for one node, with the credentials from the manager.
+func (l *lab) talosClient(ctx context.Context, c *client.Client, m *world.Machine) *talos.Client {
 	l.t.Helper()
 	text, err := c.Talosconfig(ctx, clusterName)
 	if err != nil {
@@ -196,8 +195,8 @@ func (l *lab) talos(ctx context.Context, c *client.Client, m *world.Machine) *ta
 	return node
 }
 
-// insecure is the official client for a node in maintenance mode.
-func insecure(ctx context.Context, t *testing.T, address string) *talos.Client {
+// maintenanceClient returns the official client for a node in maintenance mode.
+func maintenanceClient(ctx context.Context, t *testing.T, address string) *talos.Client {
 	t.Helper()
 	node, err := talos.New(ctx, talos.WithTLSConfig(&tls.Config{InsecureSkipVerify: true}), talos.WithEndpoints(address))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command talos-manager turns rented servers into healthy Talos Linux clusters: the manager itself (serve, demo) and
-// the commands that talk to one.
+// Command talos-manager turns rented servers into healthy Talos Linux clusters. It contains the manager itself (serve, demo) and
+// the commands that talk to it.
 package main
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli"
 )
 
-// version is set by the linker (-X main.version=v1.2.3); empty: what the toolchain stamped into the binary.
+// version is set by the linker (-X main.version=v1.2.3). If it is empty, the version from the build info is used.
 var version string
 
 func main() {

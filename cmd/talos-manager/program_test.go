@@ -20,46 +20,45 @@ import (
 
 const password = "correct horse battery"
 
-// They end what hangs. Other tests run beside these, so that work may take several times as long as on a quiet machine.
+// These timeouts only catch hangs. Other tests run in parallel, so work may take several times longer than on an idle machine.
 const (
-	patience = 3 * time.Minute // for one thing to happen
-	story    = 6 * time.Minute // for a whole test
+	waitTimeout = 3 * time.Minute // for one event
+	testTimeout = 6 * time.Minute // for a whole test
 )
 
-// built is the program as people run it, built once for all tests of this package that want it.
-var built = sync.OnceValues(func() (string, error) {
-	if err := errors.Join(os.Mkdir(folder(), 0o755), os.Chmod(folder(), 0o755)); err != nil { // for tests that run it as somebody else
+// buildOnce builds the binary once for all tests of this package.
+var buildOnce = sync.OnceValues(func() (string, error) {
+	if err := errors.Join(os.Mkdir(binaryDir(), 0o755), os.Chmod(binaryDir(), 0o755)); err != nil { // some tests run it as another user
 		return "", err
 	}
-	path := filepath.Join(folder(), "talos-manager")
+	path := filepath.Join(binaryDir(), "talos-manager")
 	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", path, ".").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("%w\n%s", err, out)
 	}
 	return path, nil
 })
 
-// folder is where the program is while the tests run.
-func folder() string {
+func binaryDir() string {
 	return filepath.Join(os.TempDir(), fmt.Sprint("talos-manager-e2e-", os.Getpid()))
 }
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	os.RemoveAll(folder())
+	os.RemoveAll(binaryDir())
 	os.Exit(code)
 }
 
-func binary(t *testing.T) string {
+func binaryPath(t *testing.T) string {
 	t.Helper()
-	path, err := built()
+	path, err := buildOnce()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return path
 }
 
-// program is the program as a process of its own.
-type program struct {
+// managerProcess is talos-manager running as a separate process.
+type managerProcess struct {
 	t      *testing.T
 	args   []string
 	env    []string
@@ -70,41 +69,41 @@ type program struct {
 	mu      sync.Mutex
 	process *exec.Cmd
 	ended   chan struct{}
-	out     output
+	out     syncBuffer
 }
 
-// output is what a process says; shown when its test fails.
-type output struct {
+// syncBuffer collects a process's output, which is shown if the test fails.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
+func (b *syncBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
 }
 
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
+func (b *syncBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
 }
 
-// serve prepares `talos-manager serve` against a simulated Hetzner on real sockets. env wins over what it sets.
-func serve(t *testing.T, l *lab, env ...string) *program {
+// newSimulatedManager prepares `talos-manager serve` against a simulated Hetzner on real sockets. env overrides the defaults.
+func newSimulatedManager(t *testing.T, l *lab, env ...string) *managerProcess {
 	t.Helper()
-	return manager(t, append([]string{
+	return newManagerProcess(t, append([]string{
 		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloud(), "ROBOT_URL=" + l.sim.ExposedRobot(), "FACTORY_URL=" + l.sim.ExposedFactory(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprintf("PACE=%d", pace),
 	}, env...)...)
 }
 
-// manager prepares `talos-manager serve` with an empty database.
-func manager(t *testing.T, env ...string) *program {
+// newManagerProcess prepares `talos-manager serve` with an empty database, without starting it.
+func newManagerProcess(t *testing.T, env ...string) *managerProcess {
 	t.Helper()
 	addr := freeAddress(t)
-	p := &program{t: t, args: []string{"serve"}, url: "http://" + addr, env: append(os.Environ(), append([]string{
+	p := &managerProcess{t: t, args: []string{"serve"}, url: "http://" + addr, env: append(os.Environ(), append([]string{
 		"LISTEN=" + addr, "HOST=http://" + addr, "DATA_DIR=" + filepath.Join(t.TempDir(), "data"), "BASIC_AUTH_PASSWORD=" + password,
 	}, env...)...)}
 	var err error
@@ -131,10 +130,10 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// launch starts the process and does not wait for anything.
-func (p *program) launch() {
+// launch starts the process without waiting for it.
+func (p *managerProcess) launch() {
 	p.t.Helper()
-	cmd := exec.Command(binary(p.t), p.args...)
+	cmd := exec.Command(binaryPath(p.t), p.args...)
 	cmd.Env = p.env
 	cmd.Stdout, cmd.Stderr = &p.out, &p.out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -151,14 +150,14 @@ func (p *program) launch() {
 	p.process, p.ended = cmd, ended
 }
 
-// start starts the process and waits for its first answer.
-func (p *program) start() {
+// start starts the process and waits for its first response.
+func (p *managerProcess) start() {
 	p.t.Helper()
 	p.launch()
-	p.answers()
+	p.waitForAPI()
 }
 
-func (p *program) answers() {
+func (p *managerProcess) waitForAPI() {
 	p.t.Helper()
 	eventually(p.t, p.url+" answers", func() bool {
 		select {
@@ -179,11 +178,9 @@ func (p *program) answers() {
 	p.token = made.Token
 }
 
-// kill is kill -9.
-func (p *program) kill() { p.signal(syscall.SIGKILL) }
+func (p *managerProcess) kill() { p.signalAndWait(syscall.SIGKILL) }
 
-// signal sends a signal and waits for the end.
-func (p *program) signal(s syscall.Signal) {
+func (p *managerProcess) signalAndWait(s syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.process == nil {
@@ -199,17 +196,17 @@ func (p *program) signal(s syscall.Signal) {
 	p.process = nil
 }
 
-// run runs a command of the program to its end, as somebody at a shell would, and gives what it wrote and its exit code.
-func (p *program) run(args ...string) (stdout, stderr string, code int) {
+// run runs a CLI command against this manager.
+func (p *managerProcess) run(args ...string) (stdout, stderr string, code int) {
 	p.t.Helper()
-	return p.runWithin(patience, args...)
+	return p.runWithTimeout(waitTimeout, args...)
 }
 
-func (p *program) runWithin(d time.Duration, args ...string) (stdout, stderr string, code int) {
+func (p *managerProcess) runWithTimeout(d time.Duration, args ...string) (stdout, stderr string, code int) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), d)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary(p.t), args...)
+	cmd := exec.CommandContext(ctx, binaryPath(p.t), args...)
 	cmd.Env = append(os.Environ(), "TALOS_MANAGER_URL="+p.url, "TALOS_MANAGER_TOKEN="+p.token)
 	var out, errs strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errs
@@ -221,12 +218,12 @@ func (p *program) runWithin(d time.Duration, args ...string) (stdout, stderr str
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
-// eventually asks until the answer is yes.
-func eventually(t *testing.T, what string, yes func() bool) {
+// eventually polls until cond is true.
+func eventually(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !yes(); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !cond(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("waited %s in vain: %s", patience, what)
+			t.Fatalf("waited %s in vain: %s", waitTimeout, what)
 		}
 	}
 }

@@ -9,71 +9,71 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// all wants a cluster whose nodes all answer, so that a roll-out can go through it.
-func (c *realCluster) all(t *testing.T) {
+// requireAllNodesUp skips the test unless all nodes respond, as a roll-out requires.
+func (c *realCluster) requireAllNodesUp(t *testing.T) {
 	t.Helper()
-	if len(c.silent) > 0 {
-		skip.UnlessCI(t, "a roll-out needs all nodes: switch %s on", strings.Join(c.silent, ", "))
+	if len(c.unreachable) > 0 {
+		skip.UnlessCI(t, "a roll-out needs all nodes: switch %s on", strings.Join(c.unreachable, ", "))
 	}
 }
 
-// rollOut is a command that has all nodes leave their cluster for a moment, one after the other.
-func (c *realCluster) rollOut(args ...string) []string {
+// rolloutArgs adds the flags for a command that takes all nodes down, one after the other.
+func (c *realCluster) rolloutArgs(args ...string) []string {
 	args = append(args, "--pods=leave", "--yes", "--wait")
-	if len(c.planes()) < 3 {
+	if len(c.controlPlanes()) < 3 {
 		args = append(args, "--lose-quorum")
 	}
 	return args
 }
 
-// rollsOut has all nodes reboot with a config that waits for that, and takes it back without a reboot.
-func (c *realCluster) rollsOut(t *testing.T) {
-	c.all(t)
+// testRollout reboots all nodes into a staged config, then reverts it without a reboot.
+func (c *realCluster) testRollout(t *testing.T) {
+	c.requireAllNodesUp(t)
 	boots := map[*realNode]string{}
 	for _, n := range c.nodes {
-		boots[n], n.was = n.boot(t), n.config(t, true)
-		t.Cleanup(func() { n.putBack(t) })
+		boots[n], n.originalConfig = n.bootID(t), n.machineConfig(t, true)
+		t.Cleanup(func() { n.restoreConfig(t) })
 	}
 
-	c.does(t, 0, "patch", "add", "cluster/"+realName, "at-once", atOnce)
-	c.does(t, 0, "cluster", "apply", realName, "--mode=staged", "--yes", "--wait")
+	c.runExpectingCode(t, 0, "patch", "add", "cluster/"+realClusterName, "at-once", livePatch)
+	c.runExpectingCode(t, 0, "cluster", "apply", realClusterName, "--mode=staged", "--yes", "--wait")
 	for _, n := range c.nodes {
-		n.runs(t, "talos-manager.e2e", false)
+		n.assertRunningConfigContains(t, "talos-manager.e2e", false)
 	}
-	c.does(t, 0, c.rollOut("cluster", "reboot", realName, "--waiting")...)
+	c.runExpectingCode(t, 0, c.rolloutArgs("cluster", "reboot", realClusterName, "--waiting")...)
 	for _, n := range c.nodes {
-		c.cameBack(t, n, boots[n])
-		n.runs(t, "talos-manager.e2e", true)
-		boots[n] = n.boot(t)
+		c.assertRebooted(t, n, boots[n])
+		n.assertRunningConfigContains(t, "talos-manager.e2e", true)
+		boots[n] = n.bootID(t)
 	}
 
-	c.does(t, 0, "patch", "remove", "cluster/"+realName, "at-once")
-	c.does(t, 0, "cluster", "apply", realName, "--yes", "--wait")
+	c.runExpectingCode(t, 0, "patch", "remove", "cluster/"+realClusterName, "at-once")
+	c.runExpectingCode(t, 0, "cluster", "apply", realClusterName, "--yes", "--wait")
 	for _, n := range c.nodes {
-		n.runs(t, "talos-manager.e2e", false)
-		if n.boot(t) != boots[n] {
+		n.assertRunningConfigContains(t, "talos-manager.e2e", false)
+		if n.bootID(t) != boots[n] {
 			t.Errorf("%s rebooted for a change that needs no reboot", n.name)
 		}
 	}
-	c.does(t, 0, "plan", "--running", "--exit-code")
+	c.runExpectingCode(t, 0, "plan", "--running", "--exit-code")
 }
 
-// upgradesAll has the other nodes follow the one that was upgraded.
-func (c *realCluster) upgradesAll(t *testing.T) {
-	image := allowed(t, installerSetting)
-	c.all(t)
+// testUpgradeAll upgrades the remaining nodes to the version of the first.
+func (c *realCluster) testUpgradeAll(t *testing.T) {
+	image := requireEnv(t, installerEnv)
+	c.requireAllNodesUp(t)
 	if said, err := c.subject.client.Version(t.Context()); err == nil && said.GetMessages()[0].GetPlatform().GetName() == "container" {
 		skip.UnlessCI(t, "nodes in containers do not say which image of the factory they run")
 	}
 	want := image[strings.LastIndex(image, ":")+1:]
-	c.does(t, 0, c.rollOut("cluster", "upgrade", realName, "--talos", want)...)
+	c.runExpectingCode(t, 0, c.rolloutArgs("cluster", "upgrade", realClusterName, "--talos", want)...)
 	for _, n := range c.nodes {
-		if tag := n.version(t); tag != want {
+		if tag := n.talosVersion(t); tag != want {
 			t.Errorf("%s runs Talos %s", n.name, tag)
 		}
-		if c.cordoned(t, n) {
+		if c.isCordoned(t, n) {
 			t.Errorf("%s takes no pods", n.name)
 		}
 	}
-	c.does(t, 0, "plan", "--running", "--exit-code")
+	c.runExpectingCode(t, 0, "plan", "--running", "--exit-code")
 }

@@ -26,66 +26,66 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// realCluster is one that somebody made, and a manager of the test's own beside it. What nodes do is seen with the official clients.
+// realCluster is an existing Talos cluster plus a manager started by the test. The test observes the nodes with the official clients.
 type realCluster struct {
-	*program
-	nodes    []*realNode // that answer
-	silent   []string    // names of the others
-	subject  *realNode   // whose config changes: a worker, if there is one
-	endpoint string      // of Kubernetes
+	*managerProcess
+	nodes       []*realNode // reachable nodes
+	unreachable []string    // names of the other nodes
+	subject     *realNode   // the node whose config changes; a worker, if there is one
+	endpoint    string      // of Kubernetes
 
-	talosconfig string // its file
+	talosconfig string // path
 }
 
 type realNode struct {
-	name, address string
-	plane, off    bool
-	client        *talos.Client
-	was           []byte // its config, until it has that again
+	name, address     string
+	controlPlane, off bool
+	client            *talos.Client
+	originalConfig    []byte // nil once it is restored
 }
 
-// openReal finds the nodes of a cluster, and starts a manager that knows none of them.
-func openReal(t *testing.T, path string) *realCluster {
+// openRealCluster discovers the nodes of a cluster and starts a manager that knows none of them.
+func openRealCluster(t *testing.T, path string) *realCluster {
 	t.Helper()
 	access, err := clientconfig.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &realCluster{talosconfig: path}
-	for _, m := range membersOf(t, access) {
+	for _, m := range listMembers(t, access) {
 		n := &realNode{name: m.Metadata().ID()}
 		for _, a := range m.TypedSpec().Addresses {
-			if n.address == "" && knock(a.String()) {
+			if n.address == "" && isTalosReachable(a.String()) {
 				n.address = a.String()
 			}
 		}
 		if n.address == "" {
-			c.silent = append(c.silent, n.name)
+			c.unreachable = append(c.unreachable, n.name)
 			continue
 		}
-		n.client = talosAt(t, access, n.address)
-		n.plane = n.isPlane(t)
+		n.client = newTalosClient(t, access, n.address)
+		n.controlPlane = n.isControlPlane(t)
 		c.nodes = append(c.nodes, n)
 	}
-	t.Logf("%d nodes answer; these do not: %q", len(c.nodes), c.silent)
+	t.Logf("%d nodes answer; these do not: %q", len(c.nodes), c.unreachable)
 
-	if len(c.planes()) == 0 {
+	if len(c.controlPlanes()) == 0 {
 		t.Fatal("no control plane answers")
 	}
-	c.subject = c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *realNode) bool { return !n.plane }))]
-	if c.cordoned(t, c.subject) {
+	c.subject = c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *realNode) bool { return !n.controlPlane }))]
+	if c.isCordoned(t, c.subject) {
 		t.Fatalf("%s is cordoned: uncordon it first", c.subject.name)
 	}
-	c.subject.was = c.subject.config(t, true)
-	t.Cleanup(func() { c.subject.putBack(t) })
+	c.subject.originalConfig = c.subject.machineConfig(t, true)
+	t.Cleanup(func() { c.subject.restoreConfig(t) })
 
-	c.program = manager(t)
+	c.managerProcess = newManagerProcess(t)
 	c.start()
 	return c
 }
 
-// isPlane asks the node itself: the others may still think of the one that had its name before.
-func (n *realNode) isPlane(t *testing.T) bool {
+// isControlPlane queries the node itself, because the others may still remember a previous node of the same name.
+func (n *realNode) isControlPlane(t *testing.T) bool {
 	t.Helper()
 	kind, err := safe.StateGetByID[*config.MachineType](t.Context(), n.client.COSI, config.MachineTypeID)
 	if err != nil {
@@ -94,14 +94,14 @@ func (n *realNode) isPlane(t *testing.T) bool {
 	return kind.MachineType() == machinetype.TypeControlPlane
 }
 
-// membersOf asks the first endpoint that answers who belongs to the cluster.
-func membersOf(t *testing.T, access *clientconfig.Config) (all []*cluster.Member) {
+// listMembers gets the cluster's members from the first reachable endpoint.
+func listMembers(t *testing.T, access *clientconfig.Config) (all []*cluster.Member) {
 	t.Helper()
 	for _, endpoint := range access.Contexts[access.Context].Endpoints {
-		if !knock(endpoint) {
+		if !isTalosReachable(endpoint) {
 			continue
 		}
-		list, err := safe.StateListAll[*cluster.Member](t.Context(), talosAt(t, access, endpoint).COSI)
+		list, err := safe.StateListAll[*cluster.Member](t.Context(), newTalosClient(t, access, endpoint).COSI)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func membersOf(t *testing.T, access *clientconfig.Config) (all []*cluster.Member
 	return nil
 }
 
-func knock(address string) bool {
+func isTalosReachable(address string) bool {
 	conn, err := net.DialTimeout("tcp", net.JoinHostPort(address, "50000"), 3*time.Second)
 	if err != nil {
 		return false
@@ -123,7 +123,7 @@ func knock(address string) bool {
 	return true
 }
 
-func talosAt(t *testing.T, access *clientconfig.Config, address string) *talos.Client {
+func newTalosClient(t *testing.T, access *clientconfig.Config, address string) *talos.Client {
 	t.Helper()
 	client, err := talos.New(context.Background(), talos.WithConfig(access), talos.WithEndpoints(address))
 	if err != nil {
@@ -133,19 +133,18 @@ func talosAt(t *testing.T, access *clientconfig.Config, address string) *talos.C
 	return client
 }
 
-func (c *realCluster) planes() (all []*realNode) {
+func (c *realCluster) controlPlanes() (all []*realNode) {
 	for _, n := range c.nodes {
-		if n.plane {
+		if n.controlPlane {
 			all = append(all, n)
 		}
 	}
 	return all
 }
 
-// does runs a command as a person at a shell, who wants this exit code.
-func (c *realCluster) does(t *testing.T, code int, args ...string) string {
+func (c *realCluster) runExpectingCode(t *testing.T, code int, args ...string) string {
 	t.Helper()
-	stdout, stderr, got := c.runWithin(20*time.Minute, args...)
+	stdout, stderr, got := c.runWithTimeout(20*time.Minute, args...)
 	t.Logf("$ talos-manager %s\n%s%s", strings.Join(args, " "), stderr, stdout)
 	if got != code {
 		t.Fatalf("it ends with %d, want %d", got, code)
@@ -153,38 +152,37 @@ func (c *realCluster) does(t *testing.T, code int, args ...string) string {
 	return stdout + stderr
 }
 
-// away is a command that has the subject leave its cluster for a moment.
-func (c *realCluster) away(args ...string) []string {
+// downtimeArgs adds the flags for a command that takes c.subject down briefly.
+func (c *realCluster) downtimeArgs(args ...string) []string {
 	args = append(args, "--pods=leave", "--yes", "--wait")
-	if c.subject.plane && len(c.nodes) == 1 {
+	if c.subject.controlPlane && len(c.nodes) == 1 {
 		args = append(args, "--lose-quorum")
 	}
 	return args
 }
 
-// runs wants a text in the config that a node runs, or not.
-func (n *realNode) runs(t *testing.T, text string, want bool) {
+func (n *realNode) assertRunningConfigContains(t *testing.T, text string, want bool) {
 	t.Helper()
-	if got := bytes.Contains(n.config(t, false), []byte(text)); got != want {
+	if got := bytes.Contains(n.machineConfig(t, false), []byte(text)); got != want {
 		t.Errorf("%s runs %s: %v", n.name, text, got)
 	}
 }
 
-// cameBack wants a node that has booted, and takes pods.
-func (c *realCluster) cameBack(t *testing.T, n *realNode, boot string) {
+// assertRebooted checks that the node has a new boot ID and is schedulable.
+func (c *realCluster) assertRebooted(t *testing.T, n *realNode, oldBootID string) {
 	t.Helper()
-	if n.boot(t) == boot {
+	if n.bootID(t) == oldBootID {
 		t.Errorf("%s did not reboot", n.name)
 	}
-	if c.cordoned(t, n) {
+	if c.isCordoned(t, n) {
 		t.Errorf("%s takes no pods", n.name)
 	}
 }
 
-// cordoned asks Kubernetes about a node, which is to be Ready.
-func (c *realCluster) cordoned(t *testing.T, n *realNode) bool {
+// isCordoned reports whether a node is unschedulable. It also fails the test unless the node is Ready.
+func (c *realCluster) isCordoned(t *testing.T, n *realNode) bool {
 	t.Helper()
-	node, err := c.kubernetes(t).CoreV1().Nodes().Get(t.Context(), n.name, metav1.GetOptions{})
+	node, err := c.kubeClient(t).CoreV1().Nodes().Get(t.Context(), n.name, metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,10 +194,10 @@ func (c *realCluster) cordoned(t *testing.T, n *realNode) bool {
 	return node.Spec.Unschedulable
 }
 
-// kubernetes is the API of the cluster, at a control plane that answers.
-func (c *realCluster) kubernetes(t *testing.T) *kubernetes.Clientset {
+// kubeClient connects to the Kubernetes API of a reachable control plane.
+func (c *realCluster) kubeClient(t *testing.T) *kubernetes.Clientset {
 	t.Helper()
-	plane := c.alive(t)
+	plane := c.runningControlPlane(t)
 	text, err := plane.client.Kubeconfig(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -216,7 +214,7 @@ func (c *realCluster) kubernetes(t *testing.T) *kubernetes.Clientset {
 	return client
 }
 
-func (n *realNode) read(t *testing.T, path string) string {
+func (n *realNode) readFile(t *testing.T, path string) string {
 	t.Helper()
 	file, err := n.client.Read(t.Context(), path)
 	if err != nil {
@@ -230,21 +228,21 @@ func (n *realNode) read(t *testing.T, path string) string {
 	return string(text)
 }
 
-func (n *realNode) boot(t *testing.T) string {
+func (n *realNode) bootID(t *testing.T) string {
 	t.Helper()
-	return n.read(t, "/proc/sys/kernel/random/boot_id")
+	return n.readFile(t, "/proc/sys/kernel/random/boot_id")
 }
 
-// config is the one that a node boots with, or the one that it runs.
-func (n *realNode) config(t *testing.T, boots bool) []byte {
+// machineConfig returns the config for the node's next boot if persistent is set, and the active config otherwise.
+func (n *realNode) machineConfig(t *testing.T, persistent bool) []byte {
 	t.Helper()
 	id := config.ActiveID
-	if boots {
+	if persistent {
 		id = config.PersistentID
 	}
 	made, err := safe.StateGetByID[*config.MachineConfig](t.Context(), n.client.COSI, id)
 	if state.IsNotFoundError(err) { // nothing was applied since it booted
-		return n.config(t, false)
+		return n.machineConfig(t, false)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -256,10 +254,10 @@ func (n *realNode) config(t *testing.T, boots bool) []byte {
 	return text
 }
 
-// putBack gives a node the config that it had at first, also if the test has failed.
-func (n *realNode) putBack(t *testing.T) {
-	was := n.was
-	if n.was = nil; was == nil {
+// restoreConfig restores the node's original config, even after the test has failed.
+func (n *realNode) restoreConfig(t *testing.T) {
+	was := n.originalConfig
+	if n.originalConfig = nil; was == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -19,107 +19,106 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// three wants three control planes and a worker.
-func (c *realCluster) three(t *testing.T) (planes []*realNode, worker *realNode) {
+// requireThreeControlPlanes skips the test unless there are three running control planes and a worker.
+func (c *realCluster) requireThreeControlPlanes(t *testing.T) (planes []*realNode, worker *realNode) {
 	t.Helper()
-	worker = c.worker(t)
-	if planes = c.planes(); len(planes) != 3 || len(c.silent) > 0 {
+	worker = c.requireWipeableWorker(t)
+	if planes = c.controlPlanes(); len(planes) != 3 || len(c.unreachable) > 0 {
 		skip.UnlessCI(t, "it takes a cluster of three control planes, all of them on")
 	}
 	return planes, worker
 }
 
-// replaces has the worker take the place of a control plane that has lost its power. Then the lost machine is the worker.
-func (c *realCluster) replaces(t *testing.T) {
-	planes, next := c.three(t)
+// testReplace replaces a powered-off control plane with the worker. The lost server then becomes the worker.
+func (c *realCluster) testReplace(t *testing.T) {
+	planes, next := c.requireThreeControlPlanes(t)
 	lost := planes[2]
-	c.does(t, 0, "server", "leave", next.name, "--pods=leave", "--yes", "--wait")
+	c.runExpectingCode(t, 0, "server", "leave", next.name, "--pods=leave", "--yes", "--wait")
 
-	power(t, "off", lost)
-	c.does(t, 0, "server", "replace", lost.name, "--with", next.name, "--lost", "--yes", "--wait")
-	next.plane, lost.plane = true, false
-	c.isReady(t, next)
-	if has := c.membersOfEtcd(t); len(has) != 3 || !slices.Contains(has, next.name) || slices.Contains(has, lost.name) {
+	setPower(t, "off", lost)
+	c.runExpectingCode(t, 0, "server", "replace", lost.name, "--with", next.name, "--lost", "--yes", "--wait")
+	next.controlPlane, lost.controlPlane = true, false
+	c.assertReady(t, next)
+	if has := c.etcdVoterNames(t); len(has) != 3 || !slices.Contains(has, next.name) || slices.Contains(has, lost.name) {
 		t.Errorf("members of etcd: %q", has)
 	}
 
-	power(t, "new", lost)
-	c.joins(t, "worker", lost)
+	setPower(t, "new", lost)
+	c.joinNodes(t, "worker", lost)
 	c.subject = lost
-	c.does(t, 0, "etcd", "status", realName)
+	c.runExpectingCode(t, 0, "etcd", "status", realClusterName)
 }
 
-// recovers takes the quorum from etcd, and brings the cluster back with what the last member knows.
-func (c *realCluster) recovers(t *testing.T) {
-	planes, _ := c.three(t)
-	before := c.writes(t)
-	lost, names := c.losesQuorum(t, planes)
-	c.does(t, 0, "cluster", "recover", realName, "--lost", names, "--yes", "--wait")
-	c.knows(t, before, true)
-	c.isWholeAgain(t, planes, lost)
+// testRecover breaks etcd's quorum and recovers the cluster from the last member's data.
+func (c *realCluster) testRecover(t *testing.T) {
+	planes, _ := c.requireThreeControlPlanes(t)
+	before := c.createConfigMap(t)
+	lost, names := c.breakQuorum(t, planes)
+	c.runExpectingCode(t, 0, "cluster", "recover", realClusterName, "--lost", names, "--yes", "--wait")
+	c.assertConfigMapExists(t, before, true)
+	c.rejoinLostControlPlanes(t, planes, lost)
 }
 
-// recoversFromFile does the same with a snapshot that somebody has as a file: what was written after it is lost.
-func (c *realCluster) recoversFromFile(t *testing.T) {
-	planes, _ := c.three(t)
-	before := c.writes(t)
-	file := c.alive(t).snapshot(t)
-	after := c.writes(t)
-	lost, names := c.losesQuorum(t, planes)
-	c.does(t, 0, "cluster", "recover", realName, "--snapshot", file, "--lost", names, "--yes", "--wait")
-	c.knows(t, before, true)
-	c.knows(t, after, false)
-	c.isWholeAgain(t, planes, lost)
+// testRecoverFromFile recovers from a snapshot file instead. Writes after the snapshot are lost.
+func (c *realCluster) testRecoverFromFile(t *testing.T) {
+	planes, _ := c.requireThreeControlPlanes(t)
+	before := c.createConfigMap(t)
+	file := c.runningControlPlane(t).saveEtcdSnapshot(t)
+	after := c.createConfigMap(t)
+	lost, names := c.breakQuorum(t, planes)
+	c.runExpectingCode(t, 0, "cluster", "recover", realClusterName, "--snapshot", file, "--lost", names, "--yes", "--wait")
+	c.assertConfigMapExists(t, before, true)
+	c.assertConfigMapExists(t, after, false)
+	c.rejoinLostControlPlanes(t, planes, lost)
 }
 
-// losesQuorum takes the power from all control planes but the one that the endpoint leads to, and waits until the manager says what helps.
-func (c *realCluster) losesQuorum(t *testing.T, planes []*realNode) (lost []*realNode, names string) {
+// breakQuorum powers off all control planes except the endpoint's. It waits until the manager suggests how to recover.
+func (c *realCluster) breakQuorum(t *testing.T, planes []*realNode) (lost []*realNode, names string) {
 	t.Helper()
-	i := c.first(planes)
+	i := c.endpointIndex(planes)
 	lost = slices.Delete(slices.Clone(planes), i, i+1)
 	for _, n := range lost {
-		power(t, "off", n)
+		setPower(t, "off", n)
 	}
 	names = lost[0].name + "," + lost[1].name
 	eventually(t, "the manager to say how the cluster is recovered without "+names, func() bool {
-		_, said, code := c.run("cluster", "recover", realName, "--yes")
+		_, said, code := c.run("cluster", "recover", realClusterName, "--yes")
 		return code == 6 && strings.Contains(said, "--lost="+names)
 	})
 	return lost, names
 }
 
-// isWholeAgain wants an etcd of one member, and has the lost machines join it as new ones.
-func (c *realCluster) isWholeAgain(t *testing.T, planes, lost []*realNode) {
+// rejoinLostControlPlanes checks that etcd has one member, then joins the lost servers as new members.
+func (c *realCluster) rejoinLostControlPlanes(t *testing.T, planes, lost []*realNode) {
 	t.Helper()
-	if has := c.membersOfEtcd(t); !slices.Equal(has, []string{planes[c.first(planes)].name}) {
+	if has := c.etcdVoterNames(t); !slices.Equal(has, []string{planes[c.endpointIndex(planes)].name}) {
 		t.Errorf("members of etcd: %q", has)
 	}
 	for _, n := range lost {
-		c.does(t, 0, "server", "leave", n.name, "--lost", "--yes", "--wait")
-		power(t, "new", n)
+		c.runExpectingCode(t, 0, "server", "leave", n.name, "--lost", "--yes", "--wait")
+		setPower(t, "new", n)
 	}
-	c.joins(t, "controlplane", lost...)
-	if has := c.membersOfEtcd(t); len(has) != 3 {
+	c.joinNodes(t, "controlplane", lost...)
+	if has := c.etcdVoterNames(t); len(has) != 3 {
 		t.Errorf("members of etcd: %q", has)
 	}
-	c.does(t, 0, "etcd", "status", realName)
+	c.runExpectingCode(t, 0, "etcd", "status", realClusterName)
 }
 
-// writes has Kubernetes remember something.
-func (c *realCluster) writes(t *testing.T) *corev1.ConfigMap {
+func (c *realCluster) createConfigMap(t *testing.T) *corev1.ConfigMap {
 	t.Helper()
 	note := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "talos-manager-e2e-"}, Data: map[string]string{"written": time.Now().String()}}
-	written, err := c.kubernetes(t).CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(t.Context(), note, metav1.CreateOptions{})
+	written, err := c.kubeClient(t).CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(t.Context(), note, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return written
 }
 
-// knows wants something that was written, or wants it to be forgotten. It is deleted.
-func (c *realCluster) knows(t *testing.T, written *corev1.ConfigMap, want bool) {
+// assertConfigMapExists checks whether the ConfigMap survived, as want says, and deletes it.
+func (c *realCluster) assertConfigMapExists(t *testing.T, written *corev1.ConfigMap, want bool) {
 	t.Helper()
-	notes := c.kubernetes(t).CoreV1().ConfigMaps(metav1.NamespaceDefault)
+	notes := c.kubeClient(t).CoreV1().ConfigMaps(metav1.NamespaceDefault)
 	found, err := notes.Get(t.Context(), written.Name, metav1.GetOptions{})
 	if !want {
 		if !apierrors.IsNotFound(err) {
@@ -135,8 +134,8 @@ func (c *realCluster) knows(t *testing.T, written *corev1.ConfigMap, want bool) 
 	}
 }
 
-// snapshot is the file that `talosctl etcd snapshot` writes.
-func (n *realNode) snapshot(t *testing.T) (path string) {
+// saveEtcdSnapshot writes a file like `talosctl etcd snapshot`.
+func (n *realNode) saveEtcdSnapshot(t *testing.T) (path string) {
 	t.Helper()
 	data, err := n.client.EtcdSnapshot(t.Context(), &machine.EtcdSnapshotRequest{})
 	if err != nil {

@@ -14,32 +14,32 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// `make e2e` runs this against a cluster of real Talos nodes that somebody made; docs/how-to-add/release.md says what happens to it. The
-// stations need each other, in this order: what one changes, a later one takes back.
+// `make e2e` runs this against an existing cluster of real Talos nodes; docs/how-to-add/release.md describes the effects. The
+// subtests must run in this order, because later ones revert the changes of earlier ones.
 func TestARealCluster(t *testing.T) {
-	c := openReal(t, os.Getenv("TALOS_E2E_CONFIG"))
+	c := openRealCluster(t, os.Getenv("TALOS_E2E_CONFIG"))
 	for _, station := range []struct {
 		name string
 		do   func(*testing.T)
 	}{
-		{"it is taken over", c.takesOver},
-		{"nothing differs", c.sameAsRecords},
-		{"a config is tried", c.tries},
-		{"a config is applied at once", c.applies},
-		{"a config waits for a reboot", c.stages},
-		{"a node reboots with its config", c.rebootsWithConfig},
-		{"a node is drained", c.drains},
-		{"the settings are taken back", c.takesBack},
-		{"etcd", c.etcd},
-		{"a control plane reboots", c.rebootsPlane},
-		{"all nodes get a config, and reboot with it", c.rollsOut},
-		{"a node is upgraded", c.upgrades},
-		{"all nodes are upgraded", c.upgradesAll},
-		{"a worker is wiped, and installed again", c.resets},
-		{"a worker leaves the cluster, and joins again", c.leaves},
-		{"a lost control plane is replaced", c.replaces},
-		{"etcd is recovered without its quorum", c.recovers},
-		{"etcd is recovered from a file", c.recoversFromFile},
+		{"it is taken over", c.testAdopt},
+		{"nothing differs", c.testNoDrift},
+		{"a config is tried", c.testTryMode},
+		{"a config is applied at once", c.testApply},
+		{"a config waits for a reboot", c.testStagedMode},
+		{"a node reboots with its config", c.testRebootMode},
+		{"a node is drained", c.testDrain},
+		{"the settings are taken back", c.testRevert},
+		{"etcd", c.testEtcd},
+		{"a control plane reboots", c.testRebootControlPlane},
+		{"all nodes get a config, and reboot with it", c.testRollout},
+		{"a node is upgraded", c.testUpgrade},
+		{"all nodes are upgraded", c.testUpgradeAll},
+		{"a worker is wiped, and installed again", c.testReset},
+		{"a worker leaves the cluster, and joins again", c.testLeaveAndRejoin},
+		{"a lost control plane is replaced", c.testReplace},
+		{"etcd is recovered without its quorum", c.testRecover},
+		{"etcd is recovered from a file", c.testRecoverFromFile},
 	} {
 		if !t.Run(station.name, station.do) {
 			return
@@ -48,18 +48,18 @@ func TestARealCluster(t *testing.T) {
 }
 
 const (
-	realName = "e2e"
-	atOnce   = "machine: {network: {extraHostEntries: [{ip: 192.0.2.1, aliases: [talos-manager.e2e]}]}}" // an address that nobody has
-	withBoot = "machine: {env: {TALOS_MANAGER_E2E: '1'}}"
+	realClusterName = "e2e"
+	livePatch       = "machine: {network: {extraHostEntries: [{ip: 192.0.2.1, aliases: [talos-manager.e2e]}]}}" // a reserved address
+	rebootPatch     = "machine: {env: {TALOS_MANAGER_E2E: '1'}}"
 )
 
-func (c *realCluster) takesOver(t *testing.T) {
-	order := []string{"cluster", "adopt", realName, "--talosconfig", c.talosconfig}
-	if len(c.silent) > 0 {
+func (c *realCluster) testAdopt(t *testing.T) {
+	order := []string{"cluster", "adopt", realClusterName, "--talosconfig", c.talosconfig}
+	if len(c.unreachable) > 0 {
 		order = append(order, "--yes")
 	}
-	c.does(t, 0, append(order, "--dry-run")...)
-	said := c.does(t, 0, order...)
+	c.runExpectingCode(t, 0, append(order, "--dry-run")...)
+	said := c.runExpectingCode(t, 0, order...)
 	for _, n := range c.nodes {
 		if !strings.Contains(said, n.name) {
 			t.Errorf("%s was not taken over", n.name)
@@ -67,95 +67,95 @@ func (c *realCluster) takesOver(t *testing.T) {
 	}
 }
 
-func (c *realCluster) sameAsRecords(t *testing.T) {
-	c.does(t, 0, "plan", "--running", "--exit-code")
+func (c *realCluster) testNoDrift(t *testing.T) {
+	c.runExpectingCode(t, 0, "plan", "--running", "--exit-code")
 }
 
-// tries has a node run a config for a minute.
-func (c *realCluster) tries(t *testing.T) {
-	c.does(t, 0, "patch", "add", "server/"+c.subject.name, "at-once", atOnce)
-	c.does(t, 0, "server", "apply", c.subject.name, "--mode=try", "--yes", "--wait")
-	c.subject.runs(t, "talos-manager.e2e", true)
-	if bytes.Contains(c.subject.config(t, true), []byte("talos-manager.e2e")) {
+// testTryMode applies a config that the node reverts after a minute.
+func (c *realCluster) testTryMode(t *testing.T) {
+	c.runExpectingCode(t, 0, "patch", "add", "server/"+c.subject.name, "at-once", livePatch)
+	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--mode=try", "--yes", "--wait")
+	c.subject.assertRunningConfigContains(t, "talos-manager.e2e", true)
+	if bytes.Contains(c.subject.machineConfig(t, true), []byte("talos-manager.e2e")) {
 		t.Error("it would boot with it")
 	}
-	eventually(t, "the node to take back what it ran", func() bool { return !bytes.Contains(c.subject.config(t, false), []byte("talos-manager.e2e")) })
+	eventually(t, "the node to take back what it ran", func() bool { return !bytes.Contains(c.subject.machineConfig(t, false), []byte("talos-manager.e2e")) })
 }
 
-func (c *realCluster) applies(t *testing.T) {
-	boot := c.subject.boot(t)
-	c.does(t, 0, "server", "apply", c.subject.name, "--yes", "--wait")
-	c.subject.runs(t, "talos-manager.e2e", true)
-	eventually(t, "the new name in /etc/hosts", func() bool { return strings.Contains(c.subject.read(t, "/etc/hosts"), "talos-manager.e2e") })
-	if c.subject.boot(t) != boot {
+func (c *realCluster) testApply(t *testing.T) {
+	boot := c.subject.bootID(t)
+	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--yes", "--wait")
+	c.subject.assertRunningConfigContains(t, "talos-manager.e2e", true)
+	eventually(t, "the new name in /etc/hosts", func() bool { return strings.Contains(c.subject.readFile(t, "/etc/hosts"), "talos-manager.e2e") })
+	if c.subject.bootID(t) != boot {
 		t.Error("it rebooted for that")
 	}
 }
 
-func (c *realCluster) stages(t *testing.T) {
-	c.does(t, 0, "patch", "add", "server/"+c.subject.name, "with-boot", withBoot)
-	c.does(t, 0, "server", "apply", c.subject.name, "--mode=staged", "--yes", "--wait")
-	c.subject.runs(t, "TALOS_MANAGER_E2E", false)
-	if !bytes.Contains(c.subject.config(t, true), []byte("TALOS_MANAGER_E2E")) {
+func (c *realCluster) testStagedMode(t *testing.T) {
+	c.runExpectingCode(t, 0, "patch", "add", "server/"+c.subject.name, "with-boot", rebootPatch)
+	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--mode=staged", "--yes", "--wait")
+	c.subject.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", false)
+	if !bytes.Contains(c.subject.machineConfig(t, true), []byte("TALOS_MANAGER_E2E")) {
 		t.Error("it would not boot with it")
 	}
 }
 
-func (c *realCluster) rebootsWithConfig(t *testing.T) {
-	boot := c.subject.boot(t)
-	c.does(t, 0, c.away("server", "apply", c.subject.name, "--mode=reboot")...)
-	c.subject.runs(t, "TALOS_MANAGER_E2E", true)
-	c.cameBack(t, c.subject, boot)
-	c.does(t, 0, "plan", c.subject.name, "--running", "--exit-code")
+func (c *realCluster) testRebootMode(t *testing.T) {
+	boot := c.subject.bootID(t)
+	c.runExpectingCode(t, 0, c.downtimeArgs("server", "apply", c.subject.name, "--mode=reboot")...)
+	c.subject.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", true)
+	c.assertRebooted(t, c.subject, boot)
+	c.runExpectingCode(t, 0, "plan", c.subject.name, "--running", "--exit-code")
 }
 
-func (c *realCluster) drains(t *testing.T) {
-	c.does(t, 0, "server", "drain", c.subject.name, "--pods=leave", "--yes", "--wait")
-	if !c.cordoned(t, c.subject) {
+func (c *realCluster) testDrain(t *testing.T) {
+	c.runExpectingCode(t, 0, "server", "drain", c.subject.name, "--pods=leave", "--yes", "--wait")
+	if !c.isCordoned(t, c.subject) {
 		t.Error("it takes pods")
 	}
-	c.does(t, 0, "server", "uncordon", c.subject.name, "--wait")
-	if c.cordoned(t, c.subject) {
+	c.runExpectingCode(t, 0, "server", "uncordon", c.subject.name, "--wait")
+	if c.isCordoned(t, c.subject) {
 		t.Error("it takes no pods")
 	}
 }
 
-// takesBack has the node boot with the config that it had at first.
-func (c *realCluster) takesBack(t *testing.T) {
-	c.does(t, 0, "patch", "remove", "server/"+c.subject.name, "at-once")
-	c.does(t, 0, "patch", "remove", "server/"+c.subject.name, "with-boot")
-	c.does(t, 0, "server", "apply", c.subject.name, "--mode=staged", "--yes", "--wait")
-	boot := c.subject.boot(t)
-	c.does(t, 0, c.away("server", "reboot", c.subject.name)...)
-	c.cameBack(t, c.subject, boot)
-	c.subject.runs(t, "TALOS_MANAGER_E2E", false)
-	c.subject.runs(t, "talos-manager.e2e", false)
-	c.subject.putBack(t)
+// testRevert reboots the node into its original config.
+func (c *realCluster) testRevert(t *testing.T) {
+	c.runExpectingCode(t, 0, "patch", "remove", "server/"+c.subject.name, "at-once")
+	c.runExpectingCode(t, 0, "patch", "remove", "server/"+c.subject.name, "with-boot")
+	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--mode=staged", "--yes", "--wait")
+	boot := c.subject.bootID(t)
+	c.runExpectingCode(t, 0, c.downtimeArgs("server", "reboot", c.subject.name)...)
+	c.assertRebooted(t, c.subject, boot)
+	c.subject.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", false)
+	c.subject.assertRunningConfigContains(t, "talos-manager.e2e", false)
+	c.subject.restoreConfig(t)
 }
 
-// etcd hands over its leadership and is defragmented while all members are well. Otherwise it is told what is wrong, and stays as it is.
-func (c *realCluster) etcd(t *testing.T) {
+// testEtcd transfers leadership and defragments if all members are healthy. Otherwise the commands must report the problem and
+// change nothing.
+func (c *realCluster) testEtcd(t *testing.T) {
 	code := 0
-	if c.members(t) > len(c.planes()) {
+	if c.etcdMemberCount(t) > len(c.controlPlanes()) {
 		code = 1
 	}
-	c.does(t, code, "etcd", "status", realName)
-	c.does(t, code, "etcd", "members", realName)
-	if len(c.planes()) == 1 || code != 0 {
-		c.does(t, 6, "etcd", "forfeit", realName)
+	c.runExpectingCode(t, code, "etcd", "status", realClusterName)
+	c.runExpectingCode(t, code, "etcd", "members", realClusterName)
+	if len(c.controlPlanes()) == 1 || code != 0 {
+		c.runExpectingCode(t, 6, "etcd", "forfeit", realClusterName)
 		return
 	}
-	before := c.leader(t)
-	c.does(t, 0, "etcd", "forfeit", realName)
-	eventually(t, "another leader of etcd", func() bool { return c.leader(t) != before })
-	c.does(t, 0, "etcd", "defragment", realName, "--always", "--wait")
-	c.does(t, 0, "etcd", "status", realName)
+	before := c.etcdLeaderID(t)
+	c.runExpectingCode(t, 0, "etcd", "forfeit", realClusterName)
+	eventually(t, "another leader of etcd", func() bool { return c.etcdLeaderID(t) != before })
+	c.runExpectingCode(t, 0, "etcd", "defragment", realClusterName, "--always", "--wait")
+	c.runExpectingCode(t, 0, "etcd", "status", realClusterName)
 }
 
-// leader asks each control plane whom it follows.
-func (c *realCluster) leader(t *testing.T) (id uint64) {
+func (c *realCluster) etcdLeaderID(t *testing.T) (id uint64) {
 	t.Helper()
-	for _, n := range c.planes() {
+	for _, n := range c.controlPlanes() {
 		status, err := n.client.EtcdStatus(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -167,31 +167,31 @@ func (c *realCluster) leader(t *testing.T) (id uint64) {
 	return id
 }
 
-// rebootsPlane reboots the one that the cluster's endpoint leads to, if the others can do without it.
-func (c *realCluster) rebootsPlane(t *testing.T) {
-	planes := c.planes()
-	i := c.first(planes)
-	lost := c.members(t) - len(planes) + 1
-	if voters := c.members(t); voters-lost < voters/2+1 {
-		c.does(t, 6, "server", "reboot", planes[i].name, "--yes")
+// testRebootControlPlane reboots the endpoint's control plane if the others keep the quorum.
+func (c *realCluster) testRebootControlPlane(t *testing.T) {
+	planes := c.controlPlanes()
+	i := c.endpointIndex(planes)
+	lost := c.etcdMemberCount(t) - len(planes) + 1
+	if voters := c.etcdMemberCount(t); voters-lost < voters/2+1 {
+		c.runExpectingCode(t, 6, "server", "reboot", planes[i].name, "--yes")
 		return
 	}
-	if len(c.silent) == 0 { // it reboots with all others, next
+	if len(c.unreachable) == 0 { // the next subtest reboots all nodes anyway
 		return
 	}
-	boot := planes[i].boot(t)
-	c.does(t, 0, "server", "reboot", planes[i].name, "--pods=leave", "--yes", "--wait")
-	c.cameBack(t, planes[i], boot)
+	boot := planes[i].bootID(t)
+	c.runExpectingCode(t, 0, "server", "reboot", planes[i].name, "--pods=leave", "--yes", "--wait")
+	c.assertRebooted(t, planes[i], boot)
 }
 
-// first finds the control plane that the cluster's endpoint leads to.
-func (c *realCluster) first(planes []*realNode) int {
+// endpointIndex returns the index of the control plane that the cluster's endpoint points to.
+func (c *realCluster) endpointIndex(planes []*realNode) int {
 	return max(0, slices.IndexFunc(planes, func(n *realNode) bool { return strings.Contains(c.endpoint, "//"+n.address+":") }))
 }
 
-func (c *realCluster) members(t *testing.T) int {
+func (c *realCluster) etcdMemberCount(t *testing.T) int {
 	t.Helper()
-	list, err := c.planes()[0].client.EtcdMemberList(t.Context(), &machine.EtcdMemberListRequest{QueryLocal: true})
+	list, err := c.controlPlanes()[0].client.EtcdMemberList(t.Context(), &machine.EtcdMemberListRequest{QueryLocal: true})
 	if err != nil || len(list.GetMessages()) == 0 {
 		t.Fatal(fmt.Sprint("members of etcd: ", err))
 	}

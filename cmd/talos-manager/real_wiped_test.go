@@ -18,14 +18,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// What takes more than a reboot is allowed by name; docs/how-to-add/release.md has the table.
+// Anything more invasive than a reboot must be enabled by a variable; docs/how-to-add/release.md has the table.
 const (
-	installerSetting = "TALOS_E2E_INSTALLER" // image of the Talos to upgrade to
-	machinesSetting  = "TALOS_E2E_MACHINES"  // program that has power over the machines, whose data may then be deleted
+	installerEnv = "TALOS_E2E_INSTALLER" // installer image to upgrade to
+	machinesEnv  = "TALOS_E2E_MACHINES"  // program that controls the machines' power; also allows deleting their data
 )
 
-// allowed is what a setting says. Without it, a station is named as not run.
-func allowed(t *testing.T, setting string) string {
+// requireEnv returns an environment variable, or skips the test if it is not set.
+func requireEnv(t *testing.T, setting string) string {
 	t.Helper()
 	value := os.Getenv(setting)
 	if value == "" {
@@ -34,19 +34,19 @@ func allowed(t *testing.T, setting string) string {
 	return value
 }
 
-// upgrades has the subject run another Talos.
-func (c *realCluster) upgrades(t *testing.T) {
-	image := allowed(t, installerSetting)
-	boot := c.subject.boot(t)
-	c.does(t, 0, c.away("server", "upgrade", c.subject.name, "--image", image)...)
-	c.cameBack(t, c.subject, boot)
-	if tag := c.subject.version(t); !strings.HasSuffix(image, ":"+tag) {
+// testUpgrade upgrades c.subject to another Talos version.
+func (c *realCluster) testUpgrade(t *testing.T) {
+	image := requireEnv(t, installerEnv)
+	boot := c.subject.bootID(t)
+	c.runExpectingCode(t, 0, c.downtimeArgs("server", "upgrade", c.subject.name, "--image", image)...)
+	c.assertRebooted(t, c.subject, boot)
+	if tag := c.subject.talosVersion(t); !strings.HasSuffix(image, ":"+tag) {
 		t.Errorf("it runs Talos %s", tag)
 	}
-	c.does(t, 0, "plan", c.subject.name, "--running", "--exit-code")
+	c.runExpectingCode(t, 0, "plan", c.subject.name, "--running", "--exit-code")
 }
 
-func (n *realNode) version(t *testing.T) string {
+func (n *realNode) talosVersion(t *testing.T) string {
 	t.Helper()
 	said, err := n.client.Version(t.Context())
 	if err != nil {
@@ -55,73 +55,72 @@ func (n *realNode) version(t *testing.T) string {
 	return said.GetMessages()[0].GetVersion().GetTag()
 }
 
-// worker is one whose data may be deleted.
-func (c *realCluster) worker(t *testing.T) *realNode {
+// requireWipeableWorker returns a worker whose data may be deleted, or skips the test.
+func (c *realCluster) requireWipeableWorker(t *testing.T) *realNode {
 	t.Helper()
-	allowed(t, machinesSetting)
-	if c.subject.plane {
+	requireEnv(t, machinesEnv)
+	if c.subject.controlPlane {
 		skip.UnlessCI(t, "the cluster has no worker")
 	}
 	return c.subject
 }
 
-// resets deletes a worker, and has it be a node again.
-func (c *realCluster) resets(t *testing.T) {
-	n := c.worker(t)
-	c.does(t, 0, "server", "reset", n.name, "--volumes=EPHEMERAL", "--pods=leave", "--yes", "--wait")
-	c.isReady(t, n)
+// testReset wipes a worker and installs it again.
+func (c *realCluster) testReset(t *testing.T) {
+	n := c.requireWipeableWorker(t)
+	c.runExpectingCode(t, 0, "server", "reset", n.name, "--volumes=EPHEMERAL", "--pods=leave", "--yes", "--wait")
+	c.assertReady(t, n)
 
-	c.does(t, 0, "server", "reset", n.name, "--pods=leave", "--yes", "--wait")
-	c.isGone(t, n)
-	c.installs(t, n)
+	c.runExpectingCode(t, 0, "server", "reset", n.name, "--pods=leave", "--yes", "--wait")
+	c.assertRemoved(t, n)
+	c.installNodes(t, n)
 }
 
-// leaves has a worker leave the cluster and join it again.
-func (c *realCluster) leaves(t *testing.T) {
-	n := c.worker(t)
-	c.does(t, 0, "server", "leave", n.name, "--pods=leave", "--yes", "--wait")
-	c.isGone(t, n)
-	c.joins(t, "worker", n)
+func (c *realCluster) testLeaveAndRejoin(t *testing.T) {
+	n := c.requireWipeableWorker(t)
+	c.runExpectingCode(t, 0, "server", "leave", n.name, "--pods=leave", "--yes", "--wait")
+	c.assertRemoved(t, n)
+	c.joinNodes(t, "worker", n)
 }
 
-func (c *realCluster) joins(t *testing.T, role string, nodes ...*realNode) {
+func (c *realCluster) joinNodes(t *testing.T, role string, nodes ...*realNode) {
 	t.Helper()
 	for _, n := range nodes {
-		c.does(t, 0, "server", "assign", n.name, "--cluster", realName, "--role", role)
+		c.runExpectingCode(t, 0, "server", "assign", n.name, "--cluster", realClusterName, "--role", role)
 	}
-	c.installs(t, nodes...)
+	c.installNodes(t, nodes...)
 }
 
-// installs has all of them become nodes at the same time.
-func (c *realCluster) installs(t *testing.T, nodes ...*realNode) {
+// installNodes installs the nodes in parallel and checks that they become ready.
+func (c *realCluster) installNodes(t *testing.T, nodes ...*realNode) {
 	t.Helper()
 	order := []string{"server", "install", "--disk-policy=wipe-all", "--wait"}
 	for _, n := range nodes {
 		order = append(order, n.name)
 	}
-	c.does(t, 0, order...)
+	c.runExpectingCode(t, 0, order...)
 	for _, n := range nodes {
-		c.isReady(t, n)
+		c.assertReady(t, n)
 	}
 }
 
-// isReady wants a node that Kubernetes has, Ready and open for pods, and that runs what the manager has for it.
-func (c *realCluster) isReady(t *testing.T, n *realNode) {
+// assertReady checks that a node is Ready and schedulable, and that it runs the manager's config.
+func (c *realCluster) assertReady(t *testing.T, n *realNode) {
 	t.Helper()
-	if c.cordoned(t, n) {
+	if c.isCordoned(t, n) {
 		t.Errorf("%s takes no pods", n.name)
 	}
-	c.does(t, 0, "plan", n.name, "--running", "--exit-code")
+	c.runExpectingCode(t, 0, "plan", n.name, "--running", "--exit-code")
 }
 
-// isGone wants a node that neither Kubernetes nor etcd has, and a machine that is nobody's.
-func (c *realCluster) isGone(t *testing.T, n *realNode) {
+// assertRemoved checks that Kubernetes and etcd no longer list a node, and that it rejects the cluster's credentials.
+func (c *realCluster) assertRemoved(t *testing.T, n *realNode) {
 	t.Helper()
-	_, err := c.kubernetes(t).CoreV1().Nodes().Get(t.Context(), n.name, metav1.GetOptions{})
+	_, err := c.kubeClient(t).CoreV1().Nodes().Get(t.Context(), n.name, metav1.GetOptions{})
 	if !apierrors.IsNotFound(err) {
 		t.Errorf("Kubernetes still has %s: %v", n.name, err)
 	}
-	if slices.Contains(c.membersOfEtcd(t), n.name) {
+	if slices.Contains(c.etcdVoterNames(t), n.name) {
 		t.Errorf("etcd still has %s", n.name)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -131,10 +130,9 @@ func (c *realCluster) isGone(t *testing.T, n *realNode) {
 	}
 }
 
-// membersOfEtcd are the names of those that vote.
-func (c *realCluster) membersOfEtcd(t *testing.T) (names []string) {
+func (c *realCluster) etcdVoterNames(t *testing.T) (names []string) {
 	t.Helper()
-	list, err := c.alive(t).client.EtcdMemberList(t.Context(), &machine.EtcdMemberListRequest{QueryLocal: true})
+	list, err := c.runningControlPlane(t).client.EtcdMemberList(t.Context(), &machine.EtcdMemberListRequest{QueryLocal: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,21 +144,20 @@ func (c *realCluster) membersOfEtcd(t *testing.T) (names []string) {
 	return names
 }
 
-// power has the program of the setting switch a machine off, or on again with empty disks: "off 192.0.2.7", "new 192.0.2.7".
-func power(t *testing.T, what string, n *realNode) {
+// setPower runs the program in TALOS_E2E_MACHINES to power a machine off ("off 192.0.2.7") or on with empty disks ("new 192.0.2.7").
+func setPower(t *testing.T, action string, n *realNode) {
 	t.Helper()
-	program := allowed(t, machinesSetting)
-	if out, err := exec.Command(program, what, n.address).CombinedOutput(); err != nil {
-		t.Fatalf("%s %s %s: %v\n%s", program, what, n.address, err, out)
+	program := requireEnv(t, machinesEnv)
+	if out, err := exec.Command(program, action, n.address).CombinedOutput(); err != nil {
+		t.Fatalf("%s %s %s: %v\n%s", program, action, n.address, err, out)
 	}
-	n.off = what == "off"
-	eventually(t, n.name+" to be "+what, func() bool { return knock(n.address) != n.off })
+	n.off = action == "off"
+	eventually(t, n.name+" to be "+action, func() bool { return isTalosReachable(n.address) != n.off })
 }
 
-// alive is a control plane that has power.
-func (c *realCluster) alive(t *testing.T) *realNode {
+func (c *realCluster) runningControlPlane(t *testing.T) *realNode {
 	t.Helper()
-	planes := c.planes()
+	planes := c.controlPlanes()
 	i := slices.IndexFunc(planes, func(n *realNode) bool { return !n.off })
 	if i < 0 {
 		t.Fatal("no control plane has power")

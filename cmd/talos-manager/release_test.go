@@ -18,8 +18,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// ran runs a program in a folder, and gives what it said.
-func ran(t *testing.T, dir string, env []string, name string, args ...string) string {
+// mustRun runs a program in dir and returns its combined output.
+func mustRun(t *testing.T, dir string, env []string, name string, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), name, args...)
 	c.Dir, c.Env = dir, append(os.Environ(), env...)
@@ -30,7 +30,7 @@ func ran(t *testing.T, dir string, env []string, name string, args ...string) st
 	return string(out)
 }
 
-func TestAReleaseIsWhole(t *testing.T) {
+func TestAReleaseIsComplete(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("dpkg-deb"); err != nil || runtime.GOOS != "linux" {
 		skip.UnlessCI(t, "a package for Debian is made on Debian: %v", err)
@@ -38,8 +38,8 @@ func TestAReleaseIsWhole(t *testing.T) {
 	dist := filepath.Join(t.TempDir(), "dist")
 	// With the flags of other tests Go need not compile everything once more. The best compression would take most of the time.
 	env := []string{"VERSION=v9.9.9", "DIST=" + dist, "TARGETS=linux/" + runtime.GOARCH, "BUILD=", "DPKG_DEB_COMPRESSOR_LEVEL=1"}
-	ran(t, "../..", env, "bash", "scripts/release.sh")
-	ran(t, dist, nil, "sha256sum", "--check", "--strict", "SHA256SUMS")
+	mustRun(t, "../..", env, "bash", "scripts/release.sh")
+	mustRun(t, dist, nil, "sha256sum", "--check", "--strict", "SHA256SUMS")
 
 	var parts struct{ Components []struct{ Name string } }
 	text, err := os.ReadFile(filepath.Join(dist, "talos-manager-v9.9.9-linux-"+runtime.GOARCH+".sbom.json"))
@@ -51,8 +51,8 @@ func TestAReleaseIsWhole(t *testing.T) {
 	}
 
 	root := t.TempDir()
-	ran(t, dist, nil, "dpkg-deb", "-x", "talos-manager_9.9.9_"+runtime.GOARCH+".deb", root)
-	if said := ran(t, root, nil, "usr/bin/talos-manager", "version", "--url", ""); !strings.Contains(said, "v9.9.9") {
+	mustRun(t, dist, nil, "dpkg-deb", "-x", "talos-manager_9.9.9_"+runtime.GOARCH+".deb", root)
+	if said := mustRun(t, root, nil, "usr/bin/talos-manager", "version", "--url", ""); !strings.Contains(said, "v9.9.9") {
 		t.Errorf("the program of the package is %s", said)
 	}
 	if info, err := os.Stat(filepath.Join(root, "etc/talos-manager/env")); err != nil || info.Mode().Perm() != 0o600 {
@@ -60,14 +60,14 @@ func TestAReleaseIsWhole(t *testing.T) {
 	}
 }
 
-// Whoever installs the next package upgrades.
+// Installing the next package must count as an upgrade.
 func TestAPackageIsNewerThanThoseBeforeIt(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("dpkg"); err != nil {
 		skip.UnlessCI(t, "%v", err)
 	}
 	number := func(version string) string {
-		return strings.TrimSpace(ran(t, "../..", nil, "bash", "scripts/debian-version.sh", version))
+		return strings.TrimSpace(mustRun(t, "../..", nil, "bash", "scripts/debian-version.sh", version))
 	}
 	for _, c := range []struct{ why, older, newer string }{
 		{"a commit whose name begins with a digit", number("6fbfe2e5"), "0.1.0"},
@@ -82,8 +82,8 @@ func TestAPackageIsNewerThanThoseBeforeIt(t *testing.T) {
 	}
 }
 
-// goImage is what the Dockerfile builds with, made of this machine's own Go: no registry can be reached. Go and what it keeps are mounted,
-// and with the flags of the tests it compiles nothing a second time.
+// goImage replaces the Dockerfile's base image with this machine's own Go, because no registry is reachable. Go and its caches
+// are mounted, and the tests' flags keep it from compiling anything twice.
 const goImage = `FROM scratch
 COPY busybox /bin/busybox
 COPY ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
@@ -99,13 +99,13 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 			skip.UnlessCI(t, "an image is built as root, with %s: %v", program, err)
 		}
 	}
-	// What is kept of images is this test's own. Machines in which tests run may not raise limits.
+	// The test uses its own image storage. Test machines may not allow raising limits.
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "containers.conf")
 	if err := os.WriteFile(conf, []byte("[containers]\ndefault_ulimits = []\n[engine]\nruntime = \"runc\"\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"none\"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	running, err := os.MkdirTemp("/tmp", "tm") // podman takes no long name
+	running, err := os.MkdirTemp("/tmp", "tm") // podman rejects long paths
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +116,7 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 	}
 	do := func(where string, command []string) string {
 		t.Helper()
-		return ran(t, where, []string{"CONTAINERS_CONF=" + conf}, command[0], command[1:]...)
+		return mustRun(t, where, []string{"CONTAINERS_CONF=" + conf}, command[0], command[1:]...)
 	}
 
 	base := filepath.Join(dir, "base")
@@ -125,13 +125,13 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	for from, to := range map[string]string{busybox: "busybox", "/etc/ssl/certs/ca-certificates.crt": "ca-certificates.crt"} {
-		ran(t, "", nil, "install", "-D", from, filepath.Join(base, to))
+		mustRun(t, "", nil, "install", "-D", from, filepath.Join(base, to))
 	}
 	if err := os.WriteFile(filepath.Join(base, "Dockerfile"), fmt.Appendf(nil, goImage, os.Getenv("GOFLAGS")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	do(base, with("buildah", "bud", "--isolation", "chroot", "-t", "docker.io/library/golang:1.26", "."))
-	env := strings.Fields(ran(t, "", nil, "go", "env", "GOROOT", "GOMODCACHE", "GOCACHE"))
+	env := strings.Fields(mustRun(t, "", nil, "go", "env", "GOROOT", "GOMODCACHE", "GOCACHE"))
 	do("../..", with("buildah", "bud", "--isolation", "chroot", "--pull-never", "--build-arg", "VERSION=v9.9.9",
 		"-v", env[0]+":/usr/local/go", "-v", env[1]+":/mod", "-v", env[2]+":/cache", "-t", "talos-manager", "."))
 
@@ -140,12 +140,12 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 	probe.Env = append(os.Environ(), "CONTAINERS_CONF="+conf)
 	out, err := probe.CombinedOutput()
 	contained := err == nil
-	if !contained { // some sandboxes start no containers: there it runs in its own files, as itself
+	if !contained { // some sandboxes cannot start containers; there it runs on the image's files as the current user
 		fmt.Fprintf(os.Stderr, "NOT ALL IS TESTED HERE: this machine starts no containers: %v: %s\n", err, out)
 	}
 	for user, more := range map[string][]string{
 		"65532:65532": {"--read-only", "--tmpfs", "/tmp", "-v", "data:/data"},
-		"1000:1000":   nil, // Heroku and others choose one, and mount nothing
+		"1000:1000":   nil, // Heroku and others pick a user and mount nothing
 	} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -162,12 +162,12 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 		}
 		c := exec.CommandContext(t.Context(), start[0], start[1:]...)
 		c.Env = append(os.Environ(), "CONTAINERS_CONF="+conf)
-		answers(t, c, address, contained) // buildah kills what it runs
+		checkImageServes(t, c, address, contained) // buildah kills what it runs
 	}
 }
 
-// answers starts the image, waits until it is ready, and stops it.
-func answers(t *testing.T, c *exec.Cmd, address string, endsWell bool) {
+// checkImageServes starts the image, waits until it is ready, and stops it.
+func checkImageServes(t *testing.T, c *exec.Cmd, address string, wantCleanExit bool) {
 	t.Helper()
 	var said strings.Builder
 	c.Stdout, c.Stderr = &said, &said
@@ -176,7 +176,7 @@ func answers(t *testing.T, c *exec.Cmd, address string, endsWell bool) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- c.Wait() }()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for ready := false; !ready; time.Sleep(50 * time.Millisecond) {
 		select {
@@ -194,7 +194,7 @@ func answers(t *testing.T, c *exec.Cmd, address string, endsWell bool) {
 	if err := c.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ended; err != nil && endsWell || !strings.Contains(said.String(), "Talos Manager v9.9.9") {
+	if err := <-ended; err != nil && wantCleanExit || !strings.Contains(said.String(), "Talos Manager v9.9.9") {
 		t.Errorf("in the end: %v\n%s", err, said.String())
 	}
 }

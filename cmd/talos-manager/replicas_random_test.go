@@ -21,46 +21,46 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// cable leads to a database, and can be pulled.
-type cable struct {
-	t      *testing.T
-	to, at string
-	mu     sync.Mutex
-	pulled bool
-	open   []net.Conn
+// dbProxy is a TCP proxy to a database that a test can disconnect.
+type dbProxy struct {
+	t            *testing.T
+	target, addr string
+	mu           sync.Mutex
+	disconnected bool
+	open         []net.Conn
 }
 
-func newCable(t *testing.T, to string) *cable {
+func newDBProxy(t *testing.T, to string) *dbProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	c := &cable{t: t, to: to, at: l.Addr().String()}
+	c := &dbProxy{t: t, target: to, addr: l.Addr().String()}
 	go func() {
 		for {
 			near, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go c.pass(near)
+			go c.forward(near)
 		}
 	}()
 	return c
 }
 
-func (c *cable) pass(near net.Conn) {
+func (p *dbProxy) forward(near net.Conn) {
 	defer near.Close()
-	far, err := net.Dial("tcp", c.to)
+	far, err := net.Dial("tcp", p.target)
 	if err != nil {
 		return
 	}
 	defer far.Close()
-	c.mu.Lock()
-	pulled := c.pulled
-	c.open = append(c.open, near, far)
-	c.mu.Unlock()
+	p.mu.Lock()
+	pulled := p.disconnected
+	p.open = append(p.open, near, far)
+	p.mu.Unlock()
 	if pulled {
 		return
 	}
@@ -71,21 +71,22 @@ func (c *cable) pass(near net.Conn) {
 	io.Copy(near, far) //nolint:errcheck
 }
 
-func (c *cable) pull(pulled bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pulled = pulled
-	for _, conn := range c.open {
+func (p *dbProxy) setDisconnected(disconnected bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.disconnected = disconnected
+	for _, conn := range p.open {
 		conn.Close()
 	}
-	c.open = nil
+	p.open = nil
 }
 
-// roundsVariable is how often a replica fails at random, besides the one that is killed first.
-const roundsVariable = "TALOS_MANAGER_TEST_FAILURES"
+// failureRoundsEnv sets the number of random replica failures after the first kill.
+const failureRoundsEnv = "TALOS_MANAGER_TEST_FAILURES"
 
-// Three replicas share a small database behind a pooler, as companies rent it. One is killed while servers are installed, and others are killed, stopped
-// and cut off at random: nothing is lost, and nothing that must happen once happens twice.
+// Three replicas share a small database behind a pooler, as hosting companies offer it. One is killed during installs, and
+// others are killed, stopped and disconnected at random. Nothing may be lost, and nothing that must happen once may happen
+// twice.
 func TestReplicasThatFailAtRandomLoseNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 3)
@@ -97,45 +98,45 @@ func TestReplicasThatFailAtRandomLoseNothing(t *testing.T) {
 	}
 	pooler := fmt.Sprintf("%s:%d", config.Host, config.Port)
 	front := newBalancer(t)
-	var all []*program
-	var cables []*cable
+	var all []*managerProcess
+	var cables []*dbProxy
 	for range 3 {
-		c := newCable(t, pooler)
+		c := newDBProxy(t, pooler)
 		cables = append(cables, c)
-		all = append(all, serve(t, l, "DATABASE_URL="+strings.Replace(address, pooler, c.at, 1), "SEAL_KEY="+sealKey, "HOST=http://"+front.addr))
+		all = append(all, newSimulatedManager(t, l, "DATABASE_URL="+strings.Replace(address, pooler, c.addr, 1), "SEAL_KEY="+sealKey, "HOST=http://"+front.addr))
 	}
 	for _, p := range all {
 		p.launch()
 	}
 	for _, p := range all {
-		p.answers()
+		p.waitForAPI()
 	}
-	front.to(all...)
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	front.setBackends(all...)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	l.accounts(ctx, all[0].client)
-	ops := l.install(ctx, all[0].client)
+	l.addAccounts(ctx, all[0].client)
+	ops := l.startInstalls(ctx, all[0].client)
 
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0)) //nolint:gosec // no secret
-	w := watch(ctx, t, server.Address(config.Database))
-	rounds, _ := strconv.Atoi(os.Getenv(roundsVariable))
+	w := newJournalReader(ctx, t, server.Address(config.Database))
+	rounds, _ := strconv.Atoi(os.Getenv(failureRoundsEnv))
 	for round := range 1 + rounds {
-		before := w.finishedSteps(ctx)
+		before := w.countFinishedSteps(ctx)
 		eventually(t, "the installs go on", func() bool {
-			inside := len(w.look(ctx)) > 0
-			if round == 0 { // who dies must be inside of one, or its death proves nothing
-				return inside && w.finishedSteps(ctx) > before
+			inside := len(w.activeLeases(ctx)) > 0
+			if round == 0 { // the victim must be inside a step, or the kill proves nothing
+				return inside && w.countFinishedSteps(ctx) > before
 			}
-			return !inside || w.finishedSteps(ctx) > before
+			return !inside || w.countFinishedSteps(ctx) > before
 		})
 		i := random.IntN(3)
-		held := w.look(ctx)
-		if round == 0 { // whoever it is, it dies inside a step of each operation
+		held := w.activeLeases(ctx)
+		if round == 0 { // the victim dies inside a step of each operation
 			all[i].kill()
 			killed := time.Now()
-			if took := w.resumed(ctx, held, killed); took > 30*time.Second {
+			if took := w.waitForResumption(ctx, held, killed); took > 30*time.Second {
 				t.Errorf("it took %s until another one went on", took)
 			}
 			all[i].start()
@@ -145,29 +146,29 @@ func TestReplicasThatFailAtRandomLoseNothing(t *testing.T) {
 		case 0:
 			all[i].kill()
 			all[i].start()
-		case 1: // it wakes up, and believes that no time has passed
+		case 1: // it resumes unaware that time has passed
 			all[i].process.Process.Signal(syscall.SIGSTOP) //nolint:errcheck // it lives
 			time.Sleep(time.Duration(random.IntN(5000)) * time.Millisecond)
 			all[i].process.Process.Signal(syscall.SIGCONT) //nolint:errcheck
 		case 2:
-			cables[i].pull(true)
+			cables[i].setDisconnected(true)
 			time.Sleep(time.Duration(random.IntN(5000)) * time.Millisecond)
-			cables[i].pull(false)
+			cables[i].setDisconnected(false)
 		}
 	}
-	l.finished(ctx, all[0].client, ops)
-	l.written()
-	l.etcd(ctx, all[0].client)
+	l.waitForSuccess(ctx, all[0].client, ops)
+	l.assertImageWrittenOnce()
+	l.assertSingleEtcdCluster(ctx, all[0].client)
 }
 
-// A load balancer asks each replica whether it is ready. All are restarted, one after the other, while people use them.
+// A load balancer polls each replica's readiness. The replicas restart one by one while they are in use.
 func TestARollingRestartRefusesNobody(t *testing.T) {
 	t.Parallel()
 	database := storetest.EmptyPostgres(t).Options.DatabaseURL
-	var all []*program
+	var all []*managerProcess
 	ready := make([]atomic.Bool, 3)
 	for range 3 {
-		p := manager(t, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "DRAIN=1s")
+		p := newManagerProcess(t, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "DRAIN=1s")
 		p.start()
 		all = append(all, p)
 	}
@@ -214,7 +215,7 @@ func TestARollingRestartRefusesNobody(t *testing.T) {
 	}
 	for i, p := range all {
 		eventually(t, "the others are ready", func() bool { return ready[(i+1)%3].Load() && ready[(i+2)%3].Load() })
-		p.signal(syscall.SIGTERM)
+		p.signalAndWait(syscall.SIGTERM)
 		p.start()
 	}
 	stop()

@@ -20,50 +20,51 @@ import (
 
 const sealKey = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 
-// Two replicas start at the same moment on an empty database. Servers are installed; one replica is killed while it is
-// inside steps. The other goes on within 30 s, and nothing that must happen once happened twice.
+// Two replicas start simultaneously on an empty database. One is killed in the middle of install steps. The other takes over
+// within 30 s, and nothing that must happen once happens twice.
 func TestAReplicaFinishesWhatAKilledOneWasDoing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 3)
 	database := storetest.EmptyPostgres(t).Options.DatabaseURL
 	front := newBalancer(t)
-	a := serve(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "HOST=http://"+front.addr)
-	b := serve(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "HOST=http://"+front.addr)
+	a := newSimulatedManager(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "HOST=http://"+front.addr)
+	b := newSimulatedManager(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "HOST=http://"+front.addr)
 	a.launch()
 	b.launch()
-	a.answers()
-	b.answers()
-	front.to(a, b)
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	a.waitForAPI()
+	b.waitForAPI()
+	front.setBackends(a, b)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	sameKey(ctx, t, a.client, b.client)
-	l.accounts(ctx, a.client)
-	ops := l.install(ctx, a.client)
+	assertSameSSHKey(ctx, t, a.client, b.client)
+	l.addAccounts(ctx, a.client)
+	ops := l.startInstalls(ctx, a.client)
 
-	w := watch(ctx, t, database)
-	// Both replicas are inside steps: whichever dies, it dies in the middle of one. Now and then one has taken up everything; then it is that one, or the other.
+	w := newJournalReader(ctx, t, database)
+	// Wait until both replicas are inside steps, so that either dies in the middle of one. Sometimes one replica has claimed
+	// everything, and then either may be killed.
 	eventually(t, "the replicas are inside steps", func() bool {
-		done, holders := w.finishedSteps(ctx), len(w.look(ctx).holders())
+		done, holders := w.countFinishedSteps(ctx), len(w.activeLeases(ctx).holders())
 		return done >= 3*len(ops) && holders == 2 || done >= 7*len(ops) && holders > 0
 	})
 	a.kill()
 	killed := time.Now()
-	held := w.look(ctx)
-	resumed := w.resumed(ctx, held, killed)
+	held := w.activeLeases(ctx)
+	resumed := w.waitForResumption(ctx, held, killed)
 	t.Logf("killed inside %s; every step that was held went on within %.1f s", strings.Join(held.steps(), ", "), resumed.Seconds())
 	if resumed > 30*time.Second {
 		t.Errorf("it took %s until the other one went on", resumed)
 	}
-	l.finished(ctx, b.client, ops)
-	l.written()
-	l.etcd(ctx, b.client)
+	l.waitForSuccess(ctx, b.client, ops)
+	l.assertImageWrittenOnce()
+	l.assertSingleEtcdCluster(ctx, b.client)
 	for _, m := range l.machines {
-		// Delivered, rescue, Talos. A death between an order and its record may cost one more rescue boot.
+		// Three boots are normal: delivery, rescue and Talos. A kill between a request and its record may add one rescue boot.
 		if n := m.Boots(); n > 4 {
 			t.Errorf("%s booted %d times", m.Name, n)
 		}
 	}
-	a.start() // it comes back, and finds nothing to do
+	a.start() // it returns and finds nothing to do
 	left, err := a.client.Operations(ctx, client.OperationFilter{States: []string{"active"}})
 	if err != nil || len(left.Items) > 0 {
 		t.Errorf("left: %v, %v", left.Items, err)
@@ -75,16 +76,16 @@ func TestThreeInstallsSurviveARestartOfPostgres(t *testing.T) {
 	l := newLab(t, 1, 2)
 	server := storetest.OwnServer(t)
 	database := storetest.PostgresOn(t, server).Options.DatabaseURL
-	p := serve(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey)
+	p := newSimulatedManager(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey)
 	p.start()
-	ctx, cancel := context.WithTimeout(t.Context(), story)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	l.accounts(ctx, p.client)
-	ops := l.install(ctx, p.client)
-	w := watch(ctx, t, database)
+	l.addAccounts(ctx, p.client)
+	ops := l.startInstalls(ctx, p.client)
+	w := newJournalReader(ctx, t, database)
 	for range 2 {
-		before := w.finishedSteps(ctx)
-		eventually(t, "the installs go on", func() bool { return w.finishedSteps(ctx) >= before+3 })
+		before := w.countFinishedSteps(ctx)
+		eventually(t, "the installs go on", func() bool { return w.countFinishedSteps(ctx) >= before+3 })
 		if err := server.Stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -97,18 +98,18 @@ func TestThreeInstallsSurviveARestartOfPostgres(t *testing.T) {
 		}
 	}
 
-	l.finished(ctx, p.client, ops)
-	l.written()
-	l.etcd(ctx, p.client)
+	l.waitForSuccess(ctx, p.client, ops)
+	l.assertImageWrittenOnce()
+	l.assertSingleEtcdCluster(ctx, p.client)
 	bootstraps, err := p.client.Operations(ctx, client.OperationFilter{Kind: "cluster.bootstrap"})
 	if err != nil || len(bootstraps.Items) != 1 {
 		t.Fatalf("bootstraps: %+v, %v", bootstraps.Items, err)
 	}
-	l.finished(ctx, p.client, bootstraps.Items) // it may end after the installs
+	l.waitForSuccess(ctx, p.client, bootstraps.Items) // it may end after the installs
 }
 
-// sameKey: replicas that start together agree on the one SSH key.
-func sameKey(ctx context.Context, t *testing.T, a, b *client.Client) {
+// assertSameSSHKey checks that replicas that start together agree on one SSH key.
+func assertSameSSHKey(ctx context.Context, t *testing.T, a, b *client.Client) {
 	t.Helper()
 	first, err := a.SSHKey(ctx)
 	if err != nil {
@@ -120,23 +121,23 @@ func sameKey(ctx context.Context, t *testing.T, a, b *client.Client) {
 	}
 }
 
-// watcher reads the journal, besides the program.
-type watcher struct {
+// journalReader reads the journal directly from the database.
+type journalReader struct {
 	t    *testing.T
 	pool *pgxpool.Pool
 }
 
-func watch(ctx context.Context, t *testing.T, database string) *watcher {
+func newJournalReader(ctx context.Context, t *testing.T, database string) *journalReader {
 	t.Helper()
 	pool, err := pgxpool.New(ctx, database)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	return &watcher{t, pool}
+	return &journalReader{t, pool}
 }
 
-// lease is an operation that a replica is inside of.
+// lease is an operation that a replica currently holds.
 type lease struct {
 	ID, Holder, Step string
 	Revision         int64
@@ -144,16 +145,16 @@ type lease struct {
 
 type leases []lease
 
-func (w *watcher) look(ctx context.Context) leases {
-	w.t.Helper()
-	rows, err := w.pool.Query(ctx, `SELECT id, holder, step, revision FROM operations WHERE holder <> '' AND lease_until > $1
+func (r *journalReader) activeLeases(ctx context.Context) leases {
+	r.t.Helper()
+	rows, err := r.pool.Query(ctx, `SELECT id, holder, step, revision FROM operations WHERE holder <> '' AND lease_until > $1
 		AND state NOT IN ('succeeded', 'failed', 'cancelled')`, time.Now().UnixMicro())
 	if err != nil {
-		w.t.Fatal(err)
+		r.t.Fatal(err)
 	}
 	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[lease])
 	if err != nil {
-		w.t.Fatal(err)
+		r.t.Fatal(err)
 	}
 	return all
 }
@@ -174,23 +175,23 @@ func (all leases) steps() (names []string) {
 	return names
 }
 
-// finishedSteps counts those of all operations, -1 while the database does not answer.
-func (w *watcher) finishedSteps(ctx context.Context) int {
+// countFinishedSteps counts the succeeded steps of all operations. It returns -1 while the database is unreachable.
+func (r *journalReader) countFinishedSteps(ctx context.Context) int {
 	n := 0
-	if err := w.pool.QueryRow(ctx, "SELECT count(*) FROM operation_steps WHERE state = 'succeeded'").Scan(&n); err != nil {
+	if err := r.pool.QueryRow(ctx, "SELECT count(*) FROM operation_steps WHERE state = 'succeeded'").Scan(&n); err != nil {
 		return -1
 	}
 	return n
 }
 
-// resumed waits until each of the operations was written to after the moment of death.
-func (w *watcher) resumed(ctx context.Context, all leases, since time.Time) time.Duration {
-	w.t.Helper()
+// waitForResumption waits until each leased operation has been updated again, and returns the time elapsed since the kill.
+func (r *journalReader) waitForResumption(ctx context.Context, all leases, since time.Time) time.Duration {
+	r.t.Helper()
 	for _, l := range all {
-		eventually(w.t, "somebody goes on with "+l.Step, func() bool {
+		eventually(r.t, "somebody goes on with "+l.Step, func() bool {
 			var revision int64
-			if err := w.pool.QueryRow(ctx, "SELECT revision FROM operations WHERE id = $1", l.ID).Scan(&revision); err != nil {
-				w.t.Fatal(err)
+			if err := r.pool.QueryRow(ctx, "SELECT revision FROM operations WHERE id = $1", l.ID).Scan(&revision); err != nil {
+				r.t.Fatal(err)
 			}
 			return revision > l.Revision
 		})
@@ -198,10 +199,10 @@ func (w *watcher) resumed(ctx context.Context, all leases, since time.Time) time
 	return time.Since(since)
 }
 
-// balancer is the address that machines know: it passes connections on to the first program that takes them.
+// balancer is the address that servers use. It forwards each connection to the first replica that accepts it.
 type balancer struct {
 	addr     string
-	backends atomic.Pointer[[]*program]
+	backends atomic.Pointer[[]*managerProcess]
 }
 
 func newBalancer(t *testing.T) *balancer {
@@ -218,15 +219,15 @@ func newBalancer(t *testing.T) *balancer {
 			if err != nil {
 				return
 			}
-			go b.pass(c)
+			go b.forward(c)
 		}
 	}()
 	return b
 }
 
-func (b *balancer) to(all ...*program) { b.backends.Store(&all) }
+func (b *balancer) setBackends(all ...*managerProcess) { b.backends.Store(&all) }
 
-func (b *balancer) pass(c net.Conn) {
+func (b *balancer) forward(c net.Conn) {
 	defer c.Close()
 	for _, p := range *b.backends.Load() {
 		back, err := net.Dial("tcp", strings.TrimPrefix(p.url, "http://"))

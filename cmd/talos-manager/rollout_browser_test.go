@@ -15,10 +15,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// rebootsByClicks reboots all nodes from the pages: somebody pauses it, and lets it go on; a pod that its disruption budget keeps is decided about.
-func (l *lab) rebootsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
+// rebootByClicks reboots all nodes through the web pages. It pauses and resumes the roll-out, and answers the question about a
+// pod that its disruption budget protects.
+func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	t.Helper()
-	l.keepsAPod(t, c)
+	l.startUnevictablePod(t, c)
 	cluster, err := c.Cluster(t.Context(), clusterName)
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +28,7 @@ func (l *lab) rebootsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	b.Go("/clusters/" + cluster.ID + "/settings#at-reboot")
 	b.Press("Only say what it would do")
 	b.Says("What would be done", "Reboot 5 nodes of "+clusterName+"?", "These cannot leave now: pod default/shop-", "In this order: worker-")
-	picture(b, "rollout-plan")
+	takeScreenshots(b, "rollout-plan")
 	b.Type("#reboot-confirm", clusterName)
 	b.Press("Reboot the nodes of " + clusterName)
 	b.Says("Rebooting the nodes of " + clusterName)
@@ -40,9 +41,9 @@ func (l *lab) rebootsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	whole := b.Path()
 	b.Press("Pause")
 	b.Says("no other node is begun with")
-	picture(b, "rollout-paused")
+	takeScreenshots(b, "rollout-paused")
 	b.Press("Resume")
-	b.Says("Resumed") // the page before may show the worker that asks, too
+	b.Says("Resumed") // the previous page may also show the worker with the question
 
 	const (
 		asks = `[...document.querySelectorAll(".rolled li")].find((row) => row.innerText.includes("Asks you"))`
@@ -61,12 +62,12 @@ func (l *lab) rebootsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 		}
 	}
 	b.Says("Done")
-	picture(b, "rollout")
-	l.allReady(t.Context(), t, c)
+	takeScreenshots(b, "rollout")
+	l.waitForAllReady(t.Context(), t, c)
 }
 
-// keepsAPod starts a pod that its disruption budget does not let go.
-func (l *lab) keepsAPod(t *testing.T, c *client.Client) {
+// startUnevictablePod starts a pod whose disruption budget forbids eviction.
+func (l *lab) startUnevictablePod(t *testing.T, c *client.Client) {
 	t.Helper()
 	text, err := c.Kubeconfig(t.Context(), clusterName)
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// settingsByClicks saves a patch and applies it to all nodes that do not run it. Then the patch is gone, and what the nodes run is taken into
-// the settings.
-func (l *lab) settingsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
+// changeSettingsByClicks saves a patch and applies it to all nodes that lack it. It then removes the patch and accepts the
+// running config into the settings.
+func (l *lab) changeSettingsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	t.Helper()
 	ctx := t.Context()
 	cluster, err := c.Cluster(ctx, clusterName)
@@ -23,10 +23,10 @@ func (l *lab) settingsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 
 	b.Go("/layers/cluster/" + cluster.ID)
 	b.Says("5 nodes do not run the saved settings yet")
-	picture(b, "not-applied")
+	takeScreenshots(b, "not-applied")
 	b.Press("Apply to 5 nodes…")
 	b.Says("In effect: machine.sysctls", "Before a node reboots, its pods move")
-	picture(b, "apply")
+	takeScreenshots(b, "apply")
 	b.Press("Apply the settings to 5 nodes")
 	eventually(t, "all nodes run the settings", func() bool {
 		now, err := c.Layer(ctx, layer)
@@ -43,10 +43,10 @@ func (l *lab) settingsByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	b.Go("/servers/" + worker.ID + "/config")
 	b.Press("Compare with the node")
 	b.Says("The node runs another config", "only on the node")
-	picture(b, "differs")
+	takeScreenshots(b, "differs")
 	b.Press("Take what the node runs into the settings…")
 	b.Says("all 5 nodes run the same")
-	picture(b, "accept")
+	takeScreenshots(b, "accept")
 	b.Press("Take it into the settings")
 	b.Says("Saved in the settings of cluster " + clusterName)
 	if now, err := c.Layer(ctx, layer); err != nil || len(now.NotOn) > 0 || len(now.Patches) != 1 {

@@ -14,22 +14,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// trouble is something wrong with an API, and what a person is told about it at the shell.
-type trouble struct {
-	why   string
-	robot bool
-	fault hetzner.Fault
-	code  int    // exit code of `server sync`
-	says  string // what it says
-	calls int64  // how many calls `account check` and two times `server sync` may make together
+// apiFaultCase is a failure of a provider's API and the CLI's expected report.
+type apiFaultCase struct {
+	name     string
+	robot    bool
+	fault    hetzner.Fault
+	code     int // exit code of `server sync`
+	wantText string
+	maxCalls int64 // for one `account check` and two `server sync` together
 }
 
-func troubles() []trouble {
+func apiFaultCases() []apiFaultCase {
 	status := func(status int, code string) hetzner.Fault {
 		return hetzner.Fault{Status: status, Code: code, Message: "words of the API"}
 	}
 	body := func(d hetzner.Damage) hetzner.Fault { return hetzner.Fault{Body: d} }
-	all := []trouble{
+	all := []apiFaultCase{
 		{"a token that was revoked", false, status(401, "unauthorized"), 7, "words of the API (unauthorized", 3},
 		{"a token that may not read", false, status(403, "forbidden"), 7, "words of the API (forbidden", 3},
 		{"429", false, status(429, "rate_limit_exceeded"), 9, "used up until", 1},
@@ -38,7 +38,7 @@ func troubles() []trouble {
 		{"503", false, status(503, "maintenance"), 8, "words of the API (maintenance", 3},
 		{"500 of a proxy", false, status(500, ""), 8, "status code 500", 3},
 		{"401", true, status(401, "UNAUTHORIZED"), 7, "the login of webservice user #ws+case7 was refused", 1},
-		{"rate limit", true, status(403, "RATE_LIMIT_EXCEEDED"), 9, "used up until", 3}, // budgets are of a part of the API
+		{"rate limit", true, status(403, "RATE_LIMIT_EXCEEDED"), 9, "used up until", 3}, // each part of the API has its own budget
 		{"409", true, status(409, "CONFLICT"), 5, "409 CONFLICT", 3},
 		{"500", true, status(500, "INTERNAL_ERROR"), 8, "500 INTERNAL_ERROR", 3},
 		{"503", true, status(503, "MAINTENANCE"), 8, "503 MAINTENANCE", 3},
@@ -46,25 +46,25 @@ func troubles() []trouble {
 	}
 	for _, robot := range []bool{false, true} {
 		all = append(all,
-			trouble{"no JSON", robot, body(hetzner.Malformed), 8, "JSON", 3},
-			trouble{"JSON that ends in the middle", robot, body(hetzner.Truncated), 8, "unexpected EOF", 3},
-			trouble{"no answer", robot, body(hetzner.Dropped), 8, "EOF", 6}) // net/http itself tries again on a kept connection
+			apiFaultCase{"no JSON", robot, body(hetzner.Malformed), 8, "JSON", 3},
+			apiFaultCase{"JSON that ends in the middle", robot, body(hetzner.Truncated), 8, "unexpected EOF", 3},
+			apiFaultCase{"no answer", robot, body(hetzner.Dropped), 8, "EOF", 6}) // net/http retries by itself on a reused connection
 	}
 
 	return append(all,
-		trouble{"nothing is listed any more", false, body(hetzner.EmptyListing), 8, "incomplete: page 1 has only 0 of 4 servers", 3},
-		trouble{"half of the servers are listed", false, body(hetzner.PartialPage), 8, "incomplete: page 1 has only 2 of 4 servers", 3},
-		trouble{"nothing is listed any more", true, body(hetzner.EmptyListing), 6, "lists no servers, though some are known: nothing was changed", 5})
+		apiFaultCase{"nothing is listed any more", false, body(hetzner.EmptyListing), 8, "incomplete: page 1 has only 0 of 4 servers", 3},
+		apiFaultCase{"half of the servers are listed", false, body(hetzner.PartialPage), 8, "incomplete: page 1 has only 2 of 4 servers", 3},
+		apiFaultCase{"nothing is listed any more", true, body(hetzner.EmptyListing), 6, "lists no servers, though some are known: nothing was changed", 5})
 }
 
-// Each trouble lasts while the account is checked and its servers are listed, twice. What is said names the account
-// and the next step; the servers are the same as before; nobody hammers.
-func TestTroubleWithAForeignAPIIsToldAndChangesNothing(t *testing.T) {
+// Each fault lasts through one account check and two syncs. The error must name the account and the next step, the servers must
+// stay unchanged, and retries must be limited.
+func TestAProviderAPIFaultIsReportedAndChangesNothing(t *testing.T) {
 	t.Parallel()
-	f := newForeign(t, len(troubles()))
-	for i, c := range troubles() {
-		t.Run(map[bool]string{false: "cloud ", true: "robot "}[c.robot]+c.why, func(t *testing.T) {
-			account := f.account(t, c.robot, i)
+	f := newFaultLab(t, len(apiFaultCases()))
+	for i, c := range apiFaultCases() {
+		t.Run(map[bool]string{false: "cloud ", true: "robot "}[c.robot]+c.name, func(t *testing.T) {
+			account := f.addAccount(t, c.robot, i)
 			before, _, _ := f.p.run("server", "list", "--account", account)
 			calls := f.calls.Load()
 			if c.fault.Times = -1; c.fault.Status == 0 {
@@ -73,22 +73,22 @@ func TestTroubleWithAForeignAPIIsToldAndChangesNothing(t *testing.T) {
 			f.inject(c.robot, c.fault)
 			if c.fault.Status != 0 {
 				_, stderr, code := f.p.run("account", "check", account)
-				told(t, "account check", code, stderr, c.code, c.says)
+				assertCommandFailed(t, "account check", code, stderr, c.code, c.wantText)
 			}
 			for range 2 {
 				_, stderr, code := f.p.run("server", "sync", "--account", account)
-				told(t, "server sync", code, stderr, c.code, c.says)
+				assertCommandFailed(t, "server sync", code, stderr, c.code, c.wantText)
 				if !strings.Contains(stderr, account) {
 					t.Errorf("whose servers? %s", stderr)
 				}
 			}
-			if n := f.calls.Load() - calls; n > c.calls {
-				t.Errorf("%d calls were made, want %d at most", n, c.calls)
+			if n := f.calls.Load() - calls; n > c.maxCalls {
+				t.Errorf("%d calls were made, want %d at most", n, c.maxCalls)
 			}
 			if after, _, _ := f.p.run("server", "list", "--account", account); after != before {
 				t.Errorf("before:\n%s\nafter:\n%s", before, after)
 			}
-			if problem, _, _ := f.p.run("account", "show", account); !strings.Contains(problem, c.says) {
+			if problem, _, _ := f.p.run("account", "show", account); !strings.Contains(problem, c.wantText) {
 				t.Errorf("the account does not show its problem:\n%s", problem)
 			}
 		})
@@ -97,19 +97,19 @@ func TestTroubleWithAForeignAPIIsToldAndChangesNothing(t *testing.T) {
 	}
 }
 
-func told(t *testing.T, command string, code int, stderr string, want int, says string) {
+func assertCommandFailed(t *testing.T, command string, code int, stderr string, want int, says string) {
 	t.Helper()
 	if code != want || !strings.Contains(stderr, says) || !strings.Contains(stderr, "hint: ") || strings.Contains(stderr, "TALOS_MANAGER_TOKEN") {
 		t.Errorf("%s: exit code %d, want %d:\n%s", command, code, want, stderr)
 	}
 }
 
-// Robot does not tell how long a listing should be. Servers that one lacks are missing, not forgotten, and they are
-// back with the next one.
+// Robot does not report how long a listing should be. Servers absent from one are marked missing, not deleted, and return with
+// the next listing.
 func TestServersThatARobotListingLacksAreNotForgotten(t *testing.T) {
 	t.Parallel()
-	f := newForeign(t, 1)
-	account := f.account(t, true, 0)
+	f := newFaultLab(t, 1)
+	account := f.addAccount(t, true, 0)
 	before, _, _ := f.p.run("server", "list", "--account", account)
 	f.inject(true, hetzner.Fault{Path: "/server", Body: hetzner.PartialPage})
 	stdout, stderr, code := f.p.run("server", "sync")
@@ -125,11 +125,11 @@ func TestServersThatARobotListingLacksAreNotForgotten(t *testing.T) {
 	}
 }
 
-// Three wrong passwords block an address at Robot for ten minutes. A good login is told so, and until when.
+// Three wrong passwords make Robot block an address for ten minutes. A valid login then gets an error that says so, and until when.
 func TestABlockedAddressAtRobotIsSaid(t *testing.T) {
 	t.Parallel()
-	f := newForeign(t, 5)
-	good := f.account(t, true, 4)
+	f := newFaultLab(t, 5)
+	good := f.addAccount(t, true, 4)
 	calls := f.calls.Load()
 	add := func(i int, password string) (stderr string, code int) {
 		_, stderr, code = f.p.run("account", "add", "--name", fmt.Sprintf("new-%d", i), "--user", f.users[i].User, "--password", password)
@@ -137,14 +137,14 @@ func TestABlockedAddressAtRobotIsSaid(t *testing.T) {
 	}
 	for i := range 3 {
 		stderr, code := add(i, "guess")
-		told(t, "account add", code, stderr, 7, "was refused")
+		assertCommandFailed(t, "account add", code, stderr, 7, "was refused")
 	}
 
-	stderr, code := add(3, f.users[3].Password) // nobody knows whether it is right
-	told(t, "account add", code, stderr, 7, "If they are right, `talos-manager account check` tries them after ")
+	stderr, code := add(3, f.users[3].Password) // there is no way to know whether it is right
+	assertCommandFailed(t, "account add", code, stderr, 7, "If they are right, `talos-manager account check` tries them after ")
 	for range 3 {
-		_, stderr, code = f.p.run("account", "check", good) // this one has worked before
-		told(t, "account check", code, stderr, 8, "blocked this address")
+		_, stderr, code = f.p.run("account", "check", good) // this login has worked before
+		assertCommandFailed(t, "account check", code, stderr, 8, "blocked this address")
 	}
 
 	if n := f.calls.Load() - calls; n > 5 {
@@ -155,9 +155,9 @@ func TestABlockedAddressAtRobotIsSaid(t *testing.T) {
 	}
 }
 
-// foreign is a manager whose calls of Hetzner's APIs are counted, failed ones too.
-type foreign struct {
-	p     *program
+// faultLab is a manager whose calls to Hetzner's APIs are counted, including failed ones.
+type faultLab struct {
+	p     *managerProcess
 	robot *hetzner.Robot
 	cloud *hetzner.Cloud
 	calls atomic.Int64
@@ -165,10 +165,10 @@ type foreign struct {
 	token []string
 }
 
-// newForeign has an account of each sort for each case: what one case spoils must not disturb the next.
-func newForeign(t *testing.T, cases int) *foreign {
+// newFaultLab creates a Robot login and a Cloud project per case, so that cases cannot affect each other.
+func newFaultLab(t *testing.T, cases int) *faultLab {
 	t.Helper()
-	f := &foreign{}
+	f := &faultLab{}
 	o := simulator.Options{World: world.Options{Speed: pace}}
 	for i := range cases {
 		f.users = append(f.users, hetzner.Login{User: fmt.Sprintf("#ws+case%d", i), Password: "good"})
@@ -199,13 +199,13 @@ func newForeign(t *testing.T, cases int) *foreign {
 		t.Cleanup(s.Close)
 		return s.URL
 	}
-	f.p = serve(t, &lab{sim: sim}, "ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
+	f.p = newSimulatedManager(t, &lab{sim: sim}, "ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
 	f.p.start()
 
 	return f
 }
 
-func (f *foreign) inject(robot bool, fault hetzner.Fault) {
+func (f *faultLab) inject(robot bool, fault hetzner.Fault) {
 	if robot {
 		f.robot.Inject(fault)
 	} else {
@@ -213,8 +213,8 @@ func (f *foreign) inject(robot bool, fault hetzner.Fault) {
 	}
 }
 
-// account adds the account of a case, while all is well, and lists it.
-func (f *foreign) account(t *testing.T, robot bool, i int) string {
+// addAccount adds and syncs the account of case i, before any fault is injected.
+func (f *faultLab) addAccount(t *testing.T, robot bool, i int) string {
 	t.Helper()
 	n := client.NewAccount{Name: fmt.Sprintf("case-%d", i), Provider: "hetzner_cloud", Token: f.token[i]}
 	if robot {
