@@ -19,7 +19,7 @@ const password = "correct horse"
 
 var noon = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 
-// lab is an access control whose clock stands still.
+// lab is an Access with a frozen clock.
 type lab struct {
 	*Access
 	store *store.Store
@@ -29,12 +29,12 @@ type lab struct {
 func newLab(t *testing.T) *lab {
 	t.Helper()
 	l := &lab{store: storetest.SQLite(t).Open(t), time: noon}
-	l.Access = l.with(t, password)
+	l.Access = l.newAccess(t, password)
 	return l
 }
 
-// with is the program started with a password.
-func (l *lab) with(t *testing.T, password string) *Access {
+// newAccess simulates starting the program with password.
+func (l *lab) newAccess(t *testing.T, password string) *Access {
 	t.Helper()
 	a, err := New(t.Context(), l.store, password, filepath.Join(t.TempDir(), "password"))
 	if err != nil {
@@ -44,7 +44,7 @@ func (l *lab) with(t *testing.T, password string) *Access {
 	return a
 }
 
-func from(address string, change func(*http.Request)) *http.Request {
+func requestFrom(address string, change func(*http.Request)) *http.Request {
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	r.RemoteAddr = address
 	if change != nil {
@@ -53,32 +53,32 @@ func from(address string, change func(*http.Request)) *http.Request {
 	return r
 }
 
-func basic(password string) func(*http.Request) {
+func withBasicAuth(password string) func(*http.Request) {
 	return func(r *http.Request) { r.SetBasicAuth("anybody", password) }
 }
 
-func bearer(token string) func(*http.Request) {
+func withBearer(token string) func(*http.Request) {
 	return func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+token) }
 }
 
-// login gives the cookie of a session.
+// login returns a new session's cookie.
 func (l *lab) login(t *testing.T, a *Access) *http.Cookie {
 	t.Helper()
 	w := httptest.NewRecorder()
-	if err := a.Login(w, from("203.0.113.7:1", nil), password); err != nil {
+	if err := a.Login(w, requestFrom("203.0.113.7:1", nil), password); err != nil {
 		t.Fatal(err)
 	}
 	return w.Result().Cookies()[0]
 }
 
-func TestWhoIsKnown(t *testing.T) {
+func TestAuthenticate(t *testing.T) {
 	l := newLab(t)
 	_, token, err := l.NewToken(t.Context(), "admin", "ci")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	expired, err := l.store.CreateToken(t.Context(), store.Token{Name: "old", Hash: hash("tm_old"), ExpiresAt: noon})
+	expired, err := l.store.CreateToken(t.Context(), store.Token{Name: "old", Hash: sha256Hex("tm_old"), ExpiresAt: noon})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,16 +90,16 @@ func TestWhoIsKnown(t *testing.T) {
 		text  string
 	}{
 		{"nobody", nil, "", "log in first"},
-		{"the password, with any name", basic(password), "admin", ""},
-		{"a wrong password", basic("wrong"), "", "password is wrong"},
-		{"no password", basic(""), "", "password is wrong"},
-		{"a token", bearer(token), "ci", ""},
-		{"a token that was made up", bearer("tm_" + strings.Repeat("A", 26)), "", "unknown token"},
-		{"something else than a token", bearer("secret"), "", "begin with tm_"},
-		{"a token whose time is over", bearer("tm_old"), "", "token " + expired.Name + " has expired: it was good until 2026-05-01 12:00 UTC"},
+		{"the password, with any name", withBasicAuth(password), "admin", ""},
+		{"a wrong password", withBasicAuth("wrong"), "", "password is wrong"},
+		{"no password", withBasicAuth(""), "", "password is wrong"},
+		{"a token", withBearer(token), "ci", ""},
+		{"a token that was made up", withBearer("tm_" + strings.Repeat("A", 26)), "", "unknown token"},
+		{"something else than a token", withBearer("secret"), "", "begin with tm_"},
+		{"a token whose time is over", withBearer("tm_old"), "", "token " + expired.Name + " has expired: it was good until 2026-05-01 12:00 UTC"},
 		{"a session", func(r *http.Request) { r.AddCookie(session) }, "admin", ""},
 	} {
-		actor, err := l.Identify(from("203.0.113.8:1", tc.r))
+		actor, err := l.Authenticate(requestFrom("203.0.113.8:1", tc.r))
 		if actor != tc.actor || (err == nil) != (tc.text == "") || err != nil && (fleet.KindOf(err) != fleet.Unauthorized || !strings.Contains(err.Error(), tc.text)) {
 			t.Errorf("%s: %q, %v (hint %q)", tc.why, actor, err, fleet.HintOf(err))
 		}
@@ -108,7 +108,7 @@ func TestWhoIsKnown(t *testing.T) {
 	if err := l.store.RemoveToken(t.Context(), "ci"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Identify(from("203.0.113.8:1", bearer(token))); fleet.KindOf(err) != fleet.Unauthorized {
+	if _, err := l.Authenticate(requestFrom("203.0.113.8:1", withBearer(token))); fleet.KindOf(err) != fleet.Unauthorized {
 		t.Errorf("a revoked token: %v", err)
 	}
 }
@@ -135,7 +135,7 @@ func TestASessionEndsAndCannotBeMadeUp(t *testing.T) {
 
 	parts := strings.Split(c.Value, ".")
 	with := func(value string) string {
-		actor, _ := l.Identify(from("203.0.113.7:1", func(r *http.Request) { r.AddCookie(&http.Cookie{Name: c.Name, Value: value}) }))
+		actor, _ := l.Authenticate(requestFrom("203.0.113.7:1", func(r *http.Request) { r.AddCookie(&http.Cookie{Name: c.Name, Value: value}) }))
 		return actor
 	}
 
@@ -156,17 +156,17 @@ func TestASessionEndsAndCannotBeMadeUp(t *testing.T) {
 		t.Error("the real one is not taken")
 	}
 	holds := func(a *Access) bool {
-		actor, err := a.session(from("", func(r *http.Request) { r.AddCookie(c) }))
+		actor, err := a.sessionActor(requestFrom("", func(r *http.Request) { r.AddCookie(c) }))
 		return actor == "admin" && err == nil
 	}
-	if holds(l.with(t, "another password")) {
+	if holds(l.newAccess(t, "another password")) {
 		t.Error("a new password does not end the sessions of the old one")
 	}
 
-	if !holds(l.with(t, password)) {
+	if !holds(l.newAccess(t, password)) {
 		t.Error("a restart ends sessions")
 	}
-	before := parts[0] + "." + parts[1] // as releases before signed it
+	before := parts[0] + "." + parts[1] // the format of earlier releases
 	if with(before+"."+l.sign(before)) != "admin" {
 		t.Error("an upgrade ends sessions")
 	}
@@ -175,13 +175,13 @@ func TestASessionEndsAndCannotBeMadeUp(t *testing.T) {
 	if with(c.Value) != "" {
 		t.Error("a session lasts longer after the clock was set back")
 	}
-	l.time = noon.Add(sessionLife)
+	l.time = noon.Add(sessionTTL)
 
 	if with(c.Value) != "" {
 		t.Error("a session does not end")
 	}
 	w := httptest.NewRecorder()
-	if err := l.Login(w, from("", func(r *http.Request) { r.Header.Set("X-Forwarded-Proto", "https") }), password); err != nil || !w.Result().Cookies()[0].Secure {
+	if err := l.Login(w, requestFrom("", func(r *http.Request) { r.Header.Set("X-Forwarded-Proto", "https") }), password); err != nil || !w.Result().Cookies()[0].Secure {
 		t.Errorf("behind TLS the cookie is not for TLS only: %v", err)
 	}
 }
@@ -189,7 +189,7 @@ func TestASessionEndsAndCannotBeMadeUp(t *testing.T) {
 // A browser sends the cookies of localhost:8080 to localhost:8081 as well.
 func TestTwoManagersOfOneHostLeaveEachOtherLoggedIn(t *testing.T) {
 	one, two := newLab(t), newLab(t)
-	two.Access = two.with(t, "another password")
+	two.Access = two.newAccess(t, "another password")
 	browser := map[string]string{}
 	keep := func(all []*http.Cookie) {
 		for _, c := range all {
@@ -199,13 +199,13 @@ func TestTwoManagersOfOneHostLeaveEachOtherLoggedIn(t *testing.T) {
 		}
 	}
 	with := func() *http.Request {
-		return from("", func(r *http.Request) {
+		return requestFrom("", func(r *http.Request) {
 			for name, value := range browser {
 				r.AddCookie(&http.Cookie{Name: name, Value: value})
 			}
 		})
 	}
-	browser[SessionCookie] = one.login(t, one.Access).Value // as releases before kept it
+	browser[SessionCookie] = one.login(t, one.Access).Value // the cookie name of earlier releases
 	w := httptest.NewRecorder()
 	if err := two.Login(w, with(), "another password"); err != nil {
 		t.Fatal(err)
@@ -213,7 +213,7 @@ func TestTwoManagersOfOneHostLeaveEachOtherLoggedIn(t *testing.T) {
 
 	keep(w.Result().Cookies())
 	for i, l := range []*lab{one, two} {
-		if actor, err := l.Identify(with()); actor != "admin" {
+		if actor, err := l.Authenticate(with()); actor != "admin" {
 			t.Errorf("manager %d: %v", i, err)
 		}
 	}
@@ -224,23 +224,22 @@ func TestTwoManagersOfOneHostLeaveEachOtherLoggedIn(t *testing.T) {
 	}
 	keep(w.Result().Cookies())
 
-	if actor, err := one.Identify(with()); actor != "admin" {
+	if actor, err := one.Authenticate(with()); actor != "admin" {
 		t.Errorf("logging out at another manager ended this session: %v", err)
 	}
-	if actor, _ := two.Identify(with()); actor != "" {
+	if actor, _ := two.Authenticate(with()); actor != "" {
 		t.Error("still known after the logout")
 	}
 }
 
-// A copy of the cookie is worth nothing either, at no replica; what somebody else does goes on, and so does a new login of the
-// same second.
+// A copy of the cookie is invalid too, on every replica. Other sessions continue, including a new login in the same second.
 func TestLoggingOutEndsTheSessionEverywhere(t *testing.T) {
 	l := newLab(t)
 	mine, other := l.login(t, l.Access), l.login(t, l.Access)
-	replica := l.with(t, password)
-	with := func(c *http.Cookie) *http.Request { return from("", func(r *http.Request) { r.AddCookie(c) }) }
+	replica := l.newAccess(t, password)
+	with := func(c *http.Cookie) *http.Request { return requestFrom("", func(r *http.Request) { r.AddCookie(c) }) }
 	streams := replica.Require(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if err := StillKnown(r.Context()); err != nil {
+		if err := Reauthenticate(r.Context()); err != nil {
 			t.Error(err)
 		}
 		w := httptest.NewRecorder()
@@ -250,25 +249,25 @@ func TestLoggingOutEndsTheSessionEverywhere(t *testing.T) {
 		if gone := w.Result().Cookies()[0]; gone.MaxAge >= 0 || gone.Value != "" {
 			t.Errorf("the browser keeps %+v", gone)
 		}
-		if err := StillKnown(r.Context()); fleet.KindOf(err) != fleet.Unauthorized {
+		if err := Reauthenticate(r.Context()); fleet.KindOf(err) != fleet.Unauthorized {
 			t.Errorf("an answer that goes on does not end: %v", err)
 		}
 	}), func(http.ResponseWriter, *http.Request, error) { t.Error("refused before") })
 	streams.ServeHTTP(httptest.NewRecorder(), with(mine))
 
 	for _, a := range []*Access{l.Access, replica} {
-		if actor, err := a.Identify(with(mine)); actor != "" || fleet.KindOf(err) != fleet.Unauthorized {
+		if actor, err := a.Authenticate(with(mine)); actor != "" || fleet.KindOf(err) != fleet.Unauthorized {
 			t.Errorf("a copy of the cookie is taken for %q, %v", actor, err)
 		}
 		for _, c := range []*http.Cookie{other, l.login(t, l.Access)} {
-			if actor, err := a.Identify(with(c)); actor != "admin" {
+			if actor, err := a.Authenticate(with(c)); actor != "admin" {
 				t.Errorf("another session ended, too: %v", err)
 			}
 		}
 	}
 }
 
-// Its end is a moment that the clock tells: a clock that was set back cannot.
+// A token expires by the clock, so it is also rejected when the clock has been set back.
 func TestATokenEndsWhenItShould(t *testing.T) {
 	l := newLab(t)
 	if _, _, err := l.NewTokenUntil(t.Context(), "admin", "late", noon); fleet.KindOf(err) != fleet.Invalid {
@@ -291,18 +290,18 @@ func TestATokenEndsWhenItShould(t *testing.T) {
 		{"a minute later", 24 * time.Hour, "token visitor has expired"},
 	} {
 		l.time = noon.Add(c.after)
-		_, err := l.Identify(from("203.0.113.8:1", bearer(text)))
+		_, err := l.Authenticate(requestFrom("203.0.113.8:1", withBearer(text)))
 		if (err == nil) != (c.text == "") || err != nil && (!strings.Contains(err.Error(), c.text) || fleet.HintOf(err) == "") {
 			t.Errorf("%s: %v", c.why, err)
 		}
 	}
 }
 
-// Somebody who guesses leaves a trace, and cannot fill the disk with it.
+// Guesses are recorded, but cannot fill the disk.
 func TestWrongPasswordsAreEvents(t *testing.T) {
 	l := newLab(t)
 	guess := func(address string) {
-		l.Identify(from(address, basic("hunter2"))) //nolint:errcheck // it is refused
+		l.Authenticate(requestFrom(address, withBasicAuth("hunter2"))) //nolint:errcheck // it is refused
 	}
 	events := func() (texts []string) {
 		all, err := l.store.Events(t.Context(), store.EventFilter{Verb: "login.refused"})
@@ -328,16 +327,16 @@ func TestWrongPasswordsAreEvents(t *testing.T) {
 		guess(fmt.Sprintf("198.51.%d.%d:1", i/250, i%250))
 	}
 
-	if got := events(); len(got) > 2+alarmsAtOnce || strings.Contains(fmt.Sprint(got), "hunter2") {
+	if got := events(); len(got) > 2+auditBurst || strings.Contains(fmt.Sprint(got), "hunter2") {
 		t.Errorf("a storm leaves %d events", len(got))
 	}
 }
 
-// An attacker is not told about a right guess, and others can still log in.
+// A throttled attacker cannot recognize a correct guess, and other users can still log in.
 func TestGuessingIsSlow(t *testing.T) {
 	l := newLab(t)
 	guess := func(address, password string) fleet.Kind {
-		_, err := l.Identify(from(address, basic(password)))
+		_, err := l.Authenticate(requestFrom(address, withBasicAuth(password)))
 		if err == nil {
 			return ""
 		}
@@ -362,7 +361,7 @@ func TestGuessingIsSlow(t *testing.T) {
 		}
 	}
 
-	if err := l.Login(httptest.NewRecorder(), from("203.0.113.7:1003", nil), password); fleet.KindOf(err) != fleet.Exhausted || fleet.HintOf(err) == "" {
+	if err := l.Login(httptest.NewRecorder(), requestFrom("203.0.113.7:1003", nil), password); fleet.KindOf(err) != fleet.Exhausted || fleet.HintOf(err) == "" {
 		t.Errorf("the login page is another way: %v", err)
 	}
 	l.time = noon.Add(6 * time.Second)
@@ -370,13 +369,13 @@ func TestGuessingIsSlow(t *testing.T) {
 		t.Errorf("after a pause: %s", got)
 	}
 
-	for range 30 { // who knows it is not slowed down
+	for range 30 { // correct passwords are not throttled
 		if got := guess("203.0.113.9:1", password); got != "" {
 			t.Fatal(got)
 		}
 	}
 
-	for i := range 10 { // one customer, as many addresses as he likes
+	for i := range 10 { // one customer, many addresses
 		guess("[2001:db8:1:2::"+string(rune('a'+i%6))+"]:1", "wrong")
 	}
 	if got := guess("[2001:db8:1:2::ffff]:1", "wrong"); got != fleet.Exhausted {
@@ -388,12 +387,12 @@ func TestGuessingIsSlow(t *testing.T) {
 	}
 }
 
-// Behind a proxy all requests come from its address: guesses count against whom it speaks for.
+// Behind a proxy, guesses count against the forwarded address, not the proxy's.
 func TestGuessesAreCountedBehindAProxy(t *testing.T) {
 	l := newLab(t)
-	l.Source = func(r *http.Request) string { return r.Header.Get("X-Forwarded-For") }
+	l.ClientAddress = func(r *http.Request) string { return r.Header.Get("X-Forwarded-For") }
 	guess := func(who, password string) error {
-		_, err := l.Identify(from("10.0.0.1:1", func(r *http.Request) {
+		_, err := l.Authenticate(requestFrom("10.0.0.1:1", func(r *http.Request) {
 			r.Header.Set("X-Forwarded-For", who)
 			r.SetBasicAuth("", password)
 		}))
@@ -411,12 +410,12 @@ func TestGuessesAreCountedBehindAProxy(t *testing.T) {
 }
 
 func TestAFloodOfAddressesIsForgotten(t *testing.T) {
-	g := &guesses{}
-	for i := range crowded + 10 {
+	g := &guessLimiter{}
+	for i := range maxTrackedAddresses + 10 {
 		g.try(string(rune(i)), noon, func() bool { return false })
 	}
-	if len(g.by) > crowded+1 {
-		t.Errorf("%d are remembered", len(g.by))
+	if len(g.buckets) > maxTrackedAddresses+1 {
+		t.Errorf("%d are remembered", len(g.buckets))
 	}
 }
 
@@ -449,7 +448,7 @@ func TestThePasswordOfTheFirstStartIsKept(t *testing.T) {
 	}
 }
 
-// Behind a balancer, each request may reach another replica: they take the password of the first, whatever their own folder has.
+// Behind a load balancer, any replica may get a request. All use the first replica's password, whatever their own file held.
 func TestReplicasShareOnePassword(t *testing.T) {
 	d := storetest.Postgres(t)
 	var texts []string
@@ -469,13 +468,13 @@ func TestReplicasShareOnePassword(t *testing.T) {
 			t.Fatal(err)
 		}
 		texts = append(texts, string(text))
-		if !a.IsPassword(strings.TrimSpace(texts[0])) || texts[i] != texts[0] || a.Replaced != (before != "") {
-			t.Errorf("replica %d has the password %q, the first %q; replaced: %v", i, text, texts[0], a.Replaced)
+		if !a.IsPassword(strings.TrimSpace(texts[0])) || texts[i] != texts[0] || a.PasswordReplaced != (before != "") {
+			t.Errorf("replica %d has the password %q, the first %q; replaced: %v", i, text, texts[0], a.PasswordReplaced)
 		}
 	}
 }
 
-func TestOnlyWhoIsKnownGetsThrough(t *testing.T) {
+func TestRequireAdmitsOnlyAuthenticatedRequests(t *testing.T) {
 	l := newLab(t)
 	inside := l.Require(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Write([]byte(Actor(r.Context()))) }),
 		func(w http.ResponseWriter, _ *http.Request, err error) {
@@ -484,9 +483,9 @@ func TestOnlyWhoIsKnownGetsThrough(t *testing.T) {
 	for _, tc := range []struct {
 		r    func(*http.Request)
 		want string
-	}{{nil, "log in first"}, {basic(password), "admin"}} {
+	}{{nil, "log in first"}, {withBasicAuth(password), "admin"}} {
 		w := httptest.NewRecorder()
-		inside.ServeHTTP(w, from("203.0.113.7:1", tc.r))
+		inside.ServeHTTP(w, requestFrom("203.0.113.7:1", tc.r))
 		if got := strings.TrimSpace(w.Body.String()); got != tc.want {
 			t.Errorf("got %q, want %q", got, tc.want)
 		}

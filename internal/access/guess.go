@@ -5,62 +5,60 @@ import (
 	"time"
 )
 
-// verdict on a guess.
-type verdict int
+type guessResult int
 
 const (
-	refused verdict = iota // not looked at: too many wrong ones before
-	wrong
-	right
+	guessThrottled guessResult = iota // not checked: too many wrong guesses
+	guessWrong
+	guessCorrect
 )
 
-// Ten wrong guesses at once are a person's; after them, one every six seconds.
+// Allow a burst of ten wrong guesses, as a person might make, and then one every six seconds.
 const (
-	atOnce     = 10
-	afterwards = 6 * time.Second
+	guessBurst          = 10
+	guessRefillInterval = 6 * time.Second
 )
 
-// crowded is how many addresses are remembered. A flood from more is forgotten rather than kept.
-const crowded = 10_000
+// maxTrackedAddresses limits memory use. Beyond it, all addresses are forgotten.
+const maxTrackedAddresses = 10_000
 
-// guesses counts wrong guesses by where they come from. The zero value is ready.
-type guesses struct {
-	mu sync.Mutex
-	by map[string]*patience
+// guessLimiter rate-limits wrong guesses by source. The zero value is ready to use.
+type guessLimiter struct {
+	mu      sync.Mutex
+	buckets map[string]*tokenBucket
 }
 
-// patience is how many wrong guesses are left to somebody.
-type patience struct {
-	left float64
-	at   time.Time
+// tokenBucket holds the wrong guesses that one source has left.
+type tokenBucket struct {
+	tokens     float64
+	refilledAt time.Time
 }
 
-// try looks at a guess unless patience with its source is at an end. Guesses are looked at one after the other, so that
-// many at once are no way around.
-func (g *guesses) try(source string, now time.Time, isRight func() bool) verdict {
+// try checks a guess unless its source is throttled. Guesses are serialized, so parallel requests cannot bypass the limit.
+func (g *guessLimiter) try(source string, now time.Time, isRight func() bool) guessResult {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.of(source, now)
+	p := g.refilledBucket(source, now)
 	switch {
-	case p.left < 1:
-		return refused
+	case p.tokens < 1:
+		return guessThrottled
 	case isRight():
-		return right
+		return guessCorrect
 	}
-	p.left--
-	return wrong
+	p.tokens--
+	return guessWrong
 }
 
-func (g *guesses) of(source string, now time.Time) *patience {
-	if g.by == nil || len(g.by) > crowded {
-		g.by = map[string]*patience{}
+func (g *guessLimiter) refilledBucket(source string, now time.Time) *tokenBucket {
+	if g.buckets == nil || len(g.buckets) > maxTrackedAddresses {
+		g.buckets = map[string]*tokenBucket{}
 	}
-	p := g.by[source]
+	p := g.buckets[source]
 	if p == nil {
-		p = &patience{left: atOnce, at: now}
-		g.by[source] = p
+		p = &tokenBucket{tokens: guessBurst, refilledAt: now}
+		g.buckets[source] = p
 	}
-	p.left = min(atOnce, p.left+max(0, now.Sub(p.at)).Seconds()/afterwards.Seconds())
-	p.at = now
+	p.tokens = min(guessBurst, p.tokens+max(0, now.Sub(p.refilledAt)).Seconds()/guessRefillInterval.Seconds())
+	p.refilledAt = now
 	return p
 }

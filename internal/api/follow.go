@@ -95,7 +95,7 @@ func (s *stream) run(ctx context.Context) error {
 	defer alive.Stop()
 
 	for {
-		if err := access.StillKnown(ctx); err != nil {
+		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
 		over, err := s.news(ctx)

@@ -206,7 +206,7 @@ func sendLines(ctx context.Context, to *stream, first string, some bool, lines <
 	alive := time.NewTicker(heartbeat)
 	defer alive.Stop()
 	for {
-		if err := access.StillKnown(ctx); err != nil {
+		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
 		for more := true; more && out.Len() < 1<<16; {

@@ -158,7 +158,7 @@ func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query)
 		return err
 	}
 	for {
-		if err := access.StillKnown(ctx); err != nil {
+		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
 		soon, cancel := context.WithTimeout(ctx, heartbeat)

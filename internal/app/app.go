@@ -173,7 +173,7 @@ func (a *App) build(ctx context.Context, o Options) (err error) {
 	if a.Access, err = access.New(ctx, a.Store, a.Settings.Password, filepath.Join(a.Settings.DataDir, "password")); err != nil {
 		return err
 	}
-	if a.Access.Replaced {
+	if a.Access.PasswordReplaced {
 		a.log.Warn("the password file had another password than the replicas that share the database: it has theirs now; to choose one, set BASIC_AUTH_PASSWORD for all", "file", a.Access.PasswordFile)
 	}
 
@@ -182,7 +182,7 @@ func (a *App) build(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	a.Access.Log = o.Log
-	a.Access.Source = func(r *http.Request) string { return httpd.Source(r, a.Settings.Proxies) }
+	a.Access.ClientAddress = func(r *http.Request) string { return httpd.Source(r, a.Settings.Proxies) }
 	a.Handler = a.routes(o, factory)
 	return a.accountsOfSettings(ctx)
 }
@@ -248,7 +248,7 @@ func (a *App) healthy(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	a.log.Error("the database does not work", "error", err)
 	text := "the database does not work"
-	if _, unknown := a.Access.Identify(r); unknown == nil {
+	if _, unknown := a.Access.Authenticate(r); unknown == nil {
 		text = err.Error() + "\n" + fleet.HintOf(err)
 	}
 	http.Error(w, text, httpd.Status(fleet.KindOf(err)))
@@ -266,7 +266,7 @@ func (a *App) readyz(w http.ResponseWriter, r *http.Request) {
 
 // metrics answers Prometheus, which logs in with an API token.
 func (a *App) metrics(w http.ResponseWriter, r *http.Request) {
-	if _, err := a.Access.Identify(r); err != nil {
+	if _, err := a.Access.Authenticate(r); err != nil {
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		http.Error(w, err.Error()+"\n"+fleet.HintOf(err), httpd.Status(fleet.KindOf(err)))
 		return

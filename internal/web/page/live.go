@@ -183,7 +183,7 @@ func (st *stream) run(ctx context.Context) error {
 	}
 
 	for {
-		if err := access.StillKnown(ctx); err != nil {
+		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
 		if err := st.news(); err != nil {
@@ -197,7 +197,7 @@ func (st *stream) run(ctx context.Context) error {
 			select {
 			case <-renewed:
 			case <-alive.C:
-				if err := access.StillKnown(ctx); err != nil {
+				if err := access.Reauthenticate(ctx); err != nil {
 					return err
 				}
 				if err := st.write([]byte("event: here\ndata:\n\n")); err != nil {
