@@ -11,10 +11,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
-// accessRoutes are those of files that open a cluster.
+// accessRoutes registers the routes that list and issue talosconfigs and kubeconfigs.
 func (a *api) accessRoutes(h huma.API) {
-	add(a, h, "list-access", "GET /clusters/{ref}/access", "List who has a talosconfig or kubeconfig of a cluster", a.listAccess)
-	add(a, h, "give-access", "POST /clusters/{ref}/access", "Make a talosconfig or kubeconfig with chosen rights", a.giveAccess)
+	addRoute(a, h, "list-access", "GET /clusters/{ref}/access", "List who has a talosconfig or kubeconfig of a cluster", a.listAccess)
+	addRoute(a, h, "give-access", "POST /clusters/{ref}/access", "Issue a talosconfig or kubeconfig with the given roles", a.giveAccess)
 }
 
 func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[client.Access]], error) {
@@ -23,7 +23,7 @@ func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[clie
 		return nil, err
 	}
 	all, err := a.store.Grants(ctx, c.ID)
-	return answer(items(all, func(g fleet.Grant) client.Access {
+	return respond(toList(all, func(g fleet.Grant) client.Access {
 		return client.Access{Opens: string(g.Opens), For: g.For, By: g.By, As: g.As, At: g.At, Until: g.Until, Certificate: g.Certificate}
 	}), err)
 }
@@ -41,5 +41,5 @@ func (a *api) giveAccess(ctx context.Context, in *struct {
 	config, err := a.Manager.Grant(ctx, access.Actor(ctx), in.Ref, manage.NewGrant{
 		Opens: fleet.API(b.Opens), For: b.For, As: b.As, Lasts: lasts, Endpoints: b.Endpoints, Nodes: b.Nodes,
 	})
-	return answer(client.GivenAccess{Config: string(config)}, err)
+	return respond(client.GivenAccess{Config: string(config)}, err)
 }

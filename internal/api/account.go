@@ -12,24 +12,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-func (a *api) listAccounts(ctx context.Context, _ *nothing) (*body[client.List[client.Account]], error) {
+func (a *api) listAccounts(ctx context.Context, _ *empty) (*body[client.List[client.Account]], error) {
 	all, err := a.store.Accounts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	list := client.List[client.Account]{Items: []client.Account{}}
 	for _, v := range all {
-		account, err := a.account(ctx, v)
+		account, err := a.toAccount(ctx, v)
 		if err != nil {
 			return nil, err
 		}
 		list.Items = append(list.Items, account)
 	}
-	return answer(list, nil)
+	return respond(list, nil)
 }
 
-// account leaves out everything that opens something.
-func (a *api) account(ctx context.Context, v fleet.Account) (client.Account, error) {
+// toAccount converts an account, omitting its credentials.
+func (a *api) toAccount(ctx context.Context, v fleet.Account) (client.Account, error) {
 	n, err := a.store.CountServers(ctx, store.ServerFilter{AccountID: v.ID})
 	out := client.Account{Servers: n, CreatedAt: v.CreatedAt, CheckedAt: v.CheckedAt, SyncedAt: v.SyncedAt}
 	field.Copy(&out, v)
@@ -41,7 +41,7 @@ func (a *api) addAccount(ctx context.Context, in *body[client.NewAccount]) (*bod
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.account(ctx, v))
+	return respond(a.toAccount(ctx, v))
 }
 
 func (a *api) showAccount(ctx context.Context, in *ByRef) (*body[client.Account], error) {
@@ -49,10 +49,10 @@ func (a *api) showAccount(ctx context.Context, in *ByRef) (*body[client.Account]
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.account(ctx, v))
+	return respond(a.toAccount(ctx, v))
 }
 
-func (a *api) removeAccount(ctx context.Context, in *ByRef) (*nothing, error) {
+func (a *api) removeAccount(ctx context.Context, in *ByRef) (*empty, error) {
 	return nil, a.Manager.RemoveAccount(ctx, access.Actor(ctx), in.Ref)
 }
 
@@ -61,10 +61,10 @@ func (a *api) checkAccount(ctx context.Context, in *ByRef) (*body[client.Account
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.account(ctx, v))
+	return respond(a.toAccount(ctx, v))
 }
 
-// rotateAccount keeps the user that the account has, unless another is given.
+// rotateAccount keeps the account's user unless the request names another.
 func (a *api) rotateAccount(ctx context.Context, in *struct {
 	ByRef
 	Body client.Credentials
@@ -78,16 +78,16 @@ func (a *api) rotateAccount(ctx context.Context, in *struct {
 	if v, err = a.Manager.RotateAccount(ctx, access.Actor(ctx), v.ID, in.Body); err != nil {
 		return nil, err
 	}
-	return answer(a.account(ctx, v))
+	return respond(a.toAccount(ctx, v))
 }
 
-func (a *api) accountBudgets(ctx context.Context, in *ByRef) (*body[client.List[client.Budget]], error) {
+func (a *api) listBudgets(ctx context.Context, in *ByRef) (*body[client.List[client.Budget]], error) {
 	v, err := a.store.Account(ctx, in.Ref)
 	if err != nil {
 		return nil, err
 	}
 	all, err := a.Manager.Budgets(ctx, v.ID)
-	return answer(items(all, func(b manage.Budget) client.Budget {
+	return respond(toList(all, func(b manage.Budget) client.Budget {
 		return client.Budget{
 			Account: client.Ref{ID: v.ID, Name: v.Name}, Group: b.Group, What: b.What, Calls: b.Limit.Calls, WindowSeconds: int(b.Limit.Window.Seconds()),
 			Left: b.Left(), Evenly: b.Limit.Refill, BackAt: b.Back,
@@ -101,25 +101,25 @@ func (a *api) syncAccount(ctx context.Context, in *ByRef) (*body[client.Synced],
 		return nil, err
 	}
 	done, err := a.Reconciler.Sync(ctx, v.ID)
-	return answer(synced(v, done), err)
+	return respond(toSynced(v, done), err)
 }
 
-func (a *api) syncServers(ctx context.Context, _ *nothing) (*body[client.List[client.Synced]], error) {
+func (a *api) syncServers(ctx context.Context, _ *empty) (*body[client.List[client.Synced]], error) {
 	all, err := a.store.Accounts(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]client.Synced, len(all))
 	for i, one := range a.Reconciler.SyncEach(ctx, all) {
-		out[i] = synced(all[i], one.Done)
+		out[i] = toSynced(all[i], one.Done)
 		if one.Err != nil {
-			out[i].Error = &shape(one.Err).Body
+			out[i].Error = &newErrorResponse(one.Err).Body
 		}
 	}
-	return answer(client.List[client.Synced]{Items: out}, ctx.Err())
+	return respond(client.List[client.Synced]{Items: out}, ctx.Err())
 }
 
-func synced(v fleet.Account, s store.Sync) client.Synced {
+func toSynced(v fleet.Account, s store.Sync) client.Synced {
 	return client.Synced{
 		Account: client.Ref{ID: v.ID, Name: v.Name}, Added: serverNames(s.Added), Changed: serverNames(s.Changed),
 		Back: serverNames(s.Back), Missing: serverNames(s.Missing),

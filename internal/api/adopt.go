@@ -11,10 +11,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 )
 
-// adoptRoutes are those that look at a cluster that exists, and take it over.
+// adoptRoutes registers the routes that show a cluster and take over an existing one.
 func (a *api) adoptRoutes(h huma.API) {
-	add(a, h, "adopt-nodes", "POST /clusters/{ref}/adopt", "Take over a cluster that somebody else made, or its nodes", a.adoptNodes)
-	add(a, h, "show-cluster", "GET /clusters/{ref}", "Show a cluster", a.showCluster)
+	addRoute(a, h, "adopt-nodes", "POST /clusters/{ref}/adopt", "Take over an existing cluster, or its nodes", a.adoptNodes)
+	addRoute(a, h, "show-cluster", "GET /clusters/{ref}", "Show a cluster", a.showCluster)
 }
 
 func (a *api) adoptNodes(ctx context.Context, in *struct {
@@ -54,5 +54,5 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 		}
 		out.Nodes = append(out.Nodes, v)
 	}
-	return answer(out, nil)
+	return respond(out, nil)
 }

@@ -16,14 +16,14 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files anew")
 
-func TestNothingButTheDescriptionIsOpen(t *testing.T) {
-	l := open(t)
-	doc := l.describe()
+func TestOnlyOpenAPIIsPublic(t *testing.T) {
+	l := newLab(t)
+	doc := l.fetchOpenAPI()
 	n := 0
 	for path, methods := range doc.Paths {
 		for method := range methods {
 			n++
-			resp, e := l.raw(strings.ToUpper(method), strings.NewReplacer("{ref}", "x", "{id}", "x").Replace(path), "")
+			resp, e := l.rawRequest(strings.ToUpper(method), strings.NewReplacer("{ref}", "x", "{id}", "x").Replace(path), "")
 			if resp.StatusCode != http.StatusUnauthorized || e.Error.Kind != client.Unauthorized || e.Error.Hint == "" {
 				t.Errorf("%s %s without a login: %d %v", method, path, resp.StatusCode, e)
 			}
@@ -33,11 +33,11 @@ func TestNothingButTheDescriptionIsOpen(t *testing.T) {
 	if n < 40 {
 		t.Errorf("only %d routes are described", n)
 	}
-	if _, err := l.as("tm_wrong", "").Version(t.Context()); err == nil {
+	if _, err := l.newClient("tm_wrong", "").Version(t.Context()); err == nil {
 		t.Error("a wrong token is let in")
 	}
 
-	if _, err := l.as("", "wrong").Version(t.Context()); err == nil {
+	if _, err := l.newClient("", "wrong").Version(t.Context()); err == nil {
 		t.Error("a wrong password is let in")
 	}
 	v, err := l.Version(t.Context())
@@ -48,7 +48,7 @@ func TestNothingButTheDescriptionIsOpen(t *testing.T) {
 }
 
 func TestEveryErrorHasTheOneShape(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	for _, c := range []struct {
 		why, method, path, body string
 		status                  int
@@ -69,19 +69,19 @@ func TestEveryErrorHasTheOneShape(t *testing.T) {
 		{"a query parameter is no number", "GET", "/api/v1/servers?limit=ten", "", 422, client.Invalid, "limit"},
 		{"a use case refuses", "POST", "/api/v1/tokens", `{"name":"Not A Label"}`, 422, client.Invalid, "not a DNS label"},
 	} {
-		resp, e := l.raw(c.method, c.path, c.body, "Authorization", "Bearer "+l.token, "Content-Type", "application/json")
+		resp, e := l.rawRequest(c.method, c.path, c.body, "Authorization", "Bearer "+l.token, "Content-Type", "application/json")
 		if resp.StatusCode != c.status || e.Error.Kind != c.kind || !strings.Contains(e.Error.Message, c.message) || e.Error.Hint == "" && c.status != 404 {
 			t.Errorf("%s: %s %s: got %d %+v", c.why, c.method, c.path, resp.StatusCode, e.Error)
 		}
 	}
 
-	resp, _ := l.raw("PUT", "/api/v1/servers/x", "", "Authorization", "Bearer "+l.token)
+	resp, _ := l.rawRequest("PUT", "/api/v1/servers/x", "", "Authorization", "Bearer "+l.token)
 	if got := resp.Header.Get("Allow"); got != "GET, PATCH, DELETE" {
 		t.Errorf("Allow: %q", got)
 	}
 }
 
-type document struct {
+type openAPIDocument struct {
 	OpenAPI string
 	Paths   map[string]map[string]struct {
 		OperationID string
@@ -92,9 +92,9 @@ type document struct {
 	Components struct{ Schemas map[string]any }
 }
 
-func (l *lab) describe() (doc document) {
+func (l *lab) fetchOpenAPI() (doc openAPIDocument) {
 	l.Helper()
-	resp, _ := l.raw("GET", "/openapi.json", "")
+	resp, _ := l.rawRequest("GET", "/openapi.json", "")
 	if resp.StatusCode != 200 {
 		l.Fatalf("/openapi.json: %d", resp.StatusCode)
 	}
@@ -103,8 +103,8 @@ func (l *lab) describe() (doc document) {
 }
 
 func TestTheDescriptionIsWholeAndStable(t *testing.T) {
-	l := open(t)
-	doc := l.describe()
+	l := newLab(t)
+	doc := l.fetchOpenAPI()
 	if !strings.HasPrefix(doc.OpenAPI, "3.1") {
 		t.Errorf("openapi %s", doc.OpenAPI)
 	}
@@ -122,10 +122,10 @@ func TestTheDescriptionIsWholeAndStable(t *testing.T) {
 		}
 	}
 
-	resp, _ := l.raw("GET", "/openapi.json", "")
+	resp, _ := l.rawRequest("GET", "/openapi.json", "")
 	text, err := io.ReadAll(resp.Body)
 	l.must(err)
-	for _, ref := range references(text) {
+	for _, ref := range schemaRefs(text) {
 		if doc.Components.Schemas[ref] == nil {
 			t.Errorf("schema %s is referred to and not there", ref)
 		}
@@ -134,10 +134,10 @@ func TestTheDescriptionIsWholeAndStable(t *testing.T) {
 	var pretty bytes.Buffer
 	l.must(json.Indent(&pretty, text, "", "  "))
 	pretty.WriteByte('\n')
-	golden(t, filepath.Join("testdata", "openapi.json"), pretty.Bytes())
+	assertGolden(t, filepath.Join("testdata", "openapi.json"), pretty.Bytes())
 }
 
-func references(text []byte) (all []string) {
+func schemaRefs(text []byte) (all []string) {
 	for part := range strings.SplitSeq(string(text), `"#/components/schemas/`) {
 		if name, _, ok := strings.Cut(part, `"`); ok && !strings.HasPrefix(part, "{") {
 			all = append(all, name)
@@ -146,7 +146,7 @@ func references(text []byte) (all []string) {
 	return all
 }
 
-func golden(t *testing.T, file string, got []byte) {
+func assertGolden(t *testing.T, file string, got []byte) {
 	t.Helper()
 	if *update {
 		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
@@ -166,8 +166,8 @@ func golden(t *testing.T, file string, got []byte) {
 }
 
 func TestEveryVariableOfAPathIsDescribed(t *testing.T) {
-	l := open(t)
-	resp, _ := l.raw("GET", "/openapi.json", "")
+	l := newLab(t)
+	resp, _ := l.rawRequest("GET", "/openapi.json", "")
 	var doc struct {
 		Paths map[string]map[string]struct {
 			Parameters []struct{ Name, In string }

@@ -15,18 +15,18 @@ import (
 )
 
 func (a *api) backupRoutes(h huma.API) {
-	add(a, h, "show-backup-plan", "GET /clusters/{ref}/backup-plan", "Show where backups of a cluster go", a.showBackupPlan)
-	add(a, h, "set-backup-plan", "PUT /clusters/{ref}/backup-plan", "Say where backups of a cluster go. The place is tried first", a.setBackupPlan)
-	add(a, h, "list-backups", "GET /clusters/{ref}/backups", "List the backups of a cluster, the newest first", a.listBackups)
-	add(a, h, "list-drills", "GET /clusters/{ref}/drills", "List the drills with backups of a cluster, the newest first", a.listDrills)
-	add(a, h, "note-drill", "POST /clusters/{ref}/backups/{id}/drills", "Note what came of a drill with a backup", a.noteDrill)
-	add(a, h, "get-backup", "GET /clusters/{ref}/backups/{id}", "Read the file of a backup, which only its recipient can open", a.getBackup, func(o *huma.Operation) {
+	addRoute(a, h, "show-backup-plan", "GET /clusters/{ref}/backup-plan", "Show the backup plan of a cluster", a.showBackupPlan)
+	addRoute(a, h, "set-backup-plan", "PUT /clusters/{ref}/backup-plan", "Set the backup plan of a cluster, after a test write to its destination", a.setBackupPlan)
+	addRoute(a, h, "list-backups", "GET /clusters/{ref}/backups", "List the backups of a cluster, the newest first", a.listBackups)
+	addRoute(a, h, "list-drills", "GET /clusters/{ref}/drills", "List the drills with backups of a cluster, the newest first", a.listDrills)
+	addRoute(a, h, "note-drill", "POST /clusters/{ref}/backups/{id}/drills", "Record the result of a drill with a backup", a.recordDrill)
+	addRoute(a, h, "get-backup", "GET /clusters/{ref}/backups/{id}", "Download a backup, which only its recipient can decrypt", a.downloadBackup, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}
 	})
 }
 
-// inDays writes a duration as people say it to us.
-func inDays(d time.Duration) string {
+// formatDuration formats d the way users write it, such as "30d" or "6h".
+func formatDuration(d time.Duration) string {
 	switch {
 	case d == 0:
 		return ""
@@ -34,7 +34,7 @@ func inDays(d time.Duration) string {
 		return strconv.Itoa(int(d/(24*time.Hour))) + "d"
 	}
 	text := d.String()
-	for _, none := range []string{"m0s", "h0m"} { // with its unit before it: 30m has minutes
+	for _, none := range []string{"m0s", "h0m"} { // match the preceding unit too, so that "30m" stays intact
 		if strings.HasSuffix(text, none) {
 			text = text[:len(text)-2]
 		}
@@ -42,9 +42,9 @@ func inDays(d time.Duration) string {
 	return text
 }
 
-func (a *api) backupPlanOf(p fleet.BackupPlan) client.BackupPlan { // without the secret
+func (a *api) toBackupPlan(p fleet.BackupPlan) client.BackupPlan { // omits the secret
 	return client.BackupPlan{
-		To: p.To, Region: p.Region, KeyID: p.KeyID, Recipient: p.Recipient, Every: inDays(p.Every), Keep: p.Keep, KeepFor: inDays(p.KeepFor),
+		To: p.To, Region: p.Region, KeyID: p.KeyID, Recipient: p.Recipient, Every: formatDuration(p.Every), Keep: p.Keep, KeepFor: formatDuration(p.KeepFor),
 		Warning: a.Manager.BackupWarning(p),
 	}
 }
@@ -55,7 +55,7 @@ func (a *api) showBackupPlan(ctx context.Context, in *ByRef) (*body[client.Backu
 		return nil, err
 	}
 	p, err := a.store.BackupPlan(ctx, c.ID)
-	return answer(a.backupPlanOf(p), err)
+	return respond(a.toBackupPlan(p), err)
 }
 
 func (a *api) setBackupPlan(ctx context.Context, in *struct {
@@ -75,7 +75,7 @@ func (a *api) setBackupPlan(ctx context.Context, in *struct {
 	p, err := a.Manager.SetBackupPlan(ctx, access.Actor(ctx), in.Ref, fleet.BackupPlan{
 		To: b.To, Region: b.Region, KeyID: b.KeyID, Secret: b.Secret, Recipient: b.Recipient, Every: every, Keep: b.Keep, KeepFor: keepFor,
 	})
-	return answer(a.backupPlanOf(p), err)
+	return respond(a.toBackupPlan(p), err)
 }
 
 func (a *api) listBackups(ctx context.Context, in *ByRef) (*body[client.List[client.Backup]], error) {
@@ -88,17 +88,17 @@ func (a *api) listBackups(ctx context.Context, in *ByRef) (*body[client.List[cli
 		return nil, err
 	}
 	drills, err := a.store.Drills(ctx, c.ID)
-	return answer(items(all, func(b fleet.Backup) client.Backup {
+	return respond(toList(all, func(b fleet.Backup) client.Backup {
 		out := client.Backup{ID: b.ID, Name: b.Name, To: b.To, At: b.At, Revision: b.Revision, Source: b.Source, Members: b.Members, Size: b.Size, SHA256: b.Sum}
 		if i := slices.IndexFunc(drills, func(d fleet.Drill) bool { return d.Backup == b.ID }); i >= 0 {
-			last := drillOf(drills[i])
+			last := toDrill(drills[i])
 			out.Drill = &last
 		}
 		return out
 	}), err)
 }
 
-func drillOf(d fleet.Drill) client.Drill {
+func toDrill(d fleet.Drill) client.Drill {
 	return client.Drill{
 		ID: d.ID, At: d.At, Backup: d.Backup, Name: d.Name, Actor: d.Actor, Result: client.DrillResult(d.Result), Why: d.Why,
 		Nodes: d.Nodes, Namespaces: d.Namespaces, Secrets: d.Secrets,
@@ -111,10 +111,10 @@ func (a *api) listDrills(ctx context.Context, in *ByRef) (*body[client.List[clie
 		return nil, err
 	}
 	all, err := a.store.Drills(ctx, c.ID)
-	return answer(items(all, drillOf), err)
+	return respond(toList(all, toDrill), err)
 }
 
-func (a *api) noteDrill(ctx context.Context, in *struct {
+func (a *api) recordDrill(ctx context.Context, in *struct {
 	ByRef
 	ByID
 	Body client.Drill
@@ -124,10 +124,10 @@ func (a *api) noteDrill(ctx context.Context, in *struct {
 	d, err := a.Manager.NoteDrill(ctx, access.Actor(ctx), in.Ref, in.ID, fleet.Drill{
 		Result: fleet.DrillResult(b.Result), Why: b.Why, Nodes: b.Nodes, Namespaces: b.Namespaces, Secrets: b.Secrets,
 	})
-	return answer(drillOf(d), err)
+	return respond(toDrill(d), err)
 }
 
-func (a *api) getBackup(ctx context.Context, in *struct {
+func (a *api) downloadBackup(ctx context.Context, in *struct {
 	ByRef
 	ByID
 },
@@ -140,5 +140,5 @@ func (a *api) getBackup(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return a.sends("backup "+b.Name, size, data), nil
+	return a.fileResponse("backup "+b.Name, size, data), nil
 }

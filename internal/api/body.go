@@ -6,39 +6,39 @@ import (
 	"time"
 )
 
-// bodyTime is how long a client may take to send a request's body, or each bodyPart of a long one.
+// A client has bodyReadTimeout to send a request body, or each bodyChunkSize bytes of a long one.
 const (
-	bodyTime = 30 * time.Second
-	bodyPart = 4 << 20
+	bodyReadTimeout = 30 * time.Second
+	bodyChunkSize   = 4 << 20
 )
 
-// limitBodies gives bodies so much time, and handlers as much as they need. huma's own time limit stays on the
-// connection after the body was read; when it passes, net/http takes the client for gone and ends the context of a
-// handler that still works, such as one that waits for Hetzner.
-func limitBodies(d time.Duration, next http.Handler) http.Handler {
+// limitBodyReadTime limits the time for reading request bodies without limiting handlers. huma's own deadline stays on the
+// connection after the body is read. When it expires, net/http assumes that the client is gone and cancels a handler that is
+// still working, for example waiting for Hetzner.
+func limitBodyReadTime(d time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Body = &timed{ReadCloser: r.Body, limit: d, control: http.NewResponseController(w)}
+		r.Body = &deadlineReader{ReadCloser: r.Body, timeout: d, control: http.NewResponseController(w)}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// timed sets a deadline when it is first read, and for each part, and takes it away at its end.
-type timed struct {
+// deadlineReader sets a read deadline for each chunk of a body, and clears it at EOF.
+type deadlineReader struct {
 	io.ReadCloser
-	limit   time.Duration
-	control *http.ResponseController
-	left    int // bytes, until it has as much time again
+	timeout   time.Duration
+	control   *http.ResponseController
+	remaining int // bytes until the deadline is renewed
 }
 
-func (t *timed) Read(p []byte) (int, error) {
-	if t.left <= 0 {
-		t.left = bodyPart
-		_ = t.control.SetReadDeadline(time.Now().Add(t.limit)) // not every ResponseWriter knows deadlines; net/http's do
+func (r *deadlineReader) Read(p []byte) (int, error) {
+	if r.remaining <= 0 {
+		r.remaining = bodyChunkSize
+		_ = r.control.SetReadDeadline(time.Now().Add(r.timeout)) // not every ResponseWriter supports deadlines; those of net/http do
 	}
-	n, err := t.ReadCloser.Read(p)
-	t.left -= n
+	n, err := r.ReadCloser.Read(p)
+	r.remaining -= n
 	if err == io.EOF {
-		_ = t.control.SetReadDeadline(time.Time{})
+		_ = r.control.SetReadDeadline(time.Time{})
 	}
 	return n, err
 }

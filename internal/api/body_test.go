@@ -17,7 +17,7 @@ import (
 func TestAHandlerMayTakeLongerThanItsBody(t *testing.T) {
 	const limit = 50 * time.Millisecond
 	answers := make(chan error, 2)
-	s := httptest.NewServer(limitBodies(limit, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	s := httptest.NewServer(limitBodyReadTime(limit, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if _, err := io.ReadAll(r.Body); err != nil {
 			answers <- err
 			return
@@ -52,10 +52,10 @@ func TestAHandlerMayTakeLongerThanItsBody(t *testing.T) {
 	}
 }
 
-// huma's own limit must be off: it would stay on the connection.
+// huma's own timeout must be off, because it would stay on the connection.
 func TestNoRouteHasATimeLimitOfHuma(t *testing.T) {
-	a := &api{Parts: Parts{Log: slog.New(slog.DiscardHandler)}}
-	h := humago.New(http.NewServeMux(), config("v1"))
+	a := &api{Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
+	h := humago.New(http.NewServeMux(), humaConfig("v1"))
 	a.routes(h)
 	for path, item := range h.OpenAPI().Paths {
 		for _, op := range []*huma.Operation{item.Get, item.Post, item.Put, item.Patch, item.Delete} {
@@ -67,9 +67,9 @@ func TestNoRouteHasATimeLimitOfHuma(t *testing.T) {
 }
 
 func TestAPanicIsAnErrorOfTheOneShape(t *testing.T) {
-	a := &api{Parts: Parts{Log: slog.New(slog.DiscardHandler)}}
+	a := &api{Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
 	w := httptest.NewRecorder()
-	a.recover(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("swordfish") })).ServeHTTP(w, httptest.NewRequest("GET", "/api/v1/x", nil))
+	a.recoverPanics(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("swordfish") })).ServeHTTP(w, httptest.NewRequest("GET", "/api/v1/x", nil))
 	if w.Code != 500 || !strings.Contains(w.Body.String(), `"kind":"internal"`) || strings.Contains(w.Body.String(), "swordfish") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}

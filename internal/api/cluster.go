@@ -12,13 +12,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-func (a *api) listClusters(ctx context.Context, _ *nothing) (*body[client.List[client.Cluster]], error) {
+func (a *api) listClusters(ctx context.Context, _ *empty) (*body[client.List[client.Cluster]], error) {
 	all, err := a.store.Clusters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list, err := a.clusters(ctx, all...)
-	return answer(client.List[client.Cluster]{Items: list}, err)
+	list, err := a.toClusters(ctx, all...)
+	return respond(client.List[client.Cluster]{Items: list}, err)
 }
 
 func (a *api) showCluster(ctx context.Context, in *ByRef) (*body[client.Cluster], error) {
@@ -26,16 +26,16 @@ func (a *api) showCluster(ctx context.Context, in *ByRef) (*body[client.Cluster]
 	if err != nil {
 		return nil, err
 	}
-	return a.oneCluster(ctx, c)
+	return a.clusterResponse(ctx, c)
 }
 
-func (a *api) oneCluster(ctx context.Context, c fleet.Cluster) (*body[client.Cluster], error) {
-	list, err := a.clusters(ctx, c)
+func (a *api) clusterResponse(ctx context.Context, c fleet.Cluster) (*body[client.Cluster], error) {
+	list, err := a.toClusters(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	list[0].EndpointNote, err = a.Manager.EndpointNote(ctx, c)
-	return answer(list[0], err)
+	return respond(list[0], err)
 }
 
 func (a *api) createCluster(ctx context.Context, in *body[client.NewCluster]) (*body[client.Cluster], error) {
@@ -43,7 +43,7 @@ func (a *api) createCluster(ctx context.Context, in *body[client.NewCluster]) (*
 	if err != nil {
 		return nil, err
 	}
-	out, err := a.oneCluster(ctx, c)
+	out, err := a.clusterResponse(ctx, c)
 	if err == nil {
 		out.Body.TakenOver, out.Body.NotTakenOver = taken.Over, taken.Left
 	}
@@ -59,7 +59,7 @@ func (a *api) updateCluster(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return a.oneCluster(ctx, c)
+	return a.clusterResponse(ctx, c)
 }
 
 func (a *api) replaceSecrets(ctx context.Context, in *struct {
@@ -77,13 +77,13 @@ func (a *api) replaceSecrets(ctx context.Context, in *struct {
 	return a.showCluster(ctx, &in.ByRef)
 }
 
-func (a *api) deleteCluster(ctx context.Context, in *ByRef) (*nothing, error) {
+func (a *api) deleteCluster(ctx context.Context, in *ByRef) (*empty, error) {
 	return nil, a.Manager.DeleteCluster(ctx, access.Actor(ctx), in.Ref)
 }
 
 func (a *api) bootstrapCluster(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
 	o, err := a.Operations.Bootstrap(ctx, access.Actor(ctx), in.Ref)
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
 func (a *api) setEndpoint(ctx context.Context, in *struct {
@@ -92,7 +92,7 @@ func (a *api) setEndpoint(ctx context.Context, in *struct {
 },
 ) (*body[client.Operation], error) {
 	o, err := a.Operations.SetEndpoint(ctx, access.Actor(ctx), in.Ref, cluster.EndpointOptions(in.Body))
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
 func (a *api) previewEndpoint(ctx context.Context, in *struct {
@@ -101,15 +101,15 @@ func (a *api) previewEndpoint(ctx context.Context, in *struct {
 },
 ) (*body[client.OperationPreview], error) {
 	f, err := a.Operations.ForeseeEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
-	return answer(previewOf(f), err)
+	return respond(toOperationPreview(f), err)
 }
 
-func (a *api) talosconfig(ctx context.Context, in *ByRef) (*text, error) {
+func (a *api) issueTalosconfig(ctx context.Context, in *ByRef) (*rawResponse, error) {
 	config, err := a.Manager.Talosconfig(ctx, access.Actor(ctx), in.Ref)
-	return &text{"text/yaml; charset=utf-8", config}, err
+	return &rawResponse{"text/yaml; charset=utf-8", config}, err
 }
 
-func (a *api) kubeconfig(ctx context.Context, in *ByRef) (*text, error) {
+func (a *api) issueKubeconfig(ctx context.Context, in *ByRef) (*rawResponse, error) {
 	c, err := a.store.Cluster(ctx, in.Ref)
 	if err != nil {
 		return nil, err
@@ -119,15 +119,15 @@ func (a *api) kubeconfig(ctx context.Context, in *ByRef) (*text, error) {
 		return nil, err
 	}
 	err = a.Manager.NoteKubeconfig(ctx, access.Actor(ctx), c, config)
-	return &text{"text/yaml; charset=utf-8", config}, err
+	return &rawResponse{"text/yaml; charset=utf-8", config}, err
 }
 
-func (a *api) clusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cluster, error) {
-	n, err := a.names(ctx)
+func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cluster, error) {
+	n, err := a.loadNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	standing, err := manage.StandingOf(ctx, a.store)
+	status, err := manage.StandingOf(ctx, a.store)
 	if err != nil {
 		return nil, err
 	}
@@ -141,12 +141,12 @@ func (a *api) clusters(ctx context.Context, all ...fleet.Cluster) ([]client.Clus
 		for _, s := range servers {
 			n[s.ID] = s.Name
 		}
-		is := standing.Cluster(c, servers)
+		is := status.Cluster(c, servers)
 		v := client.Cluster{
 			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers),
-			Config: n.some(c.ConfigID), Schematic: n.some(c.SchematicID), VSwitch: n.some(c.VSwitchID), Condition: conditionOf(is.Condition), Vitals: vitals(c.Health),
+			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(is.Condition), Vitals: toVitals(c.Health),
 			Servers:   client.ServerCounts{ControlPlanes: is.Planes, ReadyControlPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
-			CreatedAt: c.CreatedAt, BootstrapServer: n.some(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
+			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
 			FormerAuthorities: fleet.Fingerprints([]byte(c.Former)),
 		}
 		field.Copy(&v, c)

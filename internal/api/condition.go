@@ -11,30 +11,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-func conditionOf(c condition.Condition) *client.Condition {
+func toCondition(c condition.Condition) *client.Condition {
 	return &client.Condition{Level: string(c.Level), Code: string(c.Code), Word: c.Word, Why: c.Why, Since: c.Since}
 }
 
-func finding(f fleet.Finding) *client.Vital {
+func toVital(f fleet.Finding) *client.Vital {
 	if !f.Known() {
 		return nil
 	}
 	return &client.Vital{OK: f.OK, Since: f.Since, Why: f.Why}
 }
 
-func vitals(h fleet.ClusterHealth) *client.Vitals {
+func toVitals(h fleet.ClusterHealth) *client.Vitals {
 	if !h.API.Known() && !h.Etcd.Known() {
 		return nil
 	}
-	out := &client.Vitals{API: finding(h.API), Endpoint: finding(h.Endpoint), Etcd: finding(h.Etcd), Talos: finding(h.Talos)}
+	out := &client.Vitals{API: toVital(h.API), Endpoint: toVital(h.Endpoint), Etcd: toVital(h.Etcd), Talos: toVital(h.Talos)}
 	for _, m := range h.Members {
 		out.Members = append(out.Members, client.EtcdVoter{Name: m.Name, Running: m.Running, Leader: m.Leader, Learner: m.Learner})
 	}
 	return out
 }
 
-// inCondition narrows a filter to servers in one of the conditions.
-func (a *api) inCondition(ctx context.Context, f *store.ServerFilter, codes []condition.Code) error {
+// filterByCondition restricts f to the servers whose condition has one of the codes.
+func (a *api) filterByCondition(ctx context.Context, f *store.ServerFilter, codes []condition.Code) error {
 	if len(codes) == 0 {
 		return nil
 	}
@@ -43,6 +43,6 @@ func (a *api) inCondition(ctx context.Context, f *store.ServerFilter, codes []co
 	}
 	f.IncludeMissing = slices.Contains(codes, condition.Missing)
 	ids, err := manage.ServersThat(ctx, a.store, codes...)
-	f.IDs = append(ids, "") // no server has it: none chosen is not all
+	f.IDs = append(ids, "") // matches no server; an empty list would match all
 	return err
 }

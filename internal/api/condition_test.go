@@ -9,8 +9,8 @@ import (
 )
 
 func TestServersAndClustersSayHowTheyDo(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	s, err := l.Server(t.Context(), "worker-1")
 	l.must(err)
 	l.must(l.app.Store.SetStateWhy(t.Context(), s.ID, fleet.Known, fleet.Unhealthy, "it is switched off"))
@@ -46,10 +46,10 @@ func TestServersAndClustersSayHowTheyDo(t *testing.T) {
 	}
 }
 
-// Who asks for missing servers gets them, without a second word for it.
+// Filtering by the condition "missing" finds missing servers without the missing parameter.
 func TestMissingServersAreFoundByTheirCondition(t *testing.T) {
-	l := open(t)
-	l.accounts()
+	l := newLab(t)
+	l.addAccounts()
 	s, err := l.Server(t.Context(), "worker-1")
 	l.must(err)
 	_, err = l.app.Store.SyncServers(t.Context(), s.Account.ID, []fleet.Server{{ProviderID: "4711", Name: "other", Provider: fleet.HetznerCloud}}, nil, time.Now())

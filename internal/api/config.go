@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-func (a *api) listConfigs(ctx context.Context, _ *nothing) (*body[client.List[client.Config]], error) {
+func (a *api) listConfigs(ctx context.Context, _ *empty) (*body[client.List[client.Config]], error) {
 	all, err := a.store.Configs(ctx)
 	if err != nil {
 		return nil, err
@@ -23,11 +23,11 @@ func (a *api) listConfigs(ctx context.Context, _ *nothing) (*body[client.List[cl
 	if err != nil {
 		return nil, err
 	}
-	out := items(all, configOf)
+	out := toList(all, toConfig)
 	for i := range out.Items {
 		out.Items[i].Hidden = hidden[i]
 	}
-	return answer(out, nil)
+	return respond(out, nil)
 }
 
 func (a *api) showConfig(ctx context.Context, in *struct {
@@ -39,29 +39,29 @@ func (a *api) showConfig(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return a.config(ctx, c, in.Secrets.Secrets)
+	return a.configResponse(ctx, c, in.Secrets.Secrets)
 }
 
-// config answers with a config: without its secrets, or with them, which is noted.
-func (a *api) config(ctx context.Context, c fleet.Config, secrets bool) (*body[client.Config], error) {
+// configResponse responds with a config. It redacts the secrets unless they are requested, which is audited.
+func (a *api) configResponse(ctx context.Context, c fleet.Config, secrets bool) (*body[client.Config], error) {
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: c.ID}
 	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), ref, secrets, &c.Contents)
 	if err != nil {
 		return nil, err
 	}
-	out := configOf(c)
+	out := toConfig(c)
 	out.Hidden = hidden[0]
-	return answer(out, nil)
+	return respond(out, nil)
 }
 
 func (a *api) createConfig(ctx context.Context, in *body[client.NewConfig]) (*body[client.Config], error) {
 	c := fleet.Config{Name: in.Body.Name}
-	c.Contents = contentsFrom(in.Body.ConfigContents)
+	c.Contents = fromContents(in.Body.ConfigContents)
 	c, err := a.Manager.SaveConfigAs(ctx, access.Actor(ctx), c, patches.Save{Modernise: in.Body.Modernise})
 	if err != nil {
 		return nil, err
 	}
-	return a.config(ctx, c, false)
+	return a.configResponse(ctx, c, false)
 }
 
 func (a *api) updateConfig(ctx context.Context, in *struct {
@@ -77,39 +77,39 @@ func (a *api) updateConfig(ctx context.Context, in *struct {
 		c.Name = in.Body.Name
 	}
 	c.Revision = in.Body.Revision
-	c.Contents = contentsFrom(in.Body.ConfigContents)
+	c.Contents = fromContents(in.Body.ConfigContents)
 	if c, err = a.Manager.SaveConfigAs(ctx, access.Actor(ctx), c, patches.Save{Base: c.Revision, Modernise: in.Body.Modernise, NextInstall: in.Body.NextInstall}); err != nil {
 		return nil, err
 	}
-	return a.config(ctx, c, false)
+	return a.configResponse(ctx, c, false)
 }
 
-func (a *api) deleteConfig(ctx context.Context, in *ByRef) (*nothing, error) {
+func (a *api) deleteConfig(ctx context.Context, in *ByRef) (*empty, error) {
 	return nil, a.Manager.DeleteConfig(ctx, access.Actor(ctx), in.Ref)
 }
 
-func configOf(c fleet.Config) client.Config {
-	return client.Config{ID: c.ID, Name: c.Name, Revision: c.Revision, CreatedAt: c.CreatedAt, UpdatedAt: c.UpdatedAt, ConfigContents: contents(c.Contents)}
+func toConfig(c fleet.Config) client.Config {
+	return client.Config{ID: c.ID, Name: c.Name, Revision: c.Revision, CreatedAt: c.CreatedAt, UpdatedAt: c.UpdatedAt, ConfigContents: toContents(c.Contents)}
 }
 
-func contents(c fleet.Contents) client.ConfigContents {
+func toContents(c fleet.Contents) client.ConfigContents {
 	out := field.Convert[client.ConfigContents](c)
 	out.Variables = c.Variables
 	for _, p := range c.Patches {
-		out.Patches = append(out.Patches, patchOf(p))
+		out.Patches = append(out.Patches, toPatch(p))
 	}
 	return out
 }
 
-func patchOf(p fleet.Patch) client.Patch { return field.Convert[client.Patch](p) }
+func toPatch(p fleet.Patch) client.Patch { return field.Convert[client.Patch](p) }
 
-func contentsFrom(c client.ConfigContents) fleet.Contents {
+func fromContents(c client.ConfigContents) fleet.Contents {
 	out := field.Convert[fleet.Contents](c)
 	out.Variables = c.Variables
 	for _, p := range c.Patches {
-		out.Patches = append(out.Patches, patchFrom(p))
+		out.Patches = append(out.Patches, fromPatch(p))
 	}
 	return out
 }
 
-func patchFrom(p client.Patch) fleet.Patch { return field.Convert[fleet.Patch](p) }
+func fromPatch(p client.Patch) fleet.Patch { return field.Convert[fleet.Patch](p) }

@@ -11,13 +11,13 @@ import (
 )
 
 func (a *api) diskRoutes(h huma.API) {
-	add(a, h, "open-disks", "POST /servers/{ref}/disk-window", "Let the encrypted disks of a server be opened from any address for a while", a.openDisks)
+	addRoute(a, h, "open-disks", "POST /servers/{ref}/disk-window", "Allow a server to unlock its encrypted disks from any address for a limited time", a.openDisks)
 }
 
 func (a *api) openDisks(ctx context.Context, in *struct {
 	ByRef
 	Body struct {
-		Lasts string `json:"lasts" doc:"how long, as 1h"`
+		Lasts string `json:"lasts" doc:"duration, such as 1h"`
 	}
 },
 ) (*body[client.DiskWindow], error) {
@@ -26,5 +26,5 @@ func (a *api) openDisks(ctx context.Context, in *struct {
 		return nil, err
 	}
 	until, err := a.Manager.OpenDisks(ctx, access.Actor(ctx), in.Ref, lasts)
-	return answer(client.DiskWindow{Until: until}, err)
+	return respond(client.DiskWindow{Until: until}, err)
 }

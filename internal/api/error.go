@@ -22,24 +22,23 @@ import (
 
 var errorType = reflect.TypeFor[client.ErrorBody]()
 
-// failure is an error as it is sent.
-type failure struct {
+// errorResponse is an error in the form that the API sends.
+type errorResponse struct {
 	Body    client.Error `json:"error"`
 	headers http.Header
 }
 
-func (f *failure) Error() string           { return f.Body.Message }
-func (f *failure) GetStatus() int          { return f.Body.Status }
-func (f *failure) GetHeaders() http.Header { return f.headers }
+func (r *errorResponse) Error() string           { return r.Body.Message }
+func (r *errorResponse) GetStatus() int          { return r.Body.Status }
+func (r *errorResponse) GetHeaders() http.Header { return r.headers }
 
-// byForm takes out of errors what looks like a secret, of this program or not: passwords in URLs, private keys. What is a
-// secret for other reasons only those know who say the error.
-var byForm = &diff.Redactor{}
+// patternRedactor removes anything that looks like a secret from errors, such as passwords in URLs and private keys. Other
+// secrets must be removed by the code that creates the error.
+var patternRedactor = &diff.Redactor{}
 
-// shape makes what is sent of err.
-func shape(err error) *failure {
-	kind, shown := fleet.KindOf(err), byForm.Error(err)
-	f := &failure{Body: client.Error{Status: httpd.Status(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.WayOf(shown), Places: placesOf(fleet.PlacesOf(shown))}, headers: http.Header{}}
+func newErrorResponse(err error) *errorResponse {
+	kind, shown := fleet.KindOf(err), patternRedactor.Error(err)
+	f := &errorResponse{Body: client.Error{Status: httpd.Status(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.WayOf(shown), Places: toPlaces(fleet.PlacesOf(shown))}, headers: http.Header{}}
 	if kind == fleet.Unauthorized {
 		f.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
 	}
@@ -52,15 +51,15 @@ func shape(err error) *failure {
 	return f
 }
 
-// placesOf are places in patches; those in texts that are none have no name to send.
-func placesOf(all []fleet.Place) (out []client.Place) {
+// toPlaces converts locations in patches. It drops locations in other texts, which have no name to send.
+func toPlaces(all []fleet.Place) (out []client.Place) {
 	for _, p := range all {
 		if p.Patch == "" {
 			continue
 		}
 		sent := client.Place{Patch: p.Patch, Line: p.Line, Column: p.Column, Path: p.Path, Message: p.Why}
 		if p.Layer.Owner != "" {
-			layer := layerOf(p.Layer)
+			layer := toLayerRef(p.Layer)
 			sent.Layer = &layer
 		}
 		out = append(out, sent)
@@ -68,32 +67,32 @@ func placesOf(all []fleet.Place) (out []client.Place) {
 	return out
 }
 
-// failure is the error of a handler. Bugs are logged: the client cannot do anything about them.
-func (a *api) failure(ctx context.Context, route string, err error) error {
-	f := shape(err)
+// handlerError converts a handler's error to a response. It logs internal errors, since the client cannot act on them.
+func (a *api) handlerError(ctx context.Context, route string, err error) error {
+	f := newErrorResponse(err)
 	if f.Body.Kind == client.Internal && ctx.Err() == nil {
-		a.Log.Error("request", "route", route, "error", byForm.Error(err))
+		a.Log.Error("request", "route", route, "error", patternRedactor.Error(err))
 	}
 	return f
 }
 
-// refuse answers with an error outside of huma's routes.
-func refuse(w http.ResponseWriter, _ *http.Request, err error) {
-	f := shape(err)
+// writeError sends an error response outside huma's routes.
+func writeError(w http.ResponseWriter, _ *http.Request, err error) {
+	f := newErrorResponse(err)
 	for name, values := range f.headers {
 		w.Header()[name] = values
 	}
-	send(w, f.Body)
+	writeErrorBody(w, f.Body)
 }
 
-func send(w http.ResponseWriter, e client.Error) {
+func writeErrorBody(w http.ResponseWriter, e client.Error) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(e.Status)
 	json.NewEncoder(w).Encode(client.ErrorBody{Error: e})
 }
 
-// ownErrors gives the errors that huma finds in a request our shape. Values are left out: they may be secrets.
-func ownErrors(ctx huma.Context, _ string, v any) (any, error) {
+// transformHumaErrors converts huma's validation errors to our error shape. It omits the values, which may be secrets.
+func transformHumaErrors(ctx huma.Context, _ string, v any) (any, error) {
 	m, ok := v.(*huma.ErrorModel)
 	if !ok {
 		return v, nil
@@ -130,40 +129,40 @@ func ownErrors(ctx huma.Context, _ string, v any) (any, error) {
 	return &client.ErrorBody{Error: e}, nil
 }
 
-// noRoute answers for paths and methods that there are not.
-func noRoute(routes *http.ServeMux) http.HandlerFunc {
+// noRouteHandler responds with 404 for unknown paths and 405 for unsupported methods.
+func noRouteHandler(routes *http.ServeMux) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var allowed []string
 		for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete} {
 			probe := r.Clone(r.Context())
 			probe.Method = method
-			if _, pattern := routes.Handler(probe); pattern != base+"/" && pattern != "" {
+			if _, pattern := routes.Handler(probe); pattern != basePath+"/" && pattern != "" {
 				allowed = append(allowed, method)
 			}
 		}
 		if len(allowed) == 0 {
-			send(w, client.Error{Status: http.StatusNotFound, Kind: client.NotFound, Message: "there is no route " + r.URL.Path, Hint: "/openapi.json lists them"})
+			writeErrorBody(w, client.Error{Status: http.StatusNotFound, Kind: client.NotFound, Message: "there is no route " + r.URL.Path, Hint: "/openapi.json lists them"})
 			return
 		}
 		w.Header().Set("Allow", strings.Join(allowed, ", "))
-		send(w, client.Error{
+		writeErrorBody(w, client.Error{
 			Status: http.StatusMethodNotAllowed, Kind: client.Invalid,
 			Message: fmt.Sprintf("%s cannot be done to %s", r.Method, r.URL.Path), Hint: "it takes " + strings.Join(allowed, ", "),
 		})
 	}
 }
 
-// recover answers for a handler that panicked, in our shape.
-func (a *api) recover(next http.Handler) http.Handler {
+// recoverPanics turns a handler's panic into an error response.
+func (a *api) recoverPanics(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			p := recover()
-			if p == http.ErrAbortHandler { // whoever throws it wants the connection closed, so that a part is not taken for the whole
+			if p == http.ErrAbortHandler { // the handler wants the connection closed, so that a partial response does not look complete
 				panic(p)
 			}
 			if p != nil {
 				a.Log.Error("panic in a request", "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
-				send(w, client.Error{Status: http.StatusInternalServerError, Kind: client.Internal, Message: "internal error", Hint: "the manager's log says more"})
+				writeErrorBody(w, client.Error{Status: http.StatusInternalServerError, Kind: client.Internal, Message: "internal error", Hint: "the manager's log says more"})
 			}
 		}()
 		next.ServeHTTP(w, r)

@@ -13,7 +13,7 @@ import (
 func (a *api) listEvents(ctx context.Context, in *client.EventFilter) (*body[client.List[client.AuditEvent]], error) {
 	f := store.EventFilter{Subject: in.Subject, Limit: in.Limit, Before: in.Before}
 	var err error
-	if f.TargetID, err = a.target(ctx, in.Subject, in.Target); err != nil {
+	if f.TargetID, err = a.resolveEventTarget(ctx, in.Subject, in.Target); err != nil {
 		return nil, err
 	}
 	if in.Before != "" {
@@ -25,14 +25,14 @@ func (a *api) listEvents(ctx context.Context, in *client.EventFilter) (*body[cli
 	if err == nil && len(all) == 0 && in.Subject != "" && !slices.Contains(fleet.Subjects, in.Subject) {
 		err = fleet.Errorf(fleet.Invalid, "no event is about a %q", in.Subject).WithHint("choose one of %s", strings.Join(fleet.Subjects, ", "))
 	}
-	return answer(items(all, func(e fleet.Event) client.AuditEvent {
+	return respond(toList(all, func(e fleet.Event) client.AuditEvent {
 		return client.AuditEvent{ID: e.ID, At: e.At, Actor: e.Actor, Verb: e.Verb, Subject: e.Subject, Target: e.TargetID, Text: e.Text}
 	}), err)
 }
 
-// target finds the id of a subject, whose name will do if it is a server, cluster or account. What was removed has events still, under its
-// id, and to others nothing has happened. But a name that could be anything's, and is nobody's, is a mistake.
-func (a *api) target(ctx context.Context, subject, ref string) (string, error) {
+// resolveEventTarget returns the ID for ref, which may be an ID or the name of a server, cluster or account. An unknown ID is
+// accepted, because deleted records still have events and others may have none. An unknown name without a subject is an error.
+func (a *api) resolveEventTarget(ctx context.Context, subject, ref string) (string, error) {
 	if ref == "" {
 		return "", nil
 	}

@@ -6,10 +6,10 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// A filter that is written wrong is refused: an empty list would say that nothing happened.
+// An invalid filter is rejected, because an empty list would suggest that nothing happened.
 func TestAFilterThatIsWrittenWrongIsNotAnEmptyList(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	ctx := t.Context()
 	op, err := l.RescueServer(ctx, "cp-1")
 	l.must(err)
@@ -38,15 +38,15 @@ func TestAFilterThatIsWrittenWrongIsNotAnEmptyList(t *testing.T) {
 		{client.EventFilter{Subject: "servers"}, client.Invalid, 422, "no event is about a \"servers\"", "server, cluster"},
 	} {
 		_, err := l.Events(ctx, c.filter)
-		l.want(err, c.kind, c.status, c.says, c.hint)
+		l.assertError(err, c.kind, c.status, c.says, c.hint)
 	}
 	_, err = l.CreateCluster(ctx, client.NewCluster{Name: "cp-1", Endpoint: "https://203.0.113.11:6443"})
 	l.must(err)
 	_, err = l.Events(ctx, client.EventFilter{Target: "cp-1"})
-	l.want(err, client.Invalid, 422, "the name of a server and of a cluster", "--subject server")
+	l.assertError(err, client.Invalid, 422, "the name of a server and of a cluster", "--subject server")
 
 	_, err = l.Operations(ctx, client.OperationFilter{Kind: "server.instal"})
-	l.want(err, client.Invalid, 422, "no operation of kind", "server.install")
+	l.assertError(err, client.Invalid, 422, "no operation of kind", "server.install")
 	if all, err := l.Operations(ctx, client.OperationFilter{Kind: "server.install"}); err != nil || len(all.Items) != 0 {
 		t.Errorf("no install: %v, %v", all.Items, err)
 	}

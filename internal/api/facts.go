@@ -9,11 +9,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// changesShown is how many changes of a machine are shown with it; the events have all.
-const changesShown = 10
+// maxChangesShown limits the hardware changes returned with a server. The events have all of them.
+const maxChangesShown = 10
 
-// installed adds what was written to a server, and what was found changed in it.
-func (a *api) installed(ctx context.Context, s fleet.Server, out *client.Server) error {
+// addInstallHistory adds the server's last install, its loss and its hardware changes to out.
+func (a *api) addInstallHistory(ctx context.Context, s fleet.Server, out *client.Server) error {
 	out.UUIDOverride, out.RanAs, out.HostKeys = s.UUIDOverride, s.RanAs, s.HostKeys()
 	if i := s.Installed; !i.At.IsZero() {
 		out.Installed = &client.Installed{Disk: i.Disk, Serial: i.Serial, Cluster: i.Cluster, At: i.At}
@@ -25,18 +25,18 @@ func (a *api) installed(ctx context.Context, s fleet.Server, out *client.Server)
 		}
 		out.Lost = &client.Lost{At: s.Lost.At, Cluster: n[s.Lost.ClusterID], Role: string(s.Lost.Role), Hostname: s.Lost.Hostname}
 	}
-	changes, err := a.store.Events(ctx, store.EventFilter{Verb: "server.changed", Subject: "server", TargetID: s.ID, Limit: changesShown})
+	changes, err := a.store.Events(ctx, store.EventFilter{Verb: "server.changed", Subject: "server", TargetID: s.ID, Limit: maxChangesShown})
 	for _, e := range changes {
 		out.Changes = append(out.Changes, client.Change{At: e.At, Text: e.Text})
 	}
 	return err
 }
 
-func facts(f fleet.Facts) *client.Facts {
+func toFacts(f fleet.Facts) *client.Facts {
 	out := &client.Facts{
 		At: f.At, UUID: f.UUID, Serial: f.Serial, Manufacturer: f.Manufacturer, Product: f.Product, Firmware: f.Firmware, SecureBoot: f.SecureBoot,
 		CPU: f.CPU, Cores: f.Cores, MemoryBytes: f.MemoryBytes, Gateway: f.Gateway, Gateway6: f.Gateway6, DHCP: f.DHCP,
-		BootEntries: bootEntries(f.UEFI), ClockOffset: f.ClockOffset.Seconds(), MissingTools: f.MissingTools,
+		BootEntries: toBootEntries(f.UEFI), ClockOffset: f.ClockOffset.Seconds(), MissingTools: f.MissingTools,
 	}
 	if f.Board != (fleet.Board{}) {
 		out.Board = &client.Board{Vendor: f.Board.Vendor, Product: f.Board.Product, Serial: f.Board.Serial}
@@ -45,7 +45,7 @@ func facts(f fleet.Facts) *client.Facts {
 		out.NICs = append(out.NICs, client.NIC{Name: n.Name, MAC: n.MAC, Up: n.Up, Link: n.Link, SpeedMbit: n.SpeedMbit, Addresses: n.Addresses})
 	}
 	for _, d := range f.Disks {
-		out.Disks = append(out.Disks, diskOf(d))
+		out.Disks = append(out.Disks, toDisk(d))
 	}
 	for _, v := range f.Arrays {
 		out.Arrays = append(out.Arrays, client.Array{
@@ -55,7 +55,7 @@ func facts(f fleet.Facts) *client.Facts {
 	return out
 }
 
-func diskOf(d fleet.Disk) client.Disk {
+func toDisk(d fleet.Disk) client.Disk {
 	out := client.Disk{
 		ID: d.ID(), Name: d.Name, WWID: d.WWID, Serial: d.Serial, Model: d.Model, SizeBytes: d.SizeBytes, SectorBytes: d.SectorBytes,
 		Rotational: d.Rotational, Transport: d.Transport, Contents: d.Contents, BeforeInstall: d.Earlier,
@@ -72,8 +72,8 @@ func diskOf(d fleet.Disk) client.Disk {
 	return out
 }
 
-// bootEntries lists a boot menu as the firmware goes through it; what is not in its order comes last.
-func bootEntries(u fleet.UEFI) []client.BootEntry {
+// toBootEntries returns the boot menu in boot order. Entries outside the boot order come last.
+func toBootEntries(u fleet.UEFI) []client.BootEntry {
 	var out []client.BootEntry
 	place := func(e client.BootEntry) int {
 		if i := slices.Index(u.Order, e.Number); i >= 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/field"
 )
 
-// completeSchemas adds what package field knows and huma does not: inherited tags, allowed values and defaults.
+// completeSchemas adds the inherited tags, allowed values and defaults from package field, which huma does not know.
 func completeSchemas(registry huma.Registry) {
 	for name, schema := range registry.Map() {
 		for _, f := range field.Of(reflect.New(registry.TypeFromRef("#/components/schemas/" + name)).Interface()) {

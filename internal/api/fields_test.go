@@ -62,7 +62,7 @@ func (l *lab) asJSON(v any) (object map[string]any) {
 // openWithReferences returns a lab with the records that samples name, and the id of a vSwitch.
 func openWithReferences(t *testing.T) (l *lab, vSwitch string) {
 	t.Helper()
-	l, ctx := open(t), t.Context()
+	l, ctx := newLab(t), t.Context()
 	_, err := l.CreateConfig(ctx, client.NewConfig{Name: "base"})
 	l.must(err)
 	_, err = l.CreateSchematic(ctx, client.NewSchematic{Name: "tools", YAML: "customization: {extraKernelArgs: [quiet]}"})
@@ -149,7 +149,7 @@ func TestEveryFieldOfAConfigAPolicyAndAnAccountIsStored(t *testing.T) {
 
 func TestEveryFieldIsDescribed(t *testing.T) {
 	t.Parallel()
-	l := open(t)
+	l := newLab(t)
 	var doc struct {
 		Components struct {
 			Schemas map[string]struct {
@@ -160,7 +160,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 			}
 		}
 	}
-	resp, _ := l.raw("GET", "/openapi.json", "")
+	resp, _ := l.rawRequest("GET", "/openapi.json", "")
 	l.must(json.NewDecoder(resp.Body).Decode(&doc))
 
 	for _, request := range []any{

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	lookAgain = time.Second      // a change that nobody told of is seen after this long
-	heartbeat = 15 * time.Second // so that proxies and clients know that we are there
-	patience  = 10 * time.Second // for a client that does not read
+	pollInterval      = time.Second      // catches changes that sent no notification
+	heartbeatInterval = 15 * time.Second // keeps proxies and clients from closing the stream
+	writeTimeout      = 10 * time.Second // for a client that does not read
 )
 
-// eventStream documents the answer of follow.
-func eventStream(h huma.API) func(*huma.Operation) {
+// operationStreamResponse documents the response of followOperation.
+func operationStreamResponse(h huma.API) func(*huma.Operation) {
 	schemas := h.OpenAPI().Components.Schemas
 	data := func(name string, t reflect.Type) *huma.Schema {
 		return &huma.Schema{Type: "object", Title: "Event " + name, Required: []string{"event", "data"}, Properties: map[string]*huma.Schema{
@@ -42,17 +42,17 @@ func eventStream(h huma.API) func(*huma.Operation) {
 	}
 }
 
-func (a *api) follow(ctx context.Context, in *struct {
+func (a *api) followOperation(ctx context.Context, in *struct {
 	ByID
-	After  int64 `query:"after" minimum:"0" doc:"number of the last line that is known"`
-	Resume int64 `header:"Last-Event-ID" minimum:"0" doc:"the same, as browsers send it; wins"`
+	After  int64 `query:"after" minimum:"0" doc:"return only lines after this sequence number"`
+	Resume int64 `header:"Last-Event-ID" minimum:"0" doc:"the same as after, as browsers send it; takes precedence"`
 },
 ) (*huma.StreamResponse, error) {
 	o, err := a.store.Operation(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.namesOf(ctx, o)
+	n, err := a.loadOperationNames(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -65,32 +65,32 @@ func (a *api) follow(ctx context.Context, in *struct {
 		_, w := humago.Unwrap(c)
 		w.Header().Set("Content-Type", "text/event-stream")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // nginx would keep events back
-		convert := func(o fleet.Operation) (client.Operation, error) { return a.wholeOperation(c.Context(), o, n) }
-		s := &stream{store: a.store, id: o.ID, convert: convert, last: after, w: w, control: http.NewResponseController(w)}
+		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
+		convert := func(o fleet.Operation) (client.Operation, error) { return a.toOperationDetails(c.Context(), o, n) }
+		s := &stream{store: a.store, id: o.ID, convert: convert, lastSeq: after, w: w, control: http.NewResponseController(w)}
 		if err := s.run(c.Context()); err != nil && c.Context().Err() == nil {
 			a.Log.Debug("event stream", "operation", o.ID, "error", err)
 		}
 	}}, nil
 }
 
-// stream is one client that follows one operation.
+// stream sends the events of one operation to one client.
 type stream struct {
-	store   *store.Store
-	id      string
-	convert func(fleet.Operation) (client.Operation, error)
-	last    int64  // number of the last line that was sent
-	state   []byte // what was sent of the operation last
-	w       http.ResponseWriter
-	control *http.ResponseController
+	store     *store.Store
+	id        string
+	convert   func(fleet.Operation) (client.Operation, error)
+	lastSeq   int64  // of the last log line sent
+	lastState []byte // JSON of the operation as last sent
+	w         http.ResponseWriter
+	control   *http.ResponseController
 }
 
-// run sends until the operation is over, ctx ends or the client is gone.
+// run sends events until the operation finishes, ctx is done or the client disconnects.
 func (s *stream) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := s.store.Changes(ctx)
-	look, alive := time.NewTicker(lookAgain), time.NewTicker(heartbeat)
+	look, alive := time.NewTicker(pollInterval), time.NewTicker(heartbeatInterval)
 	defer look.Stop()
 	defer alive.Stop()
 
@@ -98,7 +98,7 @@ func (s *stream) run(ctx context.Context) error {
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
-		over, err := s.news(ctx)
+		over, err := s.sendUpdates(ctx)
 		if over || err != nil {
 			return err
 		}
@@ -120,21 +120,22 @@ func (s *stream) run(ctx context.Context) error {
 	}
 }
 
-// news sends what is new. The operation is read before its log, so that nothing is missing when it is over.
-func (s *stream) news(ctx context.Context) (over bool, err error) {
+// sendUpdates sends new log lines and state changes. It reads the operation before its log, so that no line is missing once the
+// operation has finished.
+func (s *stream) sendUpdates(ctx context.Context) (finished bool, err error) {
 	o, err := s.store.Operation(ctx, s.id)
 	if err != nil {
 		return false, err
 	}
-	lines, err := s.store.OperationLog(ctx, s.id, s.last, 0)
+	lines, err := s.store.OperationLog(ctx, s.id, s.lastSeq, 0)
 	if err != nil {
 		return false, err
 	}
 
 	var out bytes.Buffer
 	for _, l := range lines {
-		s.last = l.Seq
-		if err := s.event(&out, "log", logLine(l)); err != nil {
+		s.lastSeq = l.Seq
+		if err := s.appendEvent(&out, "log", toLogLine(l)); err != nil {
 			return false, err
 		}
 	}
@@ -143,10 +144,10 @@ func (s *stream) news(ctx context.Context) (over bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if changed, err := s.changed(now); err != nil {
+	if changed, err := s.updateLastState(now); err != nil {
 		return false, err
 	} else if changed {
-		if err := s.event(&out, "state", now); err != nil {
+		if err := s.appendEvent(&out, "state", now); err != nil {
 			return false, err
 		}
 	}
@@ -157,26 +158,26 @@ func (s *stream) news(ctx context.Context) (over bool, err error) {
 	return o.State.Final(), err
 }
 
-// changed compares with what was sent. A line in the log alone changes UpdatedAt, which is no news.
-func (s *stream) changed(o client.Operation) (bool, error) {
+// updateLastState remembers o and reports whether it differs from the state sent last. It ignores UpdatedAt, which every log line changes.
+func (s *stream) updateLastState(o client.Operation) (bool, error) {
 	o.UpdatedAt = time.Time{}
 	state, err := json.Marshal(o)
-	if err != nil || bytes.Equal(state, s.state) {
+	if err != nil || bytes.Equal(state, s.lastState) {
 		return false, err
 	}
-	s.state = state
+	s.lastState = state
 	return true, nil
 }
 
-func (s *stream) event(out *bytes.Buffer, name string, v any) error {
+func (s *stream) appendEvent(out *bytes.Buffer, name string, v any) error {
 	data, err := json.Marshal(v)
-	fmt.Fprintf(out, "id: %d\nevent: %s\ndata: %s\n\n", s.last, name, data)
+	fmt.Fprintf(out, "id: %d\nevent: %s\ndata: %s\n\n", s.lastSeq, name, data)
 	return err
 }
 
 func (s *stream) write(text []byte) error {
-	// Not every ResponseWriter knows deadlines; those of net/http do.
-	_ = s.control.SetWriteDeadline(time.Now().Add(patience))
+	// Not every ResponseWriter supports deadlines; those of net/http do.
+	_ = s.control.SetWriteDeadline(time.Now().Add(writeTimeout))
 	if _, err := s.w.Write(text); err != nil {
 		return err
 	}

@@ -11,16 +11,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 )
 
-// gateRoutes are those of what has to be so between two nodes of a roll-out.
 func (a *api) gateRoutes(h huma.API) {
-	add(a, h, "list-gates", "GET /clusters/{ref}/gates", "List what has to be so between two nodes of a roll-out", a.listGates)
-	add(a, h, "set-gate", "PUT /clusters/{ref}/gates/{name}", "Give a cluster a gate, in the place of one of the same name", a.setGate)
-	add(a, h, "remove-gate", "DELETE /clusters/{ref}/gates/{name}", "Have roll-outs go on without a gate", a.removeGate)
-	add(a, h, "test-gates", "POST /clusters/{ref}/gates/test", "Ask what the gates of a cluster say now", a.testGates)
+	addRoute(a, h, "list-gates", "GET /clusters/{ref}/gates", "List the gates that a roll-out checks between nodes", a.listGates)
+	addRoute(a, h, "set-gate", "PUT /clusters/{ref}/gates/{name}", "Create or replace a gate of a cluster", a.setGate)
+	addRoute(a, h, "remove-gate", "DELETE /clusters/{ref}/gates/{name}", "Remove a gate", a.removeGate)
+	addRoute(a, h, "test-gates", "POST /clusters/{ref}/gates/test", "Evaluate the gates of a cluster now", a.testGates)
 }
 
-// OneGate is a gate of a cluster.
-type OneGate struct {
+// ByGate names a gate of a cluster in a path.
+type ByGate struct {
 	ByRef
 	Name string `path:"name"`
 }
@@ -31,11 +30,11 @@ func (a *api) listGates(ctx context.Context, in *ByRef) (*body[client.List[clien
 		return nil, err
 	}
 	all, err := a.store.Gates(ctx, c.ID)
-	return answer(items(all, gate), err)
+	return respond(toList(all, toGate), err)
 }
 
 func (a *api) setGate(ctx context.Context, in *struct {
-	OneGate
+	ByGate
 	Body client.NewGate
 },
 ) (*body[client.Gate], error) {
@@ -52,21 +51,21 @@ func (a *api) setGate(ctx context.Context, in *struct {
 		return nil, err
 	}
 	g, err = a.Manager.SetGate(ctx, access.Actor(ctx), in.Ref, g)
-	return answer(gate(g), err)
+	return respond(toGate(g), err)
 }
 
-func (a *api) removeGate(ctx context.Context, in *OneGate) (*nothing, error) {
+func (a *api) removeGate(ctx context.Context, in *ByGate) (*empty, error) {
 	return nil, a.Manager.RemoveGate(ctx, access.Actor(ctx), in.Ref, in.Name)
 }
 
 func (a *api) testGates(ctx context.Context, in *ByRef) (*body[client.List[client.GateSeen]], error) {
 	seen, err := a.rollouts.TestGates(ctx, in.Ref)
-	return answer(items(seen, func(s rollout.Seen) client.GateSeen {
+	return respond(toList(seen, func(s rollout.Seen) client.GateSeen {
 		return client.GateSeen{Name: s.Gate.Name, Yes: s.Yes, Saw: s.Saw}
 	}), err)
 }
 
-func gate(g fleet.Gate) client.Gate {
+func toGate(g fleet.Gate) client.Gate {
 	out := client.Gate{
 		Name: g.Name, Check: string(g.Check), Kind: g.Kind, Namespace: g.Namespace, Object: g.Object, Selector: g.Selector, Expression: g.Expression,
 		URL: g.URL, Status: g.Status, For: g.For.String(), Within: g.Within.String(),

@@ -8,20 +8,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
-func (a *api) clusterHealth(ctx context.Context, in *ByRef) (*body[client.ClusterHealth], error) {
-	look, err := a.Operations.LookAtCluster(ctx, in.Ref)
+func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.ClusterHealth], error) {
+	report, err := a.Operations.LookAtCluster(ctx, in.Ref)
 	if err != nil {
 		return nil, err
 	}
 	n := names{}
-	for _, v := range look.Nodes {
+	for _, v := range report.Nodes {
 		n[v.Server.ID] = v.Server.Name
 	}
 
-	health := look.Etcd()
-	return answer(client.ClusterHealth{
-		At: look.At, Problems: look.Problems(), Notes: look.Notes(),
-		Nodes: items(look.Nodes, func(v operation.NodeLook) client.NodeHealth {
+	health := report.Etcd()
+	return respond(client.ClusterHealth{
+		At: report.At, Problems: report.Problems(), Notes: report.Notes(),
+		Nodes: toList(report.Nodes, func(v operation.NodeLook) client.NodeHealth {
 			return client.NodeHealth{
 				Server: n.ref(v.Server.ID), Hostname: v.Server.Hostname(), Role: string(v.Server.Assignment.Role),
 				Talos: v.Talos, Etcd: v.Etcd, Ailing: v.Ailing, Problem: v.Problem, Unasked: v.Unasked,
@@ -29,13 +29,13 @@ func (a *api) clusterHealth(ctx context.Context, in *ByRef) (*body[client.Cluste
 		}).Items,
 		Etcd: client.EtcdHealth{
 			Voters: health.Voters, Running: health.Running, Quorum: health.Quorum, Split: health.Split,
-			Members: items(look.Members, func(m etcd.Member) client.EtcdMember { return memberOf(m, n) }).Items,
+			Members: toList(report.Members, func(m etcd.Member) client.EtcdMember { return toEtcdMember(m, n) }).Items,
 		},
 		Kubernetes: client.KubernetesHealth{
-			Version: look.Kubernetes.Version, Problem: look.Kubernetes.Problem,
-			Nodes: items(look.Kubernetes.Nodes, func(v operation.KubeNode) client.KubernetesNode {
+			Version: report.Kubernetes.Version, Problem: report.Kubernetes.Problem,
+			Nodes: toList(report.Kubernetes.Nodes, func(v operation.KubeNode) client.KubernetesNode {
 				return client.KubernetesNode{
-					Name: v.Name, Server: n.some(v.Server), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned,
+					Name: v.Name, Server: n.optionalRef(v.Server), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned,
 				}
 			}).Items,
 		},

@@ -12,105 +12,105 @@ import (
 )
 
 func (a *api) installRoutes(h huma.API) {
-	add(a, h, "install-server", "POST /servers/{ref}/install", "Install Talos on a server, as a node of its cluster", a.installServer, accepted)
-	add(a, h, "install-servers", "POST /servers/install", "Install Talos on several servers", a.installServers, accepted)
-	add(a, h, "preview-install", "POST /servers/{ref}/install/preview", "Show what an install of a server would do", a.previewInstall)
-	add(a, h, "plan-installs", "POST /servers/install-plan", "Show how long installs would take, and what each server waits for", a.planInstalls)
+	addRoute(a, h, "install-server", "POST /servers/{ref}/install", "Install Talos on a server, as a node of its cluster", a.installServer, statusAccepted)
+	addRoute(a, h, "install-servers", "POST /servers/install", "Install Talos on several servers", a.installServers, statusAccepted)
+	addRoute(a, h, "preview-install", "POST /servers/{ref}/install/preview", "Show what an install of a server would do", a.previewInstall)
+	addRoute(a, h, "plan-installs", "POST /servers/install-plan", "Show how long installs would take, and what each server waits for", a.planInstalls)
 }
 
-type installing struct {
+type installInput struct {
 	ByRef
 	Body *client.InstallOptions
 }
 
-func (in *installing) options() install.Options {
+func (in *installInput) options() install.Options {
 	if in.Body == nil {
 		return install.Options{}
 	}
-	return installOptions(*in.Body)
+	return fromInstallOptions(*in.Body)
 }
 
-func installOptions(o client.InstallOptions) install.Options {
+func fromInstallOptions(o client.InstallOptions) install.Options {
 	return install.Options{
 		Wipe: o.Wipe, DiskPolicy: fleet.DiskPolicy(o.DiskPolicy), Delivery: fleet.Delivery(o.Delivery), Boot: fleet.BootMethod(o.Boot),
 		OverrideUUID: o.OverrideUUID, StaticNetwork: o.StaticNetwork, ViaManager: o.ViaManager, ImageSHA256: o.ImageSHA256,
 	}
 }
 
-func (a *api) installServer(ctx context.Context, in *installing) (*body[client.Operation], error) {
+func (a *api) installServer(ctx context.Context, in *installInput) (*body[client.Operation], error) {
 	o, err := a.Operations.Install(ctx, access.Actor(ctx), in.Ref, in.options())
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
 func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.List[client.Ordered]], error) {
-	all, err := a.Operations.InstallAll(ctx, access.Actor(ctx), in.Body.Servers, installOptions(in.Body.InstallOptions))
+	all, err := a.Operations.InstallAll(ctx, access.Actor(ctx), in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
-	return answer(items(all, func(o install.Ordered) client.Ordered {
+	n, err := a.loadNames(ctx)
+	return respond(toList(all, func(o install.Ordered) client.Ordered {
 		out := client.Ordered{Server: client.Ref{ID: o.Server.ID, Name: o.Server.Name}}
 		if o.Err != nil {
-			out.Error = &shape(o.Err).Body
+			out.Error = &newErrorResponse(o.Err).Body
 			return out
 		}
 		n[o.Server.ID] = o.Server.Name
-		begun := listed(o.Operation, n)
+		begun := toOperationSummary(o.Operation, n)
 		out.Operation = &begun
 		return out
 	}), err)
 }
 
-func (a *api) previewInstall(ctx context.Context, in *installing) (*body[client.InstallPreview], error) {
+func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[client.InstallPreview], error) {
 	p, err := a.Operations.DryRunInstall(ctx, in.Ref, in.options())
 	out := client.InstallPreview{
 		Server: p.Server, Cluster: p.Cluster, TalosVersion: p.TalosVersion, Schematic: p.Schematic, Image: p.Image, Kernel: p.Kernel, Initramfs: p.Initramfs, Plain: p.Plain,
 		Delivery: string(p.Delivery), Boot: string(p.Boot), Maintenance: p.Maintenance, FactsAt: p.FactsAt, Contents: p.Contents, DiskPolicy: string(p.Policy),
-		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: some(p.Problems, problem), Warnings: some(p.Warnings, problem),
-		Meta: some(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
-		Scripts: some(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
+		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: convertOrNil(p.Problems, toProblem), Warnings: convertOrNil(p.Warnings, toProblem),
+		Meta: convertOrNil(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
+		Scripts: convertOrNil(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
 			return client.PreviewScript{Step: s.Step, Name: s.Name, Line: s.Line(), Why: s.Why, Text: s.Text}
 		}),
 	}
 	if p.Disk.Name != "" {
-		disk := diskOf(p.Disk)
+		disk := toDisk(p.Disk)
 		out.Disk = &disk
 	}
-	return answer(out, err)
+	return respond(out, err)
 }
 
 func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.InstallPlan], error) {
-	p, err := a.Operations.PlanInstalls(ctx, in.Body.Servers, installOptions(in.Body.InstallOptions))
-	return answer(client.InstallPlan{
-		At: p.At, End: p.End, AtOnce: p.AtOnce, Servers: items(p.Servers, plannedInstall).Items,
-		Budgets: some(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
+	p, err := a.Operations.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
+	return respond(client.InstallPlan{
+		At: p.At, End: p.End, AtOnce: p.AtOnce, Servers: toList(p.Servers, toPlannedInstall).Items,
+		Budgets: convertOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
 			return client.PlannedBudget{
 				Account: b.Account, Group: b.Group, Calls: b.Limit.Calls, Seconds: b.Limit.Window.Seconds(), Used: b.Used, Back: b.Back, Needed: b.Needed, Last: b.Last,
 			}
 		}),
-		Times: some(p.Phases, func(t install.PhaseTime) client.PhaseTime {
+		Times: convertOrNil(p.Phases, func(t install.PhaseTime) client.PhaseTime {
 			return client.PhaseTime{Provider: string(t.Provider), Phase: t.Phase, Seconds: t.Takes.Seconds(), Measured: t.Measured}
 		}),
-		Shorter: some(p.Shorter, func(s install.ShorterPlan) client.ShorterPlan {
+		Shorter: convertOrNil(p.Shorter, func(s install.ShorterPlan) client.ShorterPlan {
 			return client.ShorterPlan{What: s.What, How: s.How, Seconds: s.Saves.Seconds(), Each: s.Each.Seconds(), End: s.End}
 		}),
 	}, err)
 }
 
-func plannedInstall(s install.PlannedInstall) client.PlannedInstall {
+func toPlannedInstall(s install.PlannedInstall) client.PlannedInstall {
 	return client.PlannedInstall{
 		Server: client.Ref{ID: s.ServerID, Name: s.Server}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account,
-		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: some(s.Problems, problem), Warnings: some(s.Warnings, problem),
-		Phases: some(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
+		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: convertOrNil(s.Problems, toProblem), Warnings: convertOrNil(s.Warnings, toProblem),
+		Phases: convertOrNil(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
 	}
 }
 
-func problem(p install.Problem) client.Problem { return client.Problem{Text: p.Text, Hint: p.Hint} }
+func toProblem(p install.Problem) client.Problem { return client.Problem{Text: p.Text, Hint: p.Hint} }
 
-// some converts a list that is left out when it is empty.
-func some[T, U any](all []T, f func(T) U) []U {
+// convertOrNil is like convert, but returns nil for an empty slice, so that JSON omits it.
+func convertOrNil[T, U any](all []T, f func(T) U) []U {
 	if len(all) == 0 {
 		return nil
 	}
-	return items(all, f).Items
+	return toList(all, f).Items
 }

@@ -25,7 +25,7 @@ import (
 
 const password = "correct horse"
 
-// bundle is one secrets bundle for all tests: making one takes a second of RSA.
+// bundle is shared by all tests, because generating RSA keys takes a second.
 var bundle = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
 func (l *lab) secrets() string {
@@ -35,27 +35,27 @@ func (l *lab) secrets() string {
 	return string(text)
 }
 
-// lab is the program over a pretend data centre with two Cloud and two dedicated servers, answering HTTP. Its engine
-// is not started: tests write into operations themselves what a step would.
+// lab serves the API over a simulated data centre with two Cloud and two dedicated servers. Its engine is not started: tests
+// write an operation's progress themselves.
 type lab struct {
 	*testing.T
 	*client.Client
-	app    *app.App
-	server *httptest.Server
-	token  string // of the API
-	cloud  string // token of the Cloud project
+	app        *app.App
+	server     *httptest.Server
+	token      string // API token
+	cloudToken string
 }
 
-func open(t *testing.T) *lab {
+func newLab(t *testing.T) *lab {
 	t.Helper()
 	w := world.New(world.Options{Speed: 1000})
 	t.Cleanup(w.Close)
-	w.BootDisk = func(*world.Machine) world.System { return idle{} }
-	w.BootRescue = func(*world.Machine, world.Rescue) world.System { return idle{} }
-	l := &lab{T: t, cloud: hetzner.Token("lab")}
+	w.BootDisk = func(*world.Machine) world.System { return idleSystem{} }
+	w.BootRescue = func(*world.Machine, world.Rescue) world.System { return idleSystem{} }
+	l := &lab{T: t, cloudToken: hetzner.Token("lab")}
 	for i, name := range []string{"cp-1", "worker-1"} {
 		w.AddMachine(world.Spec{
-			Kind: world.Cloud, Number: int64(100 + i), Name: name, Product: "cx23", Location: "fsn1", Project: l.cloud,
+			Kind: world.Cloud, Number: int64(100 + i), Name: name, Product: "cx23", Location: "fsn1", Project: l.cloudToken,
 			IPv4: netip.AddrFrom4([4]byte{203, 0, 113, byte(10 + i)}),
 		})
 		w.AddMachine(world.Spec{
@@ -64,7 +64,7 @@ func open(t *testing.T) *lab {
 		})
 	}
 
-	cloud := l.serve(hetzner.NewCloud(w, hetzner.CloudOptions{Projects: []hetzner.Project{{Token: l.cloud}}}))
+	cloud := l.serve(hetzner.NewCloud(w, hetzner.CloudOptions{Projects: []hetzner.Project{{Token: l.cloudToken}}}))
 	robot := l.serve(hetzner.NewRobot(w, hetzner.RobotOptions{Logins: []hetzner.Login{{User: "#ws+lab", Password: "secret"}}}))
 	images := l.serve(factory.New(w, factory.Options{}))
 	settings, err := app.Read(map[string]string{
@@ -80,15 +80,14 @@ func open(t *testing.T) *lab {
 	}
 	t.Cleanup(func() { l.app.Close() })
 	l.server = l.serve(httpd.Secure(l.app.Handler))
-	t.Cleanup(l.server.CloseClientConnections) // streams
+	t.Cleanup(l.server.CloseClientConnections) // ends open streams
 	l.login()
 	return l
 }
 
-// idle is a system that does nothing.
-type idle struct{}
+type idleSystem struct{}
 
-func (idle) Run(ctx context.Context) world.Halt {
+func (idleSystem) Run(ctx context.Context) world.Halt {
 	<-ctx.Done()
 	return world.PowerOff
 }
@@ -99,16 +98,16 @@ func (l *lab) serve(h http.Handler) *httptest.Server {
 	return s
 }
 
-// login makes a token with the password, as everybody's first call does.
+// login creates a token with the password, as every user's first call does.
 func (l *lab) login() {
 	l.Helper()
-	t, err := l.as("", password).CreateToken(l.Context(), client.NewToken{Name: "lab"})
+	t, err := l.newClient("", password).CreateToken(l.Context(), client.NewToken{Name: "lab"})
 	l.must(err)
 	l.token = t.Token
-	l.Client = l.as(t.Token, "")
+	l.Client = l.newClient(t.Token, "")
 }
 
-func (l *lab) as(token, password string) *client.Client {
+func (l *lab) newClient(token, password string) *client.Client {
 	l.Helper()
 	c, err := client.New(client.Options{URL: l.server.URL, Token: token, Password: password})
 	l.must(err)
@@ -122,8 +121,8 @@ func (l *lab) must(err error) {
 	}
 }
 
-// want fails unless err is of this kind, has this status, and says and hints at what it must.
-func (l *lab) want(err error, kind client.Kind, status int, message, hint string) {
+// assertError checks the kind, status, message and hint of err.
+func (l *lab) assertError(err error, kind client.Kind, status int, message, hint string) {
 	l.Helper()
 	e, ok := err.(*client.Error)
 	if !ok {
@@ -137,10 +136,10 @@ func (l *lab) want(err error, kind client.Kind, status int, message, hint string
 	}
 }
 
-// accounts adds both accounts and syncs them.
-func (l *lab) accounts() {
+// addAccounts adds both accounts and syncs them.
+func (l *lab) addAccounts() {
 	l.Helper()
-	_, err := l.AddAccount(l.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloud})
+	_, err := l.AddAccount(l.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloudToken})
 	l.must(err)
 	_, err = l.AddAccount(l.Context(), client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: "#ws+lab", Password: "secret"})
 	l.must(err)
@@ -148,18 +147,17 @@ func (l *lab) accounts() {
 	l.must(err)
 }
 
-// assigned makes a cluster with one control plane.
-func (l *lab) assigned() {
+func (l *lab) addClusterWithControlPlane() {
 	l.Helper()
-	l.accounts()
+	l.addAccounts()
 	_, err := l.CreateCluster(l.Context(), client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: l.secrets()})
 	l.must(err)
 	_, err = l.AssignServer(l.Context(), "cp-1", client.AssignmentChange{Cluster: new("prod"), Role: new(client.ControlPlane)})
 	l.must(err)
 }
 
-// raw sends a request as curl would, and decodes the answer's error.
-func (l *lab) raw(method, path, body string, header ...string) (*http.Response, client.ErrorBody) {
+// rawRequest sends a request as curl would, and decodes any error in the response.
+func (l *lab) rawRequest(method, path, body string, header ...string) (*http.Response, client.ErrorBody) {
 	l.Helper()
 	req, err := http.NewRequestWithContext(l.Context(), method, l.server.URL+path, strings.NewReader(body))
 	l.must(err)
@@ -190,8 +188,8 @@ func (l *lab) raw(method, path, body string, header ...string) (*http.Response, 
 	return resp, e
 }
 
-// step writes into an operation what a step would.
-func (l *lab) step(id string, change workflow.Change) {
+// writeOperation changes an operation as a step would.
+func (l *lab) writeOperation(id string, change workflow.Change) {
 	l.Helper()
 	claim, err := l.app.Store.ClaimOperation(l.Context(), id, "test", time.Now(), time.Minute)
 	l.must(err)
@@ -203,20 +201,20 @@ func (l *lab) step(id string, change workflow.Change) {
 	l.must(l.app.Store.WriteOperation(l.Context(), id, claim.Revision, change))
 }
 
-func (l *lab) log(id string, lines ...string) {
+func (l *lab) appendLog(id string, lines ...string) {
 	l.Helper()
 	var all []fleet.LogLine
 	for _, text := range lines {
 		all = append(all, fleet.LogLine{At: time.Now(), Step: "reach the rescue system", Level: "info", Text: text})
 	}
-	l.step(id, workflow.Change{Log: all})
+	l.writeOperation(id, workflow.Change{Log: all})
 }
 
-func (l *lab) end(id string, state fleet.OperationState) {
+func (l *lab) finishOperation(id string, state fleet.OperationState) {
 	l.Helper()
 	now, why, hint := time.Now(), "", ""
 	if state == fleet.Failed {
 		why, hint = "disk full", "look at the disk"
 	}
-	l.step(id, workflow.Change{State: state, Finished: &now, Error: &why, Hint: &hint})
+	l.writeOperation(id, workflow.Change{State: state, Finished: &now, Error: &why, Hint: &hint})
 }

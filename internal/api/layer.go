@@ -12,24 +12,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// layerRoutes are the routes of layers: of clusters, of the roles of a cluster, of configs and of servers.
+// layerRoutes registers the routes for the layers of clusters, roles, configs and servers.
 func (a *api) layerRoutes(h huma.API) {
 	const layer = "/layers/{scope}/{owner}"
-	add(a, h, "list-drafts", "GET /drafts", "List the drafts of all layers", a.listDrafts)
-	add(a, h, "show-layer", "GET "+layer, "Show a layer of patches", a.showLayer, explained(aboutSecrets))
-	add(a, h, "update-layer", "PUT "+layer, "Replace the contents of a layer", a.updateLayer)
-	add(a, h, "add-patch", "POST "+layer+"/patches", "Add a patch to a layer", a.addPatch, created)
-	add(a, h, "change-patch", "PATCH "+layer+"/patches/{name}", "Change, move or switch a patch of a layer", a.changePatch)
-	add(a, h, "remove-patch", "POST "+layer+"/patches/{name}/remove", "Remove a patch of a layer", a.removePatch)
-	add(a, h, "set-variable", "PUT "+layer+"/variables/{name}", "Set a variable of a layer", a.setVariable)
-	add(a, h, "unset-variable", "POST "+layer+"/variables/{name}/remove", "Remove a variable of a layer", a.unsetVariable)
-	add(a, h, "list-layer-revisions", "GET "+layer+"/revisions", "List the revisions of a layer, newest first", a.layerRevisions)
-	add(a, h, "show-layer-revision", "GET "+layer+"/revisions/{revision}", "Show a revision of a layer", a.layerAt, explained(aboutSecrets))
-	add(a, h, "diff-layer", "GET "+layer+"/diff", "Show the difference between two revisions of a layer", a.diffLayer)
-	add(a, h, "blame-layer", "GET "+layer+"/blame", "Show who wrote each line of the patches of a layer", a.blameLayer)
-	add(a, h, "revert-layer", "POST "+layer+"/revert", "Publish an old revision of a layer again", a.revertLayer)
-	add(a, h, "publish-layer", "POST "+layer+"/publish", "Publish the draft of a layer", a.publishLayer)
-	add(a, h, "discard-layer", "POST "+layer+"/discard", "Discard the draft of a layer", a.discardLayer)
+	addRoute(a, h, "list-drafts", "GET /drafts", "List the drafts of all layers", a.listDrafts)
+	addRoute(a, h, "show-layer", "GET "+layer, "Show a layer of patches", a.showLayer, withDescription(secretsDescription))
+	addRoute(a, h, "update-layer", "PUT "+layer, "Replace the contents of a layer", a.updateLayer)
+	addRoute(a, h, "add-patch", "POST "+layer+"/patches", "Add a patch to a layer", a.addPatch, statusCreated)
+	addRoute(a, h, "change-patch", "PATCH "+layer+"/patches/{name}", "Change, move, enable or disable a patch of a layer", a.changePatch)
+	addRoute(a, h, "remove-patch", "POST "+layer+"/patches/{name}/remove", "Remove a patch of a layer", a.removePatch)
+	addRoute(a, h, "set-variable", "PUT "+layer+"/variables/{name}", "Set a variable of a layer", a.setVariable)
+	addRoute(a, h, "unset-variable", "POST "+layer+"/variables/{name}/remove", "Remove a variable of a layer", a.unsetVariable)
+	addRoute(a, h, "list-layer-revisions", "GET "+layer+"/revisions", "List the revisions of a layer, newest first", a.listLayerRevisions)
+	addRoute(a, h, "show-layer-revision", "GET "+layer+"/revisions/{revision}", "Show a revision of a layer", a.showLayerRevision, withDescription(secretsDescription))
+	addRoute(a, h, "diff-layer", "GET "+layer+"/diff", "Show the difference between two revisions of a layer", a.diffLayer)
+	addRoute(a, h, "blame-layer", "GET "+layer+"/blame", "Show who wrote each line of the patches of a layer", a.blameLayer)
+	addRoute(a, h, "revert-layer", "POST "+layer+"/revert", "Publish an old revision of a layer again", a.revertLayer)
+	addRoute(a, h, "publish-layer", "POST "+layer+"/publish", "Publish the draft of a layer", a.publishLayer)
+	addRoute(a, h, "discard-layer", "POST "+layer+"/discard", "Discard the draft of a layer", a.discardLayer)
 }
 
 // ByPatch names a patch or variable of a layer in a path.
@@ -38,12 +38,12 @@ type ByPatch struct {
 	Name string `path:"name"`
 }
 
-func saveOf(s client.LayerSave) patches.Save {
+func fromLayerSave(s client.LayerSave) patches.Save {
 	return patches.Save{Why: s.Why, Base: s.Base, Draft: s.Draft, NextInstall: s.NextInstall, Modernise: s.Modernise}
 }
 
-// saved answers a save with the layer as it is now.
-func (a *api) saved(ctx context.Context, l client.LayerRef, err error) (*body[client.Layer], error) {
+// layerAfterSave returns err if the save failed, and otherwise responds with the current layer.
+func (a *api) layerAfterSave(ctx context.Context, l client.LayerRef, err error) (*body[client.Layer], error) {
 	if err != nil {
 		return nil, err
 	}
@@ -53,51 +53,51 @@ func (a *api) saved(ctx context.Context, l client.LayerRef, err error) (*body[cl
 	}{LayerRef: l})
 }
 
-// Secrets are asked for.
+// Secrets is the query parameter that requests unredacted secrets.
 type Secrets struct {
-	Secrets bool `query:"secrets" doc:"with secrets instead of [secret]; this is noted in the events"`
+	Secrets bool `query:"secrets" doc:"include secrets instead of [secret]; this is recorded in the events"`
 }
 
-const aboutSecrets = "Patches and variables show [secret] in place of secrets, and hidden is then true. If you save a text exactly as it was shown, it keeps its secrets. A changed text with [secret] in it is refused: to change it, ask for it with its secrets. That is an event."
+const secretsDescription = "Patches and variables show [secret] in place of secrets, and hidden is then true. If you save a text exactly as it was shown, it keeps its secrets. A changed text with [secret] in it is refused: to change it, request it with its secrets, which is recorded in the events."
 
 func (a *api) showLayer(ctx context.Context, in *struct {
 	client.LayerRef
 	Secrets
 },
 ) (*body[client.Layer], error) {
-	l, draft, err := a.Manager.Layer(ctx, layerFrom(in.LayerRef))
+	l, draft, err := a.Manager.Layer(ctx, fromLayerRef(in.LayerRef))
 	if err != nil {
 		return nil, err
 	}
-	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), layerFrom(in.LayerRef), in.Secrets.Secrets, &l.Contents, &draft)
+	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Secrets.Secrets, &l.Contents, &draft)
 	if err != nil {
 		return nil, err
 	}
 
-	out := client.Layer{Scope: in.Scope, Role: in.Role, Revision: l.Revision, Base: store.BaseOf(l), Hidden: hidden[0], ConfigContents: contents(l.Contents)}
-	if out.Owner, err = a.ownerOf(ctx, in.LayerRef); err != nil {
+	out := client.Layer{Scope: in.Scope, Role: in.Role, Revision: l.Revision, Base: store.BaseOf(l), Hidden: hidden[0], ConfigContents: toContents(l.Contents)}
+	if out.Owner, err = a.layerOwner(ctx, in.LayerRef); err != nil {
 		return nil, err
 	}
 	if !l.SavedAt.IsZero() {
 		out.SavedAt = &l.SavedAt
 	}
-	if out.NotOn, err = a.notOn(ctx, layerFrom(in.LayerRef)); err != nil {
+	if out.NotOn, err = a.outdatedNodes(ctx, fromLayerRef(in.LayerRef)); err != nil {
 		return nil, err
 	}
-	warnings, err := a.Manager.Warnings(ctx, layerFrom(in.LayerRef), nil)
+	warnings, err := a.Manager.Warnings(ctx, fromLayerRef(in.LayerRef), nil)
 	if err != nil {
 		return nil, err
 	}
-	out.Warnings = some(warnings, brokenOf)
+	out.Warnings = convertOrNil(warnings, toBrokenServers)
 
 	if l.Draft != "" {
-		out.Draft = &client.LayerDraft{Revision: l.Draft, Base: l.DraftBase, Hidden: hidden[1], ConfigContents: contents(draft)}
+		out.Draft = &client.LayerDraft{Revision: l.Draft, Base: l.DraftBase, Hidden: hidden[1], ConfigContents: toContents(draft)}
 	}
-	return answer(out, nil)
+	return respond(out, nil)
 }
 
-// notOn are the nodes that do not run the saved settings yet.
-func (a *api) notOn(ctx context.Context, l patches.LayerRef) ([]client.Ref, error) {
+// outdatedNodes returns the layer's nodes that do not run the saved settings yet.
+func (a *api) outdatedNodes(ctx context.Context, l patches.LayerRef) ([]client.Ref, error) {
 	nodes, err := a.Manager.NotOn(ctx, l)
 	if len(nodes) == 0 {
 		return nil, err
@@ -105,7 +105,7 @@ func (a *api) notOn(ctx context.Context, l patches.LayerRef) ([]client.Ref, erro
 	return convert(nodes, func(s fleet.Server) client.Ref { return client.Ref{ID: s.ID, Name: s.Name} }), err
 }
 
-func (a *api) ownerOf(ctx context.Context, in client.LayerRef) (client.Ref, error) {
+func (a *api) layerOwner(ctx context.Context, in client.LayerRef) (client.Ref, error) {
 	switch fleet.Scope(in.Scope) {
 	case fleet.ScopeServer:
 		s, err := a.store.Server(ctx, in.Owner)
@@ -123,8 +123,8 @@ func (a *api) updateLayer(ctx context.Context, in *struct {
 	Body client.LayerUpdate
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.SetLayer(ctx, access.Actor(ctx), layerFrom(in.LayerRef), contentsFrom(in.Body.ConfigContents), saveOf(in.Body.LayerSave))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.SetLayer(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), fromContents(in.Body.ConfigContents), fromLayerSave(in.Body.LayerSave))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
 func (a *api) addPatch(ctx context.Context, in *struct {
@@ -136,8 +136,8 @@ func (a *api) addPatch(ctx context.Context, in *struct {
 	if in.Body.Place != nil {
 		place = *in.Body.Place
 	}
-	_, err := a.Manager.AddPatch(ctx, access.Actor(ctx), layerFrom(in.LayerRef), patchFrom(in.Body.Patch), place, saveOf(in.Body.LayerSave))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.AddPatch(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), fromPatch(in.Body.Patch), place, fromLayerSave(in.Body.LayerSave))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
 func (a *api) changePatch(ctx context.Context, in *struct {
@@ -145,32 +145,32 @@ func (a *api) changePatch(ctx context.Context, in *struct {
 	Body client.PatchChange
 },
 ) (*body[client.Layer], error) {
-	c, how, actor := in.Body, saveOf(in.Body.LayerSave), access.Actor(ctx)
+	c, how, actor := in.Body, fromLayerSave(in.Body.LayerSave), access.Actor(ctx)
 	changes := c.Name != nil || c.Text != nil || c.Role != nil || c.Architecture != nil || c.Provider != nil || c.Off != nil
 	if c.Place != nil {
 		if changes {
 			return nil, fleet.Errorf(fleet.Invalid, "patch %s: a move and a change are two changes", in.Name).WithHint("move it first, then change it")
 		}
-		_, err := a.Manager.MovePatch(ctx, actor, layerFrom(in.LayerRef), in.Name, *c.Place, how)
-		return a.saved(ctx, in.LayerRef, err)
+		_, err := a.Manager.MovePatch(ctx, actor, fromLayerRef(in.LayerRef), in.Name, *c.Place, how)
+		return a.layerAfterSave(ctx, in.LayerRef, err)
 	}
 
 	if !changes {
 		return nil, fleet.Errorf(fleet.Invalid, "patch %s: nothing to change is given", in.Name).WithHint("give a name, text, role, architecture, provider, off or place")
 	}
-	_, err := a.Manager.UpdatePatch(ctx, actor, layerFrom(in.LayerRef), in.Name, func(p *fleet.Patch) {
-		set(&p.Name, c.Name)
-		set(&p.Text, c.Text)
-		set((*string)(&p.Role), c.Role)
-		set((*string)(&p.Architecture), c.Architecture)
-		set((*string)(&p.Provider), c.Provider)
-		set(&p.Off, c.Off)
+	_, err := a.Manager.UpdatePatch(ctx, actor, fromLayerRef(in.LayerRef), in.Name, func(p *fleet.Patch) {
+		setIfNotNil(&p.Name, c.Name)
+		setIfNotNil(&p.Text, c.Text)
+		setIfNotNil((*string)(&p.Role), c.Role)
+		setIfNotNil((*string)(&p.Architecture), c.Architecture)
+		setIfNotNil((*string)(&p.Provider), c.Provider)
+		setIfNotNil(&p.Off, c.Off)
 	}, how)
 
-	return a.saved(ctx, in.LayerRef, err)
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
-func set[T any](field, value *T) {
+func setIfNotNil[T any](field, value *T) {
 	if value != nil {
 		*field = *value
 	}
@@ -181,8 +181,8 @@ func (a *api) removePatch(ctx context.Context, in *struct {
 	Body client.LayerSave
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.RemovePatch(ctx, access.Actor(ctx), layerFrom(in.LayerRef), in.Name, saveOf(in.Body))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.RemovePatch(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Name, fromLayerSave(in.Body))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
 func (a *api) setVariable(ctx context.Context, in *struct {
@@ -190,8 +190,8 @@ func (a *api) setVariable(ctx context.Context, in *struct {
 	Body client.VariableChange
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.SetVariable(ctx, access.Actor(ctx), layerFrom(in.LayerRef), in.Name, in.Body.Value, saveOf(in.Body.LayerSave))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.SetVariable(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Name, in.Body.Value, fromLayerSave(in.Body.LayerSave))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
 func (a *api) unsetVariable(ctx context.Context, in *struct {
@@ -199,41 +199,41 @@ func (a *api) unsetVariable(ctx context.Context, in *struct {
 	Body client.LayerSave
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.UnsetVariable(ctx, access.Actor(ctx), layerFrom(in.LayerRef), in.Name, saveOf(in.Body))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.UnsetVariable(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Name, fromLayerSave(in.Body))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
-func (a *api) layerRevisions(ctx context.Context, in *client.LayerRef) (*body[client.List[client.LayerRevision]], error) {
-	all, err := a.Manager.Revisions(ctx, layerFrom(*in))
-	return answer(items(all, func(r store.LayerRevision) client.LayerRevision {
+func (a *api) listLayerRevisions(ctx context.Context, in *client.LayerRef) (*body[client.List[client.LayerRevision]], error) {
+	all, err := a.Manager.Revisions(ctx, fromLayerRef(*in))
+	return respond(toList(all, func(r store.LayerRevision) client.LayerRevision {
 		return client.LayerRevision{Revision: r.Revision, Verb: r.Verb, Actor: r.Actor, Why: r.Why, At: r.At}
 	}), err)
 }
 
-func (a *api) layerAt(ctx context.Context, in *struct {
+func (a *api) showLayerRevision(ctx context.Context, in *struct {
 	client.LayerRef
 	Secrets
-	Revision string `path:"revision" doc:"its hash, the beginning of it, current or draft"`
+	Revision string `path:"revision" doc:"a hash, a prefix of a hash, current or draft"`
 },
 ) (*body[client.LayerContentsAt], error) {
-	c, hash, err := a.Manager.Revision(ctx, layerFrom(in.LayerRef), in.Revision)
+	c, hash, err := a.Manager.Revision(ctx, fromLayerRef(in.LayerRef), in.Revision)
 	if err != nil {
 		return nil, err
 	}
-	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), layerFrom(in.LayerRef), in.Secrets.Secrets, &c)
+	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Secrets.Secrets, &c)
 	if err != nil {
 		return nil, err
 	}
-	return answer(client.LayerContentsAt{Revision: hash, Hidden: hidden[0], ConfigContents: contents(c)}, nil)
+	return respond(client.LayerContentsAt{Revision: hash, Hidden: hidden[0], ConfigContents: toContents(c)}, nil)
 }
 
 func (a *api) diffLayer(ctx context.Context, in *struct {
 	client.LayerRef
-	From string `query:"from" required:"true" doc:"a revision: its hash, the beginning of it, current or draft"`
+	From string `query:"from" required:"true" doc:"a revision: a hash, a prefix of a hash, current or draft"`
 	To   string `query:"to" required:"true" doc:"a revision"`
 },
 ) (*body[client.LayerDiff], error) {
-	d, err := a.Manager.DiffRevisions(ctx, layerFrom(in.LayerRef), in.From, in.To)
+	d, err := a.Manager.DiffRevisions(ctx, fromLayerRef(in.LayerRef), in.From, in.To)
 	out := client.LayerDiff{From: d.From, To: d.To, Patches: []client.PatchDiff{}, Fields: []client.FieldDiff{}}
 	for _, p := range d.Patches {
 		q := client.PatchDiff{Name: p.Name, Op: string(p.Op), From: p.From, To: p.To}
@@ -245,12 +245,12 @@ func (a *api) diffLayer(ctx context.Context, in *struct {
 	for _, f := range d.Fields {
 		out.Fields = append(out.Fields, client.FieldDiff(f))
 	}
-	return answer(out, err)
+	return respond(out, err)
 }
 
 func (a *api) blameLayer(ctx context.Context, in *client.LayerRef) (*body[client.List[client.PatchBlame]], error) {
-	all, err := a.Manager.Blame(ctx, layerFrom(*in))
-	return answer(items(all, func(b patches.PatchBlame) client.PatchBlame {
+	all, err := a.Manager.Blame(ctx, fromLayerRef(*in))
+	return respond(toList(all, func(b patches.PatchBlame) client.PatchBlame {
 		out := client.PatchBlame{Patch: b.Patch, Lines: []client.BlameLine{}}
 		for _, l := range b.Lines {
 			out.Lines = append(out.Lines, client.BlameLine(l))
@@ -264,8 +264,8 @@ func (a *api) revertLayer(ctx context.Context, in *struct {
 	Body client.LayerRevert
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.Revert(ctx, access.Actor(ctx), layerFrom(in.LayerRef), in.Body.Revision, saveOf(in.Body.LayerSave))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.Revert(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Body.Revision, fromLayerSave(in.Body.LayerSave))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
 func (a *api) publishLayer(ctx context.Context, in *struct {
@@ -273,8 +273,8 @@ func (a *api) publishLayer(ctx context.Context, in *struct {
 	Body client.LayerSave
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.Publish(ctx, access.Actor(ctx), layerFrom(in.LayerRef), saveOf(in.Body))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.Publish(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), fromLayerSave(in.Body))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
 func (a *api) discardLayer(ctx context.Context, in *struct {
@@ -282,13 +282,13 @@ func (a *api) discardLayer(ctx context.Context, in *struct {
 	Body client.LayerSave
 },
 ) (*body[client.Layer], error) {
-	_, err := a.Manager.Discard(ctx, access.Actor(ctx), layerFrom(in.LayerRef), saveOf(in.Body))
-	return a.saved(ctx, in.LayerRef, err)
+	_, err := a.Manager.Discard(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), fromLayerSave(in.Body))
+	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
-func (a *api) listDrafts(ctx context.Context, _ *nothing) (*body[client.List[client.Draft]], error) {
+func (a *api) listDrafts(ctx context.Context, _ *empty) (*body[client.List[client.Draft]], error) {
 	all, err := a.Manager.Drafts(ctx)
-	return answer(items(all, func(d patches.Draft) client.Draft {
+	return respond(toList(all, func(d patches.Draft) client.Draft {
 		return client.Draft{LayerRef: client.LayerRef{Scope: string(d.Scope), Owner: d.Owner, Role: string(d.Role)}, Revision: d.Revision, Stale: d.Stale}
 	}), err)
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// The layers of each scope are edited one way; what would break a server is refused, and kept as a draft if wanted.
+// Layers of every scope are edited the same way. A change that would break a server is rejected, or saved as a draft on request.
 func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	ctx := t.Context()
 	_, err := l.CreateConfig(ctx, client.NewConfig{Name: "base"})
 	l.must(err)
@@ -46,17 +46,17 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 		t.Errorf("explained: %v\n%s", e.Lines, e.YAML)
 	}
 
-	// A plan says what a change would do, and changes nothing.
+	// A plan previews a change without saving it.
 	p, err := l.Plan(ctx, client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: server}}})
 	l.must(err)
 	if len(p.Groups) != 1 || p.Groups[0].Servers[0].Name != "worker-1" || !strings.Contains(p.Groups[0].Text, "vm.swappiness") || len(p.Groups[0].Documents) != 1 {
 		t.Errorf("the plan to take the server's patches away is %+v", p)
 	}
 
-	// What would break a server is refused with its place, or kept as a draft.
+	// A change that would break a server is rejected with its location, or saved as a draft.
 	bad := "machine:\n  sysctls:\n    a: ${nobody}\n"
 	_, err = l.ChangePatch(ctx, server, "swap", client.PatchChange{Text: &bad})
-	l.want(err, client.Invalid, 422, "line 3", "variable")
+	l.assertError(err, client.Invalid, 422, "line 3", "variable")
 	refused, _ := errors.AsType[*client.Error](err)
 	if want := []client.Place{{Layer: &server, Patch: "swap", Line: 3, Column: 8, Message: "unknown variable ${nobody}"}}; refused == nil || !reflect.DeepEqual(refused.Places, want) {
 		t.Errorf("the refusal is about %+v", refused)
@@ -72,7 +72,7 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 		t.Errorf("drafts %+v", drafts.Items)
 	}
 	_, err = l.PublishLayer(ctx, server, client.LayerSave{})
-	l.want(err, client.Invalid, 422, "nobody", "")
+	l.assertError(err, client.Invalid, 422, "nobody", "")
 	_, err = l.SetVariable(ctx, client.LayerRef{Scope: client.ScopeCluster, Owner: "prod"}, "nobody", client.VariableChange{Value: "x: y"})
 	l.must(err)
 	v, err = l.PublishLayer(ctx, server, client.LayerSave{Why: "now"})
@@ -81,9 +81,9 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 		t.Errorf("published: %+v", v)
 	}
 	_, err = l.UnsetVariable(ctx, client.LayerRef{Scope: client.ScopeCluster, Owner: "prod"}, "nobody", client.LayerSave{})
-	l.want(err, client.Invalid, 422, "worker-1", "")
+	l.assertError(err, client.Invalid, 422, "worker-1", "")
 
-	// The history says who did what, and gives it back.
+	// The history shows who changed what, and can restore it.
 	all, err := l.LayerRevisions(ctx, server)
 	l.must(err)
 	if len(all.Items) != 3 || all.Items[1].Why != "later" || all.Items[1].Verb != "draft" {
@@ -108,7 +108,7 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 	_, err = l.ChangePatch(ctx, server, "swap", client.PatchChange{Off: &off})
 	l.must(err)
 	_, err = l.ChangePatch(ctx, server, "swap", client.PatchChange{Off: &off, Place: &first})
-	l.want(err, client.Invalid, 422, "two changes", "")
+	l.assertError(err, client.Invalid, 422, "two changes", "")
 	if v, err = l.RemovePatch(ctx, server, "swap", client.LayerSave{Base: "0000"}); err == nil {
 		t.Errorf("removed on an old base: %+v", v)
 	}
@@ -118,9 +118,9 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 		t.Errorf("after the removal: %+v", v)
 	}
 	_, err = l.Layer(ctx, client.LayerRef{Scope: client.ScopeRole, Owner: "prod", Role: "boss"})
-	l.want(err, client.Invalid, 422, "role", "")
+	l.assertError(err, client.Invalid, 422, "role", "")
 	_, err = l.Layer(ctx, client.LayerRef{Scope: client.ScopeConfig, Owner: "nothing"})
-	l.want(err, client.NotFound, 404, "nothing", "config list")
+	l.assertError(err, client.NotFound, 404, "nothing", "config list")
 
 	one, err := l.DiffMachineConfigs(ctx, "worker-1", "cp-1")
 	l.must(err)
@@ -129,10 +129,10 @@ func TestPatchesOfEveryScopeAreEditedPlannedAndExplained(t *testing.T) {
 	}
 }
 
-// The API says what the first save of a layer is based on, so that it does not replace that of somebody else.
+// The API returns a base for a layer's first save, so that it cannot overwrite a concurrent save.
 func TestTheFirstSaveOfALayerHasABase(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	ctx, ref := t.Context(), client.LayerRef{Scope: client.ScopeServer, Owner: "worker-1"}
 	v, err := l.Layer(ctx, ref)
 	l.must(err)
@@ -145,10 +145,10 @@ func TestTheFirstSaveOfALayerHasABase(t *testing.T) {
 	first, err := save(v.Base, "1")
 	l.must(err)
 	_, err = save(v.Base, "2")
-	l.want(err, client.Conflict, 409, "changed by somebody else meanwhile", "")
+	l.assertError(err, client.Conflict, 409, "changed by somebody else meanwhile", "")
 	_, err = save(first.Base, "2")
 	l.must(err)
-	_, err = save("", "3") // whatever is in effect
+	_, err = save("", "3") // no conflict check
 	l.must(err)
 	if v.Revision != "" || v.Base == "" || first.Base != first.Revision {
 		t.Errorf("never saved: %q, %q; saved: %q, %q", v.Revision, v.Base, first.Revision, first.Base)

@@ -10,10 +10,10 @@ import (
 
 const registryPatch = "machine:\n  registries:\n    config:\n      r.example.com:\n        auth:\n          username: ci\n          password: open-sesame-1 # of ci\n"
 
-// A cluster of an older Talos, and what has to be done before its upgrade.
+// The cluster runs an older Talos, and its patches need changes before the upgrade.
 func TestPatchesAreLintedAndModernisedBeforeAnUpgrade(t *testing.T) {
-	l := open(t)
-	l.accounts()
+	l := newLab(t)
+	l.addAccounts()
 	ctx := t.Context()
 	_, err := l.CreateCluster(ctx, client.NewCluster{Name: "old", Endpoint: "https://203.0.113.10:6443", TalosVersion: "v1.11.6", KubernetesVersion: "v1.34.1", Secrets: l.secrets()})
 	l.must(err)
@@ -29,7 +29,7 @@ func TestPatchesAreLintedAndModernisedBeforeAnUpgrade(t *testing.T) {
 		t.Errorf("lint: %+v", found)
 	}
 	_, err = l.LintCluster(ctx, "old", "next")
-	l.want(err, client.Invalid, 422, "next", "")
+	l.assertError(err, client.Invalid, 422, "next", "")
 
 	made, err := l.ModernisePatch(ctx, layer, "kernel", client.PatchModernise{TalosVersion: "v1.14.1", DryRun: true})
 	l.must(err)
@@ -42,12 +42,12 @@ func TestPatchesAreLintedAndModernisedBeforeAnUpgrade(t *testing.T) {
 		t.Errorf("modernised: %+v", made)
 	}
 	_, err = l.ModernisePatch(ctx, layer, "nothing", client.PatchModernise{})
-	l.want(err, client.NotFound, 404, "nothing", "kernel")
+	l.assertError(err, client.NotFound, 404, "nothing", "kernel")
 }
 
-// Texts are looked at and rewritten without a record; an editor asks what can stand where.
+// These routes work on plain texts and need no record.
 func TestTextsAreLintedRewrittenAndCompleted(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	ctx := t.Context()
 	found, err := l.Lint(ctx, client.LintRequest{Text: "machine:\n  sysctl: {}\n", TalosVersion: "v1.13.9"})
 	l.must(err)
@@ -65,14 +65,14 @@ func TestTextsAreLintedRewrittenAndCompleted(t *testing.T) {
 		t.Errorf("lint of an upgrade: %+v", found.Items)
 	}
 	_, err = l.Lint(ctx, client.LintRequest{Text: "a: b", TalosVersion: "v9"})
-	l.want(err, client.Invalid, 422, "v9", "")
+	l.assertError(err, client.Invalid, 422, "v9", "")
 	r, err := l.Modernise(ctx, client.ModerniseRequest{Text: registryPatch, TalosVersion: "v1.14.1", All: true, Role: client.Worker})
 	l.must(err)
 	if !r.Changed || !strings.Contains(r.Text, "kind: RegistryAuthConfig") || !strings.Contains(r.Text, "open-sesame-1 # of ci") || len(r.Changes) == 0 || r.Verdict != "equal" {
 		t.Errorf("modernise: %+v", r)
 	}
 	_, err = l.Modernise(ctx, client.ModerniseRequest{Text: "- [", TalosVersion: "v1.14.1"})
-	l.want(err, client.Invalid, 422, "", "")
+	l.assertError(err, client.Invalid, 422, "", "")
 
 	at := client.EditorPosition{Text: "machine:\n  sysc", Line: 2, Column: 7, TalosVersion: "v1.13.9"}
 	items, err := l.Complete(ctx, at)
@@ -93,14 +93,14 @@ func TestTextsAreLintedRewrittenAndCompleted(t *testing.T) {
 		t.Errorf("hover over nothing: %+v", h.Field)
 	}
 	_, err = l.Complete(ctx, client.EditorPosition{Text: "", Line: 1, Column: 1, TalosVersion: "x"})
-	l.want(err, client.Invalid, 422, "x", "")
+	l.assertError(err, client.Invalid, 422, "x", "")
 	_, err = l.Complete(ctx, client.EditorPosition{Text: "", Line: 0, Column: 1, TalosVersion: "v1.13.9"})
-	l.want(err, client.Invalid, 422, "line", "")
+	l.assertError(err, client.Invalid, 422, "line", "")
 }
 
 func TestRecipesAreShownAndPutIntoLayers(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	ctx := t.Context()
 	all, err := l.Recipes(ctx)
 	l.must(err)
@@ -114,7 +114,7 @@ func TestRecipesAreShownAndPutIntoLayers(t *testing.T) {
 		t.Errorf("registry-auth: %+v", one)
 	}
 	_, err = l.Recipe(ctx, "kubespann")
-	l.want(err, client.NotFound, 404, "kubespann", "kubespan")
+	l.assertError(err, client.NotFound, 404, "kubespann", "kubespan")
 
 	use := client.RecipeUse{Parameters: map[string]any{"registry": "r.example.com", "username": "ci", "password": "open-sesame-1"}}
 	made, err := l.ApplyRecipe(ctx, "registry-auth", use)
@@ -124,7 +124,7 @@ func TestRecipesAreShownAndPutIntoLayers(t *testing.T) {
 	}
 	use.Why = "registry"
 	_, err = l.ApplyRecipe(ctx, "registry-auth", use)
-	l.want(err, client.Invalid, 422, "no layer", "config")
+	l.assertError(err, client.Invalid, 422, "no layer", "config")
 
 	use.Layer, use.DryRun = &client.LayerRef{Scope: client.ScopeCluster, Owner: "prod"}, true
 	made, err = l.ApplyRecipe(ctx, "registry-auth", use)
@@ -145,12 +145,12 @@ func TestRecipesAreShownAndPutIntoLayers(t *testing.T) {
 	}
 	use.Parameters["password"], use.Parameters["mtu"] = "open-sesame-2", 1
 	_, err = l.ApplyRecipe(ctx, "registry-auth", use)
-	l.want(err, client.Invalid, 422, "mtu", "parameters are")
+	l.assertError(err, client.Invalid, 422, "mtu", "parameters are")
 }
 
-// A text is shown without its secrets, and cannot be saved so; the events name the person who asks for them.
-func TestSecretsOfPatchesAreShownToWhoAsksAndIsNoted(t *testing.T) {
-	l := open(t)
+// A redacted text cannot be saved. The events record who requested the secrets.
+func TestSecretsOfPatchesAreShownOnRequestAndAudited(t *testing.T) {
+	l := newLab(t)
 	ctx := t.Context()
 	_, err := l.CreateConfig(ctx, client.NewConfig{Name: "base", ConfigContents: client.ConfigContents{LayerContents: client.LayerContents{
 		Patches: []client.Patch{{Name: "registry", Text: registryPatch}}, Variables: map[string]string{"db_password": "open-sesame-3", "zone": "fsn1"},
@@ -172,7 +172,7 @@ func TestSecretsOfPatchesAreShownToWhoAsksAndIsNoted(t *testing.T) {
 	l.must(err)
 	shown += "# mine\n"
 	_, err = l.ChangePatch(ctx, layer, "registry", client.PatchChange{Text: &shown})
-	l.want(err, client.Invalid, 422, "line 7", "secret itself")
+	l.assertError(err, client.Invalid, 422, "line 7", "secret itself")
 	noted := func() int {
 		events, err := l.Events(ctx, client.EventFilter{Subject: "config"})
 		l.must(err)
@@ -199,7 +199,7 @@ func TestSecretsOfPatchesAreShownToWhoAsksAndIsNoted(t *testing.T) {
 		t.Errorf("with secrets: %+v, %+v, %d events", r, c, noted())
 	}
 
-	// Without a secret there is nothing to note.
+	// A text without secrets causes no event.
 	_, err = l.CreateConfig(ctx, client.NewConfig{Name: "plain", ConfigContents: client.ConfigContents{LayerContents: client.LayerContents{Patches: []client.Patch{{Name: "p", Text: "machine: {sysctls: {a: \"1\"}}"}}}}})
 	l.must(err)
 	if c, err = l.ConfigWithSecrets(ctx, "plain"); err != nil || c.Hidden || noted() != 3 {

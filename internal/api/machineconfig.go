@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// orYAML says that the route answers JSON, or bare YAML if the request accepts only that.
-func orYAML(h huma.API) func(*huma.Operation) {
+// jsonOrYAMLResponse documents that a route responds with JSON, or with plain YAML if the request asks for it.
+func jsonOrYAMLResponse(h huma.API) func(*huma.Operation) {
 	schema := h.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[client.MachineConfig](), true, "")
 	return func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{
@@ -27,20 +27,19 @@ func orYAML(h huma.API) func(*huma.Operation) {
 	}
 }
 
-// machineConfig makes the config from the records as they are now. With secrets it is noted in the events, before
-// it is handed out.
-func (a *api) machineConfig(ctx context.Context, in *struct {
+// showMachineConfig renders the config from the current records. A request for secrets is audited before the response is sent.
+func (a *api) showMachineConfig(ctx context.Context, in *struct {
 	ByRef
-	Secrets bool   `query:"secrets" doc:"with secrets instead of [secret]; this is noted in the events"`
-	Running bool   `query:"running" doc:"the one that the node runs now, from the node"`
+	Secrets bool   `query:"secrets" doc:"include secrets instead of [secret]; this is recorded in the events"`
+	Running bool   `query:"running" doc:"fetch the running config from the node"`
 	Accept  string `header:"Accept" hidden:"true"`
 },
-) (*text, error) {
+) (*rawResponse, error) {
 	s, err := a.store.Server(ctx, in.Ref)
 	if err != nil {
 		return nil, err
 	}
-	made, err := a.configOf(ctx, s, in.Running)
+	made, err := a.renderOrFetchConfig(ctx, s, in.Running)
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +56,14 @@ func (a *api) machineConfig(ctx context.Context, in *struct {
 		return nil, err
 	}
 	if strings.Contains(in.Accept, "yaml") {
-		return &text{"text/yaml; charset=utf-8", made.YAML}, nil
+		return &rawResponse{"text/yaml; charset=utf-8", made.YAML}, nil
 	}
-	out, err := json.Marshal(describeMade(client.Ref{ID: s.ID, Name: s.Name}, made, in.Secrets))
-	return &text{"application/json", append(out, '\n')}, err
+	out, err := json.Marshal(toMachineConfig(client.Ref{ID: s.ID, Name: s.Name}, made, in.Secrets))
+	return &rawResponse{"application/json", append(out, '\n')}, err
 }
 
-// configOf is the config that the records make for a server, or the one that it runs.
-func (a *api) configOf(ctx context.Context, s fleet.Server, running bool) (made patches.Made, err error) {
+// renderOrFetchConfig renders a server's config from the records or, if running is set, fetches it from the node.
+func (a *api) renderOrFetchConfig(ctx context.Context, s fleet.Server, running bool) (made patches.Made, err error) {
 	if !running {
 		return a.Manager.Renderer.MachineConfig(ctx, s)
 	}
@@ -74,7 +73,7 @@ func (a *api) configOf(ctx context.Context, s fleet.Server, running bool) (made 
 	return made, err
 }
 
-func describeMade(server client.Ref, made patches.Made, secrets bool) client.MachineConfig {
+func toMachineConfig(server client.Ref, made patches.Made, secrets bool) client.MachineConfig {
 	m := client.MachineConfig{
 		Server: server, Cluster: client.Ref{ID: made.Cluster.ID, Name: made.Cluster.Name},
 		Revision: made.Config.Revision, TalosVersion: made.Input.TalosVersion, KubernetesVersion: made.Input.KubernetesVersion,

@@ -11,21 +11,21 @@ import (
 )
 
 func (a *api) mirrorRoutes(h huma.API) {
-	add(a, h, "show-mirror", "GET /mirror", "Show which images of registries nodes got from the manager", a.showMirror)
+	addRoute(a, h, "show-mirror", "GET /mirror", "Show which images of registries nodes got from the manager", a.showMirror)
 }
 
-func (a *api) showMirror(context.Context, *nothing) (*body[client.MirrorStatus], error) {
+func (a *api) showMirror(context.Context, *empty) (*body[client.MirrorStatus], error) {
 	if a.Mirror == nil {
 		return nil, fleet.Errorf(fleet.Conflict, "this manager gives no images of registries").WithHint("start it with the setting mirror-listen (MIRROR_LISTEN), like :5000")
 	}
 	s := a.Mirror.Status()
 	return &body[client.MirrorStatus]{client.MirrorStatus{
 		Bytes: s.Bytes, MaxBytes: s.MaxBytes, Given: s.Given, Fetched: s.Fetched,
-		Registries: items(s.Registries, func(r mirror.Registry) client.MirrorRegistry { return client.MirrorRegistry(r) }).Items,
-		Images: items(s.Images, func(i mirror.Image) client.MirrorImage {
+		Registries: toList(s.Registries, func(r mirror.Registry) client.MirrorRegistry { return client.MirrorRegistry(r) }).Items,
+		Images: toList(s.Images, func(i mirror.Image) client.MirrorImage {
 			return client.MirrorImage{Name: i.Name, Tags: i.Tags, Given: i.Given, Fetched: i.Fetched, Last: i.Last, Lacked: i.Lacked, LackedAt: i.LackedAt}
 		}).Items,
-		Strangers: items(s.Strangers, func(x mirror.Stranger) client.MirrorStranger {
+		Strangers: toList(s.Strangers, func(x mirror.Stranger) client.MirrorStranger {
 			return client.MirrorStranger{Address: x.Address.String(), Requests: x.Requests, Last: x.Last}
 		}).Items,
 	}}, nil

@@ -8,14 +8,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// names are what records are called, by id.
+// names maps record IDs to names.
 type names map[string]string
 
-// ref names a record that must be there; one that was removed has no name.
+// ref returns a reference to a record. A deleted record has no name.
 func (n names) ref(id string) client.Ref { return client.Ref{ID: id, Name: n[id]} }
 
-// some is nil for no record.
-func (n names) some(id string) *client.Ref {
+// optionalRef is like ref, but returns nil for an empty ID.
+func (n names) optionalRef(id string) *client.Ref {
 	if id == "" {
 		return nil
 	}
@@ -23,11 +23,10 @@ func (n names) some(id string) *client.Ref {
 	return &r
 }
 
-// names reads what records are called.
-func (a *api) names(ctx context.Context) (names, error) { return a.store.Names(ctx) }
+func (a *api) loadNames(ctx context.Context) (names, error) { return a.store.Names(ctx) }
 
-// namesOf reads what the servers and clusters of operations are called.
-func (a *api) namesOf(ctx context.Context, all ...fleet.Operation) (names, error) {
+// loadOperationNames returns the names of the servers and clusters that the operations refer to.
+func (a *api) loadOperationNames(ctx context.Context, all ...fleet.Operation) (names, error) {
 	n := names{}
 	clusters, err := a.store.Clusters(ctx)
 	if err != nil {
@@ -49,8 +48,8 @@ func (a *api) namesOf(ctx context.Context, all ...fleet.Operation) (names, error
 	return n, nil
 }
 
-// active reads the operation that is not over of each server.
-func (a *api) active(ctx context.Context, f store.OperationFilter) (map[string]*client.Active, error) {
+// activeOperations returns each server's unfinished operation, by server ID.
+func (a *api) activeOperations(ctx context.Context, f store.OperationFilter) (map[string]*client.Active, error) {
 	f.Active = true
 	all, err := a.store.Operations(ctx, f)
 	out := map[string]*client.Active{}

@@ -22,24 +22,24 @@ import (
 )
 
 func (a *api) nodeRoutes(h huma.API) {
-	add(a, h, "show-node", "GET /nodes/{ref}", "Ask a node what it runs, and how busy it is", a.inside)
-	add(a, h, "show-node-log", "GET /nodes/{ref}/log", "Read or follow a log that a node itself has", a.nodeLog, nodeLineStream)
-	add(a, h, "read-node-file", "GET /nodes/{ref}/file", "Read a file of a node that has no secrets", a.nodeFile)
-	add(a, h, "collect-support", "GET /support", "Collect what helps others to find out what is wrong with nodes, as a ZIP file without secrets", a.support, func(o *huma.Operation) {
+	addRoute(a, h, "show-node", "GET /nodes/{ref}", "Show the services, load and other details of a node", a.showNode)
+	addRoute(a, h, "show-node-log", "GET /nodes/{ref}/log", "Read or follow a log directly from a node", a.streamNodeLog, nodeLogStreamResponse)
+	addRoute(a, h, "read-node-file", "GET /nodes/{ref}/file", "Read a non-secret file from a node", a.readNodeFile)
+	addRoute(a, h, "collect-support", "GET /support", "Download a support bundle for nodes, as a ZIP file without secrets", a.downloadSupportBundle, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"application/zip": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}
 	})
-	add(a, h, "change-node-service", "POST /nodes/{ref}/services/{id}/{do}", "Start, stop or restart a service of a node", a.changeService)
+	addRoute(a, h, "change-node-service", "POST /nodes/{ref}/services/{id}/{do}", "Start, stop or restart a service of a node", a.changeService)
 }
 
-func nodeLineStream(o *huma.Operation) {
+func nodeLogStreamResponse(o *huma.Operation) {
 	o.Description = "Server-sent events: line for each line, as a JSON string; end when there are no more, with the error if there was one."
 	o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"text/event-stream": {Schema: &huma.Schema{Type: "string"}}}}
 }
 
-// inside answers with the parts that are asked for; certificates are looked at by us, all others the node tells.
-func (a *api) inside(ctx context.Context, in *struct {
+// showNode responds with the requested parts. The manager inspects the certificates itself; the node reports the rest.
+func (a *api) showNode(ctx context.Context, in *struct {
 	ByRef
-	Show []string `query:"show" enum:"services,load,processes,disks,network,containers,system,events,certificates" doc:"what it is to say, separated by commas; without it: services and load"`
+	Show []string `query:"show" enum:"services,load,processes,disks,network,containers,system,events,certificates" doc:"parts to return, comma-separated; default: services and load"`
 },
 ) (*body[client.NodeInside], error) {
 	s, err := a.store.Server(ctx, in.Ref)
@@ -59,7 +59,7 @@ func (a *api) inside(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := nodeInside(found)
+	out := toNodeInside(found)
 	out.Node = client.Ref{ID: s.ID, Name: s.Name}
 	if slices.Contains(in.Show, "certificates") {
 		out.Certificates = convert(a.Operations.Certificates(ctx, s), func(c operation.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
@@ -67,7 +67,7 @@ func (a *api) inside(ctx context.Context, in *struct {
 	return &body[client.NodeInside]{out}, nil
 }
 
-func nodeInside(in talos.Inside) client.NodeInside {
+func toNodeInside(in talos.Inside) client.NodeInside {
 	return client.NodeInside{
 		Services:   convert(in.Services, func(s talos.ServiceInside) client.NodeService { return client.NodeService(s) }),
 		Load:       (*client.NodeLoad)(in.Load),
@@ -90,7 +90,7 @@ func (a *api) changeService(ctx context.Context, in *struct {
 	ID string `path:"id"`
 	Do string `path:"do" enum:"start,stop,restart"`
 },
-) (*nothing, error) {
+) (*empty, error) {
 	s, err := a.store.Server(ctx, in.Ref)
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (a *api) changeService(ctx context.Context, in *struct {
 	return nil, a.Operations.ChangeService(ctx, access.Actor(ctx), s, in.ID, in.Do)
 }
 
-func (a *api) support(ctx context.Context, in *struct {
+func (a *api) downloadSupportBundle(ctx context.Context, in *struct {
 	Node []string `query:"node" required:"true" doc:"servers, separated by commas"`
 },
 ) (*huma.StreamResponse, error) {
@@ -115,19 +115,19 @@ func (a *api) support(ctx context.Context, in *struct {
 		w.Header().Set("Content-Type", "application/zip")
 		w.Header().Set("Content-Disposition", `attachment; filename="support.zip"`)
 		w.Header().Set("Cache-Control", "no-store")
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // it takes as long as the nodes do
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // the nodes may take long
 		if err := a.Operations.Support(ctx, access.Actor(ctx), all, w); err != nil {
 			a.Log.Warn("support file", "error", err)
-			panic(http.ErrAbortHandler) // else half a file would look whole
+			panic(http.ErrAbortHandler) // otherwise a truncated file would look complete
 		}
 	}}, nil
 }
 
 type nodeFile struct {
-	Text []byte `json:"text" doc:"what is in it, in base64"`
+	Text []byte `json:"text" doc:"contents of the file, in base64"`
 }
 
-func (a *api) nodeFile(ctx context.Context, in *struct {
+func (a *api) readNodeFile(ctx context.Context, in *struct {
 	ByRef
 	Path string `query:"path" required:"true"`
 },
@@ -137,15 +137,15 @@ func (a *api) nodeFile(ctx context.Context, in *struct {
 		return nil, err
 	}
 	text, err := a.Operations.NodeFile(ctx, s, in.Path)
-	return answer(nodeFile{text}, err)
+	return respond(nodeFile{text}, err)
 }
 
-// nodeLog answers with the lines of a node. What goes wrong before the first one is an answer of its own.
-func (a *api) nodeLog(ctx context.Context, in *struct {
+// streamNodeLog streams a node's log. An error before the first line becomes an ordinary error response.
+func (a *api) streamNodeLog(ctx context.Context, in *struct {
 	ByRef
 	Source string `query:"source" required:"true" doc:"kernel, events, a service, or the id of a container"`
 	Last   int32  `query:"last" minimum:"-1" doc:"how many lines; 0: 100, -1: all"`
-	Follow bool   `query:"follow" doc:"go on with each line that comes"`
+	Follow bool   `query:"follow" doc:"keep streaming new lines"`
 },
 ) (*huma.StreamResponse, error) {
 	s, err := a.store.Server(ctx, in.Ref)
@@ -166,44 +166,44 @@ func (a *api) nodeLog(ctx context.Context, in *struct {
 		close(lines)
 	}()
 
-	first, some := "", false
+	first, hasFirst := "", false
 	select {
-	case first, some = <-lines:
-		if !some {
+	case first, hasFirst = <-lines:
+		if !hasFirst {
 			if err := <-ended; err != nil {
 				stop()
 				return nil, err
 			}
 			ended <- nil
 		}
-	case <-time.After(firstLine): // it has none yet
+	case <-time.After(firstLineTimeout): // no line yet
 	}
 	return &huma.StreamResponse{Body: func(c huma.Context) {
 		defer stop()
 		_, w := humago.Unwrap(c)
 		w.Header().Set("Content-Type", "text/event-stream")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // nginx would keep events back
+		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
 		out := stream{w: w, control: http.NewResponseController(w)}
-		if err := sendLines(ctx, &out, first, some, lines, ended); err != nil && ctx.Err() == nil {
+		if err := sendLines(ctx, &out, first, hasFirst, lines, ended); err != nil && ctx.Err() == nil {
 			a.Log.Debug("log of a node", "error", err)
 		}
 	}}, nil
 }
 
-const firstLine = 2 * time.Second
+const firstLineTimeout = 2 * time.Second
 
-// sendLines sends what comes together at once, and that we are there while nothing does.
-func sendLines(ctx context.Context, to *stream, first string, some bool, lines <-chan string, ended <-chan error) error {
+// sendLines writes the available lines in batches, and a heartbeat while there are none.
+func sendLines(ctx context.Context, to *stream, first string, hasFirst bool, lines <-chan string, ended <-chan error) error {
 	var out bytes.Buffer
-	say := func(name string, v any) {
-		data, _ := json.Marshal(v) // strings and errors
+	emit := func(name string, v any) {
+		data, _ := json.Marshal(v) // cannot fail for strings and errors
 		fmt.Fprintf(&out, "event: %s\ndata: %s\n\n", name, data)
 	}
-	if some {
-		say("line", first)
+	if hasFirst {
+		emit("line", first)
 	}
-	alive := time.NewTicker(heartbeat)
+	alive := time.NewTicker(heartbeatInterval)
 	defer alive.Stop()
 	for {
 		if err := access.Reauthenticate(ctx); err != nil {
@@ -215,14 +215,14 @@ func sendLines(ctx context.Context, to *stream, first string, some bool, lines <
 				if !open {
 					e := client.ErrorBody{}
 					if err := <-ended; err != nil && fleet.KindOf(err) != fleet.Internal {
-						e.Error = shape(err).Body
+						e.Error = newErrorResponse(err).Body
 					} else if err != nil {
 						e.Error = client.Error{Kind: client.Unavailable, Message: "the log ended: " + err.Error()}
 					}
-					say("end", e)
+					emit("end", e)
 					return to.write(out.Bytes())
 				}
-				say("line", line)
+				emit("line", line)
 			default:
 				more = false
 			}
@@ -240,7 +240,7 @@ func sendLines(ctx context.Context, to *stream, first string, some bool, lines <
 			out.WriteString(": still here\n\n")
 		case line, open := <-lines:
 			if open {
-				say("line", line)
+				emit("line", line)
 			}
 		}
 	}

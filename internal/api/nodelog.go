@@ -19,27 +19,27 @@ import (
 )
 
 func (a *api) logRoutes(h huma.API) {
-	add(a, h, "search-logs", "GET /logs", "Find lines that nodes have logged", a.searchLogs)
-	add(a, h, "follow-logs", "GET /logs/follow", "Follow what nodes log", a.followLogs, lineStream(h))
-	add(a, h, "show-log-status", "GET /logs/status", "Show what is received from nodes, and what is lost", a.logStatus)
+	addRoute(a, h, "search-logs", "GET /logs", "Find lines that nodes have logged", a.searchLogs)
+	addRoute(a, h, "follow-logs", "GET /logs/follow", "Follow what nodes log", a.followLogs, logStreamResponse(h))
+	addRoute(a, h, "show-log-status", "GET /logs/status", "Show statistics of received and lost node logs", a.showLogStatus)
 }
 
-// lineStream documents the answer of followLogs.
-func lineStream(h huma.API) func(*huma.Operation) {
+// logStreamResponse documents the response of followLogs.
+func logStreamResponse(h huma.API) func(*huma.Operation) {
 	line := h.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[client.NodeLine](), true, "")
 	event := func(name string, data *huma.Schema) *huma.Schema {
 		return &huma.Schema{Type: "object", Title: "Event " + name, Required: []string{"event", "data"}, Properties: map[string]*huma.Schema{"event": {Type: "string", Enum: []any{name}}, "data": data}}
 	}
 	return func(o *huma.Operation) {
-		o.Description = "Server-sent events: line for the last lines and for each that comes, missed for how many came faster than they were read."
+		o.Description = "Server-sent events: line for each recent and each new line, missed for the number of lines dropped because the client read too slowly."
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"text/event-stream": {Schema: &huma.Schema{
 			Type: "array", Items: &huma.Schema{OneOf: []*huma.Schema{event("line", line), event("missed", &huma.Schema{Type: "integer"})}},
 		}}}}
 	}
 }
 
-// logQuery is a filter with the ids of its servers. A sender that is no server stays as it is.
-func (a *api) logQuery(ctx context.Context, in *client.NodeLogFilter) (q logs.Query, err error) {
+// newLogQuery converts a filter, resolving server names to IDs. Senders that are not servers keep their names.
+func (a *api) newLogQuery(ctx context.Context, in *client.NodeLogFilter) (q logs.Query, err error) {
 	if a.Logs == nil {
 		return q, fleet.Errorf(fleet.Conflict, "this manager receives no logs of nodes").WithHint("start it with the setting node-logs-listen (NODE_LOGS_LISTEN), like :5044")
 	}
@@ -61,7 +61,7 @@ func (a *api) logQuery(ctx context.Context, in *client.NodeLogFilter) (q logs.Qu
 }
 
 func (a *api) searchLogs(ctx context.Context, in *client.NodeLogFilter) (*body[client.NodeLines], error) {
-	q, err := a.logQuery(ctx, in)
+	q, err := a.newLogQuery(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -69,17 +69,17 @@ func (a *api) searchLogs(ctx context.Context, in *client.NodeLogFilter) (*body[c
 	if err != nil {
 		return nil, err
 	}
-	convert, err := a.nodeLines(ctx)
-	return answer(client.NodeLines{Items: items(found.Lines, convert).Items, More: found.More}, err)
+	convert, err := a.newLineConverter(ctx)
+	return respond(client.NodeLines{Items: toList(found.Lines, convert).Items, More: found.More}, err)
 }
 
-// nodeLines converts lines, with the names that servers have now.
-func (a *api) nodeLines(ctx context.Context) (func(logs.Line) client.NodeLine, error) {
+// newLineConverter returns a function that converts log lines using the current server names.
+func (a *api) newLineConverter(ctx context.Context) (func(logs.Line) client.NodeLine, error) {
 	names, err := a.store.ServerNames(ctx)
 	return func(l logs.Line) client.NodeLine {
 		out := client.NodeLine{ID: l.ID(), At: l.At, Node: nodeRef(l.Node, names), Service: l.Service, Level: l.Level, Text: l.Text}
 		if l.Fields != "" {
-			_ = json.Unmarshal([]byte(l.Fields), &out.Fields) // it was checked when it came
+			_ = json.Unmarshal([]byte(l.Fields), &out.Fields) // validated on receipt
 		}
 		return out
 	}, err
@@ -90,8 +90,8 @@ func nodeRef(key string, names map[string]string) client.Ref {
 	return client.Ref{ID: id, Name: cmp.Or(names[id], name)}
 }
 
-func (a *api) logStatus(ctx context.Context, _ *nothing) (*body[client.NodeLogStatus], error) {
-	if _, err := a.logQuery(ctx, &client.NodeLogFilter{}); err != nil {
+func (a *api) showLogStatus(ctx context.Context, _ *empty) (*body[client.NodeLogStatus], error) {
+	if _, err := a.newLogQuery(ctx, &client.NodeLogFilter{}); err != nil {
 		return nil, err
 	}
 	names, err := a.store.ServerNames(ctx)
@@ -101,10 +101,10 @@ func (a *api) logStatus(ctx context.Context, _ *nothing) (*body[client.NodeLogSt
 	s := a.Logs.Status()
 	out := client.NodeLogStatus{
 		Connections: s.Connections, Received: s.Received, Kept: s.Kept, Lost: s.Lost, LostWhy: s.LostWhy, Refused: s.Refused, Bytes: s.Bytes, MaxBytes: s.MaxBytes, Oldest: s.Oldest,
-		Nodes: items(s.Nodes, func(n logs.Kept) client.NodeLogs {
+		Nodes: toList(s.Nodes, func(n logs.Kept) client.NodeLogs {
 			return client.NodeLogs{Node: nodeRef(n.Node, names), Bytes: n.Bytes, Last: n.Last}
 		}).Items,
-		Strangers: items(s.Strangers, func(x logs.Stranger) client.LogStranger {
+		Strangers: toList(s.Strangers, func(x logs.Stranger) client.LogStranger {
 			return client.LogStranger{Address: x.From.String(), Name: x.Name, Lines: x.Lines, Last: x.Last}
 		}).Items,
 	}
@@ -118,11 +118,11 @@ func (a *api) logStatus(ctx context.Context, _ *nothing) (*body[client.NodeLogSt
 }
 
 func (a *api) followLogs(ctx context.Context, in *client.NodeLogFilter) (*huma.StreamResponse, error) {
-	q, err := a.logQuery(ctx, in)
+	q, err := a.newLogQuery(ctx, in)
 	if err != nil {
 		return nil, err
 	}
-	convert, err := a.nodeLines(ctx)
+	convert, err := a.newLineConverter(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (a *api) followLogs(ctx context.Context, in *client.NodeLogFilter) (*huma.S
 		_, w := humago.Unwrap(c)
 		w.Header().Set("Content-Type", "text/event-stream")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Accel-Buffering", "no") // nginx would keep events back
+		w.Header().Set("X-Accel-Buffering", "no") // nginx would buffer the events
 		s := &lineFollower{stream: stream{w: w, control: http.NewResponseController(w)}, convert: convert}
 		if err := s.run(c.Context(), a.Logs.Store, q); err != nil && c.Context().Err() == nil {
 			a.Log.Debug("stream of logs", "error", err)
@@ -138,7 +138,7 @@ func (a *api) followLogs(ctx context.Context, in *client.NodeLogFilter) (*huma.S
 	}}, nil
 }
 
-// lineFollower is one client that follows what nodes log.
+// lineFollower streams node logs to one client.
 type lineFollower struct {
 	stream
 	convert func(logs.Line) client.NodeLine
@@ -151,17 +151,17 @@ func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query)
 	}
 	defer f.Close()
 	missed := int64(0)
-	if found.More && q.After != "" { // more came while the client was away than it asks for
+	if found.More && q.After != "" { // more lines arrived during the disconnect than the limit allows
 		missed = 1
 	}
-	if err := s.lines(found.Lines, missed); err != nil {
+	if err := s.writeLines(found.Lines, missed); err != nil {
 		return err
 	}
 	for {
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
-		soon, cancel := context.WithTimeout(ctx, heartbeat)
+		soon, cancel := context.WithTimeout(ctx, heartbeatInterval)
 		lines, missed, err := f.Next(soon)
 		cancel()
 		if ctx.Err() != nil {
@@ -170,14 +170,14 @@ func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query)
 		if err != nil {
 			lines, missed = nil, 0
 		}
-		if err := s.lines(lines, missed); err != nil {
+		if err := s.writeLines(lines, missed); err != nil {
 			return err
 		}
 	}
 }
 
-// lines sends what is new, or that we are there.
-func (s *lineFollower) lines(lines []logs.Line, missed int64) error {
+// writeLines sends the lines, or a heartbeat if there are none.
+func (s *lineFollower) writeLines(lines []logs.Line, missed int64) error {
 	var out bytes.Buffer
 	for _, l := range lines {
 		data, err := json.Marshal(s.convert(l))

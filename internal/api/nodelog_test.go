@@ -12,10 +12,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// Who follows the logs of nodes gets the last lines, then each that comes, also after the connection was lost.
+// A follower gets the last lines, then each new one, even after a lost connection.
 func TestLogsOfNodesAreFollowed(t *testing.T) {
 	t.Parallel()
-	l := open(t)
+	l := newLab(t)
 	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -68,7 +68,7 @@ func TestLogsOfNodesAreFollowed(t *testing.T) {
 	want("line 4")
 
 	_, err = l.NodeLog(ctx, client.NodeLogFilter{Nodes: []string{"nobody"}})
-	l.want(err, client.NotFound, 404, "nobody", "")
+	l.assertError(err, client.NotFound, 404, "nobody", "")
 	s, err := l.NodeLogStatus(ctx)
 	if err != nil || s.Kept != 4 || len(s.Nodes) != 1 || s.Nodes[0].Node.Name != "worker-1" {
 		t.Errorf("the status is %+v, %v", s, err)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestANotifierIsChangedFieldByField(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	chat := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/gone" {
 			w.WriteHeader(http.StatusGone)
@@ -32,9 +32,9 @@ func TestANotifierIsChangedFieldByField(t *testing.T) {
 
 	gone, taken := chat.URL+"/gone", "other"
 	_, err = l.UpdateNotifier(t.Context(), "night", client.NotifierUpdate{Address: &gone})
-	l.want(err, client.Unavailable, 503, "410 Gone", "")
+	l.assertError(err, client.Unavailable, 503, "410 Gone", "")
 	_, err = l.UpdateNotifier(t.Context(), "night", client.NotifierUpdate{Name: &taken})
-	l.want(err, client.Conflict, 409, "other", "another name")
+	l.assertError(err, client.Conflict, 409, "other", "another name")
 	n, err := l.app.Store.Notifier(t.Context(), "night")
 	l.must(err)
 	if n.Address != chat.URL+"/a" {

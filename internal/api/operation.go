@@ -14,7 +14,7 @@ import (
 )
 
 func (a *api) listOperations(ctx context.Context, in *client.OperationFilter) (*body[client.List[client.Operation]], error) {
-	f := store.OperationFilter{States: states(in.States), Kind: in.Kind, Limit: in.Limit, Before: in.Before}
+	f := store.OperationFilter{States: parseOperationStates(in.States), Kind: in.Kind, Limit: in.Limit, Before: in.Before}
 	var err error
 	if f.ServerID, err = a.serverID(ctx, in.Server); err != nil {
 		return nil, err
@@ -31,14 +31,14 @@ func (a *api) listOperations(ctx context.Context, in *client.OperationFilter) (*
 	if err != nil {
 		return nil, err
 	}
-	if len(all) == 0 && in.Kind != "" && !slices.Contains(verb.Kinds(), in.Kind) { // of a later release, there may be some
+	if len(all) == 0 && in.Kind != "" && !slices.Contains(verb.Kinds(), in.Kind) { // a later release may have stored other kinds
 		return nil, fleet.Errorf(fleet.Invalid, "there is no operation of kind %q", in.Kind).WithHint("choose one of %s", strings.Join(verb.Kinds(), ", "))
 	}
-	n, err := a.namesOf(ctx, all...)
-	return answer(items(all, func(o fleet.Operation) client.Operation { return operationOf(o, n) }), err)
+	n, err := a.loadOperationNames(ctx, all...)
+	return respond(toList(all, func(o fleet.Operation) client.Operation { return toOperation(o, n) }), err)
 }
 
-func states(words []string) (out []fleet.OperationState) {
+func parseOperationStates(words []string) (out []fleet.OperationState) {
 	for _, w := range words {
 		if w == "active" {
 			out = append(out, fleet.Pending, fleet.Running, fleet.Waiting, fleet.Asking)
@@ -52,23 +52,23 @@ func states(words []string) (out []fleet.OperationState) {
 
 func (a *api) showOperation(ctx context.Context, in *ByID) (*body[client.Operation], error) {
 	o, err := a.store.Operation(ctx, in.ID)
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
-func (a *api) operationLog(ctx context.Context, in *struct {
+func (a *api) showOperationLog(ctx context.Context, in *struct {
 	ByID
-	After int64 `query:"after" minimum:"0" doc:"number of the last line that is known"`
+	After int64 `query:"after" minimum:"0" doc:"return only lines after this sequence number"`
 },
 ) (*body[client.List[client.LogLine]], error) {
 	if _, err := a.store.Operation(ctx, in.ID); err != nil {
 		return nil, err
 	}
 	all, err := a.store.OperationLog(ctx, in.ID, in.After, 0)
-	return answer(items(all, logLine), err)
+	return respond(toList(all, toLogLine), err)
 }
 
 func (a *api) cancelOperation(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-	return a.after(ctx, in.ID, a.Operations.Cancel(ctx, access.Actor(ctx), in.ID))
+	return a.operationAfterAction(ctx, in.ID, a.Operations.Cancel(ctx, access.Actor(ctx), in.ID))
 }
 
 func (a *api) retryOperation(ctx context.Context, in *struct {
@@ -80,7 +80,7 @@ func (a *api) retryOperation(ctx context.Context, in *struct {
 	if in.Body != nil {
 		change = operation.RetryChange(*in.Body)
 	}
-	return a.after(ctx, in.ID, a.Operations.RetryWith(ctx, access.Actor(ctx), in.ID, change))
+	return a.operationAfterAction(ctx, in.ID, a.Operations.RetryWith(ctx, access.Actor(ctx), in.ID, change))
 }
 
 func (a *api) skipStep(ctx context.Context, in *struct {
@@ -88,7 +88,7 @@ func (a *api) skipStep(ctx context.Context, in *struct {
 	Body client.StepSkip
 },
 ) (*body[client.Operation], error) {
-	return a.after(ctx, in.ID, a.Operations.SkipStep(ctx, access.Actor(ctx), in.ID, in.Body.Step))
+	return a.operationAfterAction(ctx, in.ID, a.Operations.SkipStep(ctx, access.Actor(ctx), in.ID, in.Body.Step))
 }
 
 func (a *api) approveOperation(ctx context.Context, in *struct {
@@ -96,31 +96,31 @@ func (a *api) approveOperation(ctx context.Context, in *struct {
 	Body client.Answer
 },
 ) (*body[client.Operation], error) {
-	return a.after(ctx, in.ID, a.Operations.Approve(ctx, access.Actor(ctx), in.ID, in.Body.Answer))
+	return a.operationAfterAction(ctx, in.ID, a.Operations.Approve(ctx, access.Actor(ctx), in.ID, in.Body.Answer))
 }
 
-// alikeOperations lists what one request can help together.
-func (a *api) alikeOperations(ctx context.Context, in *ByID) (*body[client.List[client.Operation]], error) {
+// listSimilarOperations lists the operations that one request can retry or answer together with this one.
+func (a *api) listSimilarOperations(ctx context.Context, in *ByID) (*body[client.List[client.Operation]], error) {
 	stop, err := a.Operations.Alike(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.namesOf(ctx, stop.Operations...)
-	return answer(items(stop.Operations, func(o fleet.Operation) client.Operation { return listed(o, n) }), err)
+	n, err := a.loadOperationNames(ctx, stop.Operations...)
+	return respond(toList(stop.Operations, func(o fleet.Operation) client.Operation { return toOperationSummary(o, n) }), err)
 }
 
 func (a *api) retryOperations(ctx context.Context, in *struct{ Body client.SeveralRetries }) (*body[client.List[client.Outcome]], error) {
 	all, err := a.Operations.RetryAll(ctx, access.Actor(ctx), in.Body.Operations, operation.RetryChange(in.Body.RetryChange))
-	return a.outcomes(ctx, all, err)
+	return a.outcomesResponse(ctx, all, err)
 }
 
 func (a *api) approveOperations(ctx context.Context, in *struct{ Body client.SharedAnswer }) (*body[client.List[client.Outcome]], error) {
 	all, err := a.Operations.ApproveAll(ctx, access.Actor(ctx), in.Body.Operations, in.Body.Answer)
-	return a.outcomes(ctx, all, err)
+	return a.outcomesResponse(ctx, all, err)
 }
 
-// outcomes answers with several operations after something was asked of each.
-func (a *api) outcomes(ctx context.Context, all []operation.Outcome, err error) (*body[client.List[client.Outcome]], error) {
+// outcomesResponse responds with the result of a bulk action for each operation.
+func (a *api) outcomesResponse(ctx context.Context, all []operation.Outcome, err error) (*body[client.List[client.Outcome]], error) {
 	if err != nil {
 		return nil, err
 	}
@@ -130,37 +130,37 @@ func (a *api) outcomes(ctx context.Context, all []operation.Outcome, err error) 
 			return nil, err
 		}
 	}
-	n, err := a.namesOf(ctx, ops...)
+	n, err := a.loadOperationNames(ctx, ops...)
 	if err != nil {
 		return nil, err
 	}
 	out := client.List[client.Outcome]{Items: make([]client.Outcome, len(all))}
 	for i, o := range all {
-		if out.Items[i].Operation = listed(ops[i], n); o.Err != nil {
-			out.Items[i].Error = &shape(o.Err).Body
+		if out.Items[i].Operation = toOperationSummary(ops[i], n); o.Err != nil {
+			out.Items[i].Error = &newErrorResponse(o.Err).Body
 		}
 	}
 	return &body[client.List[client.Outcome]]{out}, nil
 }
 
-// listed is an operation as lists have it.
-func listed(o fleet.Operation, n names) client.Operation {
+// toOperationSummary converts an operation without its steps, for lists.
+func toOperationSummary(o fleet.Operation, n names) client.Operation {
 	o.Steps = nil
-	return operationOf(o, n)
+	return toOperation(o, n)
 }
 
-// after answers with an operation after something was asked of it.
-func (a *api) after(ctx context.Context, id string, err error) (*body[client.Operation], error) {
+// operationAfterAction returns err if the action failed, and otherwise responds with the current operation.
+func (a *api) operationAfterAction(ctx context.Context, id string, err error) (*body[client.Operation], error) {
 	if err != nil {
 		return nil, err
 	}
 	return a.showOperation(ctx, &ByID{id})
 }
 
-func operationOf(o fleet.Operation, n names) client.Operation {
+func toOperation(o fleet.Operation, n names) client.Operation {
 	out := client.Operation{
-		ID: o.ID, Kind: o.Kind, Server: n.some(o.ServerID), Cluster: n.some(o.ClusterID), Parent: o.ParentID, Actor: o.Actor,
-		State: string(o.State), Step: o.Step, WaitingFor: o.WaitingFor, Question: o.Question.Text, Asked: questionOf(o.Question), Error: o.Error, Hint: o.Hint, Cause: causeOf(o.Cause),
+		ID: o.ID, Kind: o.Kind, Server: n.optionalRef(o.ServerID), Cluster: n.optionalRef(o.ClusterID), Parent: o.ParentID, Actor: o.Actor,
+		State: string(o.State), Step: o.Step, WaitingFor: o.WaitingFor, Question: o.Question.Text, Asked: toQuestion(o.Question), Error: o.Error, Hint: o.Hint, Cause: toCause(o.Cause),
 		CreatedAt: o.CreatedAt, UpdatedAt: o.UpdatedAt, FinishedAt: o.FinishedAt,
 	}
 	if o.State == fleet.Waiting {
@@ -181,24 +181,24 @@ func operationOf(o fleet.Operation, n names) client.Operation {
 	return out
 }
 
-func questionOf(q fleet.Question) *client.Question {
+func toQuestion(q fleet.Question) *client.Question {
 	if q.Text == "" {
 		return nil
 	}
 	out := &client.Question{Title: q.Title, Answers: q.Answers, All: q.All, Shared: q.Shared()}
 	for _, d := range q.Disks {
-		out.Disks = append(out.Disks, client.AskedDisk{Name: d.Name, Disk: diskOf(d.Disk), Lost: d.Lost, Becomes: d.Becomes})
+		out.Disks = append(out.Disks, client.AskedDisk{Name: d.Name, Disk: toDisk(d.Disk), Lost: d.Lost, Becomes: d.Becomes})
 	}
 	return out
 }
 
-func causeOf(c fleet.Cause) *client.Cause {
+func toCause(c fleet.Cause) *client.Cause {
 	if c.Empty() {
 		return nil
 	}
 	out := &client.Cause{Code: string(c.Code), Title: c.Code.String(), Servers: c.Servers, Address: c.Address}
 	for _, d := range c.Disks {
-		out.Disks = append(out.Disks, diskOf(d))
+		out.Disks = append(out.Disks, toDisk(d))
 	}
 	for _, w := range c.Ways {
 		out.Ways = append(out.Ways, client.Way{Do: w.Do, About: w.About, Command: w.Command})
@@ -206,14 +206,14 @@ func causeOf(c fleet.Cause) *client.Cause {
 	return out
 }
 
-// wholeOperation converts one that was read with its steps.
-func (a *api) wholeOperation(ctx context.Context, o fleet.Operation, n names) (out client.Operation, err error) {
-	out = operationOf(o, n)
+// toOperationDetails converts an operation that was loaded with its steps.
+func (a *api) toOperationDetails(ctx context.Context, o fleet.Operation, n names) (out client.Operation, err error) {
+	out = toOperation(o, n)
 	out.Skippable = a.Operations.Skippable(o)
-	out.Nodes, err = a.rolled(ctx, o)
+	out.Nodes, err = a.rolloutNodes(ctx, o)
 	return out, err
 }
 
-func logLine(l fleet.LogLine) client.LogLine {
+func toLogLine(l fleet.LogLine) client.LogLine {
 	return client.LogLine{Seq: l.Seq, At: l.At, Step: l.Step, Level: l.Level, Text: l.Text}
 }

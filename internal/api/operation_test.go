@@ -18,17 +18,17 @@ import (
 )
 
 func TestOperationsAreStartedListedAndStopped(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	_, err := l.InstallServer(t.Context(), "worker-1", client.InstallOptions{})
-	l.want(err, client.Invalid, 422, "belongs to no cluster", "server assign")
+	l.assertError(err, client.Invalid, 422, "belongs to no cluster", "server assign")
 	o, err := l.InstallServer(t.Context(), "cp-1", client.InstallOptions{Wipe: true})
 	l.must(err)
 	if o.Kind != "server.install" || o.Server.Name != "cp-1" || o.Cluster.Name != "prod" || o.Actor != "lab" || o.State != client.Pending {
 		t.Errorf("operation %+v", o)
 	}
 	_, err = l.RescueServer(t.Context(), "cp-1")
-	l.want(err, client.Conflict, 409, o.ID, "")
+	l.assertError(err, client.Conflict, 409, o.ID, "")
 
 	s, err := l.Server(t.Context(), "cp-1")
 	l.must(err)
@@ -63,10 +63,10 @@ func TestOperationsAreStartedListedAndStopped(t *testing.T) {
 		t.Errorf("the page before: %+v", older.Items)
 	}
 	_, err = l.Operations(t.Context(), client.OperationFilter{Before: "nonsense"})
-	l.want(err, client.NotFound, 404, "nonsense", "")
+	l.assertError(err, client.NotFound, 404, "nonsense", "")
 
 	b, err := l.BootstrapCluster(t.Context(), "prod")
-	l.want(err, client.Conflict, 409, "", "")
+	l.assertError(err, client.Conflict, 409, "", "")
 	if b.ID != "" {
 		t.Error("a second bootstrap is started")
 	}
@@ -74,31 +74,31 @@ func TestOperationsAreStartedListedAndStopped(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = l.RetryOperation(t.Context(), newest.Items[0].ID)
-	l.want(err, client.Conflict, 409, "pending", "")
+	l.assertError(err, client.Conflict, 409, "pending", "")
 }
 
 func TestOperationsAskAndAreRetried(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")
 	l.must(err)
 	_, err = l.ApproveOperation(t.Context(), o.ID, "yes")
-	l.want(err, client.Conflict, 409, "asks nothing", "")
+	l.assertError(err, client.Conflict, 409, "asks nothing", "")
 	question := fleet.Question{Text: "wipe S1? Answer with S1", Title: "wipe S1?", Answers: []string{"S1"}, All: true, Disks: []fleet.AskedDisk{{Name: "S1", Disk: fleet.Disk{Name: "sda", Serial: "S1"}, Lost: true}}}
-	l.step(o.ID, workflow.Change{State: fleet.Asking, Question: &question})
+	l.writeOperation(o.ID, workflow.Change{State: fleet.Asking, Question: &question})
 
 	if o, err = l.Operation(t.Context(), o.ID); err != nil || o.Question != question.Text || o.Asked == nil || o.Asked.Title != "wipe S1?" || o.Asked.Disks[0].Disk.Name != "sda" {
 		t.Fatalf("%+v %v", o, err)
 	}
 	_, err = l.ApproveOperation(t.Context(), o.ID, "")
-	l.want(err, client.Invalid, 422, "answer", "")
+	l.assertError(err, client.Invalid, 422, "answer", "")
 	_, err = l.ApproveOperation(t.Context(), o.ID, "yes")
-	l.want(err, client.Invalid, 422, "does not name", "answer with S1")
+	l.assertError(err, client.Invalid, 422, "does not name", "answer with S1")
 	if o, err = l.ApproveOperation(t.Context(), o.ID, "S1"); err != nil || o.State != client.Pending || o.Question != "" || o.Asked != nil {
 		t.Fatalf("%+v %v", o, err)
 	}
 
-	l.end(o.ID, fleet.Failed)
+	l.finishOperation(o.ID, fleet.Failed)
 	o, err = l.Operation(t.Context(), o.ID)
 	l.must(err)
 	failed, ok := o.Err().(*client.Error)
@@ -121,15 +121,15 @@ func TestOperationsAskAndAreRetried(t *testing.T) {
 		t.Errorf("the rest of the log %+v", rest.Items)
 	}
 	_, err = l.OperationLog(t.Context(), "nonsense", 0)
-	l.want(err, client.NotFound, 404, "nonsense", "")
+	l.assertError(err, client.NotFound, 404, "nonsense", "")
 }
 
-// One name of several is wrong: it may stand for another of the list, and nothing is begun.
+// If one name is wrong, nothing starts: it may be a typo for another server in the list.
 func TestSeveralInstallsAreOrderedTogether(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	_, err := l.InstallServers(t.Context(), client.InstallPlanRequest{Servers: []string{"cp-1", "cp-l"}})
-	l.want(err, client.NotFound, 404, `no server "cp-l"`, "")
+	l.assertError(err, client.NotFound, 404, `no server "cp-l"`, "")
 	if all, err := l.Operations(t.Context(), client.OperationFilter{}); err != nil || len(all.Items) != 0 {
 		t.Fatalf("begun is %+v, %v", all.Items, err)
 	}
@@ -140,10 +140,10 @@ func TestSeveralInstallsAreOrderedTogether(t *testing.T) {
 	}
 }
 
-// Eight servers that stopped alike are helped by one request; so are two that ask the same, where nothing is lost by it.
-func TestOperationsThatStoppedAlikeAreHelpedTogether(t *testing.T) {
-	l := open(t)
-	l.assigned()
+// One request retries eight operations that failed the same way. One answer serves two identical questions if no data is lost.
+func TestSimilarStoppedOperationsAreContinuedTogether(t *testing.T) {
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	begin := func(server string, c workflow.Change) string {
 		o, err := l.RescueServer(t.Context(), server)
 		l.must(err)
@@ -151,7 +151,7 @@ func TestOperationsThatStoppedAlikeAreHelpedTogether(t *testing.T) {
 		if c.State == fleet.Failed {
 			c.Finished = new(time.Now())
 		}
-		l.step(o.ID, c)
+		l.writeOperation(o.ID, c)
 		return o.ID
 	}
 	failed := func(text string) workflow.Change { return workflow.Change{State: fleet.Failed, Error: &text} }
@@ -163,12 +163,12 @@ func TestOperationsThatStoppedAlikeAreHelpedTogether(t *testing.T) {
 		t.Fatalf("alike are %+v", alike.Items)
 	}
 	_, err = l.RetryOperations(t.Context(), client.RetryChange{}, first, "nonsense")
-	l.want(err, client.NotFound, 404, "nonsense", "")
+	l.assertError(err, client.NotFound, 404, "nonsense", "")
 	if o, err := l.Operation(t.Context(), first); err != nil || o.State != client.Failed {
 		t.Fatalf("an id that is none began the others: %+v %v", o, err)
 	}
 	done := begin("metal-worker-1", workflow.Change{State: fleet.Succeeded, Finished: new(time.Now())})
-	for range 2 { // somebody clicks twice
+	for range 2 { // a double click
 		got, err := l.RetryOperations(t.Context(), client.RetryChange{}, first, second, first, done)
 		l.must(err)
 		if len(got.Items) != 3 || got.Items[0].Error != nil || got.Items[1].Operation.State != client.Pending || got.Items[2].Error == nil || got.Items[2].Error.Kind != client.Conflict {
@@ -185,11 +185,11 @@ func TestOperationsThatStoppedAlikeAreHelpedTogether(t *testing.T) {
 		}
 		return workflow.Change{State: fleet.Asking, Question: &fleet.Question{Text: "which disk?", Title: "which disk?", Answers: []string{"S1", "S2"}, Disks: []fleet.AskedDisk{disk("S1", true), disk("S2", lost)}}}
 	}
-	l.step(first, ask(false))
-	l.step(second, ask(false))
+	l.writeOperation(first, ask(false))
+	l.writeOperation(second, ask(false))
 	_, err = l.RetryOperation(t.Context(), other)
 	l.must(err)
-	l.step(other, ask(true)) // this one has data on both
+	l.writeOperation(other, ask(true)) // this server has data on both disks
 	o, err := l.Operation(t.Context(), first)
 	l.must(err)
 	if alike, err = l.OperationsAlike(t.Context(), first); err != nil || len(alike.Items) != 2 || o.Asked.Shared != "smallest" {
@@ -206,27 +206,27 @@ func TestOperationsThatStoppedAlikeAreHelpedTogether(t *testing.T) {
 }
 
 func TestAStepIsSkipped(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	o, err := l.BootstrapCluster(t.Context(), "prod")
 	l.must(err)
 	last, what := "wait for the Kubernetes API", "the Kubernetes API to answer"
 	begun := fleet.OperationStep{Name: last, State: fleet.Waiting, Attempts: 1, StartedAt: time.Now()}
 	first := fleet.OperationStep{Name: "wait for etcd", State: fleet.Waiting, Attempts: 1, StartedAt: time.Now()}
-	l.step(o.ID, workflow.Change{Step: &first.Name, WaitingFor: &what, Steps: []fleet.OperationStep{first, {Name: last, State: fleet.Pending}}})
+	l.writeOperation(o.ID, workflow.Change{Step: &first.Name, WaitingFor: &what, Steps: []fleet.OperationStep{first, {Name: last, State: fleet.Pending}}})
 	if o, err = l.Operation(t.Context(), o.ID); err != nil || o.Skippable != "" {
 		t.Errorf("%q can be skipped: %q, %v", o.Step, o.Skippable, err)
 	}
 	_, err = l.SkipStep(t.Context(), o.ID, "wait for etcd")
-	l.want(err, client.Refused, 412, "cannot be skipped", "operation cancel")
+	l.assertError(err, client.Refused, 412, "cannot be skipped", "operation cancel")
 	_, err = l.SkipStep(t.Context(), o.ID, last)
-	l.want(err, client.Conflict, 409, `does not stand at step "wait for the Kubernetes API", but at "wait for etcd"`, "operation show")
+	l.assertError(err, client.Conflict, 409, `does not stand at step "wait for the Kubernetes API", but at "wait for etcd"`, "operation show")
 	_, err = l.SkipStep(t.Context(), o.ID, "")
-	l.want(err, client.Invalid, 422, "step", "")
+	l.assertError(err, client.Invalid, 422, "step", "")
 	_, err = l.SkipStep(t.Context(), "nonsense", last)
-	l.want(err, client.NotFound, 404, "nonsense", "")
+	l.assertError(err, client.NotFound, 404, "nonsense", "")
 
-	l.step(o.ID, workflow.Change{Step: &last, WaitingFor: &what, Steps: []fleet.OperationStep{begun}})
+	l.writeOperation(o.ID, workflow.Change{Step: &last, WaitingFor: &what, Steps: []fleet.OperationStep{begun}})
 	if o, err = l.Operation(t.Context(), o.ID); err != nil || !strings.Contains(o.Skippable, "Nobody waits for the Kubernetes API") {
 		t.Fatalf("%q, %v", o.Skippable, err)
 	}
@@ -234,7 +234,7 @@ func TestAStepIsSkipped(t *testing.T) {
 		t.Fatalf("%+v %v", o, err)
 	}
 	_, err = l.SkipStep(t.Context(), o.ID, last)
-	l.want(err, client.Conflict, 409, "being skipped already", "")
+	l.assertError(err, client.Conflict, 409, "being skipped already", "")
 	events, err := l.Events(t.Context(), client.EventFilter{Subject: "operation", Target: o.ID})
 	l.must(err)
 	if len(events.Items) != 1 || events.Items[0].Verb != "operation.skip" || events.Items[0].Actor != "lab" || !strings.Contains(events.Items[0].Text, last) {
@@ -242,19 +242,19 @@ func TestAStepIsSkipped(t *testing.T) {
 	}
 }
 
-// followed collects what a stream tells.
-type followed struct {
-	mu     sync.Mutex
-	texts  []string
-	states []string
-	lost   int
-	seqs   []int64
-	news   chan struct{}
-	done   chan error
+// streamRecorder collects the events of a stream.
+type streamRecorder struct {
+	mu      sync.Mutex
+	texts   []string
+	states  []string
+	lost    int
+	seqs    []int64
+	updated chan struct{}
+	done    chan error
 }
 
-func (l *lab) follow(c *client.Client, id string, after int64) *followed {
-	f := &followed{news: make(chan struct{}, 1000), done: make(chan error, 1)}
+func (l *lab) follow(c *client.Client, id string, after int64) *streamRecorder {
+	f := &streamRecorder{updated: make(chan struct{}, 1000), done: make(chan error, 1)}
 	go func() {
 		f.done <- c.Follow(l.Context(), id, after, func(e client.Event) {
 			f.mu.Lock()
@@ -267,50 +267,49 @@ func (l *lab) follow(c *client.Client, id string, after int64) *followed {
 			default:
 				f.lost++
 			}
-			f.news <- struct{}{}
+			f.updated <- struct{}{}
 		})
 	}()
 	return f
 }
 
-// until waits until what was told is as it should be.
-func (f *followed) until(t *testing.T, what string, ok func() bool) {
+func (r *streamRecorder) waitFor(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.After(time.Minute); ; {
-		f.mu.Lock()
+		r.mu.Lock()
 		good := ok()
-		f.mu.Unlock()
+		r.mu.Unlock()
 		if good {
 			return
 		}
 		select {
-		case <-f.news:
+		case <-r.updated:
 		case <-deadline:
-			t.Fatalf("no %s: %v %v, lost %d times", what, f.texts, f.states, f.lost)
+			t.Fatalf("no %s: %v %v, lost %d times", what, r.texts, r.states, r.lost)
 		}
 	}
 }
 
-func (f *followed) has(text string) func() bool {
-	return func() bool { return strings.Contains(strings.Join(f.texts, "|"), text) }
+func (r *streamRecorder) hasLine(text string) func() bool {
+	return func() bool { return strings.Contains(strings.Join(r.texts, "|"), text) }
 }
 
 func TestAStreamTellsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")
 	l.must(err)
-	l.log(o.ID, "one", "two")
+	l.appendLog(o.ID, "one", "two")
 	f := l.follow(l.Client, o.ID, 0)
-	f.until(t, "first lines", f.has("one|two"))
+	f.waitFor(t, "first lines", f.hasLine("one|two"))
 	began := time.Now()
-	l.log(o.ID, "three")
-	f.until(t, "line that is added", f.has("three"))
+	l.appendLog(o.ID, "three")
+	f.waitFor(t, "line that is added", f.hasLine("three"))
 
 	if took := time.Since(began); took > 900*time.Millisecond {
 		t.Errorf("a line came after %s: the change was not heard of", took)
 	}
-	l.end(o.ID, fleet.Succeeded)
+	l.finishOperation(o.ID, fleet.Succeeded)
 	if err := <-f.done; err != nil {
 		t.Fatal(err)
 	}
@@ -335,8 +334,8 @@ func TestAStreamTellsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
 }
 
 func TestAStreamSurvivesBrokenConnections(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	target, err := url.Parse(l.server.URL)
 	l.must(err)
 	proxy := &httputil.ReverseProxy{
@@ -351,14 +350,14 @@ func TestAStreamSurvivesBrokenConnections(t *testing.T) {
 	l.must(err)
 	f := l.follow(c, o.ID, 0)
 	for i, text := range []string{"one", "two", "three"} {
-		l.log(o.ID, text)
-		f.until(t, text, f.has(text))
+		l.appendLog(o.ID, text)
+		f.waitFor(t, text, f.hasLine(text))
 		front.CloseClientConnections()
-		f.until(t, "word of the lost connection", func() bool { return f.lost == i+1 })
+		f.waitFor(t, "word of the lost connection", func() bool { return f.lost == i+1 })
 	}
 
-	l.log(o.ID, "four")
-	l.end(o.ID, fleet.Cancelled)
+	l.appendLog(o.ID, "four")
+	l.finishOperation(o.ID, fleet.Cancelled)
 	if err := <-f.done; err != nil {
 		t.Fatal(err)
 	}
@@ -369,22 +368,22 @@ func TestAStreamSurvivesBrokenConnections(t *testing.T) {
 }
 
 func TestAStreamIsRefusedAtOnce(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	err := l.Follow(t.Context(), "nonsense", 0, func(e client.Event) { t.Errorf("told %+v", e) })
-	l.want(err, client.NotFound, 404, "nonsense", "")
-	err = l.as("tm_wrong", "").Follow(t.Context(), "nonsense", 0, nil)
-	l.want(err, client.Unauthorized, 401, "token", "")
+	l.assertError(err, client.NotFound, 404, "nonsense", "")
+	err = l.newClient("tm_wrong", "").Follow(t.Context(), "nonsense", 0, nil)
+	l.assertError(err, client.Unauthorized, 401, "token", "")
 	dead := httptest.NewServer(http.NotFoundHandler())
 	dead.Close()
 	c, err := client.New(client.Options{URL: dead.URL})
 	l.must(err)
 	err = c.Follow(t.Context(), "x", 0, nil)
-	l.want(err, client.Unavailable, 0, "does not answer", "running")
+	l.assertError(err, client.Unavailable, 0, "does not answer", "running")
 }
 
 func TestAStreamEndsWithItsContext(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")
 	l.must(err)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -394,15 +393,15 @@ func TestAStreamEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// What browsers' EventSource and curl see.
+// This is the wire format that curl and a browser's EventSource see.
 func TestAStreamIsServerSentEvents(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")
 	l.must(err)
-	l.log(o.ID, "one", "two")
-	l.end(o.ID, fleet.Succeeded)
-	resp, _ := l.raw("GET", "/api/v1/operations/"+o.ID+"/follow", "", "Authorization", "Bearer "+l.token, "Last-Event-ID", "1")
+	l.appendLog(o.ID, "one", "two")
+	l.finishOperation(o.ID, fleet.Succeeded)
+	resp, _ := l.rawRequest("GET", "/api/v1/operations/"+o.ID+"/follow", "", "Authorization", "Bearer "+l.token, "Last-Event-ID", "1")
 	if got := resp.Header.Get("Content-Type"); got != "text/event-stream" {
 		t.Errorf("Content-Type %s", got)
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-func (a *api) plan(ctx context.Context, in *body[client.PlanRequest]) (*body[client.Plan], error) {
+func (a *api) planChange(ctx context.Context, in *body[client.PlanRequest]) (*body[client.Plan], error) {
 	var change patches.Change
 	for _, l := range in.Body.Layers {
-		change.Layers = append(change.Layers, patches.LayerChange{LayerRef: layerFrom(l.LayerRef), Contents: contentsFrom(l.ConfigContents)})
+		change.Layers = append(change.Layers, patches.LayerChange{LayerRef: fromLayerRef(l.LayerRef), Contents: fromContents(l.ConfigContents)})
 	}
 	for _, l := range in.Body.Publish {
-		change.Publish = append(change.Publish, layerFrom(l))
+		change.Publish = append(change.Publish, fromLayerRef(l))
 	}
 	for _, s := range in.Body.Assign {
 		server, err := a.Manager.TryAssign(ctx, s.Server, s.AssignmentChange)
@@ -40,40 +40,40 @@ func (a *api) plan(ctx context.Context, in *body[client.PlanRequest]) (*body[cli
 		o.Running = a.Operations.RunningConfig
 	}
 	p, err := a.Manager.Plan(ctx, change, o)
-	return answer(planOf(p), err)
+	return respond(toPlan(p), err)
 }
 
-func layerFrom(l client.LayerRef) patches.LayerRef {
+func fromLayerRef(l client.LayerRef) patches.LayerRef {
 	return patches.LayerRef{Scope: fleet.Scope(l.Scope), Owner: l.Owner, Role: fleet.Role(l.Role)}
 }
 
-func planOf(p patches.Plan) client.Plan {
+func toPlan(p patches.Plan) client.Plan {
 	out := client.Plan{
-		Groups: []client.PlanGroup{}, Unchanged: convert(p.Unchanged, planServer), Broken: convert(p.Broken, brokenOf), Silent: convert(p.Silent, brokenOf),
-		Warnings: some(p.Warnings, brokenOf), Reboots: p.Reboots(),
+		Groups: []client.PlanGroup{}, Unchanged: convert(p.Unchanged, toPlanServer), Broken: convert(p.Broken, toBrokenServers), Silent: convert(p.Silent, toBrokenServers),
+		Warnings: convertOrNil(p.Warnings, toBrokenServers), Reboots: p.Reboots(),
 	}
 	if p.Refusal != nil {
-		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.WayOf(p.Refusal), Places: placesOf(fleet.PlacesOf(p.Refusal))}
+		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.WayOf(p.Refusal), Places: toPlaces(fleet.PlacesOf(p.Refusal))}
 	}
 	for _, g := range p.Groups {
-		out.Groups = append(out.Groups, client.PlanGroup{Servers: convert(g.Servers, planServer), From: string(g.From), ConfigDiff: diffOf(g.Diff, g.Verdict)})
+		out.Groups = append(out.Groups, client.PlanGroup{Servers: convert(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Verdict)})
 	}
 	return out
 }
 
-func planServer(s patches.PlanServer) client.PlanServer {
+func toPlanServer(s patches.PlanServer) client.PlanServer {
 	return client.PlanServer{Ref: client.Ref{ID: s.ID, Name: s.Name}, Node: s.Node, Note: s.Note}
 }
 
-func brokenOf(b patches.BrokenGroup) client.BrokenServers {
-	return client.BrokenServers{Servers: b.Servers, Reason: b.Reason, Hint: b.Hint, Places: placesOf(b.Places)}
+func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
+	return client.BrokenServers{Servers: b.Servers, Reason: b.Reason, Hint: b.Hint, Places: toPlaces(b.Places)}
 }
 
-func convert[T, U any](all []T, f func(T) U) []U { return items(all, f).Items }
+func convert[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }
 
-func diffOf(d *diff.Diff, v *diff.Verdict) client.ConfigDiff {
+func toConfigDiff(d *diff.Diff, v *diff.Verdict) client.ConfigDiff {
 	out := client.ConfigDiff{Text: diff.Text(d, v), Documents: convert(d.Documents, func(doc diff.Document) client.DocumentDiff {
-		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: convert(doc.Changes, changeOf)}
+		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: convert(doc.Changes, toConfigChange)}
 	})}
 	if v != nil {
 		out.Verdict = &client.Verdict{
@@ -83,7 +83,7 @@ func diffOf(d *diff.Diff, v *diff.Verdict) client.ConfigDiff {
 	return out
 }
 
-func changeOf(c diff.Change) client.ConfigChange {
+func toConfigChange(c diff.Change) client.ConfigChange {
 	return client.ConfigChange{Op: string(c.Op), Path: c.Path, Old: c.Old, New: c.New, Secret: c.Secret, By: c.By}
 }
 
@@ -96,10 +96,10 @@ func (a *api) diffMachineConfigs(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return answer(diffOf(d, nil), nil)
+	return respond(toConfigDiff(d, nil), nil)
 }
 
-// explainMachineConfig says who set each line of the config that the records give a server.
+// explainMachineConfig reports which patch set each line of a server's rendered config.
 func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client.ExplainedConfig], error) {
 	s, err := a.store.Server(ctx, in.Ref)
 	if err != nil {
@@ -118,8 +118,8 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 		return nil, err
 	}
 	text, lines, err := e.Redacted()
-	return answer(client.ExplainedConfig{
-		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.Idle, Warnings: some(warnings, brokenOf),
+	return respond(client.ExplainedConfig{
+		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.Idle, Warnings: convertOrNil(warnings, toBrokenServers),
 		Removed: convert(e.Removed, func(o machineconfig.Origin) string { return o.By + ": " + o.Kind + " " + o.Path }),
 	}, err)
 }

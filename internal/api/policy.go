@@ -11,8 +11,8 @@ import (
 )
 
 func (a *api) policyRoutes(h huma.API) {
-	add(a, h, "show-policy", "GET /clusters/{ref}/policy", "Show how a cluster stays current by itself, and what happens next", a.showPolicy)
-	add(a, h, "set-policy", "PUT /clusters/{ref}/policy", "Say how a cluster stays current by itself", a.setPolicy)
+	addRoute(a, h, "show-policy", "GET /clusters/{ref}/policy", "Show the upgrade policy of a cluster and its next action", a.showPolicy)
+	addRoute(a, h, "set-policy", "PUT /clusters/{ref}/policy", "Set the upgrade policy of a cluster", a.setPolicy)
 }
 
 func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicyState], error) {
@@ -24,7 +24,7 @@ func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicySta
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
+	n, err := a.loadNames(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicySta
 		next.Says = "Not known now: " + err.Error()
 	}
 	out.Next, out.Stopped, out.Operation = next.Says, next.Stopped, next.Operation
-	return answer(out, ctx.Err())
+	return respond(out, ctx.Err())
 }
 
 func (a *api) setPolicy(ctx context.Context, in *struct {

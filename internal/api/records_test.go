@@ -13,12 +13,12 @@ import (
 )
 
 func TestAccountsAreTriedBeforeTheyAreKept(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: "swordfish"})
-	l.want(err, client.Unauthorized, 401, "account cloud", "")
-	l.accounts()
-	_, err = l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloud})
-	l.want(err, client.Conflict, 409, "cloud", "another name")
+	l.assertError(err, client.Unauthorized, 401, "account cloud", "")
+	l.addAccounts()
+	_, err = l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloudToken})
+	l.assertError(err, client.Conflict, 409, "cloud", "another name")
 
 	all, err := l.Accounts(t.Context())
 	l.must(err)
@@ -30,7 +30,7 @@ func TestAccountsAreTriedBeforeTheyAreKept(t *testing.T) {
 	if a.CheckedAt.IsZero() || a.Problem != "" {
 		t.Errorf("checked %+v", a)
 	}
-	resp, _ := l.raw("GET", "/api/v1/accounts/robot", "", "Authorization", "Bearer "+l.token)
+	resp, _ := l.rawRequest("GET", "/api/v1/accounts/robot", "", "Authorization", "Bearer "+l.token)
 	if text, err := io.ReadAll(resp.Body); err != nil || strings.Contains(string(text), "secret") || strings.Contains(string(text), "assword") {
 		t.Errorf("the password comes back: %s %v", text, err)
 	}
@@ -41,13 +41,13 @@ func TestAccountsAreTriedBeforeTheyAreKept(t *testing.T) {
 	}
 	l.must(l.RemoveAccount(t.Context(), "robot"))
 	_, err = l.Account(t.Context(), "robot")
-	l.want(err, client.NotFound, 404, "robot", "account list")
+	l.assertError(err, client.NotFound, 404, "robot", "account list")
 }
 
 func TestASyncSaysOfEachAccountWhatItChanged(t *testing.T) {
-	l := open(t)
-	l.app.Manager.Sync = nil // a new account would be listed at once
-	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloud})
+	l := newLab(t)
+	l.app.Manager.Sync = nil // otherwise a new account is synced at once
+	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloudToken})
 	l.must(err)
 	bad, err := l.app.Store.CreateAccount(t.Context(), fleet.Account{Name: "bad", Provider: fleet.HetznerRobot, User: "#ws+other", Password: "swordfish"})
 	l.must(err)
@@ -67,8 +67,8 @@ func TestASyncSaysOfEachAccountWhatItChanged(t *testing.T) {
 }
 
 func TestServersAreChosenSortedAndPaged(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	for _, c := range []struct {
 		why  string
 		f    client.ServerFilter
@@ -100,14 +100,14 @@ func TestServersAreChosenSortedAndPaged(t *testing.T) {
 	}
 
 	_, err := l.Servers(t.Context(), client.ServerFilter{Sort: "beauty"})
-	l.want(err, client.Invalid, 422, "beauty", "name, hostname")
+	l.assertError(err, client.Invalid, 422, "beauty", "name, hostname")
 	_, err = l.Servers(t.Context(), client.ServerFilter{Cluster: "nowhere"})
-	l.want(err, client.NotFound, 404, "nowhere", "")
+	l.assertError(err, client.NotFound, 404, "nowhere", "")
 }
 
-func TestAServerTellsEverything(t *testing.T) {
-	l := open(t)
-	l.assigned()
+func TestAServerIsShownWithAllDetails(t *testing.T) {
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	s, err := l.app.Store.Server(t.Context(), "cp-1")
 	l.must(err)
 	l.must(l.app.Store.SetFacts(t.Context(), s.ID, fleet.Facts{
@@ -138,8 +138,8 @@ func TestAServerTellsEverything(t *testing.T) {
 }
 
 func TestServersAreRenamedAndAssigned(t *testing.T) {
-	l := open(t)
-	l.accounts()
+	l := newLab(t)
+	l.addAccounts()
 	s, err := l.ChangeServer(t.Context(), "worker-1", client.ServerChange{Name: new("db-1")})
 	l.must(err)
 	if s.Name != "db-1" {
@@ -147,13 +147,13 @@ func TestServersAreRenamedAndAssigned(t *testing.T) {
 	}
 
 	_, err = l.ChangeServer(t.Context(), "db-1", client.ServerChange{Name: new("DB 1")})
-	l.want(err, client.Invalid, 422, "not a DNS label", "a-z")
+	l.assertError(err, client.Invalid, 422, "not a DNS label", "a-z")
 	_, err = l.ChangeServer(t.Context(), "db-1", client.ServerChange{VSwitch: new("none-such")})
-	l.want(err, client.NotFound, 404, "none-such", "")
+	l.assertError(err, client.NotFound, 404, "none-such", "")
 	_, err = l.CreateCluster(t.Context(), client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: l.secrets()})
 	l.must(err)
 	_, err = l.AssignServer(t.Context(), "db-1", client.AssignmentChange{Cluster: new("prod"), InstallDisk: new("/dev/sda")})
-	l.want(err, client.Invalid, 422, "/dev/sda", "WWID")
+	l.assertError(err, client.Invalid, 422, "/dev/sda", "WWID")
 	s, err = l.AssignServer(t.Context(), "db-1", client.AssignmentChange{Cluster: new("prod"), Hostname: new("db"), PrivateIP: new("10.0.0.7"), Patch: new("machine: {sysctls: {a: \"1\"}}")})
 	l.must(err)
 	if a := s.Assignment; a.Role != client.Worker || a.Hostname != "db" || a.PrivateIP != "10.0.0.7" || a.Patch == "" {
@@ -172,10 +172,10 @@ func TestServersAreRenamedAndAssigned(t *testing.T) {
 }
 
 func TestAMachineConfigKeepsItsSecretsUnlessAsked(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	_, err := l.MachineConfig(t.Context(), "worker-1", false)
-	l.want(err, client.Invalid, 422, "belongs to no cluster", "server assign")
+	l.assertError(err, client.Invalid, 422, "belongs to no cluster", "server assign")
 	plain, err := l.MachineConfig(t.Context(), "cp-1", false)
 	l.must(err)
 	if plain.Secrets || strings.Contains(plain.YAML, "PRIVATE") || !strings.Contains(plain.YAML, "type: controlplane") || plain.Cluster.Name != "prod" {
@@ -198,7 +198,7 @@ func TestAMachineConfigKeepsItsSecretsUnlessAsked(t *testing.T) {
 		t.Errorf("with secrets: noted %d times", events())
 	}
 
-	resp, _ := l.raw("GET", "/api/v1/servers/cp-1/machine-config", "", "Authorization", "Bearer "+l.token, "Accept", "text/yaml")
+	resp, _ := l.rawRequest("GET", "/api/v1/servers/cp-1/machine-config", "", "Authorization", "Bearer "+l.token, "Accept", "text/yaml")
 	text, err := io.ReadAll(resp.Body)
 	l.must(err)
 	if string(text) != plain.YAML || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/yaml") {
@@ -207,10 +207,10 @@ func TestAMachineConfigKeepsItsSecretsUnlessAsked(t *testing.T) {
 }
 
 func TestClusters(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	_, err := l.CreateCluster(t.Context(), client.NewCluster{Name: "prod", Endpoint: "203.0.113.10"})
-	l.want(err, client.Invalid, 422, "endpoint", "https://HOST:6443")
-	l.assigned()
+	l.assertError(err, client.Invalid, 422, "endpoint", "https://HOST:6443")
+	l.addClusterWithControlPlane()
 	c, err := l.Cluster(t.Context(), "prod")
 	l.must(err)
 	if c.Servers != (client.ServerCounts{ControlPlanes: 1}) || !strings.HasPrefix(c.TalosVersion, "v1.") || !c.BootstrappedAt.IsZero() {
@@ -224,9 +224,9 @@ func TestClusters(t *testing.T) {
 	}
 
 	_, err = l.Kubeconfig(t.Context(), "prod")
-	l.want(err, client.Unavailable, 503, "no control plane that runs Talos", "")
+	l.assertError(err, client.Unavailable, 503, "no control plane that runs Talos", "")
 	err = l.DeleteCluster(t.Context(), "prod")
-	l.want(err, client.Refused, 412, "has 1 servers", "--cluster ''")
+	l.assertError(err, client.Refused, 412, "has 1 servers", "--cluster ''")
 	_, err = l.AssignServer(t.Context(), "cp-1", client.AssignmentChange{Cluster: new("")})
 	l.must(err)
 	l.must(l.DeleteCluster(t.Context(), c.ID))
@@ -238,9 +238,9 @@ func TestClusters(t *testing.T) {
 }
 
 func TestClustersTakeSecretsOver(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	_, err := l.CreateCluster(t.Context(), client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: "swordfish: true"})
-	l.want(err, client.Invalid, 422, "secrets", "")
+	l.assertError(err, client.Invalid, 422, "secrets", "")
 	_, err = l.CreateCluster(t.Context(), client.NewCluster{Name: "taken-over", Endpoint: "https://203.0.113.10:6443", Secrets: l.secrets()})
 	l.must(err)
 	_, err = l.CreateCluster(t.Context(), client.NewCluster{Name: "new", Endpoint: "https://203.0.113.10:6443"})
@@ -254,18 +254,18 @@ func TestClustersTakeSecretsOver(t *testing.T) {
 	}
 }
 
-func patched(text string) (c client.ConfigContents) {
+func contentsWithPatch(text string) (c client.ConfigContents) {
 	c.SetPatch(client.Patch{Name: "all", Text: text})
 	return c
 }
 
 func TestConfigsHaveRevisions(t *testing.T) {
-	l := open(t)
-	_, err := l.CreateConfig(t.Context(), client.NewConfig{Name: "base", ConfigContents: patched("machine: {nonsense: 1}")})
-	l.want(err, client.Invalid, 422, "nonsense", "")
-	first, err := l.CreateConfig(t.Context(), client.NewConfig{Name: "base", ConfigContents: patched("machine: {sysctls: {a: \"1\"}}")})
+	l := newLab(t)
+	_, err := l.CreateConfig(t.Context(), client.NewConfig{Name: "base", ConfigContents: contentsWithPatch("machine: {nonsense: 1}")})
+	l.assertError(err, client.Invalid, 422, "nonsense", "")
+	first, err := l.CreateConfig(t.Context(), client.NewConfig{Name: "base", ConfigContents: contentsWithPatch("machine: {sysctls: {a: \"1\"}}")})
 	l.must(err)
-	u := client.ConfigUpdate{Revision: first.Revision, ConfigContents: patched("machine: {sysctls: {a: \"2\"}}")}
+	u := client.ConfigUpdate{Revision: first.Revision, ConfigContents: contentsWithPatch("machine: {sysctls: {a: \"2\"}}")}
 	u.KubeSpan = true
 	second, err := l.UpdateConfig(t.Context(), "base", u)
 	l.must(err)
@@ -274,7 +274,7 @@ func TestConfigsHaveRevisions(t *testing.T) {
 	}
 
 	_, err = l.UpdateConfig(t.Context(), "base", u)
-	l.want(err, client.Conflict, 409, "changed by somebody else", "save again")
+	l.assertError(err, client.Conflict, 409, "changed by somebody else", "save again")
 	u.Revision, u.Name = "", "common"
 	_, err = l.UpdateConfig(t.Context(), "base", u)
 	l.must(err)
@@ -305,16 +305,16 @@ func TestConfigsHaveRevisions(t *testing.T) {
 		t.Errorf("configs %+v", all)
 	}
 	_, err = l.Config(t.Context(), "common")
-	l.want(err, client.NotFound, 404, "common", "")
+	l.assertError(err, client.NotFound, 404, "common", "")
 }
 
 func TestRules(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	_, err := l.CreateRule(t.Context(), client.NewRule{Match: "cp", Labels: map[string]string{"no good": "x"}})
-	l.want(err, client.Invalid, 422, "no good", "")
+	l.assertError(err, client.Invalid, 422, "no good", "")
 	_, err = l.CreateRule(t.Context(), client.NewRule{Match: "cp"})
-	l.want(err, client.Invalid, 422, "labels or taints", "--label")
+	l.assertError(err, client.Invalid, 422, "labels or taints", "--label")
 	r, err := l.CreateRule(t.Context(), client.NewRule{Match: "cp", Cluster: "prod", Labels: map[string]string{"a": "b"}, Taints: []client.Taint{{Key: "k", Effect: "NoSchedule"}}})
 	l.must(err)
 	if r.Cluster == nil || r.Cluster.Name != "prod" || len(r.Taints) != 1 {
@@ -324,14 +324,14 @@ func TestRules(t *testing.T) {
 		t.Errorf("rules %+v %v", all, err)
 	}
 	l.must(l.DeleteRule(t.Context(), r.ID))
-	l.want(l.DeleteRule(t.Context(), r.ID), client.NotFound, 404, "rule", "")
+	l.assertError(l.DeleteRule(t.Context(), r.ID), client.NotFound, 404, "rule", "")
 }
 
 func TestTokensOpenUntilTheyAreRevoked(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	made, err := l.CreateToken(t.Context(), client.NewToken{Name: "ci"})
 	l.must(err)
-	ci := l.as(made.Token, "")
+	ci := l.newClient(made.Token, "")
 	_, err = ci.CreateRule(t.Context(), client.NewRule{Match: "x", Labels: map[string]string{"a": "b"}})
 	l.must(err)
 	events, err := l.Events(t.Context(), client.EventFilter{Limit: 1})
@@ -354,17 +354,17 @@ func TestTokensOpenUntilTheyAreRevoked(t *testing.T) {
 
 	l.must(l.DeleteToken(t.Context(), "ci"))
 	_, err = ci.Version(t.Context())
-	l.want(err, client.Unauthorized, 401, "token", "")
+	l.assertError(err, client.Unauthorized, 401, "token", "")
 }
 
 func TestTheSSHKeyAndTheVSwitchesAreShown(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	k, err := l.SSHKey(t.Context())
 	l.must(err)
 	if !strings.HasPrefix(k.Public, "ssh-ed25519 ") || !strings.HasPrefix(k.SHA256, "SHA256:") || strings.Count(k.MD5, ":") != 15 || strings.Contains(k.Public, "\n") {
 		t.Errorf("key %+v", k)
 	}
-	l.accounts()
+	l.addAccounts()
 	robot, err := l.app.Store.Account(t.Context(), "robot")
 	l.must(err)
 	_, err = l.app.Store.SyncServers(t.Context(), robot.ID, nil, []fleet.VSwitch{{ProviderID: "4321", Name: "private", VLAN: 4001}}, time.Now())
@@ -376,14 +376,14 @@ func TestTheSSHKeyAndTheVSwitchesAreShown(t *testing.T) {
 	}
 }
 
-// A use of store.Change keeps the name of its tables honest: streams depend on it.
+// Streams depend on the table names in store.Change.
 func TestOperationsTellOfTheirChanges(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	changes := l.app.Store.Changes(t.Context())
 	o, err := l.RescueServer(t.Context(), "cp-1")
 	l.must(err)
-	l.log(o.ID, "hello")
+	l.appendLog(o.ID, "hello")
 	for deadline := time.After(time.Minute); ; {
 		select {
 		case c := <-changes:

@@ -12,18 +12,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// rolloutRoutes are what people want of a roll-out that runs.
+// rolloutRoutes registers the routes that control a running roll-out.
 func (a *api) rolloutRoutes(h huma.API) {
-	add(a, h, "pause-operation", "POST /operations/{id}/pause", "Have a roll-out begin with no other node until it is resumed", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-		return a.after(ctx, in.ID, a.rollouts.Pause(ctx, access.Actor(ctx), in.ID))
+	addRoute(a, h, "pause-operation", "POST /operations/{id}/pause", "Pause a roll-out before its next node", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
+		return a.operationAfterAction(ctx, in.ID, a.rollouts.Pause(ctx, access.Actor(ctx), in.ID))
 	})
-	add(a, h, "resume-operation", "POST /operations/{id}/resume", "Have a paused roll-out go on", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-		return a.after(ctx, in.ID, a.rollouts.Resume(ctx, access.Actor(ctx), in.ID))
+	addRoute(a, h, "resume-operation", "POST /operations/{id}/resume", "Resume a paused roll-out", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
+		return a.operationAfterAction(ctx, in.ID, a.rollouts.Resume(ctx, access.Actor(ctx), in.ID))
 	})
-	add(a, h, "stop-operation", "POST /operations/{id}/stop", "Have a roll-out end when the nodes that are away are back", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
-		return a.after(ctx, in.ID, a.rollouts.Stop(ctx, access.Actor(ctx), in.ID))
+	addRoute(a, h, "stop-operation", "POST /operations/{id}/stop", "Stop a roll-out once its current nodes are back", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
+		return a.operationAfterAction(ctx, in.ID, a.rollouts.Stop(ctx, access.Actor(ctx), in.ID))
 	})
-	add(a, h, "leave-out", "POST /operations/{id}/leave-out", "Have a roll-out leave out a node that it has not begun with", a.leaveOut)
+	addRoute(a, h, "leave-out", "POST /operations/{id}/leave-out", "Leave out a node that a roll-out has not started on", a.leaveOut)
 }
 
 func (a *api) leaveOut(ctx context.Context, in *struct {
@@ -31,11 +31,11 @@ func (a *api) leaveOut(ctx context.Context, in *struct {
 	Body client.LeftOut
 },
 ) (*body[client.Operation], error) {
-	return a.after(ctx, in.ID, a.rollouts.LeaveOut(ctx, access.Actor(ctx), in.ID, in.Body.Node, in.Body.Why))
+	return a.operationAfterAction(ctx, in.ID, a.rollouts.LeaveOut(ctx, access.Actor(ctx), in.ID, in.Body.Node, in.Body.Why))
 }
 
-// rolled are the nodes of a roll-out.
-func (a *api) rolled(ctx context.Context, o fleet.Operation) (all []client.Rolled, err error) {
+// rolloutNodes returns the nodes of a roll-out, or nil for other operations.
+func (a *api) rolloutNodes(ctx context.Context, o fleet.Operation) (all []client.Rolled, err error) {
 	if !verb.Of(o.Kind).IsRollout() {
 		return nil, nil
 	}

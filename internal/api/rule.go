@@ -9,17 +9,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
-func (a *api) listRules(ctx context.Context, _ *nothing) (*body[client.List[client.Rule]], error) {
+func (a *api) listRules(ctx context.Context, _ *empty) (*body[client.List[client.Rule]], error) {
 	all, err := a.store.Rules(ctx, "")
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
-	return answer(items(all, func(r fleet.Rule) client.Rule { return rule(r, n) }), err)
+	n, err := a.loadNames(ctx)
+	return respond(toList(all, func(r fleet.Rule) client.Rule { return toRule(r, n) }), err)
 }
 
 func (a *api) createRule(ctx context.Context, in *body[client.NewRule]) (*body[client.Rule], error) {
-	r := fleet.Rule{ClusterID: in.Body.Cluster, Match: in.Body.Match, Labels: in.Body.Labels, Taints: taintsFrom(in.Body.Taints)}
+	r := fleet.Rule{ClusterID: in.Body.Cluster, Match: in.Body.Match, Labels: in.Body.Labels, Taints: fromTaints(in.Body.Taints)}
 	if err := r.Validate(); err != nil {
 		return nil, err
 	}
@@ -27,43 +27,42 @@ func (a *api) createRule(ctx context.Context, in *body[client.NewRule]) (*body[c
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
-	return answer(rule(r, n), err)
+	n, err := a.loadNames(ctx)
+	return respond(toRule(r, n), err)
 }
 
-// ChangeRule is a rule and what to change of it.
-type ChangeRule struct {
+type UpdateRuleInput struct {
 	ByID
 	body[client.RuleUpdate]
 }
 
-func (a *api) updateRule(ctx context.Context, in *ChangeRule) (*body[client.Rule], error) {
+func (a *api) updateRule(ctx context.Context, in *UpdateRuleInput) (*body[client.Rule], error) {
 	change := manage.RuleChange{Match: in.Body.Match, Cluster: in.Body.Cluster, Labels: in.Body.Labels}
 	if in.Body.Taints != nil {
-		taints := taintsFrom(*in.Body.Taints)
+		taints := fromTaints(*in.Body.Taints)
 		change.Taints = &taints
 	}
 	r, err := a.Manager.ChangeRule(ctx, access.Actor(ctx), in.ID, change)
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
-	return answer(rule(r, n), err)
+	n, err := a.loadNames(ctx)
+	return respond(toRule(r, n), err)
 }
 
-func taintsFrom(all []client.Taint) (out []fleet.Taint) {
+func fromTaints(all []client.Taint) (out []fleet.Taint) {
 	for _, t := range all {
 		out = append(out, fleet.Taint(t))
 	}
 	return out
 }
 
-func (a *api) deleteRule(ctx context.Context, in *ByID) (*nothing, error) {
+func (a *api) deleteRule(ctx context.Context, in *ByID) (*empty, error) {
 	return nil, a.Manager.DeleteRule(ctx, access.Actor(ctx), in.ID)
 }
 
-func rule(r fleet.Rule, n names) client.Rule {
-	out := client.Rule{ID: r.ID, Cluster: n.some(r.ClusterID), Match: r.Match, Labels: r.Labels, CreatedAt: r.CreatedAt}
+func toRule(r fleet.Rule, n names) client.Rule {
+	out := client.Rule{ID: r.ID, Cluster: n.optionalRef(r.ClusterID), Match: r.Match, Labels: r.Labels, CreatedAt: r.CreatedAt}
 	for _, t := range r.Taints {
 		out.Taints = append(out.Taints, client.Taint(t))
 	}

@@ -11,9 +11,9 @@ import (
 )
 
 func TestSchematicsAreKept(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	_, err := l.CreateSchematic(t.Context(), client.NewSchematic{Name: "storage", YAML: "customisation: {}"})
-	l.want(err, client.Invalid, 422, "customisation", "customization")
+	l.assertError(err, client.Invalid, 422, "customisation", "customization")
 	s, err := l.CreateSchematic(t.Context(), client.NewSchematic{Name: "storage", YAML: "customization: {systemExtensions: {officialExtensions: [siderolabs/iscsi-tools]}}"})
 	l.must(err)
 	if len(s.FactoryID) != 64 || !slices.Equal(s.Parts.Extensions, []string{"siderolabs/iscsi-tools"}) {
@@ -29,7 +29,7 @@ func TestSchematicsAreKept(t *testing.T) {
 }
 
 func TestSchematicsAreEditedByParts(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	parts := client.SchematicParts{
 		Extensions: []string{"siderolabs/gvisor"}, KernelArgs: []string{"quiet", "-console"}, Meta: []client.MetaValue{{Key: 12, Value: "x"}},
 		Overlay:    &client.Overlay{Name: "rpi_generic", Image: "siderolabs/sbc-raspberrypi", Options: map[string]any{"memory": 1024.0, "half": 0.5, "list": []any{2.0, "a"}}},
@@ -58,7 +58,7 @@ func TestSchematicsAreEditedByParts(t *testing.T) {
 	}
 
 	_, err = l.UpdateSchematic(t.Context(), "boards", client.SchematicUpdate{Parts: s.Parts, FactoryID: s.FactoryID})
-	l.want(err, client.Conflict, 409, "changed meanwhile", "schematic show boards")
+	l.assertError(err, client.Conflict, 409, "changed meanwhile", "schematic show boards")
 	empty := ""
 	changed, err = l.UpdateSchematic(t.Context(), "boards", client.SchematicUpdate{YAML: &empty})
 	if err != nil || cmp.Diff(&client.SchematicParts{}, changed.Parts) != "" {
@@ -66,13 +66,13 @@ func TestSchematicsAreEditedByParts(t *testing.T) {
 	}
 
 	_, err = l.CreateSchematic(t.Context(), client.NewSchematic{Name: "x", Parts: &client.SchematicParts{KernelArgs: []string{"a.token=hunter2"}}})
-	l.want(err, client.Refused, 412, "extraKernelArgs[0], a.token,", "machine config")
+	l.assertError(err, client.Refused, 412, "extraKernelArgs[0], a.token,", "machine config")
 	_, err = l.CreateSchematic(t.Context(), client.NewSchematic{Name: "x", Parts: &client.SchematicParts{Bootloader: "lilo"}})
-	l.want(err, client.Invalid, 422, "bootloader", "")
+	l.assertError(err, client.Invalid, 422, "bootloader", "")
 }
 
-func TestWhatTheFactoryHasIsAsked(t *testing.T) {
-	l := open(t)
+func TestExtensionsAndOverlaysOfTheFactoryAreListed(t *testing.T) {
+	l := newLab(t)
 	found, err := l.Extensions(t.Context(), client.FactoryFilter{Search: "GVISOR"})
 	if err != nil || found.TalosVersion != "v1.14.1" || len(found.Items) != 2 || found.Items[0].Name != "siderolabs/gvisor" || found.Items[0].Description == "" {
 		t.Errorf("found %+v, %v", found, err)
@@ -82,14 +82,14 @@ func TestWhatTheFactoryHasIsAsked(t *testing.T) {
 		t.Errorf("%d of %s, %v", len(found.Items), found.TalosVersion, err)
 	}
 	_, err = l.Extensions(t.Context(), client.FactoryFilter{TalosVersion: "newest"})
-	l.want(err, client.Invalid, 422, `"newest" is not a Talos version`, "v1.14.1")
+	l.assertError(err, client.Invalid, 422, `"newest" is not a Talos version`, "v1.14.1")
 	boards, err := l.Overlays(t.Context(), client.FactoryFilter{Search: "rpi"})
 	if err != nil || len(boards.Items) == 0 || boards.Items[0].Image != "siderolabs/sbc-raspberrypi" {
 		t.Errorf("boards %+v, %v", boards, err)
 	}
 
 	_, err = l.CreateSchematic(t.Context(), client.NewSchematic{Name: "storage", Parts: &client.SchematicParts{Extensions: []string{"gvisr"}}})
-	l.want(err, client.Invalid, 422, "no extension siderolabs/gvisr", "siderolabs/gvisor")
+	l.assertError(err, client.Invalid, 422, "no extension siderolabs/gvisr", "siderolabs/gvisor")
 	_, err = l.CreateSchematic(t.Context(), client.NewSchematic{Name: "storage", Parts: &client.SchematicParts{Extensions: []string{"drbd", "i915-ucode"}}})
 	l.must(err)
 	reports, err := l.CheckSchematic(t.Context(), "storage", "v1.15.0-alpha.0")

@@ -10,10 +10,10 @@ import (
 )
 
 func (a *api) sealKeyRoutes(h huma.API) {
-	add(a, h, "change-seal-key", "POST /seal-key", "Seal all secrets in the database with a new key", a.changeSealKey)
+	addRoute(a, h, "change-seal-key", "POST /seal-key", "Seal all secrets in the database with a new key", a.changeSealKey)
 }
 
-func (a *api) changeSealKey(ctx context.Context, _ *nothing) (*body[client.SealKey], error) {
+func (a *api) changeSealKey(ctx context.Context, _ *empty) (*body[client.SealKey], error) {
 	k, err := a.Manager.SealAnew(ctx, access.Actor(ctx))
-	return answer(client.SealKey(k), err)
+	return respond(client.SealKey(k), err)
 }

@@ -15,7 +15,7 @@ import (
 
 func (a *api) listServers(ctx context.Context, in *client.ServerFilter) (*body[client.List[client.Server]], error) {
 	f := store.ServerFilter{
-		Unassigned: in.Unassigned, Role: fleet.Role(in.Role), States: words[fleet.State](in.States), Location: in.Location, Problem: fleet.Problem(in.Problem), Search: in.Search, IncludeMissing: in.Missing,
+		Unassigned: in.Unassigned, Role: fleet.Role(in.Role), States: convertStrings[fleet.State](in.States), Location: in.Location, Problem: fleet.Problem(in.Problem), Search: in.Search, IncludeMissing: in.Missing,
 		Sort: in.Sort, Limit: in.Limit, Offset: in.Offset, WithoutFacts: true,
 	}
 	var err error
@@ -26,11 +26,11 @@ func (a *api) listServers(ctx context.Context, in *client.ServerFilter) (*body[c
 	if f.ClusterID, err = a.clusterID(ctx, in.Cluster); err != nil {
 		return nil, err
 	}
-	if err := a.inCondition(ctx, &f, words[condition.Code](in.Conditions)); err != nil {
+	if err := a.filterByCondition(ctx, &f, convertStrings[condition.Code](in.Conditions)); err != nil {
 		return nil, err
 	}
 
-	standing, err := manage.StandingOf(ctx, a.store)
+	status, err := manage.StandingOf(ctx, a.store)
 	if err != nil {
 		return nil, err
 	}
@@ -43,19 +43,19 @@ func (a *api) listServers(ctx context.Context, in *client.ServerFilter) (*body[c
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
+	n, err := a.loadNames(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	active, err := a.active(ctx, store.OperationFilter{ClusterID: f.ClusterID})
-	list := items(all, func(s fleet.Server) client.Server { return server(s, n, active[s.ID], standing) })
+	active, err := a.activeOperations(ctx, store.OperationFilter{ClusterID: f.ClusterID})
+	list := toList(all, func(s fleet.Server) client.Server { return toServer(s, n, active[s.ID], status) })
 	list.Total = total
-	return answer(list, err)
+	return respond(list, err)
 }
 
-// words gives the words of a request, which huma has checked, the type that they have inside.
-func words[T ~string](all []string) (out []T) {
+// convertStrings converts request values, which huma has validated, to their internal string type.
+func convertStrings[T ~string](all []string) (out []T) {
 	for _, w := range all {
 		out = append(out, T(w))
 	}
@@ -91,25 +91,25 @@ func (a *api) showServer(ctx context.Context, in *ByRef) (*body[client.Server], 
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.whole(ctx, s))
+	return respond(a.toServerDetails(ctx, s))
 }
 
-// whole converts a server with everything that is known of it.
-func (a *api) whole(ctx context.Context, s fleet.Server) (client.Server, error) {
-	n, err := a.names(ctx)
+// toServerDetails converts a server, including the fields that lists omit.
+func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Server, error) {
+	n, err := a.loadNames(ctx)
 	if err != nil {
 		return client.Server{}, err
 	}
-	active, err := a.active(ctx, store.OperationFilter{ServerID: s.ID})
+	active, err := a.activeOperations(ctx, store.OperationFilter{ServerID: s.ID})
 	if err != nil {
 		return client.Server{}, err
 	}
 
-	standing, err := manage.StandingOf(ctx, a.store)
+	status, err := manage.StandingOf(ctx, a.store)
 	if err != nil {
 		return client.Server{}, err
 	}
-	out := server(s, n, active[s.ID], standing)
+	out := toServer(s, n, active[s.ID], status)
 	if out.Assignment != nil {
 		own, err := a.store.Layer(ctx, fleet.ScopeServer, s.ID)
 		if err != nil {
@@ -134,10 +134,10 @@ func (a *api) whole(ctx context.Context, s fleet.Server) (client.Server, error) 
 		out.Trial = &client.Trial{Until: trial.Until, Patch: trial.Patch, Layer: trial.Layer}
 	}
 
-	if err := a.installed(ctx, s, &out); err != nil || s.Facts.At.IsZero() {
+	if err := a.addInstallHistory(ctx, s, &out); err != nil || s.Facts.At.IsZero() {
 		return out, err
 	}
-	out.Facts = facts(s.Today())
+	out.Facts = toFacts(s.Today())
 	if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
 		out.UUIDProblem, out.UUIDMail = err.Error(), fleet.UUIDMail(s.Facts)
 	}
@@ -182,7 +182,7 @@ func (a *api) changeServer(ctx context.Context, in *struct {
 	if s, err = a.store.Server(ctx, s.ID); err != nil {
 		return nil, err
 	}
-	return answer(a.whole(ctx, s))
+	return respond(a.toServerDetails(ctx, s))
 }
 
 func (a *api) addServer(ctx context.Context, in *body[client.NewServer]) (*body[client.Server], error) {
@@ -190,10 +190,10 @@ func (a *api) addServer(ctx context.Context, in *body[client.NewServer]) (*body[
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.whole(ctx, s))
+	return respond(a.toServerDetails(ctx, s))
 }
 
-func (a *api) removeServer(ctx context.Context, in *ByRef) (*nothing, error) {
+func (a *api) removeServer(ctx context.Context, in *ByRef) (*empty, error) {
 	return nil, a.Manager.RemoveServer(ctx, access.Actor(ctx), in.Ref)
 }
 
@@ -201,9 +201,9 @@ func (a *api) probeServer(ctx context.Context, in *ByRef) (*body[client.Probed],
 	p, err := a.Operations.Probe(ctx, access.Actor(ctx), in.Ref)
 	out := client.Probed{Found: string(p.Found), Text: p.Text, Hint: p.Hint, HostKey: p.HostKey, Certificate: p.Certificate}
 	if !p.Facts.At.IsZero() {
-		out.Facts = facts(p.Facts)
+		out.Facts = toFacts(p.Facts)
 	}
-	return answer(out, err)
+	return respond(out, err)
 }
 
 func (a *api) assignServer(ctx context.Context, in *struct {
@@ -215,7 +215,7 @@ func (a *api) assignServer(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.whole(ctx, s))
+	return respond(a.toServerDetails(ctx, s))
 }
 
 func (a *api) recoverUUID(ctx context.Context, in *struct {
@@ -228,49 +228,49 @@ func (a *api) recoverUUID(ctx context.Context, in *struct {
 		uuid = in.Body.UUID
 	}
 	o, err := a.Operations.RecoverUUID(ctx, access.Actor(ctx), in.Ref, uuid)
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
 func (a *api) bootServer(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
 	o, err := a.Operations.Boot(ctx, access.Actor(ctx), in.Ref)
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
-func (a *api) letIn(ctx context.Context, in *struct {
+func (a *api) authorizeSSHKey(ctx context.Context, in *struct {
 	ByRef
 	Body client.PublicKey
 },
 ) (*body[client.SSHAccess], error) {
-	door, err := a.Operations.LetIn(ctx, access.Actor(ctx), in.Ref, in.Body.Key)
-	return answer(client.SSHAccess{User: "root", Address: door.Address, Port: door.Port, HostKey: door.HostKey}, err)
+	target, err := a.Operations.LetIn(ctx, access.Actor(ctx), in.Ref, in.Body.Key)
+	return respond(client.SSHAccess{User: "root", Address: target.Address, Port: target.Port, HostKey: target.HostKey}, err)
 }
 
 func (a *api) rescueServer(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
 	o, err := a.Operations.Rescue(ctx, access.Actor(ctx), in.Ref)
-	return a.started(ctx, o, err)
+	return a.operationResponse(ctx, o, err)
 }
 
-// started answers with an operation that was just asked for.
-func (a *api) started(ctx context.Context, o fleet.Operation, err error) (*body[client.Operation], error) {
+// operationResponse responds with an operation that was just started or loaded, or returns err.
+func (a *api) operationResponse(ctx context.Context, o fleet.Operation, err error) (*body[client.Operation], error) {
 	if err != nil {
-		if o.ID != "" && !errors.Is(err, context.Canceled) { // it runs; only what came after failed
+		if o.ID != "" && !errors.Is(err, context.Canceled) { // the operation is running; only a later action failed
 			a.Log.Error("operation was started, but not all that belongs to it", "operation", o.ID, "error", err)
 		}
 		return nil, err
 	}
-	n, err := a.namesOf(ctx, o)
+	n, err := a.loadOperationNames(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	return answer(a.wholeOperation(ctx, o, n))
+	return respond(a.toOperationDetails(ctx, o, n))
 }
 
-// server converts a server without its facts and its patch.
-func server(s fleet.Server, n names, active *client.Active, standing manage.Standing) client.Server {
+// toServer converts a server without its facts and its patch.
+func toServer(s fleet.Server, n names, active *client.Active, status manage.Standing) client.Server {
 	out := client.Server{
 		ID: s.ID, Name: s.Name, Account: n.ref(s.AccountID), Provider: string(s.Provider), ProviderID: s.ProviderID,
-		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: conditionOf(standing.Server(s)), Status: s.Status,
-		Power: string(s.Power), Locked: s.Locked, IPv4: s.IPv4, IPv6: s.IPv6, IPv6Network: s.IPv6Net, VSwitch: n.some(s.VSwitchID),
+		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: toCondition(status.Server(s)), Status: s.Status,
+		Power: string(s.Power), Locked: s.Locked, IPv4: s.IPv4, IPv6: s.IPv6, IPv6Network: s.IPv6Net, VSwitch: n.optionalRef(s.VSwitchID),
 		Differs: s.Differs, DiffersSince: s.DiffersSince, Cancelled: s.Cancelled, Operation: active, CreatedAt: s.CreatedAt, SeenAt: s.SeenAt, MissingSince: s.MissingAt,
 	}
 	if s.IsNode() {
@@ -284,7 +284,7 @@ func server(s fleet.Server, n names, active *client.Active, standing manage.Stan
 	}
 	if a := s.Assignment; a.Assigned() {
 		out.Assignment = &client.Assignment{
-			Cluster: n.ref(a.ClusterID), HostnameNote: s.NodeNameNote(), Config: n.some(a.ConfigID), Schematic: n.some(a.SchematicID),
+			Cluster: n.ref(a.ClusterID), HostnameNote: s.NodeNameNote(), Config: n.optionalRef(a.ConfigID), Schematic: n.optionalRef(a.SchematicID),
 		}
 		field.Copy(out.Assignment, a)
 		out.Assignment.Hostname = s.Hostname()

@@ -15,11 +15,11 @@ import (
 
 func (a *api) snapshotRoutes(h huma.API) {
 	data := map[string]*huma.MediaType{"application/octet-stream": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}
-	add(a, h, "list-etcd-snapshots", "GET /clusters/{ref}/etcd/snapshots", "List the snapshots of etcd that the manager keeps of a cluster, the newest first", a.listSnapshots)
-	add(a, h, "take-etcd-snapshot", "POST /clusters/{ref}/etcd/snapshots", "Send a snapshot of etcd, to recover the cluster from it", a.takeSnapshot, created, func(o *huma.Operation) {
+	addRoute(a, h, "list-etcd-snapshots", "GET /clusters/{ref}/etcd/snapshots", "List the stored etcd snapshots of a cluster, newest first", a.listSnapshots)
+	addRoute(a, h, "take-etcd-snapshot", "POST /clusters/{ref}/etcd/snapshots", "Upload an etcd snapshot to recover the cluster from", a.uploadSnapshot, statusCreated, func(o *huma.Operation) {
 		o.RequestBody = &huma.RequestBody{Required: true, Content: data}
 	})
-	add(a, h, "get-etcd-snapshot", "GET /clusters/{ref}/etcd/snapshots/{id}", "Read a snapshot of etcd, with the secrets in it", a.getSnapshot, func(o *huma.Operation) {
+	addRoute(a, h, "get-etcd-snapshot", "GET /clusters/{ref}/etcd/snapshots/{id}", "Download an etcd snapshot, including its secrets", a.downloadSnapshot, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: data}
 	})
 }
@@ -30,32 +30,32 @@ func (a *api) listSnapshots(ctx context.Context, in *ByRef) (*body[client.List[c
 		return nil, err
 	}
 	all, err := a.store.EtcdSnapshots(ctx, c.ID)
-	return answer(items(all, snapshotOf), err)
+	return respond(toList(all, toSnapshot), err)
 }
 
-func snapshotOf(s fleet.EtcdSnapshot) client.EtcdSnapshot {
+func toSnapshot(s fleet.EtcdSnapshot) client.EtcdSnapshot {
 	return client.EtcdSnapshot{ID: s.ID, Source: s.Source, Revision: s.Revision, Size: s.Size, MadeAt: s.MadeAt}
 }
 
-// sent is a request whose body is read as it comes: it may be larger than there is memory.
-type sent struct {
+// uploadInput is a request whose body is streamed, because it may not fit into memory.
+type uploadInput struct {
 	ByRef
-	File string `query:"file" maxLength:"200" doc:"what the file is called"`
+	File string `query:"file" maxLength:"200" doc:"name of the file"`
 	data io.Reader
 }
 
 // Resolve implements huma.Resolver.
-func (s *sent) Resolve(c huma.Context) []error {
-	s.data = c.BodyReader()
+func (i *uploadInput) Resolve(c huma.Context) []error {
+	i.data = c.BodyReader()
 	return nil
 }
 
-func (a *api) takeSnapshot(ctx context.Context, in *sent) (*body[client.EtcdSnapshot], error) {
+func (a *api) uploadSnapshot(ctx context.Context, in *uploadInput) (*body[client.EtcdSnapshot], error) {
 	s, err := a.Operations.TakeSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.data)
-	return answer(snapshotOf(s), err)
+	return respond(toSnapshot(s), err)
 }
 
-func (a *api) getSnapshot(ctx context.Context, in *struct {
+func (a *api) downloadSnapshot(ctx context.Context, in *struct {
 	ByRef
 	ByID
 },
@@ -65,19 +65,19 @@ func (a *api) getSnapshot(ctx context.Context, in *struct {
 		return nil, err
 	}
 
-	return a.sends("snapshot "+s.ID, s.Size, io.NopCloser(data)), nil
+	return a.fileResponse("snapshot "+s.ID, s.Size, io.NopCloser(data)), nil
 }
 
-// sends answers with a file, which may be larger than there is memory.
-func (a *api) sends(what string, size int64, data io.ReadCloser) *huma.StreamResponse {
+// fileResponse streams a file, which may not fit into memory.
+func (a *api) fileResponse(name string, size int64, data io.ReadCloser) *huma.StreamResponse {
 	return &huma.StreamResponse{Body: func(h huma.Context) {
 		defer data.Close()
 		_, w := humago.Unwrap(h)
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("Content-Length", strconv.FormatInt(size, 10)) // what is cut off is an error for the client
+		w.Header().Set("Content-Length", strconv.FormatInt(size, 10)) // lets the client detect truncation
 		if _, err := io.Copy(w, data); err != nil {
-			a.Log.Warn("a file was not sent to its end", "file", what, "error", err)
+			a.Log.Warn("a file was not sent to its end", "file", name, "error", err)
 		}
 	}}
 }

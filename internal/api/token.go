@@ -11,14 +11,14 @@ import (
 )
 
 func (a *api) tokenRoutes(h huma.API) {
-	add(a, h, "list-tokens", "GET /tokens", "List the API tokens", a.listTokens)
-	add(a, h, "create-token", "POST /tokens", "Create an API token; it is shown only once", a.createToken, created)
-	add(a, h, "delete-token", "DELETE /tokens/{ref}", "Revoke an API token", a.deleteToken)
+	addRoute(a, h, "list-tokens", "GET /tokens", "List the API tokens", a.listTokens)
+	addRoute(a, h, "create-token", "POST /tokens", "Create an API token; it is shown only once", a.createToken, statusCreated)
+	addRoute(a, h, "delete-token", "DELETE /tokens/{ref}", "Revoke an API token", a.deleteToken)
 }
 
-func (a *api) listTokens(ctx context.Context, _ *nothing) (*body[client.List[client.Token]], error) {
+func (a *api) listTokens(ctx context.Context, _ *empty) (*body[client.List[client.Token]], error) {
 	all, err := a.store.Tokens(ctx)
-	return answer(items(all, token), err)
+	return respond(toList(all, toToken), err)
 }
 
 func (a *api) createToken(ctx context.Context, in *body[client.NewToken]) (*body[client.CreatedToken], error) {
@@ -28,16 +28,16 @@ func (a *api) createToken(ctx context.Context, in *body[client.NewToken]) (*body
 		return nil, err
 	}
 	err = a.store.Audit(ctx, actor, "token.create", "token", t.ID, "created "+t.Name)
-	return answer(client.CreatedToken{ID: t.ID, Name: t.Name, CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, Token: text}, err)
+	return respond(client.CreatedToken{ID: t.ID, Name: t.Name, CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, Token: text}, err)
 }
 
-func (a *api) deleteToken(ctx context.Context, in *ByRef) (*nothing, error) {
+func (a *api) deleteToken(ctx context.Context, in *ByRef) (*empty, error) {
 	if err := a.store.RemoveToken(ctx, in.Ref); err != nil {
 		return nil, err
 	}
 	return nil, a.store.Audit(ctx, access.Actor(ctx), "token.delete", "token", in.Ref, "revoked "+in.Ref)
 }
 
-func token(t store.Token) client.Token {
+func toToken(t store.Token) client.Token {
 	return client.Token{ID: t.ID, Name: t.Name, Actor: t.Actor, CreatedAt: t.CreatedAt, UsedAt: t.UsedAt, ExpiresAt: t.ExpiresAt}
 }

@@ -10,7 +10,7 @@ import (
 
 func (a *api) listTroubles(ctx context.Context, in *struct {
 	ByRef
-	Since time.Time `query:"since" doc:"also what is over, but was there at some time since then"`
+	Since time.Time `query:"since" doc:"also include resolved problems that were open at any time since then"`
 },
 ) (*body[client.List[client.Trouble]], error) {
 	c, err := a.store.Cluster(ctx, in.Ref)
@@ -21,11 +21,11 @@ func (a *api) listTroubles(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.names(ctx)
-	return answer(items(all, func(t fleet.Trouble) client.Trouble {
+	n, err := a.loadNames(ctx)
+	return respond(toList(all, func(t fleet.Trouble) client.Trouble {
 		out := client.Trouble{Check: t.Check, Node: t.Node, Problem: t.String(), Hint: t.Hint.Text, Urgent: t.Urgent, Since: t.Since}
 		if n[t.ServerID] != "" {
-			out.Server = n.some(t.ServerID)
+			out.Server = n.optionalRef(t.ServerID)
 		}
 		if !t.Until.IsZero() {
 			out.Until = &t.Until

@@ -8,10 +8,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// For programs of before, talosVersion still is what runs.
+// For older clients, talosVersion is still the running version.
 func TestWhatRunsAndWhatIsWantedAreTwoFields(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	old, err := l.CreateCluster(l.Context(), client.NewCluster{Name: "old", Endpoint: "https://203.0.113.11:6443", TalosVersion: "v1.13.9", KubernetesVersion: "v1.35.1", Secrets: l.secrets()})
 	l.must(err)
 	s, err := l.AssignServer(l.Context(), "worker-1", client.AssignmentChange{Cluster: &old.Name})
@@ -21,7 +21,7 @@ func TestWhatRunsAndWhatIsWantedAreTwoFields(t *testing.T) {
 	l.must(l.app.Store.SetVersions(l.Context(), s.ID, "v1.13.9", "v1.35.1"))
 
 	_, err = l.UpdateCluster(l.Context(), "old", client.ClusterChange{TalosVersion: new("v1.12.0")})
-	l.want(err, client.Invalid, 422, "", "")
+	l.assertError(err, client.Invalid, 422, "", "")
 	c, err := l.UpdateCluster(l.Context(), "old", client.ClusterChange{TalosVersion: new("v1.14.1")})
 	if err != nil || c.TalosVersion != "v1.13.9" || c.WantedTalosVersion != "v1.14.1" || c.WantedKubernetesVersion != "" {
 		t.Errorf("the cluster is %+v, %v", c, err)

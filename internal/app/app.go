@@ -224,7 +224,7 @@ func (a *App) routes(o Options, factory *imagefactory.Client) http.Handler {
 	mux.HandleFunc("GET /healthz", a.healthz)
 	mux.HandleFunc("GET /readyz", a.readyz)
 	mux.HandleFunc("GET /metrics", a.metrics)
-	parts := api.Parts{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.Key, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
+	parts := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.Key, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	api.Routes(mux, parts)
 	web.Routes(mux, web.Parts{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.Key, Log: o.Log, About: a.about(), Logs: a.Logs, Mirror: a.Mirror})
 	return mux

@@ -10,10 +10,10 @@ import (
 )
 
 func TestCredentialsAreReplacedAndNeverComeBack(t *testing.T) {
-	l := open(t)
-	l.accounts()
+	l := newLab(t)
+	l.addAccounts()
 	auth := []string{"Authorization", "Bearer " + l.token, "Content-Type", "application/json"}
-	resp, e := l.raw("PUT", "/api/v1/accounts/robot/credentials", `{"password":"swordfish"}`, auth...) // raw looks for it in the answer
+	resp, e := l.rawRequest("PUT", "/api/v1/accounts/robot/credentials", `{"password":"swordfish"}`, auth...) // the helper checks that the response omits it
 	if resp.StatusCode != 401 || !strings.Contains(e.Error.Message, "new credentials of account robot") {
 		t.Errorf("wrong ones: %d %+v", resp.StatusCode, e.Error)
 	}
@@ -22,17 +22,17 @@ func TestCredentialsAreReplacedAndNeverComeBack(t *testing.T) {
 	if a.User != "#ws+lab" || a.Problem != "" {
 		t.Errorf("after: %+v", a)
 	}
-	resp, e = l.raw("PUT", "/api/v1/accounts/cloud/credentials", `{"token":""}`, auth...)
+	resp, e = l.rawRequest("PUT", "/api/v1/accounts/cloud/credentials", `{"token":""}`, auth...)
 	if resp.StatusCode != 422 || e.Error.Hint == "" {
 		t.Errorf("none: %d %+v", resp.StatusCode, e.Error)
 	}
 	_, err = l.RotateAccount(t.Context(), "nobody", client.Credentials{Token: "x"})
-	l.want(err, client.NotFound, 404, "nobody", "account list")
+	l.assertError(err, client.NotFound, 404, "nobody", "account list")
 }
 
 func TestBudgetsSayWhenCallsAreBack(t *testing.T) {
-	l := open(t)
-	l.accounts()
+	l := newLab(t)
+	l.addAccounts()
 	robot, err := l.Account(t.Context(), "robot")
 	l.must(err)
 	_, err = l.app.Store.TakeCall(t.Context(), robot.ID, "robot POST /reset", 50, time.Hour, false, time.Now())
@@ -52,12 +52,12 @@ func TestBudgetsSayWhenCallsAreBack(t *testing.T) {
 }
 
 func TestSecretsAreReplacedWhileNoMachineHasThem(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	_, err := l.ReplaceSecrets(t.Context(), "prod", "cluster: {}\n")
-	l.want(err, client.Invalid, 422, "secrets", "")
+	l.assertError(err, client.Invalid, 422, "secrets", "")
 	_, err = l.ReplaceSecrets(t.Context(), "prod", "")
-	l.want(err, client.Invalid, 422, "secrets", "")
+	l.assertError(err, client.Invalid, 422, "secrets", "")
 	c, err := l.ReplaceSecrets(t.Context(), "prod", strings.ReplaceAll(l.secrets(), "\n", "\r\n"))
 	l.must(err)
 	if c.Name != "prod" {
@@ -65,12 +65,12 @@ func TestSecretsAreReplacedWhileNoMachineHasThem(t *testing.T) {
 	}
 	l.must(l.app.Store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 	_, err = l.ReplaceSecrets(t.Context(), "prod", l.secrets())
-	l.want(err, client.Refused, 412, "it runs already", "cluster create NAME --endpoint https://HOST:6443 --secrets")
+	l.assertError(err, client.Refused, 412, "it runs already", "cluster create NAME --endpoint https://HOST:6443 --secrets")
 }
 
-func TestServersAreChosenByPlaceAndByProblem(t *testing.T) {
-	l := open(t)
-	l.assigned()
+func TestServersAreFilteredByLocationAndProblem(t *testing.T) {
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	s, err := l.app.Store.Server(t.Context(), "worker-1")
 	l.must(err)
 	l.must(l.app.Store.SetFacts(t.Context(), s.ID, fleet.Facts{At: time.Now(), UUID: "03000200-0400-0500-0006-000700080009"}))
@@ -97,13 +97,13 @@ func TestServersAreChosenByPlaceAndByProblem(t *testing.T) {
 }
 
 func TestAClusterThatDoesNotRunSaysSo(t *testing.T) {
-	l := open(t)
-	l.assigned()
+	l := newLab(t)
+	l.addClusterWithControlPlane()
 	h, err := l.ClusterHealth(t.Context(), "prod")
 	l.must(err)
 	if len(h.Problems) != 1 || !strings.Contains(h.Problems[0], "not bootstrapped") || h.Nodes == nil || h.Etcd.Members == nil || h.Kubernetes.Problem == "" || h.At.IsZero() {
 		t.Errorf("health %+v", h)
 	}
 	_, err = l.ClusterHealth(t.Context(), "nobody")
-	l.want(err, client.NotFound, 404, "nobody", "cluster list")
+	l.assertError(err, client.NotFound, 404, "nobody", "cluster list")
 }

@@ -11,20 +11,21 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// formats are huma's, but that a list of all servers is sent one by one: the text of thousands is never whole in memory.
-func formats() map[string]huma.Format {
+// responseFormats returns huma's JSON format, changed to stream server lists item by item. The JSON of thousands of servers is
+// thus never in memory at once.
+func responseFormats() map[string]huma.Format {
 	f := huma.DefaultJSONFormat
 	whole := f.Marshal
 	f.Marshal = func(w io.Writer, v any) error {
 		if l, ok := v.(client.List[client.Server]); ok {
-			return oneByOne(w, l)
+			return streamList(w, l)
 		}
 		return whole(w, v)
 	}
 	return map[string]huma.Format{"application/json": f, "json": f}
 }
 
-func oneByOne[T any](w io.Writer, l client.List[T]) error {
+func streamList[T any](w io.Writer, l client.List[T]) error {
 	items := l.Items
 	l.Items = []T{}
 	rest, err := json.Marshal(l)

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// describedRoutes are those of operations that package verb describes: one orders it, one says what it would do.
-func (a *api) describedRoutes(h huma.API) {
+// verbRoutes registers two routes for each operation that package verb describes: one starts it, the other previews it.
+func (a *api) verbRoutes(h huma.API) {
 	for _, v := range append(verb.Described(verb.Server), verb.Described(verb.Cluster)...) {
 		name, path := v.Name()+"-"+string(v.On()), "POST /"+string(v.On())+"s/{ref}/"+v.Path()
 		if noun, verb, _ := strings.Cut(v.Command(), " "); noun != string(v.On()) {
@@ -28,39 +28,39 @@ func (a *api) describedRoutes(h huma.API) {
 				Schema: h.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(v.Options), true, ""),
 			}}}
 		}
-		add(a, h, name, path, v.To(v.Title, "a "+string(v.On())), func(ctx context.Context, in *described) (*body[client.Operation], error) {
-			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.options())
-			return a.started(ctx, o, err)
-		}, accepted, about)
-		add(a, h, "preview-"+name, path+"/preview", "Say what the "+v.Noun+" of a "+string(v.On())+" would do", func(ctx context.Context, in *described) (*body[client.OperationPreview], error) {
-			return a.foresee(ctx, v, in)
+		addRoute(a, h, name, path, v.To(v.Title, "a "+string(v.On())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
+			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
+			return a.operationResponse(ctx, o, err)
+		}, statusAccepted, about)
+		addRoute(a, h, "preview-"+name, path+"/preview", "Show what the "+v.Noun+" of a "+string(v.On())+" would do", func(ctx context.Context, in *verbInput) (*body[client.OperationPreview], error) {
+			return a.previewOperation(ctx, v, in)
 		}, about)
 	}
 }
 
-// described is a request for such an operation. The description of its options says what the body may be.
-type described struct {
+// verbInput is the input of a verb's routes. The verb's options define the body.
+type verbInput struct {
 	ByRef
 	Body *map[string]any
 }
 
-func (in *described) options() []byte {
+func (in *verbInput) optionsJSON() []byte {
 	if in.Body == nil {
 		return nil
 	}
 	text, err := json.Marshal(*in.Body)
 	if err != nil {
-		return nil // it was JSON
+		return nil // cannot happen: it was decoded from JSON
 	}
 	return text
 }
 
-func (a *api) foresee(ctx context.Context, v verb.Verb, in *described) (*body[client.OperationPreview], error) {
-	f, err := a.Operations.Foresee(ctx, v.Kind, in.Ref, in.options())
-	return answer(previewOf(f), err)
+func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) (*body[client.OperationPreview], error) {
+	f, err := a.Operations.Foresee(ctx, v.Kind, in.Ref, in.optionsJSON())
+	return respond(toOperationPreview(f), err)
 }
 
-func previewOf(f operation.Forecast) client.OperationPreview {
+func toOperationPreview(f operation.Forecast) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Takes, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.Accepted(),
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// What an operation can be told, and what it does and loses, is known from its description alone.
-func TestADescribedOperationIsForeseenAndOrdered(t *testing.T) {
-	l := open(t)
-	l.accounts()
+// The options, effects and losses of an operation come from its verb alone.
+func TestAVerbIsPreviewedAndStarted(t *testing.T) {
+	l := newLab(t)
+	l.addAccounts()
 	p, err := l.PreviewOperation(l.Context(), "server.reboot", "cp-1", nil)
 	l.must(err)
 	if p.Name != "cp-1" || len(p.Does) == 0 || p.Takes == "" || len(p.Problems) != 1 || !strings.Contains(p.Problems[0].Hint, "server reboot cp-1 --hard") {
@@ -19,11 +19,11 @@ func TestADescribedOperationIsForeseenAndOrdered(t *testing.T) {
 	}
 
 	_, err = l.StartOperation(l.Context(), "server.reboot", "cp-1", nil)
-	l.want(err, client.Refused, 412, "only its provider can reboot it", "--hard")
+	l.assertError(err, client.Refused, 412, "only its provider can reboot it", "--hard")
 	_, err = l.StartOperation(l.Context(), "server.reboot", "cp-1", map[string]any{"soft": true})
-	l.want(err, client.Invalid, 422, "soft", "")
+	l.assertError(err, client.Invalid, 422, "soft", "")
 	_, err = l.StartOperation(l.Context(), "server.reboot", "nobody", nil)
-	l.want(err, client.NotFound, 404, "nobody", "")
+	l.assertError(err, client.NotFound, 404, "nobody", "")
 	p, err = l.PreviewOperation(l.Context(), "server.reboot", "cp-1", map[string]any{"hard": true})
 	l.must(err)
 	if len(p.Problems) != 0 || !strings.Contains(p.Question, "Whatever runs on it stops") || p.Answer != "cp-1" {

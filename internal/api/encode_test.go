@@ -10,12 +10,12 @@ import (
 )
 
 func TestServersAreSentOneByOneAndMeanTheSameAsAWholeList(t *testing.T) {
-	l := open(t)
+	l := newLab(t)
 	for accounts, want := range []int{0, 4} {
 		if accounts > 0 {
-			l.accounts()
+			l.addAccounts()
 		}
-		resp, _ := l.raw("GET", "/api/v1/servers", "", "Authorization", "Bearer "+l.token)
+		resp, _ := l.rawRequest("GET", "/api/v1/servers", "", "Authorization", "Bearer "+l.token)
 		text, err := io.ReadAll(resp.Body)
 		l.must(err)
 		var got client.List[client.Server]
