@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web"
 )
 
-// about is what the page of settings tells of them. Nothing secret is in it.
-func (a *App) about() web.About {
+// aboutSettings returns the settings that the settings page shows. It contains no secrets.
+func (a *App) aboutSettings() web.About {
 	s := a.Settings
 	proxies := make([]string, len(s.Proxies))
 	for i, p := range s.Proxies {
@@ -16,14 +16,14 @@ func (a *App) about() web.About {
 	}
 	about := web.About{
 		URL: s.URL, Listen: s.Listen, TLS: a.tls != nil, Proxies: strings.Join(proxies, ", "), DataDir: s.DataDir, Database: "SQLite",
-		SealKey: keyPlace(s), PasswordFile: a.Access.PasswordFile, Factory: s.FactoryURL, Images: s.Images,
-		ViaManager: s.ViaManager, ImageBytes: s.ImageBytes, Robot: s.RobotURL, Cloud: s.CloudURL, SyncEvery: s.SyncEvery, LookEvery: s.LookEvery,
+		SealKey: sealKeyLocation(s), PasswordFile: a.Access.PasswordFile, Factory: s.FactoryURL, Images: s.Images,
+		ViaManager: s.ViaManager, ImageBytes: s.ImageCacheBytes, Robot: s.RobotURL, Cloud: s.CloudURL, SyncEvery: s.SyncInterval, LookEvery: s.CheckInterval,
 		OwnKey: s.SSHKey != nil,
 	}
 	if a.Store.Adapter() == store.Postgres {
 		about.Database = "PostgreSQL"
 	}
-	if !s.keyInFile() {
+	if !s.hasSealKeyFile() {
 		about.SealKey = ""
 	}
 	return about

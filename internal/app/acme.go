@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// acmeBinding reads the external account binding. Authorities show its key in either alphabet of base64, with or without padding.
-func (c *checker) acmeBinding() *acme.ExternalAccountBinding {
+// parseACMEBinding parses the external account binding. CAs show its key in either base64 alphabet, with or without padding.
+func (c *settingsParser) parseACMEBinding() *acme.ExternalAccountBinding {
 	id, text := c.values["acme-eab-key-id"], c.values["acme-eab-hmac-key"]
 	if (id == "") != (text == "") {
 		c.fail("acme-eab-hmac-key", "acme-eab-key-id and acme-eab-hmac-key go together")
@@ -29,8 +29,8 @@ func (c *checker) acmeBinding() *acme.ExternalAccountBinding {
 	return &acme.ExternalAccountBinding{KID: id, Key: key}
 }
 
-// bareAddress returns the first e-mail address of a list without its name: authorities refuse any other form of a contact.
-func bareAddress(list string) string {
+// firstEmailAddress returns the first address of a list without its display name. CAs reject any other form of contact.
+func firstEmailAddress(list string) string {
 	all, err := mail.ParseAddressList(list)
 	if err != nil || len(all) == 0 {
 		return list
@@ -38,10 +38,10 @@ func bareAddress(list string) string {
 	return all[0].Address
 }
 
-// acmeCache keeps certificates in the database, so that all replicas have one, and each can answer for it.
+// acmeCache stores certificates in the database, so that all replicas share them and any replica can answer a challenge.
 type acmeCache struct{ *store.Store }
 
-// Get reads one.
+// Get implements autocert.Cache.
 func (c acmeCache) Get(ctx context.Context, key string) ([]byte, error) {
 	value, err := c.Secret(ctx, "acme/"+key)
 	if fleet.KindOf(err) == fleet.NotFound {
@@ -50,12 +50,12 @@ func (c acmeCache) Get(ctx context.Context, key string) ([]byte, error) {
 	return []byte(value), err
 }
 
-// Put keeps one.
+// Put implements autocert.Cache.
 func (c acmeCache) Put(ctx context.Context, key string, data []byte) error {
 	return c.SetSecret(ctx, "acme/"+key, string(data))
 }
 
-// Delete forgets one.
+// Delete implements autocert.Cache.
 func (c acmeCache) Delete(ctx context.Context, key string) error {
 	return c.RemoveSecret(ctx, "acme/"+key)
 }

@@ -30,16 +30,16 @@ import (
 
 const host = "manager.example.com"
 
-// The manager gets its certificate from the authority, and other replicas find it in the database.
+// The manager gets its certificate from the CA, and other replicas find it in the database.
 func TestACertificateComesFromAnAuthority(t *testing.T) {
-	a := start(t, nowhere(t, filepath.Join(t.TempDir(), "data")))
+	a := newApp(t, nowhere(t, filepath.Join(t.TempDir(), "data")))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	directory, client, roots := pebble(t, l.Addr(), nil)
+	directory, client, roots := startPebble(t, l.Addr(), nil)
 	a.Settings.URL, a.Settings.ACMEEmail, a.Settings.ACMEURL = "https://"+host, "ops@example.com", directory
-	config, err := a.certificates(client)
+	config, err := a.newTLSConfig(client)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,8 +72,8 @@ func TestACertificateComesFromAnAuthority(t *testing.T) {
 		t.Error("there is a certificate for any name")
 	}
 
-	nobody := transport(func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody answers") })
-	other, err := a.certificates(&http.Client{Transport: nobody})
+	nobody := newTransport(func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody answers") })
+	other, err := a.newTLSConfig(&http.Client{Transport: nobody})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,15 +83,15 @@ func TestACertificateComesFromAnAuthority(t *testing.T) {
 	}
 }
 
-// The manager starts several times on one database, and each time a person opens its page at the port where it listens.
-func TestAnAuthorityWithAccountsIsNotAskedInVain(t *testing.T) {
+// The manager starts several times on one database. Each time, a user opens its page at the port that it listens on.
+func TestACAWithAccountBindingGetsNoNeedlessRequests(t *testing.T) {
 	t.Parallel()
 	const key = "c2l4dGVlbi1ieXRlcy0_Pz8-Pj4tYW5kLXNvbWUtbW9yZQ"
-	public, err := net.ResolveTCPAddr("tcp", free(t)) // port 443 of the host
+	public, err := net.ResolveTCPAddr("tcp", freeAddr(t)) // port 443 of the host
 	if err != nil {
 		t.Fatal(err)
 	}
-	directory, authority, roots := pebble(t, public, map[string]string{"kid-1": key})
+	directory, authority, roots := startPebble(t, public, map[string]string{"kid-1": key})
 	dialPublic := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", public.String())
 	}
@@ -104,7 +104,7 @@ func TestAnAuthorityWithAccountsIsNotAskedInVain(t *testing.T) {
 	for _, c := range []struct {
 		why, listen  string
 		bound, asked bool
-		logged       string // "": the page opens
+		logged       string // "" if the page must load
 	}{
 		{"no account binding", "127.0.0.1:0", false, true, "acme-eab-key-id"},
 		{"port 443 is not ready", "127.0.0.1:0", true, true, "port 443"},
@@ -121,12 +121,12 @@ func TestAnAuthorityWithAccountsIsNotAskedInVain(t *testing.T) {
 		var log bytes.Buffer
 		a.log = slog.New(slog.NewTextHandler(&log, nil))
 		calls := &countingTransport{next: authority.Transport}
-		config, err := a.certificates(&http.Client{Transport: calls})
+		config, err := a.newTLSConfig(&http.Client{Transport: calls})
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		err = openPage(t, c.listen, httpd.Options{Handler: a.Handler, Log: slog.New(slog.DiscardHandler), TLS: config}, roots)
+		err = serveAndGet(t, c.listen, httpd.Options{Handler: a.Handler, Log: slog.New(slog.DiscardHandler), TLS: config}, roots)
 		if (err == nil) != (c.logged == "") || (calls.n.Load() > 0) != c.asked || !strings.Contains(log.String(), c.logged) || strings.Contains(log.String(), key) {
 			t.Errorf("%s: %v after %d calls of the authority; the log says %s", c.why, err, calls.n.Load(), &log)
 		}
@@ -147,8 +147,8 @@ func TestAnAccountBindingIsCheckedAtTheStart(t *testing.T) {
 	}
 }
 
-// openPage serves at an address for one request to the host.
-func openPage(t *testing.T, listen string, o httpd.Options, roots *x509.CertPool) error {
+// serveAndGet listens on an address and makes one HTTPS request to it for host.
+func serveAndGet(t *testing.T, listen string, o httpd.Options, roots *x509.CertPool) error {
 	t.Helper()
 	l, err := net.Listen("tcp", listen)
 	if err != nil {
@@ -182,16 +182,16 @@ func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.next.RoundTrip(r)
 }
 
-// pebble starts Let's Encrypt's own authority for tests, which finds the host at an address. It gives its directory, who may ask it, and by what
-// people know its certificates. With keys, by their ids, it wants an external account binding.
-func pebble(t *testing.T, at net.Addr, keys map[string]string) (directory string, client *http.Client, roots *x509.CertPool) {
+// startPebble starts Let's Encrypt's test CA, which resolves host to at. It returns the directory URL, a client that trusts the
+// CA's API, and the roots of the issued certificates. If keys (by key ID) are given, it requires an external account binding.
+func startPebble(t *testing.T, at net.Addr, keys map[string]string) (directory string, client *http.Client, roots *x509.CertPool) {
 	t.Helper()
 	dir, bin := t.TempDir(), "../../bin/pebble/"
 	if _, err := os.Stat(bin); err != nil {
 		skip.UnlessCI(t, "tools/pebble/build.sh was not run: %v", err)
 	}
-	cert, key, client := localhost(t, dir)
-	listen, admin, dns := free(t), free(t), free(t)
+	cert, key, client := writeLocalhostCert(t, dir)
+	listen, admin, dns := freeAddr(t), freeAddr(t), freeAddr(t)
 	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress": listen, "managementListenAddress": admin, "certificate": cert, "privateKey": key,
 		"httpPort": 1, "tlsPort": at.(*net.TCPAddr).Port,
@@ -206,7 +206,7 @@ func pebble(t *testing.T, at net.Addr, keys map[string]string) (directory string
 	for _, args := range [][]string{
 		{
 			"pebble-challtestsrv", "-dnsserver", dns, "-defaultIPv4", "127.0.0.1", "-defaultIPv6", "",
-			"-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "", "-management", free(t),
+			"-http01", "", "-https01", "", "-tlsalpn01", "", "-doh", "", "-management", freeAddr(t),
 		},
 		{"pebble", "-config", filepath.Join(dir, "pebble.json"), "-dnsserver", dns},
 	} {
@@ -235,8 +235,8 @@ func pebble(t *testing.T, at net.Addr, keys map[string]string) (directory string
 	return fmt.Sprintf("https://%s/dir", listen), client, roots
 }
 
-// localhost writes a certificate for this machine, and gives a client that trusts it.
-func localhost(t *testing.T, dir string) (cert, key string, client *http.Client) {
+// writeLocalhostCert writes a certificate and key for localhost, and returns a client that trusts them.
+func writeLocalhostCert(t *testing.T, dir string) (cert, key string, client *http.Client) {
 	t.Helper()
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()
@@ -256,8 +256,8 @@ func localhost(t *testing.T, dir string) (cert, key string, client *http.Client)
 	return cert, key, &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}}
 }
 
-// free is an address of this machine that nobody has.
-func free(t *testing.T) string {
+// freeAddr returns an unused loopback address and port.
+func freeAddr(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

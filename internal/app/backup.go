@@ -16,30 +16,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Backup is one, and what is in it.
+// Backup describes a backup file and its contents.
 type Backup struct {
 	File string `json:"file"`
 	store.Summary
-	// Key is where the key is that opens its secrets. It is not in the backup, so that one alone is of no use to a thief.
-	Key string `json:"key"`
-	// Recipient is who can read the whole backup, if it is encrypted.
+	// KeyLocation is where the sealing key is. The key is not in the backup, so a stolen backup reveals no secrets.
+	KeyLocation string `json:"key"`
+	// Recipient is the public key that the whole backup is encrypted to, if any.
 	Recipient string `json:"recipient,omitempty"`
 }
 
-// backupName is the name of a backup by its time, so that names sort by age.
-const backupName = "talos-manager-20060102-150405.db"
+// backupNameLayout is a time layout, so backup names sort by age.
+const backupNameLayout = "talos-manager-20060102-150405.db"
 
-// BackupName is what a backup of this moment is called.
+// BackupName returns the file name for a backup made at now.
 func BackupName(now time.Time, s Settings) string {
 	if s.BackupRecipient != "" {
-		return now.UTC().Format(backupName) + encryptedEnd
+		return now.UTC().Format(backupNameLayout) + encryptedSuffix
 	}
-	return now.UTC().Format(backupName)
+	return now.UTC().Format(backupNameLayout)
 }
 
-const encryptedEnd = ".age"
+const encryptedSuffix = ".age"
 
-// CreateBackup writes one of the database that the settings name, whether or not a manager runs on it.
+// CreateBackup backs up the configured database to file, whether or not a manager is running on it.
 func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) {
 	if s.DatabaseURL == "" {
 		if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err != nil {
@@ -47,7 +47,7 @@ func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) 
 				WithHint("name the folder that `talos-manager serve` uses: --data-dir, or DATABASE_URL for Postgres")
 		}
 	}
-	box, err := keptKey(s)
+	box, err := requireSealKey(s)
 	if err != nil {
 		return Backup{}, err
 	}
@@ -59,7 +59,7 @@ func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) 
 	return writeBackup(ctx, s, from, file)
 }
 
-// writeBackup writes one, proves that it can be read, and encrypts it if the settings say for whom.
+// writeBackup writes a backup, verifies it, and encrypts it if a recipient is configured.
 func writeBackup(ctx context.Context, s Settings, from *store.Store, file string) (Backup, error) {
 	if s.BackupRecipient == "" {
 		if err := from.Backup(ctx, file); err != nil {
@@ -70,7 +70,7 @@ func writeBackup(ctx context.Context, s Settings, from *store.Store, file string
 	if _, err := os.Lstat(file); err == nil {
 		return Backup{}, fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
 	}
-	work, err := store.Scratch(s.privateFolder())
+	work, err := store.Scratch(s.scratchDir())
 	if err != nil {
 		return Backup{}, fleet.Errorf(fleet.Invalid, "write the backup %s: %w", file, err)
 	}
@@ -87,15 +87,16 @@ func writeBackup(ctx context.Context, s Settings, from *store.Store, file string
 	return b, encryptFile(plain, file, s.BackupRecipient)
 }
 
-// privateFolder is where a backup is until it is encrypted. That of backups may be copied to another place at any moment.
-func (s Settings) privateFolder() string {
-	if info, err := os.Stat(s.DataDir); err != nil || !info.IsDir() { // a command for Postgres needs none
+// scratchDir returns the directory for a backup that is not encrypted yet. The backup directory is unsuitable, because it may be
+// copied elsewhere at any time.
+func (s Settings) scratchDir() string {
+	if info, err := os.Stat(s.DataDir); err != nil || !info.IsDir() { // with Postgres, a command needs no data directory
 		return os.TempDir()
 	}
 	return s.DataDir
 }
 
-// encryptFile writes a file that only a recipient can read. It has its name once it is whole and on the disk.
+// encryptFile encrypts a file to recipient. The result only appears under its name once it is complete and synced.
 func encryptFile(from, to, recipient string) error {
 	fail := func(err error) error {
 		return fleet.Errorf(fleet.Unavailable, "encrypt the backup %s: %w", to, err).WithHint("check the free space and the permissions there")
@@ -123,30 +124,30 @@ func encryptFile(from, to, recipient string) error {
 	if err = errors.Join(err, out.Close()); err != nil {
 		return fail(err)
 	}
-	if err := os.Link(part, to); err != nil { // which fails if somebody else has made it meanwhile
+	if err := os.Link(part, to); err != nil { // unlike a rename, this fails if the file exists by now
 		return fail(err)
 	}
 	return nil
 }
 
-// CheckBackup proves that a backup can be read, and that the key of the settings opens it.
+// CheckBackup verifies that a backup is readable and that the configured key opens it.
 func CheckBackup(ctx context.Context, s Settings, file string) (Backup, error) {
-	b := Backup{File: file, Key: keyPlace(s)}
-	err := openBackup(ctx, s, file, func(from *store.Store) (err error) {
+	b := Backup{File: file, KeyLocation: sealKeyLocation(s)}
+	err := withBackupCopy(ctx, s, file, func(from *store.Store) (err error) {
 		b.Summary, err = from.Check(ctx)
 		return err
 	})
 	return b, err
 }
 
-// RestoreBackup puts a backup into the database that the settings name, which must be without records.
+// RestoreBackup restores a backup into the configured database, which must be empty.
 func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error) {
-	b := Backup{File: file, Key: keyPlace(s)}
-	err := openBackup(ctx, s, file, func(from *store.Store) (err error) {
+	b := Backup{File: file, KeyLocation: sealKeyLocation(s)}
+	err := withBackupCopy(ctx, s, file, func(from *store.Store) (err error) {
 		if b.Summary, err = from.Check(ctx); err != nil {
 			return err
 		}
-		box, err := keptKey(s)
+		box, err := requireSealKey(s)
 		if err != nil {
 			return err
 		}
@@ -154,37 +155,37 @@ func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error)
 		if err != nil {
 			return err
 		}
-		return errors.Join(restore(ctx, s, to, from), to.Close())
+		return errors.Join(restoreStore(ctx, s, to, from), to.Close())
 	})
 	return b, err
 }
 
-func restore(ctx context.Context, s Settings, to, from *store.Store) error {
+func restoreStore(ctx context.Context, s Settings, to, from *store.Store) error {
 	if err := to.Restore(ctx, from); err != nil {
 		return err
 	}
-	is, err := to.Identity(ctx)
+	identity, err := to.Identity(ctx)
 	if err != nil {
 		return err
 	}
-	if s.keyInFile() && s.SealKeyFile == "" {
-		store.Entrust(keyPlace(s)) // which somebody has copied there
+	if s.hasSealKeyFile() && s.SealKeyFile == "" {
+		store.Entrust(sealKeyLocation(s)) // the user has copied it there
 	}
-	if err := writeMark(s, is); err != nil && s.DatabaseURL == "" { // else the folder need not be there
+	if err := writeMarker(s, identity); err != nil && s.DatabaseURL == "" { // with Postgres, the directory need not exist
 		return fleet.Errorf(fleet.Unavailable, "the backup is restored, but not noted in its folder: %w", err)
 	}
 	return nil
 }
 
-// backups lists those that were made by themselves, oldest first.
-func backups(dir string) []string {
+// listDailyBackups returns the automatic backups in dir, oldest first.
+func listDailyBackups(dir string) []string {
 	if dir == "" {
 		return nil
 	}
 	var files []string
-	for _, end := range []string{"", encryptedEnd} {
+	for _, end := range []string{"", encryptedSuffix} {
 		some, err := filepath.Glob(filepath.Join(dir, "talos-manager-????????-??????.db"+end))
-		if err != nil { // of a folder whose name is a pattern
+		if err != nil { // the directory's name contains glob characters
 			return nil
 		}
 		files = append(files, some...)
@@ -193,9 +194,10 @@ func backups(dir string) []string {
 	return files
 }
 
-// openBackup opens a copy: the file itself stays as it is, though its tables may be of an earlier version.
-func openBackup(ctx context.Context, s Settings, file string, look func(*store.Store) error) error {
-	box, err := keptKey(s)
+// withBackupCopy opens a temporary copy of a backup and calls fn with it. Opening migrates an older schema, which must not
+// change the original.
+func withBackupCopy(ctx context.Context, s Settings, file string, fn func(*store.Store) error) error {
+	box, err := requireSealKey(s)
 	if err != nil {
 		return err
 	}
@@ -204,7 +206,7 @@ func openBackup(ctx context.Context, s Settings, file string, look func(*store.S
 		return fleet.Errorf(fleet.Unavailable, "open the backup %s: %w", file, err)
 	}
 	defer os.RemoveAll(work)
-	if err := copyFile(s, file, filepath.Join(work, store.FileName)); err != nil {
+	if err := copyDecryptedBackup(s, file, filepath.Join(work, store.FileName)); err != nil {
 		return err
 	}
 	from, err := store.Open(ctx, store.Options{DataDir: work, Box: box})
@@ -212,11 +214,11 @@ func openBackup(ctx context.Context, s Settings, file string, look func(*store.S
 		return fleet.Errorf(fleet.KindOf(err), "open the backup %s: %w", file, err)
 	}
 	defer from.Close()
-	return look(from)
+	return fn(from)
 }
 
-func copyFile(s Settings, from, to string) error {
-	in := s.Input
+func copyDecryptedBackup(s Settings, from, to string) error {
+	in := s.Stdin
 	if from != "-" {
 		file, err := os.Open(from)
 		if err != nil {
@@ -228,10 +230,10 @@ func copyFile(s Settings, from, to string) error {
 	var plain io.Reader = bufio.NewReader(in)
 	var err error
 	if head, _ := plain.(*bufio.Reader).Peek(16); backup.Encrypted(head) {
-		if len(s.Identity) == 0 {
+		if len(s.BackupIdentity) == 0 {
 			return fleet.Errorf(fleet.Invalid, "%s is encrypted", from).WithHint("name the file with the secret key of its recipient: --identity FILE")
 		}
-		if plain, err = backup.Decrypt(plain, s.Identity); err != nil {
+		if plain, err = backup.Decrypt(plain, s.BackupIdentity); err != nil {
 			return err
 		}
 	}
@@ -253,53 +255,54 @@ func copyFile(s Settings, from, to string) error {
 	return nil
 }
 
-// backupLook is how often it is looked whether a backup is due. Clocks that differ by less do no harm.
-const backupLook = 10 * time.Minute
+// backupCheckInterval is how often runBackups checks whether a backup is due. It is also the tolerated clock skew.
+const backupCheckInterval = 10 * time.Minute
 
-// keepBackups makes a backup a day in the folder of the settings and keeps the last ones. It clears away what killed programs left of theirs.
-func (a *App) keepBackups(ctx context.Context) {
+// runBackups makes a daily backup and prunes old ones until ctx is done. It also removes scratch files that crashed processes left behind.
+func (a *App) runBackups(ctx context.Context) {
 	for {
-		for _, folder := range []string{a.Settings.privateFolder(), os.TempDir(), a.Settings.BackupDir} {
+		for _, folder := range []string{a.Settings.scratchDir(), os.TempDir(), a.Settings.BackupDir} {
 			if err := store.ClearScratch(folder); err != nil && folder != "" {
 				a.log.Warn("what is left of a backup is not cleared away", "error", err)
 			}
 		}
 		if a.Settings.BackupDir != "" {
-			if err := a.dailyBackup(ctx, time.Now()); err != nil && ctx.Err() == nil {
+			if err := a.backUpIfDue(ctx, time.Now()); err != nil && ctx.Err() == nil {
 				a.log.Error("no backup was made", "error", err, "hint", fleet.HintOf(err))
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(backupLook):
+		case <-time.After(backupCheckInterval):
 		}
 	}
 }
 
-// madeAt is when a backup was made, by its name.
-func madeAt(file string) (time.Time, error) {
-	return time.Parse(backupName, strings.TrimSuffix(filepath.Base(file), encryptedEnd))
+// parseBackupTime returns the time in a backup's file name.
+func parseBackupTime(file string) (time.Time, error) {
+	return time.Parse(backupNameLayout, strings.TrimSuffix(filepath.Base(file), encryptedSuffix))
 }
 
-func (a *App) dailyBackup(ctx context.Context, now time.Time) error {
+func (a *App) backUpIfDue(ctx context.Context, now time.Time) error {
 	dir := a.Settings.BackupDir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fleet.Errorf(fleet.Invalid, "setting backup-dir (BACKUP_DIR): %w", err)
 	}
-	// Those with a time to come were made while the clock was wrong: they neither end backups nor take the place of others.
-	files := slices.DeleteFunc(backups(dir), func(f string) bool {
-		at, err := madeAt(f)
-		return err != nil || at.After(now.Add(backupLook))
+	// Ignore backups dated in the future, made while the clock was wrong. They must neither suppress new backups nor displace others.
+	files := slices.DeleteFunc(listDailyBackups(dir), func(f string) bool {
+		at, err := parseBackupTime(f)
+		return err != nil || at.After(now.Add(backupCheckInterval))
 	})
 	if len(files) > 0 {
-		if last, err := madeAt(files[len(files)-1]); err == nil && now.Sub(last) < 24*time.Hour {
+		if last, err := parseBackupTime(files[len(files)-1]); err == nil && now.Sub(last) < 24*time.Hour {
 			return nil
 		}
 	}
 
-	// Another replica that starts on a new database takes a backup, which it may not be able to open, for a sign that this is the wrong one.
-	if is, err := a.Store.Identity(ctx); err != nil || is.Empty() {
+	// Do not back up an empty database. Another replica that starts on it may be unable to open the backup, and would conclude
+	// that it has the wrong database.
+	if identity, err := a.Store.Identity(ctx); err != nil || identity.Empty() {
 		return err
 	}
 
@@ -313,7 +316,7 @@ func (a *App) dailyBackup(ctx context.Context, now time.Time) error {
 	}
 	a.log.Info("backup made", "file", file)
 	files = slices.DeleteFunc(files, func(f string) bool { return f == file })
-	for len(files) >= a.Settings.BackupKeep { // only after the new one is there
+	for len(files) >= a.Settings.BackupKeep { // only now that the new backup exists
 		if err := os.Remove(files[0]); err != nil {
 			return fleet.Errorf(fleet.Unavailable, "remove an old backup: %w", err)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// backsUp is a manager that makes backups of itself, and keeps two.
-func backsUp(t *testing.T) *App {
+// newAppWithBackups returns an app that makes daily backups and keeps two.
+func newAppWithBackups(t *testing.T) *App {
 	t.Helper()
 	dir := t.TempDir()
 	s, err := store.Open(t.Context(), store.Options{DataDir: filepath.Join(dir, "data"), Box: seal.NewBox(seal.NewKey())})
@@ -31,8 +31,7 @@ func backsUp(t *testing.T) *App {
 	return &App{Settings: Settings{BackupDir: filepath.Join(dir, "backups"), BackupKeep: 2}, Store: s, log: slog.New(slog.DiscardHandler)}
 }
 
-// backupsOf are the names of its backups.
-func backupsOf(t *testing.T, a *App) (names []string) {
+func backupNames(t *testing.T, a *App) (names []string) {
 	t.Helper()
 	files, err := os.ReadDir(a.Settings.BackupDir)
 	if err != nil {
@@ -47,7 +46,7 @@ func backupsOf(t *testing.T, a *App) (names []string) {
 var noon = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 func TestABackupIsMadeEachDayAndTheLastOnesStay(t *testing.T) {
-	a := backsUp(t)
+	a := newAppWithBackups(t)
 	for _, c := range []struct {
 		why   string
 		after time.Duration
@@ -58,30 +57,30 @@ func TestABackupIsMadeEachDayAndTheLastOnesStay(t *testing.T) {
 		{"a day later", 24 * time.Hour, []string{"talos-manager-20260301-120000.db", "talos-manager-20260302-120000.db"}},
 		{"two days later the oldest goes", 48 * time.Hour, []string{"talos-manager-20260302-120000.db", "talos-manager-20260303-120000.db"}},
 	} {
-		if err := a.dailyBackup(t.Context(), noon.Add(c.after)); err != nil {
+		if err := a.backUpIfDue(t.Context(), noon.Add(c.after)); err != nil {
 			t.Fatalf("%s: %v", c.why, err)
 		}
-		if files := backupsOf(t, a); !slices.Equal(files, c.files) {
+		if files := backupNames(t, a); !slices.Equal(files, c.files) {
 			t.Errorf("%s: %v, want %v", c.why, files, c.files)
 		}
 	}
 }
 
-// A clock that was ahead for a while leaves a backup with a time to come. It stays, and the others go on as if it were not there.
-func TestABackupOfAWrongClockEndsNoOthers(t *testing.T) {
-	a := backsUp(t)
-	for _, after := range []time.Duration{0, 24 * time.Hour, 1000 * time.Hour, 48 * time.Hour, 48*time.Hour + backupLook, 48*time.Hour + 2*backupLook} {
-		if err := a.dailyBackup(t.Context(), noon.Add(after)); err != nil {
+// A clock that ran ahead leaves a backup dated in the future. That backup stays and does not affect the others.
+func TestAFutureDatedBackupDoesNotAffectOthers(t *testing.T) {
+	a := newAppWithBackups(t)
+	for _, after := range []time.Duration{0, 24 * time.Hour, 1000 * time.Hour, 48 * time.Hour, 48*time.Hour + backupCheckInterval, 48*time.Hour + 2*backupCheckInterval} {
+		if err := a.backUpIfDue(t.Context(), noon.Add(after)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	want := []string{"talos-manager-20260302-120000.db", "talos-manager-20260303-120000.db", "talos-manager-20260412-040000.db"}
-	if files := backupsOf(t, a); !slices.Equal(files, want) {
+	if files := backupNames(t, a); !slices.Equal(files, want) {
 		t.Errorf("there are %v, want %v", files, want)
 	}
 }
 
-// Each replica has a data folder of its own, and cannot open what another one has encrypted.
+// Each replica has its own data directory and cannot open what another one encrypted.
 func TestReplicasStartOnANewDatabase(t *testing.T) {
 	dir := t.TempDir()
 	id, err := age.GenerateX25519Identity()
@@ -91,19 +90,19 @@ func TestReplicasStartOnANewDatabase(t *testing.T) {
 	s := nowhere(t, filepath.Join(dir, "one"))
 	s.DatabaseURL, s.SealKey = storetest.EmptyPostgres(t).Options.DatabaseURL, seal.NewKey().Text()
 	s.BackupDir, s.BackupRecipient = filepath.Join(dir, "backups"), id.Recipient().String()
-	first := start(t, s)
-	if err := first.dailyBackup(t.Context(), noon); err != nil {
+	first := newApp(t, s)
+	if err := first.backUpIfDue(t.Context(), noon); err != nil {
 		t.Fatal(err)
 	}
 	s.DataDir = filepath.Join(dir, "two")
-	start(t, s)
+	newApp(t, s)
 	if _, err := first.Store.CreateAccount(t.Context(), fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud, Token: "x"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := first.dailyBackup(t.Context(), noon); err != nil {
+	if err := first.backUpIfDue(t.Context(), noon); err != nil {
 		t.Fatal(err)
 	}
-	if files := backupsOf(t, first); !slices.Equal(files, []string{"talos-manager-20260301-120000.db.age"}) {
+	if files := backupNames(t, first); !slices.Equal(files, []string{"talos-manager-20260301-120000.db.age"}) {
 		t.Errorf("there are %v", files)
 	}
 }

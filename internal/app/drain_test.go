@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// A load balancer learns that a replica stops before it does.
-func TestAManagerThatStopsAnswersUntilNobodyAsks(t *testing.T) {
+// A load balancer learns of a shutdown before the replica stops serving.
+func TestAManagerKeepsServingWhileItDrains(t *testing.T) {
 	s := nowhere(t, t.TempDir())
 	s.Drain = time.Second
-	a := start(t, s)
+	a := newApp(t, s)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

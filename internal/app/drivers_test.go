@@ -11,13 +11,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A manager that is started on the data of a demo must not try the demo's logins at Hetzner: three wrong ones block an address.
-func TestALoginGoesNowhereElseByItself(t *testing.T) {
+// A manager started on a demo's data must not try the demo's credentials at Hetzner, where three failed logins block an address.
+func TestCredentialsNeverGoToAnotherEndpointByDefault(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	var called []string
 	open := func(robot string, set bool) *App {
 		s := nowhere(t, dir)
-		s.RobotURL, s.Given["robot-url"] = robot, set
+		s.RobotURL, s.Explicit["robot-url"] = robot, set
 		a, err := New(t.Context(), s, Options{Dial: func(_ context.Context, _, addr string) (net.Conn, error) {
 			called = append(called, addr)
 			return nil, errors.New("nobody is called in this test")

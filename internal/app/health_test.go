@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// nowhere are settings of a manager that calls nobody.
+// nowhere returns settings in which all external APIs are unreachable.
 func nowhere(t *testing.T, dir string) Settings {
 	t.Helper()
 	const nobody = "http://127.0.0.1:1"
@@ -19,7 +19,7 @@ func nowhere(t *testing.T, dir string) Settings {
 	return s
 }
 
-func start(t *testing.T, s Settings) *App {
+func newApp(t *testing.T, s Settings) *App {
 	t.Helper()
 	a, err := New(t.Context(), s, Options{Version: "test"})
 	if err != nil {
@@ -29,9 +29,9 @@ func start(t *testing.T, s Settings) *App {
 	return a
 }
 
-// On a full disk the manager is not well, and says why to those who may know.
-func TestHealthIsThatOfWriting(t *testing.T) {
-	a := start(t, nowhere(t, filepath.Join(t.TempDir(), "data")))
+// On a full disk the manager is unhealthy. Only authenticated callers see the reason.
+func TestHealthRequiresAWritableDatabase(t *testing.T) {
+	a := newApp(t, nowhere(t, filepath.Join(t.TempDir(), "data")))
 	ask := func(method, path, body, password string) (int, string) {
 		r := httptest.NewRequest(method, path, strings.NewReader(body))
 		r.Header.Set("Content-Type", "application/json")

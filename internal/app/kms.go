@@ -17,12 +17,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// diskKey is the name of the key that encrypted disks are opened with. It is not the one that encrypts the database: that changes, and what
-// lies on the disks of servers is not encrypted anew with it.
-const diskKey = "disks"
+// diskKeyName names the secret that unlocks encrypted disks. It is separate from the sealing key, which can be rotated, whereas
+// the data on servers' disks is not re-encrypted.
+const diskKeyName = "disks"
 
-// openDisks answers servers that have encrypted disks, if the settings say where.
-func (a *App) openDisks(ctx context.Context) (serve func(context.Context), err error) {
+// listenKMS opens the KMS listener, if one is configured, and returns the function that serves it.
+func (a *App) listenKMS(ctx context.Context) (serve func(context.Context), err error) {
 	if a.Settings.KMSListen == "" {
 		return func(context.Context) {}, nil
 	}
@@ -31,24 +31,23 @@ func (a *App) openDisks(ctx context.Context) (serve func(context.Context), err e
 		return nil, fleet.Errorf(fleet.Invalid, "setting kms-listen (KMS_LISTEN): %w", err).WithHint("choose another address: --kms-listen :4050")
 	}
 	return func(ctx context.Context) {
-		if err := a.ServeDisks(ctx, l); err != nil {
+		if err := a.ServeKMS(ctx, l); err != nil {
 			a.log.Error("encrypted disks are not opened any more", "error", err)
 		}
 	}, nil
 }
 
-// ServeDisks answers servers that have encrypted disks, until ctx ends.
-func (a *App) ServeDisks(ctx context.Context, l net.Listener) error {
-	s, options, err := a.disks(ctx)
+// ServeKMS serves the unlock requests of servers with encrypted disks until ctx is done.
+func (a *App) ServeKMS(ctx context.Context, l net.Listener) error {
+	s, options, err := a.newKMSServer(ctx)
 	if err != nil {
 		return err
 	}
 	return s.Serve(ctx, l, options...)
 }
 
-// disks is who opens them.
-func (a *App) disks(ctx context.Context) (s *kms.Server, options []grpc.ServerOption, err error) {
-	text, err := a.Store.EnsureSecret(ctx, diskKey, seal.NewKey().Text())
+func (a *App) newKMSServer(ctx context.Context) (s *kms.Server, options []grpc.ServerOption, err error) {
+	text, err := a.Store.EnsureSecret(ctx, diskKeyName, seal.NewKey().Text())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -61,19 +60,19 @@ func (a *App) disks(ctx context.Context) (s *kms.Server, options []grpc.ServerOp
 	} else {
 		a.log.Warn("passphrases of disks go over the network unencrypted: set tls-cert and tls-key, or let nobody else into that network", "listen", a.Settings.KMSListen)
 	}
-	return &kms.Server{Records: servers{a.Store}, Box: seal.NewBox(key), Offline: a.Settings.KMSOffline, Log: a.log, Now: time.Now}, options, nil
+	return &kms.Server{Records: kmsRecords{a.Store}, Box: seal.NewBox(key), Offline: a.Settings.KMSOffline, Log: a.log, Now: time.Now}, options, nil
 }
 
-// servers are those whose disks may be opened.
-type servers struct{ *store.Store }
+// kmsRecords gives the KMS server access to the store.
+type kmsRecords struct{ *store.Store }
 
-// Machines lists the servers of clusters.
-func (s servers) Machines(ctx context.Context) ([]kms.Machine, error) {
-	all, err := s.Servers(ctx, store.ServerFilter{IncludeMissing: true})
+// Machines lists the servers that are assigned to a cluster.
+func (r kmsRecords) Machines(ctx context.Context) ([]kms.Machine, error) {
+	all, err := r.Servers(ctx, store.ServerFilter{IncludeMissing: true})
 	if err != nil {
 		return nil, err
 	}
-	open, err := s.OpenDisks(ctx)
+	open, err := r.OpenDisks(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -88,14 +87,14 @@ func (s servers) Machines(ctx context.Context) ([]kms.Machine, error) {
 				m.UUIDs = append(m.UUIDs, uuid)
 			}
 		}
-		m.Addresses = addressesOf(v)
+		m.Addresses = sourceAddresses(v)
 		out = append(out, m)
 	}
 	return out, nil
 }
 
-// addressesOf are those that a server can send from.
-func addressesOf(v fleet.Server) (all []netip.Prefix) {
+// sourceAddresses returns the addresses that a server's requests can come from.
+func sourceAddresses(v fleet.Server) (all []netip.Prefix) {
 	for _, text := range []string{v.IPv4, v.IPv6, v.Assignment.PrivateIP} {
 		if ip, err := netip.ParseAddr(text); err == nil {
 			all = append(all, netip.PrefixFrom(ip, ip.BitLen()))
@@ -107,7 +106,7 @@ func addressesOf(v fleet.Server) (all []netip.Prefix) {
 	return all
 }
 
-// Note writes down what a server asked for.
-func (s servers) Note(ctx context.Context, m kms.Machine, did, text string) error {
-	return s.Audit(ctx, m.Name, did, "server", m.ID, text)
+// Note records a server's request in the audit log.
+func (r kmsRecords) Note(ctx context.Context, m kms.Machine, did, text string) error {
+	return r.Audit(ctx, m.Name, did, "server", m.ID, text)
 }

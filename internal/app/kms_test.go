@@ -22,7 +22,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Talos' own client has a passphrase sealed, and unsealed at the next boot: also while the database is away, but not for strangers.
+// Talos' own client seals a passphrase and unseals it at the next boot. That also works while the database is down, but not for
+// unknown servers.
 func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 	t.Parallel()
 	const uuid = "4c4c4544-0042-3510-8050-b4c04f384833"
@@ -36,7 +37,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := &App{Store: db, Settings: Settings{KMSOffline: time.Hour}, log: slog.New(slog.DiscardHandler)}
-	s, options, err := a.disks(ctx)
+	s, options, err := a.newKMSServer(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +57,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 		t.Errorf("a stranger gets %v", err)
 	}
 
-	node := encrypted(ctx, t, db, uuid, "203.0.113.7")
+	node := addEncryptedServer(ctx, t, db, uuid, "203.0.113.7")
 	if _, err := seals(uuid); status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "127.0.0.1 is no address") {
 		t.Errorf("from another address it gets %v", err)
 	}
@@ -70,7 +71,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 	if strings.Contains(string(sealed.GetData()), string(passphrase)) {
 		t.Error("it is not encrypted")
 	}
-	other := encrypted(ctx, t, db, "4c4c4544-0042-3510-8050-b4c04f384834", "127.0.0.1")
+	other := addEncryptedServer(ctx, t, db, "4c4c4544-0042-3510-8050-b4c04f384834", "127.0.0.1")
 	if _, err := c.Unseal(ctx, &kms.Request{NodeUuid: other.Facts.UUID, Data: sealed.GetData()}); status.Code(err) != codes.InvalidArgument {
 		t.Errorf("the disk of one server opens for another: %v", err)
 	}
@@ -79,7 +80,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 		t.Errorf("there are %d events: %+v, %v", len(events), events, err)
 	}
 
-	if err := db.Close(); err != nil { // the database goes away
+	if err := db.Close(); err != nil { // simulate a database outage
 		t.Fatal(err)
 	}
 	open, err := c.Unseal(ctx, &kms.Request{NodeUuid: uuid, Data: sealed.GetData()})
@@ -88,12 +89,12 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 	}
 }
 
-// Who wants no disk opened without the database has it asked each time.
-func TestDisksOpenWithoutALookAheadOfTime(t *testing.T) {
+// With kms-offline 0, every request queries the database.
+func TestDisksUnlockWithoutAnOfflineCache(t *testing.T) {
 	t.Parallel()
 	const uuid = "4c4c4544-0042-3510-8050-b4c04f384833"
 	synctest.Test(t, func(t *testing.T) {
-		known := &machines{all: []diskkeys.Machine{{ID: "1", Name: "db-1", UUIDs: []string{uuid}, Open: time.Now().AddDate(1, 0, 0)}}}
+		known := &fakeKMSRecords{all: []diskkeys.Machine{{ID: "1", Name: "db-1", UUIDs: []string{uuid}, Open: time.Now().AddDate(1, 0, 0)}}}
 		s := &diskkeys.Server{Records: known, Box: seal.NewBox(seal.NewKey()), Offline: 0, Log: slog.New(slog.DiscardHandler), Now: time.Now}
 		ask := func() error {
 			_, err := s.Seal(t.Context(), &kms.Request{NodeUuid: uuid, Data: make([]byte, 32)})
@@ -113,17 +114,17 @@ func TestDisksOpenWithoutALookAheadOfTime(t *testing.T) {
 	})
 }
 
-type machines struct {
+type fakeKMSRecords struct {
 	all []diskkeys.Machine
 	err error
 }
 
-func (m *machines) Machines(context.Context) ([]diskkeys.Machine, error) { return m.all, m.err }
+func (m *fakeKMSRecords) Machines(context.Context) ([]diskkeys.Machine, error) { return m.all, m.err }
 
-func (m *machines) Note(context.Context, diskkeys.Machine, string, string) error { return m.err }
+func (m *fakeKMSRecords) Note(context.Context, diskkeys.Machine, string, string) error { return m.err }
 
-// encrypted is a server of a cluster, whose disks are to be opened.
-func encrypted(ctx context.Context, t *testing.T, db *store.Store, uuid, ip string) fleet.Server {
+// addEncryptedServer stores a server of a cluster whose disks the KMS unlocks.
+func addEncryptedServer(ctx context.Context, t *testing.T, db *store.Store, uuid, ip string) fleet.Server {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()

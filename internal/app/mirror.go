@@ -19,17 +19,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Mirror are the settings for images of containers.
-type Mirror struct {
-	Listen     string // where nodes get them; "": nowhere
+// MirrorSettings configure the registry mirror.
+type MirrorSettings struct {
+	Listen     string // "" disables the mirror
 	Registries []mirror.Registry
-	From       []netip.Prefix // who else may have them
-	Bytes      int64          // room for them
-	Logins     string         // file with those for registries; "": none
+	AllowFrom  []netip.Prefix // allowed in addition to nodes
+	MaxBytes   int64          // disk space limit
+	LoginsFile string         // registry credentials; optional
 }
 
-func (c *checker) mirror() Mirror {
-	m := Mirror{Listen: c.values["mirror-listen"], From: c.networks("mirror-from"), Bytes: c.bytes("mirror-size", 1_000_000_000), Logins: c.values["mirror-logins"]}
+func (c *settingsParser) parseMirror() MirrorSettings {
+	m := MirrorSettings{Listen: c.values["mirror-listen"], AllowFrom: c.parseNetworks("mirror-from"), MaxBytes: c.parseByteSize("mirror-size", 1_000_000_000), LoginsFile: c.values["mirror-logins"]}
 	for _, text := range strings.Split(c.values["mirror-registries"], ",") {
 		r, err := mirror.ParseRegistry(text)
 		if err != nil {
@@ -37,36 +37,36 @@ func (c *checker) mirror() Mirror {
 		}
 		m.Registries = append(m.Registries, r)
 	}
-	if m.Logins != "" {
-		if _, err := mirror.OpenLogins(m.Logins, slog.New(slog.DiscardHandler)); err != nil {
+	if m.LoginsFile != "" {
+		if _, err := mirror.OpenLogins(m.LoginsFile, slog.New(slog.DiscardHandler)); err != nil {
 			c.fail("mirror-logins", "%v", err)
 		}
 	}
 	return m
 }
 
-// imagesOfContainers are what nodes get images from, if the settings want it; fetch gets the files.
-func (a *App) imagesOfContainers(o Options) (m *mirror.Mirror, fetch func(context.Context), err error) {
+// newMirror returns the registry mirror, or nil if it is disabled. runCache downloads its files.
+func (a *App) newMirror(o Options) (m *mirror.Mirror, runCache func(context.Context), err error) {
 	s := a.Settings.Mirror
 	if s.Listen == "" {
 		return nil, nil, nil
 	}
 	var logins *mirror.Logins
-	if s.Logins != "" {
-		if logins, err = mirror.OpenLogins(s.Logins, a.log); err != nil {
+	if s.LoginsFile != "" {
+		if logins, err = mirror.OpenLogins(s.LoginsFile, a.log); err != nil {
 			return nil, nil, err
 		}
 	}
 	dir := a.mirrorDir()
 	m, err = mirror.New(mirror.Options{
-		Registries: s.Registries, Logins: logins, Dir: dir, MaxBytes: s.Bytes, Transport: impatient(transport(o.Dial)),
-		Allowed: (&neighbours{store: a.Store, others: s.From}).has, Log: a.log, Now: time.Now,
+		Registries: s.Registries, Logins: logins, Dir: dir, MaxBytes: s.MaxBytes, Transport: withDialTimeout(newTransport(o.Dial)),
+		Allowed: (&mirrorAllowlist{store: a.Store, extra: s.AllowFrom}).allows, Log: a.log, Now: time.Now,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	files := imagecache.New(imagecache.Options{
-		Dir: filepath.Join(dir, mirrorFiles), MaxBytes: s.Bytes, Client: m.Client(), Log: a.log, Source: func(r *http.Request) string { return httpd.Source(r, nil) },
+		Dir: filepath.Join(dir, mirrorFilesDir), MaxBytes: s.MaxBytes, Client: m.Client(), Log: a.log, Source: func(r *http.Request) string { return httpd.Source(r, nil) },
 		Readers: 4096, Tries: 3, Setting: "mirror-size", Without: "switch the mirror off: nodes ask the registries themselves then",
 		BySum: true, Fetched: m.Fetched, Final: mirror.Silent,
 	})
@@ -74,27 +74,27 @@ func (a *App) imagesOfContainers(o Options) (m *mirror.Mirror, fetch func(contex
 	return m, files.Run, nil
 }
 
-// connecting is how long a registry may take to accept a connection: nodes wait meanwhile, and could ask it themselves.
-const connecting = 10 * time.Second
+// registryDialTimeout is short because nodes wait meanwhile, although they could pull from the registry directly.
+const registryDialTimeout = 10 * time.Second
 
-func impatient(t *http.Transport) *http.Transport {
+func withDialTimeout(t *http.Transport) *http.Transport {
 	dial := t.DialContext
 	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, connecting)
+		ctx, cancel := context.WithTimeout(ctx, registryDialTimeout)
 		defer cancel()
 		return dial(ctx, network, address)
 	}
 	return t
 }
 
-// mirrorDir has what is known of images, and in a folder of it the images.
+// mirrorDir returns the directory of the mirror's catalog. The cached files are in a subdirectory.
 func (a *App) mirrorDir() string { return filepath.Join(a.Settings.DataDir, "mirror") }
 
-const mirrorFiles = "files"
+const mirrorFilesDir = "files"
 
-// clearImages frees the room of a mirror that the settings do not want any more.
-func (a *App) clearImages(context.Context) {
-	n, err := imagecache.Clear(filepath.Join(a.mirrorDir(), mirrorFiles))
+// clearMirrorFiles frees the disk space of a mirror that has been disabled.
+func (a *App) clearMirrorFiles(context.Context) {
+	n, err := imagecache.Clear(filepath.Join(a.mirrorDir(), mirrorFilesDir))
 	if err != nil {
 		a.log.Warn("images of containers stay, though the mirror is off", "error", err)
 	}
@@ -103,51 +103,52 @@ func (a *App) clearImages(context.Context) {
 	}
 }
 
-// neighbours are who may have images: this machine, nodes, and those of the settings.
-type neighbours struct {
-	store  *store.Store
-	others []netip.Prefix
+// mirrorAllowlist decides who may pull from the mirror: loopback, nodes, and the configured networks.
+type mirrorAllowlist struct {
+	store *store.Store
+	extra []netip.Prefix
 
-	mu     sync.Mutex
-	nodes  []netip.Prefix
-	looked time.Time
+	mu          sync.Mutex
+	nodes       []netip.Prefix
+	refreshedAt time.Time
 }
 
-// A node that has just got its address is known after a second; one that is known costs no look at the database for a minute.
+// A new node's address is recognized within a second. A known address causes at most one database query a minute.
 const (
-	lookForNew = time.Second
-	lookAgain  = time.Minute
+	unknownAddressTTL = time.Second
+	knownAddressTTL   = time.Minute
 )
 
-func (n *neighbours) has(ctx context.Context, a netip.Addr) bool {
+func (n *mirrorAllowlist) allows(ctx context.Context, a netip.Addr) bool {
 	within := func(p netip.Prefix) bool { return p.Contains(a) }
-	if a.IsLoopback() || slices.ContainsFunc(n.others, within) {
+	if a.IsLoopback() || slices.ContainsFunc(n.extra, within) {
 		return true
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	age := time.Since(n.looked)
+	age := time.Since(n.refreshedAt)
 	known := slices.ContainsFunc(n.nodes, within)
-	if known && age < lookAgain || !known && age < lookForNew {
+	if known && age < knownAddressTTL || !known && age < unknownAddressTTL {
 		return known
 	}
 	all, err := n.store.Servers(ctx, store.ServerFilter{IncludeMissing: true})
 	if err != nil {
-		return known // the database is away: nodes go on
+		return known // keep serving known nodes while the database is down
 	}
-	n.looked, n.nodes = time.Now(), nil
+	n.refreshedAt, n.nodes = time.Now(), nil
 	for _, v := range all {
 		if v.Assignment.Assigned() {
-			n.nodes = append(n.nodes, addressesOf(v)...)
+			n.nodes = append(n.nodes, sourceAddresses(v)...)
 		}
 	}
 	return slices.ContainsFunc(n.nodes, within)
 }
 
-// giveImages listens for nodes that want images, if the settings say where, and gives the address.
-func (a *App) giveImages() (serve func(context.Context), address string, err error) {
+// listenMirror opens the mirror's listener and returns the function that serves it. If the mirror is disabled, that function
+// deletes its files.
+func (a *App) listenMirror() (serve func(context.Context), address string, err error) {
 	if a.Mirror == nil {
-		return a.clearImages, "", nil
+		return a.clearMirrorFiles, "", nil
 	}
 	l, err := net.Listen("tcp", a.Settings.Mirror.Listen)
 	if err != nil {
@@ -156,7 +157,7 @@ func (a *App) giveImages() (serve func(context.Context), address string, err err
 	return func(ctx context.Context) {
 		var running sync.WaitGroup
 		running.Go(func() { a.Mirror.Run(ctx) })
-		running.Go(func() { a.fetchImages(ctx) })
+		running.Go(func() { a.runMirrorCache(ctx) })
 		if err := httpd.Serve(ctx, l, httpd.Options{Handler: a.Mirror, Log: a.log, TLS: a.tls}); err != nil {
 			a.log.Error("nodes get no images from here any more", "error", err)
 		}

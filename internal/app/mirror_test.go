@@ -15,7 +15,7 @@ import (
 
 func TestAMirrorThatIsOffTakesNoRoom(t *testing.T) {
 	a := &App{Settings: Settings{DataDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
-	files := filepath.Join(a.mirrorDir(), mirrorFiles)
+	files := filepath.Join(a.mirrorDir(), mirrorFilesDir)
 	if err := os.MkdirAll(files, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -26,7 +26,7 @@ func TestAMirrorThatIsOffTakesNoRoom(t *testing.T) {
 		}
 	}
 
-	serve, _, err := a.giveImages()
+	serve, _, err := a.listenMirror()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestAMirrorThatIsOffTakesNoRoom(t *testing.T) {
 
 func TestAMirrorWaitsShortlyForAConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		registries := impatient(transport(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		registries := withDialTimeout(newTransport(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}))
@@ -54,7 +54,7 @@ func TestAMirrorWaitsShortlyForAConnection(t *testing.T) {
 		if err == nil {
 			resp.Body.Close()
 		}
-		if took := time.Since(begun); err == nil || took != connecting {
+		if took := time.Since(begun); err == nil || took != registryDialTimeout {
 			t.Errorf("after %s: %v", took, err)
 		}
 	})

@@ -11,16 +11,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Moved is a database that has moved to Postgres.
-type Moved struct {
-	Rows int64  `json:"rows"` // that both have
-	Old  string `json:"old"`  // file that the old one is kept in
+// MoveResult describes a completed move to Postgres.
+type MoveResult struct {
+	Rows    int64  `json:"rows"` // rows copied
+	OldFile string `json:"old"`  // new name of the SQLite file
 }
 
-const movedEnd = ".moved"
+const movedSuffix = ".moved"
 
-// MoveDatabase moves the SQLite database of the data folder to the Postgres that the settings name. No manager may run on it.
-func MoveDatabase(ctx context.Context, s Settings) (m Moved, err error) {
+// MoveDatabase moves the data directory's SQLite database to the configured Postgres. No manager may be running on it.
+func MoveDatabase(ctx context.Context, s Settings) (m MoveResult, err error) {
 	if s.DatabaseURL == "" {
 		return m, fleet.Errorf(fleet.Invalid, "it is not said where the database moves to").WithHint("name an empty Postgres: DATABASE_URL=postgres://USER:PASSWORD@HOST:5432/DATABASE")
 	}
@@ -28,18 +28,18 @@ func MoveDatabase(ctx context.Context, s Settings) (m Moved, err error) {
 	if _, err := os.Stat(file); err != nil {
 		return m, fleet.Errorf(fleet.NotFound, "there is no database in %s: %w", s.DataDir, err).WithHint("name the folder that `talos-manager serve` used: --data-dir")
 	}
-	box, err := keptKey(s)
+	box, err := requireSealKey(s)
 	if err != nil {
 		return m, err
 	}
 	if m.Rows, err = copyDatabase(ctx, s, box); err != nil {
 		return m, err
 	}
-	m.Old = file + movedEnd // so that nobody goes on with it by mistake
-	if _, err := os.Stat(m.Old); err == nil {
-		return m, fleet.Errorf(fleet.Conflict, "the database has moved, but %s is there already", m.Old).WithHint("rename %s yourself, so that nobody goes on with it", file)
+	m.OldFile = file + movedSuffix // so that it is not used again by mistake
+	if _, err := os.Stat(m.OldFile); err == nil {
+		return m, fleet.Errorf(fleet.Conflict, "the database has moved, but %s is there already", m.OldFile).WithHint("rename %s yourself, so that nobody goes on with it", file)
 	}
-	return m, os.Rename(file, m.Old)
+	return m, os.Rename(file, m.OldFile)
 }
 
 func copyDatabase(ctx context.Context, s Settings, box *seal.Box) (rows int64, err error) {

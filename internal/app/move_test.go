@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// What a released manager had stored in SQLite, Postgres tells by the same answers.
+// After the move, Postgres returns the same data that a released manager stored in SQLite.
 func TestADatabaseMovesToPostgresWhole(t *testing.T) {
 	const released = "testdata/released/9d40c624"
 	a := openReleased(t, released)
@@ -26,15 +26,15 @@ func TestADatabaseMovesToPostgresWhole(t *testing.T) {
 	if err != nil || m.Rows < 300 {
 		t.Fatalf("%d rows moved, %v", m.Rows, err)
 	}
-	for _, name := range []string{"talos-manager.db", "talos-manager.db-wal"} { // nobody goes on with it by mistake, and nothing is left out
+	for _, name := range []string{"talos-manager.db", "talos-manager.db-wal"} { // neither may be used again by mistake or be left behind
 		if _, err := os.Stat(filepath.Join(s.DataDir, name)); err == nil {
 			t.Errorf("%s is there still", name)
 		}
 	}
 
-	a = start(t, s)
+	a = newApp(t, s)
 	checkAnswers(t, a, released)
-	if err := os.Rename(m.Old, strings.TrimSuffix(m.Old, movedEnd)); err != nil {
+	if err := os.Rename(m.OldFile, strings.TrimSuffix(m.OldFile, movedSuffix)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := MoveDatabase(t.Context(), s); fleet.KindOf(err) != fleet.Refused {

@@ -15,24 +15,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// NodeLogs are the settings for logs of nodes.
-type NodeLogs struct {
-	Listen string         // where they are received; "": nowhere
-	From   []netip.Prefix // who else may send
-	Bytes  int64          // room for them
-	Keep   time.Duration
-	To     string // where they are passed on to; "": nowhere
+// NodeLogSettings configure the receiver of node logs.
+type NodeLogSettings struct {
+	Listen    string         // "" disables the receiver
+	AllowFrom []netip.Prefix // allowed in addition to nodes
+	MaxBytes  int64          // disk space limit
+	MaxAge    time.Duration
+	ForwardTo string // "" disables forwarding
 }
 
-func (c *checker) nodeLogs() NodeLogs {
-	return NodeLogs{
-		Listen: c.values["node-logs-listen"], From: c.networks("node-logs-from"), Bytes: c.bytes("node-logs-size", 100_000_000),
-		Keep: c.duration("node-logs-keep", time.Hour), To: c.forward("node-logs-forward"),
+func (c *settingsParser) parseNodeLogs() NodeLogSettings {
+	return NodeLogSettings{
+		Listen: c.values["node-logs-listen"], AllowFrom: c.parseNetworks("node-logs-from"), MaxBytes: c.parseByteSize("node-logs-size", 100_000_000),
+		MaxAge: c.parseDuration("node-logs-keep", time.Hour), ForwardTo: c.parseForwardTarget("node-logs-forward"),
 	}
 }
 
-// forward is where logs are passed on to.
-func (c *checker) forward(name string) string {
+// parseForwardTarget validates and returns the address that logs are forwarded to.
+func (c *settingsParser) parseForwardTarget(name string) string {
 	to := c.values[name]
 	if to == "" {
 		return ""
@@ -46,29 +46,29 @@ func (c *checker) forward(name string) string {
 	return to
 }
 
-// nodeLogs finds the logs of nodes that are there, if the settings want some.
-func (a *App) nodeLogs(dial logs.Dial) *logs.Receiver {
+// newLogReceiver opens the store of node logs and returns its receiver, or nil if node logs are disabled.
+func (a *App) newLogReceiver(dial logs.Dial) *logs.Receiver {
 	s := a.Settings.NodeLogs
 	if s.Listen == "" {
 		return nil
 	}
-	kept := &logs.Store{Dir: filepath.Join(a.Settings.DataDir, "logs"), MaxBytes: s.Bytes, MaxAge: s.Keep, Log: a.log, Now: time.Now}
+	kept := &logs.Store{Dir: filepath.Join(a.Settings.DataDir, "logs"), MaxBytes: s.MaxBytes, MaxAge: s.MaxAge, Log: a.log, Now: time.Now}
 	if err := kept.Open(); err != nil {
 		a.log.Warn("some logs of nodes cannot be read", "folder", kept.Dir, "error", err)
 	}
-	r := &logs.Receiver{Store: kept, From: s.From, Log: a.log, Nodes: func(ctx context.Context) ([]logs.Node, error) { return senders(ctx, a.Store) }}
-	if s.To != "" {
-		client := &http.Client{Timeout: time.Minute, Transport: transport(dial)}
+	r := &logs.Receiver{Store: kept, From: s.AllowFrom, Log: a.log, Nodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
+	if s.ForwardTo != "" {
+		client := &http.Client{Timeout: time.Minute, Transport: newTransport(dial)}
 		if dial == nil {
 			dial = (&net.Dialer{}).DialContext
 		}
-		r.To, _ = logs.ForwardTo(s.To, client, dial, a.log) // the settings were checked
+		r.To, _ = logs.ForwardTo(s.ForwardTo, client, dial, a.log) // already validated with the settings
 	}
 	return r
 }
 
-// senders are the servers of clusters.
-func senders(ctx context.Context, db *store.Store) (out []logs.Node, err error) {
+// listLogSenders returns the servers that are assigned to a cluster.
+func listLogSenders(ctx context.Context, db *store.Store) (out []logs.Node, err error) {
 	clusters, err := db.ClusterNames(ctx)
 	if err != nil {
 		return nil, err
@@ -77,14 +77,14 @@ func senders(ctx context.Context, db *store.Store) (out []logs.Node, err error) 
 	for _, v := range all {
 		if v.Assignment.Assigned() {
 			names := slices.Compact([]string{v.Name, v.Hostname(), clusters[v.Assignment.ClusterID] + "/" + v.Hostname()})
-			out = append(out, logs.Node{ID: v.ID, Name: v.Name, Cluster: v.Assignment.ClusterID, Names: names, Addresses: addressesOf(v)})
+			out = append(out, logs.Node{ID: v.ID, Name: v.Name, Cluster: v.Assignment.ClusterID, Names: names, Addresses: sourceAddresses(v)})
 		}
 	}
 	return out, err
 }
 
-// receiveLogs listens for logs of nodes, if the settings say where, and gives the address.
-func (a *App) receiveLogs() (serve func(context.Context), address string, err error) {
+// listenNodeLogs opens the listeners for node logs, if enabled, and returns the function that serves them.
+func (a *App) listenNodeLogs() (serve func(context.Context), address string, err error) {
 	if a.Logs == nil {
 		return func(context.Context) {}, "", nil
 	}
@@ -92,7 +92,7 @@ func (a *App) receiveLogs() (serve func(context.Context), address string, err er
 	fail := func(err error) error {
 		return fleet.Errorf(fleet.Invalid, "setting node-logs-listen (NODE_LOGS_LISTEN): %w", err).WithHint("choose another address: --node-logs-listen :5044")
 	}
-	l, packets, err := a.openLogs(at)
+	l, packets, err := a.openLogSockets(at)
 	if err != nil {
 		return nil, "", fail(err)
 	}
@@ -106,18 +106,18 @@ func (a *App) receiveLogs() (serve func(context.Context), address string, err er
 		if err := a.Logs.Serve(ctx, l, packets); err != nil {
 			a.log.Error("logs of nodes are not received any more", "error", err)
 		}
-		stop() // what has come is written first
+		stop() // the store stops last, so that it flushes everything
 		running.Wait()
 	}, l.Addr().String(), nil
 }
 
-// openLogs opens an address for TCP and UDP, or what there is in its place.
-func (a *App) openLogs(at string) (net.Listener, *net.UDPConn, error) {
+// openLogSockets listens on addr for TCP and UDP, unless Options.ListenLogs overrides it.
+func (a *App) openLogSockets(addr string) (net.Listener, *net.UDPConn, error) {
 	if a.listenLogs != nil {
 		l, err := a.listenLogs()
 		return l, nil, err
 	}
-	l, err := net.Listen("tcp", at)
+	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// What a node logs is found after the manager was started anew.
+// A node's logs survive a restart of the manager.
 func TestLogsOfNodesAreKept(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -26,19 +26,19 @@ func TestLogsOfNodesAreKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	node := encrypted(ctx, t, db, "4c4c4544-0042-3510-8050-b4c04f384833", "127.0.0.1")
+	node := addEncryptedServer(ctx, t, db, "4c4c4544-0042-3510-8050-b4c04f384833", "127.0.0.1")
 	s, err := Read(map[string]string{"data-dir": dir, "node-logs-listen": "127.0.0.1:0"}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	start := func() *App {
 		a := &App{Store: db, Settings: s, log: slog.New(slog.DiscardHandler)}
-		a.Logs = a.nodeLogs(nil)
+		a.Logs = a.newLogReceiver(nil)
 		return a
 	}
 
 	a := start()
-	serve, at, err := a.receiveLogs()
+	serve, at, err := a.listenNodeLogs()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestLogsOfNodesAreKept(t *testing.T) {
 	}
 }
 
-// Every cluster may have a node of one name. From an address that no server has, its cluster tells whose a line is.
+// Several clusters may have a node of the same name. For an unknown address, the cluster in the node tag identifies the node.
 func TestNodesOfOneNameInTwoClustersAreToldApart(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -76,7 +76,7 @@ func TestNodesOfOneNameInTwoClustersAreToldApart(t *testing.T) {
 	defer db.Close()
 	ids := map[string]string{}
 	for _, ip := range []string{"192.0.2.1", "192.0.2.2"} {
-		s := encrypted(ctx, t, db, "4c4c4544-0042-3510-8050-b4c04f384833", ip)
+		s := addEncryptedServer(ctx, t, db, "4c4c4544-0042-3510-8050-b4c04f384833", ip)
 		s.Assignment.Hostname = "worker-1"
 		if _, err := db.Assign(ctx, s.ID, s.Assignment); err != nil {
 			t.Fatal(err)
@@ -84,7 +84,7 @@ func TestNodesOfOneNameInTwoClustersAreToldApart(t *testing.T) {
 		ids[ip] = s.ID
 	}
 
-	all, err := senders(ctx, db)
+	all, err := listLogSenders(ctx, db)
 	if err != nil {
 		t.Fatal(err)
 	}

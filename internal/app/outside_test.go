@@ -27,17 +27,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// One manager meets registries, storage, providers and a mail server that are as strict as the real ones.
+// The manager runs against registries, storage, providers and a mail server that are as strict as the real ones.
 func TestTheManagerWorksWithStrictServices(t *testing.T) {
 	t.Parallel()
 	images := registry.New(registry.Options{})
 	t.Cleanup(images.Close)
 	box, mailServer := startMailServer(t)
-	l := openWith(t, map[string]string{
+	l := newLabWithEnv(t, map[string]string{
 		"MIRROR_LISTEN": "127.0.0.1:0", "MIRROR_REGISTRIES": "registry.k8s.io=" + images.Front.URL,
 		"MAIL_SERVER": "smtp://" + mailServer, "MAIL_FROM": `"Manager, Talos" <tm@example.com>`,
 	})
-	l.accounts()
+	l.addAccounts()
 	run := func(name string, test func(*lab)) {
 		t.Run(name, func(t *testing.T) {
 			sub := *l
@@ -47,12 +47,12 @@ func TestTheManagerWorksWithStrictServices(t *testing.T) {
 	}
 
 	run("the mirror gives images and referrers of a registry that redirects", func(l *lab) { l.pullThroughMirror(images) })
-	run("mail reaches a name with a comma", func(l *lab) { l.mailToNames(box) })
+	run("mail reaches a name with a comma", func(l *lab) { l.mailToNamedRecipients(box) })
 	run("a schematic with both settings of Secure Boot is installed", (*lab).installWithSecureBoot)
 	run("a Cloud server without IPv4 comes up at its own address", (*lab).installWithoutIPv4)
 	run("backups go into a locked bucket", (*lab).backUpToLockedBucket)
 	run("a hundred vSwitches fail no sync", (*lab).syncManyVSwitches)
-	run("pages that move make no server missing", (*lab).syncMovingPages)
+	run("pages that move make no server missing", (*lab).syncWhilePagesShift)
 }
 
 func (l *lab) pullThroughMirror(images *registry.Registry) {
@@ -78,7 +78,7 @@ func (l *lab) pullThroughMirror(images *registry.Registry) {
 	}
 }
 
-func (l *lab) mailToNames(box *mailbox) {
+func (l *lab) mailToNamedRecipients(box *mailbox) {
 	_, err := l.AddNotifier(l.Context(), client.NewNotifier{
 		Name: "people", Kind: "email", Address: `"Doe, Anna" <anna@example.com>, ben@example.com (on call, nights), Ops: cleo@example.com, dan@example.com;`,
 	})
@@ -113,7 +113,7 @@ func (l *lab) installWithSecureBoot() {
 	l.install("cp-1", client.InstallOptions{})
 }
 
-// The Cloud's rescue system has ::2, and the manager looks for an installed system at ::1.
+// The Cloud's rescue system has the address ::2, while the manager expects an installed system at ::1.
 func (l *lab) installWithoutIPv4() {
 	m := l.sim.AddCloud(l.cloud, "worker-6")
 	m.PowerCut()
@@ -153,7 +153,7 @@ func (l *lab) backUpToLockedBucket() {
 		_, err := l.SetBackupPlan(l.Context(), "prod", plan)
 		l.must(err)
 		var op client.Operation
-		l.must(json.Unmarshal(l.raw("POST", "/api/v1/clusters/prod/backup", struct{}{}), &op))
+		l.must(json.Unmarshal(l.rawRequest("POST", "/api/v1/clusters/prod/backup", struct{}{}), &op))
 		_, err = l.WaitOperation(l.Context(), op.ID, func(client.Event) {})
 		l.must(err)
 
@@ -167,8 +167,8 @@ func (l *lab) backUpToLockedBucket() {
 	}
 }
 
-// robot calls Robot as its customer does, and gives the id in the answer.
-func (l *lab) robot(path, form string) int {
+// postToRobot calls Robot as a customer and returns the ID in the response.
+func (l *lab) postToRobot(path, form string) int {
 	l.Helper()
 	r := httptest.NewRequest(http.MethodPost, path, strings.NewReader(form))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -185,10 +185,10 @@ func (l *lab) robot(path, form string) int {
 func (l *lab) syncManyVSwitches() {
 	member := l.sim.AddDedicated(robotUser, "member")
 	last := 0
-	for i := range 99 { // Robot takes 100 changes an hour
-		last = l.robot("/vswitch", fmt.Sprintf("name=lan-%d&vlan=4000", i))
+	for i := range 99 { // Robot allows 100 changes per hour
+		last = l.postToRobot("/vswitch", fmt.Sprintf("name=lan-%d&vlan=4000", i))
 	}
-	l.robot(fmt.Sprintf("/vswitch/%d/server", last), fmt.Sprintf("server[]=%d", member.Number))
+	l.postToRobot(fmt.Sprintf("/vswitch/%d/server", last), fmt.Sprintf("server[]=%d", member.Number))
 	check := func(name string) {
 		l.Helper()
 		l.sim.AddDedicated(robotUser, name)
@@ -212,7 +212,7 @@ func (l *lab) syncManyVSwitches() {
 	check("after-another-program-used-the-calls")
 }
 
-func (l *lab) syncMovingPages() {
+func (l *lab) syncWhilePagesShift() {
 	add := func(number int64) *world.Machine {
 		return l.sim.World.AddMachine(world.Spec{Kind: world.Cloud, Number: number, Name: fmt.Sprint("auto-", number), Project: l.cloud, Product: "cx23", Location: "fsn1"})
 	}
@@ -256,7 +256,7 @@ func (l *lab) syncMovingPages() {
 	}
 }
 
-// mailbox is a mail server that keeps the recipients.
+// mailbox is an SMTP backend that records the recipients.
 type mailbox struct {
 	mu sync.Mutex
 	to []string

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// Root restores, and the manager runs as the user that its folder belongs to.
+// Root restores the backup, but the manager runs as the owner of the data directory.
 func TestWhatRootRestoresBelongsToTheOwnerOfTheFolder(t *testing.T) {
 	if os.Geteuid() != 0 {
 		skip.UnlessCI(t, "only root can give files away")
@@ -38,8 +38,8 @@ func TestWhatRootRestoresBelongsToTheOwnerOfTheFolder(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if is := info.Sys().(*syscall.Stat_t).Uid; is != owner {
-			t.Errorf("%s belongs to %d", f.Name(), is)
+		if identity := info.Sys().(*syscall.Stat_t).Uid; identity != owner {
+			t.Errorf("%s belongs to %d", f.Name(), identity)
 		}
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Sample is the annotated settings file: every setting with its environment variable, its meaning and its default.
-func Sample() string {
+// SampleSettings returns an annotated settings file that lists every setting with its environment variable, meaning and default.
+func SampleSettings() string {
 	var b strings.Builder
 	b.WriteString(`# Settings of Talos Manager: talos-manager serve --config talos-manager.yaml
 #

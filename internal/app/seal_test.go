@@ -9,8 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// On a machine whose disk ends with it, a key made at the first start would be gone with the second, and every secret in the
-// database outside with it.
+// On an ephemeral disk, a key created at the first start would be gone at the second, and with it every secret in the external database.
 func TestADatabaseElsewhereWantsAKeyThatLasts(t *testing.T) {
 	s := Settings{DataDir: filepath.Join(t.TempDir(), "data"), DatabaseURL: "postgres://manager@db.example.com/manager"}
 	_, err := New(t.Context(), s, Options{})
@@ -27,7 +26,7 @@ func TestADatabaseElsewhereWantsAKeyThatLasts(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.DataDir, "seal.key"), []byte(key+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := sealBox(s); err != nil {
+	if _, err := loadOrCreateSealKey(s); err != nil {
 		t.Errorf("the key that was put there is not taken: %v", err)
 	}
 }

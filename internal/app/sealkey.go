@@ -16,27 +16,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// sealBox is the key that seals secrets: the one that is there, or a new one for a new database.
-func sealBox(s Settings) (*seal.Box, error) {
-	box, err := knownKey(s)
+// loadOrCreateSealKey returns the key that seals secrets. It creates a key only for a new SQLite database.
+func loadOrCreateSealKey(s Settings) (*seal.Box, error) {
+	box, err := loadSealKey(s)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return box, err
 	}
-	if s.DatabaseURL != "" { // it outlives this machine, whose disk may end with the next start: a key made here would be lost with it
+	if s.DatabaseURL != "" { // the database outlives this machine's disk, and a key created here might not
 		return nil, fleet.Errorf(fleet.Invalid, "setting seal-key (SEAL_KEY) is missing: a database elsewhere keeps secrets that only this key opens").
-			WithHint("make one with `openssl rand -hex 32`, keep a copy, and set it as SEAL_KEY for every replica; or, if the disk here lasts, write it to %s, which nobody else may read", keyPlace(s))
+			WithHint("make one with `openssl rand -hex 32`, keep a copy, and set it as SEAL_KEY for every replica; or, if the disk here lasts, write it to %s, which nobody else may read", sealKeyLocation(s))
 	}
-	if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err == nil { // another key would not open it
-		return keptKey(s)
+	if _, err := os.Stat(filepath.Join(s.DataDir, store.FileName)); err == nil { // a new key would not open it
+		return requireSealKey(s)
 	}
 	if err := os.MkdirAll(s.DataDir, 0o700); err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "setting data-dir (DATA_DIR): %w", err)
 	}
-	return seal.LoadOrCreate(keyPlace(s))
+	return seal.LoadOrCreate(sealKeyLocation(s))
 }
 
-// knownKey is the key of the settings or that of the data folder; fs.ErrNotExist if there is none.
-func knownKey(s Settings) (*seal.Box, error) {
+// loadSealKey loads the key from the settings or the data directory. It returns fs.ErrNotExist if there is none.
+func loadSealKey(s Settings) (*seal.Box, error) {
 	text, from := s.SealKey, "seal-key (SEAL_KEY)"
 	if s.SealKeyCommand != "" {
 		from = "seal-key-command (SEAL_KEY_COMMAND)"
@@ -53,7 +53,7 @@ func knownKey(s Settings) (*seal.Box, error) {
 		text = string(out)
 	}
 	if text == "" && s.SealKeyCommand == "" {
-		return seal.Load(keyPlace(s))
+		return seal.Load(sealKeyLocation(s))
 	}
 	box, err := seal.ParseBox(text)
 	if err != nil {
@@ -62,8 +62,8 @@ func knownKey(s Settings) (*seal.Box, error) {
 	return box, nil
 }
 
-// keyPlace is where the key is, for people. It is a file if nothing else has it.
-func keyPlace(s Settings) string {
+// sealKeyLocation names the source of the key for messages. It is a file path unless the key comes from a variable or a command.
+func sealKeyLocation(s Settings) string {
 	switch {
 	case s.SealKey != "":
 		return "SEAL_KEY"
@@ -75,68 +75,68 @@ func keyPlace(s Settings) string {
 	return filepath.Join(s.DataDir, "seal.key")
 }
 
-// keyInFile says that the key is in a file that we may change.
-func (s Settings) keyInFile() bool { return s.SealKey == "" && s.SealKeyCommand == "" }
+// hasSealKeyFile reports whether the key is in a file, which the manager may rewrite.
+func (s Settings) hasSealKeyFile() bool { return s.SealKey == "" && s.SealKeyCommand == "" }
 
-// follow has a box read keys again that can change while we run: a variable cannot.
-func (s Settings) follow(box *seal.Box) {
+// enableKeyReload lets box reload its keys from a file or a command. A variable cannot change at run time.
+func (s Settings) enableKeyReload(box *seal.Box) {
 	if s.SealKey == "" {
-		box.Follow(func() (*seal.Box, error) { return knownKey(s) })
+		box.Follow(func() (*seal.Box, error) { return loadSealKey(s) })
 	}
 }
 
-// keptKey is the key that is there. None is made: it would open nothing.
-func keptKey(s Settings) (*seal.Box, error) {
-	box, err := knownKey(s)
+// requireSealKey loads the existing key. It never creates one, because a new key would open nothing.
+func requireSealKey(s Settings) (*seal.Box, error) {
+	box, err := loadSealKey(s)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fleet.Errorf(fleet.NotFound, "the key that opens the secrets is missing: %w", err).
-			WithHint("copy it from your backup to %s, or set SEAL_KEY. A new key cannot open the secrets", keyPlace(s))
+			WithHint("copy it from your backup to %s, or set SEAL_KEY. A new key cannot open the secrets", sealKeyLocation(s))
 	}
 	return box, err
 }
 
-// changeSealKey seals everything with another key, while we run: with a new one, where the key is in a file of this manager alone, else with the one
-// that somebody has put first where the keys are. Older keys still open: backups need them.
-func (a *App) changeSealKey(ctx context.Context) (manage.SealKey, error) {
-	now := manage.SealKey{Place: keyPlace(a.Settings)}
-	was, err := a.Store.SealedBy(ctx)
+// rotateSealKey reseals all secrets with another key at run time. If the key is in a file that only this manager uses, it
+// generates the new key. Otherwise the user must have put a new key first in the list. Older keys stay valid, because backups
+// need them.
+func (a *App) rotateSealKey(ctx context.Context) (manage.SealKey, error) {
+	result := manage.SealKey{Place: sealKeyLocation(a.Settings)}
+	previousID, err := a.Store.SealedBy(ctx)
 	if err != nil {
-		return now, err
+		return result, err
 	}
-	if err := a.readKeys(); err != nil {
-		return now, err
+	if err := a.reloadSealKeys(); err != nil {
+		return result, err
 	}
-	if a.box.KeyID() == was {
-		if !a.Settings.keyInFile() || a.Store.Adapter() == store.Postgres { // whose other replicas would have to know it
-			return now, fleet.Errorf(fleet.Conflict, "everything is sealed with the first key of %s already", now.Place).
+	if a.box.KeyID() == previousID {
+		if !a.Settings.hasSealKeyFile() || a.Store.Adapter() == store.Postgres { // other replicas would not know a generated key
+			return result, fleet.Errorf(fleet.Conflict, "everything is sealed with the first key of %s already", result.Place).
 				WithHint("put a new key before it (NEW,OLD), then run this again. Several managers need to know it first: " +
 					"put it last for all of them (OLD,NEW), and only then first. Restart them each time if the keys are in a variable. A new key: openssl rand -hex 32")
 		}
-		if err := seal.Renew(now.Place); err != nil { // a secret that is mounted, perhaps
-			return now, fleet.Errorf(fleet.Conflict, "%w", err).
+		if err := seal.Renew(result.Place); err != nil { // perhaps a read-only mounted secret
+			return result, fleet.Errorf(fleet.Conflict, "%w", err).
 				WithHint("put a new key before the old one yourself (NEW,OLD), then run this again. A new key: openssl rand -hex 32")
 		}
-		if err := a.readKeys(); err != nil {
-			return now, err
+		if err := a.reloadSealKeys(); err != nil {
+			return result, err
 		}
 	}
-	now.ID = a.box.KeyID()
-	now.Sealed, err = a.Store.Reseal(ctx)
-	return now, err
+	result.ID = a.box.KeyID()
+	result.Sealed, err = a.Store.Reseal(ctx)
+	return result, err
 }
 
-// readKeys takes the keys as they are now where they are kept.
-func (a *App) readKeys() error {
-	box, err := keptKey(a.Settings)
+func (a *App) reloadSealKeys() error {
+	box, err := requireSealKey(a.Settings)
 	if err == nil {
 		a.box.Use(box)
 	}
 	return err
 }
 
-// sealAnew goes on where a change of the key was stopped, or begins what somebody did by hand. Where there are other replicas, which may not know the
-// new key yet, a person says when.
-func (a *App) sealAnew(ctx context.Context) {
+// resealIfNeeded completes an interrupted or manual key rotation. With Postgres it does nothing: other replicas may not know the
+// new key yet, so the user decides when to reseal.
+func (a *App) resealIfNeeded(ctx context.Context) {
 	if a.Store.Adapter() == store.Postgres {
 		return
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// keysIn are the keys of a file, one a line.
-func keysIn(t *testing.T, file string) (keys []string) {
+// readKeyFile returns the keys in a file, one per line.
+func readKeyFile(t *testing.T, file string) (keys []string) {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -32,8 +32,8 @@ func keysIn(t *testing.T, file string) (keys []string) {
 	return keys
 }
 
-// opens says whether a key alone opens all that is in the database of a folder.
-func opens(t *testing.T, dir, key string) error {
+// checkKeyOpensDatabase checks that key alone opens all secrets of the database in dir.
+func checkKeyOpensDatabase(t *testing.T, dir, key string) error {
 	t.Helper()
 	box, err := seal.ParseBox(key)
 	if err != nil {
@@ -49,12 +49,12 @@ func opens(t *testing.T, dir, key string) error {
 
 func TestTheSealKeyIsChangedWhileItRuns(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	a := start(t, nowhere(t, dir))
+	a := newApp(t, nowhere(t, dir))
 	if _, err := a.Store.CreateAccount(t.Context(), fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud, Token: "secret"}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "seal.key")
-	was := keysIn(t, file)
+	was := readKeyFile(t, file)
 	for range 2 {
 		k, err := a.Manager.SealAnew(t.Context(), "anna")
 		if err != nil {
@@ -64,7 +64,7 @@ func TestTheSealKeyIsChangedWhileItRuns(t *testing.T) {
 			t.Errorf("it says %+v", k)
 		}
 	}
-	keys := keysIn(t, file)
+	keys := readKeyFile(t, file)
 	if len(keys) != 3 || keys[2] != was[0] {
 		t.Fatalf("the file has %d keys", len(keys))
 	}
@@ -74,35 +74,35 @@ func TestTheSealKeyIsChangedWhileItRuns(t *testing.T) {
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := opens(t, dir, keys[0]); err != nil {
+	if err := checkKeyOpensDatabase(t, dir, keys[0]); err != nil {
 		t.Errorf("the new key alone: %v", err)
 	}
-	if err := opens(t, dir, was[0]); err == nil {
+	if err := checkKeyOpensDatabase(t, dir, was[0]); err == nil {
 		t.Error("the old key opens it still")
 	}
 }
 
-// A change that was stopped in the middle goes on at the next start.
-func TestAChangeOfTheSealKeyGoesOn(t *testing.T) {
+// An interrupted rotation resumes at the next start.
+func TestAnInterruptedSealKeyRotationResumes(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	if err := start(t, nowhere(t, dir)).Close(); err != nil {
+	if err := newApp(t, nowhere(t, dir)).Close(); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "seal.key")
 	if err := seal.Renew(file); err != nil {
 		t.Fatal(err)
 	}
-	a := start(t, nowhere(t, dir))
-	a.sealAnew(t.Context())
+	a := newApp(t, nowhere(t, dir))
+	a.resealIfNeeded(t.Context())
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := opens(t, dir, keysIn(t, file)[0]); err != nil {
+	if err := checkKeyOpensDatabase(t, dir, readKeyFile(t, file)[0]); err != nil {
 		t.Errorf("the new key alone: %v", err)
 	}
 }
 
-// While several managers get a new key, one after the other, each opens what the others seal, and gives images at their addresses.
+// While managers get a new key one by one, each opens what the others seal and serves the image URLs that they sign.
 func TestManagersGetANewSealKeyOneAfterTheOther(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	before, after := seal.NewKey().Text(), seal.NewKey().Text()
@@ -110,7 +110,7 @@ func TestManagersGetANewSealKeyOneAfterTheOther(t *testing.T) {
 	for _, keys := range []string{before, before + "," + after, before, after + "," + before, before + "," + after, after + "," + before} {
 		s := nowhere(t, dir)
 		s.SealKey = keys
-		a := start(t, s)
+		a := newApp(t, s)
 		accounts, err := a.Store.Accounts(t.Context())
 		if err != nil {
 			t.Errorf("one of the keys before cannot read: %v", err)
@@ -146,7 +146,7 @@ func TestTheSealKeyComesFromACommand(t *testing.T) {
 	put(first)
 	s := nowhere(t, dir)
 	s.SealKeyCommand = "cat " + vault
-	a := start(t, s)
+	a := newApp(t, s)
 	if _, err := a.Manager.SealAnew(t.Context(), "anna"); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "NEW,OLD") {
 		t.Errorf("without a new key: %v, hint %q", err, fleet.HintOf(err))
 	}
@@ -155,7 +155,7 @@ func TestTheSealKeyComesFromACommand(t *testing.T) {
 		t.Errorf("with a new key: %+v, %v", k, err)
 	}
 	s.SealKeyCommand = "echo no vault >&2; false"
-	if _, err := sealBox(s); err == nil || !strings.Contains(err.Error(), "no vault") {
+	if _, err := loadOrCreateSealKey(s); err == nil || !strings.Contains(err.Error(), "no vault") {
 		t.Errorf("a command that fails: %v", err)
 	}
 }
@@ -163,7 +163,7 @@ func TestTheSealKeyComesFromACommand(t *testing.T) {
 func TestABackupIsEncryptedForItsRecipient(t *testing.T) {
 	dir := t.TempDir()
 	s := nowhere(t, filepath.Join(dir, "data"))
-	a := start(t, s)
+	a := newApp(t, s)
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func TestABackupIsEncryptedForItsRecipient(t *testing.T) {
 	if _, err := CheckBackup(t.Context(), s, file); err == nil || !strings.Contains(fleet.HintOf(err), "--identity") {
 		t.Errorf("without the key: %v, hint %q", err, fleet.HintOf(err))
 	}
-	s.Identity = fmt.Append(nil, id)
+	s.BackupIdentity = fmt.Append(nil, id)
 	if _, err := CheckBackup(t.Context(), s, file); err != nil {
 		t.Errorf("with the key: %v", err)
 	}

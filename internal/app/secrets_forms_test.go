@@ -16,22 +16,22 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// secret is what must not be said.
+// secret is a value that must not leak.
 type secret struct {
 	what, value string
-	elsewhere   bool // it is in no machine config and no patch
+	notInConfig bool // it is in no machine config or patch
 }
 
-// forms lists how a text may hold it. They are made by those who write such texts, not by what takes secrets out of them.
-func (s secret) forms() []string {
+// encodings lists the forms in which a text may contain the secret. They come from real encoders, not from the redaction code under test.
+func (s secret) encodings() []string {
 	quoted, _ := json.Marshal(s.value)
 	twice, _ := json.Marshal(string(quoted))
 	out := []string{
-		s.value, inner(string(quoted), 1), inner(string(twice), 3), inner(fmt.Sprintf("%q", s.value), 1), strings.ReplaceAll(s.value, "'", "''"),
+		s.value, trimEnds(string(quoted), 1), trimEnds(string(twice), 3), trimEnds(fmt.Sprintf("%q", s.value), 1), strings.ReplaceAll(s.value, "'", "''"),
 		html.EscapeString(s.value), template.HTMLEscapeString(s.value), template.JSEscapeString(s.value), url.QueryEscape(s.value), url.PathEscape(s.value),
 		hex.EncodeToString([]byte(s.value)),
 	}
-	for shift := range 3 { // as base64 of a longer text holds it
+	for shift := range 3 { // as part of a longer base64 text
 		text := base64.StdEncoding.EncodeToString([]byte("000"[:shift] + s.value))
 		from, to := (shift*8+5)/6, len(strings.TrimRight(text, "="))
 		if (shift+len(s.value))%3 != 0 {
@@ -46,9 +46,9 @@ func (s secret) forms() []string {
 	return slices.Compact(out)
 }
 
-func inner(text string, n int) string { return text[n : len(text)-n] }
+func trimEnds(text string, n int) string { return text[n : len(text)-n] }
 
-// bundleSecrets lists the secrets of a secrets bundle: of keys each line.
+// bundleSecrets lists the secrets of a secrets bundle. Each line of a key is a secret of its own.
 func bundleSecrets(t *testing.T, name string, text []byte) (out []secret) {
 	t.Helper()
 	var bundle struct {
@@ -65,7 +65,7 @@ func bundleSecrets(t *testing.T, name string, text []byte) (out []secret) {
 		if len(value) < 16 {
 			t.Fatalf("%s of %s: %q is no secret", what, name, value)
 		}
-		out = append(out, secret{what: what + " of " + name, value: value, elsewhere: true})
+		out = append(out, secret{what: what + " of " + name, value: value, notInConfig: true})
 	}
 	add("id", bundle.Cluster.ID)
 	add("secret", bundle.Cluster.Secret)
@@ -87,8 +87,8 @@ func bundleSecrets(t *testing.T, name string, text []byte) (out []secret) {
 		}
 	}
 
-	for i := range out { // what every machine config of a control plane has proves that they are found; keys, line by line
-		out[i].elsewhere = strings.HasPrefix(out[i].what, "key ")
+	for i := range out { // the search is proved with what every control plane config contains; keys line by line
+		out[i].notInConfig = strings.HasPrefix(out[i].what, "key ")
 	}
 	if len(out) < 30 {
 		t.Fatalf("a bundle of %d secrets", len(out))
@@ -96,7 +96,7 @@ func bundleSecrets(t *testing.T, name string, text []byte) (out []secret) {
 	return out
 }
 
-// corpus is all that was said, each line once, with who said it first.
+// corpus holds every distinct line of output, with the source that first produced it.
 type corpus struct {
 	mu    sync.Mutex
 	lines map[string]string
@@ -117,8 +117,8 @@ func (c *corpus) add(source, text string) {
 	}
 }
 
-// search fails for each secret that was said, once for each who said it.
-func (c *corpus) search(t *testing.T, secrets []secret) {
+// assertNoSecrets fails the test once for each secret and source that leaked it.
+func (c *corpus) assertNoSecrets(t *testing.T, secrets []secret) {
 	t.Helper()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,19 +129,19 @@ func (c *corpus) search(t *testing.T, secrets []secret) {
 	}
 	text := all.String()
 	for _, s := range secrets {
-		for i, form := range s.forms() {
+		for i, form := range s.encodings() {
 			if len(form) < 8 {
 				t.Fatalf("%s: form %d is too short to look for", s.what, i)
 			}
 			if strings.Contains(text, form) {
-				c.blame(t, s, form)
+				c.reportLeaks(t, s, form)
 				break
 			}
 		}
 	}
 }
 
-func (c *corpus) blame(t *testing.T, s secret, form string) {
+func (c *corpus) reportLeaks(t *testing.T, s secret, form string) {
 	t.Helper()
 	said := map[string]bool{}
 	for line, source := range c.lines {

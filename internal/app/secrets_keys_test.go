@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// keys backs up a cluster that runs, and begins to exchange its authorities.
-func (l *lab) keys() {
+// backUpAndRotateCAs backs up a running cluster and starts rotating its CAs.
+func (l *lab) backUpAndRotateCAs() {
 	l.Helper()
 	ctx := l.Context()
 	who, err := age.GenerateX25519Identity()
@@ -26,7 +26,7 @@ func (l *lab) keys() {
 	l.must(err)
 	_, err = l.WaitOperation(ctx, op.ID, func(client.Event) {})
 	l.must(err)
-	if files, err := filepath.Glob(filepath.Join(dir, "*.tar.age")); err != nil || len(files) != 1 { // it is searched with the database
+	if files, err := filepath.Glob(filepath.Join(dir, "*.tar.age")); err != nil || len(files) != 1 { // it is scanned together with the database
 		l.Errorf("there are %d backups: %v", len(files), err)
 	}
 
@@ -36,9 +36,9 @@ func (l *lab) keys() {
 	next.Accepts, err = machineconfig.NewAuthorities(&was, []fleet.API{fleet.KubernetesAPI, fleet.TalosAPI}, time.Now())
 	l.must(err)
 	l.must(l.app.Store.SetAuthorities(ctx, was, next))
-	l.secrets = append(l.secrets, secret{what: "the key of the storage", value: storage, elsewhere: true})
+	l.secrets = append(l.secrets, secret{what: "the key of the storage", value: storage, notInConfig: true})
 	for _, s := range bundleSecrets(l.T, "prod, in an exchange", next.Accepts) {
-		s.elsewhere = true
+		s.notInConfig = true
 		l.secrets = append(l.secrets, s)
 	}
 }

@@ -29,7 +29,7 @@ const (
 	robotPass = "open-robot-sesame"
 )
 
-// lab is the whole program at work on a simulated Hetzner. All it says is kept: answers, pages, log.
+// lab runs the whole program on a simulated Hetzner. It records all output: responses, pages and the log.
 type lab struct {
 	*testing.T
 	*client.Client
@@ -39,19 +39,18 @@ type lab struct {
 	dir     string
 	token   string
 	cloud   string
-	said    *corpus
+	output  *corpus
 	secrets []secret
 }
 
-func open(t *testing.T) *lab {
+func newLab(t *testing.T) *lab {
 	t.Helper()
-	return openWith(t, nil)
+	return newLabWithEnv(t, nil)
 }
 
-// openWith starts a lab with variables in its environment.
-func openWith(t *testing.T, env map[string]string) *lab {
+func newLabWithEnv(t *testing.T, env map[string]string) *lab {
 	t.Helper()
-	l := &lab{T: t, cloud: hetzner.Token("lab"), dir: t.TempDir(), said: &corpus{}}
+	l := &lab{T: t, cloud: hetzner.Token("lab"), dir: t.TempDir(), output: &corpus{}}
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: 60, Seed: 1},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: robotUser, Password: robotPass}}},
@@ -75,7 +74,7 @@ func openWith(t *testing.T, env map[string]string) *lab {
 	}, func(name string) string { return env[name] }, "")
 	l.must(err)
 	l.app, err = app.New(t.Context(), settings, app.Options{
-		Version: "v1.2.3", Dial: sim.Dial, Log: slog.New(slog.NewTextHandler(l.writer("log"), &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Version: "v1.2.3", Dial: sim.Dial, Log: slog.New(slog.NewTextHandler(l.recordingWriter("log"), &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Engine: workflow.Options{Poll: 50 * time.Millisecond, Backoff: 100 * time.Millisecond},
 	})
 	l.must(err)
@@ -102,19 +101,19 @@ func (l *lab) must(err error) {
 	}
 }
 
-// writer keeps what is written.
-func (l *lab) writer(source string) io.Writer {
-	return writer(func(text []byte) { l.said.add(source, string(text)) })
+// recordingWriter returns a writer that adds to the recorded output.
+func (l *lab) recordingWriter(source string) io.Writer {
+	return writerFunc(func(text []byte) { l.output.add(source, string(text)) })
 }
 
-type writer func([]byte)
+type writerFunc func([]byte)
 
-func (w writer) Write(text []byte) (int, error) {
+func (w writerFunc) Write(text []byte) (int, error) {
 	w(text)
 	return len(text), nil
 }
 
-// login makes a token; from then on every answer is kept.
+// login creates a token. From then on, every response is recorded.
 func (l *lab) login() {
 	l.Helper()
 	first, err := client.New(client.Options{URL: l.url, Password: password})
@@ -122,49 +121,49 @@ func (l *lab) login() {
 	made, err := first.CreateToken(l.Context(), client.NewToken{Name: "lab"})
 	l.must(err)
 	l.token = made.Token
-	l.Client, err = client.New(client.Options{URL: l.url, Token: l.token, HTTP: &http.Client{Transport: keeper{l}}})
+	l.Client, err = client.New(client.Options{URL: l.url, Token: l.token, HTTP: &http.Client{Transport: recordingTransport{l}}})
 	l.must(err)
 	for what, value := range map[string]string{"the token": l.token, "the password": password, "the password of Robot": robotPass, "the token of the Cloud": l.cloud} {
-		l.secrets = append(l.secrets, secret{what: what, value: value, elsewhere: true})
+		l.secrets = append(l.secrets, secret{what: what, value: value, notInConfig: true})
 	}
 }
 
-// keeper keeps the answers, but those that are asked for with their secrets.
-type keeper struct{ *lab }
+// recordingTransport records responses, except when the request explicitly asks for secrets.
+type recordingTransport struct{ *lab }
 
-func (k keeper) RoundTrip(r *http.Request) (*http.Response, error) {
+func (t recordingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := http.DefaultTransport.RoundTrip(r)
 	asked := r.URL.Query().Get("secrets") == "true" || strings.HasSuffix(r.URL.Path, "config") && strings.Contains(r.URL.Path, "/clusters/")
-	asked = asked || r.URL.Path == "/api/v1/modernise" // the text comes back
+	asked = asked || r.URL.Path == "/api/v1/modernise" // it echoes the text
 	if err != nil || asked && resp.StatusCode < 300 {
 		return resp, err
 	}
 	source := fmt.Sprintf("%s %s (%d)", r.Method, r.URL.RequestURI(), resp.StatusCode)
-	k.said.add(source, fmt.Sprint(resp.Header))
-	resp.Body = &kept{ReadCloser: resp.Body, done: func(text string) { k.said.add(source, text) }}
+	t.output.add(source, fmt.Sprint(resp.Header))
+	resp.Body = &recordingBody{ReadCloser: resp.Body, done: func(text string) { t.output.add(source, text) }}
 	return resp, nil
 }
 
-// kept is an answer's body that is kept in one piece when it was read: a line that was cut would hide what is in it.
-type kept struct {
+// recordingBody records a response body in one piece when it is closed. A line split across reads could hide a secret.
+type recordingBody struct {
 	io.ReadCloser
 	text bytes.Buffer
 	done func(text string)
 }
 
-func (k *kept) Read(to []byte) (int, error) {
-	n, err := k.ReadCloser.Read(to)
-	k.text.Write(to[:n])
+func (b *recordingBody) Read(to []byte) (int, error) {
+	n, err := b.ReadCloser.Read(to)
+	b.text.Write(to[:n])
 	return n, err
 }
 
-func (k *kept) Close() error {
-	k.done(k.text.String())
-	return k.ReadCloser.Close()
+func (b *recordingBody) Close() error {
+	b.done(b.text.String())
+	return b.ReadCloser.Close()
 }
 
-// raw sends a request as curl would and gives the answer's body; whatever it is, it is kept.
-func (l *lab) raw(method, path string, body any) []byte {
+// rawRequest sends a request as curl would and returns the body, which is also recorded.
+func (l *lab) rawRequest(method, path string, body any) []byte {
 	l.Helper()
 	_, text := l.send(method, path, body)
 	return text
@@ -197,12 +196,12 @@ func (l *lab) send(method, path string, body any) (int, []byte) {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	l.must(err)
-	l.said.add(fmt.Sprintf("%s %s (%d)", method, path, resp.StatusCode), string(text))
+	l.output.add(fmt.Sprintf("%s %s (%d)", method, path, resp.StatusCode), string(text))
 
 	return resp.StatusCode, text
 }
 
-func (l *lab) accounts() {
+func (l *lab) addAccounts() {
 	l.Helper()
 	_, err := l.AddAccount(l.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloud})
 	l.must(err)
@@ -212,8 +211,8 @@ func (l *lab) accounts() {
 	l.must(err)
 }
 
-// clusters makes one of the newest Talos with two servers, and one of an old Talos with the third.
-func (l *lab) clusters() {
+// addClusters creates a cluster of the newest Talos with two servers, and one of an old Talos with the third.
+func (l *lab) addClusters() {
 	l.Helper()
 	ctx := l.Context()
 	_, err := l.CreateConfig(ctx, client.NewConfig{Name: "base"})
@@ -242,7 +241,7 @@ func (l *lab) clusters() {
 	}
 }
 
-// install makes a server a node: rescue system, image, config, etcd, Kubernetes.
+// install installs a server and waits until it is a Kubernetes node.
 func (l *lab) install(server string, options client.InstallOptions) {
 	l.Helper()
 	ctx, cancel := context.WithTimeout(l.Context(), time.Minute)
@@ -257,13 +256,13 @@ func (l *lab) install(server string, options client.InstallOptions) {
 	}
 }
 
-// events reads the audit log and the reasons of revisions as they are stored.
-func (l *lab) events() {
+// recordEvents adds the stored audit log, including the reasons of revisions, to the recorded output.
+func (l *lab) recordEvents() {
 	l.Helper()
 	all, err := l.app.Store.Events(l.Context(), store.EventFilter{})
 	l.must(err)
 	for _, e := range all {
-		l.said.add("event "+e.Verb, fmt.Sprintf("%+v", e))
+		l.output.add("event "+e.Verb, fmt.Sprintf("%+v", e))
 	}
 	if len(all) < 20 {
 		l.Errorf("only %d events", len(all))

@@ -6,12 +6,12 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// mistakes are requests that must be refused, each with a secret at the place that the answer speaks of; and changes
-// that are only tried.
-func (l *lab) mistakes() {
+// sendInvalidRequests sends requests that must be rejected, each with a secret in the part that the error refers to. It also
+// sends dry runs.
+func (l *lab) sendInvalidRequests() {
 	l.Helper()
-	word := l.hide("what was given by mistake", "open-mistake-sesame")
-	l.secrets[len(l.secrets)-1].elsewhere = true
+	word := l.trackSecret("what was given by mistake", "open-mistake-sesame")
+	l.secrets[len(l.secrets)-1].notInConfig = true
 	registry := func(value string) string {
 		return "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: m.example.com\nusername: ci\npassword: " + value + "\n"
 	}
@@ -34,32 +34,32 @@ func (l *lab) mistakes() {
 	for why, text := range texts {
 		for layer, owner := range map[string]string{"cluster": "prod", "config": "base", "server": "worker-1"} {
 			at := "/api/v1/layers/" + layer + "/" + owner
-			l.refused(why, "POST", at+"/patches", client.NewPatch{LayerSave: client.LayerSave{Why: word}, Patch: client.Patch{Name: "mistake", Text: text}})
+			l.assertRejected(why, "POST", at+"/patches", client.NewPatch{LayerSave: client.LayerSave{Why: word}, Patch: client.Patch{Name: "mistake", Text: text}})
 		}
-		l.raw("POST", "/api/v1/lint", client.LintRequest{Text: text, TalosVersion: "v1.14.1"})
+		l.rawRequest("POST", "/api/v1/lint", client.LintRequest{Text: text, TalosVersion: "v1.14.1"})
 		l.modernise(text)
-		l.raw("POST", "/api/v1/plan", client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: client.LayerRef{Scope: "cluster", Owner: "prod"}, ConfigContents: contents(text)}}})
-		l.refused(why, "PATCH", "/api/v1/servers/metal-cp-1/assignment", client.AssignmentChange{Patch: &text})
-		l.refused(why, "POST", "/api/v1/configs", client.NewConfig{Name: "mistake", ConfigContents: contents(text)})
+		l.rawRequest("POST", "/api/v1/plan", client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: client.LayerRef{Scope: "cluster", Owner: "prod"}, ConfigContents: configWithPatch(text)}}})
+		l.assertRejected(why, "PATCH", "/api/v1/servers/metal-cp-1/assignment", client.AssignmentChange{Patch: &text})
+		l.assertRejected(why, "POST", "/api/v1/configs", client.NewConfig{Name: "mistake", ConfigContents: configWithPatch(text)})
 	}
 
-	l.shapes(word)
-	l.credentials(word)
-	l.tries()
+	l.sendMalformedRequests(word)
+	l.sendWrongCredentials(word)
+	l.sendDryRuns()
 }
 
-func contents(text string) client.ConfigContents {
+func configWithPatch(text string) client.ConfigContents {
 	return client.ConfigContents{LayerContents: client.LayerContents{Patches: []client.Patch{{Name: "mistake", Text: text}}}}
 }
 
-func (l *lab) refused(why, method, path string, body any) {
+func (l *lab) assertRejected(why, method, path string, body any) {
 	l.Helper()
 	if status, text := l.send(method, path, body); status < 400 {
 		l.Errorf("%s: %s %s is not refused: %s", why, method, path, text)
 	}
 }
 
-// modernise answers the text as it was given: only what is said about it is kept.
+// modernise calls the route that echoes its input, so only its errors are recorded.
 func (l *lab) modernise(text string) {
 	l.Helper()
 	r, err := l.Client.Modernise(l.Context(), client.ModerniseRequest{Text: text, TalosVersion: "v1.14.1", All: true})
@@ -68,8 +68,7 @@ func (l *lab) modernise(text string) {
 	}
 }
 
-// shapes are requests of a wrong form.
-func (l *lab) shapes(word string) {
+func (l *lab) sendMalformedRequests(word string) {
 	l.Helper()
 	layer := "/api/v1/layers/cluster/prod"
 	for why, body := range map[string]string{
@@ -80,39 +79,38 @@ func (l *lab) shapes(word string) {
 		"a field that is misspelt":   `{"patch": {"name": "x", "txt": "` + word + `"}}`,
 		"a role that there is not":   `{"patch": {"name": "x", "text": "machine: {token: ` + word + `}", "role": "boss"}}`,
 	} {
-		l.refused(why, "POST", layer+"/patches", body)
+		l.assertRejected(why, "POST", layer+"/patches", body)
 	}
-	l.refused("a variable that is taken", "PUT", layer+"/variables/hostname", client.VariableChange{Value: word})
-	l.refused("a variable with a zero byte", "PUT", layer+"/variables/secret", client.VariableChange{Value: word + "\x00"})
-	l.refused("a revision that is none", "PUT", layer, client.LayerUpdate{LayerSave: client.LayerSave{Base: "0123"}, ConfigContents: contents("machine: {token: " + word + "}")})
-	l.refused("secrets that are none", "POST", "/api/v1/clusters", client.NewCluster{Name: "x", Endpoint: "https://203.0.113.5:6443", Secrets: "cluster: {secret: " + word + ", id: [" + word + "]}"})
-	l.refused("an endpoint with a password", "POST", "/api/v1/clusters", client.NewCluster{Name: "x", Endpoint: "ftp://u:" + word + "@203.0.113.5:6443"})
-	l.refused("a schematic with a secret", "POST", "/api/v1/schematics", client.NewSchematic{Name: "x", YAML: "customization: {extraKernelArgs: [\"siderolink.api=https://x/?jointoken=" + word + "\"]}"})
-	l.refused("a recipe with a wrong secret", "POST", "/api/v1/recipes/registry-auth/apply", client.RecipeUse{Parameters: map[string]any{"registry": "r.io", "username": "ci", "password": word + "\n" + word}})
-	l.refused("a recipe with too many secrets", "POST", "/api/v1/recipes/registry-auth/apply", client.RecipeUse{Parameters: map[string]any{"registry": "r.io", "username": "ci", "password": word, "auth": word, "pasword": word}})
-	l.raw("POST", "/api/v1/recipes/registry-auth/apply", client.RecipeUse{Parameters: map[string]any{"registry": "r.io", "username": "ci", "password": word}})
+	l.assertRejected("a variable that is taken", "PUT", layer+"/variables/hostname", client.VariableChange{Value: word})
+	l.assertRejected("a variable with a zero byte", "PUT", layer+"/variables/secret", client.VariableChange{Value: word + "\x00"})
+	l.assertRejected("a revision that is none", "PUT", layer, client.LayerUpdate{LayerSave: client.LayerSave{Base: "0123"}, ConfigContents: configWithPatch("machine: {token: " + word + "}")})
+	l.assertRejected("secrets that are none", "POST", "/api/v1/clusters", client.NewCluster{Name: "x", Endpoint: "https://203.0.113.5:6443", Secrets: "cluster: {secret: " + word + ", id: [" + word + "]}"})
+	l.assertRejected("an endpoint with a password", "POST", "/api/v1/clusters", client.NewCluster{Name: "x", Endpoint: "ftp://u:" + word + "@203.0.113.5:6443"})
+	l.assertRejected("a schematic with a secret", "POST", "/api/v1/schematics", client.NewSchematic{Name: "x", YAML: "customization: {extraKernelArgs: [\"siderolink.api=https://x/?jointoken=" + word + "\"]}"})
+	l.assertRejected("a recipe with a wrong secret", "POST", "/api/v1/recipes/registry-auth/apply", client.RecipeUse{Parameters: map[string]any{"registry": "r.io", "username": "ci", "password": word + "\n" + word}})
+	l.assertRejected("a recipe with too many secrets", "POST", "/api/v1/recipes/registry-auth/apply", client.RecipeUse{Parameters: map[string]any{"registry": "r.io", "username": "ci", "password": word, "auth": word, "pasword": word}})
+	l.rawRequest("POST", "/api/v1/recipes/registry-auth/apply", client.RecipeUse{Parameters: map[string]any{"registry": "r.io", "username": "ci", "password": word}})
 }
 
-// credentials are wrong ones.
-func (l *lab) credentials(word string) {
+func (l *lab) sendWrongCredentials(word string) {
 	l.Helper()
-	l.refused("a token of the Cloud", "POST", "/api/v1/accounts", client.NewAccount{Name: "x", Provider: client.HetznerCloud, Token: word})
-	l.refused("a password of Robot", "POST", "/api/v1/accounts", client.NewAccount{Name: "y", Provider: client.HetznerRobot, User: "#ws+nobody", Password: word})
+	l.assertRejected("a token of the Cloud", "POST", "/api/v1/accounts", client.NewAccount{Name: "x", Provider: client.HetznerCloud, Token: word})
+	l.assertRejected("a password of Robot", "POST", "/api/v1/accounts", client.NewAccount{Name: "y", Provider: client.HetznerRobot, User: "#ws+nobody", Password: word})
 	other, err := client.New(client.Options{URL: l.url, Token: "tm_" + word})
 	l.must(err)
 	if _, err := other.Version(l.Context()); err == nil {
 		l.Error("anybody may ask")
 	} else {
-		l.said.add("a wrong token", err.Error())
+		l.output.add("a wrong token", err.Error())
 	}
 }
 
-// tries are changes that only say what they would do, to what the records say and to what a node runs.
-func (l *lab) tries() {
+// sendDryRuns previews changes, both against the records and against what a node runs.
+func (l *lab) sendDryRuns() {
 	l.Helper()
 	ctx := l.Context()
-	for _, layer := range l.layers() {
-		_, err := l.Plan(ctx, client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: layer}}}) // all of it taken away
+	for _, layer := range l.allLayers() {
+		_, err := l.Plan(ctx, client.PlanRequest{Layers: []client.PlannedLayer{{LayerRef: layer}}}) // plan to empty the layer
 		l.must(err)
 		v, err := l.Layer(ctx, layer)
 		l.must(err)
@@ -122,10 +120,10 @@ func (l *lab) tries() {
 		}
 	}
 
-	l.add(client.LayerRef{Scope: client.ScopeRole, Owner: "prod", Role: client.Worker}, "passphrase",
-		"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption:\n  provider: luks2\n  keys:\n    - slot: 1\n      static:\n        passphrase: "+l.hide("another passphrase", "open-worker-sesame")+"\n")
-	l.add(client.LayerRef{Scope: client.ScopeRole, Owner: "prod", Role: client.ControlPlane}, "changed",
-		"apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: p.example.com\nusername: ci\npassword: "+l.hide("a password that a node does not have yet", "open-later-sesame")+"\n")
+	l.addPatch(client.LayerRef{Scope: client.ScopeRole, Owner: "prod", Role: client.Worker}, "passphrase",
+		"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption:\n  provider: luks2\n  keys:\n    - slot: 1\n      static:\n        passphrase: "+l.trackSecret("another passphrase", "open-worker-sesame")+"\n")
+	l.addPatch(client.LayerRef{Scope: client.ScopeRole, Owner: "prod", Role: client.ControlPlane}, "changed",
+		"apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: p.example.com\nusername: ci\npassword: "+l.trackSecret("a password that a node does not have yet", "open-later-sesame")+"\n")
 	p, err := l.Plan(ctx, client.PlanRequest{Running: true})
 	l.must(err)
 	if len(p.Groups) == 0 || p.Groups[0].From != "running" || len(p.Silent) != 0 {
@@ -134,5 +132,5 @@ func (l *lab) tries() {
 
 	_, err = l.Plan(ctx, client.PlanRequest{Publish: []client.LayerRef{{Scope: client.ScopeConfig, Owner: "base"}}})
 	l.must(err)
-	l.refused("a draft that is broken", "POST", "/api/v1/layers/config/base/publish", client.LayerSave{})
+	l.assertRejected("a draft that is broken", "POST", "/api/v1/layers/config/base/publish", client.LayerSave{})
 }

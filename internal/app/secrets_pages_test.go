@@ -15,17 +15,17 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// parameter of a route, as the description of the API has it.
+// parameter is a route's parameter in the OpenAPI description.
 type parameter struct {
 	Name, In string
 	Required bool
 }
 
-// addresses are what to ask of a route: each record, and each variant that its parameters have.
-func (l *lab) addresses(path string, parameters []parameter) (all []string) {
+// routeURLs returns the URLs to request for a route: for each record and each variant of its parameters.
+func (l *lab) routeURLs(path string, parameters []parameter) (all []string) {
 	l.Helper()
 	if strings.HasPrefix(path, "/api/v1/layers/") {
-		return l.layerAddresses(strings.TrimPrefix(path, "/api/v1/layers/{scope}/{owner}"))
+		return l.layerURLs(strings.TrimPrefix(path, "/api/v1/layers/{scope}/{owner}"))
 	}
 	collection := strings.Split(strings.TrimPrefix(path, "/api/v1/"), "/")[0]
 	queries := []string{""}
@@ -42,14 +42,14 @@ func (l *lab) addresses(path string, parameters []parameter) (all []string) {
 			queries = []string{"?path=/proc/cmdline", "?path=/proc/1/environ", "?path=/system/state/config.yaml"}
 		case "source":
 			queries = []string{"?source=machined", "?source=kernel"}
-		case "node": // what is in the file is searched where it is unpacked: see live-reboot.txtar of package cli
+		case "node": // live-reboot.txtar in package cli unpacks and scans this file
 			queries = []string{"?node=cp-1"}
 		default:
 			l.Fatalf("what is the %s of %s?", p.Name, path)
 		}
 	}
 
-	for _, record := range l.records(path, collection) {
+	for _, record := range l.recordNames(path, collection) {
 		at := strings.NewReplacer("{ref}", record, "{id}", record, "{name}", record).Replace(path)
 		if strings.Contains(at, "{") {
 			l.Fatalf("what is to be asked of %s?", path)
@@ -62,8 +62,8 @@ func (l *lab) addresses(path string, parameters []parameter) (all []string) {
 	return all
 }
 
-// records are those of a collection.
-func (l *lab) records(path, collection string) (all []string) {
+// recordNames returns the names to request in a collection.
+func (l *lab) recordNames(path, collection string) (all []string) {
 	l.Helper()
 	if !strings.Contains(path, "{") {
 		return []string{""}
@@ -99,10 +99,10 @@ func (l *lab) records(path, collection string) (all []string) {
 	return nil
 }
 
-// layerAddresses are what to ask of each layer, and of each pair of its revisions.
-func (l *lab) layerAddresses(below string) (all []string) {
+// layerURLs returns the URLs to request for each layer and each pair of its revisions.
+func (l *lab) layerURLs(below string) (all []string) {
 	l.Helper()
-	for _, layer := range l.layers() {
+	for _, layer := range l.allLayers() {
 		revisions := []string{"current", "draft", "nothing"}
 		saved, err := l.LayerRevisions(l.Context(), layer)
 		l.must(err)
@@ -124,10 +124,10 @@ func (l *lab) layerAddresses(below string) (all []string) {
 	return all
 }
 
-var link = regexp.MustCompile(`(?:href|src|hx-get|data-live|action)="(/[^"]*)"`)
+var linkPattern = regexp.MustCompile(`(?:href|src|hx-get|data-live|action)="(/[^"]*)"`)
 
-// pages reads every page that a link leads to, beginning with the first, and what it is told while it is looked at.
-func (l *lab) pages() {
+// crawlPages fetches every page reachable by links, including its live updates.
+func (l *lab) crawlPages() {
 	l.Helper()
 	jar, err := cookiejar.New(nil)
 	l.must(err)
@@ -147,14 +147,14 @@ func (l *lab) pages() {
 		seen[at] = true
 		if strings.HasPrefix(at, "/live") {
 			live.Go(func() {
-				if l.page(browser, at) != "" {
+				if l.fetchPage(browser, at) != "" {
 					told.Add(1)
 				}
 			})
 			continue
 		}
-		text := l.page(browser, at)
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
+		text := l.fetchPage(browser, at)
+		for _, m := range linkPattern.FindAllStringSubmatch(text, -1) {
 			queue = append(queue, m[1])
 		}
 	}
@@ -176,15 +176,15 @@ func (l *lab) pages() {
 	}
 }
 
-// page reads a page; of one that never ends, what comes at first.
-func (l *lab) page(browser *http.Client, at string) string {
+// fetchPage returns a page, or the start of an endless stream.
+func (l *lab) fetchPage(browser *http.Client, at string) string {
 	l.Helper()
-	patience := 20 * time.Second
+	timeout := 20 * time.Second
 	if strings.HasPrefix(at, "/live") {
-		patience = 500 * time.Millisecond
+		timeout = 500 * time.Millisecond
 	}
 
-	ctx, cancel := context.WithTimeout(l.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.Context(), timeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, l.url+at, nil)
 	if err != nil {
@@ -194,8 +194,8 @@ func (l *lab) page(browser *http.Client, at string) string {
 
 	resp, err := browser.Do(r)
 	if err != nil {
-		if patience < time.Second && ctx.Err() != nil {
-			return "" // it had nothing to say
+		if timeout < time.Second && ctx.Err() != nil {
+			return "" // it sent nothing
 		}
 		l.Errorf("page %s: %v", at, err)
 		return ""
@@ -203,6 +203,6 @@ func (l *lab) page(browser *http.Client, at string) string {
 	defer resp.Body.Close()
 
 	text, _ := io.ReadAll(resp.Body) // a stream is cut off
-	l.said.add("page "+at, string(text))
+	l.output.add("page "+at, string(text))
 	return string(text)
 }

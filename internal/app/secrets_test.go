@@ -11,41 +11,40 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// A manager whose clusters, patches, variables and accounts hold secrets of every sort is asked everything that it can be
-// asked. No secret is in an answer, an error, a page, an event, the log or the database, in any form, but where it is
-// asked for.
+// The test queries everything on a manager whose clusters, patches, variables and accounts hold secrets of every kind. No secret
+// may appear, in any encoding, in a response, error, page, event, the log or the database, unless it was explicitly requested.
 func TestNoSecretLeavesButWhereItIsAskedFor(t *testing.T) {
-	l := open(t)
-	l.accounts()
-	l.clusters()
-	l.patches()
+	l := newLab(t)
+	l.addAccounts()
+	l.addClusters()
+	l.addSecretPatches()
 	l.install("cp-1", client.InstallOptions{})
-	l.keys()
-	l.mistakes()
-	l.readings()
-	l.pages()
-	l.events()
-	l.said.search(t, l.secrets)
+	l.backUpAndRotateCAs()
+	l.sendInvalidRequests()
+	l.getAllRoutes()
+	l.crawlPages()
+	l.recordEvents()
+	l.output.assertNoSecrets(t, l.secrets)
 
 	l.proveSearch()
-	l.database()
+	l.scanDataFiles()
 }
 
-// readings asks every route that only reads, as the description of the API lists them.
-func (l *lab) readings() {
+// getAllRoutes requests every GET route in the OpenAPI description.
+func (l *lab) getAllRoutes() {
 	l.Helper()
 	var description struct {
 		Paths map[string]map[string]struct{ Parameters []parameter }
 	}
-	l.must(json.Unmarshal(l.raw("GET", "/openapi.json", nil), &description))
+	l.must(json.Unmarshal(l.rawRequest("GET", "/openapi.json", nil), &description))
 	n := 0
 	for path, methods := range description.Paths {
 		get, ok := methods["get"]
 		if !ok || strings.HasSuffix(path, "/talosconfig") || strings.HasSuffix(path, "/kubeconfig") {
-			continue // what they hand out opens a cluster
+			continue // these hand out cluster credentials by design
 		}
-		for _, address := range l.addresses(path, get.Parameters) {
-			l.raw("GET", address, nil)
+		for _, address := range l.routeURLs(path, get.Parameters) {
+			l.rawRequest("GET", address, nil)
 			n++
 		}
 	}
@@ -54,14 +53,14 @@ func (l *lab) readings() {
 	}
 }
 
-// proveSearch shows that the search finds each secret where it is handed out.
+// proveSearch checks that the search finds each secret in the responses that are meant to contain it.
 func (l *lab) proveSearch() {
 	l.Helper()
 	ctx := l.Context()
 	found := map[string]bool{}
 	look := func(text string) {
 		for _, s := range l.secrets {
-			for _, form := range s.forms() {
+			for _, form := range s.encodings() {
 				found[s.what] = found[s.what] || strings.Contains(text, form)
 			}
 		}
@@ -72,7 +71,7 @@ func (l *lab) proveSearch() {
 		look(m.YAML)
 	}
 
-	for _, layer := range l.layers() {
+	for _, layer := range l.allLayers() {
 		v, err := l.LayerWithSecrets(ctx, layer)
 		l.must(err)
 		text, err := json.Marshal(v)
@@ -81,7 +80,7 @@ func (l *lab) proveSearch() {
 	}
 
 	for _, s := range l.secrets {
-		if !found[s.what] && !s.elsewhere {
+		if !found[s.what] && !s.notInConfig {
 			l.Errorf("%s is not found where it is handed out: the search proves nothing for it", s.what)
 		}
 	}
@@ -98,8 +97,8 @@ func (l *lab) proveSearch() {
 	}
 }
 
-// database looks for secrets in the files of the manager: all are sealed.
-func (l *lab) database() {
+// scanDataFiles checks that the manager's files contain no unsealed secret.
+func (l *lab) scanDataFiles() {
 	l.Helper()
 	files := 0
 	l.must(filepath.WalkDir(l.dir, func(path string, d fs.DirEntry, err error) error {
@@ -113,7 +112,7 @@ func (l *lab) database() {
 		files++
 		kept := corpus{}
 		kept.add("file "+d.Name(), string(text))
-		kept.search(l.T, l.secrets)
+		kept.assertNoSecrets(l.T, l.secrets)
 		return nil
 	}))
 	if files == 0 {

@@ -16,7 +16,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite golden files")
 
-// Docker Compose hands on what stands in .env, but for what is the container's own. The file has keys: neither Git nor an image gets it.
+// Docker Compose passes on the settings in .env, except for the container's own. The file holds keys, so it must stay out of Git
+// and images.
 func TestComposeHandsOnEverySetting(t *testing.T) {
 	read := func(file string) []byte {
 		text, err := os.ReadFile("../../" + file)
@@ -64,7 +65,7 @@ func TestSettingsComeFromFlagsThenEnvironmentThenFile(t *testing.T) {
 	}
 	for _, tc := range []struct{ why, got, want string }{
 		{"the flag wins", s.Listen, ":3"},
-		{"the environment wins over the file", s.SyncEvery.String(), "7m0s"},
+		{"the environment wins over the file", s.SyncInterval.String(), "7m0s"},
 		{"the file wins over the default", s.LogFormat, "json"},
 		{"the default stands", s.LogLevel, "info"},
 		{"a bare host gets https", s.URL, "https://talos.example.com"},
@@ -130,16 +131,16 @@ func TestAnUnusableSettingIsNamed(t *testing.T) {
 	}
 }
 
-// The annotated sample is the documentation of the settings: it is made from them, and can be read by them.
+// The annotated sample documents the settings. It is generated from them and must parse.
 func TestTheSampleIsTheDocumentation(t *testing.T) {
 	file := filepath.Join("..", "..", "docs", "talos-manager.sample.yaml")
 	if *update {
-		if err := os.WriteFile(file, []byte(Sample()), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(SampleSettings()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	have, err := os.ReadFile(file)
-	if err != nil || string(have) != Sample() {
+	if err != nil || string(have) != SampleSettings() {
 		t.Errorf("docs/talos-manager.sample.yaml is not what the settings say (%v): run go test ./internal/app -update", err)
 	}
 	uncommented := strings.ReplaceAll(string(have), "#listen:", "listen:")

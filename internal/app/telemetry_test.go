@@ -23,8 +23,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// ended is an operation with two steps.
-func ended() fleet.Operation {
+// finishedOperation returns a failed operation with two steps.
+func finishedOperation() fleet.Operation {
 	begin := time.Date(2027, 1, 31, 12, 0, 0, 0, time.UTC)
 	return fleet.Operation{
 		ID: "op1", Kind: "server.install", State: fleet.Failed, Error: "no space left", CreatedAt: begin, FinishedAt: begin.Add(time.Minute),
@@ -35,8 +35,7 @@ func ended() fleet.Operation {
 	}
 }
 
-// figures are what Prometheus gets.
-func figures(t *testing.T) string {
+func scrapeMetrics(t *testing.T) string {
 	t.Helper()
 	a := openReleased(t, "testdata/released/39d8bdb")
 	clusters, err := a.Store.Clusters(t.Context())
@@ -53,7 +52,7 @@ func figures(t *testing.T) string {
 	if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: clusters[0].ID, To: "/backups", Every: 7 * 24 * time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	a.telemetry.Ended(ended())
+	a.telemetry.Ended(finishedOperation())
 
 	ask := func(login bool) (int, string) {
 		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
@@ -74,7 +73,7 @@ func figures(t *testing.T) string {
 	return text
 }
 
-// A server that waits for its install is no node that is lost, and a cluster without a plan lacks no backup.
+// A server that awaits its install is not a lost node, and a cluster without a backup plan is not missing a backup.
 func TestFiguresLeaveOutWhatIsFine(t *testing.T) {
 	a := openReleased(t, "testdata/released/39d8bdb")
 	clusters, err := a.Store.Clusters(t.Context())
@@ -122,7 +121,7 @@ func TestFiguresLeaveOutWhatIsFine(t *testing.T) {
 	wants("its etcd does not run yet", due+"second", false)
 }
 
-func promtool(t *testing.T, in string, args ...string) {
+func runPromtool(t *testing.T, in string, args ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("promtool"); err != nil {
 		skip.UnlessCI(t, "%v", err)
@@ -135,10 +134,10 @@ func promtool(t *testing.T, in string, args ...string) {
 }
 
 func TestFiguresFollowTheRulesOfPrometheus(t *testing.T) {
-	text := figures(t)
+	text := scrapeMetrics(t)
 	for _, want := range []string{
 		`talos_manager_build_info{version="test"} 1`, `talos_manager_operations_ended_total{kind="server.install",state="failed"} 1`,
-		`talos_manager_operations_ended_total{kind="cluster.backup",state="failed"} 0`, // an alert wants to see it rise
+		`talos_manager_operations_ended_total{kind="cluster.backup",state="failed"} 0`, // an alert needs the zero to see an increase
 		`talos_manager_operation_step_duration_seconds_sum{kind="server.install",step="boot it"} 20`, `talos_manager_operations_active{kind="cluster.backup",state="pending"} 1`,
 		`talos_manager_certificate_authority_expiry_timestamp_seconds{authority="etcd",cluster="`,
 	} {
@@ -146,17 +145,17 @@ func TestFiguresFollowTheRulesOfPrometheus(t *testing.T) {
 			t.Errorf("there is no %s in\n%s", want, text)
 		}
 	}
-	promtool(t, text, "check", "metrics")
+	runPromtool(t, text, "check", "metrics")
 }
 
 func TestAlertsComeWhenTheyShould(t *testing.T) {
-	promtool(t, "", "check", "rules", "../../deploy/prometheus/alerts.yaml")
-	promtool(t, "", "test", "rules", "testdata/prometheus/alerts.yaml")
+	runPromtool(t, "", "check", "rules", "../../deploy/prometheus/alerts.yaml")
+	runPromtool(t, "", "test", "rules", "testdata/prometheus/alerts.yaml")
 }
 
-// Alerts and panels ask for figures that there are.
+// Alerts and panels only use metrics that exist.
 func TestDashboardAndAlertsKnowTheFigures(t *testing.T) {
-	text := figures(t)
+	text := scrapeMetrics(t)
 	name := regexp.MustCompile(`talos_manager_[a-z_]+`)
 	for _, file := range []string{"../../deploy/prometheus/alerts.yaml", "../../deploy/grafana/talos-manager.json"} {
 		content, err := os.ReadFile(file)
@@ -203,8 +202,8 @@ func TestOperationsAreTraced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	a.telemetry.Ended(ended())
-	if err := a.endTraces(t.Context()); err != nil {
+	a.telemetry.Ended(finishedOperation())
+	if err := a.shutdownTracing(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -221,9 +220,9 @@ func TestOperationsAreTraced(t *testing.T) {
 	}
 }
 
-// The collector has a private authority, wants a certificate of its clients, and does not answer the first request.
+// The collector has a private CA, requires client certificates, and does not answer the first request.
 func TestTracesFollowTheVariablesOfOTLP(t *testing.T) {
-	cert, key, _ := localhost(t, t.TempDir())
+	cert, key, _ := writeLocalhostCert(t, t.TempDir())
 	for _, prefix := range []string{"OTEL_EXPORTER_OTLP_", "OTEL_EXPORTER_OTLP_TRACES_"} {
 		t.Run(prefix, func(t *testing.T) {
 			gaveUp := make(chan string, 1)
@@ -244,9 +243,9 @@ func TestTracesFollowTheVariablesOfOTLP(t *testing.T) {
 				t.Setenv(prefix+name, value)
 			}
 			t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "1")
-			a := start(t, nowhere(t, t.TempDir()))
+			a := newApp(t, nowhere(t, t.TempDir()))
 
-			op := ended()
+			op := finishedOperation()
 			op.Steps = nil // one span is one request
 			a.telemetry.Ended(op)
 			select {
@@ -259,7 +258,7 @@ func TestTracesFollowTheVariablesOfOTLP(t *testing.T) {
 			}
 			soon, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
-			_ = a.endTraces(soon) // the exporter waits seconds for its next try
+			_ = a.shutdownTracing(soon) // the exporter waits seconds before it retries
 		})
 	}
 }

@@ -50,7 +50,7 @@ const clusterSize = 500
 func newFleet(b *testing.B, settings map[string]string, n int) *booting {
 	b.Helper()
 	f := &booting{settings: must(app.Read(settings, func(string) string { return "" }, ""))(b)}
-	f.settings.SyncEvery, f.settings.LookEvery = time.Hour, time.Hour
+	f.settings.SyncInterval, f.settings.CheckInterval = time.Hour, time.Hour
 	f.store = f.start(b).Store
 	ctx := b.Context()
 	account := must(f.store.CreateAccount(ctx, fleet.Account{Name: "cloud", Provider: fleet.HetznerCloud, Token: "x"}))(b)

@@ -52,9 +52,9 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 			if err != nil {
 				return err
 			}
-			settings.Input = p.in
+			settings.Stdin = p.in
 			if identity != "" {
-				if settings.Identity, err = keyIn(identity); err != nil {
+				if settings.BackupIdentity, err = keyIn(identity); err != nil {
 					return err
 				}
 			}
@@ -81,7 +81,7 @@ func (p *program) pourBackup(ctx context.Context, s app.Settings) error {
 	if columnsOf(p.out) > 0 {
 		return &usage{text: "backup create: a terminal cannot show a backup", hint: "send it to a file: talos-manager backup create - > today.db"}
 	}
-	b, err := app.PourBackup(ctx, s, p.out)
+	b, err := app.StreamBackup(ctx, s, p.out)
 	if err != nil {
 		return err
 	}
@@ -101,10 +101,10 @@ func (t *table) backup(b app.Backup, did string) {
 	}
 	switch {
 	case did == "create":
-		t.field("key", b.Key+" opens its secrets and is not in the backup: keep a copy at another place")
+		t.field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy at another place")
 	case did == "restore" && b.Unfinished > 0:
 		t.field("stopped", fmt.Sprintf("%d operations that ran during the backup: talos-manager operation list --state failed", b.Unfinished))
 	default:
-		t.field("key", b.Key+" opens its secrets")
+		t.field("key", b.KeyLocation+" opens its secrets")
 	}
 }

@@ -30,7 +30,7 @@ start it with DATABASE_URL. The old database stays, under another name.`,
 		p.done("the database has moved: start the manager with the same DATABASE_URL and the same key")
 		return p.show(m, func(t *table) {
 			t.field("rows", fmt.Sprintf("%d, the same in both", m.Rows))
-			t.field("old database", m.Old)
+			t.field("old database", m.OldFile)
 		})
 	}
 	return p.noun("database", "The manager's own database", "", move)

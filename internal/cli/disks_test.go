@@ -15,7 +15,7 @@ func opensDisks(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Check(err)
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- ts.Value("app").(*app.App).ServeDisks(ctx, l) }()
+	go func() { done <- ts.Value("app").(*app.App).ServeKMS(ctx, l) }()
 	ts.Defer(func() {
 		stop()
 		ts.Check(<-done)

@@ -92,7 +92,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if file := a.Access.PasswordFile; file != "" {
 		fmt.Fprintf(p.out, "log in as admin with the password in %s\n", file)
 	}
-	if a.New {
+	if a.NewDatabase {
 		fmt.Fprintf(p.out, "it is new and empty; its data is in %s. If it should know your clusters, --data-dir or DATABASE_URL is wrong\n", dataPlace(s))
 	}
 	if s.URL == "" {

@@ -32,7 +32,7 @@ func BenchmarkYear(b *testing.B) {
 			for fleet := range all / real {
 				storetest.Repeat(b, s.app.Store, from, to, time.Duration(w+1)*week, w+1, fleet)
 			}
-			if _, _, err := s.app.Store.Prune(ctx, to.Add(time.Duration(w+1)*week-s.app.Settings.HistoryKeep), s.app.Settings.HistoryMost); err != nil {
+			if _, _, err := s.app.Store.Prune(ctx, to.Add(time.Duration(w+1)*week-s.app.Settings.HistoryMaxAge), s.app.Settings.HistoryMaxCount); err != nil {
 				b.Fatal(err)
 			}
 			if w == 51 || w == 103 {

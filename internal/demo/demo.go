@@ -199,7 +199,7 @@ func raise(ctx context.Context, o Options) (*stage, error) {
 	}, func(string) string { return "" }, "")
 	if err == nil {
 		s.app, err = app.New(ctx, settings, app.Options{
-			Version: o.Version, Log: o.Log, Dial: s.sim.Dial, PeoplesSSHPort: s.sim.SSHPort(), QuickSecrets: true,
+			Version: o.Version, Log: o.Log, Dial: s.sim.Dial, UserSSHPort: s.sim.SSHPort(), QuickSecrets: true,
 			ListenLogs: func() (net.Listener, error) { return s.sim.World.Net.Listen(logsAt) },
 			// All its machines share the processor of this one.
 			Engine: workflow.Options{Poll: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},

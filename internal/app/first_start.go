@@ -14,12 +14,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// sshKey gives the key of rescue systems: the setting's, or one that is generated at the first start and kept.
-func (a *App) sshKey(ctx context.Context) (ssh.Signer, error) {
+// loadOrCreateSSHKey returns the SSH key for rescue systems: the configured key, or a key generated and stored at the first start.
+func (a *App) loadOrCreateSSHKey(ctx context.Context) (ssh.Signer, error) {
 	if a.Settings.SSHKey != nil {
 		return a.Settings.SSHKey, nil
 	}
-	kept, err := a.Store.EnsureSSHKey(ctx, generateKey)
+	kept, err := a.Store.EnsureSSHKey(ctx, generateSSHKey)
 	if err != nil {
 		return nil, err
 	}
@@ -30,7 +30,7 @@ func (a *App) sshKey(ctx context.Context) (ssh.Signer, error) {
 	return signer, nil
 }
 
-func generateKey() (store.SSHKey, error) {
+func generateSSHKey() (store.SSHKey, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return store.SSHKey{}, err
@@ -46,9 +46,9 @@ func generateKey() (store.SSHKey, error) {
 	return store.SSHKey{Public: string(ssh.MarshalAuthorizedKey(signer.PublicKey())), Private: pem.EncodeToMemory(block)}, nil
 }
 
-// accountsOfSettings keeps the accounts that the settings name, as the reference application takes them from the
-// environment. They are not tried here: a provider that is down must not keep the program from starting.
-func (a *App) accountsOfSettings(ctx context.Context) error {
+// syncConfiguredAccounts stores the accounts named in the settings, which the reference application also takes from the
+// environment. It does not test the credentials, because a provider's outage must not prevent the start.
+func (a *App) syncConfiguredAccounts(ctx context.Context) error {
 	for _, want := range []fleet.Account{
 		{Name: "hetzner-cloud", Provider: fleet.HetznerCloud, Token: a.Settings.CloudToken},
 		{Name: "hetzner-robot", Provider: fleet.HetznerRobot, User: a.Settings.RobotUser, Password: a.Settings.RobotPass},
@@ -56,31 +56,31 @@ func (a *App) accountsOfSettings(ctx context.Context) error {
 		if want.Validate() != nil {
 			continue // not set
 		}
-		if err := a.keepAccount(ctx, want); err != nil {
+		if err := a.syncAccount(ctx, want); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keepAccount gives an account what the settings say, if that has changed there since the last start. Else it stays as people have left it: its old
-// credentials may be revoked.
-func (a *App) keepAccount(ctx context.Context, want fleet.Account) error {
+// syncAccount applies the configured credentials only if they changed since the last start. Otherwise a user's rotation stands,
+// because the configured credentials may have been revoked.
+func (a *App) syncAccount(ctx context.Context, want fleet.Account) error {
 	name := "settings of account " + want.Name
 	given := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", []string{want.Token, want.User, want.Password})))
 	last, err := a.Store.Secret(ctx, name)
 	if err != nil && fleet.KindOf(err) != fleet.NotFound || last == given {
 		return err
 	}
-	if err := a.takeAccount(ctx, want, last == ""); err != nil {
+	if err := a.upsertAccount(ctx, want, last == ""); err != nil {
 		return err
 	}
 	return a.Store.SetSecret(ctx, name, given)
 }
 
-// takeAccount adds an account, or changes the one of its name. The first time it is not known what the settings said before: an earlier release did not
-// note it.
-func (a *App) takeAccount(ctx context.Context, want fleet.Account, first bool) error {
+// upsertAccount creates the account or updates its credentials. On the first sync the previous settings are unknown, because
+// earlier releases did not record them, so an account that was ever rotated is left alone.
+func (a *App) upsertAccount(ctx context.Context, want fleet.Account, firstSync bool) error {
 	have, err := a.Store.Account(ctx, want.Name)
 	if fleet.KindOf(err) == fleet.NotFound {
 		want.ID, want.CreatedAt = fleet.NewID(), a.Manager.Now()
@@ -93,7 +93,7 @@ func (a *App) takeAccount(ctx context.Context, want fleet.Account, first bool) e
 	if err != nil || have.Token == want.Token && have.User == want.User && have.Password == want.Password {
 		return err
 	}
-	if first {
+	if firstSync {
 		rotated, err := a.Store.Events(ctx, store.EventFilter{Verb: "account.rotate", TargetID: have.ID, Limit: 1})
 		if err != nil || len(rotated) > 0 {
 			return err

@@ -10,13 +10,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// PourBackup writes a backup to something that is no file, as the stdout of a program in a container. Nothing is written before the backup is
-// whole and was read once.
-func PourBackup(ctx context.Context, s Settings, to io.Writer) (Backup, error) {
+// StreamBackup writes a backup to a stream, such as stdout in a container. It writes nothing until the backup is complete and verified.
+func StreamBackup(ctx context.Context, s Settings, to io.Writer) (Backup, error) {
 	fail := func(err error) (Backup, error) {
 		return Backup{}, fleet.Errorf(fleet.Unavailable, "write the backup: %w", err).WithHint("check the free space and the permissions there")
 	}
-	work, err := store.Scratch(s.privateFolder())
+	work, err := store.Scratch(s.scratchDir())
 	if err != nil {
 		return fail(err)
 	}
