@@ -1,4 +1,4 @@
-// Package archtest holds the code to the map of ARCHITECTURE.md and to its budgets: who may import whom, how long
-// files and functions may be, which calls belong into one package only. If a test here fails, either the code is a
-// mistake, or the map and ARCHITECTURE.md change in the same commit, with the reason in its message.
+// Package archtest checks the code against the map in ARCHITECTURE.md and against its budgets: which packages may import which,
+// how long files and functions may be, and which calls are confined to one package. If a test here fails, either fix the code,
+// or change the map and ARCHITECTURE.md in the same commit and give the reason in its message.
 package archtest

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	fileBudget     = 600 // lines of a file that people write
-	functionBudget = 80  // lines of the longest function
-	usualBudget    = 40  // nine functions in ten are shorter
+	maxFileLines         = 600 // of a hand-written file
+	maxFunctionLines     = 80
+	typicalFunctionLines = 40 // nine in ten functions must be shorter
 )
 
-// goFile is a Go file that people write; path is relative to the root of the repository.
+// goFile is a hand-written Go file. path is relative to the repository's root.
 type goFile struct {
 	path   string
 	source []byte
@@ -28,7 +28,7 @@ type goFile struct {
 	files  *token.FileSet
 }
 
-// goFiles are all such files, read once for all tests.
+// goFiles parses all hand-written Go files, once for all tests.
 var goFiles = sync.OnceValues(func() (all []goFile, err error) {
 	root := filepath.Join("..", "..")
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -58,8 +58,7 @@ var goFiles = sync.OnceValues(func() (all []goFile, err error) {
 	return all, err
 })
 
-// each calls f for every Go file that people write.
-func each(t *testing.T, f func(path string, source []byte, file *ast.File, files *token.FileSet)) {
+func forEachGoFile(t *testing.T, f func(path string, source []byte, file *ast.File, files *token.FileSet)) {
 	t.Helper()
 	all, err := goFiles()
 	if err != nil {
@@ -72,10 +71,10 @@ func each(t *testing.T, f func(path string, source []byte, file *ast.File, files
 
 func TestFilesAndFunctionsStayShort(t *testing.T) {
 	functions, long := 0, 0
-	each(t, func(path string, source []byte, file *ast.File, files *token.FileSet) {
+	forEachGoFile(t, func(path string, source []byte, file *ast.File, files *token.FileSet) {
 		text := strings.Split(string(source), "\n")
-		if lines := written(text); lines > fileBudget {
-			t.Errorf("%s has %d lines, %d are the end: split it", path, lines, fileBudget)
+		if lines := countNonBlank(text); lines > maxFileLines {
+			t.Errorf("%s has %d lines, %d are the end: split it", path, lines, maxFileLines)
 		}
 		if strings.HasSuffix(path, "_test.go") {
 			return
@@ -85,24 +84,24 @@ func TestFilesAndFunctionsStayShort(t *testing.T) {
 			if !ok || fn.Body == nil {
 				continue
 			}
-			lines := written(text[files.Position(fn.Pos()).Line-1 : files.Position(fn.End()).Line])
+			lines := countNonBlank(text[files.Position(fn.Pos()).Line-1 : files.Position(fn.End()).Line])
 			functions++
-			if lines > usualBudget {
+			if lines > typicalFunctionLines {
 				long++
 			}
-			if lines > functionBudget {
-				t.Errorf("%s: %s has %d lines, %d are the end", path, fn.Name.Name, lines, functionBudget)
+			if lines > maxFunctionLines {
+				t.Errorf("%s: %s has %d lines, %d are the end", path, fn.Name.Name, lines, maxFunctionLines)
 			}
 		}
 	})
 
 	if long*10 > functions {
-		t.Errorf("%d of %d functions have more than %d lines", long, functions, usualBudget)
+		t.Errorf("%d of %d functions have more than %d lines", long, functions, typicalFunctionLines)
 	}
 }
 
-// written counts lines that are not blank: a paragraph costs nothing.
-func written(text []string) (n int) {
+// countNonBlank ignores blank lines, so that paragraphs cost nothing.
+func countNonBlank(text []string) (n int) {
 	for _, line := range text {
 		if strings.TrimSpace(line) != "" {
 			n++
@@ -111,10 +110,10 @@ func written(text []string) (n int) {
 	return n
 }
 
-// A test that needs what is missing says so by skip.UnlessCI: it must fail where nobody reads what was skipped.
+// A test with a missing prerequisite must call skip.UnlessCI. It has to fail in CI, where skips go unnoticed.
 func TestNothingIsSkippedInCI(t *testing.T) {
-	server := filepath.Join("internal", "rescue", "bench_test.go") // a process of a benchmark's own, no test
-	each(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
+	server := filepath.Join("internal", "rescue", "bench_test.go") // a benchmark's helper process, not a test
+	forEachGoFile(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
 		if strings.HasPrefix(path, filepath.Join("internal", "skip")) || path == server {
 			return
 		}
@@ -127,9 +126,9 @@ func TestNothingIsSkippedInCI(t *testing.T) {
 	})
 }
 
-// Rules that the compiler does not know.
+// These are conventions that the compiler cannot enforce.
 func TestHouseRules(t *testing.T) {
-	each(t, func(path string, source []byte, file *ast.File, _ *token.FileSet) {
+	forEachGoFile(t, func(path string, source []byte, file *ast.File, _ *token.FileSet) {
 		if strings.HasSuffix(path, "_test.go") {
 			return
 		}

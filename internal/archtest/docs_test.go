@@ -12,21 +12,20 @@ import (
 )
 
 var (
-	links    = regexp.MustCompile(`\]\(([^)\s]+)\)|(?:src|srcset)="([^"]+)"`)
-	headings = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	fences   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
-	dropped  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	linkPattern      = regexp.MustCompile(`\]\(([^)\s]+)\)|(?:src|srcset)="([^"]+)"`)
+	headingPattern   = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	codeFencePattern = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	nonAnchorChars   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
-// Every link of the README and the docs leads to a file that is there, and to a heading of it; every page is
-// reached by one.
+// Every link in the README and the docs points to an existing file and heading, and every page is linked.
 func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join("..", "..")
 	reached := map[string]bool{"README.md": true}
-	for _, page := range pages(t, root) {
-		text := read(t, filepath.Join(root, page))
-		for _, m := range links.FindAllStringSubmatch(fences.ReplaceAllString(text, ""), -1) {
+	for _, page := range docPages(t, root) {
+		text := readFile(t, filepath.Join(root, page))
+		for _, m := range linkPattern.FindAllStringSubmatch(codeFencePattern.ReplaceAllString(text, ""), -1) {
 			to := m[1] + m[2]
 			if strings.HasPrefix(to, "https://") {
 				continue
@@ -42,25 +41,25 @@ func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
 				continue
 			}
 			reached[file] = true
-			if !info.IsDir() && heading != "" && !anchors(read(t, filepath.Join(root, file)))[heading] {
+			if !info.IsDir() && heading != "" && !headingAnchors(readFile(t, filepath.Join(root, file)))[heading] {
 				t.Errorf("%s: %s has no heading #%s", page, file, heading)
 			}
 		}
 	}
 
-	for _, page := range pages(t, root) {
+	for _, page := range docPages(t, root) {
 		if !reached[page] && !reached[filepath.Dir(page)] {
 			t.Errorf("no link leads to %s", page)
 		}
 	}
 }
 
-// Whoever reads the code has nothing but this repository: a comment names no document that is not in it, and says what an issue elsewhere is about.
-// The address of one may stand there where it tells when a detour can go.
-func TestCommentsCiteWhatTheirReadersHave(t *testing.T) {
+// Readers have only this repository. A comment must not cite a document outside it, and must describe any external issue that it
+// mentions. An issue's URL is allowed where it shows when a workaround can be removed.
+func TestCommentsCiteOnlyAvailableDocuments(t *testing.T) {
 	documents := regexp.MustCompile(`(?:^|[\s(])((?:docs/[\w/-]+|[A-Z]+)\.md)\b`)
 	issues := regexp.MustCompile(`[\w-]+#\d+`)
-	each(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
+	forEachGoFile(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
 		for _, group := range file.Comments {
 			text, at := group.Text(), files.Position(group.Pos())
 			for _, m := range documents.FindAllStringSubmatch(text, -1) {
@@ -75,8 +74,8 @@ func TestCommentsCiteWhatTheirReadersHave(t *testing.T) {
 	})
 }
 
-// pages are the README, ARCHITECTURE.md and all below docs.
-func pages(t *testing.T, root string) (all []string) {
+// docPages returns the README, ARCHITECTURE.md and all Markdown files under docs.
+func docPages(t *testing.T, root string) (all []string) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(root, "docs"), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(path, ".md") {
@@ -92,7 +91,7 @@ func pages(t *testing.T, root string) (all []string) {
 	return append(all, "README.md", "ARCHITECTURE.md")
 }
 
-func read(t *testing.T, file string) string {
+func readFile(t *testing.T, file string) string {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -101,11 +100,11 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// anchors are the names that a page's headings have in addresses.
-func anchors(page string) map[string]bool {
+// headingAnchors returns the URL fragments of a page's headings.
+func headingAnchors(page string) map[string]bool {
 	all := map[string]bool{}
-	for _, m := range headings.FindAllStringSubmatch(fences.ReplaceAllString(page, ""), -1) {
-		all[strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
+	for _, m := range headingPattern.FindAllStringSubmatch(codeFencePattern.ReplaceAllString(page, ""), -1) {
+		all[strings.ReplaceAll(nonAnchorChars.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")] = true
 	}
 	return all
 }

@@ -11,9 +11,9 @@ import (
 
 const module = "github.com/talos-manager/talos-manager"
 
-// allowed lists, for each package, the packages of ours which it may import. Names are relative to internal/; a
-// leading slash means relative to the root.
-var allowed = map[string][]string{
+// allowedImports lists the packages of ours that each package may import. Names are relative to internal/, or to the root if
+// they start with a slash.
+var allowedImports = map[string][]string{
 	// nouns
 	"internal/fleet":         {},
 	"internal/verdict":       {"fleet"},
@@ -25,7 +25,7 @@ var allowed = map[string][]string{
 	"internal/seal":          {"fleet"},
 	"internal/machineconfig": {"fleet", "machineconfig/incoming", "machineconfig/kubeschema", "machineconfig/schema"},
 	"internal/redact":        {"fleet", "machineconfig/diff"},
-	// beside the engine: each knows one thing about machine configs
+	// subpackages that each cover one aspect of machine configs
 	"internal/machineconfig/incoming":   {"fleet"},
 	"internal/machineconfig/kubeschema": {"fleet"},
 	"internal/machineconfig/schema":     {"fleet"},
@@ -38,7 +38,7 @@ var allowed = map[string][]string{
 	"internal/workflow/workflowtest": {"fleet", "wait", "workflow"},
 	// shared by clients of container registries
 	"internal/redirect": {},
-	// the world: siblings never meet
+	// the world: these do not import each other
 	"internal/provider":              {"fleet"},
 	"internal/provider/robot":        {"fleet", "provider", "wait"},
 	"internal/provider/hcloud":       {"fleet", "provider", "wait"},
@@ -70,7 +70,7 @@ var allowed = map[string][]string{
 	"internal/operation/etcd":    {"fleet", "kube", "store", "talos"},
 	"internal/operation/rollout": {"expression", "fleet", "kube", "machineconfig/diff", "operation", "operation/etcd", "store", "verb", "workflow"},
 	"internal/operation":         {"fleet", "imagefactory", "kube", "machineconfig", "operation/etcd", "patches", "provider", "store", "talos", "verb", "workflow"},
-	// rooms below it: a group of operations each
+	// subpackages with one group of operations each
 	"internal/operation/cluster": {"/client", "backup", "fleet", "machineconfig", "machineconfig/takeover", "manage", "operation", "operation/etcd", "snapshot", "store", "talos", "verb", "workflow"},
 	"internal/operation/node":    {"fleet", "imagefactory", "kube", "machineconfig", "machineconfig/diff", "manage", "operation", "operation/etcd", "operation/rollout", "patches", "provider", "store", "talos", "verb", "workflow"},
 	"internal/operation/install": {"fleet", "imagefactory", "machineconfig", "operation", "operation/cluster", "operation/etcd", "patches", "provider", "rescue", "store", "talos", "verb", "verdict", "workflow"},
@@ -98,7 +98,7 @@ var allowed = map[string][]string{
 	"internal/bootconfig":     {"fleet", "httpd", "patches", "store"},
 	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
-	// the commands on plain files need no manager, so they use the engine itself
+	// the commands on plain files need no manager, so they use machineconfig directly
 	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "snapshot", "verb"},
 	// wiring
 	"internal/app": {
@@ -107,7 +107,7 @@ var allowed = map[string][]string{
 	},
 	"internal/demo":     {"/client", "app", "fleet", "kube/answers", "simulator", "simulator/hetzner", "simulator/rescuehost", "simulator/world", "verb", "wait", "workflow"},
 	"cmd/talos-manager": {"cli"},
-	// the pretend world: nothing of the above
+	// the simulated world: imports none of the above
 	"internal/simulator":                     {"simulator/factory", "simulator/hetzner", "simulator/kubeapi", "simulator/rescuehost", "simulator/talosnode", "simulator/world"},
 	"internal/simulator/world":               {},
 	"internal/simulator/hetzner":             {"simulator/world"},
@@ -126,14 +126,14 @@ var allowed = map[string][]string{
 	"internal/simulator/emulated/image/console":     {},
 	"internal/simulator/emulated/image/init":        {"simulator/emulated/image/console"},
 	"internal/simulator/emulated/image/maintenance": {"simulator/emulated/image/console", "simulator/talosnode/apid", "simulator/talosnode/resources", "simulator/world"},
-	// how a test ends that lacks something here
+	// ends a test whose prerequisite is missing
 	"internal/skip": {},
 }
 
-// What pages of several areas show is in packages below the areas.
+// Components that several areas share belong in packages below the areas.
 func TestNoAreaOfPagesImportsAnother(t *testing.T) {
 	shared := []string{"web/page", "web/progress", "web/records"}
-	for name, may := range allowed {
+	for name, may := range allowedImports {
 		for _, next := range may {
 			if strings.HasPrefix(name, "internal/web/") && strings.HasPrefix(next, "web/") && !slices.Contains(shared, next) {
 				t.Errorf("%s must not import %s: what both show belongs into one of %s", name, next, strings.Join(shared, ", "))
@@ -168,7 +168,7 @@ func TestImportsFollowTheMap(t *testing.T) {
 			continue
 		}
 		seen[name] = true
-		may, known := allowed[name]
+		may, known := allowedImports[name]
 		if !known {
 			t.Errorf("%s is not on the map", name)
 			continue
@@ -182,8 +182,8 @@ func TestImportsFollowTheMap(t *testing.T) {
 				continue
 			}
 			imports[name] = append(imports[name], strings.TrimPrefix(rel, "/"))
-			if !slices.Contains(may, short(rel)) {
-				t.Errorf("%s must not import %s", name, short(rel))
+			if !slices.Contains(may, shortPackageName(rel)) {
+				t.Errorf("%s must not import %s", name, shortPackageName(rel))
 			}
 		}
 	}
@@ -191,35 +191,35 @@ func TestImportsFollowTheMap(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	for name := range allowed {
+	for name := range allowedImports {
 		if !seen[name] {
 			t.Errorf("%s is on the map but not in the tree", name)
 		}
 	}
-	if chain := chainBelow("cmd/talos-manager", imports, map[string][]string{}); len(chain)-1 > longestChain {
-		t.Errorf("%d imports follow each other, %d are the end:\n%s", len(chain)-1, longestChain, strings.Join(chain, " > "))
+	if chain := longestImportChain("cmd/talos-manager", imports, map[string][]string{}); len(chain)-1 > maxImportDepth {
+		t.Errorf("%d imports follow each other, %d are the end:\n%s", len(chain)-1, maxImportDepth, strings.Join(chain, " > "))
 	}
 }
 
-// longestChain is how many imports may follow each other below main: a change of the last package can reach all those above it.
-const longestChain = 14
+// maxImportDepth limits the chain of imports below main. A change in its last package can affect all the others.
+const maxImportDepth = 14
 
-// chainBelow is the longest row of packages from name down, each of which imports the next; known are those found before.
-func chainBelow(name string, imports, known map[string][]string) []string {
-	if chain, is := known[name]; is {
+// longestImportChain returns the longest chain of imports that starts at name. It memoizes results in cache.
+func longestImportChain(name string, imports, cache map[string][]string) []string {
+	if chain, is := cache[name]; is {
 		return chain
 	}
 	var longest []string
 	for _, next := range imports[name] {
-		if chain := chainBelow(next, imports, known); len(chain) > len(longest) {
+		if chain := longestImportChain(next, imports, cache); len(chain) > len(longest) {
 			longest = chain
 		}
 	}
-	known[name] = append([]string{name}, longest...)
-	return known[name]
+	cache[name] = append([]string{name}, longest...)
+	return cache[name]
 }
 
-func short(rel string) string {
+func shortPackageName(rel string) string {
 	if s, ok := strings.CutPrefix(rel, "/internal/"); ok {
 		return s
 	}

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Facts travel as facts: an error carries its cause, its ways on and the places that it is about, so that nobody reads them out of its
-// text, and a text can change. What is read from texts all the same stands here, with the reason.
+// An error carries its cause, suggested commands and locations as data, so that no code parses its text and the text can change.
+// The exceptions are listed here with their reasons.
 var (
 	patternsRead = map[string]string{
 		`talos-manager (server|operation`:       "operations that an earlier release has stopped have their ways on in the hint only",
@@ -41,10 +41,9 @@ var (
 	}
 )
 
-// ourCommand is a command of ours in a text.
-var ourCommand = regexp.MustCompile(`talos-manager (server|operation|cluster|account|config|schematic|ssh-key|vswitch) [a-z]`)
+var ourCommandPattern = regexp.MustCompile(`talos-manager (server|operation|cluster|account|config|schematic|ssh-key|vswitch) [a-z]`)
 
-func TestNobodyReadsOurOwnTexts(t *testing.T) {
+func TestNoCodeParsesOurMessages(t *testing.T) {
 	readers := []string{"web", "operation", "manage", "patches", "redact", "api", "cli", "reconcile", "condition"}
 	used := map[string]bool{}
 	known := func(text string, all map[string]string) bool {
@@ -56,7 +55,7 @@ func TestNobodyReadsOurOwnTexts(t *testing.T) {
 		}
 		return false
 	}
-	each(t, func(path string, source []byte, file *ast.File, files *token.FileSet) {
+	forEachGoFile(t, func(path string, source []byte, file *ast.File, files *token.FileSet) {
 		if strings.HasSuffix(path, "_test.go") || strings.Contains(path, "test/") {
 			return
 		}
@@ -70,9 +69,9 @@ func TestNobodyReadsOurOwnTexts(t *testing.T) {
 			switch name, _, _ := strings.Cut(text, "("); {
 			case reads && name == "regexp.MustCompile" && !known(text, patternsRead):
 				t.Errorf("%s: %s: is it one of our own texts? Then have it carry what is read there as data; else name the pattern in internal/archtest", files.Position(call.Pos()), text)
-			case reads && searches[name] && ofMessage(call.Args[0]) && !known(text, textsRead):
+			case reads && stringSearchFuncs[name] && isUserMessage(call.Args[0]) && !known(text, textsRead):
 				t.Errorf("%s: %s reads a message: have it carry that as data (fleet.Error has Cause, Places and Way)", files.Position(call.Pos()), text)
-			case calls(call, "WithHint", "Advise") && !strings.HasPrefix(path, "internal/cli/") && wordsOf(call, ourCommand):
+			case callsOneOf(call, "WithHint", "Advise") && !strings.HasPrefix(path, "internal/cli/") && hasMatchingLiteralArg(call, ourCommandPattern):
 				t.Errorf("%s: a command in a hint is made by fleet.Do, so that pages have a button for it", files.Position(call.Pos()))
 			}
 			return true
@@ -91,14 +90,13 @@ func TestNobodyReadsOurOwnTexts(t *testing.T) {
 	}
 }
 
-// searches are the functions that look for something in a text.
-var searches = map[string]bool{
+var stringSearchFuncs = map[string]bool{
 	"strings.Contains": true, "strings.HasPrefix": true, "strings.HasSuffix": true, "strings.Index": true,
 	"strings.Cut": true, "strings.CutPrefix": true, "strings.CutSuffix": true,
 }
 
-// ofMessage says whether a text is what we say to people.
-func ofMessage(text ast.Expr) (is bool) {
+// isUserMessage reports whether an expression uses a message that is meant for people.
+func isUserMessage(text ast.Expr) (is bool) {
 	ast.Inspect(text, func(n ast.Node) bool {
 		if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains([]string{"Error", "Hint", "Message", "WaitingFor", "StateWhy", "Reason"}, s.Sel.Name) {
 			is = true
@@ -108,13 +106,12 @@ func ofMessage(text ast.Expr) (is bool) {
 	return is
 }
 
-func calls(call *ast.CallExpr, names ...string) bool {
+func callsOneOf(call *ast.CallExpr, names ...string) bool {
 	s, ok := call.Fun.(*ast.SelectorExpr)
 	return ok && slices.Contains(names, s.Sel.Name)
 }
 
-// wordsOf says whether a literal among the arguments of a call has a match.
-func wordsOf(call *ast.CallExpr, pattern *regexp.Regexp) bool {
+func hasMatchingLiteralArg(call *ast.CallExpr, pattern *regexp.Regexp) bool {
 	return slices.ContainsFunc(call.Args, func(arg ast.Expr) (has bool) {
 		ast.Inspect(arg, func(n ast.Node) bool {
 			if l, ok := n.(*ast.BasicLit); ok && pattern.MatchString(l.Value) {

@@ -11,7 +11,7 @@ import (
 // A field without a tag is stored and sent under its Go name, so renaming it would lose data while all tests pass.
 func TestJSONStructsTagEveryField(t *testing.T) {
 	hasJSONTag := func(f *ast.Field) bool { return f.Tag != nil && strings.Contains(f.Tag.Value, `json:"`) }
-	each(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
+	forEachGoFile(t, func(path string, _ []byte, file *ast.File, files *token.FileSet) {
 		if strings.HasSuffix(path, "_test.go") {
 			return
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// A new operation costs its description, its steps, and a line in the list of each. Whatever else has to know it, knows it from
-// there: see docs/how-to-add/operation.md.
+// A new operation needs a description, its steps, and one line in the list of each. All other code must learn of it from there:
+// see docs/how-to-add/operation.md.
 func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
 	described := append(verb.Described(verb.Server), verb.Described(verb.Cluster)...)
 	named := func(path, name string) {
@@ -28,7 +28,7 @@ func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
 			}
 		}
 	}
-	each(t, func(path string, _ []byte, file *ast.File, _ *token.FileSet) {
+	forEachGoFile(t, func(path string, _ []byte, file *ast.File, _ *token.FileSet) {
 		ast.Inspect(file, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.BasicLit:
