@@ -229,7 +229,7 @@ func copyDecryptedBackup(s Settings, from, to string) error {
 	}
 	var plain io.Reader = bufio.NewReader(in)
 	var err error
-	if head, _ := plain.(*bufio.Reader).Peek(16); backup.Encrypted(head) {
+	if head, _ := plain.(*bufio.Reader).Peek(16); backup.IsEncrypted(head) {
 		if len(s.BackupIdentity) == 0 {
 			return fleet.Errorf(fleet.Invalid, "%s is encrypted", from).WithHint("name the file with the secret key of its recipient: --identity FILE")
 		}

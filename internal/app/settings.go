@@ -256,7 +256,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 
 func (c *settingsParser) parseRecipient(name string) string {
 	if c.values[name] != "" {
-		if _, err := backup.RecipientOf(c.values[name]); err != nil {
+		if _, err := backup.ParseRecipient(c.values[name]); err != nil {
 			c.fail(name, "%v", err)
 		}
 	}

@@ -1,5 +1,6 @@
-// Package backup keeps what a cluster needs to live again outside of the manager: in a folder, or in storage that speaks S3. Each backup is one file:
-// a tar that is encrypted with age, for somebody whose key is elsewhere. Nothing here can read it again.
+// Package backup stores the data needed to restore a cluster outside the manager, in a folder or in S3-compatible storage. Each
+// backup is one tar file, encrypted with age for a recipient whose key is kept elsewhere. The manager cannot decrypt it by
+// itself.
 package backup
 
 import (
@@ -11,28 +12,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ErrLocked says that a storage keeps a file until its retention ends.
+// ErrLocked means that the storage retains a file until its retention period ends.
 var ErrLocked = errors.New("the file is locked")
 
-// Place is where backups are kept.
-type Place interface {
-	// Put stores a file, whole or not at all. One of the same name is replaced.
+// Destination stores backup files.
+type Destination interface {
+	// Put stores a file atomically, replacing any file of the same name.
 	Put(ctx context.Context, name string, file *os.File, size int64) error
-	// Open reads one of so many bytes; fleet.NotFound if it is not there.
+	// Open returns a file and its size, or fleet.NotFound.
 	Open(ctx context.Context, name string) (file io.ReadCloser, size int64, err error)
-	// Remove deletes one; that it is gone already is no error. ErrLocked if the place keeps it.
+	// Remove deletes a file. A missing file is not an error. It returns ErrLocked for a retained file.
 	Remove(ctx context.Context, name string) error
 }
 
-// At opens the place of a plan.
-func At(p fleet.BackupPlan) (Place, error) {
+func OpenDestination(p fleet.BackupPlan) (Destination, error) {
 	if host, bucket, prefix, secure, is := p.Storage(); is {
-		return openStorage(p, host, bucket, prefix, secure)
+		return openS3Storage(p, host, bucket, prefix, secure)
 	}
 	return folder(p.To), nil
 }
 
-// Prepare makes the folder of a plan. A storage is used as it is.
+// Prepare creates a plan's folder. S3 storage needs no preparation.
 func Prepare(p fleet.BackupPlan) error {
 	if _, _, _, _, is := p.Storage(); is {
 		return nil
@@ -40,14 +40,15 @@ func Prepare(p fleet.BackupPlan) error {
 	return folder(p.To).prepare()
 }
 
-// Of opens the place where a backup is. For a storage that the plan has left, nobody has the key any more: fleet.Refused.
-func Of(p fleet.BackupPlan, b fleet.Backup) (Place, error) {
+// OpenDestinationOf opens the destination that holds b. It returns fleet.Refused for S3 storage that the plan no longer uses,
+// because its credentials are gone.
+func OpenDestinationOf(p fleet.BackupPlan, b fleet.Backup) (Destination, error) {
 	was := fleet.BackupPlan{To: b.To}
 	if _, _, _, _, storage := was.Storage(); storage && b.To != p.To {
 		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is not the place of the plan any more", b.Name, b.To).WithHint("fetch or delete it there yourself")
 	}
 	if b.To == p.To {
-		return At(p)
+		return OpenDestination(p)
 	}
-	return At(was)
+	return OpenDestination(was)
 }

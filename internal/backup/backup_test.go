@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/bucket"
 )
 
-func written(t *testing.T, text string) (*os.File, int64) {
+func tempFileWith(t *testing.T, text string) (*os.File, int64) {
 	t.Helper()
 	file, err := os.Create(filepath.Join(t.TempDir(), "backup"))
 	if err != nil {
@@ -34,7 +34,7 @@ func written(t *testing.T, text string) (*os.File, int64) {
 	return file, int64(n)
 }
 
-// A folder and a storage that speaks S3 do the same.
+// A folder and S3 storage behave the same.
 func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
 	t.Parallel()
 	mem := s3mem.New()
@@ -46,7 +46,7 @@ func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
 	long := strings.Repeat("0123456789abcdef", 2<<20) // more than one part
 	for _, to := range []string{filepath.Join(t.TempDir(), "new", "folder"), server.URL + "/backups/prod"} {
 		plan := fleet.BackupPlan{To: to, KeyID: "id", Secret: "secret", Region: "eu"}
-		place, err := At(plan)
+		place, err := OpenDestination(plan)
 		if err == nil {
 			err = Prepare(plan)
 		}
@@ -54,7 +54,7 @@ func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, text := range []string{long, "another one of the same name"} {
-			file, size := written(t, text)
+			file, size := tempFileWith(t, text)
 			if err := place.Put(t.Context(), "a.tar.age", file, size); err != nil {
 				t.Fatalf("%s: %v", to, err)
 			}
@@ -95,11 +95,11 @@ func TestAPlaceSaysWhatIsWrongWithIt(t *testing.T) {
 		server.URL + "/nowhere": "make the bucket", strict.URL + "/backups": "refuses such a request",
 		blocked: "look at the folder", unmounted: "is its disk mounted?", "http://127.0.0.1:1/x": "can be reached", "/dev/full": "look at the folder",
 	} {
-		place, err := At(fleet.BackupPlan{To: to, KeyID: "id", Secret: "secret", Region: "eu"})
+		place, err := OpenDestination(fleet.BackupPlan{To: to, KeyID: "id", Secret: "secret", Region: "eu"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		file, size := written(t, "text")
+		file, size := tempFileWith(t, "text")
 		if err := place.Put(t.Context(), "a", file, size); err == nil || !strings.Contains(fleet.HintOf(err), hint) {
 			t.Errorf("%s: %v; %s", to, err, fleet.HintOf(err))
 		}
@@ -140,7 +140,7 @@ func TestABackupOpensForItsRecipientAlone(t *testing.T) {
 		"does not open":               func() error { _, err := read(sealed.Bytes(), other.String()); return err }(),
 		"not whole":                   func() error { _, err := read(sealed.Bytes()[:sealed.Len()-20], who.String()); return err }(),
 		"no secret key":               func() error { _, err := read(sealed.Bytes(), who.Recipient().String()); return err }(),
-		"secret key of the recipient": func() error { _, err := RecipientOf(who.String()); return err }(),
+		"secret key of the recipient": func() error { _, err := ParseRecipient(who.String()); return err }(),
 	} {
 		if err == nil || !strings.Contains(err.Error(), what) {
 			t.Errorf("it does not say %q: %v", what, err)
@@ -156,13 +156,13 @@ func TestALockedBucketTakesFilesOfAnySize(t *testing.T) {
 	}
 	server := httptest.NewServer(locked)
 	t.Cleanup(server.Close)
-	place, err := At(fleet.BackupPlan{To: server.URL + "/" + bucket.Name, KeyID: "id", Secret: "secret", Region: "eu"})
+	place, err := OpenDestination(fleet.BackupPlan{To: server.URL + "/" + bucket.Name, KeyID: "id", Secret: "secret", Region: "eu"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, size := range []int{10, partSize + 10} {
-		file, want := written(t, strings.Repeat("x", size))
+		file, want := tempFileWith(t, strings.Repeat("x", size))
 		if err := place.Put(t.Context(), "a", file, want); err != nil {
 			t.Errorf("%d bytes: %v", size, err)
 			continue

@@ -8,24 +8,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// kept refuses a folder that Kubernetes deletes with the pod of the manager: at its next update, backups would be gone that are listed as good, and
-// other replicas never have them.
-func (f folder) kept() error {
+// checkPersistent rejects a folder that Kubernetes deletes with the manager's pod. Backups listed as good would vanish at the
+// next update, and other replicas could never read them.
+func (f folder) checkPersistent() error {
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
-		return nil // this is no Linux, and no pod
+		return nil // not Linux, so not in a pod
 	}
 	at, err := filepath.EvalSymlinks(string(f))
-	if err != nil || !ofPod(at, string(mounts)) {
+	if err != nil || !isOnEmptyDir(at, string(mounts)) {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "folder for backups: Kubernetes deletes %s with the pod of the manager, at its next update", string(f)).
 		WithHint("use a storage that speaks S3, as https://fsn1.your-objectstorage.com/BUCKET, or a volume that all replicas of the manager mount")
 }
 
-// ofPod says whether a folder is on a volume emptyDir, by the mounts as Linux lists them (proc_pid_mountinfo(5)): the fourth field is the folder on the
-// disk of the node, the fifth where it is here. Of several at one place, the last counts.
-func ofPod(folder, mounts string) (is bool) {
+// isOnEmptyDir reports whether folder is on an emptyDir volume. mounts is in the format of proc_pid_mountinfo(5): the fourth
+// field is the path on the node's disk, the fifth the mount point. Of several mounts at one point, the last wins.
+func isOnEmptyDir(folder, mounts string) (is bool) {
 	longest := 0
 	for line := range strings.Lines(mounts) {
 		fields := strings.Fields(line)

@@ -16,7 +16,7 @@ func TestAFolderThatGoesWithThePodIsKnown(t *testing.T) {
 		"/data": true, "/data/backups": true, "/data/backups of all": false, "/data/backups of all/prod": false, "/database": false,
 		"/backups/prod": false, "/": false, "/tmp/x": false,
 	} {
-		if ofPod(folder, mounts) != want {
+		if isOnEmptyDir(folder, mounts) != want {
 			t.Errorf("%s: %v", folder, !want)
 		}
 	}

@@ -15,15 +15,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// File is one of those in a backup.
+// File is a member of a backup archive.
 type File struct {
 	Name string
 	Size int64
 	Data io.Reader
 }
 
-// RecipientOf reads the public key of who can read backups: that of age-keygen, or one of SSH.
-func RecipientOf(text string) (age.Recipient, error) {
+// ParseRecipient parses an age or SSH public key.
+func ParseRecipient(text string) (age.Recipient, error) {
 	text = strings.TrimSpace(text)
 	if strings.HasPrefix(text, "ssh-") {
 		r, err := agessh.ParseRecipient(text)
@@ -42,21 +42,21 @@ func RecipientOf(text string) (age.Recipient, error) {
 	return all[0], nil
 }
 
-// Encrypt makes a writer of what only a recipient can read. It has to be closed.
+// Encrypt returns a writer that encrypts for recipient. The caller must close it.
 func Encrypt(to io.Writer, recipient string) (io.WriteCloser, error) {
-	who, err := RecipientOf(recipient)
+	who, err := ParseRecipient(recipient)
 	if err != nil {
 		return nil, err
 	}
 	return age.Encrypt(to, who)
 }
 
-// Encrypted says whether a file that begins so is encrypted.
-func Encrypted(head []byte) bool { return bytes.HasPrefix(head, []byte("age-encryption")) }
+// IsEncrypted reports whether head is the start of an age file.
+func IsEncrypted(head []byte) bool { return bytes.HasPrefix(head, []byte("age-encryption")) }
 
-// Decrypt opens what is encrypted with the key of its recipient.
+// Decrypt returns a reader that decrypts with the recipient's secret key.
 func Decrypt(from io.Reader, key []byte) (io.Reader, error) {
-	identities, err := identitiesIn(key)
+	identities, err := parseIdentities(key)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func Decrypt(from io.Reader, key []byte) (io.Reader, error) {
 	return plain, nil
 }
 
-// Write writes a backup that only a recipient can read.
+// Write writes files as a tar archive encrypted for recipient.
 func Write(to io.Writer, recipient string, at time.Time, files []File) error {
 	sealed, err := Encrypt(to, recipient)
 	if err != nil {
@@ -88,13 +88,13 @@ func Write(to io.Writer, recipient string, at time.Time, files []File) error {
 	return errors.Join(pack.Close(), sealed.Close())
 }
 
-// CheckKey refuses what is no secret key of a recipient.
+// CheckKey returns an error unless key is an age or SSH secret key.
 func CheckKey(key []byte) error {
-	_, err := identitiesIn(key)
+	_, err := parseIdentities(key)
 	return err
 }
 
-// Read opens a backup with the key of its recipient, and gives its files one by one.
+// Read decrypts a backup and calls each for every file in it.
 func Read(from io.Reader, key []byte, each func(File) error) error {
 	plain, err := Decrypt(from, key)
 	if err != nil {
@@ -114,7 +114,7 @@ func Read(from io.Reader, key []byte, each func(File) error) error {
 	}
 }
 
-func identitiesIn(key []byte) ([]age.Identity, error) {
+func parseIdentities(key []byte) ([]age.Identity, error) {
 	if bytes.Contains(key, []byte("PRIVATE KEY-----")) {
 		id, err := agessh.ParseIdentity(key)
 		if err != nil {

@@ -13,53 +13,53 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// storage speaks S3.
-type storage struct {
+// s3Storage is a Destination in an S3 bucket.
+type s3Storage struct {
 	client         *minio.Client
 	bucket, prefix string
-	to             string // for people
+	displayURL     string
 }
 
-// partSize is how much is sent at a time: what fails is sent again alone.
+// partSize is the size of a multipart upload's parts. A failed part is retried by itself.
 const partSize = 16 << 20
 
-func openStorage(p fleet.BackupPlan, host, bucket, prefix string, secure bool) (*storage, error) {
+func openS3Storage(p fleet.BackupPlan, host, bucket, prefix string, secure bool) (*s3Storage, error) {
 	c, err := minio.New(host, &minio.Options{Creds: credentials.NewStaticV4(p.KeyID, p.Secret, ""), Secure: secure, Region: p.Region})
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "storage %s: %w", p.To, err)
 	}
-	return &storage{c, bucket, prefix, p.To}, nil
+	return &s3Storage{c, bucket, prefix, p.To}, nil
 }
 
-// Put sends a checksum with the file, and with each part of a large one: a bucket with Object Lock takes nothing without.
-func (s *storage) Put(ctx context.Context, name string, file *os.File, size int64) error {
+// Put sends a checksum with the file and with each part, because buckets with Object Lock require one.
+func (s *s3Storage) Put(ctx context.Context, name string, file *os.File, size int64) error {
 	_, err := s.client.PutObject(ctx, s.bucket, path.Join(s.prefix, name), io.NewSectionReader(file, 0, size), size,
 		minio.PutObjectOptions{ContentType: "application/octet-stream", PartSize: partSize, SendContentMd5: true})
-	return s.wrong(err)
+	return s.wrapError(err)
 }
 
-func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, int64, error) {
+func (s *s3Storage) Open(ctx context.Context, name string) (io.ReadCloser, int64, error) {
 	o, err := s.client.GetObject(ctx, s.bucket, path.Join(s.prefix, name), minio.GetObjectOptions{})
 	if err != nil {
-		return nil, 0, s.wrong(err)
+		return nil, 0, s.wrapError(err)
 	}
-	is, err := o.Stat() // the first call that is sent
+	is, err := o.Stat() // GetObject is lazy; this sends the request
 	if err != nil {
 		o.Close()
-		return nil, 0, s.wrong(err)
+		return nil, 0, s.wrapError(err)
 	}
 	return o, is.Size, nil
 }
 
-func (s *storage) Remove(ctx context.Context, name string) error {
-	err := s.wrong(s.client.RemoveObject(ctx, s.bucket, path.Join(s.prefix, name), minio.RemoveObjectOptions{}))
+func (s *s3Storage) Remove(ctx context.Context, name string) error {
+	err := s.wrapError(s.client.RemoveObject(ctx, s.bucket, path.Join(s.prefix, name), minio.RemoveObjectOptions{}))
 	if fleet.KindOf(err) == fleet.NotFound {
 		return nil
 	}
 	return err
 }
 
-func (s *storage) wrong(err error) error {
+func (s *s3Storage) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -77,5 +77,5 @@ func (s *storage) wrong(err error) error {
 		err = fmt.Errorf("%w: %w", ErrLocked, err)
 		kind, hint = fleet.Refused, "it can be neither replaced nor deleted until its retention ends; a new backup gets a file of its own"
 	}
-	return fleet.Errorf(kind, "storage %s: %w", s.to, err).WithHint("%s", hint)
+	return fleet.Errorf(kind, "storage %s: %w", s.displayURL, err).WithHint("%s", hint)
 }

@@ -36,7 +36,7 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 	if p.To == "" {
 		return p, m.savePlan(ctx, actor, c, fleet.BackupPlan{ClusterID: c.ID}, "no backups of "+c.Name)
 	}
-	if _, err := backup.RecipientOf(p.Recipient); err != nil {
+	if _, err := backup.ParseRecipient(p.Recipient); err != nil {
 		return p, err
 	}
 	if err := tryPlace(ctx, p); err != nil {
@@ -66,7 +66,7 @@ func (m *Manager) savePlan(ctx context.Context, actor string, c fleet.Cluster, p
 }
 
 func tryPlace(ctx context.Context, p fleet.BackupPlan) error {
-	place, err := backup.At(p)
+	place, err := backup.OpenDestination(p)
 	if err == nil {
 		err = backup.Prepare(p)
 	}
@@ -100,7 +100,7 @@ func tryPlace(ctx context.Context, p fleet.BackupPlan) error {
 }
 
 // OpenBackup opens the file of a backup, which only its recipient can read, and writes down who fetched it.
-func (m *Manager) OpenBackup(ctx context.Context, actor, ref, id string) (b fleet.Backup, place backup.Place, err error) {
+func (m *Manager) OpenBackup(ctx context.Context, actor, ref, id string) (b fleet.Backup, place backup.Destination, err error) {
 	c, b, err := m.backupOf(ctx, ref, id)
 	if err != nil {
 		return b, nil, err
@@ -109,7 +109,7 @@ func (m *Manager) OpenBackup(ctx context.Context, actor, ref, id string) (b flee
 	if err != nil {
 		return b, nil, err
 	}
-	if place, err = backup.Of(p, b); err != nil {
+	if place, err = backup.OpenDestinationOf(p, b); err != nil {
 		return b, nil, err
 	}
 	return b, place, m.Store.Audit(ctx, actor, "backup.fetch", "cluster", c.ID, "backup "+b.Name+" fetched")

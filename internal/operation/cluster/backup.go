@@ -73,7 +73,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	place, err := backup.At(p)
+	place, err := backup.OpenDestination(p)
 	if err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (o *Operations) deleteBackups(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	for _, b := range p.Outdated(all, drills, o.Now()) {
-		place, err := backup.Of(p, b)
+		place, err := backup.OpenDestinationOf(p, b)
 		if fleet.KindOf(err) == fleet.Refused {
 			run.Warn(ctx, "%s is forgotten, but its file stays: %s", b.Name, talos.ErrorText(err))
 		} else if err != nil {
