@@ -25,18 +25,18 @@ import (
 )
 
 const (
-	uuid  = "4c4c4544-0042-3510-8050-b4c04f384833"
-	other = "4c4c4544-0042-3510-8050-b4c04f384834"
-	code  = "TESTCODE"
+	uuid      = "4c4c4544-0042-3510-8050-b4c04f384833"
+	otherUUID = "4c4c4544-0042-3510-8050-b4c04f384834"
+	code      = "TESTCODE"
 )
 
-// secrets are made once: RSA keys take their time.
+// secrets are generated once, because RSA keys are slow.
 var secrets = sync.OnceValues(func() ([]byte, error) {
 	return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now())
 })
 
-// window opens the window of an install for one server.
-func window(t *testing.T, noCode bool) (*Handler, store.Arm) {
+// openInstallWindow returns a handler and an open config code for one server.
+func openInstallWindow(t *testing.T, noCode bool) (*Handler, store.Arm) {
 	t.Helper()
 	s := storetest.SQLite(t).Open(t)
 	ctx := t.Context()
@@ -70,7 +70,7 @@ func window(t *testing.T, noCode bool) (*Handler, store.Arm) {
 	}
 
 	sum := sha256.Sum256([]byte(code))
-	arm, err := s.Arm(ctx, store.Arm{
+	configCode, err := s.Arm(ctx, store.Arm{
 		ServerID: server.ID, OperationID: "op", CodeHash: hex.EncodeToString(sum[:]), NoCode: noCode, UUID: uuid,
 		ArmedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour),
 	})
@@ -82,7 +82,7 @@ func window(t *testing.T, noCode bool) (*Handler, store.Arm) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &Handler{Store: s, Renderer: patches.NewRenderer(s, factory, 1<<20), Log: slog.New(slog.DiscardHandler), Now: time.Now}, arm
+	return &Handler{Store: s, Renderer: patches.NewRenderer(s, factory, 1<<20), Log: slog.New(slog.DiscardHandler), Now: time.Now}, configCode
 }
 
 func get(h *Handler, path, from, forwarded string) (int, string) {
@@ -98,7 +98,7 @@ func get(h *Handler, path, from, forwarded string) (int, string) {
 }
 
 func TestTheRightMachineGetsItsConfigOnce(t *testing.T) {
-	h, arm := window(t, false)
+	h, configCode := openInstallWindow(t, false)
 	status, body := get(h, "/config?uuid="+strings.ToUpper(uuid)+"&code="+code, "198.51.100.1", "")
 	if status != http.StatusOK {
 		t.Fatalf("status %d: %s", status, body)
@@ -110,15 +110,15 @@ func TestTheRightMachineGetsItsConfigOnce(t *testing.T) {
 	if status, _ := get(h, "/config?uuid="+uuid+"&code="+code, "198.51.100.2", ""); status != http.StatusForbidden {
 		t.Errorf("a request from another address got %d", status)
 	}
-	after, err := h.Store.ArmOf(t.Context(), arm.ServerID)
+	after, err := h.Store.ArmOf(t.Context(), configCode.ServerID)
 	if err != nil || after.ServedAt.IsZero() || !strings.Contains(after.Refusal, "already") {
 		t.Errorf("recorded is %+v, %v", after, err)
 	}
 }
 
-// The answer may be lost: the machine gets the same once more, until it is plain that it cannot use it.
+// The response may be lost, so the server gets the config again, until it is clear that it cannot use it.
 func TestAMachineMayAskAgainSomeTimes(t *testing.T) {
-	h, arm := window(t, false)
+	h, configCode := openInstallWindow(t, false)
 	first, begun := "", time.Now()
 	const most = 5
 	for n := 1; n <= most+1; n++ {
@@ -131,10 +131,10 @@ func TestAMachineMayAskAgainSomeTimes(t *testing.T) {
 			t.Errorf("request %d got status %d", n, status)
 		}
 	}
-	if after, err := h.Store.ArmOf(t.Context(), arm.ServerID); err != nil || !strings.Contains(after.Refusal, "cannot use it") {
+	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || !strings.Contains(after.Refusal, "cannot use it") {
 		t.Errorf("recorded is %+v, %v", after, err)
 	}
-	if err := h.Store.Disarm(t.Context(), arm.ServerID); err != nil { // its Talos answers
+	if err := h.Store.Disarm(t.Context(), configCode.ServerID); err != nil { // Talos has responded
 		t.Fatal(err)
 	}
 	if status, _ := get(h, "/config?uuid="+uuid+"&code="+code, "198.51.100.1", ""); status != http.StatusForbidden {
@@ -148,15 +148,15 @@ func TestEveryoneElseIsRefusedWithARecordedReason(t *testing.T) {
 		noCode                     bool
 		later                      time.Duration
 		status                     int
-		event                      string // "": nobody's install is concerned
+		event                      string // "" if no install is affected
 	}{
 		{why: "nothing given", path: "/config", status: 403},
 		{why: "right UUID, no code", path: "/config?uuid=" + uuid, status: 403, event: "no one-time code"},
 		{why: "right UUID from the server's own address, but the install has a code", path: "/config?uuid=" + uuid, from: "203.0.113.9", status: 403, event: "no one-time code"},
 		{why: "right UUID, wrong code", path: "/config?uuid=" + uuid + "&code=WRONG", status: 403, event: "unknown or no longer valid"},
-		{why: "right code, another machine", path: "/config?uuid=" + other + "&code=" + code, status: 403, event: "its UUID is " + other},
+		{why: "right code, another machine", path: "/config?uuid=" + otherUUID + "&code=" + code, status: 403, event: "its UUID is " + otherUUID},
 		{why: "too late", path: "/config?uuid=" + uuid + "&code=" + code, later: 2 * time.Hour, status: 403, event: "window ended"},
-		{why: "a machine nobody installs asks again later", path: "/config?uuid=" + other, status: 425},
+		{why: "a machine nobody installs asks again later", path: "/config?uuid=" + otherUUID, status: 425},
 		{why: "no code possible, and another address", noCode: true, path: "/config?uuid=" + uuid, from: "198.51.100.1", status: 403, event: "own address"},
 		{why: "no code possible, and the own address", noCode: true, path: "/config?uuid=" + uuid, from: "203.0.113.9", status: 200},
 		{why: "no code possible, own IPv6 network", noCode: true, path: "/config?uuid=" + uuid, from: "[2001:db8:1::1]", status: 200},
@@ -165,7 +165,7 @@ func TestEveryoneElseIsRefusedWithARecordedReason(t *testing.T) {
 		{why: "own address forged before our proxy", noCode: true, path: "/config?uuid=" + uuid, from: "10.0.0.1", forwarded: "203.0.113.9, 198.51.100.1", status: 403, event: "own address"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
-			h, _ := window(t, tc.noCode)
+			h, _ := openInstallWindow(t, tc.noCode)
 			h.Proxies = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 			h.Now = func() time.Time { return time.Now().Add(tc.later) }
 			if tc.from == "" {
@@ -190,7 +190,7 @@ func TestEveryoneElseIsRefusedWithARecordedReason(t *testing.T) {
 }
 
 func TestOfTwoRequestsAtOnceOneWins(t *testing.T) {
-	h, _ := window(t, false)
+	h, _ := openInstallWindow(t, false)
 	var wg sync.WaitGroup
 	codes := make(chan int, 8)
 	for range cap(codes) {
@@ -213,7 +213,7 @@ func TestOfTwoRequestsAtOnceOneWins(t *testing.T) {
 }
 
 func TestOnlyAGetUsesUpTheCode(t *testing.T) {
-	h, arm := window(t, false)
+	h, configCode := openInstallWindow(t, false)
 	for _, method := range []string{http.MethodHead, http.MethodPost} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(method, "/config?uuid="+uuid+"&code="+code, nil))
@@ -221,14 +221,14 @@ func TestOnlyAGetUsesUpTheCode(t *testing.T) {
 			t.Errorf("%s: %d", method, w.Code)
 		}
 	}
-	if after, err := h.Store.ArmOf(t.Context(), arm.ServerID); err != nil || !after.ServedAt.IsZero() {
+	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || !after.ServedAt.IsZero() {
 		t.Errorf("the code is used up: %+v, %v", after, err)
 	}
 }
 
-// Everybody who reaches /config can ask as often as they like: that must fill neither the database nor the log.
+// Anyone who reaches /config can send unlimited requests. That must fill neither the database nor the log.
 func TestAFloodOfRequestsIsAFewEvents(t *testing.T) {
-	h, arm := window(t, false)
+	h, configCode := openInstallWindow(t, false)
 	var log bytes.Buffer
 	h.Log = slog.New(slog.NewTextHandler(&log, nil))
 	lines := func() int {
@@ -237,9 +237,9 @@ func TestAFloodOfRequestsIsAFewEvents(t *testing.T) {
 	}
 
 	for range 50 {
-		get(h, "/config?uuid="+other, "198.51.100.1", "")
+		get(h, "/config?uuid="+otherUUID, "198.51.100.1", "")
 	}
-	if n := lines(); n != perMinute {
+	if n := lines(); n != maxReportsPerMinute {
 		t.Errorf("50 requests of a machine that nobody knows are %d lines of the log", n)
 	}
 
@@ -253,42 +253,42 @@ func TestAFloodOfRequestsIsAFewEvents(t *testing.T) {
 	}
 
 	for range 50 {
-		get(h, "/config?uuid="+other+"&code=WRONG", "198.51.100.1", "")
+		get(h, "/config?uuid="+otherUUID+"&code=WRONG", "198.51.100.1", "")
 	}
-	if n := refused(); n != perMinute {
+	if n := refused(); n != maxReportsPerMinute {
 		t.Errorf("50 wrong codes are %d events", n)
 	}
 
 	if said := log.String(); !strings.Contains(said, "untold=40") {
 		t.Errorf("nobody hears of those that were left out: %s", said)
 	}
-	if n := lines(); n != perMinute {
+	if n := lines(); n != maxReportsPerMinute {
 		t.Errorf("50 wrong codes are %d lines of the log", n)
 	}
 
 	for range 20 {
-		get(h, "/config?uuid="+other+"&code="+code, "198.51.100.1", "")
+		get(h, "/config?uuid="+otherUUID+"&code="+code, "198.51.100.1", "")
 	}
-	if n := refused(); n != perMinute+1 {
-		t.Errorf("a machine that asks again and again makes %d events", n-perMinute)
+	if n := refused(); n != maxReportsPerMinute+1 {
+		t.Errorf("a machine that asks again and again makes %d events", n-maxReportsPerMinute)
 	}
 
 	if n := lines(); n != 1 {
 		t.Errorf("a machine that asks again and again is %d lines of the log", n)
 	}
-	if after, err := h.Store.ArmOf(t.Context(), arm.ServerID); err != nil || after.Attempts != 20 {
+	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || after.Attempts != 20 {
 		t.Errorf("its requests are counted: %d, %v", after.Attempts, err)
 	}
 
 	now := time.Now().Add(time.Minute)
 	h.Now = func() time.Time { return now }
-	get(h, "/config?uuid="+other+"&code=WRONG", "198.51.100.1", "")
-	if n := refused(); n != perMinute+2 {
+	get(h, "/config?uuid="+otherUUID+"&code=WRONG", "198.51.100.1", "")
+	if n := refused(); n != maxReportsPerMinute+2 {
 		t.Errorf("a minute later there are %d", n)
 	}
 
 	get(h, "/config?uuid="+uuid+"&code=WRONG", "198.51.100.1", "")
-	if after, err := h.Store.ArmOf(t.Context(), arm.ServerID); err != nil || !strings.Contains(after.Refusal, "unknown or no longer valid") {
+	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || !strings.Contains(after.Refusal, "unknown or no longer valid") {
 		t.Errorf("the install does not hear of its machine's old code: %q, %v", after.Refusal, err)
 	}
 }

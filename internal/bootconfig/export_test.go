@@ -1,12 +1,12 @@
 package bootconfig
 
-// Ready is how many configs were made before their machines came.
-func (h *Handler) Ready() int {
-	h.ready.mu.Lock()
-	defer h.ready.mu.Unlock()
+// CachedCount returns the number of unserved configs in the cache.
+func (h *Handler) CachedCount() int {
+	h.cache.mu.Lock()
+	defer h.cache.mu.Unlock()
 	n := 0
-	for _, m := range h.ready.made {
-		if !m.used.Load() {
+	for _, m := range h.cache.configs {
+		if !m.served.Load() {
 			n++
 		}
 	}

@@ -26,18 +26,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-var quiet = slog.New(slog.DiscardHandler)
+var discardLog = slog.New(slog.DiscardHandler)
 
-// booting is a fleet whose machines all boot at once.
+// booting is a fleet whose servers all boot at once.
 type booting struct {
 	settings app.Settings
 	machines []machine
-	plain    map[string][]byte // config by query, for the plain server
+	plain    map[string][]byte // configs by query, for the baseline server
 	store    *store.Store
 	round    int
 }
 
-// machine is what one of them is and sends.
+// machine is the identity of one booting server.
 type machine struct {
 	server, uuid, code string
 }
@@ -46,7 +46,7 @@ func (m *machine) query() string { return "uuid=" + m.uuid + "&code=" + m.code }
 
 const clusterSize = 500
 
-// newFleet makes the records of clusters with so many workers altogether.
+// newFleet stores clusters with n workers in total.
 func newFleet(b *testing.B, settings map[string]string, n int) *booting {
 	b.Helper()
 	f := &booting{settings: must(app.Read(settings, func(string) string { return "" }, ""))(b)}
@@ -89,20 +89,20 @@ func newFleet(b *testing.B, settings map[string]string, n int) *booting {
 	return f
 }
 
-// start starts the program, but for its listener. Nothing foreign can be reached.
+// start starts the program without its listener and without network access.
 func (f *booting) start(b *testing.B) *app.App {
 	b.Helper()
 	nowhere := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("there is no network") }
 	if f.store != nil {
 		must(0, f.store.Close())(b)
 	}
-	a := must(app.New(context.Background(), f.settings, app.Options{Log: quiet, Dial: nowhere}))(b)
+	a := must(app.New(context.Background(), f.settings, app.Options{Log: discardLog, Dial: nowhere}))(b)
 	f.store = a.Store
 	return a
 }
 
-// arm gives every machine a new one-time code, as installs do.
-func (f *booting) arm(b *testing.B) {
+// issueCodes gives every server a new one-time code, as installs do.
+func (f *booting) issueCodes(b *testing.B) {
 	b.Helper()
 	f.round++
 	var all sync.WaitGroup
@@ -131,11 +131,11 @@ func (f *booting) waitUntilReady(b *testing.B, a *app.App) {
 	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
 	defer cancel()
 	must(0, wait.Until(ctx, "all configs to be rendered", 10*time.Millisecond, func(context.Context) (bool, error) {
-		return a.Boot.Ready() == len(f.machines), nil
+		return a.Boot.CachedCount() == len(f.machines), nil
 	}))(b)
 }
 
-// render gives what every machine should get, and lets the plain server answer it.
+// render returns every server's expected config and loads them into the baseline server.
 func (f *booting) render(b *testing.B, a *app.App) (configs [][]byte) {
 	b.Helper()
 	servers := map[string]fleet.Server{}
@@ -152,9 +152,9 @@ func (f *booting) render(b *testing.B, a *app.App) (configs [][]byte) {
 	return configs
 }
 
-// ask lets every machine ask once, over so many connections that are kept alive. configs are the answers to expect; nil:
-// any config.
-func (f *booting) ask(b *testing.B, address string, connections int, configs [][]byte) figures {
+// fetchAll makes every server fetch its config once, over the given number of keep-alive connections. configs holds the expected
+// responses; nil accepts any config.
+func (f *booting) fetchAll(b *testing.B, address string, connections int, configs [][]byte) stormStats {
 	b.Helper()
 	conns := make([]net.Conn, connections)
 	for i := range conns {
@@ -184,10 +184,10 @@ func (f *booting) ask(b *testing.B, address string, connections int, configs [][
 	all.Wait()
 	seconds := time.Since(begun).Seconds()
 	slices.Sort(took)
-	return figures{perSecond: float64(len(took)) / seconds, p50: took[len(took)/2], p99: took[len(took)*99/100]}
+	return stormStats{perSecond: float64(len(took)) / seconds, p50: took[len(took)/2], p99: took[len(took)*99/100]}
 }
 
-// fetch is as little of an HTTP client as it takes: what it costs is missing to the servers.
+// fetch is a minimal HTTP client, because it shares the CPUs with the servers under test.
 func fetch(conn net.Conn, in *bufio.Reader, query string, body []byte) (status int, _ []byte, err error) {
 	if _, err := conn.Write([]byte("GET /config?" + query + " HTTP/1.1\r\nHost: storm\r\nUser-Agent: Talos\r\n\r\n")); err != nil {
 		return 0, body, err
@@ -220,7 +220,7 @@ func fetch(conn net.Conn, in *bufio.Reader, query string, body []byte) (status i
 	return status, body, err
 }
 
-// checkServed makes sure that every machine is recorded as served, with its event.
+// checkServed verifies that every server is recorded as served, with an event.
 func (f *booting) checkServed(b *testing.B) {
 	b.Helper()
 	if left := must(f.store.Waiting(b.Context(), time.Now()))(b); len(left) > 0 {
@@ -237,7 +237,7 @@ func (f *booting) checkServed(b *testing.B) {
 	}
 }
 
-// checkRefused makes sure that no code opens twice.
+// checkRefused verifies that no code works twice.
 func (f *booting) checkRefused(b *testing.B, address string) {
 	b.Helper()
 	conn := must(net.Dial("tcp", address))(b)
@@ -250,11 +250,11 @@ func (f *booting) checkRefused(b *testing.B, address string) {
 	}
 }
 
-// resident is the memory of the process, the client's and the plain server's included.
-func resident(b *testing.B) float64 {
+// residentMB returns the process's resident memory, including the client and the baseline server.
+func residentMB(b *testing.B) float64 {
 	text, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		return 0 // another system
+		return 0 // not Linux
 	}
 	for line := range strings.Lines(string(text)) {
 		if v, ok := strings.CutPrefix(line, "VmRSS:"); ok {

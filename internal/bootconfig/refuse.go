@@ -10,48 +10,48 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// refuse answers a machine that gets nothing, and tells the install that waits for it.
-func (h *Handler) refuse(ctx context.Context, w http.ResponseWriter, req request, arm store.Arm, err error) {
-	no, expected := err.(*refusal)
+// reject sends the error response and records the reason for the waiting install.
+func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request, configCode store.Arm, err error) {
+	rej, expected := err.(*rejection)
 	if !expected {
-		no = &refusal{http.StatusServiceUnavailable, "the config cannot be made: " + err.Error()}
+		rej = &rejection{http.StatusServiceUnavailable, "the config cannot be made: " + err.Error()}
 	}
 	var unrecorded error
-	if arm.ID != "" {
-		unrecorded = h.Store.NoteRefusal(ctx, arm.ID, no.why)
+	if configCode.ID != "" {
+		unrecorded = h.Store.NoteRefusal(ctx, configCode.ID, rej.reason)
 	}
-	if arm.ID == "" || arm.Refusal != no.why {
-		h.tell(ctx, req, arm, no, unrecorded)
+	if configCode.ID == "" || configCode.Refusal != rej.reason {
+		h.reportRejection(ctx, req, configCode, rej, unrecorded)
 	}
-	http.Error(w, "not now", no.status)
+	http.Error(w, "not now", rej.status)
 }
 
-// tell writes a refusal into the log, and makes it an event if it concerns an install or a code. A machine that asks twice a second
-// for hours is told of once as long as the reason stays the same; of anybody, who can send what he likes, some times a minute.
-func (h *Handler) tell(ctx context.Context, req request, arm store.Arm, no *refusal, unrecorded error) {
-	about := arm.ID
-	if about == "" && req.code != "" {
-		about = "codes"
+// reportRejection logs a rejection, and records an event if it concerns an install or a code. It is throttled to a few a minute,
+// because anyone can send requests. A server that retries for hours is reported once per reason.
+func (h *Handler) reportRejection(ctx context.Context, req request, configCode store.Arm, rej *rejection, unrecorded error) {
+	subject := configCode.ID
+	if subject == "" && req.code != "" {
+		subject = "codes"
 	}
-	yes, untold := h.told.count(about, h.Now())
+	yes, suppressed := h.throttle.allow(subject, h.Now())
 	if !yes {
 		return
 	}
 
-	if about != "" {
-		if e := h.Store.Audit(ctx, "machine", "config.refused", "server", arm.ServerID, "a request from "+req.source+" was refused: "+no.why); e != nil {
+	if subject != "" {
+		if e := h.Store.Audit(ctx, "machine", "config.refused", "server", configCode.ServerID, "a request from "+req.source+" was refused: "+rej.reason); e != nil {
 			unrecorded = e
 		}
 	}
 
 	level := slog.LevelWarn
-	if no.status == http.StatusServiceUnavailable {
+	if rej.status == http.StatusServiceUnavailable {
 		level = slog.LevelError
 	}
 
-	more := []any{"server", arm.ServerID, "uuid", req.uuid, "source", req.source, "why", no.why}
-	if untold > 0 {
-		more = append(more, "untold", untold)
+	more := []any{"server", configCode.ServerID, "uuid", req.uuid, "source", req.source, "why", rej.reason}
+	if suppressed > 0 {
+		more = append(more, "untold", suppressed)
 	}
 	if unrecorded != nil {
 		more = append(more, "unrecorded", unrecorded)
@@ -59,28 +59,28 @@ func (h *Handler) tell(ctx context.Context, req request, arm store.Arm, no *refu
 	h.Log.Log(ctx, level, "config refused", more...)
 }
 
-// told counts refusals by what they are about.
-type told struct {
-	mu     sync.Mutex
-	since  time.Time
-	by     map[string]int
-	untold int
+// reportThrottle counts rejections by subject.
+type reportThrottle struct {
+	mu         sync.Mutex
+	since      time.Time
+	counts     map[string]int
+	suppressed int
 }
 
-// perMinute is how many refusals about one thing are told of.
-const perMinute = 10
+// maxReportsPerMinute applies to each subject.
+const maxReportsPerMinute = 10
 
-// count says whether to tell of one more, and how many were not told of before it.
-func (t *told) count(about string, now time.Time) (tell bool, untold int) {
+// allow reports whether another rejection may be reported, and how many were suppressed before it.
+func (t *reportThrottle) allow(subject string, now time.Time) (ok bool, suppressed int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.by == nil || now.Sub(t.since).Abs() >= time.Minute {
-		t.since, t.by = now, map[string]int{}
+	if t.counts == nil || now.Sub(t.since).Abs() >= time.Minute {
+		t.since, t.counts = now, map[string]int{}
 	}
-	if t.by[about]++; t.by[about] > perMinute {
-		t.untold++
+	if t.counts[subject]++; t.counts[subject] > maxReportsPerMinute {
+		t.suppressed++
 		return false, 0
 	}
-	untold, t.untold = t.untold, 0
-	return true, untold
+	suppressed, t.suppressed = t.suppressed, 0
+	return true, suppressed
 }

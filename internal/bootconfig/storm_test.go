@@ -17,13 +17,12 @@ import (
 
 const (
 	stormMachines = 10_000
-	stormRounds   = 3 // the figures are those of the median one
+	stormRounds   = 3 // the median round is reported
 )
 
-// A boot storm: as many machines as a large fleet has ask for their config at once, each with a code and a UUID of its
-// own, over a few connections that are kept alive or over many. The program is the whole one, on a real listener; the
-// plain server beside it answers the same bytes from memory, to the same client, which takes its part of the
-// processors too. Every commit is on disk before its config goes out, on Postgres too.
+// BenchmarkStorm has a large fleet fetch its configs at once, each server with its own code and UUID, over few or many
+// keep-alive connections. It runs the whole program on a real listener. A baseline server sends the same bytes from memory to
+// the same client, which also uses CPU. Every commit reaches the disk before its config is sent, on Postgres too.
 func BenchmarkStorm(b *testing.B) {
 	b.Run("sqlite", func(b *testing.B) {
 		benchmarkStorm(b, map[string]string{"data-dir": b.TempDir()})
@@ -38,52 +37,52 @@ func benchmarkStorm(b *testing.B, settings map[string]string) {
 	f := newFleet(b, settings, stormMachines)
 	b.Run("cold", func(b *testing.B) {
 		for b.Loop() {
-			cold(b, f)
+			runColdStorm(b, f)
 		}
 		b.ReportMetric(0, "ns/op")
 	})
 	for _, conns := range []int{256, 1024} {
 		b.Run(fmt.Sprintf("warm-%d-connections", conns), func(b *testing.B) {
 			for b.Loop() {
-				warm(b, f, conns)
+				runWarmStorm(b, f, conns)
 			}
 			b.ReportMetric(0, "ns/op")
 		})
 	}
 }
 
-// cold: the program has just started, and not one config was rendered yet.
-func cold(b *testing.B, f *booting) {
+// runColdStorm measures a program that has just started and has an empty cache.
+func runColdStorm(b *testing.B, f *booting) {
 	a := f.start(b)
-	f.arm(b)
+	f.issueCodes(b)
 	address := serve(b, func(ctx context.Context, l net.Listener) error {
-		return httpd.Serve(ctx, l, httpd.Options{Handler: a.Handler, Log: quiet}) // Run would begin to render at once
+		return httpd.Serve(ctx, l, httpd.Options{Handler: a.Handler, Log: discardLog}) // not Run, which would fill the cache
 	})
-	got := f.ask(b, address, 256, nil)
+	got := f.fetchAll(b, address, 256, nil)
 	f.checkServed(b)
 	report(b, "", got)
-	b.ReportMetric(resident(b), "MB-resident")
+	b.ReportMetric(residentMB(b), "MB-resident")
 }
 
-// warm: every config was rendered before its machine came. The two servers are measured in turns.
-func warm(b *testing.B, f *booting, conns int) {
+// runWarmStorm measures a program with a full cache, alternating with the baseline server.
+func runWarmStorm(b *testing.B, f *booting, conns int) {
 	a := f.start(b)
 	address := serve(b, a.Run)
 	plain := serve(b, func(ctx context.Context, l net.Listener) error {
-		server := &http.Server{Handler: http.HandlerFunc(f.answerPlain)}
+		server := &http.Server{Handler: http.HandlerFunc(f.serveBaseline)}
 		context.AfterFunc(ctx, func() { server.Close() })
 		_ = server.Serve(l)
 		return nil
 	})
-	var ours, theirs []figures
+	var ours, theirs []stormStats
 	for range stormRounds {
-		f.arm(b)
+		f.issueCodes(b)
 		f.waitUntilReady(b, a)
 		configs := f.render(b, a)
 		runtime.GC()
-		theirs = append(theirs, f.ask(b, plain, conns, configs))
+		theirs = append(theirs, f.fetchAll(b, plain, conns, configs))
 		runtime.GC()
-		ours = append(ours, f.ask(b, address, conns, configs))
+		ours = append(ours, f.fetchAll(b, address, conns, configs))
 		f.checkServed(b)
 	}
 
@@ -92,35 +91,34 @@ func warm(b *testing.B, f *booting, conns int) {
 	report(b, "", us)
 	report(b, "plain-", them)
 	b.ReportMetric(us.perSecond/them.perSecond, "of-plain(>0.5)")
-	b.ReportMetric(resident(b), "MB-resident")
+	b.ReportMetric(residentMB(b), "MB-resident")
 }
 
-// answerPlain is what a program could do at best that does nothing but answer.
-func (f *booting) answerPlain(w http.ResponseWriter, r *http.Request) {
+// serveBaseline is the upper bound: a handler that does nothing but send the bytes.
+func (f *booting) serveBaseline(w http.ResponseWriter, r *http.Request) {
 	config := f.plain[r.URL.RawQuery]
 	w.Header().Set("Content-Type", "application/yaml")
 	w.Header().Set("Content-Length", strconv.Itoa(len(config)))
-	_, _ = w.Write(config) // the client says what is missing
+	_, _ = w.Write(config) // the client reports a short body
 }
 
-// figures of one storm.
-type figures struct {
+type stormStats struct {
 	perSecond float64
 	p50, p99  time.Duration
 }
 
-func median(all []figures) figures {
-	slices.SortFunc(all, func(a, b figures) int { return int(a.perSecond - b.perSecond) })
+func median(all []stormStats) stormStats {
+	slices.SortFunc(all, func(a, b stormStats) int { return int(a.perSecond - b.perSecond) })
 	return all[len(all)/2]
 }
 
-func report(b *testing.B, whose string, f figures) {
-	b.ReportMetric(f.perSecond, whose+"req/s")
-	b.ReportMetric(float64(f.p50.Microseconds())/1000, whose+"ms-p50")
-	b.ReportMetric(float64(f.p99.Microseconds())/1000, whose+"ms-p99")
+func report(b *testing.B, prefix string, f stormStats) {
+	b.ReportMetric(f.perSecond, prefix+"req/s")
+	b.ReportMetric(float64(f.p50.Microseconds())/1000, prefix+"ms-p50")
+	b.ReportMetric(float64(f.p99.Microseconds())/1000, prefix+"ms-p99")
 }
 
-// serve runs a server on a port of its own until the benchmark ends.
+// serve runs a server on a free port until the benchmark ends.
 func serve(b *testing.B, run func(context.Context, net.Listener) error) (address string) {
 	b.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -23,8 +23,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// replica is a handler over a store of its own.
-func replica(t *testing.T, s *store.Store) *Handler {
+func newReplicaHandler(t *testing.T, s *store.Store) *Handler {
 	t.Helper()
 	factory, err := imagefactory.New("http://factory.sim", nil)
 	if err != nil {
@@ -33,10 +32,10 @@ func replica(t *testing.T, s *store.Store) *Handler {
 	return &Handler{Store: s, Renderer: patches.NewRenderer(s, factory, 1<<24), Log: slog.New(slog.DiscardHandler), Now: time.Now}
 }
 
-// machine is the request of one machine of a cluster.
+// machine is a server and the path of its config request.
 type machine struct{ server, path string }
 
-// booting has a cluster of so many armed machines.
+// booting stores a cluster of n servers with open config codes.
 func booting(t *testing.T, s *store.Store, n int) (fleet.Cluster, []machine) {
 	t.Helper()
 	ctx := t.Context()
@@ -85,14 +84,14 @@ func eventually(t *testing.T, what string, look func() bool) {
 	}
 }
 
-// Two replicas; each has made all configs in advance. What one of them changes, the other one serves at once.
+// Two replicas have each cached all configs. A change made through one is served by the other at once.
 func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
-		here, there := replica(t, d.Open(t)), replica(t, d.Open(t))
+		here, there := newReplicaHandler(t, d.Open(t)), newReplicaHandler(t, d.Open(t))
 		c, all := booting(t, here.Store, 5)
 		for _, h := range []*Handler{here, there} {
-			if err := h.makeReady(t.Context()); err != nil || h.Ready() != len(all) {
-				t.Fatalf("%d are ready, %v", h.Ready(), err)
+			if err := h.fillCache(t.Context()); err != nil || h.CachedCount() != len(all) {
+				t.Fatalf("%d are ready, %v", h.CachedCount(), err)
 			}
 		}
 		for i, tc := range []struct {
@@ -140,18 +139,18 @@ func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 
 func TestOfAStormEveryMachineGetsItsOwnConfigOnce(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
-		h := replica(t, d.Open(t))
+		h := newReplicaHandler(t, d.Open(t))
 		_, all := booting(t, h.Store, 100)
-		if err := h.makeReady(t.Context()); err != nil {
+		if err := h.fillCache(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		h.ready.mu.Lock()
-		for code := range h.ready.made { // half of them are rendered when they come
+		h.cache.mu.Lock()
+		for code := range h.cache.configs { // evict half, to be rendered on request
 			if code[0]%2 == 0 {
-				h.ready.drop(code)
+				h.cache.drop(code)
 			}
 		}
-		h.ready.mu.Unlock()
+		h.cache.mu.Unlock()
 		var wg sync.WaitGroup
 		got := make([][2]string, len(all))
 		for i, m := range all {
@@ -181,7 +180,7 @@ func TestOfAStormEveryMachineGetsItsOwnConfigOnce(t *testing.T) {
 }
 
 func TestConfigsAreMadeAheadAndForgotten(t *testing.T) {
-	h := replica(t, storetest.SQLite(t).Open(t))
+	h := newReplicaHandler(t, storetest.SQLite(t).Open(t))
 	_, all := booting(t, h.Store, 3)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
@@ -189,12 +188,12 @@ func TestConfigsAreMadeAheadAndForgotten(t *testing.T) {
 		defer close(ended)
 		h.Run(ctx)
 	}()
-	eventually(t, "all configs to be made", func() bool { return h.Ready() == 3 })
+	eventually(t, "all configs to be made", func() bool { return h.CachedCount() == 3 })
 
 	if status, _ := get(h, all[0].path, "198.51.100.1", ""); status != http.StatusOK {
 		t.Fatalf("status %d", status)
 	}
-	if h.Ready() != 2 {
+	if h.CachedCount() != 2 {
 		t.Error("the config is used up, and still ready")
 	}
 
@@ -202,71 +201,71 @@ func TestConfigsAreMadeAheadAndForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, "the others to be forgotten", func() bool {
-		h.ready.mu.Lock()
-		defer h.ready.mu.Unlock()
-		return len(h.ready.made) == 1
+		h.cache.mu.Lock()
+		defer h.cache.mu.Unlock()
+		return len(h.cache.configs) == 1
 	})
 	stop()
 	<-ended
 
-	if m := h.ready.of(request{uuid: "4c4c4544-0042-3510-8050-000000000001", code: "CODE2"}); m != nil {
+	if m := h.cache.lookup(request{uuid: "4c4c4544-0042-3510-8050-000000000001", code: "CODE2"}); m != nil {
 		t.Error("one machine's config is found with another one's UUID")
 	}
-	m := h.ready.of(request{uuid: "4c4c4544-0042-3510-8050-000000000002", code: "CODE2"})
-	if m == nil || h.ready.bytes != len(m.config) {
-		t.Errorf("the one that is left: %v, %d bytes are counted", m != nil, h.ready.bytes)
+	m := h.cache.lookup(request{uuid: "4c4c4544-0042-3510-8050-000000000002", code: "CODE2"})
+	if m == nil || h.cache.bytes != len(m.config) {
+		t.Errorf("the one that is left: %v, %d bytes are counted", m != nil, h.cache.bytes)
 	}
 }
 
 func TestOnlySoMuchIsMadeAhead(t *testing.T) {
-	var r ready
+	var r configCache
 	big := make([]byte, 1<<20)
-	for i := range 2 * readyBytes >> 20 {
+	for i := range 2 * maxCacheBytes >> 20 {
 		sum := sha256.Sum256(fmt.Append(nil, i))
-		r.put(&made{arm: store.Arm{CodeHash: hex.EncodeToString(sum[:])}, config: big})
+		r.put(&renderedConfig{code: store.Arm{CodeHash: hex.EncodeToString(sum[:])}, config: big})
 	}
-	if r.bytes > readyBytes || len(r.made) != readyBytes>>20 {
-		t.Errorf("%d configs of together %d bytes", len(r.made), r.bytes)
+	if r.bytes > maxCacheBytes || len(r.configs) != maxCacheBytes>>20 {
+		t.Errorf("%d configs of together %d bytes", len(r.configs), r.bytes)
 	}
-	r.put(&made{arm: store.Arm{NoCode: true}, config: []byte("small")})
-	r.put(&made{arm: store.Arm{CodeHash: "no hash"}, config: []byte("small")})
-	r.sort(nil)
-	if r.bytes != 0 || len(r.made) != 0 {
+	r.put(&renderedConfig{code: store.Arm{NoCode: true}, config: []byte("small")})
+	r.put(&renderedConfig{code: store.Arm{CodeHash: "no hash"}, config: []byte("small")})
+	r.prune(nil)
+	if r.bytes != 0 || len(r.configs) != 0 {
 		t.Errorf("nobody waits, and %d bytes are kept", r.bytes)
 	}
 }
 
 func TestWithoutTheDatabaseNothingIsServed(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
-		h := replica(t, d.Open(t))
+		h := newReplicaHandler(t, d.Open(t))
 		_, all := booting(t, h.Store, 1)
-		if err := h.makeReady(t.Context()); err != nil || h.Ready() != 1 {
-			t.Fatal(h.Ready(), err)
+		if err := h.fillCache(t.Context()); err != nil || h.CachedCount() != 1 {
+			t.Fatal(h.CachedCount(), err)
 		}
 		h.Store.Close()
 		if status, config := get(h, all[0].path, "198.51.100.1", ""); status != http.StatusServiceUnavailable || strings.Contains(config, "machine:") {
 			t.Errorf("status %d: %s", status, config)
 		}
-		again := replica(t, d.Open(t))
+		again := newReplicaHandler(t, d.Open(t))
 		if status, _ := get(again, all[0].path, "198.51.100.1", ""); status != http.StatusOK {
 			t.Errorf("the machine has lost its config: %d", status)
 		}
 	})
 }
 
-// lost is a connection that breaks before the first byte.
-type lost struct{ http.ResponseWriter }
+// brokenWriter simulates a connection that breaks before the first byte.
+type brokenWriter struct{ http.ResponseWriter }
 
-func (lost) Write([]byte) (int, error) { return 0, errors.New("connection reset by peer") }
+func (brokenWriter) Write([]byte) (int, error) { return 0, errors.New("connection reset by peer") }
 
 func TestAConfigThatGotLostOnItsWayIsHandedOver(t *testing.T) {
-	h := replica(t, storetest.SQLite(t).Open(t))
+	h := newReplicaHandler(t, storetest.SQLite(t).Open(t))
 	_, all := booting(t, h.Store, 1)
-	h.ServeHTTP(lost{httptest.NewRecorder()}, httptest.NewRequest("GET", all[0].path, nil))
+	h.ServeHTTP(brokenWriter{httptest.NewRecorder()}, httptest.NewRequest("GET", all[0].path, nil))
 	if status, _ := get(h, all[0].path, "198.51.100.1", ""); status != http.StatusForbidden {
 		t.Errorf("the code opens a second time: %d", status)
 	}
-	if arm, err := h.Store.ArmOf(t.Context(), all[0].server); err != nil || arm.ServedAt.IsZero() {
-		t.Errorf("recorded is %+v, %v", arm, err)
+	if configCode, err := h.Store.ArmOf(t.Context(), all[0].server); err != nil || configCode.ServedAt.IsZero() {
+		t.Errorf("recorded is %+v, %v", configCode, err)
 	}
 }

@@ -1,0 +1,166 @@
+package bootconfig
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// configCache holds configs rendered in advance. It need not be exact, because the store rejects stale ones.
+type configCache struct {
+	mu      sync.RWMutex
+	configs map[codeHash]*renderedConfig
+	bytes   int
+}
+
+// codeHash is the SHA-256 of a one-time code.
+type codeHash [sha256.Size]byte
+
+// parseCodeHash returns false if the server has no code.
+func parseCodeHash(a store.Arm) (h codeHash, ok bool) {
+	b, err := hex.DecodeString(a.CodeHash)
+	if a.NoCode || err != nil || len(b) != len(h) {
+		return h, false
+	}
+	return codeHash(b), true
+}
+
+// maxCacheBytes holds about ten thousand configs. Further ones are rendered on request.
+const maxCacheBytes = 128 << 20
+
+// lookup returns the unserved config for a request's code and UUID, or nil.
+func (c *configCache) lookup(req request) *renderedConfig {
+	if req.code == "" {
+		return nil
+	}
+	c.mu.RLock()
+	m := c.configs[sha256.Sum256([]byte(req.code))]
+	c.mu.RUnlock()
+	if m == nil || m.served.Load() || m.code.UUID != req.uuid {
+		return nil
+	}
+	return m
+}
+
+// put stores a config unless the cache is full.
+func (c *configCache) put(m *renderedConfig) {
+	code, ok := parseCodeHash(m.code)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.drop(code)
+	if !ok || c.bytes+len(m.config) > maxCacheBytes {
+		return
+	}
+	if c.configs == nil {
+		c.configs = map[codeHash]*renderedConfig{}
+	}
+	c.configs[code] = m
+	c.bytes += len(m.config)
+}
+
+func (c *configCache) drop(code codeHash) {
+	if m, ok := c.configs[code]; ok {
+		c.bytes -= len(m.config)
+		delete(c.configs, code)
+	}
+}
+
+// prune evicts the configs of servers that no longer wait, and returns the waiting ones that lack a current config. A served
+// config stays until it leaves the list, which may be slightly stale.
+func (c *configCache) prune(waiting []store.Waiting) (missing []store.Arm) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	waits := make(map[codeHash]bool, len(waiting))
+	for _, w := range waiting {
+		code, ok := parseCodeHash(w.Arm)
+		if !ok {
+			continue
+		}
+		waits[code] = true
+		if m := c.configs[code]; m == nil || m.code.ID != w.ID || m.stamp != w.Stamp {
+			missing = append(missing, w.Arm)
+		}
+	}
+	for code := range c.configs {
+		if !waits[code] {
+			c.drop(code)
+		}
+	}
+	return missing
+}
+
+// Run renders configs in advance until ctx ends, so that no server waits for rendering during a boot storm.
+func (h *Handler) Run(ctx context.Context) {
+	changes := h.Store.Changes(ctx)
+	for {
+		begun := time.Now()
+		if err := h.fillCache(ctx); err != nil && ctx.Err() == nil {
+			h.Log.Warn("configs are not made in advance at the moment", "error", err)
+		}
+		// Stay idle most of the time, however much changes.
+		if !sleep(ctx, max(time.Second, 10*time.Since(begun))) || !waitForRelevantChange(changes) {
+			return
+		}
+	}
+}
+
+// fillCache renders the missing configs. It uses half of the CPUs and leaves the rest for interactive work.
+func (h *Handler) fillCache(ctx context.Context) error {
+	waiting, err := h.Store.Waiting(ctx, h.Now())
+	if err != nil {
+		return err
+	}
+	arms := make(chan store.Arm)
+	var all sync.WaitGroup
+	for range max(1, runtime.GOMAXPROCS(0)/2) {
+		all.Go(func() {
+			for configCode := range arms {
+				m, err := h.render(ctx, configCode)
+				if err != nil {
+					h.Log.Debug("config not made in advance", "server", configCode.ServerID, "error", err) // the server's request will report it
+					continue
+				}
+				h.cache.put(m)
+			}
+		})
+	}
+
+	for _, configCode := range h.cache.prune(waiting) {
+		if ctx.Err() != nil {
+			break
+		}
+		arms <- configCode
+	}
+
+	close(arms)
+	all.Wait()
+	return nil
+}
+
+// waitForRelevantChange waits for a change that can affect a config. It returns false when changes is closed.
+func waitForRelevantChange(changes <-chan store.Change) bool {
+	for c := range changes {
+		switch c.Table {
+		case "accounts", "events", "operations", "tokens":
+		default:
+			return true
+		}
+	}
+	return false
+}
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
