@@ -13,19 +13,19 @@ import (
 
 func (p *program) serverAccept() *cobra.Command {
 	var k client.Accept
-	var dry bool
+	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "accept SERVER...", Short: "Take what nodes run into their settings, as patches",
-		Long: `Take what nodes run differently from their settings into the settings, as patches. No node changes. If all nodes of the cluster or
+		Use: "accept SERVER...", Short: "Save the running config of nodes in their settings, as patches",
+		Long: `Save the differences between the running config of nodes and their settings as patches. No node changes. If all nodes of the cluster or
 of the role run the same, the patch goes into that layer, else into the layer of the server. The manager first checks that with the
 patch, the settings say exactly what the nodes run.
 
 To give nodes what the settings say instead, use server apply.`,
-		Example: "  talos-manager server accept worker-1 --dry-run\n  talos-manager server accept worker-1 --layer server", Args: takes("SERVER..."),
-		ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, servers []string) error {
+		Example: "  talos-manager server accept worker-1 --dry-run\n  talos-manager server accept worker-1 --layer server", Args: expectArgs("SERVER..."),
+		ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
 			do := c.AcceptRunning
-			if dry {
+			if dryRun {
 				do = c.PreviewAccept
 			}
 			all := client.List[client.Accepted]{Items: []client.Accepted{}}
@@ -33,7 +33,7 @@ To give nodes what the settings say instead, use server apply.`,
 			for _, ref := range servers {
 				done, err := do(ctx, ref, k)
 				if err != nil {
-					problems = append(problems, explain(err))
+					problems = append(problems, addCLIHint(err))
 					continue
 				}
 				all.Items = append(all.Items, done)
@@ -43,18 +43,18 @@ To give nodes what the settings say instead, use server apply.`,
 			}
 			return errors.Join(append(problems, p.show(all, func(t *table) {
 				for _, done := range all.Items {
-					p.showAccepted(t, done, dry)
+					p.showAccepted(t, done, dryRun)
 				}
 			}))...)
 		}),
 	}
 	cmd.Flags().StringVar(&k.Layer, "layer", "", "layer that gets the patch: cluster, role or server")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the patch")
-	complete(cmd, "layer", client.ScopeCluster, client.ScopeRole, client.ScopeServer)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the patch")
+	completeFlagValues(cmd, "layer", client.ScopeCluster, client.ScopeRole, client.ScopeServer)
 	return cmd
 }
 
-func (p *program) showAccepted(t *table, k client.Accepted, dry bool) {
+func (p *program) showAccepted(t *table, k client.Accepted, dryRun bool) {
 	t.field("server", k.Server.Name)
 	t.block("it runs this differently", strings.Join(k.Settings, "\n"))
 	t.block("this stays different", strings.Join(k.Left, "\n"))
@@ -73,7 +73,7 @@ func (p *program) showAccepted(t *table, k client.Accepted, dry bool) {
 		of = fmt.Sprintf(", for %d nodes that run the same", into.Nodes)
 	}
 	word := "saved in"
-	if dry {
+	if dryRun {
 		word = "would be saved in"
 	}
 	t.field(word, into.LayerRef.String()+of)

@@ -13,11 +13,11 @@ import (
 )
 
 func (p *program) accountCommand() *cobra.Command {
-	return p.noun("account", "Access to Hetzner: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountRotate(), p.accountRemove())
+	return p.newGroupCommand("account", "Access to Hetzner: Cloud projects and Robot logins", "", p.accountAdd(), p.accountList(), p.accountShow(), p.accountCheck(), p.accountBudgets(), p.accountRotate(), p.accountRemove())
 }
 
 func (p *program) accountAdd() *cobra.Command {
-	var in credentialsIn
+	var in credentialsInput
 	cmd := &cobra.Command{
 		Use: "add --name NAME", Short: "Add an account after a test of its credentials",
 		Long: `Test credentials of Hetzner, and add them as an account. The command asks for what you do not give.
@@ -30,13 +30,13 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
   talos-manager account add --name cloud --token-stdin < token
   HCLOUD_TOKEN=… talos-manager account add --name cloud
   talos-manager account add --name robot --provider hetzner_robot --user '#ws+abc' --password-stdin < password`,
-		Args: takes(),
+		Args: expectArgs(),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
 		var n client.NewAccount
 		readFlags(cmd.Flags(), &n)
 		if n.Name == "" {
-			return &usage{text: "account add: --name is missing", hint: cmd.UseLine()}
+			return &usageError{text: "account add: --name is missing", hint: cmd.UseLine()}
 		}
 		if err := in.read(ctx, p, &n, true); err != nil {
 			return err
@@ -45,20 +45,20 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 		if err != nil {
 			return err
 		}
-		p.done("account %s added, with %d servers; list them: talos-manager server list --account %s", a.Name, a.Servers, a.Name)
+		p.notef("account %s added, with %d servers; list them: talos-manager server list --account %s", a.Name, a.Servers, a.Name)
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
 	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
-	in.flags(cmd)
+	in.addFlags(cmd)
 	addFlags(cmd, client.NewAccount{})
-	complete(cmd, "provider", client.HetznerCloud, client.HetznerRobot)
+	completeFlagValues(cmd, "provider", client.HetznerCloud, client.HetznerRobot)
 	return cmd
 }
 
-// credentialsIn says which credentials come from stdin.
-type credentialsIn struct{ token, password bool }
+// credentialsInput records which credentials to read from stdin.
+type credentialsInput struct{ token, password bool }
 
-func (in *credentialsIn) flags(cmd *cobra.Command) {
+func (in *credentialsInput) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.String("token", "", "API token of a Cloud project; other users of this computer can see it")
 	f.BoolVar(&in.token, "token-stdin", false, "read the token of a Cloud project from stdin")
@@ -66,38 +66,39 @@ func (in *credentialsIn) flags(cmd *cobra.Command) {
 	f.BoolVar(&in.password, "password-stdin", false, "read the password of the webservice user from stdin")
 }
 
-// read fills in what stdin and the environment have, and asks at a terminal for the rest; for the user only with all.
-func (in *credentialsIn) read(ctx context.Context, p *program, n *client.NewAccount, all bool) (err error) {
+// read fills in credentials from stdin and the environment, and prompts for the rest at a terminal. It prompts for the Robot
+// user only if askUser is set.
+func (in *credentialsInput) read(ctx context.Context, p *program, n *client.NewAccount, askUser bool) (err error) {
 	if in.token {
-		n.Token, err = p.line(ctx, "token-stdin", "API token of the Cloud project")
+		n.Token, err = p.readSecret(ctx, "token-stdin", "API token of the Cloud project")
 	}
 	if in.password && err == nil {
-		n.Password, err = p.line(ctx, "password-stdin", "password of the Robot webservice user")
+		n.Password, err = p.readSecret(ctx, "password-stdin", "password of the Robot webservice user")
 	}
 
 	if err != nil {
 		return err
 	}
-	credentials(n, os.Getenv)
-	if !p.terminal() {
+	fillCredentialsFromEnv(n, os.Getenv)
+	if !p.isInteractive() {
 		return nil
 	}
 
 	if n.Provider == client.HetznerCloud && n.Token == "" {
-		n.Token, err = p.secret(ctx, "API token of the Cloud project: ")
+		n.Token, err = p.promptSecret(ctx, "API token of the Cloud project: ")
 	}
-	if n.Provider == client.HetznerRobot && n.User == "" && all {
+	if n.Provider == client.HetznerRobot && n.User == "" && askUser {
 		n.User, err = p.prompt(ctx, "Robot webservice user (#ws+…): ")
 	}
 
 	if n.Provider == client.HetznerRobot && n.Password == "" && err == nil {
-		n.Password, err = p.secret(ctx, "password of the Robot webservice user: ")
+		n.Password, err = p.promptSecret(ctx, "password of the Robot webservice user: ")
 	}
 	return err
 }
 
 func (p *program) accountRotate() *cobra.Command {
-	var in credentialsIn
+	var in credentialsInput
 	cmd := &cobra.Command{
 		Use: "rotate ACCOUNT", Short: "Change the credentials of an account after a test",
 		Long: `Test new credentials, and give them to an account. They must list the same servers. Then revoke the old ones at Hetzner.
@@ -106,9 +107,9 @@ The command asks for what you do not give. It also reads HCLOUD_TOKEN, or HETZNE
 HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 		Example: `  talos-manager account rotate cloud --token-stdin < token
   talos-manager account rotate robot --password-stdin < password`,
-		Args: takes("ACCOUNT"), ValidArgsFunction: p.completeBy(accountNames, false),
+		Args: expectArgs("ACCOUNT"), ValidArgsFunction: p.completeArgs(accountNames, false),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		a, err := c.Account(ctx, args[0])
 		if err != nil {
 			return err
@@ -121,16 +122,16 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 		if a, err = c.RotateAccount(ctx, a.ID, field.Convert[client.Credentials](n)); err != nil {
 			return err
 		}
-		p.done("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
+		p.notef("account %s has its new credentials: revoke the old ones at Hetzner now", a.Name)
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
-	in.flags(cmd)
+	in.addFlags(cmd)
 	addFlags(cmd, client.Credentials{})
 	return cmd
 }
 
-// credentials fills in what the environment has and the flags left open.
-func credentials(n *client.NewAccount, getenv func(string) string) {
+// fillCredentialsFromEnv infers the provider and takes missing credentials from the environment.
+func fillCredentialsFromEnv(n *client.NewAccount, getenv func(string) string) {
 	if n.Provider == "" {
 		n.Provider = client.HetznerCloud
 		if n.Token == "" && (n.User != "" || n.Password != "") {
@@ -138,16 +139,16 @@ func credentials(n *client.NewAccount, getenv func(string) string) {
 		}
 	}
 	if n.Provider == client.HetznerCloud {
-		n.Token = first(n.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
+		n.Token = firstNonEmpty(n.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
 		return
 	}
-	n.User = first(n.User, getenv("HETZNER_WEBSERVICE_USER"))
-	n.Password = first(n.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
+	n.User = firstNonEmpty(n.User, getenv("HETZNER_WEBSERVICE_USER"))
+	n.Password = firstNonEmpty(n.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
 }
 
-// showAccounts prints a table of the list, or v as JSON or YAML.
+// showAccounts prints l as a table, or v as JSON or YAML.
 func (p *program) showAccounts(l client.List[client.Account], v any) error {
-	p.none(len(l.Items), "accounts", "talos-manager account add --name NAME")
+	p.noteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
 	return p.show(v, func(t *table) {
 		for i, a := range l.Items {
 			if i == 0 {
@@ -160,8 +161,8 @@ func (p *program) showAccounts(l client.List[client.Account], v any) error {
 
 func (p *program) accountList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the accounts", Example: "  talos-manager account list", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the accounts", Example: "  talos-manager account list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Accounts(ctx)
 			if err != nil {
 				return err
@@ -173,9 +174,9 @@ func (p *program) accountList() *cobra.Command {
 
 func (p *program) accountShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show ACCOUNT", Short: "Show an account", Example: "  talos-manager account show cloud", Args: takes("ACCOUNT"),
-		ValidArgsFunction: p.completeBy(accountNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "show ACCOUNT", Short: "Show an account", Example: "  talos-manager account show cloud", Args: expectArgs("ACCOUNT"),
+		ValidArgsFunction: p.completeArgs(accountNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			a, err := c.Account(ctx, args[0])
 			if err != nil {
 				return err
@@ -199,9 +200,9 @@ func (p *program) accountShow() *cobra.Command {
 func (p *program) accountCheck() *cobra.Command {
 	return &cobra.Command{
 		Use: "check [ACCOUNT...]", Short: "Test the credentials of accounts", Long: "Test the credentials of the accounts that you name, or of all.",
-		Example: "  talos-manager account check\n  talos-manager account check cloud", Args: takes("[ACCOUNT]..."),
-		ValidArgsFunction: p.completeBy(accountNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, refs []string) error {
+		Example: "  talos-manager account check\n  talos-manager account check cloud", Args: expectArgs("[ACCOUNT]..."),
+		ValidArgsFunction: p.completeArgs(accountNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, refs []string) error {
 			if len(refs) == 0 {
 				var err error
 				if refs, err = accountNames(ctx, c); err != nil {
@@ -213,7 +214,7 @@ func (p *program) accountCheck() *cobra.Command {
 			for _, ref := range refs {
 				a, err := c.CheckAccount(ctx, ref)
 				if err != nil {
-					problems = append(problems, explain(err))
+					problems = append(problems, addCLIHint(err))
 					continue
 				}
 				l.Items = append(l.Items, a)
@@ -230,13 +231,13 @@ func (p *program) accountRemove() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove ACCOUNT", Aliases: []string{"rm", "delete"}, Short: "Forget an account; nothing changes at Hetzner",
 		Long:    "Forget an account and its servers. Nothing changes at Hetzner. Take its servers out of their clusters first.",
-		Example: "  talos-manager account remove cloud", Args: takes("ACCOUNT"),
-		ValidArgsFunction: p.completeBy(accountNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager account remove cloud", Args: expectArgs("ACCOUNT"),
+		ValidArgsFunction: p.completeArgs(accountNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveAccount(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("account %s removed", args[0])
+			p.notef("account %s removed", args[0])
 			return nil
 		}),
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func (p *program) addressCommand() *cobra.Command {
-	return p.noun("address", "The public address, where machines fetch their configs", "", p.addressCheck())
+	return p.newGroupCommand("address", "The public address, where machines fetch their configs", "", p.addressCheck())
 }
 
 func (p *program) addressCheck() *cobra.Command {
@@ -19,13 +19,13 @@ func (p *program) addressCheck() *cobra.Command {
 		Long: `The manager tests its public address (HOST) from where it runs: the name, the certificate, /healthz and /config, where
 machines fetch their configs. It cannot see firewalls between the machines and itself. The exit code is 8 if machines
 cannot use the address.`,
-		Example: "  talos-manager address check", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: "  talos-manager address check", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.CheckAddress(ctx)
 			if err != nil {
 				return err
 			}
-			if err := p.show(l, func(t *table) { addressTable(t, l.Items) }); err != nil {
+			if err := p.show(l, func(t *table) { writeAddressTable(t, l.Items) }); err != nil {
 				return err
 			}
 			for _, c := range l.Items {
@@ -38,7 +38,7 @@ cannot use the address.`,
 	}
 }
 
-func addressTable(t *table, all []client.AddressCheck) {
+func writeAddressTable(t *table, all []client.AddressCheck) {
 	t.row("CHECK", "RESULT")
 	for _, c := range all {
 		result := "ok"

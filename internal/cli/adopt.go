@@ -13,28 +13,28 @@ import (
 func (p *program) clusterAdopt() *cobra.Command {
 	var a client.Adopt
 	cmd := &cobra.Command{
-		Use: "adopt CLUSTER", Short: "Take over a cluster that somebody else made",
-		Long: `Take over a cluster that somebody else made, with talosctl or another tool. No machine changes.
+		Use: "adopt CLUSTER", Short: "Take over an existing cluster",
+		Long: `Take over an existing cluster, created with talosctl or another tool. No machine changes.
 
-With --talosconfig, the cluster says itself who its nodes are, and the manager reads from them what they run. It finds their servers
-in your accounts, and adds the others. What somebody set in the machine configs becomes patches. Before anything is written, the
+With --talosconfig, the manager gets the list of nodes from the cluster and reads their configs. It finds their servers
+in your accounts, and adds the others. Custom settings in the machine configs become patches. Before anything is written, the
 manager checks that it would give each node exactly what the node runs. If something would stay different, it lists that and stops:
 look at it, then add --yes.
 
-Without --talosconfig, the cluster must be here. The manager asks all servers that are not installed. Those that answer with the
+Without --talosconfig, the cluster must exist in the manager. It probes all servers that are not installed. Servers that answer with the
 certificates of the cluster become its nodes.`,
 		Example: `  talos-manager cluster adopt home --talosconfig ~/.talos/config --dry-run
   talos-manager cluster adopt home --talosconfig ~/.talos/config
   talos-manager cluster adopt home --secrets @controlplane.yaml
-  talos-manager cluster adopt home`, Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) (err error) {
+  talos-manager cluster adopt home`, Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			if a.Talosconfig != "" {
-				if a.Talosconfig, err = p.read("talosconfig", "@"+strings.TrimPrefix(a.Talosconfig, "@")); err != nil {
+				if a.Talosconfig, err = p.readFlagText("talosconfig", "@"+strings.TrimPrefix(a.Talosconfig, "@")); err != nil {
 					return err
 				}
 			}
-			if a.Secrets, err = p.read("secrets", a.Secrets); err != nil {
+			if a.Secrets, err = p.readFlagText("secrets", a.Secrets); err != nil {
 				return err
 			}
 			done, err := c.AdoptNodes(ctx, args[0], a)
@@ -50,19 +50,19 @@ certificates of the cluster become its nodes.`,
 			return p.showAdoption(done)
 		}),
 	}
-	leaveSettings(cmd, &a)
+	addLeaveSettingsFlag(cmd, &a)
 	f := cmd.Flags()
-	f.StringVar(&a.Talosconfig, "talosconfig", "", "FILE that talosctl uses for the cluster, with the role os:admin; outputs of Terraform or Pulumi do, too")
-	f.StringVar(&a.Context, "talos-context", "", "context of the talosconfig; the default is the one that talosctl uses")
+	f.StringVar(&a.Talosconfig, "talosconfig", "", "FILE that talosctl uses for the cluster, with the role os:admin; outputs of Terraform or Pulumi also work")
+	f.StringVar(&a.Context, "talos-context", "", "context of the talosconfig; the default is its current context")
 	f.StringVar(&a.Secrets, "secrets", "", "without a talosconfig that works: the machine config of a control plane, or a secrets bundle, YAML or @FILE")
-	f.StringSliceVar(&a.Nodes, "nodes", nil, "addresses of all nodes; by default the cluster says who they are")
+	f.StringSliceVar(&a.Nodes, "nodes", nil, "addresses of all nodes; by default the list comes from the cluster")
 	f.BoolVar(&a.DryRun, "dry-run", false, "only show what would be taken over")
 	f.BoolVarP(&a.Yes, "yes", "y", false, "take the cluster over although something stays different")
-	renamed(f, "plan", "dry-run")
+	addFlagAlias(f, "plan", "dry-run")
 	return cmd
 }
 
-func leaveSettings(cmd *cobra.Command, a *client.Adopt) {
+func addLeaveSettingsFlag(cmd *cobra.Command, a *client.Adopt) {
 	cmd.Flags().BoolVar(&a.LeaveSettings, "leave-settings", false, "only list what nodes run differently from the records; save no patches")
 }
 
@@ -71,11 +71,11 @@ func (p *program) serverAdopt() *cobra.Command {
 	var cluster string
 	cmd := &cobra.Command{
 		Use: "adopt SERVER...", Short: "Take over servers that run as nodes of their cluster already",
-		Long: `Take over servers that run as nodes of their cluster already. They must answer with the certificates of the cluster. What somebody
-set in their machine configs becomes patches. No machine changes.`,
-		Example: "  talos-manager server adopt cp-1 worker-1\n  talos-manager server adopt cp-1 --cluster home", Args: takes("SERVER..."),
-		ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, servers []string) error {
+		Long: `Take over servers that run as nodes of their cluster already. They must answer with the certificates of the cluster. Custom settings
+in their machine configs become patches. No machine changes.`,
+		Example: "  talos-manager server adopt cp-1 worker-1\n  talos-manager server adopt cp-1 --cluster home", Args: expectArgs("SERVER..."),
+		ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
 			a.Servers = servers
 			if cluster == "" {
 				s, err := c.Server(ctx, servers[0])
@@ -83,7 +83,7 @@ set in their machine configs becomes patches. No machine changes.`,
 					return err
 				}
 				if s.Assignment == nil {
-					return &usage{text: "server adopt: server " + s.Name + " belongs to no cluster", hint: "name the one it runs in: --cluster NAME"}
+					return &usageError{text: "server adopt: server " + s.Name + " belongs to no cluster", hint: "name the one it runs in: --cluster NAME"}
 				}
 				cluster = s.Assignment.Cluster.ID
 			}
@@ -94,14 +94,14 @@ set in their machine configs becomes patches. No machine changes.`,
 			return p.showAdoption(done)
 		}),
 	}
-	cmd.Flags().StringVar(&cluster, "cluster", "", "cluster they run in; by default the one that the first server is assigned to")
+	cmd.Flags().StringVar(&cluster, "cluster", "", "cluster they run in; by default the cluster of the first server")
 	p.completeFlag(cmd, "cluster", clusterNames)
-	leaveSettings(cmd, &a)
+	addLeaveSettingsFlag(cmd, &a)
 
 	return cmd
 }
 
-// showAdoption prints who was taken over, and says what of the records changed. Who was not is an error.
+// showAdoption prints the adopted nodes and the changes to the records. It returns an error for each node that was not adopted.
 func (p *program) showAdoption(done client.Adoption) error {
 	var problems []error
 	adopted := done.Nodes[:0:0]
@@ -110,14 +110,14 @@ func (p *program) showAdoption(done client.Adoption) error {
 			adopted = append(adopted, n)
 			continue
 		}
-		problems = append(problems, explain(&client.Error{Kind: n.Kind, Message: n.Problem, Hint: n.Hint}))
+		problems = append(problems, addCLIHint(&client.Error{Kind: n.Kind, Message: n.Problem, Hint: n.Hint}))
 	}
 	title := "taken over from the nodes"
 	if done.DryRun {
 		title = "this would be taken over; nothing was written"
 	}
-	p.listed(title, done.TakenOver)
-	p.listed("nodes run this differently from the records", done.NotTakenOver)
+	p.printList(title, done.TakenOver)
+	p.printList("nodes run this differently from the records", done.NotTakenOver)
 	if len(adopted) > 0 || p.output != "table" {
 		problems = append(problems, p.show(done, func(t *table) {
 			t.row("SERVER", "NODE", "ROLE", "TALOS", "FOUND")
@@ -133,9 +133,9 @@ func (p *program) showAdoption(done client.Adoption) error {
 	return errors.Join(problems...)
 }
 
-// listed says things of several lines, each beginning at the same place.
-func (p *program) listed(title string, all []string) {
+// printList prints a title and indented items to stderr, unless there are no items.
+func (p *program) printList(title string, all []string) {
 	if len(all) > 0 {
-		p.done("%s:\n  %s", title, strings.ReplaceAll(strings.Join(all, "\n"), "\n", "\n  "))
+		p.notef("%s:\n  %s", title, strings.ReplaceAll(strings.Join(all, "\n"), "\n", "\n  "))
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// given is nil for a flag that was not given: an empty value clears, none leaves as it is.
-func given(fs *pflag.FlagSet, flag string) *string {
+// optionalStringFlag returns nil if the flag was not given. That leaves a field unchanged, whereas an empty value clears it.
+func optionalStringFlag(fs *pflag.FlagSet, flag string) *string {
 	if !fs.Changed(flag) {
 		return nil
 	}
@@ -24,7 +24,7 @@ func given(fs *pflag.FlagSet, flag string) *string {
 }
 
 func (p *program) serverAssign() *cobra.Command {
-	var sure bool
+	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "assign SERVER...", Short: "Assign servers to a cluster, with their role, disk and config",
 		Long: `Assign servers to a cluster, with their role, disk and config. The machines do not change until you install them.
@@ -37,43 +37,43 @@ control-plane, master or cp are control planes, all others workers.`,
   talos-manager server assign worker-1 --cluster prod --disk eui.0025388b71b4e09c --private-ip 10.0.1.7 --patch @worker-1.yaml
   talos-manager server assign worker-2 worker-3 --disk 'rule:smallest,transport=nvme' --disk-policy wipe-ours
   talos-manager server assign worker-1 --cluster ''`,
-		Args:              takes("SERVER..."),
-		ValidArgsFunction: p.completeBy(serverNames, true),
+		Args:              expectArgs("SERVER..."),
+		ValidArgsFunction: p.completeArgs(serverNames, true),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, servers []string) error {
-		change, err := p.assignment(cmd.Flags(), len(servers))
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
+		change, err := p.parseAssignmentFlags(cmd.Flags(), len(servers))
 		if err != nil {
 			return err
 		}
-		if dry, err := cmd.Flags().GetBool("dry-run"); err != nil || dry {
+		if dryRun, err := cmd.Flags().GetBool("dry-run"); err != nil || dryRun {
 			r := client.PlanRequest{}
 			for _, ref := range servers {
 				r.Assign = append(r.Assign, client.PlannedAssignment{Server: ref, AssignmentChange: change})
 			}
-			return p.plan(ctx, c, r)
+			return p.runPlan(ctx, c, r)
 		}
 		var done client.List[client.Server]
 		var problems []error
 		for _, ref := range servers {
-			if change.Cluster != nil && *change.Cluster == "" && !sure {
-				if err := p.insistOnLeaving(ctx, c, ref); err != nil {
-					problems = append(problems, explain(err))
+			if change.Cluster != nil && *change.Cluster == "" && !confirmed {
+				if err := p.confirmUnassign(ctx, c, ref); err != nil {
+					problems = append(problems, addCLIHint(err))
 					continue
 				}
 			}
 			s, err := c.AssignServer(ctx, ref, change)
 			if err != nil {
-				problems = append(problems, explain(err))
+				problems = append(problems, addCLIHint(err))
 				continue
 			}
 			done.Items = append(done.Items, s)
-			p.assigned(s, change.Modernise)
+			p.printAssignmentNotes(s, change.Modernise)
 		}
 		if change.Cluster != nil && *change.Cluster != "" && change.Role == nil {
-			p.roles(done.Items)
+			p.printDefaultRoles(done.Items)
 		}
 		if len(done.Items) > 0 {
-			problems = append(problems, p.show(done, func(t *table) { serverTable(t, done.Items) }))
+			problems = append(problems, p.show(done, func(t *table) { writeServerTable(t, done.Items) }))
 		}
 		return errors.Join(problems...)
 	})
@@ -81,35 +81,35 @@ control-plane, master or cp are control planes, all others workers.`,
 	f.String("patch", "", "patch for this server, YAML or @FILE")
 	addFlags(cmd, client.AssignmentChange{})
 	f.Bool("dry-run", false, "only show what would change in the machine configs")
-	f.BoolVarP(&sure, "yes", "y", false, "do not ask before a running node is taken out of its cluster")
+	f.BoolVarP(&confirmed, "yes", "y", false, "do not ask before a running node is taken out of its cluster")
 	p.completeFlag(cmd, "cluster", clusterNames)
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
 	return cmd
 }
 
-// assigned says what is to be known of a server's new assignment.
-func (p *program) assigned(s client.Server, modernised bool) {
+func (p *program) printAssignmentNotes(s client.Server, modernised bool) {
 	a := s.Assignment
 	if a == nil {
 		if s.Condition != nil && s.Condition.Why != "" {
-			p.done("note: %s: %s", s.Name, s.Condition.Why)
+			p.notef("note: %s: %s", s.Name, s.Condition.Why)
 		}
 		return
 	}
 	if modernised {
 		var own client.ConfigContents
 		own.SetPatch(client.Patch{Name: "own", Text: a.Patch})
-		p.leftParts(own)
+		p.printSchematicParts(own)
 	}
 	if a.HostnameNote != "" {
-		p.done("note: %s", a.HostnameNote)
+		p.notef("note: %s", a.HostnameNote)
 	}
 }
 
-// insistOnLeaving asks before a running node is taken out of its cluster: what only this server had goes, too. Scripts have done so before it asked.
-func (p *program) insistOnLeaving(ctx context.Context, c *client.Client, ref string) error {
-	if !p.terminal() {
+// confirmUnassign asks before a running node is taken out of its cluster, which also deletes the server's own settings. It only
+// asks at a terminal, because scripts predate the question.
+func (p *program) confirmUnassign(ctx context.Context, c *client.Client, ref string) error {
+	if !p.isInteractive() {
 		return nil
 	}
 	s, err := c.Server(ctx, ref)
@@ -119,11 +119,11 @@ func (p *program) insistOnLeaving(ctx context.Context, c *client.Client, ref str
 	if s.Assignment == nil || !slices.Contains([]string{string(fleet.Configured), string(fleet.Ready), string(fleet.Unhealthy)}, s.State) {
 		return nil
 	}
-	return p.insist(ctx, false, "the place of node "+s.Name+" in cluster "+s.Assignment.Cluster.Name+", with its own variables and patches,", s.Name)
+	return p.confirmLoss(ctx, false, "the place of node "+s.Name+" in cluster "+s.Assignment.Cluster.Name+", with its own variables and patches,", s.Name)
 }
 
-// roles says which roles servers have when nobody chose one.
-func (p *program) roles(servers []client.Server) {
+// printDefaultRoles reports the roles that servers got without --role.
+func (p *program) printDefaultRoles(servers []client.Server) {
 	for _, role := range []string{client.ControlPlane, client.Worker} {
 		var names []string
 		for _, s := range servers {
@@ -132,32 +132,32 @@ func (p *program) roles(servers []client.Server) {
 			}
 		}
 		if len(names) > 0 {
-			p.done("note: role %s: %s; --role gives another one", role, first3(names))
+			p.notef("note: role %s: %s; --role gives another one", role, summarizeNames(names))
 		}
 	}
 }
 
-// assignment reads the flags. What only one server can have is refused for several.
-func (p *program) assignment(fs *pflag.FlagSet, servers int) (client.AssignmentChange, error) {
+// parseAssignmentFlags builds a change from the flags. It rejects per-server flags if there are several servers.
+func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, servers int) (client.AssignmentChange, error) {
 	var a client.AssignmentChange
 	readFlags(fs, &a)
 	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, Force: a.Force}) {
-		return a, &usage{text: "server assign: no change is given", hint: "--cluster NAME, --role controlplane, …; more with --help"}
+		return a, &usageError{text: "server assign: no change is given", hint: "--cluster NAME, --role controlplane, …; more with --help"}
 	}
 
 	for _, flag := range []string{"hostname", "private-ip", "disk", "ephemeral-disk", "patch"} {
 		if flag == "disk" && a.InstallDisk != nil && (*a.InstallDisk == "" || strings.HasPrefix(*a.InstallDisk, "rule:")) {
-			continue // a rule chooses on each server
+			continue // a rule is evaluated on each server
 		}
 		if servers > 1 && fs.Changed(flag) {
-			return a, &usage{text: "server assign: --" + flag + " is for one server only", hint: "assign the servers one by one"}
+			return a, &usageError{text: "server assign: --" + flag + " is for one server only", hint: "assign the servers one by one"}
 		}
 	}
 
 	if a.Patch == nil {
 		return a, nil
 	}
-	patch, err := p.read("patch", *a.Patch)
+	patch, err := p.readFlagText("patch", *a.Patch)
 	a.Patch = &patch
 	return a, err
 }

@@ -18,16 +18,16 @@ func (p *program) backupCommand() *cobra.Command {
 keep a copy of seal.key at another place. Run this command where the manager runs, with the same settings. With serve
 --backup-dir, the manager creates a backup each day.
 
-FILE "-" is stdout: out of a container, as in kubectl exec … > today.db.
+FILE "-" is stdout, to get a backup out of a container: kubectl exec … > today.db.
 
-With --backup-recipient, the whole file is encrypted for a public key of age or SSH. Who has the secret one reads it with --identity.`,
+With --backup-recipient, the whole file is encrypted to an age or SSH public key. To read it, pass the secret key with --identity.`,
 		Example: "  talos-manager backup create\n  talos-manager backup create /mnt/backup/today.db --data-dir /var/lib/talos-manager\n  talos-manager backup create --backup-recipient age1…\n" +
 			"  kubectl exec deploy/talos-manager -- /talos-manager backup create - > today.db",
-		Args: takes("[FILE]"),
+		Args: expectArgs("[FILE]"),
 	}
 	check := &cobra.Command{
 		Use: "check FILE", Short: "Check that a backup is complete and the key opens it",
-		Example: "  talos-manager backup check talos-manager-20260131-040000.db", Args: takes("FILE"),
+		Example: "  talos-manager backup check talos-manager-20260131-040000.db", Args: expectArgs("FILE"),
 	}
 	restore := &cobra.Command{
 		Use: "restore FILE", Short: "Restore a backup into an empty database",
@@ -35,26 +35,26 @@ With --backup-recipient, the whole file is encrypted for a public key of age or 
 backup of SQLite can go into Postgres, and the other way round. Operations that ran during the backup are stopped: check
 their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 		Example: "  mkdir -m 700 new && cp seal.key new/\n  talos-manager backup restore talos-manager-20260131-040000.db --data-dir new",
-		Args:    takes("FILE"),
+		Args:    expectArgs("FILE"),
 	}
 	for cmd, do := range map[*cobra.Command]func(context.Context, app.Settings, string) (app.Backup, error){
 		create: app.CreateBackup, check: app.CheckBackup, restore: app.RestoreBackup,
 	} {
 		var config, identity string
-		settingFlags(cmd, &config, "data-dir", "database-url", "db-adapter", "seal-key", "seal-key-file", "seal-key-command")
+		addSettingFlags(cmd, &config, "data-dir", "database-url", "db-adapter", "seal-key", "seal-key-file", "seal-key-command")
 		if cmd == create {
-			settingFlags(cmd, nil, "backup-recipient")
+			addSettingFlags(cmd, nil, "backup-recipient")
 		} else {
 			cmd.Flags().StringVar(&identity, "identity", "", "FILE with the secret key of the recipient, if the backup is encrypted")
 		}
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
-			settings, err := app.Read(changed(cmd.Flags()), os.Getenv, config)
+			settings, err := app.Read(givenSettingFlags(cmd.Flags()), os.Getenv, config)
 			if err != nil {
 				return err
 			}
 			settings.Stdin = p.in
 			if identity != "" {
-				if settings.BackupIdentity, err = keyIn(identity); err != nil {
+				if settings.BackupIdentity, err = readIdentityFile(identity); err != nil {
 					return err
 				}
 			}
@@ -63,34 +63,34 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 				file = args[0]
 			}
 			if cmd == create && file == "-" {
-				return p.pourBackup(cmd.Context(), settings)
+				return p.streamBackup(cmd.Context(), settings)
 			}
 			b, err := do(cmd.Context(), settings, file)
 			if err != nil {
 				return err
 			}
-			return p.show(b, func(t *table) { t.backup(b, cmd.Name()) })
+			return p.show(b, func(t *table) { t.backupSummary(b, cmd.Name()) })
 		}
 	}
 
-	return p.noun("backup", "Backups of the manager's database", "", create, check, restore)
+	return p.newGroupCommand("backup", "Backups of the manager's database", "", create, check, restore)
 }
 
-// pourBackup writes a backup to stdout, and what is in it to stderr.
-func (p *program) pourBackup(ctx context.Context, s app.Settings) error {
-	if columnsOf(p.out) > 0 {
-		return &usage{text: "backup create: a terminal cannot show a backup", hint: "send it to a file: talos-manager backup create - > today.db"}
+// streamBackup writes a backup to stdout and its summary to stderr.
+func (p *program) streamBackup(ctx context.Context, s app.Settings) error {
+	if terminalWidth(p.out) > 0 {
+		return &usageError{text: "backup create: a terminal cannot show a backup", hint: "send it to a file: talos-manager backup create - > today.db"}
 	}
 	b, err := app.StreamBackup(ctx, s, p.out)
 	if err != nil {
 		return err
 	}
 	p.out = p.err
-	return p.show(b, func(t *table) { t.backup(b, "create") })
+	return p.show(b, func(t *table) { t.backupSummary(b, "create") })
 }
 
-func (t *table) backup(b app.Backup, did string) {
-	what := map[string]string{"create": "written", "check": "whole", "restore": "restored"}[did]
+func (t *table) backupSummary(b app.Backup, command string) {
+	what := map[string]string{"create": "written", "check": "whole", "restore": "restored"}[command]
 	t.field(filepath.Base(b.File), what)
 	t.field("clusters", fmt.Sprint(b.Clusters))
 	t.field("servers", fmt.Sprint(b.Servers))
@@ -100,9 +100,9 @@ func (t *table) backup(b app.Backup, did string) {
 		t.field("encrypted for", b.Recipient)
 	}
 	switch {
-	case did == "create":
+	case command == "create":
 		t.field("key", b.KeyLocation+" opens its secrets and is not in the backup: keep a copy at another place")
-	case did == "restore" && b.Unfinished > 0:
+	case command == "restore" && b.Unfinished > 0:
 		t.field("stopped", fmt.Sprintf("%d operations that ran during the backup: talos-manager operation list --state failed", b.Unfinished))
 	default:
 		t.field("key", b.KeyLocation+" opens its secrets")

@@ -16,9 +16,9 @@ func (p *program) accountBudgets() *cobra.Command {
 		Use: "budgets [ACCOUNT...]", Aliases: []string{"budget"}, Short: "Show how many calls accounts have left",
 		Long: `Show how many calls the provider still allows each account: restarts, rescue systems and all others. The manager counts them
 itself. Operations that need more calls wait.`,
-		Example: "  talos-manager account budgets\n  talos-manager account budgets robot -o json", Args: takes("[ACCOUNT]..."),
-		ValidArgsFunction: p.completeBy(accountNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, refs []string) (err error) {
+		Example: "  talos-manager account budgets\n  talos-manager account budgets robot -o json", Args: expectArgs("[ACCOUNT]..."),
+		ValidArgsFunction: p.completeArgs(accountNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, refs []string) (err error) {
 			if len(refs) == 0 {
 				if refs, err = accountNames(ctx, c); err != nil {
 					return err
@@ -32,22 +32,22 @@ itself. Operations that need more calls wait.`,
 				}
 				all.Items = append(all.Items, l.Items...)
 			}
-			p.none(len(all.Items), "budgets", "only accounts at Hetzner have them: talos-manager account add --name NAME")
-			return p.show(all, func(t *table) { budgetTable(t, all.Items) })
+			p.noteIfEmpty(len(all.Items), "budgets", "only accounts at Hetzner have them: talos-manager account add --name NAME")
+			return p.show(all, func(t *table) { writeBudgetTable(t, all.Items) })
 		}),
 	}
 }
 
-func budgetTable(t *table, all []client.Budget) {
+func writeBudgetTable(t *table, all []client.Budget) {
 	for i, b := range all {
 		if i == 0 {
 			t.row("ACCOUNT", "CALLS", "LEFT", "ALLOWED", "BACK", "GROUP")
 		}
 		back := ""
 		if !b.BackAt.IsZero() {
-			back = "in " + short(b.BackAt.Sub(t.now))
+			back = "in " + formatDuration(b.BackAt.Sub(t.now))
 		}
-		allowed := fmt.Sprintf("%d in %s", b.Calls, short(time.Duration(b.WindowSeconds)*time.Second))
+		allowed := fmt.Sprintf("%d in %s", b.Calls, formatDuration(time.Duration(b.WindowSeconds)*time.Second))
 		t.row(b.Account.Name, b.What, strconv.Itoa(b.Left), allowed, back, b.Group)
 	}
 }

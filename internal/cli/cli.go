@@ -1,9 +1,9 @@
-// Package cli is the command line: talos-manager NOUN VERB. One file per noun. Its commands talk to a running manager
-// through package client, except serve and demo, which are one.
+// Package cli implements the command line, talos-manager NOUN VERB, with one file per noun. Commands talk to a running manager
+// through package client, except serve and demo, which run one.
 //
-// Promises: the answer goes to stdout and everything else to stderr; -o json and -o yaml print the types of package
-// client, which are stable, while tables are for people; an error ends with a hint where there is one, and the exit
-// code tells its kind (see exitCode). It refuses to decide anything: what it is asked it asks the manager.
+// Results go to stdout and everything else to stderr. -o json and -o yaml print the stable types of package client, while tables
+// are for people. An error ends with a hint where possible, and the exit code reflects its kind (see exitCode). The package
+// makes no decisions of its own: it leaves them to the manager.
 package cli
 
 import (
@@ -27,68 +27,68 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
-// Run runs one command and returns the exit code. An empty version is what the toolchain stamped into the binary.
+// Run runs one command and returns its exit code. If version is empty, the version from the build info is used.
 func Run(version string, args []string, in io.Reader, out, err io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once
-	p := &program{build: thisBuild(version), in: in, out: out, err: err, now: time.Now, args: args, stopped: ctx.Done()}
+	p := &program{build: readBuildInfo(version), in: in, out: out, err: err, now: time.Now, args: args, stopped: ctx.Done()}
 	root := p.root()
 	root.SetArgs(args)
 	root.SetIn(in)
 	root.SetOut(out)
 	root.SetErr(err)
 	cmd, failure := root.ExecuteContextC(ctx)
-	return p.report(ctx, ofFlags(cmd, failure))
+	return p.reportError(ctx, wrapFlagError(cmd, failure))
 }
 
-// ofFlags makes an error in usage of what cobra says of flags that are missing or do not go together: it has no type.
-func ofFlags(cmd *cobra.Command, err error) error {
+// wrapFlagError turns cobra's untyped errors about missing or conflicting flags into usage errors.
+func wrapFlagError(cmd *cobra.Command, err error) error {
 	if err == nil || !strings.HasPrefix(err.Error(), "required flag(s)") && !strings.Contains(err.Error(), "flags in the group") {
 		return err
 	}
-	return &usage{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
+	return &usageError{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
 }
 
-// program is one run.
+// program holds the state of one invocation.
 type program struct {
-	build    build
-	in       io.Reader
-	out, err io.Writer
-	now      func() time.Time
-	args     []string        // of the command, as they were given
-	stopped  <-chan struct{} // closed by Ctrl-C
-	cmd      *cobra.Command
-	texts    []string // that were given as arguments, and may be secret
+	build         buildInfo
+	in            io.Reader
+	out, err      io.Writer
+	now           func() time.Time
+	args          []string        // the command line as given
+	stopped       <-chan struct{} // closed by Ctrl-C
+	cmd           *cobra.Command
+	sensitiveArgs []string // inline texts, which may be secret
 
-	// flags of every command
+	// Global flags.
 	url, token, context string
 	output              string
 }
 
-// report prints an error and says what the program exits with.
-func (p *program) report(ctx context.Context, err error) int {
+// reportError prints err with its hints and returns the exit code.
+func (p *program) reportError(ctx context.Context, err error) int {
 	if err == nil {
 		return 0
 	}
 	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.Cause(ctx))) {
-		return 130 // as shells say it of a program that Ctrl-C ended
+		return 130 // the shell convention for SIGINT
 	}
-	if status, ok := errors.AsType[ended](err); ok { // it has said why itself
+	if status, ok := errors.AsType[exitStatus](err); ok { // the reason has already been printed
 		return int(status)
 	}
 	all := unjoin(err)
 	for _, one := range all {
-		fmt.Fprintf(p.err, "error: %s\n", strings.TrimSpace(printable(one.Error())))
-		if hint := strings.TrimPrefix(hintOf(one)+p.again(one), ": "); hint != "" {
-			fmt.Fprintf(p.err, "hint: %s\n", printable(hint))
+		fmt.Fprintf(p.err, "error: %s\n", strings.TrimSpace(stripControlChars(one.Error())))
+		if hint := strings.TrimPrefix(hintOf(one)+p.suggestCommand(one), ": "); hint != "" {
+			fmt.Fprintf(p.err, "hint: %s\n", stripControlChars(hint))
 		}
 	}
 	return exitCode(all[0])
 }
 
-// again is the same command with what makes it work, for an error that knows it.
-func (p *program) again(err error) string {
+// suggestCommand returns a hint suffix that repeats the command with the flag that resolves err, or "" if there is no such flag.
+func (p *program) suggestCommand(err error) string {
 	way := fleet.WayOf(err)
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		way = e.Way
@@ -97,23 +97,23 @@ func (p *program) again(err error) string {
 	if flag == "" {
 		return ""
 	}
-	if slices.Contains(p.args, "modernise") { // its form is for an upgrade that is still to come
+	if slices.Contains(p.args, "modernise") { // the patch is in the form of a pending upgrade
 		flag = "--draft"
 	}
 	if p.cmd.Flags().Lookup(strings.TrimPrefix(flag, "--")) == nil {
 		return ""
 	}
 	if way == "nextInstall" {
-		return ". The command that saves it: " + p.with(flag)
+		return ". The command that saves it: " + p.commandLineWith(flag)
 	}
-	return ": " + p.with(flag)
+	return ": " + p.commandLineWith(flag)
 }
 
-// with is the same command with more flags, as a shell takes it.
-func (p *program) with(flags ...string) string {
+// commandLineWith returns the current command line plus flags, quoted for a shell and with secrets hidden.
+func (p *program) commandLineWith(flags ...string) string {
 	words := []string{"talos-manager"}
 	for _, a := range slices.Concat(p.args, flags) {
-		a = p.withoutTexts(a)
+		a = p.redactArg(a)
 		if a == "" || strings.ContainsAny(a, " \t\n'\"\\$`{}[]()<>|&;*?#~!") {
 			a = "'" + strings.ReplaceAll(a, "'", `'\''`) + "'"
 		}
@@ -122,28 +122,28 @@ func (p *program) with(flags ...string) string {
 	return strings.Join(words, " ")
 }
 
-// withoutTexts is an argument as a log may keep it: a person fills in again what may be secret.
-func (p *program) withoutTexts(arg string) string {
+// redactArg replaces possibly secret texts in arg with a placeholder, which the user fills in again.
+func (p *program) redactArg(arg string) string {
 	arg = strings.ToValidUTF8(arg, "�")
-	for _, text := range append(p.texts, p.token) {
-		if text != "" { // it stands alone, behind the name of a flag or variable, or in a list of these
-			arg = regexp.MustCompile(`(^-\w|^|=)`+regexp.QuoteMeta(strings.ToValidUTF8(text, "�"))+`([,"]|$)`).ReplaceAllString(arg, "${1}"+unshown+"${2}")
+	for _, text := range append(p.sensitiveArgs, p.token) {
+		if text != "" { // match it alone, after a flag or variable name, or within a list of them
+			arg = regexp.MustCompile(`(^-\w|^|=)`+regexp.QuoteMeta(strings.ToValidUTF8(text, "�"))+`([,"]|$)`).ReplaceAllString(arg, "${1}"+redactedText+"${2}")
 		}
 	}
 	return arg
 }
 
-// unshown stands for a text in a command that is shown.
-const unshown = "…"
+// redactedText replaces a possibly secret text in a suggested command.
+const redactedText = "…"
 
-// unjoin gives the errors of errors.Join one by one, each with its own hint.
+// unjoin flattens the result of errors.Join, so that each error can be printed with its own hint.
 func unjoin(err error) []error {
 	many, ok := err.(interface{ Unwrap() []error })
 	if !ok {
 		return []error{err}
 	}
 	parts := many.Unwrap()
-	if strings.Join(each(parts, error.Error), "\n") != err.Error() { // of several %w
+	if strings.Join(mapSlice(parts, error.Error), "\n") != err.Error() { // a single error with several %w
 		return []error{err}
 	}
 	var all []error
@@ -153,33 +153,33 @@ func unjoin(err error) []error {
 	return all
 }
 
-// usage is an error in how the command was written.
-type usage struct{ text, hint string }
+// usageError is a mistake in the command line.
+type usageError struct{ text, hint string }
 
-func (u *usage) Error() string { return u.text }
+func (u *usageError) Error() string { return u.text }
 
 func hintOf(err error) string {
-	if u, ok := errors.AsType[*usage](err); ok {
+	if u, ok := errors.AsType[*usageError](err); ok {
 		return u.hint
 	}
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		if strings.HasPrefix(e.Hint, "/openapi.json") { // that is for programs
+		if strings.HasPrefix(e.Hint, "/openapi.json") { // that hint is for API clients
 			return ""
 		}
 		return e.Hint
 	}
-	if o, ok := errors.AsType[*overdue](err); ok {
-		return "follow it: " + following(o.ops)
+	if o, ok := errors.AsType[*waitTimeoutError](err); ok {
+		return "follow it: " + followCommand(o.ops)
 	}
 	return fleet.HintOf(err)
 }
 
-// exitCode is the table of exit codes; the help of talos-manager has it too.
+// exitCode maps an error to its exit code. The help of talos-manager lists the same codes.
 func exitCode(err error) int {
-	if _, ok := errors.AsType[*usage](err); ok {
+	if _, ok := errors.AsType[*usageError](err); ok {
 		return 2
 	}
-	if _, ok := errors.AsType[*overdue](err); ok {
+	if _, ok := errors.AsType[*waitTimeoutError](err); ok {
 		return 8
 	}
 
@@ -209,25 +209,25 @@ func exitCode(err error) int {
 	return 1
 }
 
-// takes checks that a command got the arguments of these names. A last name that ends in "..." stands for one or
-// more; one in brackets may be left out.
-func takes(names ...string) cobra.PositionalArgs {
+// expectArgs returns a validator for the named positional arguments. A last name that ends in "..." means one or more, and a
+// name in brackets is optional.
+func expectArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
-		least, most := 0, len(names)
+		minArgs, maxArgs := 0, len(names)
 		for _, n := range names {
 			if !strings.HasPrefix(n, "[") {
-				least++
+				minArgs++
 			}
 			if strings.HasSuffix(n, "...") {
-				most = len(args)
+				maxArgs = len(args)
 			}
 		}
-		u := &usage{hint: cmd.UseLine() + "; more with --help"}
+		u := &usageError{hint: cmd.UseLine() + "; more with --help"}
 		switch {
-		case len(args) < least:
+		case len(args) < minArgs:
 			u.text = fmt.Sprintf("%s: %s is missing", cmd.CommandPath(), strings.TrimSuffix(names[len(args)], "..."))
-		case len(args) > most:
-			u.text = fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[most])
+		case len(args) > maxArgs:
+			u.text = fmt.Sprintf("%s: what is %q?", cmd.CommandPath(), args[maxArgs])
 		default:
 			return nil
 		}
@@ -235,38 +235,36 @@ func takes(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// read gives the text that a flag stands for: itself, or the file after an @ ("@-" is stdin), as talosctl and curl
-// have it.
-func (p *program) read(flag, value string) (string, error) {
+// readFlagText returns a flag's value, or the contents of a file if the value is @FILE. "@-" is stdin, as in talosctl and curl.
+func (p *program) readFlagText(flag, value string) (string, error) {
 	name, isFile := strings.CutPrefix(value, "@")
-	if value == unshown {
-		return "", &usage{text: fmt.Sprintf("--%s: %s stands for a text that is not shown", flag, unshown), hint: "write the text itself"}
+	if value == redactedText {
+		return "", &usageError{text: fmt.Sprintf("--%s: %s stands for a text that is not shown", flag, redactedText), hint: "write the text itself"}
 	}
 	if !isFile {
-		p.texts = append(p.texts, value)
-		return value, forgotten(flag, value)
+		p.sensitiveArgs = append(p.sensitiveArgs, value)
+		return value, checkMissingAt(flag, value)
 	}
-	text, err := p.bytes(name)
+	text, err := p.readFileOrStdin(name)
 	if errors.Is(err, context.Canceled) {
 		return "", err
 	}
 	if err != nil {
-		return "", &usage{text: fmt.Sprintf("--%s: %v", flag, err), hint: cmp.Or(inFolder(name), "write @FILE for a file, @- for stdin, or the text itself")}
+		return "", &usageError{text: fmt.Sprintf("--%s: %v", flag, err), hint: cmp.Or(directoryHint(name), "write @FILE for a file, @- for stdin, or the text itself")}
 	}
-	if !slices.Contains(anyText, flag) {
+	if !slices.Contains(freeTextFlags, flag) {
 		text = incoming.Text(text)
 	}
 	return string(text), nil
 }
 
-// anyText are the flags whose texts may look like anything.
-var anyText = []string{"value", "set", "meta", "overlay-option"}
+// freeTextFlags are the flags whose values may be arbitrary text.
+var freeTextFlags = []string{"value", "set", "meta", "overlay-option"}
 
-// forgotten is an error if a text looks like the name of a file: the @ before it is missing. Values of variables and settings
-// may look like anything.
-func forgotten(flag, value string) error {
-	if slices.Contains(anyText, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
+// checkMissingAt returns an error if value looks like a file name without its @. Free-text flags are exempt.
+func checkMissingAt(flag, value string) error {
+	if slices.Contains(freeTextFlags, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
 		return nil
 	}
-	return &usage{text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), hint: "did you mean @" + value + "?"}
+	return &usageError{text: fmt.Sprintf("--%s: %q is the name of a file, not its text", flag, value), hint: "did you mean @" + value + "?"}
 }

@@ -21,14 +21,14 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){
 		"talos-manager": func() {
 			if dir := os.Getenv("KEPT_DIR"); dir != "" {
-				runKept(dir)
+				runWorker(dir)
 			}
 			os.Exit(Run("v0.9.0", os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 		},
 	})
 }
 
-// The scripts run the program as a user does, each against a manager of its own.
+// The scripts run the program as a user would, each against its own manager.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata", RequireExplicitExec: true, Setup: setup, Cmds: commands(),
@@ -68,7 +68,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 	}
 }
 
-// Shells complete what has a name, and words of which there are a few.
+// Shells complete the names of records and the values of enums.
 func TestNamesAndWordsAreCompleted(t *testing.T) {
 	flags := strings.Fields("account architecture cluster config disk-policy kind layer location output problem provider publish role schematic server sort state subject talos-version vswitch")
 	arguments := strings.Fields("ACCOUNT CLUSTER CONFIG LAYER OPERATION RECIPE RULE SCHEMATIC SERVER TOKEN")
@@ -82,7 +82,7 @@ func TestNamesAndWordsAreCompleted(t *testing.T) {
 			_, known := c.GetFlagCompletionFunc(f.Name)
 			_, file := f.Annotations[cobra.BashCompFilenameExt]
 			_, folder := f.Annotations[cobra.BashCompSubdirsInDir]
-			if slices.Contains(flags, f.Name) && !f.Hidden && !known && !file && !folder && c.Name() != "render" { // where names are new
+			if slices.Contains(flags, f.Name) && !f.Hidden && !known && !file && !folder && c.Name() != "render" { // render takes names that do not exist yet
 				t.Errorf("%s --%s is not completed", c.CommandPath(), f.Name)
 			}
 		})
@@ -95,7 +95,7 @@ func TestNamesAndWordsAreCompleted(t *testing.T) {
 	visit(p.root())
 }
 
-// A terminal of 80 columns shows each server in a line. What is told in words goes on below.
+// On a terminal with 80 columns, each server takes one line. Only prose wraps.
 func TestTablesFitIntoTheTerminal(t *testing.T) {
 	server := []string{"control-plane-1", "installing", "prod", "controlplane", "203.0.113.121", "AX41-NVMe", "FSN1-DC8", "on", "robot", "write the image"}
 	header := []string{"NAME", "STATE", "CLUSTER", "ROLE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "NOW"}
@@ -113,12 +113,12 @@ func TestTablesFitIntoTheTerminal(t *testing.T) {
 		{"an empty column goes before a full one", 80, [][]string{{"NAME", "TALOS", "DETAIL"}, {"a", "-", long}}, "NAME DETAIL"},
 		{"what cannot be missed wraps", 30, [][]string{{"NAME", "URL"}, {"a", long}}, "NAME URL"},
 	} {
-		got := fit(c.rows, c.width)
+		got := fitToWidth(c.rows, c.width)
 		if strings.Join(got[0], " ") != c.want {
 			t.Errorf("%s: %v", c.why, got[0])
 		}
-		if c.width == 80 && total(got, false) > 80 {
-			t.Errorf("%s: %d columns wide: %q", c.why, total(got, false), got)
+		if c.width == 80 && tableWidth(got, false) > 80 {
+			t.Errorf("%s: %d columns wide: %q", c.why, tableWidth(got, false), got)
 		}
 	}
 }
@@ -129,7 +129,7 @@ func TestEveryKindHasItsExitCode(t *testing.T) {
 		err  error
 		want int
 	}{
-		{"wrong usage", &usage{text: "x"}, 2},
+		{"wrong usage", &usageError{text: "x"}, 2},
 		{"the manager says it is invalid", &client.Error{Kind: client.Invalid}, 3},
 		{"we say it is invalid", fleet.Errorf(fleet.Invalid, "x"), 3},
 		{"not found", &client.Error{Kind: client.NotFound}, 4},
@@ -139,7 +139,7 @@ func TestEveryKindHasItsExitCode(t *testing.T) {
 		{"not allowed", &client.Error{Kind: client.Forbidden}, 7},
 		{"does not answer", &client.Error{Kind: client.Unavailable}, 8},
 		{"budget used up", &client.Error{Kind: client.Exhausted}, 9},
-		{"it continues after --timeout", &overdue{}, 8},
+		{"it continues after --timeout", &waitTimeoutError{}, 8},
 		{"an operation failed", &client.Error{Kind: client.OperationFailed}, 10},
 		{"a bug", os.ErrInvalid, 1},
 	} {
@@ -149,7 +149,7 @@ func TestEveryKindHasItsExitCode(t *testing.T) {
 	}
 }
 
-// A refusal may say with which field of the request it would work. Then the command has a flag for it.
+// A rejection may name the request field that would make it succeed. The command must have a flag for that field.
 func TestCommandsHaveTheFlagsThatRefusalsAdvise(t *testing.T) {
 	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
 	root := p.root()
@@ -172,32 +172,32 @@ func TestDurationsAreShort(t *testing.T) {
 		"2m30s": 150 * time.Second, "5m10s": 310 * time.Second,
 		"42m": 42*time.Minute + 3*time.Second, "179m": 179 * time.Minute, "3h": 3 * time.Hour, "47h": 47 * time.Hour, "3d": 80 * time.Hour,
 	} {
-		if got := short(d); got != want {
+		if got := formatDuration(d); got != want {
 			t.Errorf("%s: %s, want %s", d, got, want)
 		}
 	}
 }
 
-func TestSizesAreThoseOfShops(t *testing.T) {
+func TestSizesUseDecimalUnits(t *testing.T) {
 	for want, n := range map[string]int64{"0 B": 0, "999 B": 999, "1 kB": 1000, "512 GB": 512e9, "1.9 TB": 1.92e12, "67.3 GB": 67.3e9} {
-		if got := size(n); got != want {
+		if got := formatBytes(n); got != want {
 			t.Errorf("%d: %s, want %s", n, got, want)
 		}
 	}
 }
 
-// On a terminal one line below the others is written again and again; what stays must not be touched by it.
-func TestTheChangingLineLeavesTheOthersAlone(t *testing.T) {
+// On a terminal the status line is redrawn repeatedly. That must not disturb the permanent lines.
+func TestTheStatusLineLeavesOtherLinesAlone(t *testing.T) {
 	var out bytes.Buffer
-	s := newScreen(&out)
+	s := newProgressView(&out)
 	s.live, s.columns = true, func() int { return 60 }
 	at := time.Date(2026, 11, 20, 12, 0, 0, 0, time.Local)
 	op := client.Operation{ID: "1", Server: &client.Ref{Name: "db-1"}, State: client.Running, Step: "write the image", UpdatedAt: at, CreatedAt: at, Progress: &client.Progress{Done: 1, Total: 4}}
-	s.event("1", "db-1", client.Event{Operation: &op})
-	s.event("1", "db-1", client.Event{Line: &client.LogLine{At: at, Level: "warn", Text: "slow"}})
+	s.handleEvent("1", "db-1", client.Event{Operation: &op})
+	s.handleEvent("1", "db-1", client.Event{Line: &client.LogLine{At: at, Level: "warn", Text: "slow"}})
 	done := op
 	done.State, done.FinishedAt = client.Succeeded, at.Add(3*time.Minute)
-	s.event("1", "db-1", client.Event{Operation: &done})
+	s.handleEvent("1", "db-1", client.Event{Operation: &done})
 	s.close()
 	var kept []string
 	for line := range strings.SplitSeq(out.String(), "\n") {
@@ -215,17 +215,17 @@ func TestTheChangingLineLeavesTheOthersAlone(t *testing.T) {
 	}
 }
 
-// The log is read after the state, so a question's line can come before a state that does not know of it.
+// The log is read after the state, so a question's line can arrive before a state that does not include it.
 func TestAQuestionIsShownOnceHoweverLateItsStateComes(t *testing.T) {
 	var out bytes.Buffer
-	s := newScreen(&out)
+	s := newProgressView(&out)
 	at := time.Date(2026, 11, 20, 12, 0, 0, 0, time.Local)
 	op := client.Operation{ID: "1", Server: &client.Ref{Name: "db-1"}, State: client.Running, Step: "drain", UpdatedAt: at}
 	asks := op
 	asks.State, asks.Question, asks.UpdatedAt = client.Asking, "go on?", at.Add(time.Second)
-	s.event("1", "db-1", client.Event{Line: &client.LogLine{At: asks.UpdatedAt, Text: askedInLog + "go on?"}})
-	s.event("1", "db-1", client.Event{Operation: &op})
-	s.event("1", "db-1", client.Event{Operation: &asks})
+	s.handleEvent("1", "db-1", client.Event{Line: &client.LogLine{At: asks.UpdatedAt, Text: questionPrefix + "go on?"}})
+	s.handleEvent("1", "db-1", client.Event{Operation: &op})
+	s.handleEvent("1", "db-1", client.Event{Operation: &asks})
 	s.close()
 	if text := out.String(); strings.Count(text, "go on?") != 1 || !strings.Contains(text, "asks: go on?") {
 		t.Errorf("it says\n%s", text)
@@ -244,49 +244,49 @@ func TestACredentialOfTheEnvironmentFitsItsProvider(t *testing.T) {
 		{"flags win", client.NewAccount{Token: "mine"}, client.NewAccount{Provider: "hetzner_cloud", Token: "mine"}},
 	} {
 		got := c.in
-		if credentials(&got, func(name string) string { return env[name] }); got != c.want {
+		if fillCredentialsFromEnv(&got, func(name string) string { return env[name] }); got != c.want {
 			t.Errorf("%s: %+v", c.why, got)
 		}
 	}
 }
 
-func TestTextsOfMachinesDoNotDriveTheTerminal(t *testing.T) {
+func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 	for in, want := range map[string]string{"a\x1b[2Jb": "a?[2Jb", "a\tb\nc": "a b\nc", "\u009bx": "?x", "é–世": "é–世"} {
-		if got := printable(in); got != want {
+		if got := stripControlChars(in); got != want {
 			t.Errorf("%q: %q", in, got)
 		}
 	}
 }
 
-// A waiting command says once that the manager is gone, and that it is back, however many operations are followed.
+// A waiting command reports a lost and a restored connection once each, however many operations it follows.
 func TestALostConnectionIsToldOnceAndThatItIsBack(t *testing.T) {
 	var out bytes.Buffer
-	s := newScreen(&out)
+	s := newProgressView(&out)
 	line := func(text string) client.Event { return client.Event{Line: &client.LogLine{Text: text}} }
 	for _, id := range []string{"a", "b", "a"} {
-		s.event(id, id, client.Event{Lost: errors.New("connection refused")})
+		s.handleEvent(id, id, client.Event{Lost: errors.New("connection refused")})
 	}
-	s.event("a", "a", line("one"))
-	s.event("b", "b", line("two"))
-	s.event("a", "a", line("three"))
+	s.handleEvent("a", "a", line("one"))
+	s.handleEvent("b", "b", line("two"))
+	s.handleEvent("a", "a", line("three"))
 	text := out.String()
 	if strings.Count(text, "connection to the manager lost") != 1 || strings.Count(text, "connected to the manager again") != 1 || strings.Index(text, "again; nothing") > strings.Index(text, "two") {
 		t.Errorf("it says\n%s", text)
 	}
 }
 
-// A command that is shown as a hint may stand in a log for long. Who pastes it is asked for what is missing.
+// A suggested command may stay in a log for a long time. If it is pasted, the program asks for the hidden parts.
 func TestHintsRepeatNoSecrets(t *testing.T) {
-	p := &program{texts: []string{"opensesame", "{a: b}", "\xe4bc"}, token: "tm_1"}
+	p := &program{sensitiveArgs: []string{"opensesame", "{a: b}", "\xe4bc"}, token: "tm_1"}
 	for arg, want := range map[string]string{
 		"opensesame": "…", "passphrase=opensesame": "passphrase=…", "-p{a: b}": "-p…", "--patch={a: b}": "--patch=…", "--token=tm_1": "--token=…", "\xe4bc": "…",
 		"cluster/opensesame": "cluster/opensesame",
 	} {
-		if got := p.withoutTexts(arg); got != want {
+		if got := p.redactArg(arg); got != want {
 			t.Errorf("%q is shown as %q, want %q", arg, got, want)
 		}
 	}
-	if _, err := p.read("value", "…"); exitCode(err) != 2 {
+	if _, err := p.readFlagText("value", "…"); exitCode(err) != 2 {
 		t.Errorf("it is taken for a value: %v", err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func (p *program) clusterCommand() *cobra.Command {
-	return p.noun("cluster", "Talos and Kubernetes clusters", "", append(p.described("cluster"),
+	return p.newGroupCommand("cluster", "Talos and Kubernetes clusters", "", append(p.verbCommands("cluster"),
 		p.clusterCreate(), p.clusterAdopt(), p.clusterList(), p.clusterShow(), p.clusterHealth(), p.clusterUpdate(), p.clusterReplaceSecrets(), p.clusterLint(), p.clusterBootstrap(), p.clusterEndpoint(), p.clusterTalosconfig(), p.clusterKubeconfig(), p.clusterAccess(), p.clusterBackup(), p.clusterPolicy(), p.clusterDelete())...)
 }
 
@@ -27,12 +27,12 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 		Example: `  talos-manager cluster create prod --endpoint https://203.0.113.10:6443
   talos-manager cluster create prod --endpoint https://api.example.com:6443 --talos-version v1.14.1 --config base --secrets @secrets.yaml
   talos-manager cluster create home --secrets @controlplane.yaml`,
-		Args: takes("NAME"),
+		Args: expectArgs("NAME"),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) (err error) {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		n := client.NewCluster{Name: args[0]}
 		readFlags(cmd.Flags(), &n)
-		if n.Secrets, err = p.read("secrets", n.Secrets); err != nil {
+		if n.Secrets, err = p.readFlagText("secrets", n.Secrets); err != nil {
 			return err
 		}
 		v, err := c.CreateCluster(ctx, n)
@@ -40,16 +40,16 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 			return err
 		}
 		if v.EndpointNote != "" {
-			p.done("note: %s", v.EndpointNote)
+			p.notef("note: %s", v.EndpointNote)
 		}
-		p.takenOver(v, n.Secrets != "")
+		p.printClusterCreated(v, n.Secrets != "")
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
 	})
 	f := cmd.Flags()
 	f.String("secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
 	addFlags(cmd, client.NewCluster{})
-	renamed(f, "talos", "talos-version")
-	renamed(f, "kubernetes", "kubernetes-version")
+	addFlagAlias(f, "talos", "talos-version")
+	addFlagAlias(f, "kubernetes", "kubernetes-version")
 	completeVersions(cmd, "talos-version")
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	p.completeFlag(cmd, "config", configNames)
@@ -58,37 +58,37 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 	return cmd
 }
 
-// takenOver says what became of a new cluster, and what is next.
-func (p *program) takenOver(v client.Cluster, exists bool) {
-	if !exists {
-		p.done("cluster %s created; give it servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
+// printClusterCreated reports a new cluster and suggests the next step.
+func (p *program) printClusterCreated(v client.Cluster, imported bool) {
+	if !imported {
+		p.notef("cluster %s created; give it servers: talos-manager server assign SERVER… --cluster %s", v.Name, v.Name)
 		return
 	}
-	p.listed("taken over from the machine config", v.TakenOver)
-	p.listed("not taken over", v.NotTakenOver)
-	p.done("cluster %s created; take over its nodes, if they run already: talos-manager cluster adopt %s", v.Name, v.Name)
-	p.done("or give it new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
+	p.printList("taken over from the machine config", v.TakenOver)
+	p.printList("not taken over", v.NotTakenOver)
+	p.notef("cluster %s created; take over its nodes, if they run already: talos-manager cluster adopt %s", v.Name, v.Name)
+	p.notef("or give it new servers: talos-manager server assign SERVER… --cluster %s", v.Name)
 }
 
-// showClusters prints a table of the list, or v as JSON or YAML.
+// showClusters prints l as a table, or v as JSON or YAML.
 func (p *program) showClusters(l client.List[client.Cluster], v any) error {
-	p.none(len(l.Items), "clusters", "talos-manager cluster create NAME --endpoint https://HOST:6443")
+	p.noteIfEmpty(len(l.Items), "clusters", "talos-manager cluster create NAME --endpoint https://HOST:6443")
 	return p.show(v, func(t *table) {
 		for i, c := range l.Items {
 			if i == 0 {
 				t.row("NAME", "STATE", "CONTROL PLANES", "WORKERS", "TALOS", "KUBERNETES", "ENDPOINT", "BOOTSTRAPPED", "AGE")
 			}
 			s := c.Servers
-			t.row(c.Name, wordOf(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
-				fleet.Versions(c.TalosVersion, c.WantedTalosVersion), kubernetesOf(c), c.Endpoint, first(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
+			t.row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
+				fleet.Versions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, firstNonEmpty(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
 		}
 	})
 }
 
 func (p *program) clusterList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the clusters", Example: "  talos-manager cluster list", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the clusters", Example: "  talos-manager cluster list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Clusters(ctx)
 			if err != nil {
 				return err
@@ -100,9 +100,9 @@ func (p *program) clusterList() *cobra.Command {
 
 func (p *program) clusterShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show CLUSTER", Short: "Show a cluster and its servers", Example: "  talos-manager cluster show prod", Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "show CLUSTER", Short: "Show a cluster and its servers", Example: "  talos-manager cluster show prod", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			v, err := c.Cluster(ctx, args[0])
 			if err != nil {
 				return err
@@ -116,51 +116,51 @@ func (p *program) clusterShow() *cobra.Command {
 			return p.show(v, func(t *table) {
 				t.field("name", v.Name)
 				t.field("id", v.ID)
-				t.field("state", conditionLine(t, v.Condition))
+				t.field("state", formatCondition(t, v.Condition))
 				describeVitals(t, v.Vitals)
 				t.field("endpoint", v.Endpoint)
 				t.field("Talos", fleet.Versions(v.TalosVersion, v.WantedTalosVersion))
-				t.field("Kubernetes", kubernetesOf(v))
+				t.field("Kubernetes", formatKubernetesVersion(v))
 				t.field("config form", v.ConfigForm)
-				t.field("config", name(v.Config))
-				t.field("schematic", first(name(v.Schematic), "plain"))
-				t.field("vSwitch", name(v.VSwitch))
+				t.field("config", refName(v.Config))
+				t.field("schematic", firstNonEmpty(refName(v.Schematic), "plain"))
+				t.field("vSwitch", refName(v.VSwitch))
 				t.fields(v)
 				t.field("created", t.ago(v.CreatedAt))
-				t.field("bootstrapped", first(strings.TrimSpace(t.ago(v.BootstrappedAt)+on(v.BootstrapServer)), "not yet"))
+				t.field("bootstrapped", firstNonEmpty(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
 				fmt.Fprintln(t.w)
-				serverTable(t, servers.Items)
+				writeServerTable(t, servers.Items)
 			})
 		}),
 	}
 }
 
-func on(r *client.Ref) string {
+func formatOnServer(r *client.Ref) string {
 	if r == nil {
 		return ""
 	}
-	return " on " + name(r)
+	return " on " + refName(r)
 }
 
 func (p *program) clusterBootstrap() *cobra.Command {
-	w := waiting{one: true}
+	w := waitFlags{single: true}
 	cmd := &cobra.Command{
 		Use: "bootstrap CLUSTER", Short: "Start etcd of a new cluster",
 		Long:    "Start etcd of a new cluster. This happens once in the life of a cluster; the install of the first control plane does it.",
-		Example: "  talos-manager cluster bootstrap prod --wait", Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			return p.start(ctx, c, args, w, c.BootstrapCluster)
+		Example: "  talos-manager cluster bootstrap prod --wait", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return p.startOperations(ctx, c, args, w, c.BootstrapCluster)
 		}),
 	}
-	w.flags(cmd)
+	w.addFlags(cmd)
 	return cmd
 }
 
 func (p *program) clusterEndpoint() *cobra.Command {
-	w := waiting{one: true}
+	w := waitFlags{single: true}
 	var e client.ClusterEndpoint
-	var dry, sure bool
+	var dryRun, confirmed bool
 	cmd := &cobra.Command{
 		Use: "endpoint CLUSTER URL", Short: "Change the address of the Kubernetes API of a cluster",
 		Long: `Change the endpoint of a cluster: the old one has a typing error, its machine is lost, or you add a load balancer. All running
@@ -168,92 +168,92 @@ nodes get the new one. No node reboots, but the API servers restart one after th
 command again later. It is refused while a node has a machine config that waits for its reboot, or tries one.
 Before Talos 1.14, pods lose their tokens until they restart. This needs --invalidate-tokens.
 At a terminal, you confirm it by its name, or with --yes.`,
-		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait", Args: takes("CLUSTER", "URL"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager cluster endpoint prod https://api.example.com:6443 --wait", Args: expectArgs("CLUSTER", "URL"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e.Endpoint = args[1]
-			if dry {
-				return p.previewDescribed(ctx, c, verb.Endpoint, args[:1], e)
+			if dryRun {
+				return p.showOperationPreviews(ctx, c, verb.Endpoint, args[:1], e)
 			}
-			if !sure && p.terminal() { // scripts were never asked
-				if err := p.askPreviewed(ctx, c, verb.Endpoint, args[:1], e); err != nil {
+			if !confirmed && p.isInteractive() { // scripts predate the question
+				if err := p.confirmPreviews(ctx, c, verb.Endpoint, args[:1], e); err != nil {
 					return err
 				}
 			}
-			return p.start(ctx, c, args[:1], w, func(ctx context.Context, ref string) (client.Operation, error) {
+			return p.startOperations(ctx, c, args[:1], w, func(ctx context.Context, ref string) (client.Operation, error) {
 				return c.SetClusterEndpoint(ctx, ref, e)
 			})
 		}),
 	}
 	cmd.Flags().BoolVar(&e.InvalidateTokens, "invalidate-tokens", false, "accept that pods lose their tokens until they restart")
-	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
-	planFlag(cmd, &dry, "only say what it would do (or --plan)")
-	w.flags(cmd)
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
+	addDryRunFlag(cmd, &dryRun, "only show what it would do (or --plan)")
+	w.addFlags(cmd)
 	return cmd
 }
 
 func (p *program) clusterReplaceSecrets() *cobra.Command {
 	var secrets string
-	var sure bool
+	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "replace-secrets CLUSTER --secrets @FILE", Short: "Use the secrets of an existing cluster for a new one",
 		Long: `Use the secrets of an existing cluster for one that does not run yet, so that its installs join the existing one. Give a
 bundle of talosctl gen secrets, or the machine config of a control plane. The old secrets are lost. This is not possible
 after the first install began.
 At a terminal, you confirm it by its name, or with --yes.`,
-		Example: "  talos-manager cluster replace-secrets prod --secrets @secrets.yaml\n  talos-manager cluster replace-secrets prod --secrets @controlplane.yaml --yes", Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
+		Example: "  talos-manager cluster replace-secrets prod --secrets @secrets.yaml\n  talos-manager cluster replace-secrets prod --secrets @controlplane.yaml --yes", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
-		text, err := p.read("secrets", secrets)
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		text, err := p.readFlagText("secrets", secrets)
 		if err != nil {
 			return err
 		}
 		if strings.TrimSpace(text) == "" {
-			return &usage{text: "cluster replace-secrets: --secrets is missing", hint: cmd.UseLine()}
+			return &usageError{text: "cluster replace-secrets: --secrets is missing", hint: cmd.UseLine()}
 		}
 		v, err := c.Cluster(ctx, args[0])
 		if err != nil {
 			return err
 		}
-		if err := p.insistAtTerminal(ctx, sure, "the secrets that cluster "+v.Name+" has now", v.Name); err != nil {
+		if err := p.confirmLossIfInteractive(ctx, confirmed, "the secrets that cluster "+v.Name+" has now", v.Name); err != nil {
 			return err
 		}
 		if v, err = c.ReplaceSecrets(ctx, v.ID, text); err != nil {
 			return err
 		}
-		p.done("cluster %s has new secrets: its installs use them from now on", v.Name)
+		p.notef("cluster %s has new secrets: its installs use them from now on", v.Name)
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
 	})
 	cmd.Flags().StringVar(&secrets, "secrets", "", "the secrets, YAML or @FILE; @- is stdin")
-	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
 
 	return cmd
 }
 
 func (p *program) clusterDelete() *cobra.Command {
-	var sure bool
+	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "delete CLUSTER", Aliases: []string{"rm", "remove"}, Short: "Forget a cluster and its secrets",
 		Long:    "Forget a cluster and its secrets: then nobody can log in to its nodes. Take its servers out of it first.\nAt a terminal, you confirm it by its name, or with --yes.",
-		Example: "  talos-manager cluster delete test --yes", Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager cluster delete test --yes", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			v, err := c.Cluster(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			if err := p.insistAtTerminal(ctx, sure, "the secrets of cluster "+v.Name, v.Name); err != nil {
+			if err := p.confirmLossIfInteractive(ctx, confirmed, "the secrets of cluster "+v.Name, v.Name); err != nil {
 				return err
 			}
 			if err := c.DeleteCluster(ctx, v.ID); err != nil {
 				return err
 			}
-			p.done("cluster %s deleted", v.Name)
+			p.notef("cluster %s deleted", v.Name)
 			return nil
 		}),
 	}
-	cmd.Flags().BoolVarP(&sure, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&confirmed, "yes", "y", false, "do not ask")
 
 	return cmd
 }

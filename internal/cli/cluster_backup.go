@@ -24,32 +24,32 @@ import (
 )
 
 func (p *program) clusterBackup() *cobra.Command {
-	return p.noun("backup", "Back up clusters, and look into the backups",
-		`A backup is one file with all that a cluster needs to live again: a snapshot of etcd, its secrets, and the machine configs of its control planes. Only
-the recipient can read it, whose key is not on the manager.`,
-		append(p.described("cluster backup"), p.backupList(), p.backupPlan(), p.backupCheck(), p.backupDrill(), p.backupGet())...)
+	return p.newGroupCommand("backup", "Back up clusters, and inspect the backups",
+		`A backup is one file with everything needed to recover a cluster: a snapshot of etcd, its secrets, and the machine configs of its control planes. Only
+the recipient can read it. The manager does not have the recipient's secret key.`,
+		append(p.verbCommands("cluster backup"), p.backupList(), p.backupPlan(), p.backupCheck(), p.backupDrill(), p.backupGet())...)
 }
 
 func (p *program) backupList() *cobra.Command {
 	return &cobra.Command{
 		Use: "list CLUSTER", Aliases: []string{"ls"}, Short: "List the backups of a cluster", Example: "  talos-manager cluster backup list prod",
-		Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			l, err := c.Backups(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			p.none(len(l.Items), "backups", "talos-manager cluster backup now "+args[0])
+			p.noteIfEmpty(len(l.Items), "backups", "talos-manager cluster backup now "+args[0])
 			return p.show(l, func(t *table) {
 				for i, b := range l.Items {
 					if i == 0 {
-						t.row("ID", t.in("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
+						t.row("ID", t.timeHeader("MADE"), "REVISION", "SIZE", "FROM", "DRILL", "IN")
 					}
 					drill := "-"
 					if b.Drill != nil {
 						drill = string(b.Drill.Result) + " " + b.Drill.At.Local().Format(time.DateOnly)
 					}
-					t.row(b.ID, local(b.At, t.now, time.DateTime), strconv.FormatInt(b.Revision, 10), fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), b.Source, drill, b.To)
+					t.row(b.ID, formatLocalTime(b.At, t.now, time.DateTime), strconv.FormatInt(b.Revision, 10), fmt.Sprintf("%.1f MB", float64(b.Size)/1e6), b.Source, drill, b.To)
 				}
 			})
 		}),
@@ -60,25 +60,25 @@ func (p *program) backupPlan() *cobra.Command {
 	var set client.BackupPlan
 	var secret bool
 	cmd := &cobra.Command{
-		Use: "plan CLUSTER", Short: "Show or say where backups of a cluster go, and how often",
-		Long: `Show where backups of a cluster go, who can read them, and how long they stay. With flags, the plan is changed; what you do not name stays. The place is
+		Use: "plan CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
+		Long: `Show where backups of a cluster go, who can read them, and how long they are kept. Flags change the plan; the rest of it stays. The destination is
 tried first.
 Make the key of the recipient on a machine outside of the cluster, and keep it there: age-keygen -o backups.key`,
 		Example: `  talos-manager cluster backup plan prod --to /var/lib/talos-manager/backups --recipient age1... --every 6h --keep-for 90d
   talos-manager cluster backup plan prod --to https://fsn1.your-objectstorage.com/backups/prod --key-id ID --secret-stdin --recipient age1... < secret
   talos-manager cluster backup plan prod --every ''`,
-		Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
+		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
-	f.StringVar(&set.To, "to", "", "folder of the manager's machine, or https://HOST/BUCKET/FOLDER of a storage that speaks S3; '' for no backups")
+	f.StringVar(&set.To, "to", "", "folder on the manager's machine, or https://HOST/BUCKET/FOLDER of an S3 storage; '' for no backups")
 	f.StringVar(&set.KeyID, "key-id", "", "ID of the access key of the storage")
 	f.BoolVar(&secret, "secret-stdin", false, "read the secret of the access key from standard input")
-	f.StringVar(&set.Region, "region", "", "of the storage, if it wants one")
+	f.StringVar(&set.Region, "region", "", "region of the storage, if it requires one")
 	f.StringVar(&set.Recipient, "recipient", "", "who can read the backups: the public key of age-keygen, or an SSH key")
-	f.StringVar(&set.Every, "every", "", "how often one is made, as 6h or 1d; '' for only when you say so")
-	f.IntVar(&set.Keep, "keep", 0, "how many stay; 0 is all")
-	f.StringVar(&set.KeepFor, "keep-for", "", "how long one stays, as 90d; '' for ever. The newest always stays")
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	f.StringVar(&set.Every, "every", "", "interval between backups, like 6h or 1d; '' for manual backups only")
+	f.IntVar(&set.Keep, "keep", 0, "how many backups to keep; 0 keeps all")
+	f.StringVar(&set.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for ever. The newest is always kept")
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := c.BackupPlan(ctx, args[0])
 		if err != nil {
 			return err
@@ -110,86 +110,85 @@ Make the key of the recipient on a machine outside of the cluster, and keep it t
 			}
 		}
 		if plan.Warning != "" {
-			fmt.Fprintf(p.err, "warning: %s\n", printable(plan.Warning))
+			fmt.Fprintf(p.err, "warning: %s\n", stripControlChars(plan.Warning))
 		}
 		return p.show(plan, func(t *table) {
-			t.field("backups go to", first(plan.To, "nowhere: there are none"))
+			t.field("backups go to", firstNonEmpty(plan.To, "nowhere: there are none"))
 			if plan.To == "" {
 				return
 			}
 			t.field("access key", plan.KeyID)
 			t.field("region", plan.Region)
 			t.field("who can read them", plan.Recipient)
-			t.field("every", first(plan.Every, "when you say so"))
-			t.field("how many stay", first(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
-			t.field("how long", first(plan.KeepFor, "for ever"))
+			t.field("every", firstNonEmpty(plan.Every, "when you say so"))
+			t.field("how many stay", firstNonEmpty(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
+			t.field("how long", firstNonEmpty(plan.KeepFor, "for ever"))
 		})
 	})
 	return cmd
 }
 
-// chosen finds a backup by its id or the name of its file; the newest without one.
-func chosen(ctx context.Context, c *client.Client, cluster, which string) (client.Backup, error) {
+// findBackup finds a backup by ID or file name. An empty ref selects the newest.
+func findBackup(ctx context.Context, c *client.Client, cluster, ref string) (client.Backup, error) {
 	l, err := c.Backups(ctx, cluster)
 	if err != nil {
 		return client.Backup{}, err
 	}
 	for _, b := range l.Items {
-		if which == "" || b.ID == which || b.Name == path.Base(which) {
+		if ref == "" || b.ID == ref || b.Name == path.Base(ref) {
 			return b, nil
 		}
 	}
-	if which == "" {
+	if ref == "" {
 		return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no backup yet", cluster).WithHint("take one: talos-manager cluster backup now %s --wait", cluster)
 	}
 	return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no such backup", cluster).WithHint("see which there are: talos-manager cluster backup list %s", cluster)
 }
 
-// whichBackup is the flag for one backup of several.
-func whichBackup(cmd *cobra.Command, which *string) {
-	cmd.Flags().StringVar(which, "backup", "", "which one, by its ID or the name of its file; the newest by default")
+func addBackupFlag(cmd *cobra.Command, which *string) {
+	cmd.Flags().StringVar(which, "backup", "", "ID or file name of the backup; the newest by default")
 }
 
 func (p *program) backupCheck() *cobra.Command {
 	var id, key string
 	cmd := &cobra.Command{
-		Use: "check CLUSTER", Short: "Fetch a backup and look whether it is whole",
-		Long: `Fetch a backup from its place, and look whether it is as it was made. With --identity, the key of its recipient, it is opened as well: the snapshot of
+		Use: "check CLUSTER", Short: "Download a backup and verify it",
+		Long: `Download a backup and verify its checksum. With --identity, the key of its recipient, it is also decrypted: the snapshot of
 etcd in it is read to its end. Nothing of it is left on this machine.`,
-		Example: "  talos-manager cluster backup check prod --identity backups.key", Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager cluster backup check prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			var identity []byte
 			if key != "" {
 				var err error
-				if identity, err = keyIn(key); err != nil {
+				if identity, err = readIdentityFile(key); err != nil {
 					return err
 				}
 			}
-			b, err := chosen(ctx, c, args[0], id)
+			b, err := findBackup(ctx, c, args[0], id)
 			if err != nil {
 				return err
 			}
-			file, err := fetched(ctx, c, args[0], b)
+			file, err := downloadBackup(ctx, c, args[0], b)
 			if err != nil {
 				return err
 			}
 			defer file.Close()
-			p.done("%s is as it was made: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
+			p.notef("%s is as it was made: %.1f MB, SHA-256 %s", b.Name, float64(b.Size)/1e6, b.SHA256)
 			if key == "" {
 				return nil
 			}
-			facts, files, err := opened(file, identity, "")
+			facts, files, err := extractBackup(file, identity, "")
 			if err != nil {
-				return about(b.Name, err)
+				return withFileName(b.Name, err)
 			}
 			if facts.Revision != b.Revision {
-				return about(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, and was written down with %d", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
+				return withFileName(b.Name, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, and was written down with %d", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", args[0]))
 			}
-			p.done("its snapshot of etcd is whole: revision %d, members %s. Beside it: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
+			p.notef("its snapshot of etcd is whole: revision %d, members %s. Beside it: %s", facts.Revision, strings.Join(facts.Members, ", "), strings.Join(files, ", "))
 			return nil
 		}),
 	}
-	whichBackup(cmd, &id)
+	addBackupFlag(cmd, &id)
 	cmd.Flags().StringVar(&key, "identity", "", "FILE with the secret key of the recipient")
 	return cmd
 }
@@ -197,90 +196,89 @@ etcd in it is read to its end. Nothing of it is left on this machine.`,
 func (p *program) backupGet() *cobra.Command {
 	var id, key, directory string
 	cmd := &cobra.Command{
-		Use: "get CLUSTER --identity FILE", Short: "Fetch a backup and write what is in it to a folder",
-		Long: `Fetch a backup, open it with the key of its recipient, and write what is in it to a folder: etcd.db, secrets.yaml, about.json, and the machine configs of
+		Use: "get CLUSTER --identity FILE", Short: "Download a backup and extract it to a folder",
+		Long: `Download a backup, decrypt it with the key of its recipient, and extract it to a folder: etcd.db, secrets.yaml, about.json, and the machine configs of
 the control planes. To recover a cluster that has lost its etcd: talos-manager cluster recover CLUSTER --snapshot etcd.db`,
-		Example: "  talos-manager cluster backup get prod --identity backups.key -d prod-backup", Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			identity, err := keyIn(key)
+		Example: "  talos-manager cluster backup get prod --identity backups.key -d prod-backup", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			identity, err := readIdentityFile(key)
 			if err != nil {
 				return err
 			}
-			b, err := chosen(ctx, c, args[0], id)
+			b, err := findBackup(ctx, c, args[0], id)
 			if err != nil {
 				return err
 			}
-			into := first(directory, strings.TrimSuffix(b.Name, ".tar.age"))
+			into := firstNonEmpty(directory, strings.TrimSuffix(b.Name, ".tar.age"))
 			if err := os.Mkdir(into, 0o700); err != nil {
 				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("name a folder that is not there yet with -d")
 			}
-			file, err := fetched(ctx, c, args[0], b)
+			file, err := downloadBackup(ctx, c, args[0], b)
 			if err == nil {
 				defer file.Close()
-				_, _, err = opened(file, identity, into)
+				_, _, err = extractBackup(file, identity, into)
 			}
 			if err != nil {
-				return errors.Join(about(b.Name, err), os.RemoveAll(into))
+				return errors.Join(withFileName(b.Name, err), os.RemoveAll(into))
 			}
-			p.done("%s has the backup of %s. It has the secrets of the cluster in clear: delete it when you are done", into, b.At.Local().Format(withZone))
+			p.notef("%s has the backup of %s. It has the secrets of the cluster in clear: delete it when you are done", into, b.At.Local().Format(layoutWithZone))
 			return nil
 		}),
 	}
-	whichBackup(cmd, &id)
+	addBackupFlag(cmd, &id)
 	cmd.Flags().StringVar(&key, "identity", "", "FILE with the secret key of the recipient")
-	cmd.Flags().StringVarP(&directory, "directory", "d", "", "folder to write to, which is made; the default is called as the backup")
+	cmd.Flags().StringVarP(&directory, "directory", "d", "", "folder to create and write to; by default named after the backup")
 	must(cmd.MarkFlagRequired("identity"))
 	must(cmd.MarkFlagFilename("identity"))
 	return cmd
 }
 
-// unnamed is a file for what is secret, or large: it is gone when it is closed.
-func unnamed() (*os.File, error) {
+// createUnlinkedTemp returns a temporary file for secret or large data that disappears when it is closed.
+func createUnlinkedTemp() (*os.File, error) {
 	file, err := os.CreateTemp("", "talos-manager-backup-")
 	if err == nil {
 		_ = os.Remove(file.Name())
 	}
-	return file, roomFor(err)
+	return file, withDiskFullHint(err)
 }
 
-// roomFor says what to do about a full disk.
-func roomFor(err error) error {
+func withDiskFullHint(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
 	return fleet.Errorf(fleet.Exhausted, "%w", err).WithHint("make room in %s, or set TMPDIR to a folder on another disk", os.TempDir())
 }
 
-// fetched is the file of a backup, as it was made, in a file that is gone when it is closed.
-func fetched(ctx context.Context, c *client.Client, cluster string, b client.Backup) (*os.File, error) {
-	file, err := unnamed()
+// downloadBackup downloads a backup into an unlinked temporary file and verifies its checksum.
+func downloadBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup) (*os.File, error) {
+	file, err := createUnlinkedTemp()
 	if err != nil {
 		return nil, err
 	}
 	sum := sha256.New()
 	if err := c.ReadBackup(ctx, cluster, b.ID, io.MultiWriter(file, sum)); err != nil {
 		file.Close()
-		return nil, roomFor(err)
+		return nil, withDiskFullHint(err)
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != b.SHA256 {
 		file.Close()
-		return nil, about(b.Name, fleet.Errorf(fleet.Invalid, "it is not as it was made: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
+		return nil, withFileName(b.Name, fleet.Errorf(fleet.Invalid, "it is not as it was made: its SHA-256 is %s, and was %s", got, b.SHA256).WithHint("take another one: talos-manager cluster backup now %s", cluster))
 	}
 	_, err = file.Seek(0, io.SeekStart)
 	return file, err
 }
 
-// keyIn reads the secret key of the recipient of backups.
-func keyIn(name string) ([]byte, error) {
+// readIdentityFile reads the secret key that decrypts backups.
+func readIdentityFile(name string) ([]byte, error) {
 	key, err := os.ReadFile(name)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that age-keygen has made with --identity")
 	}
-	return key, about(name, backup.CheckKey(key))
+	return key, withFileName(name, backup.CheckKey(key))
 }
 
-// opened reads a backup to its end, into a folder if there is one, and looks into its snapshot.
-func opened(from io.Reader, identity []byte, into string) (facts snapshot.Facts, others []string, err error) {
+// extractBackup decrypts a whole backup and inspects its etcd snapshot. It writes the files to into, unless that is empty.
+func extractBackup(from io.Reader, identity []byte, into string) (facts snapshot.Facts, others []string, err error) {
 	err = backup.Read(from, identity, func(f backup.File) error {
 		if !filepath.IsLocal(f.Name) {
 			return fleet.Errorf(fleet.Invalid, "it has a file called %q", f.Name)
@@ -292,13 +290,13 @@ func opened(from io.Reader, identity []byte, into string) (facts snapshot.Facts,
 		if into == "" && !isSnapshot {
 			return nil
 		}
-		file, err := target(into, f.Name)
+		file, err := createExtractedFile(into, f.Name)
 		if err != nil {
 			return err
 		}
 		defer file.Close()
 		if _, err := io.Copy(file, f.Data); err != nil {
-			return roomFor(err)
+			return withDiskFullHint(err)
 		}
 		if isSnapshot {
 			facts, err = snapshot.Look(file, f.Size)
@@ -308,9 +306,9 @@ func opened(from io.Reader, identity []byte, into string) (facts snapshot.Facts,
 	return facts, others, err
 }
 
-func target(into, name string) (*os.File, error) {
+func createExtractedFile(into, name string) (*os.File, error) {
 	if into == "" {
-		return unnamed()
+		return createUnlinkedTemp()
 	}
 	at := filepath.Join(into, filepath.FromSlash(name))
 	if err := os.MkdirAll(filepath.Dir(at), 0o700); err != nil {

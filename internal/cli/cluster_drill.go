@@ -23,35 +23,35 @@ import (
 func (p *program) backupDrill() *cobra.Command {
 	var which, key, dir string
 	cmd := &cobra.Command{
-		Use: "drill CLUSTER", Short: "Start the cluster from a backup on this machine, to see whether it comes back",
+		Use: "drill CLUSTER", Short: "Test a backup by starting the cluster from it on this machine",
 		Long: `Fetch a backup, open it with the key of its recipient, and start etcd and the Kubernetes API from it on this machine, in the versions of the cluster.
-Nodes and namespaces are counted, and each Secret is decrypted, which only the keys in the backup can do. None is shown. Then all of it is deleted.
+Nodes and namespaces are counted, and each Secret is decrypted, which only the keys in the backup can do. No Secret is shown. Afterwards everything is deleted.
 
-The cluster does not notice: both programs listen on the loopback address alone, and no controllers run. The manager writes down what came of it.
-This needs Linux, 1 GB of memory, and the first time the registry of the images. Where that is missing, the backup is read to its end and the
-command says "not started": it ends with an error then, as it does if the drill fails.`,
-		Example: "  talos-manager cluster backup drill prod --identity backups.key", Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			identity, err := keyIn(key)
+The cluster does not notice: both programs listen on the loopback address alone, and no controllers run. The manager records the result.
+This needs Linux, 1 GB of memory, and on the first run access to the image registry. Without these, the backup is only verified and the
+command reports "not started". It then exits with an error, as it does if the drill fails.`,
+		Example: "  talos-manager cluster backup drill prod --identity backups.key", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			identity, err := readIdentityFile(key)
 			if err != nil {
 				return err
 			}
-			b, err := chosen(ctx, c, args[0], which)
+			b, err := findBackup(ctx, c, args[0], which)
 			if err != nil {
 				return err
 			}
 			if dir == "" {
-				dir = cacheDir()
+				dir = drillCacheDir()
 			}
-			d, why := p.drill(ctx, c, args[0], b, identity, dir)
+			d, why := p.runDrill(ctx, c, args[0], b, identity, dir)
 			if d.Result == "" {
-				return about(b.Name, why)
+				return withFileName(b.Name, why)
 			}
 			if d, err = c.NoteDrill(ctx, args[0], b.ID, d); err != nil {
-				return errors.Join(why, about("the manager has not written down that the drill "+string(d.Result), err))
+				return errors.Join(why, withFileName("the manager has not written down that the drill "+string(d.Result), err))
 			}
 			if why != nil && p.output == "table" {
-				return about(b.Name, why)
+				return withFileName(b.Name, why)
 			}
 			return errors.Join(why, p.show(d, func(t *table) {
 				t.field("drill", string(d.Result))
@@ -62,33 +62,33 @@ command says "not started": it ends with an error then, as it does if the drill 
 			}))
 		}),
 	}
-	whichBackup(cmd, &which)
+	addBackupFlag(cmd, &which)
 	cmd.Flags().StringVar(&key, "identity", "backups.key", "FILE with the secret key of the recipient")
-	cmd.Flags().StringVar(&dir, "cache-dir", "", "folder for images, which stay, and for the cluster as long as it runs; the default is that of your user")
+	cmd.Flags().StringVar(&dir, "cache-dir", "", "folder for cached images and the temporary cluster; the default is your user's cache folder")
 	must(cmd.MarkFlagFilename("identity"))
 	must(cmd.MarkFlagDirname("cache-dir"))
 	return cmd
 }
 
-// cacheDir is where this user's programs keep what they can fetch again.
-func cacheDir() string {
+// drillCacheDir returns the default directory for drills, inside the user's cache directory.
+func drillCacheDir() string {
 	dir, err := os.UserCacheDir()
-	if err != nil { // a service without a home
+	if err != nil { // such as a service without a home directory
 		dir = os.TempDir()
 	}
 	return filepath.Join(dir, "talos-manager", "drill")
 }
 
-// drill tries a backup. Without a result, the error says nothing of the backup.
-func (p *program) drill(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, dir string) (d client.Drill, err error) {
-	room, err := drill.Open(dir)
+// runDrill tests a backup. If d.Result is empty, the error is not the backup's fault.
+func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, dir string) (d client.Drill, err error) {
+	sandbox, err := drill.Open(dir)
 	if err != nil {
 		return d, err
 	}
-	defer func() { err = errors.Join(err, room.Close()) }()
-	room.Say = p.done
+	defer func() { err = errors.Join(err, sandbox.Close()) }()
+	sandbox.Say = p.notef
 
-	found, err := p.tried(ctx, c, cluster, b, key, room)
+	found, err := p.startFromBackup(ctx, c, cluster, b, key, sandbox)
 	if err == nil {
 		return client.Drill{Result: client.DrillPassed, Nodes: found.Nodes, Namespaces: found.Namespaces, Secrets: found.Secrets}, nil
 	}
@@ -104,12 +104,12 @@ func (p *program) drill(ctx context.Context, c *client.Client, cluster string, b
 	return d, err
 }
 
-func (p *program) tried(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, room *drill.Room) (f drill.Found, err error) {
-	file, err := fetched(ctx, c, cluster, b)
+func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, sandbox *drill.Room) (f drill.Found, err error) {
+	file, err := downloadBackup(ctx, c, cluster, b)
 	if err != nil {
 		return f, err
 	}
-	plane, facts, err := unpacked(file, key, room)
+	plane, facts, err := unpackForDrill(file, key, sandbox)
 	file.Close()
 	if err != nil {
 		return f, err
@@ -120,29 +120,30 @@ func (p *program) tried(ctx context.Context, c *client.Client, cluster string, b
 	case len(facts.Authorities) > 0 && !facts.Of(plane.Authority()):
 		return f, fleet.Errorf(fleet.Invalid, "its snapshot is of another cluster than its machine configs").WithHint("take another one: talos-manager cluster backup now %s", cluster)
 	}
-	p.done("%s is whole: revision %d of etcd, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
+	p.notef("%s is whole: revision %d of etcd, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
 	if !facts.Encrypted {
-		p.done("none of its Secrets is encrypted: the drill cannot tell whether its keys fit")
+		p.notef("none of its Secrets is encrypted: the drill cannot tell whether its keys fit")
 	}
-	return room.Start(ctx, plane, snapshotFile)
+	return sandbox.Start(ctx, plane, snapshotFile)
 }
 
 const snapshotFile = "etcd.db"
 
-// unpacked opens a backup: its snapshot goes to the room, and the machine config of one control plane says how to start it.
-func unpacked(from io.Reader, key []byte, room *drill.Room) (plane drill.Plane, facts snapshot.Facts, err error) {
+// unpackForDrill decrypts a backup and writes its snapshot into the sandbox. It derives the control plane's settings from the
+// first machine config.
+func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Room) (plane drill.Plane, facts snapshot.Facts, err error) {
 	var config []byte
 	var ran drill.Versions
 	err = backup.Read(from, key, func(f backup.File) error {
 		switch {
 		case f.Name == snapshotFile:
-			file, err := room.Create(f.Name)
+			file, err := sandbox.Create(f.Name)
 			if err != nil {
 				return err
 			}
 			defer file.Close()
 			if _, err := io.Copy(file, f.Data); err != nil {
-				return room.Written(err)
+				return sandbox.Written(err)
 			}
 			facts, err = snapshot.Look(file, f.Size)
 			return err

@@ -25,16 +25,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/snapshot"
 )
 
-// drills is a manager with a cluster that is backed up to a folder, and somebody who has the key.
-type drills struct {
-	app     *app.App
-	cluster fleet.Cluster
-	who     *age.X25519Identity
-	dir     string // with all files of the test
-	flags   []string
+// drillFixture is a manager with a cluster that is backed up to a directory, and the key that decrypts the backups.
+type drillFixture struct {
+	app      *app.App
+	cluster  fleet.Cluster
+	identity *age.X25519Identity
+	dir      string // holds all files of the test
+	flags    []string
 }
 
-func newDrills(t *testing.T) *drills {
+func newDrillFixture(t *testing.T) *drillFixture {
 	t.Helper()
 	ok := func(err error) {
 		t.Helper()
@@ -45,29 +45,29 @@ func newDrills(t *testing.T) *drills {
 	sim, err := simulator.New(simulator.Options{Cloud: hetzner.CloudOptions{Projects: []hetzner.Project{{Token: hetzner.Token("cli")}}}})
 	ok(err)
 	t.Cleanup(sim.Close)
-	a, err := manage(t.Cleanup, sim)
+	a, err := newTestApp(t.Cleanup, sim)
 	ok(err)
 	server := httptest.NewServer(httpd.Secure(a.Handler))
 	t.Cleanup(server.Close)
 	_, token, err := a.Access.NewToken(t.Context(), "admin", "maria")
 	ok(err)
 
-	d := &drills{app: a, dir: t.TempDir()}
-	d.who, err = age.GenerateX25519Identity()
+	d := &drillFixture{app: a, dir: t.TempDir()}
+	d.identity, err = age.GenerateX25519Identity()
 	ok(err)
-	ok(os.WriteFile(filepath.Join(d.dir, "backups.key"), []byte(d.who.String()), 0o600))
+	ok(os.WriteFile(filepath.Join(d.dir, "backups.key"), []byte(d.identity.String()), 0o600))
 	d.flags = []string{"--identity", filepath.Join(d.dir, "backups.key"), "--cache-dir", filepath.Join(d.dir, "cache"), "--url", server.URL, "--token", token}
-	secrets, err := bundle()
+	secrets, err := sharedSecrets()
 	ok(err)
 	d.cluster, err = a.Store.CreateCluster(t.Context(), fleet.Cluster{Name: "prod", Endpoint: "https://192.0.2.1:6443", Secrets: secrets, TalosVersion: "v1.13.9", KubernetesVersion: "v1.36.3"})
 	ok(err)
-	_, err = a.Manager.SetBackupPlan(t.Context(), "maria", "prod", fleet.BackupPlan{To: d.dir, Recipient: d.who.Recipient().String()})
+	_, err = a.Manager.SetBackupPlan(t.Context(), "maria", "prod", fleet.BackupPlan{To: d.dir, Recipient: d.identity.Recipient().String()})
 	ok(err)
 	return d
 }
 
-// has stores a backup with a snapshot and a machine config.
-func (d *drills) has(t *testing.T, name string, data, config []byte) {
+// addBackup stores a backup with a snapshot and a machine config.
+func (d *drillFixture) addBackup(t *testing.T, name string, data, config []byte) {
 	t.Helper()
 	facts, err := snapshot.Look(bytes.NewReader(data), int64(len(data)))
 	if err != nil {
@@ -75,7 +75,7 @@ func (d *drills) has(t *testing.T, name string, data, config []byte) {
 	}
 	var sealed bytes.Buffer
 	about := []byte(`{"talos": "v1.13.9", "kubernetes": "v1.36.3", "etcd": "3.6.8"}`)
-	err = backup.Write(&sealed, d.who.Recipient().String(), time.Now(), []backup.File{
+	err = backup.Write(&sealed, d.identity.Recipient().String(), time.Now(), []backup.File{
 		{Name: "about.json", Size: int64(len(about)), Data: bytes.NewReader(about)},
 		{Name: "machine-configs/control-plane-1.yaml", Size: int64(len(config)), Data: bytes.NewReader(config)},
 		{Name: "etcd.db", Size: int64(len(data)), Data: bytes.NewReader(data)},
@@ -94,16 +94,16 @@ func (d *drills) has(t *testing.T, name string, data, config []byte) {
 	}
 }
 
-// run runs a drill as a person does.
-func (d *drills) run(t *testing.T, flags ...string) (code int, out, said string) {
+// run runs the drill command.
+func (d *drillFixture) run(t *testing.T, flags ...string) (code int, out, said string) {
 	t.Helper()
 	var answer, words bytes.Buffer
 	code = Run("v0.9.0", append(append([]string{"cluster", "backup", "drill", "prod"}, d.flags...), flags...), strings.NewReader(""), &answer, &words)
 	return code, answer.String(), words.String()
 }
 
-// last is what the manager knows of the last drill.
-func (d *drills) last(t *testing.T) fleet.Drill {
+// lastDrill returns the most recent drill that the manager recorded.
+func (d *drillFixture) lastDrill(t *testing.T) fleet.Drill {
 	t.Helper()
 	all, err := d.app.Store.Drills(t.Context(), d.cluster.ID)
 	if err != nil {
@@ -115,16 +115,16 @@ func (d *drills) last(t *testing.T) fleet.Drill {
 	return all[0]
 }
 
-// Somebody who has the key starts the cluster from its backup, with real programs, and the manager knows of it.
+// The drill starts the cluster from its backup with the real programs, and the manager records the result.
 func TestADrillBringsAClusterBack(t *testing.T) {
 	t.Parallel()
-	d := newDrills(t)
+	d := newDrillFixture(t)
 	_, at := drilltest.Registry(t)
 	etcd, api := drilltest.Images(t, at)
-	d.has(t, "good.tar.age", drilltest.Snapshot(t), drilltest.Config(t, etcd, api, drilltest.Key()))
+	d.addBackup(t, "good.tar.age", drilltest.Snapshot(t), drilltest.Config(t, etcd, api, drilltest.Key()))
 
 	code, out, said := d.run(t)
-	if last := d.last(t); code != 0 || !strings.Contains(out, "2, all could be decrypted") || last.Result != fleet.DrillPassed || last.Name != "good.tar.age" ||
+	if last := d.lastDrill(t); code != 0 || !strings.Contains(out, "2, all could be decrypted") || last.Result != fleet.DrillPassed || last.Name != "good.tar.age" ||
 		last.Nodes != drilltest.Nodes || last.Namespaces != drilltest.Namespaces || last.Secrets != drilltest.Secrets || last.Actor == "" {
 		t.Fatalf("it ends with %d, %+v:\n%s\n%s", code, last, out, said)
 	}
@@ -137,10 +137,10 @@ func TestADrillBringsAClusterBack(t *testing.T) {
 	}
 }
 
-// What is wrong is said with a way on, and counts as a failed drill only if the backup is at fault.
+// Each problem is reported with a hint. It only counts as a failed drill if the backup is at fault.
 func TestADrillSaysWhatStopsIt(t *testing.T) {
 	t.Parallel()
-	d := newDrills(t)
+	d := newDrillFixture(t)
 	data, config := drilltest.Snapshot(t), drilltest.Config(t, "127.0.0.1:1/etcd:v3.6.8", "127.0.0.1:1/kube-apiserver:v1.36.3", drilltest.Key())
 	packed, err := os.Open("../snapshot/testdata/etcd-3.4.db.gz")
 	if err != nil {
@@ -166,9 +166,9 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 
 	says := func(why string, want int, result fleet.DrillResult, words []string, flags ...string) {
 		t.Helper()
-		before := d.last(t)
+		before := d.lastDrill(t)
 		code, out, said := d.run(t, flags...)
-		last := d.last(t)
+		last := d.lastDrill(t)
 		if last.ID == before.ID {
 			last = fleet.Drill{}
 		}
@@ -185,13 +185,13 @@ func TestADrillSaysWhatStopsIt(t *testing.T) {
 		}
 	}
 	says("no backup", 4, "", []string{"has no backup yet", "cluster backup now prod"})
-	d.has(t, "good.tar.age", data, config)
+	d.addBackup(t, "good.tar.age", data, config)
 	says("no registry", 8, fleet.DrillNotStarted, []string{"good.tar.age is whole", "not started: 127.0.0.1:1/etcd:v3.6.8 cannot be fetched", "does this machine reach the registry?"})
 	says("another key", 6, "", []string{"this key does not open the backup"}, "--identity", other)
 	says("no key", 3, "", []string{"name the file that age-keygen has made"}, "--identity", "nowhere.key")
 	says("a folder that cannot be", 1, "", []string{"not a directory"}, "--cache-dir", filepath.Join(other, "x"))
 
-	d.has(t, "foreign.tar.age", foreign, config)
+	d.addBackup(t, "foreign.tar.age", foreign, config)
 	says("a snapshot of another cluster", 3, fleet.DrillFailed, []string{"of another cluster", "cluster backup now prod"})
 	if err := os.Truncate(filepath.Join(d.dir, "good.tar.age"), 1000); err != nil {
 		t.Fatal(err)

@@ -12,49 +12,49 @@ import (
 )
 
 func (p *program) clusterUpdate() *cobra.Command {
-	var dry bool
+	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "update CLUSTER", Short: "Change the settings of a cluster",
 		Long: `Change the settings of a cluster. What you do not give stays as it is; an empty config or schematic removes it. The manager
 refuses a change that would break a server. No machine changes. Nodes that run keep their versions until you upgrade them
 with cluster upgrade. New nodes get the Talos version that you give here.`,
 		Example: "  talos-manager cluster update prod --config base --why 'patches in one place'\n  talos-manager cluster update prod --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run",
-		Args:    takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
+		Args:    expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
 	addFlags(cmd, client.ClusterChange{})
-	f.BoolVar(&dry, "dry-run", false, "only show what would change")
+	f.BoolVar(&dryRun, "dry-run", false, "only show what would change")
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
 	p.completeFlag(cmd, "vswitch", vswitchIDs)
 	completeVersions(cmd, "talos-version")
 	completeVersions(cmd, "config-form")
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		var change client.ClusterChange
 		readFlags(f, &change)
 		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
-			return &usage{text: "cluster update: no change is given", hint: "--config NAME, …; more with --help"}
+			return &usageError{text: "cluster update: no change is given", hint: "--config NAME, …; more with --help"}
 		}
-		if dry {
-			return p.plan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}})
+		if dryRun {
+			return p.runPlan(ctx, c, client.PlanRequest{Cluster: &client.PlannedCluster{Cluster: args[0], ClusterChange: change}})
 		}
 		v, err := c.UpdateCluster(ctx, args[0], change)
 		if err != nil {
 			return err
 		}
-		p.done("cluster %s saved; this changes no machine", v.Name)
+		p.notef("cluster %s saved; this changes no machine", v.Name)
 		if change.KubernetesVersion != nil && v.KubernetesProgress != "" {
-			p.done("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", kubernetesOf(v), v.Name, *change.KubernetesVersion)
+			p.notef("Kubernetes is %s; to finish that: talos-manager cluster kubernetes %s --to %s", formatKubernetesVersion(v), v.Name, *change.KubernetesVersion)
 		}
-		p.lateNodes(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: v.ID})
+		p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeCluster, Owner: v.ID})
 		return p.showClusters(client.List[client.Cluster]{Items: []client.Cluster{v}}, v)
 	})
 
 	return cmd
 }
 
-// kubernetesOf is the Kubernetes of a cluster for people, with what is wanted and how far that is.
-func kubernetesOf(c client.Cluster) string {
+// formatKubernetesVersion formats a cluster's Kubernetes version, with the target and progress of an upgrade.
+func formatKubernetesVersion(c client.Cluster) string {
 	return fleet.KubernetesVersions(c.KubernetesVersion, c.WantedKubernetesVersion, c.KubernetesProgress)
 }
 
@@ -64,11 +64,11 @@ func (p *program) clusterLint() *cobra.Command {
 		Use: "lint CLUSTER --talos-version VERSION", Short: "Check the patches of a cluster for another Talos version",
 		Long: `Before an upgrade, check the patches of a cluster: which ones another Talos version refuses or ignores, in which layers they
 are, and which ones can be updated. The exit code is 3 if that version refuses something.`,
-		Example: "  talos-manager cluster lint prod --talos-version v1.14.1", Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager cluster lint prod --talos-version v1.14.1", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if version == "" {
-				return &usage{text: "cluster lint: no version is given", hint: "--talos-version v1.14.1"}
+				return &usageError{text: "cluster lint: no version is given", hint: "--talos-version v1.14.1"}
 			}
 			l, err := c.LintCluster(ctx, args[0], version)
 			if err != nil {
@@ -81,7 +81,7 @@ are, and which ones can be updated. The exit code is 3 if that version refuses s
 			} else {
 				p.showUpgradeLint(l)
 			}
-			return verdict(l)
+			return upgradeLintError(l)
 		}),
 	}
 	cmd.Flags().StringVar(&version, "talos-version", "", "Talos version to check")
@@ -90,8 +90,8 @@ are, and which ones can be updated. The exit code is 3 if that version refuses s
 	return cmd
 }
 
-// verdict is an error if a version would refuse something.
-func verdict(l client.UpgradeLint) error {
+// upgradeLintError returns an error if the target version would reject a patch or break a server.
+func upgradeLintError(l client.UpgradeLint) error {
 	refused := 0
 	for _, patch := range l.Patches {
 		for _, f := range patch.Findings {
@@ -128,32 +128,32 @@ func verdict(l client.UpgradeLint) error {
 
 func (p *program) showUpgradeLint(l client.UpgradeLint) {
 	for _, patch := range l.Patches {
-		fmt.Fprintf(p.out, "%s patch %s, for %s: %s\n", patch.Layer, patch.Patch, first3(patch.Servers), rewritable(patch))
+		fmt.Fprintf(p.out, "%s patch %s, for %s: %s\n", patch.Layer, patch.Patch, summarizeNames(patch.Servers), describeModerniseOutcome(patch))
 		for _, f := range patch.Findings {
 			before := ""
 			if f.Before && l.From != l.To {
 				before = ", as " + l.From + " does"
 			}
-			fmt.Fprintf(p.out, "  %d:%d: %s%s: %s\n", f.Line, f.Column, f.Severity, before, printable(f.Message))
+			fmt.Fprintf(p.out, "  %d:%d: %s%s: %s\n", f.Line, f.Column, f.Severity, before, stripControlChars(f.Message))
 			if f.Instead != "" {
-				fmt.Fprintf(p.out, "      instead: %s\n", printable(f.Instead))
+				fmt.Fprintf(p.out, "      instead: %s\n", stripControlChars(f.Instead))
 			}
 		}
 	}
 	for _, b := range l.Broken {
-		fmt.Fprintf(p.out, "would break %s: %s\n", first3(b.Servers), printable(b.Reason))
+		fmt.Fprintf(p.out, "would break %s: %s\n", summarizeNames(b.Servers), stripControlChars(b.Reason))
 		if b.Hint != "" {
-			fmt.Fprintf(p.out, "  instead: %s\n", printable(b.Hint))
+			fmt.Fprintf(p.out, "  instead: %s\n", stripControlChars(b.Hint))
 		}
 	}
-	p.warn(l.Warnings)
+	p.printConfigWarnings(l.Warnings)
 	if len(l.Patches)+len(l.Broken)+len(l.Warnings) == 0 {
-		p.done("nothing found for Talos %s", l.To)
+		p.notef("nothing found for Talos %s", l.To)
 	}
 }
 
-// rewritable says whether modernise helps.
-func rewritable(p client.PatchLint) string {
+// describeModerniseOutcome describes whether modernise can rewrite the patch.
+func describeModerniseOutcome(p client.PatchLint) string {
 	switch p.Modernise {
 	case "equal", "equal-on-older":
 		return "modernise rewrites it, proven to mean the same"
@@ -164,11 +164,11 @@ func rewritable(p client.PatchLint) string {
 			return "nothing has to be rewritten"
 		}
 	}
-	return "it has to be rewritten by hand: " + printable(p.Problem)
+	return "it has to be rewritten by hand: " + stripControlChars(p.Problem)
 }
 
-// first3 names some of many.
-func first3(names []string) string {
+// summarizeNames joins names. A list of more than four becomes the first three and a count.
+func summarizeNames(names []string) string {
 	if len(names) > 4 {
 		return strings.Join(names[:3], ", ") + fmt.Sprintf(" and %d more", len(names)-3)
 	}

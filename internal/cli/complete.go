@@ -11,11 +11,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 )
 
-// sortKeys are what servers are sorted by, for help and completion.
-var sortKeys = []string{"name", "hostname", "product", "location", "state", "power", "role", "private", "cores", "memory", "disks", "seen", "created"}
+// serverSortKeys are listed in help and completion.
+var serverSortKeys = []string{"name", "hostname", "product", "location", "state", "power", "role", "private", "cores", "memory", "disks", "seen", "created"}
 
-// backwards are sort keys with those that sort the other way round.
-func backwards(keys []string) []string {
+// withDescendingKeys returns keys plus their descending forms, "-key".
+func withDescendingKeys(keys []string) []string {
 	all := slices.Clone(keys)
 	for _, k := range keys {
 		all = append(all, "-"+k)
@@ -23,34 +23,34 @@ func backwards(keys []string) []string {
 	return all
 }
 
-// renamed keeps the earlier name of a flag working, without showing it.
-func renamed(flags *pflag.FlagSet, old, now string) {
-	f := flags.Lookup(now)
-	flags.AddFlag(&pflag.Flag{Name: old, Usage: "the same as --" + now, Value: &also{f.Value, flags, now}, NoOptDefVal: f.NoOptDefVal, Hidden: true})
+// addFlagAlias keeps a flag's old name working as a hidden alias.
+func addFlagAlias(flags *pflag.FlagSet, old, current string) {
+	f := flags.Lookup(current)
+	flags.AddFlag(&pflag.Flag{Name: old, Usage: "the same as --" + current, Value: &flagAlias{f.Value, flags, current}, NoOptDefVal: f.NoOptDefVal, Hidden: true})
 }
 
-// also sets another flag.
-type also struct {
+// flagAlias is a flag value that sets another flag.
+type flagAlias struct {
 	pflag.Value
 	flags *pflag.FlagSet
 	name  string
 }
 
-func (a *also) Set(value string) error { return a.flags.Set(a.name, value) }
+func (a *flagAlias) Set(value string) error { return a.flags.Set(a.name, value) }
 
-// completeEach completes each argument by a list of its own.
-func (p *program) completeEach(lists ...names) cobra.CompletionFunc {
+// completePositional completes the nth argument from the nth list.
+func (p *program) completePositional(lists ...nameLister) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) >= len(lists) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return p.completeBy(lists[len(args)], true)(cmd, args, word)
+		return p.completeArgs(lists[len(args)], true)(cmd, args, word)
 	}
 }
 
 func vswitchIDs(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.VSwitches(ctx)
-	return each(l.Items, func(v client.VSwitch) string { return v.ID + "\t" + v.Name }), err
+	return mapSlice(l.Items, func(v client.VSwitch) string { return v.ID + "\t" + v.Name }), err
 }
 
 func vswitchesOrNone(ctx context.Context, c *client.Client) ([]string, error) {
@@ -58,15 +58,15 @@ func vswitchesOrNone(ctx context.Context, c *client.Client) ([]string, error) {
 	return append(all, "none"), err
 }
 
-func locations(ctx context.Context, c *client.Client) ([]string, error) {
+func locationNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Servers(ctx, client.ServerFilter{})
-	all := each(l.Items, func(v client.Server) string { return v.Location })
+	all := mapSlice(l.Items, func(v client.Server) string { return v.Location })
 	slices.Sort(all)
 	return slices.Compact(all), err
 }
 
-// partsOf lists what an argument after a layer may name: a patch, a variable or a revision of it.
-func partsOf(l client.LayerRef, argument string) names {
+// layerPartNames returns the completions for an argument that follows a layer: its patches, variables or revisions.
+func layerPartNames(l client.LayerRef, argument string) nameLister {
 	return func(ctx context.Context, c *client.Client) ([]string, error) {
 		switch argument {
 		case "PATCH", "NAME":
@@ -79,10 +79,10 @@ func partsOf(l client.LayerRef, argument string) names {
 				slices.Sort(all)
 				return all, err
 			}
-			return each(v.Patches, func(q client.Patch) string { return q.Name }), err
+			return mapSlice(v.Patches, func(q client.Patch) string { return q.Name }), err
 		case "REVISION", "FROM", "TO":
 			v, err := c.LayerRevisions(ctx, l)
-			return each(v.Items, func(r client.LayerRevision) string {
+			return mapSlice(v.Items, func(r client.LayerRevision) string {
 				return r.Revision[:min(len(r.Revision), 12)] + "\t" + r.Actor + " " + r.Why
 			}), err
 		}
@@ -96,5 +96,5 @@ func completeParameters(_ *cobra.Command, args []string, _ string) ([]cobra.Comp
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	r, _ := recipe.Get(args[0])
-	return each(r.Parameters, func(x recipe.Parameter) string { return x.Name + "=" }), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	return mapSlice(r.Parameters, func(x recipe.Parameter) string { return x.Name + "=" }), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 }

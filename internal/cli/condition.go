@@ -8,22 +8,22 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// conditions are the codes by which servers can be chosen, the most urgent first.
-var conditions = []string{"asks", "stopped", "not-ready", "missing", "in-rescue", "not-installed", "runs-already", "busy", "joining", "ready", "free"}
+// conditionCodes are the conditions by which servers can be filtered, most urgent first.
+var conditionCodes = []string{"asks", "stopped", "not-ready", "missing", "in-rescue", "not-installed", "runs-already", "busy", "joining", "ready", "free"}
 
-// wordOf is how something does, in a word; "" from a manager that does not say.
-func wordOf(c *client.Condition) string {
+// conditionWord returns a condition as one lowercase word, or "" if the manager reports none.
+func conditionWord(c *client.Condition) string {
 	if c == nil {
 		return ""
 	}
 	return strings.ToLower(c.Word)
 }
 
-func stateOf(s client.Server) string { return cmp.Or(wordOf(s.Condition), s.State) }
+func serverState(s client.Server) string { return cmp.Or(conditionWord(s.Condition), s.State) }
 
-// conditionLine is how something does, since when and why.
-func conditionLine(t *table, c *client.Condition) string {
-	line := wordOf(c)
+// formatCondition formats a condition with its duration and reason.
+func formatCondition(t *table, c *client.Condition) string {
+	line := conditionWord(c)
 	if c == nil {
 		return line
 	}
@@ -36,7 +36,7 @@ func conditionLine(t *table, c *client.Condition) string {
 	return line
 }
 
-// describeVitals says what was last seen of a running cluster.
+// describeVitals adds the last observed health of the cluster's API and etcd to t.
 func describeVitals(t *table, v *client.Vitals) {
 	if v == nil {
 		return
@@ -54,20 +54,20 @@ func describeVitals(t *table, v *client.Vitals) {
 			leader = ", " + m.Name + " leads"
 		}
 	}
-	t.field("Kubernetes API", vital(t, v.API, "answers"))
-	if v.Etcd != nil && v.Etcd.OK && v.Talos != nil && !v.Talos.OK { // the members are those of before
-		t.field("etcd", "not known: "+vital(t, v.Talos, ""))
+	t.field("Kubernetes API", formatVital(t, v.API, "answers"))
+	if v.Etcd != nil && v.Etcd.OK && v.Talos != nil && !v.Talos.OK { // the member list is stale
+		t.field("etcd", "not known: "+formatVital(t, v.Talos, ""))
 		return
 	}
-	t.field("etcd", vital(t, v.Etcd, fmt.Sprintf("%d of %d members run%s", running, voters, leader)))
+	t.field("etcd", formatVital(t, v.Etcd, fmt.Sprintf("%d of %d members run%s", running, voters, leader)))
 }
 
-func vital(t *table, v *client.Vital, well string) string {
+func formatVital(t *table, v *client.Vital, okText string) string {
 	switch {
 	case v == nil:
 		return ""
 	case v.OK:
-		return well + ", well for " + t.age(v.Since)
+		return okText + ", well for " + t.age(v.Since)
 	}
 	return v.Why + ", for " + t.age(v.Since)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// What nobody could ask is said to be unknown, and not as it was before, or as if it were dead.
-func TestWhatNobodyKnowsIsSaidToBeUnknown(t *testing.T) {
+// A state that could not be queried shows as unknown, not as its previous value or as down.
+func TestAnUnqueriedStateShowsAsUnknown(t *testing.T) {
 	now := time.Now()
 	well := &client.Vital{OK: true, Since: now.Add(-time.Hour)}
 	v := &client.Vitals{API: well, Etcd: well, Talos: well, Members: []client.EtcdVoter{{Name: "cp-1", Running: true, Leader: true}}}
@@ -24,11 +24,11 @@ func TestWhatNobodyKnowsIsSaidToBeUnknown(t *testing.T) {
 	}{
 		{"Talos answers", "1 of 1 members run, cp-1 leads", func(t *table) { describeVitals(t, v) }},
 		{"it does not", "not known: Talos does not answer, for 5m", func(t *table) { describeVitals(t, &shut) }},
-		{"a node is silent", "no answer", func(t *table) { healthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
-		{"there was no time for it", "not asked", func(t *table) { healthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
+		{"a node is silent", "no answer", func(t *table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
+		{"there was no time for it", "not asked", func(t *table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
 	} {
 		var out strings.Builder
-		table := &table{w: newSheet(&out), now: now}
+		table := &table{w: newTableWriter(&out), now: now}
 		tc.say(table)
 		if err := table.w.Flush(); err != nil || !strings.Contains(out.String(), tc.want) {
 			t.Errorf("%s: %s, %v; want %q", tc.why, out.String(), err, tc.want)

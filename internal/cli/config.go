@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) configCommand() *cobra.Command {
-	return p.noun("config", "Patches for the machine configs of clusters",
+	return p.newGroupCommand("config", "Patches for the machine configs of clusters",
 		`A config is a named set of patches for machine configs, in the form of talosctl: strategic merge patches, documents, or JSON
 patches; one for all servers, one for control planes, one for workers. They can use values of each server: ${hostname},
 ${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Every save is a new revision.`,
@@ -19,28 +19,27 @@ ${private_ip}, ${public_ip}, ${vlan} and ${bootstrap_disk_wwid}. Every save is a
 		p.configGenerate(), p.configPatch(), p.configValidate())
 }
 
-// contentFlags declares the flags of what is in a config.
-func contentFlags(cmd *cobra.Command) {
+func addConfigContentFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.String("patch-all", "", "patch for every server, YAML or @FILE")
 	f.String("patch-control-plane", "", "patch for control planes, YAML or @FILE")
 	f.String("patch-worker", "", "patch for workers, YAML or @FILE")
 	addFlags(cmd, client.ConfigContents{})
-	renamed(f, "kubernetes", "kubernetes-version")
+	addFlagAlias(f, "kubernetes", "kubernetes-version")
 	f.Bool("no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
 }
 
-// contents changes what the flags say, and leaves the rest.
-func (p *program) contents(f *pflag.FlagSet, c *client.ConfigContents) error {
+// applyConfigContentFlags updates c from the flags that were given.
+func (p *program) applyConfigContentFlags(f *pflag.FlagSet, c *client.ConfigContents) error {
 	for _, patch := range []client.Patch{{Name: "all"}, {Name: "control-plane", Role: client.ControlPlane}, {Name: "worker", Role: client.Worker}} {
 		flag := "patch-" + patch.Name
-		if v := given(f, flag); v != nil {
+		if v := optionalStringFlag(f, flag); v != nil {
 			var err error
-			if patch.Text, err = p.read(flag, *v); err != nil {
+			if patch.Text, err = p.readFlagText(flag, *v); err != nil {
 				return err
 			}
 			if plain, err := f.GetBool("no-variables"); err == nil && plain {
-				patch.Text = withoutVariables(patch.Text)
+				patch.Text = escapeVariables(patch.Text)
 			}
 			c.SetPatch(patch)
 		}
@@ -53,23 +52,23 @@ func (p *program) contents(f *pflag.FlagSet, c *client.ConfigContents) error {
 func (p *program) configCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create a config",
-		Example: "  talos-manager config create base --patch-all @all.yaml --patch-worker @worker.yaml", Args: takes("NAME"),
+		Example: "  talos-manager config create base --patch-all @all.yaml --patch-worker @worker.yaml", Args: expectArgs("NAME"),
 	}
-	contentFlags(cmd)
+	addConfigContentFlags(cmd)
 	n := client.NewConfig{}
-	moderniseFlag(cmd, &n.Modernise)
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	addModerniseFlag(cmd, &n.Modernise)
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		n.Name = args[0]
-		if err := p.contents(cmd.Flags(), &n.ConfigContents); err != nil {
+		if err := p.applyConfigContentFlags(cmd.Flags(), &n.ConfigContents); err != nil {
 			return err
 		}
 		v, err := c.CreateConfig(ctx, n)
 		if err != nil {
 			return err
 		}
-		p.done("config %s created, revision %.12s", v.Name, v.Revision)
+		p.notef("config %s created, revision %.12s", v.Name, v.Revision)
 		if n.Modernise {
-			p.leftParts(v.ConfigContents)
+			p.printSchematicParts(v.ConfigContents)
 		}
 		return p.showConfigs(client.List[client.Config]{Items: []client.Config{v}}, v)
 	})
@@ -77,21 +76,20 @@ func (p *program) configCreate() *cobra.Command {
 	return cmd
 }
 
-// showConfigs prints a table of the list, or v as JSON or YAML.
+// showConfigs prints l as a table, or v as JSON or YAML.
 func (p *program) showConfigs(l client.List[client.Config], v any) error {
-	p.none(len(l.Items), "configs", "talos-manager config create NAME --patch-all @FILE")
+	p.noteIfEmpty(len(l.Items), "configs", "talos-manager config create NAME --patch-all @FILE")
 	return p.show(v, func(t *table) {
 		for i, c := range l.Items {
 			if i == 0 {
 				t.row("NAME", "REVISION", "PATCHES", "KUBESPAN", "UPDATED")
 			}
-			t.row(c.Name, fmt.Sprintf("%.12s", c.Revision), patches(c.ConfigContents), yes(c.KubeSpan), t.age(c.UpdatedAt))
+			t.row(c.Name, fmt.Sprintf("%.12s", c.Revision), formatPatchNames(c.ConfigContents), yesOrEmpty(c.KubeSpan), t.age(c.UpdatedAt))
 		}
 	})
 }
 
-// patches says which there are.
-func patches(c client.ConfigContents) (text string) {
+func formatPatchNames(c client.ConfigContents) (text string) {
 	for i, patch := range c.Patches {
 		if i > 0 {
 			text += ", "
@@ -106,8 +104,8 @@ func patches(c client.ConfigContents) (text string) {
 
 func (p *program) configList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the configs", Example: "  talos-manager config list", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the configs", Example: "  talos-manager config list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Configs(ctx)
 			if err != nil {
 				return err
@@ -120,9 +118,9 @@ func (p *program) configList() *cobra.Command {
 func (p *program) configShow() *cobra.Command {
 	var secrets bool
 	cmd := &cobra.Command{
-		Use: "show CONFIG", Short: "Show a config with its patches", Example: "  talos-manager config show base", Args: takes("CONFIG"),
-		ValidArgsFunction: p.completeBy(configNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "show CONFIG", Short: "Show a config with its patches", Example: "  talos-manager config show base", Args: expectArgs("CONFIG"),
+		ValidArgsFunction: p.completeArgs(configNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			get := c.Config
 			if secrets {
 				get = c.ConfigWithSecrets
@@ -131,7 +129,7 @@ func (p *program) configShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.hidden(v.Hidden)
+			p.noteHiddenSecrets(v.Hidden)
 			return p.show(v, func(t *table) {
 				t.field("name", v.Name)
 				t.field("id", v.ID)
@@ -145,7 +143,7 @@ func (p *program) configShow() *cobra.Command {
 			})
 		}),
 	}
-	secretsFlag(cmd, &secrets)
+	addSecretsFlag(cmd, &secrets)
 
 	return cmd
 }
@@ -154,28 +152,28 @@ func (p *program) configUpdate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "update CONFIG", Short: "Change a config",
 		Long: `Change a config. What you do not give stays as it is; an empty patch removes it. The manager refuses a change that would break a
-server, or if somebody else changed the config at the same time. Machines keep their config until you install them again.`,
-		Example: "  talos-manager config update base --patch-worker @worker.yaml\n  talos-manager config update base --name common", Args: takes("CONFIG"),
-		ValidArgsFunction: p.completeBy(configNames, false),
+server, or if the config was changed concurrently. Machines keep their config until you install them again.`,
+		Example: "  talos-manager config update base --patch-worker @worker.yaml\n  talos-manager config update base --name common", Args: expectArgs("CONFIG"),
+		ValidArgsFunction: p.completeArgs(configNames, false),
 	}
-	contentFlags(cmd)
+	addConfigContentFlags(cmd)
 	cmd.Flags().String("name", "", "new name")
 	var modernise, next bool
-	moderniseFlag(cmd, &modernise)
-	nextInstallFlag(cmd, &next)
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	addModerniseFlag(cmd, &modernise)
+	addNextInstallFlag(cmd, &next)
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		if cmd.Flags().NFlag() == 0 {
-			return &usage{text: "config update: no change is given", hint: "--patch-all @FILE, …; more with --help"}
+			return &usageError{text: "config update: no change is given", hint: "--patch-all @FILE, …; more with --help"}
 		}
 		v, err := c.Config(ctx, args[0])
 		if err != nil {
 			return err
 		}
 		u := client.ConfigUpdate{Revision: v.Revision, ConfigContents: v.ConfigContents, Modernise: modernise, NextInstall: next}
-		if n := given(cmd.Flags(), "name"); n != nil {
+		if n := optionalStringFlag(cmd.Flags(), "name"); n != nil {
 			u.Name = *n
 		}
-		if err := p.contents(cmd.Flags(), &u.ConfigContents); err != nil {
+		if err := p.applyConfigContentFlags(cmd.Flags(), &u.ConfigContents); err != nil {
 			return err
 		}
 		old := v.Revision
@@ -183,13 +181,13 @@ server, or if somebody else changed the config at the same time. Machines keep t
 			return err
 		}
 		if v.Revision == old {
-			p.done("config %s has the same contents as before, revision %.12s", v.Name, v.Revision)
+			p.notef("config %s has the same contents as before, revision %.12s", v.Name, v.Revision)
 		} else {
-			p.done("config %s saved, revision %.12s", v.Name, v.Revision)
-			p.lateNodes(ctx, c, client.LayerRef{Scope: client.ScopeConfig, Owner: v.ID})
+			p.notef("config %s saved, revision %.12s", v.Name, v.Revision)
+			p.printOutdatedNodesOfLayer(ctx, c, client.LayerRef{Scope: client.ScopeConfig, Owner: v.ID})
 		}
 		if modernise {
-			p.leftParts(v.ConfigContents)
+			p.printSchematicParts(v.ConfigContents)
 		}
 		return p.showConfigs(client.List[client.Config]{Items: []client.Config{v}}, v)
 	})
@@ -199,13 +197,13 @@ server, or if somebody else changed the config at the same time. Machines keep t
 
 func (p *program) configDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete CONFIG", Aliases: []string{"rm", "remove"}, Short: "Delete a config that nobody uses", Example: "  talos-manager config delete base", Args: takes("CONFIG"),
-		ValidArgsFunction: p.completeBy(configNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "delete CONFIG", Aliases: []string{"rm", "remove"}, Short: "Delete an unused config", Example: "  talos-manager config delete base", Args: expectArgs("CONFIG"),
+		ValidArgsFunction: p.completeArgs(configNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteConfig(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("config %s deleted", args[0])
+			p.notef("config %s deleted", args[0])
 			return nil
 		}),
 	}

@@ -20,20 +20,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// contexts is the context file: which managers there are, and which one is meant.
-type contexts struct {
-	Context  string             `yaml:"context"`
-	Contexts map[string]manager `yaml:"contexts"`
+// contextConfig is the content of the context file: the known managers and the current one.
+type contextConfig struct {
+	Context  string                    `yaml:"context"`
+	Contexts map[string]managerContext `yaml:"contexts"`
 }
 
-// manager is where one is, and what opens it.
-type manager struct {
+// managerContext is a manager's address and API token.
+type managerContext struct {
 	URL   string `yaml:"url"`
 	Token string `yaml:"token"`
 }
 
-// contextFile is TALOS_MANAGER_CONFIG, or the usual place.
-func contextFile() (string, error) {
+// contextFilePath returns TALOS_MANAGER_CONFIG, or the default path.
+func contextFilePath() (string, error) {
 	if file := os.Getenv("TALOS_MANAGER_CONFIG"); file != "" {
 		return file, nil
 	}
@@ -48,10 +48,10 @@ func contextFile() (string, error) {
 	return filepath.Join(dir, "talos-manager", "config.yaml"), nil
 }
 
-// readContexts reads the file; one that is not there is empty.
-func readContexts() (contexts, error) {
-	all := contexts{Contexts: map[string]manager{}}
-	file, err := contextFile()
+// readContexts reads the context file. A missing file counts as empty.
+func readContexts() (contextConfig, error) {
+	all := contextConfig{Contexts: map[string]managerContext{}}
+	file, err := contextFilePath()
 	if err != nil {
 		return all, err
 	}
@@ -66,14 +66,14 @@ func readContexts() (contexts, error) {
 		return all, fleet.Errorf(fleet.Invalid, "context file %s: %w", file, err).WithHint("correct it, or delete it and log in again: talos-manager context add NAME --url URL")
 	}
 	if all.Contexts == nil {
-		all.Contexts = map[string]manager{}
+		all.Contexts = map[string]managerContext{}
 	}
 	return all, nil
 }
 
-// write replaces the file in one go; only its owner may read it.
-func (all contexts) write() error {
-	file, err := contextFile()
+// write replaces the context file atomically, readable only by its owner.
+func (all contextConfig) write() error {
+	file, err := contextFilePath()
 	if err != nil {
 		return err
 	}
@@ -91,15 +91,15 @@ func (all contexts) write() error {
 	return os.Rename(temporary, file)
 }
 
-// current is the context that is meant.
-func (p *program) current() (manager, error) {
+// currentContext returns the context named by --context, or else the file's current one.
+func (p *program) currentContext() (managerContext, error) {
 	all, err := readContexts()
 	if err != nil {
-		return manager{}, err
+		return managerContext{}, err
 	}
-	chosen := first(p.context, all.Context)
+	chosen := firstNonEmpty(p.context, all.Context)
 	if chosen == "" {
-		return manager{}, &usage{
+		return managerContext{}, &usageError{
 			text: "which manager?",
 			hint: "log in once: talos-manager context add NAME --url URL; or name it with --url and --token, or with TALOS_MANAGER_URL and TALOS_MANAGER_TOKEN",
 		}
@@ -107,23 +107,23 @@ func (p *program) current() (manager, error) {
 	return all.find(chosen)
 }
 
-func (all contexts) find(name string) (manager, error) {
+func (all contextConfig) find(name string) (managerContext, error) {
 	m, ok := all.Contexts[name]
 	if !ok {
 		return m, fleet.Errorf(fleet.NotFound, "there is no context %q", name).
-			WithHint("there are: %s", first(strings.Join(slices.Sorted(maps.Keys(all.Contexts)), ", "), "none"))
+			WithHint("there are: %s", firstNonEmpty(strings.Join(slices.Sorted(maps.Keys(all.Contexts)), ", "), "none"))
 	}
 	return m, nil
 }
 
-// contextNames is for completion, where errors are of no use.
+// contextNames is for completion, so it ignores errors.
 func (p *program) contextNames() []string {
 	all, _ := readContexts()
 	return slices.Sorted(maps.Keys(all.Contexts))
 }
 
 func (p *program) contextCommand() *cobra.Command {
-	return p.noun("context", "Which managers the command line talks to",
+	return p.newGroupCommand("context", "Which managers the command line talks to",
 		"Contexts are in ~/.config/talos-manager/config.yaml, or in the file of TALOS_MANAGER_CONFIG.",
 		p.contextAdd(), p.contextList(), p.contextUse(), p.contextRemove())
 }
@@ -137,28 +137,28 @@ and keeps only the token. Scripts give the password by --password-stdin.`,
 		Example: `  talos-manager context add prod --url https://manager.example.com
   talos-manager context add prod --url https://manager.example.com --password-stdin < password
   talos-manager context add prod --url https://manager.example.com --token tm_…`,
-		Args: takes("NAME"),
+		Args: expectArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ask := !withToken && p.token == "" && p.terminal()
+			ask := !withToken && p.token == "" && p.isInteractive()
 			if withToken == withPassword && (withToken || p.token == "" && !ask) {
-				return &usage{text: "context add: give either a token or a password", hint: "--token, --token-stdin or --password-stdin"}
+				return &usageError{text: "context add: give either a token or a password", hint: "--token, --token-stdin or --password-stdin"}
 			}
-			m := manager{URL: strings.TrimRight(first(p.url, os.Getenv("TALOS_MANAGER_URL")), "/"), Token: p.token}
-			if _, err := client.New(client.Options{URL: m.URL}); err != nil { // before anybody types a password for it
-				return &usage{text: "--url: " + err.Error(), hint: hintOf(err)}
+			m := managerContext{URL: strings.TrimRight(firstNonEmpty(p.url, os.Getenv("TALOS_MANAGER_URL")), "/"), Token: p.token}
+			if _, err := client.New(client.Options{URL: m.URL}); err != nil { // check before prompting for a password
+				return &usageError{text: "--url: " + err.Error(), hint: hintOf(err)}
 			}
 			var password string
 			var err error
 			switch {
 			case withToken:
-				m.Token, err = p.line(cmd.Context(), "token-stdin", "API token of "+m.URL)
+				m.Token, err = p.readSecret(cmd.Context(), "token-stdin", "API token of "+m.URL)
 			case withPassword, ask:
-				password, err = p.line(cmd.Context(), "password-stdin", "password of "+m.URL)
+				password, err = p.readSecret(cmd.Context(), "password-stdin", "password of "+m.URL)
 			}
 			if err != nil {
 				return err
 			}
-			return explain(p.login(cmd.Context(), args[0], m, password))
+			return addCLIHint(p.login(cmd.Context(), args[0], m, password))
 		},
 	}
 	cmd.Flags().BoolVar(&withToken, "token-stdin", false, "read an API token from stdin")
@@ -167,9 +167,9 @@ and keeps only the token. Scripts give the password by --password-stdin.`,
 	return cmd
 }
 
-// login proves that a manager lets us in, and keeps it.
-func (p *program) login(ctx context.Context, name string, m manager, password string) error {
-	all, err := readContexts() // before a token is made that could not be kept
+// login verifies the credentials and saves the manager as the current context.
+func (p *program) login(ctx context.Context, name string, m managerContext, password string) error {
+	all, err := readContexts() // fail before creating a token that could not be saved
 	if err != nil {
 		return err
 	}
@@ -179,7 +179,7 @@ func (p *program) login(ctx context.Context, name string, m manager, password st
 	}
 
 	if password != "" {
-		made, err := c.CreateToken(ctx, client.NewToken{Name: tokenName()})
+		made, err := c.CreateToken(ctx, client.NewToken{Name: newTokenName()})
 		if err != nil {
 			return err
 		}
@@ -192,12 +192,12 @@ func (p *program) login(ctx context.Context, name string, m manager, password st
 	if err := all.write(); err != nil {
 		return err
 	}
-	p.done("context %s is used from now on: %s", name, m.URL)
+	p.notef("context %s is used from now on: %s", name, m.URL)
 	return nil
 }
 
-// tokenName says in the audit log from which computer somebody came. The random part lets one be made again.
-func tokenName() string {
+// newTokenName includes the host name, so that the audit log shows which computer was used. The random suffix allows repeated logins.
+func newTokenName() string {
 	host, err := os.Hostname()
 	if err != nil {
 		host = "computer"
@@ -209,7 +209,7 @@ func tokenName() string {
 
 func (p *program) contextList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the contexts", Example: "  talos-manager context list", Args: takes(),
+		Use: "list", Aliases: []string{"ls"}, Short: "List the contexts", Example: "  talos-manager context list", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			all, err := readContexts()
 			if err != nil {
@@ -224,7 +224,7 @@ func (p *program) contextList() *cobra.Command {
 			for _, n := range slices.Sorted(maps.Keys(all.Contexts)) {
 				list.Items = append(list.Items, context{n, all.Contexts[n].URL, n == all.Context})
 			}
-			p.none(len(list.Items), "contexts", "talos-manager context add NAME --url URL")
+			p.noteIfEmpty(len(list.Items), "contexts", "talos-manager context add NAME --url URL")
 			return p.show(list, func(t *table) {
 				for i, c := range list.Items {
 					if i == 0 {
@@ -239,7 +239,7 @@ func (p *program) contextList() *cobra.Command {
 
 func (p *program) contextUse() *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Short: "Use another manager from now on", Example: "  talos-manager context use staging", Args: takes("NAME"),
+		Use: "use NAME", Short: "Use another manager from now on", Example: "  talos-manager context use staging", Args: expectArgs("NAME"),
 		ValidArgsFunction: cobra.FixedCompletions(p.contextNames(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := readContexts()
@@ -254,7 +254,7 @@ func (p *program) contextUse() *cobra.Command {
 			if err := all.write(); err != nil {
 				return err
 			}
-			p.done("context %s is used from now on: %s", args[0], m.URL)
+			p.notef("context %s is used from now on: %s", args[0], m.URL)
 			return nil
 		},
 	}
@@ -264,7 +264,7 @@ func (p *program) contextRemove() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NAME", Aliases: []string{"rm"}, Short: "Forget a manager; its token stays valid",
 		Long:    "Forget a manager. Its token stays valid until it is revoked: talos-manager token delete.",
-		Example: "  talos-manager context remove staging", Args: takes("NAME"),
+		Example: "  talos-manager context remove staging", Args: expectArgs("NAME"),
 		ValidArgsFunction: cobra.FixedCompletions(p.contextNames(), cobra.ShellCompDirectiveNoFileComp),
 		RunE: func(_ *cobra.Command, args []string) error {
 			all, err := readContexts()
@@ -281,7 +281,7 @@ func (p *program) contextRemove() *cobra.Command {
 			if err := all.write(); err != nil {
 				return err
 			}
-			p.done("context %s removed", args[0])
+			p.notef("context %s removed", args[0])
 			return nil
 		},
 	}

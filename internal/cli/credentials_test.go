@@ -23,7 +23,7 @@ func TestAFileIsReplacedButNoDeviceOrLink(t *testing.T) {
 	}
 	defer pipe.Close()
 	for _, force := range []bool{false, true} {
-		if err := keep(at("pipe"), []byte("text"), force); err != nil {
+		if err := savePrivateFile(at("pipe"), []byte("text"), force); err != nil {
 			t.Fatal(err)
 		}
 		got := make([]byte, 4)
@@ -35,16 +35,16 @@ func TestAFileIsReplacedButNoDeviceOrLink(t *testing.T) {
 		t.Errorf("the pipe is %v now, %v", info.Mode(), err)
 	}
 
-	if err := keep(at("file"), []byte("old"), false); err != nil {
+	if err := savePrivateFile(at("file"), []byte("old"), false); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Symlink("file", at("link")); err != nil {
 		t.Fatal(err)
 	}
-	if err := keep(at("link"), []byte("new"), false); fleet.KindOf(err) != fleet.Refused {
+	if err := savePrivateFile(at("link"), []byte("new"), false); fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("over a link, not forced: %v", err)
 	}
-	if err := keep(at("link"), []byte("new"), true); err != nil {
+	if err := savePrivateFile(at("link"), []byte("new"), true); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(at("file"))
@@ -52,7 +52,7 @@ func TestAFileIsReplacedButNoDeviceOrLink(t *testing.T) {
 		t.Errorf("%q is in the file, the link leads to %q, %v", text, target, err)
 	}
 	for _, force := range []bool{false, true} {
-		if err := keep(dir, nil, force); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) != "name a file" {
+		if err := savePrivateFile(dir, nil, force); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) != "name a file" {
 			t.Errorf("a directory, force %v: %v", force, err)
 		}
 	}

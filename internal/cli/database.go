@@ -13,13 +13,13 @@ func (p *program) databaseCommand() *cobra.Command {
 	var config string
 	move := &cobra.Command{
 		Use: "move", Short: "Move the database from SQLite to Postgres",
-		Long: `Move the SQLite database in the data folder to an empty Postgres, and compare both. Stop the manager first. Operations that were under way go on when you
+		Long: `Move the SQLite database in the data folder to an empty Postgres, and compare both. Stop the manager first. Unfinished operations resume when you
 start it with DATABASE_URL. The old database stays, under another name.`,
-		Example: "  DATABASE_URL=postgres://talos:secret@db.example.com/talos talos-manager database move", Args: takes(),
+		Example: "  DATABASE_URL=postgres://talos:secret@db.example.com/talos talos-manager database move", Args: expectArgs(),
 	}
-	settingFlags(move, &config, "data-dir", "database-url", "seal-key", "seal-key-file", "seal-key-command")
+	addSettingFlags(move, &config, "data-dir", "database-url", "seal-key", "seal-key-file", "seal-key-command")
 	move.RunE = func(cmd *cobra.Command, _ []string) error {
-		settings, err := app.Read(changed(cmd.Flags()), os.Getenv, config)
+		settings, err := app.Read(givenSettingFlags(cmd.Flags()), os.Getenv, config)
 		if err != nil {
 			return err
 		}
@@ -27,11 +27,11 @@ start it with DATABASE_URL. The old database stays, under another name.`,
 		if err != nil {
 			return err
 		}
-		p.done("the database has moved: start the manager with the same DATABASE_URL and the same key")
+		p.notef("the database has moved: start the manager with the same DATABASE_URL and the same key")
 		return p.show(m, func(t *table) {
 			t.field("rows", fmt.Sprintf("%d, the same in both", m.Rows))
 			t.field("old database", m.OldFile)
 		})
 	}
-	return p.noun("database", "The manager's own database", "", move)
+	return p.newGroupCommand("database", "The manager's own database", "", move)
 }

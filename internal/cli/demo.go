@@ -16,16 +16,16 @@ func (p *program) demoCommand() *cobra.Command {
 until the cluster is healthy. Then it keeps running, so that you can try it. You need no account, and it calls nothing
 outside of this computer.
 
-With --story upgrade, each node then gets a newer Talos, one after the other, while a web service in the cluster is asked all the
+With --story upgrade, each node then gets a newer Talos, one after the other, while a web service in the cluster is probed all the
 time. The demo counts the answers, and fails if one is lost. With --story reboot, the nodes only reboot.`,
 		Example: `  talos-manager demo
   talos-manager demo --story upgrade
   talos-manager demo --once --servers 20 --faults 7
   talos-manager demo --expose   # then: . talos-manager-demo/env.sh && kubectl get nodes`,
-		Args: takes(),
+		Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Out = p.out; o.Servers == 0 {
-				return &usage{text: "demo: --servers 0", hint: "1 to 2000"}
+				return &usageError{text: "demo: --servers 0", hint: "1 to 2000"}
 			}
 			return demo.Run(cmd.Context(), o)
 		},
@@ -37,11 +37,11 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
 	f.StringVar(&o.Dir, "dir", "talos-manager-demo", "folder for its data, talosconfig, kubeconfig and env.sh")
 	f.BoolVar(&o.Once, "once", false, "end when the cluster is healthy; exit 0 only then")
 	f.BoolVar(&o.Expose, "expose", false, "make every simulated API reachable on this computer, for hcloud, talosctl and kubectl")
-	f.Float64Var(&o.Speed, "speed", 20, "how much faster than life the simulated world is")
+	f.Float64Var(&o.Speed, "speed", 20, "how many times faster than real time the simulation runs")
 	f.StringVar(&o.Listen, "listen", "", "address of the manager; the default is 127.0.0.1:8080, or a free port if that is taken")
 	f.DurationVar(&o.Within, "within", o.Within, "give up if the cluster is not healthy by then; 0 is 10m")
 	must(cmd.MarkFlagDirname("dir"))
-	complete(cmd, "story", demo.Stories...)
+	completeFlagValues(cmd, "story", demo.Stories...)
 
 	return cmd
 }

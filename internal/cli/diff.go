@@ -17,11 +17,11 @@ func (p *program) configDiff() *cobra.Command {
 		Use: "diff OLD NEW", Short: "Show the difference between two machine configs, without a manager",
 		Long: `Show the difference in meaning between two machine configs, field by field. Comments and order do not matter. Secrets are
 never shown. With --talos-version it also says whether a node of that version must reboot for the change.`,
-		Example: "  talos-manager config diff running.yaml desired.yaml --talos-version v1.13.9", Args: takes("OLD", "NEW"),
+		Example: "  talos-manager config diff running.yaml desired.yaml --talos-version v1.13.9", Args: expectArgs("OLD", "NEW"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			var texts [2][]byte
 			for i, name := range args {
-				text, err := p.configFile(name)
+				text, err := p.readCheckedConfig(name)
 				if err != nil {
 					return err
 				}
@@ -29,7 +29,7 @@ never shown. With --talos-version it also says whether a node of that version mu
 			}
 			d, err := diff.Compare(texts[0], texts[1], nil)
 			if err != nil {
-				return whichOf(args, texts, err)
+				return attributeParseError(args, texts, err)
 			}
 			var v *diff.Verdict
 			if version != "" {
@@ -63,9 +63,9 @@ never shown. With --talos-version it also says whether a node of that version mu
 	return cmd
 }
 
-// showUnified prints the lines that differ between both configs, written in one form.
-func (p *program) showUnified(old, is []byte) error {
-	text, err := diff.Unified(old, is)
+// showUnified prints a unified diff of both configs in canonical form.
+func (p *program) showUnified(old, updated []byte) error {
+	text, err := diff.Unified(old, updated)
 	if err != nil {
 		return err
 	}
@@ -73,17 +73,17 @@ func (p *program) showUnified(old, is []byte) error {
 	return err
 }
 
-// whichOf says which of two configs cannot be read.
-func whichOf(names []string, texts [2][]byte, err error) error {
+// attributeParseError prefixes the error with the name of the config that does not parse.
+func attributeParseError(names []string, texts [2][]byte, err error) error {
 	for i, text := range texts {
 		if _, err := diff.Compare(text, nil, nil); err != nil {
-			return about(names[i], err)
+			return withFileName(names[i], err)
 		}
 	}
 	return err
 }
 
-// showDiff prints what differs and what a node does with it.
+// showDiff prints the differences and their effect on a node.
 func (p *program) showDiff(d *diff.Diff, v *diff.Verdict) error {
 	if p.output != "table" {
 		return p.show(struct {
@@ -91,8 +91,8 @@ func (p *program) showDiff(d *diff.Diff, v *diff.Verdict) error {
 			Verdict *diff.Verdict `json:"verdict,omitempty"`
 		}{d, v}, nil)
 	}
-	if d.Empty() && (v == nil || len(v.Outcomes) == 0) { // older Talos reboots for what is only written otherwise, too
-		p.done("they mean the same")
+	if d.Empty() && (v == nil || len(v.Outcomes) == 0) { // older Talos versions also reboot for changes of form only
+		p.notef("they mean the same")
 		return nil
 	}
 	_, err := fmt.Fprint(p.out, diff.Text(d, v))

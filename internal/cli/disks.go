@@ -11,16 +11,16 @@ import (
 func (p *program) serverOpenDisks() *cobra.Command {
 	var lasts string
 	cmd := &cobra.Command{
-		Use: "open-disks SERVER", Short: "Let the encrypted disks of a server be opened from any address for a while",
-		Long: `Let the encrypted disks of a server be opened from any address for a while. The manager opens disks whose key is of the kind kms, if its setting
-kms-listen says where. It answers a server at its own addresses only; one that asks through a router, or got another address, needs this for its next boot.`,
-		Example: "  talos-manager server open-disks worker-1 --lasts 30m", Args: takes("SERVER"), ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "open-disks SERVER", Short: "Allow unlocking a server's encrypted disks from any address for a while",
+		Long: `Allow unlocking a server's encrypted disks from any address for a while. The manager unlocks disks with a key of kind kms if
+kms-listen is set. It only answers requests from a server's own addresses. A server behind a router, or with a new address, needs this for its next boot.`,
+		Example: "  talos-manager server open-disks worker-1 --lasts 30m", Args: expectArgs("SERVER"), ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			w, err := c.OpenDisks(ctx, args[0], lasts)
 			if err != nil {
 				return err
 			}
-			p.done("the disks of %s may be opened from any address until %s", args[0], w.Until.Local().Format(withZone))
+			p.notef("the disks of %s may be opened from any address until %s", args[0], w.Until.Local().Format(layoutWithZone))
 			return nil
 		}),
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/app"
 )
 
-// opensDisks has the manager open encrypted disks until the script ends. The variable KMS says where.
-func opensDisks(ts *testscript.TestScript, _ bool, _ []string) {
+// cmdServeKMS serves the manager's KMS until the script ends, and sets KMS to its address.
+func cmdServeKMS(ts *testscript.TestScript, _ bool, _ []string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
 	ctx, stop := context.WithCancel(context.Background())

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Each of our commands in the README and the manual exists, and takes the flags and arguments that it has there. Whatever the program can do has its page.
+// Every command in the README and the manual exists and accepts the flags and arguments shown. Every feature has a page.
 func TestCommandsOfTheDocsExist(t *testing.T) {
 	t.Parallel()
 	pages := []string{"../../README.md"}
@@ -31,10 +31,10 @@ func TestCommandsOfTheDocsExist(t *testing.T) {
 			t.Fatal(err)
 		}
 		manual += string(text)
-		for _, line := range shown(string(text)) {
-			for _, args := range ours(line) {
+		for _, line := range commandsInPage(string(text)) {
+			for _, args := range findInvocations(line) {
 				n++
-				if err := understood(args); err != nil {
+				if err := validateCommandLine(args); err != nil {
 					t.Errorf("%s: %s: %v", filepath.Base(page), line, err)
 				}
 			}
@@ -51,8 +51,8 @@ func TestCommandsOfTheDocsExist(t *testing.T) {
 	}
 }
 
-// understood says whether the program would run a command with these arguments.
-func understood(args []string) error {
+// validateCommandLine checks a command's name, flags and arguments without running it.
+func validateCommandLine(args []string) error {
 	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
 	c, rest, err := p.root().Find(args)
 	if err != nil {
@@ -68,28 +68,28 @@ func understood(args []string) error {
 }
 
 var (
-	blocks = regexp.MustCompile("(?ms)^```console\n(.*?)^```")
-	inline = regexp.MustCompile("`([^`]*talos-manager [a-z][^`]*)`")
-	words  = regexp.MustCompile(`"[^"]*"|'[^']*'|[^\s"']+`)
+	consoleBlockPattern  = regexp.MustCompile("(?ms)^```console\n(.*?)^```")
+	inlineCommandPattern = regexp.MustCompile("`([^`]*talos-manager [a-z][^`]*)`")
+	shellWordPattern     = regexp.MustCompile(`"[^"]*"|'[^']*'|[^\s"']+`)
 )
 
-// shown are the commands of a page: lines that begin with a prompt, with those that continue them, and what stands in a sentence.
-func shown(page string) (all []string) {
-	for _, block := range blocks.FindAllStringSubmatch(page, -1) {
+// commandsInPage returns a page's prompt lines, including continuations, and its inline commands.
+func commandsInPage(page string) (all []string) {
+	for _, block := range consoleBlockPattern.FindAllStringSubmatch(page, -1) {
 		for line := range strings.Lines(strings.ReplaceAll(block[1], "\\\n", " ")) {
 			if command, is := strings.CutPrefix(line, "$ "); is {
 				all = append(all, strings.TrimSpace(command))
 			}
 		}
 	}
-	for _, m := range inline.FindAllStringSubmatch(blocks.ReplaceAllString(page, ""), -1) {
+	for _, m := range inlineCommandPattern.FindAllStringSubmatch(consoleBlockPattern.ReplaceAllString(page, ""), -1) {
 		all = append(all, strings.ReplaceAll(m[1], "\n", " "))
 	}
 	return all
 }
 
-// ours are the arguments of the calls of this program in a line of a shell.
-func ours(line string) (calls [][]string) {
+// findInvocations returns the arguments of each call of talos-manager in a shell line.
+func findInvocations(line string) (calls [][]string) {
 	var call []string
 	in, first := false, true
 	end := func() {
@@ -98,7 +98,7 @@ func ours(line string) (calls [][]string) {
 		}
 		call, in, first = nil, false, true
 	}
-	for _, word := range words.FindAllString(line, -1) {
+	for _, word := range shellWordPattern.FindAllString(line, -1) {
 		switch {
 		case strings.HasPrefix(word, "#"):
 			end()
@@ -107,9 +107,9 @@ func ours(line string) (calls [][]string) {
 			end()
 		case in:
 			call = append(call, strings.Trim(word, `"'`))
-		case first && word == "talos-manager" || word == "./cmd/talos-manager" || word == "/talos-manager": // the last one is that of the image
+		case first && word == "talos-manager" || word == "./cmd/talos-manager" || word == "/talos-manager": // the last is its path in the container image
 			in = true
-		case word != "sudo" && !strings.Contains(word, "="): // else the program is still to come
+		case word != "sudo" && !strings.Contains(word, "="): // otherwise the program name is still to come
 			first = false
 		}
 	}

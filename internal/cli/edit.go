@@ -18,7 +18,7 @@ import (
 )
 
 func (p *program) serverEdit() *cobra.Command {
-	var w waiting
+	var w waitFlags
 	var e client.ConfigEdit
 	cmd := &cobra.Command{
 		Use: "edit SERVER...", Short: "Change the machine configs of servers in your editor",
@@ -27,26 +27,26 @@ func (p *program) serverEdit() *cobra.Command {
 
 [secret] hides a secret: leave it as it is. If your text is wrong, the editor opens again and says why. If you change nothing, or empty
 the file, nothing happens.`,
-		Example: "  talos-manager server edit worker-1 --wait\n  EDITOR='code --wait' talos-manager server edit worker-1 worker-2 --dry-run", Args: takes("SERVER..."),
-		ValidArgsFunction: p.completeBy(serverNames, true),
+		Example: "  talos-manager server edit worker-1 --wait\n  EDITOR='code --wait' talos-manager server edit worker-1 worker-2 --dry-run", Args: expectArgs("SERVER..."),
+		ValidArgsFunction: p.completeArgs(serverNames, true),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, refs []string) error {
-		options, err := p.optionsOf(cmd, verb.GivesConfigs())
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, refs []string) error {
+		options, err := p.optionsFromFlags(cmd, verb.GivesConfigs())
 		if err != nil {
 			return err
 		}
-		if !e.DryRun && options["yes"] != true && !p.terminal() {
-			return &usage{text: "server edit: nobody is at a terminal to agree to what changes on the nodes", hint: "add --yes, or --dry-run"}
+		if !e.DryRun && options["yes"] != true && !p.isInteractive() {
+			return &usageError{text: "server edit: nobody is at a terminal to agree to what changes on the nodes", hint: "add --yes, or --dry-run"}
 		}
-		if err := known(ctx, c, refs); err != nil {
+		if err := checkServersExist(ctx, c, refs); err != nil {
 			return err
 		}
 
 		nodes := []string{}
 		for _, ref := range refs {
-			node, err := p.edit(ctx, c, ref, e)
+			node, err := p.editMachineConfig(ctx, c, ref, e)
 			if err != nil {
-				return errors.Join(err, unapplied(nodes))
+				return errors.Join(err, unappliedEditsError(nodes))
 			}
 			if node != "" {
 				nodes = append(nodes, node)
@@ -55,23 +55,23 @@ the file, nothing happens.`,
 		if len(nodes) == 0 {
 			return nil
 		}
-		if err := p.order(ctx, c, verb.GivesConfigs(), nodes, options, w); err != nil {
-			p.done("your changes are saved")
+		if err := p.confirmAndStart(ctx, c, verb.GivesConfigs(), nodes, options, w); err != nil {
+			p.notef("your changes are saved")
 			return err
 		}
 		return nil
 	})
 
-	optionFlags(cmd, verb.GivesConfigs(), "patch", "as", "layer") // the patch is what the editor changes
-	planFlag(cmd, &e.DryRun, "only show the patch that your change becomes (or --plan)")
+	addOptionFlags(cmd, verb.GivesConfigs(), "patch", "as", "layer") // the patch is what the editor changes
+	addDryRunFlag(cmd, &e.DryRun, "only show the patch that your change becomes (or --plan)")
 	cmd.Flags().StringVar(&e.Why, "why", "", "reason, for the history")
-	nextInstallFlag(cmd, &e.NextInstall)
-	w.flags(cmd)
+	addNextInstallFlag(cmd, &e.NextInstall)
+	w.addFlags(cmd)
 	return cmd
 }
 
-// unapplied says of nodes whose settings were changed how they get them.
-func unapplied(nodes []string) error {
+// unappliedEditsError explains how to apply edits that were saved for nodes. It returns nil if there are none.
+func unappliedEditsError(nodes []string) error {
 	if len(nodes) == 0 {
 		return nil
 	}
@@ -79,9 +79,9 @@ func unapplied(nodes []string) error {
 		WithHint("%s", fleet.Do("server apply", strings.Join(nodes, " ")))
 }
 
-// edit has a person change the machine config of a server until it is right, or they give up. It gives the name of the node that is to get
-// it, "" if there is none, or nothing was changed.
-func (p *program) edit(ctx context.Context, c *client.Client, ref string, e client.ConfigEdit) (node string, err error) {
+// editMachineConfig opens a server's machine config in the editor until it is valid or the user gives up. It returns the name of
+// the node to apply it to, or "" if there is no node or no change.
+func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref string, e client.ConfigEdit) (node string, err error) {
 	s, err := c.Server(ctx, ref)
 	if err != nil {
 		return "", err
@@ -101,17 +101,17 @@ func (p *program) edit(ctx context.Context, c *client.Client, ref string, e clie
 
 	e.From, e.To = m.YAML, m.YAML
 	refused := error(nil)
-	for range mostEdits {
-		text, err := p.inEditor(file, aboutEdit(s.Name, refused)+e.To)
+	for range maxEditAttempts {
+		text, err := p.runEditor(file, editHeader(s.Name, refused)+e.To)
 		if err != nil {
 			return "", errors.Join(err, os.Remove(file))
 		}
 		switch {
 		case strings.TrimSpace(text) == "" || strings.TrimSpace(text) == strings.TrimSpace(e.From):
-			p.done("%s: you changed nothing", s.Name)
+			p.notef("%s: you changed nothing", s.Name)
 			return "", os.Remove(file)
 		case refused != nil && strings.TrimSpace(text) == strings.TrimSpace(e.To):
-			return "", errors.Join(refused, p.leave(s.Name, file, text))
+			return "", errors.Join(refused, p.saveRejectedEdit(s.Name, file, text))
 		}
 
 		e.To = text
@@ -120,47 +120,47 @@ func (p *program) edit(ctx context.Context, c *client.Client, ref string, e clie
 		}
 		made, err := c.EditMachineConfig(ctx, ref, e)
 		if err == nil {
-			return p.edited(s, made.Items, e), os.Remove(file)
+			return p.reportEdit(s, made.Items, e), os.Remove(file)
 		}
 		if wrong, ok := errors.AsType[*client.Error](err); !ok || wrong.Kind != client.Invalid {
-			return "", errors.Join(err, p.leave(s.Name, file, text))
+			return "", errors.Join(err, p.saveRejectedEdit(s.Name, file, text))
 		}
 		refused = err
 	}
-	return "", errors.Join(refused, p.leave(s.Name, file, e.To))
+	return "", errors.Join(refused, p.saveRejectedEdit(s.Name, file, e.To))
 }
 
-// leave keeps a text that could not be saved, as the error about it counts its lines.
-func (p *program) leave(server, file, text string) error {
-	p.done("%s: nothing was saved. Your text is in %s", server, file)
+// saveRejectedEdit leaves the rejected text in file, without our header, so that the error's line numbers match.
+func (p *program) saveRejectedEdit(server, file, text string) error {
+	p.notef("%s: nothing was saved. Your text is in %s", server, file)
 	return os.WriteFile(file, []byte(text), 0o600)
 }
 
-// mostEdits is how often the editor opens for one server: it may be a script that is never right.
-const mostEdits = 50
+// maxEditAttempts limits the attempts per server, because the editor may be a script that never succeeds.
+const maxEditAttempts = 50
 
-// edited says what became of a change, and gives the node that is to get it.
-func (p *program) edited(s client.Server, made []client.Patch, e client.ConfigEdit) (node string) {
+// reportEdit prints the result of an edit. It returns the node to apply it to, or "".
+func (p *program) reportEdit(s client.Server, made []client.Patch, e client.ConfigEdit) (node string) {
 	if e.DryRun {
 		for _, patch := range made {
-			fmt.Fprintf(p.out, "# patch %s of server/%s\n%s", patch.Name, s.Name, printable(patch.Text))
+			fmt.Fprintf(p.out, "# patch %s of server/%s\n%s", patch.Name, s.Name, stripControlChars(patch.Text))
 		}
 		return ""
 	}
-	p.done("%s: saved as patch edited of server/%s", s.Name, s.Name)
+	p.notef("%s: saved as patch edited of server/%s", s.Name, s.Name)
 	if s.State == "known" || s.State == "installing" {
-		p.done("%s runs no Talos yet: it gets this config with its install", s.Name)
+		p.notef("%s runs no Talos yet: it gets this config with its install", s.Name)
 		return ""
 	}
 	if e.NextInstall {
-		p.done("%s keeps the config that it has until its next install", s.Name)
+		p.notef("%s keeps the config that it has until its next install", s.Name)
 		return ""
 	}
 	return s.Name
 }
 
-// triedBy says what a node tries, until when, and what can be done about it.
-func triedBy(s client.Server) string {
+// describeTrial describes the config that a node is trying, its deadline, and how to keep or revert it.
+func describeTrial(s client.Server) string {
 	what := "another machine config"
 	if s.Trial.Patch != "" {
 		what = fmt.Sprintf("patch %s of %s", s.Trial.Patch, s.Trial.Layer)
@@ -169,43 +169,43 @@ func triedBy(s client.Server) string {
 		what, s.Trial.Until.Local().Format("15:04:05 MST"), fleet.Do("server keep", s.Name), fleet.Do("server revert", s.Name))
 }
 
-// ourLine begins the lines that are ours: those of the config may be comments, too.
-const ourLine = "#: "
+// editHeaderPrefix distinguishes our header lines from the config's own comments.
+const editHeaderPrefix = "#: "
 
-// aboutEdit is what stands above the config in the editor.
-func aboutEdit(server string, refused error) string {
+// editHeader returns the comment lines above the config in the editor, including the last error.
+func editHeader(server string, refused error) string {
 	lines := []string{
 		"Machine config of " + server + ", as the settings make it. Save your changes and close the editor.",
 		"[secret] hides a secret: leave it as it is. To stop, change nothing, or empty the file.",
 	}
 	if refused != nil {
-		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(printable(refused.Error())), "\n")...)
+		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(stripControlChars(refused.Error())), "\n")...)
 		if hint := hintOf(refused); hint != "" {
-			why = append(why, strings.Split(printable(hint), "\n")...)
+			why = append(why, strings.Split(stripControlChars(hint), "\n")...)
 		}
 		lines = append(lines, why...)
 	}
 
 	text := ""
 	for _, line := range lines {
-		text += strings.TrimRight(ourLine+lineBelow(line, refused, len(lines)), " ") + "\n"
+		text += strings.TrimRight(editHeaderPrefix+shiftLineNumber(line, refused, len(lines)), " ") + "\n"
 	}
 	return text
 }
 
-// lineBelow has an error name the line that the editor shows, below so many of ours.
-func lineBelow(text string, refused error, ours int) string {
+// shiftLineNumber adjusts the error's line number in text to the line that the editor shows below the header.
+func shiftLineNumber(text string, refused error, headerLines int) string {
 	places := fleet.PlacesOf(refused)
 	if len(places) == 0 {
 		return text
 	}
 	line := places[0].Line
-	return strings.ReplaceAll(text, fmt.Sprintf("line %d", line), fmt.Sprintf("line %d", line+ours))
+	return strings.ReplaceAll(text, fmt.Sprintf("line %d", line), fmt.Sprintf("line %d", line+headerLines))
 }
 
-// inEditor has a person change a text, and gives it without our remarks. The editor may have arguments, as `code --wait`: a shell reads
-// them. Ctrl-C is for the editor: it does not end it from here.
-func (p *program) inEditor(file, text string) (string, error) {
+// runEditor lets the user edit text and returns the result without our header. A shell runs the editor, so it may have
+// arguments, like `code --wait`. Ctrl-C is left to the editor.
+func (p *program) runEditor(file, text string) (string, error) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		return "", err
 	}
@@ -213,13 +213,13 @@ func (p *program) inEditor(file, text string) (string, error) {
 	cmd := exec.Command("sh", "-c", editor+` "$1"`, "sh", file)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.in, p.out, p.err
 	if err := cmd.Run(); err != nil {
-		return "", &usage{text: fmt.Sprintf("the editor %s ended with: %v. Nothing was changed", editor, err), hint: "name another: EDITOR=nano"}
+		return "", &usageError{text: fmt.Sprintf("the editor %s ended with: %v. Nothing was changed", editor, err), hint: "name another: EDITOR=nano"}
 	}
 
 	changed, err := os.ReadFile(file)
 	var kept []string
 	for line := range strings.Lines(string(changed)) {
-		if !strings.HasPrefix(line, strings.TrimSpace(ourLine)) {
+		if !strings.HasPrefix(line, strings.TrimSpace(editHeaderPrefix)) {
 			kept = append(kept, line)
 		}
 	}

@@ -25,7 +25,7 @@ func TestAKubeconfigForASilentEndpointComesWithAWarning(t *testing.T) {
 			t.Fatal(err)
 		}
 		var said bytes.Buffer
-		(&program{err: &said}).warnOfEndpoint(t.Context(), c, "prod")
+		(&program{err: &said}).warnIfEndpointDown(t.Context(), c, "prod")
 		if warns := strings.Contains(said.String(), "https://203.0.113.10:6443, which does not answer"); warns == answers {
 			t.Errorf("the endpoint answers: %v; it says %q", answers, &said)
 		}

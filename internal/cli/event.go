@@ -17,27 +17,27 @@ func (p *program) eventCommand() *cobra.Command {
 	var f client.EventFilter
 	list := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List what happened, newest first",
-		Example: "  talos-manager event list\n  talos-manager event list --subject server --target worker-1", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: "  talos-manager event list\n  talos-manager event list --subject server --target worker-1", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Events(ctx, f)
 			if err != nil {
 				return err
 			}
 			if len(l.Items) == 0 {
-				p.none(0, "events", meant(ctx, c, f))
+				p.noteIfEmpty(0, "events", unknownTargetHint(ctx, c, f))
 			}
 			err = p.show(l, func(t *table) {
 				for i, e := range l.Items {
 					if i == 0 {
-						t.row(t.in("TIME"), "BY", "WHAT", "TEXT")
+						t.row(t.timeHeader("TIME"), "BY", "WHAT", "TEXT")
 					}
-					t.row(local(e.At, t.now, time.DateTime), e.Actor, e.Verb, e.Text)
+					t.row(formatLocalTime(e.At, t.now, time.DateTime), e.Actor, e.Verb, e.Text)
 				}
 			})
 			if err != nil {
 				return err
 			}
-			return older(p, l, f.Limit, func(e client.AuditEvent) string { return e.ID }, func(last string) (client.List[client.AuditEvent], error) {
+			return noteOlderRecords(p, l, f.Limit, func(e client.AuditEvent) string { return e.ID }, func(last string) (client.List[client.AuditEvent], error) {
 				f.Before, f.Limit = last, 1
 				return c.Events(ctx, f)
 			})
@@ -45,16 +45,16 @@ func (p *program) eventCommand() *cobra.Command {
 	}
 	fs := list.Flags()
 	fs.StringVar(&f.Subject, "subject", "", "only about this: "+strings.Join(fleet.Subjects, ", "))
-	fs.StringVar(&f.Target, "target", "", "only about the one with this id, or this name of a server, cluster or account")
+	fs.StringVar(&f.Target, "target", "", "only about the record with this id, or the server, cluster or account of this name")
 	fs.IntVar(&f.Limit, "limit", 50, "maximum number")
-	fs.StringVar(&f.Before, "before", "", "only those before this id")
-	complete(list, "subject", fleet.Subjects...)
+	fs.StringVar(&f.Before, "before", "", "only entries before this id")
+	completeFlagValues(list, "subject", fleet.Subjects...)
 
-	return p.noun("event", "Who did what, and what happened by itself", "", list)
+	return p.newGroupCommand("event", "Who did what, and what happened by itself", "", list)
 }
 
-// meant says whom a filter may mean, if nobody has the name in it.
-func meant(ctx context.Context, c *client.Client, f client.EventFilter) string {
+// unknownTargetHint returns the manager's suggestion if the filter's target does not exist, or "".
+func unknownTargetHint(ctx context.Context, c *client.Client, f client.EventFilter) string {
 	var err error
 	switch f.Subject {
 	case "server":
@@ -68,17 +68,17 @@ func meant(ctx context.Context, c *client.Client, f client.EventFilter) string {
 }
 
 func (p *program) tokenCommand() *cobra.Command {
-	return p.noun("token", "API tokens", "", p.tokenCreate(), p.tokenList(), p.tokenDelete())
+	return p.newGroupCommand("token", "API tokens", "", p.tokenCreate(), p.tokenList(), p.tokenDelete())
 }
 
 func (p *program) tokenCreate() *cobra.Command {
 	var expires string
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Create an API token; it is shown only once",
-		Long:    "Create an API token. It is shown only now. A program with it can do everything, until it ends or you delete it.",
-		Example: "  talos-manager token create ci > token\n  talos-manager token create visitor --expires 90d", Args: takes("NAME"),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			end, err := endOf(expires, p.now())
+		Long:    "Create an API token. It is shown only now. A program with it can do everything, until it expires or you delete it.",
+		Example: "  talos-manager token create ci > token\n  talos-manager token create visitor --expires 90d", Args: expectArgs("NAME"),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			end, err := parseExpiry(expires, p.now())
 			if err != nil {
 				return err
 			}
@@ -88,19 +88,19 @@ func (p *program) tokenCreate() *cobra.Command {
 			}
 			until := ""
 			if !t.ExpiresAt.IsZero() {
-				until = ", good until " + t.ExpiresAt.Local().Format(withZone)
+				until = ", good until " + t.ExpiresAt.Local().Format(layoutWithZone)
 			}
-			p.done("token %s%s; it is not shown again:", t.Name, until)
+			p.notef("token %s%s; it is not shown again:", t.Name, until)
 			return p.show(t, func(out *table) { fmt.Fprintln(out.w, t.Token) })
 		}),
 	}
-	cmd.Flags().StringVar(&expires, "expires", "", "when it ends: after a time (12h, 90d, 4w) or on a day (2027-01-31); empty: never")
+	cmd.Flags().StringVar(&expires, "expires", "", "when it expires: after a time (12h, 90d, 4w) or on a day (2027-01-31); empty: never")
 
 	return cmd
 }
 
-// endOf reads when something ends: after some time, or at the end of a day.
-func endOf(text string, now time.Time) (end time.Time, err error) {
+// parseExpiry parses a duration from now, or a date, which means the end of that day. An empty text yields the zero time.
+func parseExpiry(text string, now time.Time) (end time.Time, err error) {
 	if text == "" {
 		return end, nil
 	}
@@ -110,52 +110,52 @@ func endOf(text string, now time.Time) (end time.Time, err error) {
 	n, err := strconv.Atoi(text[:len(text)-1])
 	unit := map[byte]time.Duration{'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}[text[len(text)-1]]
 	if err != nil || n < 1 || n > 100_000 || unit == 0 {
-		return end, &usage{text: fmt.Sprintf("--expires: %q is not a time", text), hint: "write 12h, 90d, 4w or 2027-01-31"}
+		return end, &usageError{text: fmt.Sprintf("--expires: %q is not a time", text), hint: "write 12h, 90d, 4w or 2027-01-31"}
 	}
 	return now.Add(time.Duration(n) * unit), nil
 }
 
 func (p *program) tokenList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the API tokens", Example: "  talos-manager token list", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the API tokens", Example: "  talos-manager token list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Tokens(ctx)
 			if err != nil {
 				return err
 			}
-			p.none(len(l.Items), "tokens", "talos-manager token create NAME")
+			p.noteIfEmpty(len(l.Items), "tokens", "talos-manager token create NAME")
 			return p.show(l, func(t *table) {
 				for i, k := range l.Items {
 					if i == 0 {
 						t.row("NAME", "MADE BY", "AGE", "USED", "ENDS")
 					}
-					t.row(k.Name, k.Actor, t.age(k.CreatedAt), first(t.age(k.UsedAt), "never"), t.end(k.ExpiresAt))
+					t.row(k.Name, k.Actor, t.age(k.CreatedAt), firstNonEmpty(t.age(k.UsedAt), "never"), t.expiry(k.ExpiresAt))
 				}
 			})
 		}),
 	}
 }
 
-// end says when something ends, or that it has.
-func (t *table) end(at time.Time) string {
+// expiry formats the time left until at, or "never" or "expired".
+func (t *table) expiry(at time.Time) string {
 	switch {
 	case at.IsZero():
 		return "never"
 	case !at.After(t.now):
 		return "expired"
 	}
-	return "in " + short(at.Sub(t.now))
+	return "in " + formatDuration(at.Sub(t.now))
 }
 
 func (p *program) tokenDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete TOKEN", Aliases: []string{"rm", "remove"}, Short: "Revoke an API token", Example: "  talos-manager token delete ci", Args: takes("TOKEN"),
-		ValidArgsFunction: p.completeBy(tokenNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "delete TOKEN", Aliases: []string{"rm", "remove"}, Short: "Revoke an API token", Example: "  talos-manager token delete ci", Args: expectArgs("TOKEN"),
+		ValidArgsFunction: p.completeArgs(tokenNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteToken(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("token %s revoked", args[0])
+			p.notef("token %s revoked", args[0])
 			return nil
 		}),
 	}

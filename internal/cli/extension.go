@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) extensionCommand() *cobra.Command {
-	return p.noun("extension", "System extensions of your own, without a manager",
+	return p.newGroupCommand("extension", "System extensions of your own, without a manager",
 		`A system extension adds files to Talos, and often a service: a privileged container that Talos runs. These commands create
 the files of one, check them, and build an OCI image. You need no manager.`,
 		p.extensionInit(), p.extensionLint(), p.extensionBuild())
@@ -27,18 +27,18 @@ func (p *program) extensionInit() *cobra.Command {
 
 A program is a static Linux program, or a script together with what runs it. You can give one for each architecture.`,
 		Example: `  talos-manager extension init hello-world --program ./hello --author "Platform team"
-  talos-manager extension init hello-world --program ./hello-amd64 --program ./hello-arm64`, Args: takes("NAME"),
+  talos-manager extension init hello-world --program ./hello-amd64 --program ./hello-arm64`, Args: expectArgs("NAME"),
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		t.Name = args[0]
-		dir = first(dir, t.Name)
+		dir = firstNonEmpty(dir, t.Name)
 		files, err := extension.Init(dir, t)
 		if err != nil {
 			return err
 		}
-		p.done("extension %s created in %s", t.Name, dir)
+		p.notef("extension %s created in %s", t.Name, dir)
 		if len(t.Programs) == 0 {
-			p.done("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.Containers, t.Name, t.Name))
+			p.notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.Containers, t.Name, t.Name))
 		}
 		return p.show(files, func(tab *table) {
 			for _, f := range files {
@@ -57,8 +57,8 @@ A program is a static Linux program, or a script together with what runs it. You
 	return cmd
 }
 
-// linted is what lint prints as JSON and YAML.
-type linted struct {
+// extensionLintResult is the JSON and YAML output of extension lint.
+type extensionLintResult struct {
 	Name          string              `json:"name"`
 	Version       string              `json:"version"`
 	Architectures []string            `json:"architectures"`
@@ -72,7 +72,7 @@ func (p *program) extensionLint() *cobra.Command {
 		Use: "lint DIR", Short: "Check an extension",
 		Long: `Find everything that stops Talos from using an extension, or its service from starting: with file, line and field, and what to
 write instead. The exit code is 3 if there is an error. Warnings are no error.`,
-		Example: "  talos-manager extension lint hello-world --talos-version v1.13.9", Args: takes("DIR"),
+		Example: "  talos-manager extension lint hello-world --talos-version v1.13.9", Args: expectArgs("DIR"),
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		e, problems, err := extension.Lint(args[0], o)
@@ -80,45 +80,44 @@ write instead. The exit code is 3 if there is an error. Warnings are no error.`,
 			return err
 		}
 		m := e.Manifest.Metadata
-		v := linted{Name: m.Name, Version: m.Version, Architectures: e.Architectures, Problems: problems}
+		v := extensionLintResult{Name: m.Name, Version: m.Version, Architectures: e.Architectures, Problems: problems}
 		for _, s := range e.Services {
 			v.Services = append(v.Services, s.ID())
 		}
-		if err := p.show(v, func(t *table) { v.table(t) }); err != nil {
+		if err := p.show(v, func(t *table) { v.writeTable(t) }); err != nil {
 			return err
 		}
 		if p.output == "table" {
-			p.warnAbout(problems)
+			p.printExtensionWarnings(problems)
 		}
 		return problems.Err()
 	}
 	cmd.Flags().StringVar(&o.Talos, "talos-version", "", "Talos version that it must work on; the default is what the manifest says")
 	completeVersions(cmd, "talos-version")
-	cmd.ValidArgsFunction = folders
+	cmd.ValidArgsFunction = completeDirectory
 
 	return cmd
 }
 
-// folders completes an argument that is a folder.
-func folders(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+func completeDirectory(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return nil, cobra.ShellCompDirectiveFilterDirs
 }
 
-func (v linted) table(t *table) {
-	t.field("extension", strings.TrimSpace(v.Name+" "+v.Version))
-	t.field("architectures", strings.Join(v.Architectures, ", "))
-	t.field("services", strings.Join(v.Services, ", "))
+func (r extensionLintResult) writeTable(t *table) {
+	t.field("extension", strings.TrimSpace(r.Name+" "+r.Version))
+	t.field("architectures", strings.Join(r.Architectures, ", "))
+	t.field("services", strings.Join(r.Services, ", "))
 }
 
-// warnAbout prints the warnings to stderr, in the form of errors.
-func (p *program) warnAbout(problems extension.Problems) {
+// printExtensionWarnings prints warnings and their hints to stderr.
+func (p *program) printExtensionWarnings(problems extension.Problems) {
 	for _, w := range problems.Warnings() {
-		fmt.Fprintf(p.err, "warning: %s\n", printable(w.Error()))
+		fmt.Fprintf(p.err, "warning: %s\n", stripControlChars(w.Error()))
 		if w.Hint != "" {
-			fmt.Fprintf(p.err, "hint: %s\n", printable(w.Hint))
+			fmt.Fprintf(p.err, "hint: %s\n", stripControlChars(w.Hint))
 		}
 	}
 }
@@ -135,17 +134,17 @@ always gives the same digests. Correct all errors first.
 For a registry, log in with docker login. Give the image to the imager of Talos as --system-extension-image.`,
 		Example: `  talos-manager extension build hello-world --output image
   talos-manager extension build hello-world --push ghcr.io/me/hello-world:v1.0.0
-  talos-manager extension build hello-world --arch arm64 --push localhost:5000/hello-world`, Args: takes("DIR"),
+  talos-manager extension build hello-world --arch arm64 --push localhost:5000/hello-world`, Args: expectArgs("DIR"),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if to == "" && push == "" {
-			return &usage{text: "extension build: give --output or --push", hint: cmd.UseLine()}
+			return &usageError{text: "extension build: give --output or --push", hint: cmd.UseLine()}
 		}
 		e, problems, err := extension.Lint(args[0], extension.LintOptions{})
 		if err != nil {
 			return err
 		}
-		p.warnAbout(problems)
+		p.printExtensionWarnings(problems)
 		if err := problems.Err(); err != nil {
 			return err
 		}
@@ -157,7 +156,7 @@ For a registry, log in with docker login. Give the image to the imager of Talos 
 			if err := images.Write(to); err != nil {
 				return err
 			}
-			p.done("written to %s", to)
+			p.notef("written to %s", to)
 		}
 		if push != "" {
 			o.UserAgent = "talos-manager/" + p.build.Version
@@ -165,9 +164,9 @@ For a registry, log in with docker login. Give the image to the imager of Talos 
 			if err != nil {
 				return err
 			}
-			p.done("pushed as %s", ref)
+			p.notef("pushed as %s", ref)
 		}
-		return p.built(images)
+		return p.showBuiltImages(images)
 	}
 	f := cmd.Flags()
 	f.StringVar(&to, "output", "", "folder to write an OCI image layout to, or FILE.tar")
@@ -175,13 +174,12 @@ For a registry, log in with docker login. Give the image to the imager of Talos 
 	f.StringSliceVar(&architectures, "arch", nil, "amd64, arm64 or both; the default is all that it has programs for")
 	f.BoolVar(&o.PlainHTTP, "plain-http", false, "the registry has no TLS; not needed for localhost")
 	must(cmd.MarkFlagDirname("output"))
-	complete(cmd, "arch", extension.Architectures()...)
-	cmd.ValidArgsFunction = folders
+	completeFlagValues(cmd, "arch", extension.Architectures()...)
+	cmd.ValidArgsFunction = completeDirectory
 	return cmd
 }
 
-// built prints what was built.
-func (p *program) built(images *extension.Images) error {
+func (p *program) showBuiltImages(images *extension.Images) error {
 	index, err := images.Index.Digest()
 	if err != nil {
 		return fleet.Errorf(fleet.Internal, "digest of the images: %w", err)
@@ -190,7 +188,7 @@ func (p *program) built(images *extension.Images) error {
 		t.row("IMAGE", "PLATFORM", "DIGEST", "SIZE")
 		name := images.Name + ":" + images.Version
 		for _, i := range images.Each {
-			t.row(name, "linux/"+i.Architecture, i.Digest, size(i.Size))
+			t.row(name, "linux/"+i.Architecture, i.Digest, formatBytes(i.Size))
 		}
 		t.row(name, "all", index.String(), "")
 	})

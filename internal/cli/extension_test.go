@@ -10,8 +10,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// keepRegistry NAME sets a variable to the address of a registry on localhost that lives as long as the script.
-func keepRegistry(ts *testscript.TestScript, _ bool, args []string) {
+// cmdStartRegistry starts a registry on localhost until the script ends, and stores its address in the variable args[0].
+func cmdStartRegistry(ts *testscript.TestScript, _ bool, args []string) {
 	s := httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0))))
 	ts.Defer(s.Close)
 	ts.Setenv(args[0], strings.TrimPrefix(s.URL, "http://"))

@@ -9,48 +9,48 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// wide is how long lines of descriptions may become: terminals have 80 columns, and people read no longer ones.
-const wide = 80
+// maxTextWidth is the width of descriptions. Terminals have 80 columns, and longer lines are hard to read.
+const maxTextWidth = 80
 
-// describeFacts prints what a machine said of itself.
+// describeFacts adds a server's hardware facts and install history to t.
 func describeFacts(t *table, s client.Server) {
 	if i := s.Installed; i != nil {
-		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", first(i.Serial, i.Disk), first(i.Cluster, "unknown"), t.ago(i.At)))
+		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", firstNonEmpty(i.Serial, i.Disk), firstNonEmpty(i.Cluster, "unknown"), t.ago(i.At)))
 	}
 	if l := s.Lost; l != nil {
-		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, first(l.Cluster, "an unknown cluster"), t.ago(l.At)))
+		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, firstNonEmpty(l.Cluster, "an unknown cluster"), t.ago(l.At)))
 	}
 	t.field("UUID for Talos", s.UUIDOverride)
-	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != first(s.UUIDOverride, f.UUID)) {
+	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != firstNonEmpty(s.UUIDOverride, f.UUID)) {
 		t.field("Talos ran as", s.RanAs)
 	}
 
 	t.field("host keys", strings.Join(s.HostKeys, " "))
 	f := s.Facts
 	if f == nil {
-		t.field("facts", "none yet: talos-manager server "+asking(s)+" "+s.Name)
+		t.field("facts", "none yet: talos-manager server "+factsCommandFor(s)+" "+s.Name)
 		return
 	}
 
 	t.field("facts of", t.ago(f.At))
 	t.field("UUID", f.UUID)
 	describeMachine(t, *f)
-	t.block("interfaces", columns(each(f.NICs, nicRow)))
+	t.block("interfaces", alignColumns(mapSlice(f.NICs, nicRow)))
 	for _, d := range f.Disks {
-		t.block("disk "+d.Name, diskText(d))
+		t.block("disk "+d.Name, formatDisk(d))
 	}
 
-	t.block("arrays", columns(each(f.Arrays, arrayRow)))
-	t.block("boot menu", columns(each(f.BootEntries, bootRow)))
-	t.block("found changed", strings.Join(each(s.Changes, func(c client.Change) string {
-		return fold(c.At.Local().Format(withZone)+"  "+c.Text, wide-2)
+	t.block("arrays", alignColumns(mapSlice(f.Arrays, arrayRow)))
+	t.block("boot menu", alignColumns(mapSlice(f.BootEntries, bootRow)))
+	t.block("found changed", strings.Join(mapSlice(s.Changes, func(c client.Change) string {
+		return wrapText(c.At.Local().Format(layoutWithZone)+"  "+c.Text, maxTextWidth-2)
 	}), "\n"))
-	t.block("UUID problem", fold(s.UUIDProblem, wide-2))
+	t.block("UUID problem", wrapText(s.UUIDProblem, maxTextWidth-2))
 	t.block("mail to the provider", s.UUIDMail)
 }
 
-// asking is the command by which a server's facts are had.
-func asking(s client.Server) string {
+// factsCommandFor returns the subcommand that collects this server's facts.
+func factsCommandFor(s client.Server) string {
 	if s.Provider == client.Manual {
 		return "probe"
 	}
@@ -68,20 +68,20 @@ func describeMachine(t *table, f client.Facts) {
 		firmware += ", secure boot"
 	}
 	t.field("firmware", firmware)
-	t.field("CPU", fmt.Sprintf("%s, %d cores", first(f.CPU, "unknown"), f.Cores))
-	t.field("memory", size(f.MemoryBytes))
+	t.field("CPU", fmt.Sprintf("%s, %d cores", firstNonEmpty(f.CPU, "unknown"), f.Cores))
+	t.field("memory", formatBytes(f.MemoryBytes))
 	gateway := strings.Join(strings.Fields(f.Gateway+" "+f.Gateway6), ", ")
 	if gateway != "" && f.DHCP {
 		gateway += " (DHCP)"
 	}
 
 	t.field("gateway", gateway)
-	if off := seconds(f.ClockOffset); off.Abs() > 10*time.Second {
+	if off := secondsToDuration(f.ClockOffset); off.Abs() > 10*time.Second {
 		way := "ahead"
 		if off < 0 {
 			way = "behind"
 		}
-		t.field("clock", short(off.Abs())+" "+way)
+		t.field("clock", formatDuration(off.Abs())+" "+way)
 	}
 	t.field("lacks programs", strings.Join(f.MissingTools, " "))
 }
@@ -99,27 +99,27 @@ func nicRow(n client.NIC) []string {
 	return append([]string{n.Name, n.MAC, link}, strings.Join(n.Addresses, " "))
 }
 
-// diskText is a disk: what names it, then what is on it.
-func diskText(d client.Disk) string {
+// formatDisk describes a disk's identity and contents.
+func formatDisk(d client.Disk) string {
 	kind := strings.TrimSpace(d.Transport)
 	if d.Rotational {
 		kind += " hard disk"
 	}
-	lines := []string{strings.Join(strings.Fields(strings.Join([]string{size(d.SizeBytes), kind, d.Model}, " ")), " ")}
-	id := first(d.ID, "(no identity: it cannot be named in an assignment)")
+	lines := []string{strings.Join(strings.Fields(strings.Join([]string{formatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
+	id := firstNonEmpty(d.ID, "(no identity: it cannot be named in an assignment)")
 	if d.Serial != "" && d.ID != "serial:"+d.Serial {
 		id += "  serial number " + d.Serial
 	}
 	lines = append(lines, id)
 	if d.Talos != "" {
-		lines = append(lines, fold(d.Talos, wide-2))
+		lines = append(lines, wrapText(d.Talos, maxTextWidth-2))
 	}
 
 	switch {
 	case len(d.Partitions) > 0:
-		lines = append(lines, columns(each(d.Partitions, partitionRow)))
+		lines = append(lines, alignColumns(mapSlice(d.Partitions, partitionRow)))
 	case len(d.Contents) > 0:
-		lines = append(lines, fold(strings.Join(d.Contents, ", "), wide-2))
+		lines = append(lines, wrapText(strings.Join(d.Contents, ", "), maxTextWidth-2))
 	case d.BeforeInstall:
 		lines = append(lines, "blank before the last install")
 	default:
@@ -137,7 +137,7 @@ func partitionRow(p client.Partition) []string {
 	if len(p.Loaders) > 0 {
 		what += " with " + strings.Join(p.Loaders, ", ")
 	}
-	return []string{fmt.Sprint(p.Number), first(p.Label, "-"), size(p.SizeBytes), strings.TrimSpace(what)}
+	return []string{fmt.Sprint(p.Number), firstNonEmpty(p.Label, "-"), formatBytes(p.SizeBytes), strings.TrimSpace(what)}
 }
 
 func arrayRow(a client.Array) []string {
@@ -165,8 +165,7 @@ func bootRow(e client.BootEntry) []string {
 	return []string{e.Number, e.Label, strings.Join(notes, ", "), e.Loader}
 }
 
-// columns aligns cells by spaces.
-func columns(rows [][]string) string {
+func alignColumns(rows [][]string) string {
 	var widths []int
 	for _, r := range rows {
 		for i, c := range r {
@@ -189,14 +188,16 @@ func columns(rows [][]string) string {
 	return strings.Join(lines, "\n")
 }
 
-// fold breaks a text into lines at its spaces.
-func fold(text string, width int) string { return foldWords(text, width, strings.Fields) }
+func wrapText(text string, width int) string { return wrapWords(text, width, strings.Fields) }
 
-// foldHint is fold, but leaves commands whole: who copies one from a terminal gets all of it.
-func foldHint(hint string, width int) string { return foldWords("hint: "+hint, width, withCommands) }
+// wrapHint wraps a hint without breaking commands, so that they can be copied from the terminal in one piece.
+func wrapHint(hint string, width int) string {
+	return wrapWords("hint: "+hint, width, splitKeepingCommands)
+}
 
-// withCommands gives the words of a text, each command of ours as one of them: it ends where the sentence does, or a part of it.
-func withCommands(text string) (words []string) {
+// splitKeepingCommands splits text into words, but treats a talos-manager command as one word. A command ends at the next
+// unquoted punctuation.
+func splitKeepingCommands(text string) (words []string) {
 	inside, quoted := false, false
 	for _, word := range strings.Fields(text) {
 		if inside {
@@ -211,11 +212,11 @@ func withCommands(text string) (words []string) {
 	return words
 }
 
-func foldWords(text string, width int, words func(string) []string) string {
+func wrapWords(text string, width int, split func(string) []string) string {
 	var lines []string
 	for paragraph := range strings.SplitSeq(text, "\n") {
 		line := ""
-		for _, word := range words(paragraph) {
+		for _, word := range split(paragraph) {
 			if line != "" && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
 				lines, line = append(lines, line), ""
 			}

@@ -29,7 +29,7 @@ func addFlags(cmd *cobra.Command, request any) {
 			flags.String(name, "", f.Help())
 		}
 		if len(f.Values) > 0 {
-			complete(cmd, name, f.Values...)
+			completeFlagValues(cmd, name, f.Values...)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func readFlags(flags *pflag.FlagSet, request any) (changed bool) {
 		changed = true
 		value := flags.Lookup(f.Flag()).Value
 		if list, ok := value.(pflag.SliceValue); ok {
-			f.Set(filled(list.GetSlice()))
+			f.Set(dropEmpty(list.GetSlice()))
 		} else {
 			must(f.SetText(value.String())) // pflag has parsed it already
 		}

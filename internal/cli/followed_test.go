@@ -22,40 +22,40 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// person follows what the program tells, in one simulated world for all hints. A table of them (testdata/hints/*.txt) has a
-// paragraph for each, of lines that begin with
+// hintFollower runs the commands that the program suggests, in one simulated world for all hints. A table (testdata/hints/*.txt)
+// has one paragraph per hint, whose lines begin with:
 //
-//	$  a command that succeeds; "< FILE" at its end is its stdin
-//	!  one that fails, and says what to do
-//	>  a command that the last one told, run as it was written; "*" stands for an id. After " ; " is what a person fills in: NAME=prod
-//	?  the same of a command that lists what is wrong, and fails therefore
-//	"  other words that it told
-//	=  the one that failed is run again, and succeeds
-//	+  a variable of the environment, until the paragraph ends: NAME=value
-//	@  what a step of the operation does that was shown last, as the scripts' command journal: ask, fail, log, succeed. $ID is its id, $BEFORE that of
-//	   the one before
-//	&  from here on, operations are worked on
-//	~  the operation that was shown last comes to this state
-type person struct {
-	app    *app.App
-	failed string // the last command that did
-	shown  string // by the last command
-	id     string // of the operation that was shown last
-	before string // of the one that was shown before it
-	done   []followed
+//	$ a command that must succeed; a trailing "< FILE" is its stdin
+//	! a command that must fail and print a hint
+//	> a command from the last output, run as printed; "*" matches an ID. Placeholders are filled in after " ; ": NAME=prod
+//	? the same, for a command that lists problems and therefore fails
+//	" other text that the last output must contain
+//	= the failed command is run again and must succeed
+//	+ an environment variable, until the end of the paragraph: NAME=value
+//	@ an action of a step in the last shown operation, like the script command journal: ask, fail, log, succeed.
+//	  $ID is that operation's ID, $BEFORE the ID of the previous one
+//	& from here on, the engine runs operations
+//	~ the last shown operation must reach this state
+type hintFollower struct {
+	app        *app.App
+	lastFailed string // the last command that failed
+	lastOutput string
+	id         string // of the last shown operation
+	previousID string // of the operation shown before it
+	followed   []followedHint
 }
 
-// followed is a text, and the command in it that somebody ran.
-type followed struct{ text, command string }
+// followedHint is an output and the command from it that the test ran.
+type followedHint struct{ text, command string }
 
-// of says whether it is this hint that was followed. Tables break its lines.
-func (f followed) of(s site) bool {
-	return slices.ContainsFunc(s.like.FindAllString(strings.Join(strings.Fields(f.text), " "), -1), func(m string) bool { return strings.Contains(m, f.command) })
+// matches reports whether the followed hint comes from site s. It ignores line breaks, because tables wrap hints.
+func (f followedHint) matches(s hintSite) bool {
+	return slices.ContainsFunc(s.pattern.FindAllString(strings.Join(strings.Fields(f.text), " "), -1), func(m string) bool { return strings.Contains(m, f.command) })
 }
 
-// Each hint leads on: what it tells is run as it is written, and then works what did not.
+// Every hint works: its command runs as printed, and then the failed command succeeds.
 func TestHintsAreFollowedAsWritten(t *testing.T) {
-	hints, elsewhere := sites(t, (&program{in: strings.NewReader("")}).root()), notHere(t)
+	hints, elsewhere := findHintSites(t, (&program{in: strings.NewReader("")}).root()), untestableHints(t)
 	tables, err := filepath.Glob("testdata/hints/*.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -65,12 +65,12 @@ func TestHintsAreFollowedAsWritten(t *testing.T) {
 	for _, file := range tables {
 		paragraphs = append(paragraphs, strings.Split(read(t, file), "\n\n")...)
 	}
-	p := newPerson(t)
+	p := newHintFollower(t)
 	for _, paragraph := range paragraphs {
 		title, lines, _ := strings.Cut(strings.TrimSpace(paragraph), "\n")
 		t.Run(strings.TrimPrefix(title, "# "), func(t *testing.T) {
 			for line := range strings.Lines(lines) {
-				p.does(t, strings.TrimSpace(line))
+				p.execLine(t, strings.TrimSpace(line))
 			}
 		})
 	}
@@ -79,15 +79,15 @@ func TestHintsAreFollowedAsWritten(t *testing.T) {
 		return
 	}
 	for _, s := range hints {
-		here := slices.ContainsFunc(p.done, func(f followed) bool { return f.of(s) })
+		here := slices.ContainsFunc(p.followed, func(f followedHint) bool { return f.matches(s) })
 		if i := slices.IndexFunc(elsewhere, func(e string) bool { return strings.Contains(s.text, e) }); here == (i >= 0) {
 			t.Errorf("%s: this hint is to be followed in testdata/hints, or to stand in not-here: one of both\n\t%s", s.where, s.text)
 		}
 	}
 }
 
-// notHere are words of the hints that cannot be followed here. The file says why.
-func notHere(t *testing.T) (all []string) {
+// untestableHints returns fragments of the hints that this test cannot follow. The file gives the reasons.
+func untestableHints(t *testing.T) (all []string) {
 	for line := range strings.Lines(read(t, "testdata/hints/not-here")) {
 		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
 			all = append(all, line)
@@ -105,8 +105,8 @@ func read(t *testing.T, file string) string {
 	return string(text)
 }
 
-// newPerson gives somebody a manager of their own, and the files of testdata/hints/files.
-func newPerson(t *testing.T) *person {
+// newHintFollower starts a manager and provides the files of testdata/hints/files.
+func newHintFollower(t *testing.T) *hintFollower {
 	t.Helper()
 	cloud := hetzner.Token("hints")
 	sim, err := simulator.New(simulator.Options{
@@ -124,8 +124,8 @@ func newPerson(t *testing.T) *person {
 		sim.AddDedicated("#ws+hints", "metal-"+name)
 	}
 
-	edge := sim.AddCloud(hetzner.Token("others"), "edge-1") // which somebody else rents
-	a, err := manage(t.Cleanup, sim)
+	edge := sim.AddCloud(hetzner.Token("others"), "edge-1") // in a project that the manager does not know
+	a, err := newTestApp(t.Cleanup, sim)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func newPerson(t *testing.T) *person {
 		t.Fatal(err)
 	}
 
-	secrets, err := bundle()
+	secrets, err := sharedSecrets()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,46 +157,46 @@ func newPerson(t *testing.T) *person {
 	for name, value := range map[string]string{"TALOS_MANAGER_URL": server.URL, "TALOS_MANAGER_TOKEN": token, "TALOS_MANAGER_CONFIG": filepath.Join(dir, "contexts.yaml"), "HOME": dir, "MANAGER": server.URL, "EDGE": edge.IPv4.String(), "HCLOUD_TOKEN": ""} {
 		t.Setenv(name, value)
 	}
-	return &person{app: a}
+	return &hintFollower{app: a}
 }
 
-// does what a line of a table says.
-func (p *person) does(t *testing.T, line string) {
+// execLine executes one line of a table.
+func (f *hintFollower) execLine(t *testing.T, line string) {
 	t.Helper()
 	kind, rest, _ := strings.Cut(line, " ")
 	switch kind {
 	case "$":
-		if code := p.run(t, rest); code != 0 {
-			t.Fatalf("%s\nends with %d:\n%s", rest, code, p.shown)
+		if code := f.run(t, rest); code != 0 {
+			t.Fatalf("%s\nends with %d:\n%s", rest, code, f.lastOutput)
 		}
 	case "!":
-		if p.failed = rest; p.run(t, rest) == 0 {
-			t.Fatalf("%s\nsucceeds:\n%s", rest, p.shown)
+		if f.lastFailed = rest; f.run(t, rest) == 0 {
+			t.Fatalf("%s\nsucceeds:\n%s", rest, f.lastOutput)
 		}
 	case "=":
-		if code := p.run(t, p.failed); code != 0 {
-			t.Fatalf("%s\nstill ends with %d:\n%s", p.failed, code, p.shown)
+		if code := f.run(t, f.lastFailed); code != 0 {
+			t.Fatalf("%s\nstill ends with %d:\n%s", f.lastFailed, code, f.lastOutput)
 		}
 	case ">", "?":
-		if code := p.follow(t, rest); (code == 0) != (kind == ">") {
-			t.Fatalf("%s\nwas told, and ends with %d:\n%s", rest, code, p.shown)
+		if code := f.runSuggested(t, rest); (code == 0) != (kind == ">") {
+			t.Fatalf("%s\nwas told, and ends with %d:\n%s", rest, code, f.lastOutput)
 		}
 	case `"`:
-		if !strings.Contains(p.shown, rest) {
-			t.Fatalf("nobody tells %q:\n%s", rest, p.shown)
+		if !strings.Contains(f.lastOutput, rest) {
+			t.Fatalf("nobody tells %q:\n%s", rest, f.lastOutput)
 		}
 	case "+":
 		name, value, _ := strings.Cut(rest, "=")
-		t.Setenv(name, os.Expand(value, p.value))
+		t.Setenv(name, os.Expand(value, f.lookupVar))
 	case "@":
-		args := typedWords(os.Expand(rest, p.value))
-		if err := step(p.app, args[0], p.id, args[1:]...); err != nil {
+		args := splitShellWords(os.Expand(rest, f.lookupVar))
+		if err := simulateStep(f.app, args[0], f.id, args[1:]...); err != nil {
 			t.Fatal(err)
 		}
 	case "~":
-		p.await(t, p.id, fleet.OperationState(rest))
+		f.waitForState(t, f.id, fleet.OperationState(rest))
 	case "&":
-		if err := p.app.Engine.Start(context.Background()); err != nil {
+		if err := f.app.Engine.Start(context.Background()); err != nil {
 			t.Fatal(err)
 		}
 	default:
@@ -204,14 +204,13 @@ func (p *person) does(t *testing.T, line string) {
 	}
 }
 
-// await waits until an operation is in a state.
-func (p *person) await(t *testing.T, id string, state fleet.OperationState) {
+func (f *hintFollower) waitForState(t *testing.T, id string, state fleet.OperationState) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	var o fleet.Operation
 	err := wait.Until(ctx, "operation "+id+" to be "+string(state), 10*time.Millisecond, func(ctx context.Context) (there bool, err error) {
-		o, err = p.app.Store.Operation(ctx, id)
+		o, err = f.app.Store.Operation(ctx, id)
 		return o.State == state, err
 	})
 	if err != nil {
@@ -219,56 +218,55 @@ func (p *person) await(t *testing.T, id string, state fleet.OperationState) {
 	}
 }
 
-// follow runs a command that was told.
-func (p *person) follow(t *testing.T, want string) int {
+// runSuggested finds a command in the last output, runs it and returns its exit code.
+func (f *hintFollower) runSuggested(t *testing.T, want string) int {
 	t.Helper()
 	want, filled, _ := strings.Cut(want, " ; ")
 	like := strings.ReplaceAll(regexp.QuoteMeta(want), `\*`, "[a-z0-9]+")
-	command := regexp.MustCompile(like).FindString(p.shown)
+	command := regexp.MustCompile(like).FindString(f.lastOutput)
 	if command == "" {
-		t.Fatalf("nobody tells %q:\n%s", want, p.shown)
+		t.Fatalf("nobody tells %q:\n%s", want, f.lastOutput)
 	}
-	was := followed{p.shown, command}
-	for _, pair := range typedWords(filled) {
+	was := followedHint{f.lastOutput, command}
+	for _, pair := range splitShellWords(filled) {
 		old, with, _ := strings.Cut(pair, "=")
 		if !strings.Contains(command, old) {
 			t.Fatalf("there is no %s in %s", old, command)
 		}
 		command = strings.ReplaceAll(command, old, with)
 	}
-	p.done = append(p.done, was)
-	return p.run(t, strings.TrimPrefix(command, "talos-manager "))
+	f.followed = append(f.followed, was)
+	return f.run(t, strings.TrimPrefix(command, "talos-manager "))
 }
 
-// run runs a command as a shell would.
-func (p *person) run(t *testing.T, line string) int {
+// run runs a command line as a shell would.
+func (f *hintFollower) run(t *testing.T, line string) int {
 	t.Helper()
 	line, file, redirected := strings.Cut(line, " < ")
 	var in, out bytes.Buffer
 	if redirected {
 		in.WriteString(read(t, file))
 	}
-	code := Run("v1.2.3", typedWords(os.Expand(line, p.value)), &in, &out, &out)
-	p.shown = out.String()
-	if id := regexp.MustCompile(`\b[0-9a-v]{20}\b`).FindString(p.shown); id != "" && id != p.id {
-		p.id, p.before = id, p.id
+	code := Run("v1.2.3", splitShellWords(os.Expand(line, f.lookupVar)), &in, &out, &out)
+	f.lastOutput = out.String()
+	if id := regexp.MustCompile(`\b[0-9a-v]{20}\b`).FindString(f.lastOutput); id != "" && id != f.id {
+		f.id, f.previousID = id, f.id
 	}
 	return code
 }
 
-// value is that of a variable.
-func (p *person) value(name string) string {
+func (f *hintFollower) lookupVar(name string) string {
 	switch name {
 	case "ID":
-		return p.id
+		return f.id
 	case "BEFORE":
-		return p.before
+		return f.previousID
 	}
 	return os.Getenv(name)
 }
 
-// typedWords are those of a line of a shell, quoted as it wants them.
-func typedWords(line string) (all []string) {
+// splitShellWords splits a line into words and removes the quotes.
+func splitShellWords(line string) (all []string) {
 	for _, m := range regexp.MustCompile(`(?:[^\s'"]|'[^']*'|"[^"]*")+`).FindAllString(line, -1) {
 		all = append(all, regexp.MustCompile(`'([^']*)'|"([^"]*)"`).ReplaceAllString(m, "$1$2"))
 	}

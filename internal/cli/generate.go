@@ -20,20 +20,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
-// destination is where the commands on plain files write: their --output is a file, as talosctl's is.
-type destination struct {
+// outputFile holds the output flags of the commands that work on plain files. Their --output is a path, as in talosctl.
+type outputFile struct {
 	output string
 	force  bool
 }
 
-func (d *destination) flags(cmd *cobra.Command, fallback, help string) {
-	cmd.Flags().StringVarP(&d.output, "output", "o", fallback, help)
-	cmd.Flags().BoolVarP(&d.force, "force", "f", false, "overwrite files")
+func (f *outputFile) addFlags(cmd *cobra.Command, fallback, help string) {
+	cmd.Flags().StringVarP(&f.output, "output", "o", fallback, help)
+	cmd.Flags().BoolVarP(&f.force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagFilename("output"))
 }
 
-// write writes to stdout for "-", else to a file that only its owner can read: machine configs hold secrets.
-func (d *destination) write(p *program, file string, text []byte) error {
+// write writes text to stdout for "-". A file is readable only by its owner, because machine configs hold secrets.
+func (f *outputFile) write(p *program, file string, text []byte) error {
 	if file == "-" {
 		_, err := p.out.Write(text)
 		return err
@@ -41,15 +41,15 @@ func (d *destination) write(p *program, file string, text []byte) error {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return fleet.Errorf(fleet.Invalid, "--output: %w", err)
 	}
-	if err := keep(file, text, d.force); err != nil {
+	if err := savePrivateFile(file, text, f.force); err != nil {
 		return err
 	}
-	p.done("%s written", file)
+	p.notef("%s written", file)
 	return nil
 }
 
-// patches reads patches as talosctl takes them: the text itself, @FILE, or the name of a file.
-func (p *program) patches(flag string, values []string) ([]machineconfig.Patch, error) {
+// readPatches reads patches in the forms that talosctl accepts: inline text, @FILE, or a file name.
+func (p *program) readPatches(flag string, values []string) ([]machineconfig.Patch, error) {
 	var out []machineconfig.Patch
 	for i, v := range values {
 		name := v
@@ -63,7 +63,7 @@ func (p *program) patches(flag string, values []string) ([]machineconfig.Patch, 
 		default:
 			v = "@" + v
 		}
-		text, err := p.read(flag, v)
+		text, err := p.readFlagText(flag, v)
 		if err != nil {
 			return nil, err
 		}
@@ -72,11 +72,11 @@ func (p *program) patches(flag string, values []string) ([]machineconfig.Patch, 
 	return out, nil
 }
 
-const newSecrets = "make one: talos-manager secrets generate -o secrets.yaml"
+const generateSecretsHint = "make one: talos-manager secrets generate -o secrets.yaml"
 
 func (p *program) configGenerate() *cobra.Command {
 	var o machineconfig.GenerateOptions
-	var d destination
+	var d outputFile
 	var with string
 	var types, all, planes, workers []string
 	discovery := true
@@ -85,18 +85,18 @@ func (p *program) configGenerate() *cobra.Command {
 		Long: `Generate the machine configs of control planes and workers and a talosconfig, like talosctl gen config of that Talos version.
 You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST:6443.`,
 		Example: "  talos-manager config generate prod https://203.0.113.10:6443 --with-secrets secrets.yaml --config-patch @all.yaml -o prod",
-		Args:    takes("NAME", "ENDPOINT"),
+		Args:    expectArgs("NAME", "ENDPOINT"),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
 			o.ClusterName, o.Endpoint, o.NoDiscovery = args[0], args[1], !discovery
 			if err := checkEndpoint(o.Endpoint); err != nil {
 				return err
 			}
-			paths, err := d.paths(types)
+			paths, err := d.pathsByType(types)
 			if err != nil {
 				return err
 			}
 			if with != "" {
-				if o.Secrets, err = p.secretsFile("with-secrets", with, newSecrets); err != nil {
+				if o.Secrets, err = p.readSecretsBundle("with-secrets", with, generateSecretsHint); err != nil {
 					return err
 				}
 			}
@@ -105,7 +105,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 				values []string
 				into   *[]machineconfig.Patch
 			}{{"config-patch", all, &o.Patches}, {"config-patch-control-plane", planes, &o.ControlPlanePatches}, {"config-patch-worker", workers, &o.WorkerPatches}} {
-				if *f.into, err = p.patches(f.flag, f.values); err != nil {
+				if *f.into, err = p.readPatches(f.flag, f.values); err != nil {
 					return err
 				}
 			}
@@ -114,7 +114,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 				return err
 			}
 			if err := machineconfig.CheckVersions(o.TalosVersion, cmp.Or(o.KubernetesVersion, machineconfig.KubernetesOf(o.TalosVersion))); err != nil {
-				p.done("WARNING: %v", err) // talosctl makes it all the same
+				p.notef("WARNING: %v", err) // talosctl also generates it anyway
 			}
 			for _, kind := range types {
 				text := map[string][]byte{"controlplane": files.ControlPlane, "worker": files.Worker, "talosconfig": files.Talosconfig}[kind]
@@ -128,9 +128,9 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 	f := cmd.Flags()
 	f.StringVar(&with, "with-secrets", "", "secrets bundle to use; a new one without it")
 	f.StringVar(&o.TalosVersion, "talos-version", machineconfig.NewestTalos(), "Talos version to generate for")
-	f.StringVar(&o.KubernetesVersion, "kubernetes-version", "", "Kubernetes version to run; by default the one that the Talos version brings")
+	f.StringVar(&o.KubernetesVersion, "kubernetes-version", "", "Kubernetes version to run; the default depends on the Talos version")
 	f.StringVar(&o.InstallDisk, "install-disk", "/dev/sda", "disk to install to")
-	f.StringVar(&o.InstallImage, "install-image", "", "installer image; by default Siderolabs' of the Talos version")
+	f.StringVar(&o.InstallImage, "install-image", "", "installer image; by default the official one for the Talos version")
 	f.StringVar(&o.DNSDomain, "dns-domain", "cluster.local", "DNS domain of the cluster")
 	f.StringSliceVar(&o.SANs, "additional-sans", nil, "further names in the API server's certificate")
 	f.StringSliceVar(&o.RegistryMirrors, "registry-mirror", nil, "registry mirror, HOST=URL")
@@ -142,35 +142,35 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 	f.BoolVar(&o.Docs, "with-docs", true, "explain each field in a comment")
 	f.BoolVar(&o.Examples, "with-examples", true, "give examples in comments")
 	f.StringSliceVarP(&types, "output-types", "t", []string{"controlplane", "worker", "talosconfig"}, "what to write")
-	d.flags(cmd, "", `directory to write to; a file, or "-" for stdout, if only one type is written`)
-	complete(cmd, "output-types", "controlplane", "worker", "talosconfig")
+	d.addFlags(cmd, "", `directory to write to; a file, or "-" for stdout, if only one type is written`)
+	completeFlagValues(cmd, "output-types", "controlplane", "worker", "talosconfig")
 	completeVersions(cmd, "talos-version")
 
 	return cmd
 }
 
-// paths says which type goes to which file.
-func (d *destination) paths(types []string) (map[string]string, error) {
+// pathsByType returns the output path for each type of generated file.
+func (f *outputFile) pathsByType(types []string) (map[string]string, error) {
 	out := map[string]string{"controlplane": "controlplane.yaml", "worker": "worker.yaml", "talosconfig": "talosconfig"}
 	for _, t := range types {
 		if out[t] == "" {
-			return nil, &usage{text: "--output-types: there is no type " + t, hint: "controlplane, worker or talosconfig"}
+			return nil, &usageError{text: "--output-types: there is no type " + t, hint: "controlplane, worker or talosconfig"}
 		}
 	}
 
 	switch {
 	case len(types) == 0:
-		return nil, &usage{text: "--output-types is empty", hint: "controlplane, worker or talosconfig"}
-	case len(types) == 1 && d.output != "":
-		return map[string]string{types[0]: d.output}, nil
-	case d.output == "-":
-		return nil, &usage{text: "--output -: several types cannot go to stdout", hint: "choose one: --output-types controlplane"}
+		return nil, &usageError{text: "--output-types is empty", hint: "controlplane, worker or talosconfig"}
+	case len(types) == 1 && f.output != "":
+		return map[string]string{types[0]: f.output}, nil
+	case f.output == "-":
+		return nil, &usageError{text: "--output -: several types cannot go to stdout", hint: "choose one: --output-types controlplane"}
 	}
 
 	for t, name := range out {
-		out[t] = filepath.Join(d.output, name)
-		if slices.Contains(types, t) && !d.force {
-			if err := free(out[t]); err != nil { // before anything is written
+		out[t] = filepath.Join(f.output, name)
+		if slices.Contains(types, t) && !f.force {
+			if err := checkNotExists(out[t]); err != nil { // fail before anything is written
 				return nil, err
 			}
 		}
@@ -187,7 +187,7 @@ func checkEndpoint(endpoint string) error {
 }
 
 func (p *program) secretsCommand() *cobra.Command {
-	return p.noun("secrets", "Secrets bundles, without a manager", "", p.secretsGenerate())
+	return p.newGroupCommand("secrets", "Secrets bundles, without a manager", "", p.secretsGenerate())
 }
 
 func (p *program) secretsGenerate() *cobra.Command {
@@ -198,13 +198,13 @@ func (p *program) secretsGenerate() *cobra.Command {
 		Long: `Generate a secrets bundle, like talosctl gen secrets: the certificate authorities and tokens of a cluster. You can also take it
 from the machine config of a control plane, or from the PKI directory of a kubeadm cluster. It gives full control of the
 cluster, so only you can read the file.`,
-		Example: "  talos-manager secrets generate -o secrets.yaml", Args: takes(),
+		Example: "  talos-manager secrets generate -o secrets.yaml", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			text, err := p.makeSecrets(version, fromConfig, fromPKI, token)
 			if err != nil {
 				return err
 			}
-			return (&destination{force: force}).write(p, file, text)
+			return (&outputFile{force: force}).write(p, file, text)
 		},
 	}
 	f := cmd.Flags()
@@ -213,7 +213,7 @@ cluster, so only you can read the file.`,
 	must(f.MarkHidden("output-file"))
 	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to generate for")
 	f.StringVar(&fromConfig, "from-controlplane-config", "", "take them from this machine config of a control plane")
-	f.StringVarP(&fromPKI, "from-kubernetes-pki", "p", "", "make them around this PKI directory (/etc/kubernetes/pki)")
+	f.StringVarP(&fromPKI, "from-kubernetes-pki", "p", "", "build them from this PKI directory (/etc/kubernetes/pki)")
 	f.StringVarP(&token, "kubernetes-bootstrap-token", "t", "", "bootstrap token to use with --from-kubernetes-pki")
 	f.BoolVarP(&force, "force", "f", false, "overwrite the file")
 	cmd.MarkFlagsMutuallyExclusive("from-controlplane-config", "from-kubernetes-pki")
@@ -226,10 +226,10 @@ cluster, so only you can read the file.`,
 func (p *program) makeSecrets(version, fromConfig, fromPKI, token string) ([]byte, error) {
 	switch {
 	case fromConfig != "":
-		return p.secretsFile("from-controlplane-config", fromConfig, "name the file of a machine config")
+		return p.readSecretsBundle("from-controlplane-config", fromConfig, "name the file of a machine config")
 	case fromPKI != "":
 		if _, err := os.Stat(fromPKI); errors.Is(err, fs.ErrNotExist) {
-			return nil, &usage{text: "--from-kubernetes-pki: " + err.Error(), hint: "name the directory with ca.crt, ca.key and etcd/"}
+			return nil, &usageError{text: "--from-kubernetes-pki: " + err.Error(), hint: "name the directory with ca.crt, ca.key and etcd/"}
 		}
 		bundle, err := secrets.NewBundleFromKubernetesPKI(fromPKI, token, nil)
 		if err != nil {

@@ -18,44 +18,44 @@ func (p *program) clusterHealth() *cobra.Command {
 		Long: `Check the health of a cluster: its nodes over the API of Talos, etcd, and the Kubernetes API. This takes a few seconds and
 changes nothing. If there is a problem, the error names it, and the exit code is 1.
 
-The manager does the same every minute, and remembers what it has found: --since lists that.`,
-		Example: "  talos-manager cluster health prod\n  talos-manager cluster health prod --since 24h", Args: takes("CLUSTER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+The manager runs the same check every minute and records the problems: --since lists them.`,
+		Example: "  talos-manager cluster health prod\n  talos-manager cluster health prod --since 24h", Args: expectArgs("CLUSTER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if since > 0 {
-				return p.troubles(ctx, c, args[0], since)
+				return p.showHealthHistory(ctx, c, args[0], since)
 			}
 			h, err := c.ClusterHealth(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			if err := p.show(h, func(t *table) { healthTable(t, h) }); err != nil || len(h.Problems) == 0 {
+			if err := p.show(h, func(t *table) { writeHealthTable(t, h) }); err != nil || len(h.Problems) == 0 {
 				return err
 			}
-			return fmt.Errorf("cluster %s is not well:\n  %s", args[0], printable(strings.Join(h.Problems, "\n  ")))
+			return fmt.Errorf("cluster %s is not well:\n  %s", args[0], stripControlChars(strings.Join(h.Problems, "\n  ")))
 		}),
 	}
-	cmd.Flags().DurationVar(&since, "since", 0, "ask nobody, but list what the manager has found since then: 24h")
+	cmd.Flags().DurationVar(&since, "since", 0, "do not check now, but list the problems recorded in this period, like 24h")
 	return cmd
 }
 
-// troubles lists what was not well, and what is not: that has no end, and a line with what helps.
-func (p *program) troubles(ctx context.Context, c *client.Client, cluster string, since time.Duration) error {
+// showHealthHistory lists a cluster's past and ongoing problems. An ongoing problem gets an extra line with its hint.
+func (p *program) showHealthHistory(ctx context.Context, c *client.Client, cluster string, since time.Duration) error {
 	l, err := c.ClusterTroubles(ctx, cluster, p.now().Add(-since))
 	if err != nil {
 		return err
 	}
-	p.none(len(l.Items), "troubles", "")
+	p.noteIfEmpty(len(l.Items), "troubles", "")
 	return p.show(l, func(t *table) {
 		for i, v := range l.Items {
 			if i == 0 {
-				t.row(t.in("BEGAN"), "LASTED", "PROBLEM")
+				t.row(t.timeHeader("BEGAN"), "LASTED", "PROBLEM")
 			}
 			lasted := "still there"
 			if v.Until != nil {
-				lasted = short(v.Until.Sub(v.Since))
+				lasted = formatDuration(v.Until.Sub(v.Since))
 			}
-			t.row(local(v.Since, t.now, toMinute), lasted, v.Problem)
+			t.row(formatLocalTime(v.Since, t.now, layoutToMinute), lasted, v.Problem)
 			if v.Until == nil && v.Hint != "" {
 				t.row(" ", " ", "  "+v.Hint)
 			}
@@ -63,14 +63,14 @@ func (p *program) troubles(ctx context.Context, c *client.Client, cluster string
 	})
 }
 
-// healthTable has a line for each server that runs as a node, and each node that is no server of the cluster.
-func healthTable(t *table, h client.ClusterHealth) {
+// writeHealthTable adds a row for each node of the cluster, and for each Kubernetes node that matches no server.
+func writeHealthTable(t *table, h client.ClusterHealth) {
 	etcd := "no control plane told of members"
 	if e := h.Etcd; e.Voters > 0 {
 		etcd = fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum)
 	}
 	t.field("etcd", etcd)
-	t.field("Kubernetes", first(h.Kubernetes.Version, h.Kubernetes.Problem))
+	t.field("Kubernetes", firstNonEmpty(h.Kubernetes.Version, h.Kubernetes.Problem))
 
 	for _, note := range h.Notes {
 		t.field("note", note)
@@ -94,19 +94,19 @@ func healthTable(t *table, h client.ClusterHealth) {
 		if n.Unasked {
 			silent = "not asked"
 		}
-		t.row(n.Hostname, n.Server.Name, n.Role, first(n.Talos, silent), n.Etcd, k.Kubelet, readiness(k, there))
+		t.row(n.Hostname, n.Server.Name, n.Role, firstNonEmpty(n.Talos, silent), n.Etcd, k.Kubelet, formatNodeStatus(k, there))
 	}
 	for _, k := range h.Kubernetes.Nodes {
 		if k.Server == nil {
-			t.row(k.Name, "", "", "", "", k.Kubelet, readiness(k, true))
+			t.row(k.Name, "", "", "", "", k.Kubelet, formatNodeStatus(k, true))
 		}
 	}
 }
 
-// readiness is what kubectl get nodes says.
-func readiness(n client.KubernetesNode, there bool) string {
+// formatNodeStatus returns the STATUS that kubectl get nodes would show.
+func formatNodeStatus(n client.KubernetesNode, registered bool) string {
 	switch {
-	case !there:
+	case !registered:
 		return "unknown"
 	case !n.Ready:
 		return "NotReady"

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Whoever follows a hint at night finds the command that it names, with its flags.
+// Every command and flag that a hint names exists.
 func TestCommandsOfHintsExist(t *testing.T) {
 	t.Parallel()
 	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
@@ -23,7 +23,7 @@ func TestCommandsOfHintsExist(t *testing.T) {
 	known := func(where, noun, verb string) *cobra.Command {
 		n++
 		c, rest, err := root.Find(append([]string{noun}, strings.Fields(verb)...))
-		group := len(rest) == 0 && c.HasParent() && c.Parent() != root // as cluster access
+		group := len(rest) == 0 && c.HasParent() && c.Parent() != root // such as cluster access
 		if err != nil || c.HasSubCommands() && c != root && !group || len(rest) > 0 && c == root {
 			t.Errorf("%s: there is no command %s %s", where, noun, verb)
 			return nil
@@ -45,7 +45,7 @@ func TestCommandsOfHintsExist(t *testing.T) {
 			}
 			where := files.Position(node.Pos()).String()
 			if call, ok := node.(*ast.CallExpr); ok {
-				if words := wayOf(call); len(words) > 0 {
+				if words := doCallWords(call); len(words) > 0 {
 					noun, verb, _ := strings.Cut(words[0], " ")
 					c := known(where, noun, verb)
 					for _, word := range words[1:] {
@@ -56,8 +56,8 @@ func TestCommandsOfHintsExist(t *testing.T) {
 					}
 				}
 			}
-			for _, m := range told.FindAllStringSubmatch(literal(node), -1) {
-				if c, _, err := root.Find(m[1:2]); err == nil && c.HasSubCommands() && c != root { // else it may be prose
+			for _, m := range commandPattern.FindAllStringSubmatch(stringLiteral(node), -1) {
+				if c, _, err := root.Find(m[1:2]); err == nil && c.HasSubCommands() && c != root { // otherwise it may be prose
 					known(where, m[1], m[2])
 				}
 			}
@@ -70,8 +70,8 @@ func TestCommandsOfHintsExist(t *testing.T) {
 	}
 }
 
-// wayOf are the words of a call of fleet.Do that stand in the source.
-func wayOf(call *ast.CallExpr) (words []string) {
+// doCallWords returns the literal arguments of a call of fleet.Command, or nil for any other call.
+func doCallWords(call *ast.CallExpr) (words []string) {
 	name := ""
 	switch f := call.Fun.(type) {
 	case *ast.Ident:
@@ -81,18 +81,18 @@ func wayOf(call *ast.CallExpr) (words []string) {
 			name = f.Sel.Name
 		}
 	}
-	if name != "Do" || len(call.Args) == 0 || literal(call.Args[0]) == "" {
+	if name != "Do" || len(call.Args) == 0 || stringLiteral(call.Args[0]) == "" {
 		return nil
 	}
 	for _, arg := range call.Args {
 		if l, ok := arg.(*ast.BasicLit); !ok || l.Value != `""` {
-			words = append(words, literal(arg))
+			words = append(words, stringLiteral(arg))
 		}
 	}
 	return words
 }
 
-func literal(node ast.Node) string {
+func stringLiteral(node ast.Node) string {
 	l, ok := node.(*ast.BasicLit)
 	if !ok || l.Kind != token.STRING {
 		return ""

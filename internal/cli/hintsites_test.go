@@ -13,15 +13,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// site is a place in the source that tells a person a command of ours.
-type site struct {
-	where, text string // file and line; "…" stands for what is known only when the program runs
-	like        *regexp.Regexp
+// hintSite is a place in the source that suggests one of our commands.
+type hintSite struct {
+	where, text string // file:line, and the text with "…" for run-time values
+	pattern     *regexp.Regexp
 }
 
-// sites finds the texts with commands that the program tells: literals, and what is made of them. What explains a command to
-// those who ask for its help is no hint.
-func sites(t *testing.T, root *cobra.Command) (all []site) {
+// findHintSites finds the string expressions in the source that contain our commands. Help texts do not count as hints.
+func findHintSites(t *testing.T, root *cobra.Command) (all []hintSite) {
 	t.Helper()
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_templ.go") {
@@ -42,14 +41,14 @@ func sites(t *testing.T, root *cobra.Command) (all []site) {
 			if !ok {
 				return true
 			}
-			text, made := pattern(e)
-			if !made || !tells(root, text) {
+			text, made := exprText(e)
+			if !made || !containsCommand(root, text) {
 				return true
 			}
 			like := regexp.QuoteMeta(strings.Join(strings.Fields(text), " "))
-			like = strings.NewReplacer(gap, ".*", "FILE", ".*").Replace(like) // FILE may be the one that it is about
+			like = strings.NewReplacer(runtimeValue, ".*", "FILE", ".*").Replace(like) // FILE may be replaced by a real name
 			where := strings.TrimPrefix(filepath.ToSlash(files.Position(e.Pos()).String()), "../")
-			all = append(all, site{where, strings.ReplaceAll(text, gap, "…"), regexp.MustCompile(like)})
+			all = append(all, hintSite{where, strings.ReplaceAll(text, runtimeValue, "…"), regexp.MustCompile(like)})
 			return false
 		})
 		return nil
@@ -61,69 +60,67 @@ func sites(t *testing.T, root *cobra.Command) (all []site) {
 	return all
 }
 
-// told is one of our commands in a text.
-var told = regexp.MustCompile("talos-manager ([a-z][a-z-]*) ([a-z][a-z-]*|" + gap + ")")
+// commandPattern matches one of our commands in a text.
+var commandPattern = regexp.MustCompile("talos-manager ([a-z][a-z-]*) ([a-z][a-z-]*|" + runtimeValue + ")")
 
-// tells says whether one of our commands is in a text.
-func tells(root *cobra.Command, text string) bool {
-	for _, m := range told.FindAllStringSubmatch(text, -1) {
-		if c, _, err := root.Find(m[1:2]); err == nil && c.HasSubCommands() && c != root { // else it may be prose
+func containsCommand(root *cobra.Command, text string) bool {
+	for _, m := range commandPattern.FindAllStringSubmatch(text, -1) {
+		if c, _, err := root.Find(m[1:2]); err == nil && c.HasSubCommands() && c != root { // otherwise it may be prose
 			return true
 		}
 	}
 	return false
 }
 
-// gap stands for what is known only when the program runs.
-const gap = "\x00"
+// runtimeValue is the placeholder for text that is only known at run time.
+const runtimeValue = "\x00"
 
-// pattern is the text that an expression makes; made is false if nothing of it stands in the source.
-func pattern(e ast.Expr) (text string, made bool) {
+// exprText returns the text that an expression produces. hasLiteral is false if no part of it is a literal.
+func exprText(e ast.Expr) (text string, hasLiteral bool) {
 	switch e := e.(type) {
 	case *ast.BasicLit:
-		return literal(e), e.Kind == token.STRING
+		return stringLiteral(e), e.Kind == token.STRING
 	case *ast.ParenExpr:
-		return pattern(e.X)
+		return exprText(e.X)
 	case *ast.BinaryExpr:
-		left, one := pattern(e.X)
-		right, other := pattern(e.Y)
+		left, one := exprText(e.X)
+		right, other := exprText(e.Y)
 		return left + right, e.Op == token.ADD && (one || other)
 	case *ast.CallExpr:
-		if words := wayOf(e); words != nil {
+		if words := doCallWords(e); words != nil {
 			for i := range words {
 				if words[i] == "" {
-					words[i] = gap
+					words[i] = runtimeValue
 				}
 			}
 			return "talos-manager " + strings.Join(words, " "), true
 		}
-		return formatted(e)
+		return formatCallText(e)
 	}
-	return gap, false
+	return runtimeValue, false
 }
 
-// blank is what a format fills in.
-var blank = regexp.MustCompile(`%[-+# 0-9.]*[a-zA-Z%]`)
+var formatVerbPattern = regexp.MustCompile(`%[-+# 0-9.]*[a-zA-Z%]`)
 
-// formatted is what a format makes of its arguments.
-func formatted(call *ast.CallExpr) (string, bool) {
+// formatCallText returns the text that a printf-style call produces.
+func formatCallText(call *ast.CallExpr) (string, bool) {
 	for i, arg := range call.Args {
-		format, made := pattern(arg)
+		format, made := exprText(arg)
 		if _, inner := arg.(*ast.CallExpr); !made || inner || !strings.Contains(format, "%") {
 			continue
 		}
 		rest := call.Args[i+1:]
-		return blank.ReplaceAllStringFunc(format, func(verb string) string {
+		return formatVerbPattern.ReplaceAllStringFunc(format, func(verb string) string {
 			if verb == "%%" {
 				return "%"
 			}
 			if len(rest) == 0 {
-				return gap
+				return runtimeValue
 			}
-			text, _ := pattern(rest[0])
+			text, _ := exprText(rest[0])
 			rest = rest[1:]
 			return text
 		}), true
 	}
-	return gap, false
+	return runtimeValue, false
 }

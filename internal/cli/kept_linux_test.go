@@ -18,33 +18,33 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// keptPrograms is how many run the commands of scripts. More commands than that at a time wait for each other; a script has three at most.
-const keptPrograms = 6
+// workerCount is the size of the worker pool. Further commands wait; a script runs three at a time at most.
+const workerCount = 6
 
-// kept are programs that run the commands of scripts one after the other, each with the environment, folder and files of its own. A
-// folder has a talos-manager that starts quickly and asks them: see testdata/kept.
-type kept struct {
+// workerPool holds long-lived processes that run the scripts' commands, each command with its own environment, directory and
+// files. A fast-starting talos-manager stub in dir forwards to them: see testdata/kept.
+type workerPool struct {
 	dir      string
 	programs []*exec.Cmd
 }
 
-func (k *kept) socket() string { return filepath.Join(k.dir, "socket") }
+func (p *workerPool) socket() string { return filepath.Join(p.dir, "socket") }
 
-// quick makes the scripts' talos-manager one that starts quickly.
-func quick(env *testscript.Env) error {
-	k, err := startKept()
+// useWorkerPool puts the fast-starting stub on the script's PATH.
+func useWorkerPool(env *testscript.Env) error {
+	k, err := startWorkerPool()
 	if err == nil {
 		env.Vars = append(env.Vars, "KEPT="+k.socket(), "PATH="+k.dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	}
 	return err
 }
 
-var startKept = sync.OnceValues(func() (*kept, error) {
+var startWorkerPool = sync.OnceValues(func() (*workerPool, error) {
 	dir, err := os.MkdirTemp("", "kept")
 	if err != nil {
 		return nil, err
 	}
-	k := &kept{dir: dir}
+	k := &workerPool{dir: dir}
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "talos-manager"), "testdata/kept/main.go")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
@@ -59,11 +59,11 @@ var startKept = sync.OnceValues(func() (*kept, error) {
 		return nil, err
 	}
 
-	for range keptPrograms {
+	for range workerCount {
 		program := exec.Command("talos-manager")
 		program.Env = append(os.Environ(), "KEPT_DIR="+dir, "TZ=UTC")
 		program.ExtraFiles, program.Stderr = []*os.File{door}, os.Stderr
-		if _, err := program.StdinPipe(); err != nil { // it ends with us
+		if _, err := program.StdinPipe(); err != nil { // it exits when we do
 			return nil, err
 		}
 		if err := program.Start(); err != nil {
@@ -74,14 +74,14 @@ var startKept = sync.OnceValues(func() (*kept, error) {
 	return k, nil
 })
 
-// runKept runs commands for others until nobody holds its stdin any more.
-func runKept(dir string) {
+// runWorker runs forwarded commands until its stdin is closed.
+func runWorker(dir string) {
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		_ = os.RemoveAll(dir)
 		os.Exit(0)
 	}()
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // that of a command is not ours
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // a command's interrupt must not end the worker
 	l, err := net.FileListener(os.NewFile(3, "door"))
 	if err != nil {
 		panic(err)
@@ -91,19 +91,18 @@ func runKept(dir string) {
 		if err != nil {
 			panic(err)
 		}
-		if err := runFor(conn.(*net.UnixConn)); err != nil {
+		if err := runForwardedCommand(conn.(*net.UnixConn)); err != nil {
 			panic(err)
 		}
 	}
 }
 
-// runFor runs one command.
-func runFor(conn *net.UnixConn) error {
+func runForwardedCommand(conn *net.UnixConn) error {
 	defer conn.Close()
 	text, rights := make([]byte, 1<<18), make([]byte, 64)
 	n, m, _, _, err := conn.ReadMsgUnix(text, rights)
 	if err != nil {
-		return nil // it went before it asked
+		return nil // the stub exited before it sent a command
 	}
 	messages, err := syscall.ParseSocketControlMessage(rights[:m])
 	if err != nil {
@@ -129,7 +128,7 @@ func runFor(conn *net.UnixConn) error {
 	}
 
 	var done atomic.Bool
-	go func() { // who asked may be stopped, as by Ctrl-C
+	go func() { // the stub may be interrupted, as by Ctrl-C
 		if n, _ := conn.Read(make([]byte, 1)); n <= 0 && !done.Load() {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
 		}

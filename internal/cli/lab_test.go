@@ -35,12 +35,11 @@ import (
 
 const password = "correct horse"
 
-// bundle is one secrets bundle for all scripts.
-var bundle = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
+// sharedSecrets is one secrets bundle for all scripts.
+var sharedSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
-// setup gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, the files and the
-// variables that its user has. Only in scripts named live-… operations are worked on; in the others the command
-// "journal" does it.
+// setupScript gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, plus a user's files and
+// variables. The engine only runs in scripts named live-…; the others use the command "journal".
 func setup(env *testscript.Env) error {
 	cloud := hetzner.Token("cli")
 	sim, err := simulator.New(simulator.Options{
@@ -58,7 +57,7 @@ func setup(env *testscript.Env) error {
 		sim.AddDedicated("#ws+cli", "metal-"+name)
 	}
 
-	a, err := manage(env.Defer, sim)
+	a, err := newTestApp(env.Defer, sim)
 	if err != nil {
 		return err
 	}
@@ -73,7 +72,7 @@ func setup(env *testscript.Env) error {
 		env.Defer(func() { a.Engine.Stop(context.Background()) })
 	}
 
-	secrets, err := bundle()
+	secrets, err := sharedSecrets()
 	if err != nil {
 		return err
 	}
@@ -89,22 +88,22 @@ func setup(env *testscript.Env) error {
 	}
 	env.Values["app"] = a
 	env.Values["sim"] = sim
-	const nobody = "http://127.0.0.1:1" // what a script starts calls no real service, and needs no port that somebody may have
+	const nobody = "http://127.0.0.1:1" // a manager that a script starts calls no real service and needs no fixed port
 	env.Vars = append(env.Vars, "LISTEN=127.0.0.1:0", "ROBOT_URL="+nobody, "HCLOUD_ENDPOINT="+nobody, "FACTORY_URL="+nobody)
 
-	// Built with the race detector, the program would sleep a second before each exit.
+	// With the race detector, the program would sleep a second before each exit.
 	env.Vars = append(env.Vars, "GORACE=atexit_sleep_ms=0", "HOME="+env.WorkDir, "XDG_CONFIG_HOME=", "TALOS_MANAGER_URL="+server.URL, "TALOS_MANAGER_TOKEN="+token,
 		"MANAGER="+server.URL, "HOST_="+server.Listener.Addr().String(), "ALIAS="+strings.Replace(server.URL, "127.0.0.1", "localhost", 1), "TOKEN="+token, "SECRETS=@secrets.yaml", "TZ=UTC")
-	return quick(env)
+	return useWorkerPool(env)
 }
 
-// manage is a manager of a simulated world; later is given what is to be done when the test ends.
-func manage(later func(func()), sim *simulator.Simulator) (*app.App, error) {
+// newTestApp builds a manager for a simulated world. It passes its teardown functions to cleanup.
+func newTestApp(cleanup func(func()), sim *simulator.Simulator) (*app.App, error) {
 	dir, err := os.MkdirTemp("", "cli")
 	if err != nil {
 		return nil, err
 	}
-	later(func() { os.RemoveAll(dir) })
+	cleanup(func() { os.RemoveAll(dir) })
 	settings, err := app.Read(map[string]string{
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1", "mirror-listen": "127.0.0.1:0",
 		"cloud-url": sim.CloudURL(), "robot-url": sim.RobotURL(), "factory-url": sim.FactoryURL(), "pace": "50",
@@ -119,39 +118,39 @@ func manage(later func(func()), sim *simulator.Simulator) (*app.App, error) {
 	if err != nil {
 		return nil, err
 	}
-	later(func() { a.Close() })
+	cleanup(func() { a.Close() })
 	return a, nil
 }
 
-// commands are those of the scripts beside the program itself.
+// commands returns the custom commands that scripts can use.
 func commands() map[string]func(*testscript.TestScript, bool, []string) {
 	return map[string]func(*testscript.TestScript, bool, []string){
-		"exits":      exits,
-		"eventually": eventually,
-		"talosctl":   talosctl,
-		"registry":   keepRegistry,
-		"nodelogs":   nodelogs,
-		"disks":      opensDisks,
-		"unzip":      unzip,
-		"receives":   receives,
+		"exits":      cmdExits,
+		"eventually": cmdEventually,
+		"talosctl":   cmdTalosctl,
+		"registry":   cmdStartRegistry,
+		"nodelogs":   cmdSendNodeLogs,
+		"disks":      cmdServeKMS,
+		"unzip":      cmdUnzip,
+		"receives":   cmdReceiveLogs,
 		"field":      jsonField,
-		"journal":    journal,
-		"plug":       plug,
-		"checkup":    checkup,
-		"port":       port,
-		"await":      await,
-		"mode":       mode,
-		"until":      until,
-		"types":      types,
-		"kinds":      kinds,
-		"tries":      tries,
-		"volume":     volume,
+		"journal":    cmdJournal,
+		"plug":       cmdPowerOn,
+		"checkup":    cmdCheckUp,
+		"port":       cmdFreePort,
+		"await":      cmdAwaitURL,
+		"mode":       cmdCheckMode,
+		"until":      cmdUntil,
+		"types":      cmdTypeAtTerminal,
+		"kinds":      cmdCheckKinds,
+		"tries":      cmdBeginTrial,
+		"volume":     cmdVolume,
 	}
 }
 
-// talosctl VERSION CONFIG TALOSCONFIG MACHINE… [CONFIG MACHINE…] makes a cluster by hand, without the manager: control planes, then perhaps
-// workers. All of them have their configs when it returns.
-func talosctl(ts *testscript.TestScript, _ bool, args []string) {
+// cmdTalosctl implements "talosctl VERSION CONFIG TALOSCONFIG MACHINE… [CONFIG MACHINE…]". It creates a cluster without the
+// manager: control planes, then optionally workers. All have their configs when it returns.
+func cmdTalosctl(ts *testscript.TestScript, _ bool, args []string) {
 	sim := ts.Value("sim").(*simulator.Simulator)
 	e := simulator.Elsewhere{Talos: args[0], ControlPlane: []byte(ts.ReadFile(args[1])), Talosconfig: []byte(ts.ReadFile(args[2]))}
 	to := &e.Planes
@@ -175,8 +174,8 @@ func talosctl(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// plug MACHINE gives a machine its power back without the manager, and waits until its Talos answers.
-func plug(ts *testscript.TestScript, _ bool, args []string) {
+// cmdPowerOn implements "plug MACHINE". It powers a machine on without the manager and waits until its Talos responds.
+func cmdPowerOn(ts *testscript.TestScript, _ bool, args []string) {
 	sim := ts.Value("sim").(*simulator.Simulator)
 	machines := sim.World.Machines()
 	m := machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == args[0] })]
@@ -184,20 +183,20 @@ func plug(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	ts.Check(wait.Until(ctx, m.Name+" to answer", 20*time.Millisecond, func(ctx context.Context) (bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, time.Second) // a machine that boots answers nobody
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // a booting machine does not respond
 		defer cancel()
 		_, configured, _ := talos.Fingerprint(ctx, m.IPv4.String(), sim.Dial)
 		return configured, nil
 	}))
 }
 
-// checkup has the manager look at its clusters once, as it does by itself where it serves.
-func checkup(ts *testscript.TestScript, _ bool, _ []string) {
+// cmdCheckUp runs the manager's periodic cluster check once.
+func cmdCheckUp(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Check(ts.Value("app").(*app.App).Reconciler.CheckUp(context.Background()))
 }
 
-// eventually COMMAND… runs a command until it succeeds.
-func eventually(ts *testscript.TestScript, _ bool, args []string) {
+// cmdEventually implements "eventually COMMAND…", which repeats a command until it succeeds.
+func cmdEventually(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	ts.Check(wait.Until(ctx, strings.Join(args, " "), 100*time.Millisecond, func(context.Context) (bool, error) {
@@ -205,16 +204,17 @@ func eventually(ts *testscript.TestScript, _ bool, args []string) {
 	}))
 }
 
-// tries SERVER notes that a server tries a patch for an hour: what its node does is over too soon to be looked at.
-func tries(ts *testscript.TestScript, _ bool, args []string) {
+// cmdBeginTrial implements "tries SERVER". It records a one-hour trial of a patch, because a simulated node's real trial ends
+// too soon to observe.
+func cmdBeginTrial(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	s, err := a.Store.Server(context.Background(), args[0])
 	ts.Check(err)
 	ts.Check(a.Operations.BeginTrial(context.Background(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
 }
 
-// exits CODE COMMAND… runs a command that must end with this exit code.
-func exits(ts *testscript.TestScript, _ bool, args []string) {
+// cmdExits implements "exits CODE COMMAND…", which runs a command and checks its exit code.
+func cmdExits(ts *testscript.TestScript, _ bool, args []string) {
 	err := ts.Exec(args[1], args[2:]...)
 	code := 0
 	if err != nil {
@@ -252,13 +252,13 @@ func jsonField(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv(args[0], text)
 }
 
-// journal log|ask|fail|succeed OPERATION TEXT [STEP] does what a step would.
-func journal(ts *testscript.TestScript, _ bool, args []string) {
-	ts.Check(step(ts.Value("app").(*app.App), args[0], args[1], args[2:]...))
+// cmdJournal implements "journal log|ask|fail|succeed OPERATION TEXT [STEP]", which simulates a step.
+func cmdJournal(ts *testscript.TestScript, _ bool, args []string) {
+	ts.Check(simulateStep(ts.Value("app").(*app.App), args[0], args[1], args[2:]...))
 }
 
-// step does what a step of an operation would: text and perhaps the name of the step.
-func step(a *app.App, does, operation string, words ...string) error {
+// simulateStep writes to the journal as a step would. words are a text and, optionally, the step's name.
+func simulateStep(a *app.App, action, operation string, words ...string) error {
 	ctx := context.Background()
 	claim, err := a.Store.ClaimOperation(ctx, operation, "script", time.Now(), time.Minute)
 	if err != nil {
@@ -275,7 +275,7 @@ func step(a *app.App, does, operation string, words ...string) error {
 		Release: true, State: fleet.Waiting, WaitUntil: &now, Step: &step,
 		Steps: []fleet.OperationStep{{Name: step, State: fleet.Running, Attempts: 1, StartedAt: now}},
 	}
-	switch does {
+	switch action {
 	case "log":
 		change.Log = []fleet.LogLine{{At: now, Step: step, Level: "info", Text: text}}
 		change.WaitingFor = &text
@@ -293,14 +293,14 @@ func step(a *app.App, does, operation string, words ...string) error {
 	case "succeed":
 		change.State, change.Finished = fleet.Succeeded, &now
 	default:
-		return fmt.Errorf("what is %s?", does)
+		return fmt.Errorf("what is %s?", action)
 	}
 
 	return a.Store.WriteOperation(ctx, operation, claim.Revision, change)
 }
 
-// port NAME sets a variable to a port that is free.
-func port(ts *testscript.TestScript, _ bool, args []string) {
+// cmdFreePort implements "port NAME", which sets a variable to a free port.
+func cmdFreePort(ts *testscript.TestScript, _ bool, args []string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
 	defer l.Close()
@@ -309,8 +309,8 @@ func port(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv(args[0], p)
 }
 
-// await URL waits until something answers there.
-func await(ts *testscript.TestScript, _ bool, args []string) {
+// cmdAwaitURL implements "await URL", which waits until the URL responds with 200.
+func cmdAwaitURL(ts *testscript.TestScript, _ bool, args []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	ts.Check(wait.Until(ctx, args[0]+" to answer", 20*time.Millisecond, func(context.Context) (bool, error) {
@@ -323,8 +323,8 @@ func await(ts *testscript.TestScript, _ bool, args []string) {
 	}))
 }
 
-// mode PERMISSIONS FILE… checks who may read files.
-func mode(ts *testscript.TestScript, _ bool, args []string) {
+// cmdCheckMode implements "mode PERMISSIONS FILE…".
+func cmdCheckMode(ts *testscript.TestScript, _ bool, args []string) {
 	for _, file := range args[1:] {
 		info, err := os.Stat(ts.MkAbs(file))
 		ts.Check(err)
@@ -334,9 +334,9 @@ func mode(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// until SERVER active waits until an operation of the server is active: a command in the background has begun. until SERVER differs waits
-// until it is known that its node runs another config than the settings make. until SERVER asks waits until its operation has a question.
-func until(ts *testscript.TestScript, _ bool, args []string) {
+// cmdUntil implements "until SERVER active|differs|asks". It waits until the server has an active operation, its node is known
+// to run another config than the settings produce, or its operation has a question.
+func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
@@ -352,8 +352,8 @@ func until(ts *testscript.TestScript, _ bool, args []string) {
 	}))
 }
 
-// kinds checks that filters and completion know every kind of operation.
-func kinds(ts *testscript.TestScript, _ bool, _ []string) {
+// cmdCheckKinds checks that filters and completion know every kind of operation.
+func cmdCheckKinds(ts *testscript.TestScript, _ bool, _ []string) {
 	for _, k := range ts.Value("app").(*app.App).Operations.Kinds() {
 		if !slices.Contains(verb.Kinds(), k.Name) {
 			ts.Fatalf("--kind does not know %s", k.Name)

@@ -13,21 +13,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
 )
 
-const aboutLayers = `Patches are in layers. They apply in this order: cluster, role, config, server; and in a layer from top to bottom. Names of
+const layersHelp = `Patches are in layers. They apply in this order: cluster, role, config, server; and in a layer from top to bottom. Names of
 layers are cluster/NAME, role/CLUSTER/controlplane, role/CLUSTER/worker, config/NAME and server/NAME. Every save is a new
 revision.`
 
 func (p *program) layerCommand() *cobra.Command {
-	return p.noun("layer", "Layers of patches: history, drafts, blame", aboutLayers,
+	return p.newGroupCommand("layer", "Layers of patches: history, drafts, blame", layersHelp,
 		p.layerShow(), p.layerRevisions(), p.layerDiff(), p.layerBlame(), p.layerRevert(), p.layerPublish(), p.layerDiscard(), p.layerDrafts())
 }
 
-// onLayer is a command whose first argument is a layer.
-func (p *program) onLayer(use, short, example string, f func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error) *cobra.Command {
+// newLayerCommand returns a command whose first argument is a layer.
+func (p *program) newLayerCommand(use, short, example string, f func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error) *cobra.Command {
 	names := strings.Fields(use)[1:]
 	return &cobra.Command{
-		Use: use, Short: short, Example: "  talos-manager " + example, Args: takes(names...), ValidArgsFunction: p.completeLayer,
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: use, Short: short, Example: "  talos-manager " + example, Args: expectArgs(names...), ValidArgsFunction: p.completeLayer,
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			l, err := client.ParseLayer(args[0])
 			if err != nil {
 				return err
@@ -43,11 +43,11 @@ func (p *program) completeLayer(cmd *cobra.Command, args []string, word string) 
 		if err != nil || len(args) >= len(takes) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return p.completeBy(partsOf(l, strings.Trim(takes[len(args)], "[]")), true)(cmd, args, word)
+		return p.completeArgs(layerPartNames(l, strings.Trim(takes[len(args)], "[]")), true)(cmd, args, word)
 	}
 	var out []string
-	for scope, of := range map[string]names{client.ScopeConfig: configNames, client.ScopeCluster: clusterNames, client.ScopeServer: serverNames} {
-		found, _ := p.completeBy(of, false)(cmd, nil, "")
+	for scope, of := range map[string]nameLister{client.ScopeConfig: configNames, client.ScopeCluster: clusterNames, client.ScopeServer: serverNames} {
+		found, _ := p.completeArgs(of, false)(cmd, nil, "")
 		for _, name := range found {
 			out = append(out, scope+"/"+name)
 			if scope == client.ScopeCluster {
@@ -59,59 +59,58 @@ func (p *program) completeLayer(cmd *cobra.Command, args []string, word string) 
 	return slices.DeleteFunc(out, func(s string) bool { return !strings.HasPrefix(s, word) }), cobra.ShellCompDirectiveNoFileComp
 }
 
-// saveFlags are how a change of a layer is saved.
-func saveFlags(cmd *cobra.Command) *client.LayerSave {
-	how := &client.LayerSave{}
-	cmd.Flags().StringVar(&how.Why, "why", "", "reason; the history shows it")
-	nextInstallFlag(cmd, &how.NextInstall)
-	cmd.Flags().StringVar(&how.Base, "base", "", "revision that you changed; refused if it is not the current one any more")
-	return how
+// addSaveFlags adds the flags that control how a layer is saved.
+func addSaveFlags(cmd *cobra.Command) *client.LayerSave {
+	saveOpts := &client.LayerSave{}
+	cmd.Flags().StringVar(&saveOpts.Why, "why", "", "reason; the history shows it")
+	addNextInstallFlag(cmd, &saveOpts.NextInstall)
+	cmd.Flags().StringVar(&saveOpts.Base, "base", "", "revision that you changed; refused if it is not the current one any more")
+	return saveOpts
 }
 
-// draftFlags are for changes that can be tried or kept beside what is in effect.
-func draftFlags(cmd *cobra.Command) (how *client.LayerSave, dry *bool) {
-	how = saveFlags(cmd)
-	cmd.Flags().BoolVar(&how.Draft, "draft", false, "save it as a draft: it has no effect until you publish it, and may be broken")
-	return how, cmd.Flags().Bool("dry-run", false, "only show what would change")
+// addDraftFlags adds the save flags plus --draft and --dry-run.
+func addDraftFlags(cmd *cobra.Command) (saveOpts *client.LayerSave, dryRun *bool) {
+	saveOpts = addSaveFlags(cmd)
+	cmd.Flags().BoolVar(&saveOpts.Draft, "draft", false, "save it as a draft: it has no effect until you publish it, and may be broken")
+	return saveOpts, cmd.Flags().Bool("dry-run", false, "only show what would change")
 }
 
-// nextInstallFlag is for what may change the machine configs of nodes that run.
-func nextInstallFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "next-install", false, "if a running node would not survive the change: save it for its next install")
+// addNextInstallFlag is for commands that may change the machine configs of running nodes.
+func addNextInstallFlag(cmd *cobra.Command, on *bool) {
+	cmd.Flags().BoolVar(on, "next-install", false, "if the change would break a running node, save it for the node's next install")
 }
 
-// moderniseFlag is for what brings patches.
-func moderniseFlag(cmd *cobra.Command, on *bool) {
+func addModerniseFlag(cmd *cobra.Command, on *bool) {
 	cmd.Flags().BoolVar(on, "modernise", false, "rewrite patches of older guides for the Talos version that they are used with")
 }
 
-// leftParts says what left patches for the schematic when they were rewritten.
-func (p *program) leftParts(contents client.ConfigContents) {
+// printSchematicParts reports the settings that modernise removed from patches because they belong in the schematic.
+func (p *program) printSchematicParts(contents client.ConfigContents) {
 	for _, patch := range contents.Patches {
 		for line := range strings.Lines(patch.Text) {
 			if part, ok := strings.CutPrefix(strings.TrimSpace(line), modernise.PartsComment); ok {
-				p.done("patch %s: %s belongs into the schematic: talos-manager schematic create --help", patch.Name, printable(part))
+				p.notef("patch %s: %s belongs into the schematic: talos-manager schematic create --help", patch.Name, stripControlChars(part))
 			}
 		}
 	}
 }
 
-// showLayer prints a layer that was saved.
+// showLayer prints a layer, or its draft if it has one. If err is not nil, it returns err instead.
 func (p *program) showLayer(v client.Layer, err error) error {
 	if err != nil {
 		return err
 	}
-	p.warn(v.Warnings)
-	p.notOn(v.NotOn)
+	p.printConfigWarnings(v.Warnings)
+	p.printOutdatedNodes(v.NotOn)
 	return p.show(v, func(t *table) {
 		contents := v.ConfigContents
 		if v.Draft != nil {
 			contents = v.Draft.ConfigContents
-			p.done("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, cmpOr(v.Revision, "nothing"))
+			p.notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, shortRevisionOr(v.Revision, "nothing"))
 		}
 		t.row("PLACE", "PATCH", "ROLE", "ARCHITECTURE", "PROVIDER", "ON")
 		for i, patch := range contents.Patches {
-			t.row(fmt.Sprint(i), patch.Name, patch.Role, patch.Architecture, patch.Provider, yes(!patch.Off))
+			t.row(fmt.Sprint(i), patch.Name, patch.Role, patch.Architecture, patch.Provider, yesOrEmpty(!patch.Off))
 		}
 		for _, name := range slices.Sorted(maps.Keys(contents.Variables)) {
 			t.row("", "${"+name+"} = "+contents.Variables[name])
@@ -119,29 +118,29 @@ func (p *program) showLayer(v client.Layer, err error) error {
 	})
 }
 
-// notOn says which nodes do not run the saved settings yet, and how they get them.
-func (p *program) notOn(nodes []client.Ref) {
+// printOutdatedNodes reports the nodes that do not run the saved settings yet, and the command that applies them.
+func (p *program) printOutdatedNodes(nodes []client.Ref) {
 	const most = 20
-	names := each(nodes, func(r client.Ref) string { return r.Name })
+	names := mapSlice(nodes, func(r client.Ref) string { return r.Name })
 	switch {
 	case len(names) == 1:
-		p.done("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
+		p.notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
 	case len(names) > most:
-		p.done("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), most, strings.Join(names[:most], " "))
+		p.notef("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), most, strings.Join(names[:most], " "))
 	case len(names) > 0:
-		p.done("%d nodes do not run the saved settings yet: talos-manager server apply %s", len(names), strings.Join(names, " "))
+		p.notef("%d nodes do not run the saved settings yet: talos-manager server apply %s", len(names), strings.Join(names, " "))
 	}
 }
 
-// lateNodes is notOn for what was saved by another way than as a layer.
-func (p *program) lateNodes(ctx context.Context, c *client.Client, l client.LayerRef) {
-	if v, err := c.Layer(ctx, l); err == nil { // it is saved, whatever becomes of this
-		p.warn(v.Warnings)
-		p.notOn(v.NotOn)
+// printOutdatedNodesOfLayer fetches a layer and prints its warnings and outdated nodes, for saves that return no layer.
+func (p *program) printOutdatedNodesOfLayer(ctx context.Context, c *client.Client, l client.LayerRef) {
+	if v, err := c.Layer(ctx, l); err == nil { // the save has succeeded either way
+		p.printConfigWarnings(v.Warnings)
+		p.printOutdatedNodes(v.NotOn)
 	}
 }
 
-func cmpOr(values ...string) string {
+func shortRevisionOr(values ...string) string {
 	for _, v := range values {
 		if v != "" {
 			return v[:min(len(v), 12)]
@@ -153,18 +152,18 @@ func cmpOr(values ...string) string {
 func (p *program) layerShow() *cobra.Command {
 	var revision string
 	var secrets bool
-	cmd := p.onLayer("show LAYER", "Show the patches and variables of a layer", "layer show config/base",
+	cmd := p.newLayerCommand("show LAYER", "Show the patches and variables of a layer", "layer show config/base",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			if revision == "" {
-				v, err := layerFor(ctx, c, l, secrets)
-				p.hidden(v.Hidden || v.Draft != nil && v.Draft.Hidden)
+				v, err := fetchLayer(ctx, c, l, secrets)
+				p.noteHiddenSecrets(v.Hidden || v.Draft != nil && v.Draft.Hidden)
 				return p.showLayer(v, err)
 			}
 			v, err := c.LayerAt(ctx, l, revision, secrets)
 			if err != nil {
 				return err
 			}
-			p.hidden(v.Hidden)
+			p.noteHiddenSecrets(v.Hidden)
 			return p.show(v, func(t *table) {
 				t.field("revision", v.Revision)
 				for _, name := range slices.Sorted(maps.Keys(v.Variables)) {
@@ -176,32 +175,30 @@ func (p *program) layerShow() *cobra.Command {
 			})
 		})
 	cmd.Flags().StringVar(&revision, "revision", "", "show this revision: its hash or the beginning of it, current or draft")
-	secretsFlag(cmd, &secrets)
+	addSecretsFlag(cmd, &secrets)
 
 	return cmd
 }
 
-// secretsFlag is for what is shown without secrets otherwise.
-func secretsFlag(cmd *cobra.Command, on *bool) {
-	cmd.Flags().BoolVar(on, "secrets", false, "show the secrets, too; the events note it")
+func addSecretsFlag(cmd *cobra.Command, on *bool) {
+	cmd.Flags().BoolVar(on, "secrets", false, "show the secrets, too; an event records it")
 }
 
-func layerFor(ctx context.Context, c *client.Client, l client.LayerRef, secrets bool) (client.Layer, error) {
+func fetchLayer(ctx context.Context, c *client.Client, l client.LayerRef, secrets bool) (client.Layer, error) {
 	if secrets {
 		return c.LayerWithSecrets(ctx, l)
 	}
 	return c.Layer(ctx, l)
 }
 
-// hidden says that secrets are not shown.
-func (p *program) hidden(any bool) {
-	if any {
-		p.done("[secret] hides a secret; --secrets shows it")
+func (p *program) noteHiddenSecrets(hidden bool) {
+	if hidden {
+		p.notef("[secret] hides a secret; --secrets shows it")
 	}
 }
 
 func (p *program) layerRevisions() *cobra.Command {
-	return p.onLayer("revisions LAYER", "List the revisions of a layer: who, when and why", "layer revisions config/base",
+	return p.newLayerCommand("revisions LAYER", "List the revisions of a layer: who, when and why", "layer revisions config/base",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string) error {
 			v, err := c.LayerRevisions(ctx, l)
 			if err != nil {
@@ -217,7 +214,7 @@ func (p *program) layerRevisions() *cobra.Command {
 }
 
 func (p *program) layerDiff() *cobra.Command {
-	return p.onLayer("diff LAYER FROM [TO]", "Show the difference between two revisions", "layer diff config/base 3f2a1b draft",
+	return p.newLayerCommand("diff LAYER FROM [TO]", "Show the difference between two revisions", "layer diff config/base 3f2a1b draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			to := "current"
 			if len(args) > 1 {
@@ -231,12 +228,12 @@ func (p *program) layerDiff() *cobra.Command {
 				return p.show(d, nil)
 			}
 			if len(d.Patches)+len(d.Fields) == 0 {
-				p.done("they are the same")
+				p.notef("they are the same")
 			}
 			for _, q := range d.Patches {
-				fmt.Fprintf(p.out, "patch %s %s%s\n", q.Name, q.Op, fromTo(q.From, q.To))
+				fmt.Fprintf(p.out, "patch %s %s%s\n", q.Name, q.Op, formatTransition(q.From, q.To))
 				for _, line := range q.Lines {
-					fmt.Fprintf(p.out, "%s %s\n", map[string]string{"added": "+", "removed": "-", "": " "}[line.Op], printable(line.Text))
+					fmt.Fprintf(p.out, "%s %s\n", map[string]string{"added": "+", "removed": "-", "": " "}[line.Op], stripControlChars(line.Text))
 				}
 			}
 			for _, f := range d.Fields {
@@ -246,7 +243,7 @@ func (p *program) layerDiff() *cobra.Command {
 		})
 }
 
-func fromTo(from, to string) string {
+func formatTransition(from, to string) string {
 	if from == to {
 		return ""
 	}
@@ -254,7 +251,7 @@ func fromTo(from, to string) string {
 }
 
 func (p *program) layerBlame() *cobra.Command {
-	return p.onLayer("blame LAYER [PATCH]", "Show who wrote each line of the patches", "layer blame config/base all",
+	return p.newLayerCommand("blame LAYER [PATCH]", "Show who wrote each line of the patches", "layer blame config/base all",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			v, err := c.BlameLayer(ctx, l)
 			if err != nil {
@@ -274,33 +271,33 @@ func (p *program) layerBlame() *cobra.Command {
 		})
 }
 
-// saveLayer is a command that saves a layer, as a whole.
-func (p *program) saveLayer(use, short, example string, save save) *cobra.Command {
-	var how *client.LayerSave
-	cmd := p.onLayer(use, short, example, func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
-		v, err := save(ctx, c, l, args, *how)
+// newLayerSaveCommand returns a command that saves a layer as a whole.
+func (p *program) newLayerSaveCommand(use, short, example string, save layerSaveFunc) *cobra.Command {
+	var saveOpts *client.LayerSave
+	cmd := p.newLayerCommand(use, short, example, func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
+		v, err := save(ctx, c, l, args, *saveOpts)
 		return p.showLayer(v, err)
 	})
-	how = saveFlags(cmd)
+	saveOpts = addSaveFlags(cmd)
 	return cmd
 }
 
 func (p *program) layerRevert() *cobra.Command {
-	return p.saveLayer("revert LAYER REVISION", "Publish an old revision again", "layer revert config/base 3f2a1b --why 'nodes were slow'",
+	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert config/base 3f2a1b --why 'nodes were slow'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
 			return c.RevertLayer(ctx, l, client.LayerRevert{LayerSave: how, Revision: args[0]})
 		})
 }
 
 func (p *program) layerPublish() *cobra.Command {
-	return p.saveLayer("publish LAYER", "Publish a draft", "layer publish config/base",
+	return p.newLayerSaveCommand("publish LAYER", "Publish a draft", "layer publish config/base",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, how client.LayerSave) (client.Layer, error) {
 			return c.PublishLayer(ctx, l, how)
 		})
 }
 
 func (p *program) layerDiscard() *cobra.Command {
-	return p.saveLayer("discard LAYER", "Discard a draft; it stays in the history", "layer discard config/base",
+	return p.newLayerSaveCommand("discard LAYER", "Discard a draft; it stays in the history", "layer discard config/base",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, how client.LayerSave) (client.Layer, error) {
 			return c.DiscardLayer(ctx, l, how)
 		})
@@ -308,17 +305,17 @@ func (p *program) layerDiscard() *cobra.Command {
 
 func (p *program) layerDrafts() *cobra.Command {
 	return &cobra.Command{
-		Use: "drafts", Short: "List the drafts of all layers", Example: "  talos-manager layer drafts", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "drafts", Short: "List the drafts of all layers", Example: "  talos-manager layer drafts", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			v, err := c.Drafts(ctx)
 			if err != nil {
 				return err
 			}
-			p.none(len(v.Items), "drafts", "talos-manager patch add LAYER NAME @FILE --draft")
+			p.noteIfEmpty(len(v.Items), "drafts", "talos-manager patch add LAYER NAME @FILE --draft")
 			return p.show(v, func(t *table) {
 				t.row("LAYER", "REVISION", "OUT OF DATE")
 				for _, d := range v.Items {
-					t.row(d.LayerRef.String(), fmt.Sprintf("%.12s", d.Revision), yes(d.Stale))
+					t.row(d.LayerRef.String(), fmt.Sprintf("%.12s", d.Revision), yesOrEmpty(d.Stale))
 				}
 			})
 		}),

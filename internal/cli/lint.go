@@ -14,8 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// finding is a finding of the lint as -o json prints it.
-type finding struct {
+// fileFinding is a lint finding as -o json prints it.
+type fileFinding struct {
 	File string `json:"file"`
 	client.Finding
 }
@@ -30,7 +30,7 @@ from that version breaks. If there is an error, the manager would refuse the pat
 another one, name both. What depends on a server, such as its addresses and disks, shows in patch add --dry-run.`,
 		Example: "  talos-manager config lint all.yaml worker.yaml --talos-version v1.14.1\n" +
 			"  talos-manager config lint all.yaml --from v1.11.6 --talos-version v1.12.1",
-		Args: takes("FILE..."),
+		Args: expectArgs("FILE..."),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if err := machineconfig.CheckTalos(version); err != nil {
 				return err
@@ -48,16 +48,16 @@ another one, name both. What depends on a server, such as its addresses and disk
 			}
 			texts := make([]machineconfig.Patch, len(args))
 			for i, file := range args {
-				text, err := p.file(file)
+				text, err := p.readConfigText(file)
 				if err != nil {
 					return err
 				}
 				if err := incoming.NotConfig(text); err != nil {
-					return about(file, err)
+					return withFileName(file, err)
 				}
 				texts[i] = machineconfig.Patch{Name: file, Text: string(text)}
 			}
-			found := []finding{}
+			found := []fileFinding{}
 			for i, file := range args {
 				text := []byte(texts[i].Text)
 				all := machineconfig.LintFor(text, version, kubernetes, texts...)
@@ -65,7 +65,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 					all = machineconfig.LintUpgrade(text, from, version, kubernetes)
 				}
 				for _, f := range all {
-					found = append(found, finding{file, client.Finding{
+					found = append(found, fileFinding{file, client.Finding{
 						Line: f.Line, Column: f.Column, Kind: f.Kind, Name: f.Name, Path: f.Path, Severity: string(f.Severity), Problem: string(f.Problem),
 						Message: f.Message, Instead: f.Instead,
 					}})
@@ -75,22 +75,22 @@ another one, name both. What depends on a server, such as its addresses and disk
 				return err
 			}
 			if len(found) == 0 {
-				p.done("nothing found for Talos %s", version)
+				p.notef("nothing found for Talos %s", version)
 			}
-			return refusal(found, version, texts)
+			return lintError(found, version, texts)
 		},
 	}
 	cmd.Flags().StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to lint for")
-	cmd.Flags().StringVar(&kubernetes, "kubernetes-version", "", "Kubernetes version to lint for (default: the one that this Talos brings)")
+	cmd.Flags().StringVar(&kubernetes, "kubernetes-version", "", "Kubernetes version to lint for (the default depends on the Talos version)")
 	cmd.Flags().StringVar(&from, "from", "", "list only what is new since this Talos version")
 	completeVersions(cmd, "talos-version", "from")
 
 	return cmd
 }
 
-// refusal is an error if a node would refuse what was found.
-func refusal(found []finding, version string, texts []machineconfig.Patch) error {
-	found = slices.DeleteFunc(slices.Clone(found), func(f finding) bool { return f.Severity != string(schema.Error) })
+// lintError returns an error if a finding would make a node reject the config.
+func lintError(found []fileFinding, version string, texts []machineconfig.Patch) error {
+	found = slices.DeleteFunc(slices.Clone(found), func(f fileFinding) bool { return f.Severity != string(schema.Error) })
 	if len(found) == 0 {
 		return nil
 	}
@@ -99,15 +99,15 @@ func refusal(found []finding, version string, texts []machineconfig.Patch) error
 		e = fleet.Errorf(fleet.Invalid, "Talos %s would refuse this", version)
 	}
 	for _, t := range texts {
-		if slices.ContainsFunc(found, func(f finding) bool { return f.File == t.Name }) && renews(t.Text, version) {
+		if slices.ContainsFunc(found, func(f fileFinding) bool { return f.File == t.Name }) && canModernise(t.Text, version) {
 			return e.WithHint("config modernise rewrites what is old: talos-manager config modernise %s --talos-version %s", t.Name, version)
 		}
 	}
 	return e.WithHint("correct what is listed above")
 }
 
-// renews says whether a patch that is refused has a form that is not, and means the same.
-func renews(text, version string) bool {
+// canModernise reports whether a rejected patch can be rewritten into an equivalent valid one.
+func canModernise(text, version string) bool {
 	made, err := modernise.Patch(text, version, modernise.Options{})
 	if err != nil || !made.Changed || made.Proof.Verdict != modernise.Equal && made.Proof.Verdict != modernise.EqualOlder {
 		return false
@@ -117,8 +117,8 @@ func renews(text, version string) bool {
 	})
 }
 
-// showFindings prints them as compilers do: FILE:LINE:COLUMN.
-func (p *program) showFindings(found []finding) error {
+// showFindings prints findings in compiler style: FILE:LINE:COLUMN.
+func (p *program) showFindings(found []fileFinding) error {
 	if p.output != "table" {
 		return p.show(found, nil)
 	}
@@ -127,22 +127,22 @@ func (p *program) showFindings(found []finding) error {
 		if f.Kind != "" && f.Kind != schema.V1Alpha1 {
 			where = f.Kind + " " + f.Path
 		}
-		if _, err := fmt.Fprintf(p.out, "%s:%d:%d: %s: %s\n", f.File, f.Line, f.Column, f.Severity, printable(f.Message)); err != nil {
+		if _, err := fmt.Fprintf(p.out, "%s:%d:%d: %s: %s\n", f.File, f.Line, f.Column, f.Severity, stripControlChars(f.Message)); err != nil {
 			return err
 		}
 		if where != "" {
-			fmt.Fprintf(p.out, "    at %s\n", printable(where))
+			fmt.Fprintf(p.out, "    at %s\n", stripControlChars(where))
 		}
 		if f.Instead != "" {
-			fmt.Fprintf(p.out, "    instead: %s\n", printable(f.Instead))
+			fmt.Fprintf(p.out, "    instead: %s\n", stripControlChars(f.Instead))
 		}
 	}
 	return nil
 }
 
-// completeVersions completes flags with a Talos release of each minor, newest first.
+// completeVersions completes the flags with one Talos release per minor version, newest first.
 func completeVersions(cmd *cobra.Command, flags ...string) {
 	for _, f := range flags {
-		complete(cmd, f, machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
+		completeFlagValues(cmd, f, machineconfig.FormsUpTo(machineconfig.NewestTalos())...)
 	}
 }

@@ -15,12 +15,12 @@ import (
 )
 
 func (p *program) logCommand() *cobra.Command {
-	return p.noun("log", "What nodes log", `What nodes log: their services and their kernel. The manager keeps it if it was started with --node-logs-listen, and if the machine configs send it
+	return p.newGroupCommand("log", "What nodes log", `Logs of the nodes' services and kernels. The manager stores them if it was started with --node-logs-listen, and if the machine configs send them
 there: see the recipes manager-logs and docs/logs.md.`, p.logSearch(), p.logStatus())
 }
 
-// mostLines is how many the manager gives at once.
-const mostLines = 10000
+// maxLogLines is the manager's limit per request.
+const maxLogLines = 10000
 
 func (p *program) logSearch() *cobra.Command {
 	var f client.NodeLogFilter
@@ -28,62 +28,62 @@ func (p *program) logSearch() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
 		Use: "search [TEXT]", Short: "Find lines that nodes have logged, or follow them",
-		Long: `Print the last lines that nodes have logged, the newest at the end. TEXT is looked for in the text and the fields of a line; capitals matter if it
-has some. --follow prints each line that comes from then on. With -o json, that is one line of JSON for each.`,
+		Long: `Print the last lines that nodes have logged, the newest at the end. TEXT is searched in the text and the fields of a line; it is case-sensitive if it
+has capitals. --follow keeps printing new lines. With -o json, that is one line of JSON for each.`,
 		Example: `  talos-manager log search 'back-off' --since 1h
   talos-manager log search --node worker-1 --service kubelet,kernel --follow
   talos-manager log search --regexp 'took \d{3,}ms' --level warn -o json`,
-		Args: takes("[TEXT]"),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		Args: expectArgs("[TEXT]"),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			if len(args) > 0 {
 				f.Text = args[0]
 			}
-			if f.Since, err = timeOf("since", since, p.now()); err != nil {
+			if f.Since, err = parseTimeFlag("since", since, p.now()); err != nil {
 				return err
 			}
-			if f.Until, err = timeOf("until", until, p.now()); err != nil {
+			if f.Until, err = parseTimeFlag("until", until, p.now()); err != nil {
 				return err
 			}
 			if follow {
-				return p.followNodes(ctx, c, f)
+				return p.followNodeLogs(ctx, c, f)
 			}
 			l, err := c.NodeLog(ctx, f)
 			if err != nil {
 				return err
 			}
-			p.none(len(l.Items), "lines", "")
+			p.noteIfEmpty(len(l.Items), "lines", "")
 			if l.More && p.output == "table" {
 				more := ""
-				if f.Limit < mostLines {
-					more = fmt.Sprintf("--limit %d, or ", min(10*max(f.Limit, 100), mostLines))
+				if f.Limit < maxLogLines {
+					more = fmt.Sprintf("--limit %d, or ", min(10*max(f.Limit, 100), maxLogLines))
 				}
-				p.done("there are older lines: %s--before '%s'", more, l.Items[0].ID)
+				p.notef("there are older lines: %s--before '%s'", more, l.Items[0].ID)
 			}
-			p.timesOf(len(l.Items))
+			p.noteTimeZone(len(l.Items))
 			return p.show(l, func(t *table) {
 				for _, line := range l.Items {
-					fmt.Fprintln(p.out, nodeLine(line, t.now))
+					fmt.Fprintln(p.out, formatNodeLogLine(line, t.now))
 				}
 			})
 		}),
 	}
 	fs := cmd.Flags()
-	fs.StringSliceVar(&f.Nodes, "node", nil, "only of these servers, separated by commas")
-	fs.StringSliceVar(&f.Services, "service", nil, "only of these services: kubelet, etcd, kernel, …")
+	fs.StringSliceVar(&f.Nodes, "node", nil, "only lines of these servers, separated by commas")
+	fs.StringSliceVar(&f.Services, "service", nil, "only lines of these services: kubelet, etcd, kernel, …")
 	fs.StringVar(&since, "since", "", "only after this: 10m, 1h, 2d ago, or a time like '2027-01-31 13:00:00'")
 	fs.StringVar(&until, "until", "", "only before this, written the same way")
 	fs.StringVar(&f.Regexp, "regexp", "", "only lines that match this regular expression (RE2)")
-	fs.StringVar(&f.Level, "level", "", "only of this level and worse ones: debug, info, warn or error")
-	fs.IntVar(&f.Limit, "limit", 200, fmt.Sprintf("maximum number of lines, up to %d", mostLines))
-	fs.StringVar(&f.Before, "before", "", "only those before the line with this id")
-	fs.BoolVarP(&follow, "follow", "f", false, "go on with each line that comes")
-	complete(cmd, "level", "debug", "info", "warn", "error")
+	fs.StringVar(&f.Level, "level", "", "only lines of this level or higher: debug, info, warn or error")
+	fs.IntVar(&f.Limit, "limit", 200, fmt.Sprintf("maximum number of lines, up to %d", maxLogLines))
+	fs.StringVar(&f.Before, "before", "", "only lines before the line with this id")
+	fs.BoolVarP(&follow, "follow", "f", false, "keep printing new lines")
+	completeFlagValues(cmd, "level", "debug", "info", "warn", "error")
 	p.completeFlag(cmd, "node", serverNames)
 	return cmd
 }
 
-// timeOf reads a time: so long ago, or a date with or without a time of day.
-func timeOf(flag, text string, now time.Time) (time.Time, error) {
+// parseTimeFlag parses a duration before now, or a date with an optional time of day.
+func parseTimeFlag(flag, text string, now time.Time) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
@@ -101,64 +101,63 @@ func timeOf(flag, text string, now time.Time) (time.Time, error) {
 		ago *= 24
 	}
 	if err != nil || ago < 0 {
-		return time.Time{}, &usage{text: fmt.Sprintf("--%s: %q is not a time", flag, text), hint: "write 10m, 1h, 2d, or a time like '2027-01-31 13:00:00'"}
+		return time.Time{}, &usageError{text: fmt.Sprintf("--%s: %q is not a time", flag, text), hint: "write 10m, 1h, 2d, or a time like '2027-01-31 13:00:00'"}
 	}
 	return now.Add(-ago), nil
 }
 
-// nodeLine is a line for people.
-func nodeLine(l client.NodeLine, now time.Time) string {
-	text := local(l.At, now, "2006-01-02 15:04:05.000") + "  " + name(&l.Node) + "  " + first(l.Service, "-") + ": " + level(l.Level) +
+func formatNodeLogLine(l client.NodeLine, now time.Time) string {
+	text := formatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + refName(&l.Node) + "  " + firstNonEmpty(l.Service, "-") + ": " + levelPrefix(l.Level) +
 		strings.ReplaceAll(strings.TrimRight(l.Text, "\n"), "\n", "\n  ")
 	if l.Service != "kernel" {
 		for _, k := range slices.Sorted(maps.Keys(l.Fields)) {
 			value, plain := l.Fields[k].(string)
 			if !plain || strings.ContainsAny(value, " \"\n") {
-				quoted, _ := json.Marshal(l.Fields[k]) // it came as JSON
+				quoted, _ := json.Marshal(l.Fields[k]) // it was decoded from JSON
 				value = string(quoted)
 			}
 			text += " " + k + "=" + value
 		}
 	}
-	return printable(text)
+	return stripControlChars(text)
 }
 
-// followNodes prints lines as they come; what was missed goes to stderr.
-func (p *program) followNodes(ctx context.Context, c *client.Client, f client.NodeLogFilter) error {
-	p.timesOf(1)
+// followNodeLogs prints lines as they arrive. Gaps are reported on stderr.
+func (p *program) followNodeLogs(ctx context.Context, c *client.Client, f client.NodeLogFilter) error {
+	p.noteTimeZone(1)
 	enc := json.NewEncoder(p.out)
 	enc.SetEscapeHTML(false)
 	return c.FollowNodeLog(ctx, f, func(n client.NodeLogNews) {
 		switch {
 		case n.Lost != nil:
-			p.done("the connection is lost, and made again: %v", n.Lost)
+			p.notef("the connection is lost, and made again: %v", n.Lost)
 		case n.Missed > 0:
-			p.done("%d lines came faster than they could be shown: choose fewer, with --node, --service or --level", n.Missed)
+			p.notef("%d lines came faster than they could be shown: choose fewer, with --node, --service or --level", n.Missed)
 		case p.output == "json":
 			must(enc.Encode(n.Line))
 		case p.output == "yaml":
 			fmt.Fprintln(p.out, "---")
 			must(printYAML(p.out, n.Line))
 		default:
-			fmt.Fprintln(p.out, nodeLine(*n.Line, p.now()))
+			fmt.Fprintln(p.out, formatNodeLogLine(*n.Line, p.now()))
 		}
 	})
 }
 
 func (p *program) logStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show whose logs the manager keeps, and what is lost", Example: "  talos-manager log status", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "status", Short: "Show which nodes have stored logs, and how many lines were lost", Example: "  talos-manager log status", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.NodeLogStatus(ctx)
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { describeLogs(t, s) })
+			return p.show(s, func(t *table) { describeLogStatus(t, s) })
 		}),
 	}
 }
 
-func describeLogs(t *table, s client.NodeLogStatus) {
+func describeLogStatus(t *table, s client.NodeLogStatus) {
 	t.field("connections", fmt.Sprint(s.Connections))
 	t.field("lines since the start", fmt.Sprintf("%d received, %d kept", s.Received, s.Kept))
 	if s.Lost > 0 {
@@ -171,14 +170,14 @@ func describeLogs(t *table, s client.NodeLogStatus) {
 		t.field("passed on", fmt.Sprintf("%d lines to %s, %d lost", f.Sent, f.To, f.Lost))
 		t.field("not at the moment", f.Problem)
 	}
-	t.field("on disk", fmt.Sprintf("%s of %s", size(s.Bytes), size(s.MaxBytes)))
+	t.field("on disk", fmt.Sprintf("%s of %s", formatBytes(s.Bytes), formatBytes(s.MaxBytes)))
 	t.field("oldest line", t.ago(s.Oldest))
 	for i, n := range s.Nodes {
 		if i == 0 {
 			fmt.Fprintln(t.w)
 			t.row("NODE", "SIZE", "LAST LINE")
 		}
-		t.row(name(&n.Node), size(n.Bytes), t.age(n.Last))
+		t.row(refName(&n.Node), formatBytes(n.Bytes), t.age(n.Last))
 	}
 	for i, x := range s.Strangers {
 		if i == 0 {

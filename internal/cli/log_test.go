@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// nodelogs FILE sends the lines of a file to the manager, as nodes do, and returns when it has them.
-func nodelogs(ts *testscript.TestScript, _ bool, args []string) {
+// cmdSendNodeLogs implements "nodelogs FILE". It sends a file's lines as a node would, and waits until the manager has them.
+func cmdSendNodeLogs(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	ts.Check(err)
@@ -34,8 +34,8 @@ func nodelogs(ts *testscript.TestScript, _ bool, args []string) {
 	}))
 }
 
-// receives ADDRESS has the manager take the logs of simulated nodes there, until the script ends.
-func receives(ts *testscript.TestScript, _ bool, args []string) {
+// cmdReceiveLogs implements "receives ADDRESS". The manager receives the logs of simulated nodes there until the script ends.
+func cmdReceiveLogs(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	l, err := ts.Value("sim").(*simulator.Simulator).World.Net.Listen(args[0])
 	ts.Check(err)

@@ -9,9 +9,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// volume MACHINE write|has|wipe LABEL puts a file on a partition of a machine, checks that the file is there, or wipes the partition
-// behind the manager's back. volume MACHINE busy has the next reset end before it has wiped anything.
-func volume(ts *testscript.TestScript, neg bool, args []string) {
+// cmdVolume implements "volume MACHINE write|has|wipe LABEL", which writes a file to a partition, checks for it, or wipes the
+// partition without the manager. "volume MACHINE busy" makes the next reset fail before it wipes anything.
+func cmdVolume(ts *testscript.TestScript, neg bool, args []string) {
 	machines := ts.Value("sim").(*simulator.Simulator).World.Machines()
 	m := machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == args[0] })]
 	if args[1] == "busy" {

@@ -16,15 +16,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// These scripts change machines and images behind the manager's back.
+// These scripts change machines and images without the manager's knowledge.
 func TestScriptsWithMachines(t *testing.T) {
 	all := commands()
-	maps.Copy(all, map[string]func(*testscript.TestScript, bool, []string){"swap": swapAddresses, "image": setImage, "left": addLeftMachine})
+	maps.Copy(all, map[string]func(*testscript.TestScript, bool, []string){"swap": cmdSwapAddresses, "image": cmdSetImage, "left": cmdAddUnconfiguredMachine})
 	testscript.Run(t, testscript.Params{Dir: "testdata/machines", RequireExplicitExec: true, Setup: setup, Cmds: all})
 }
 
-// swap MACHINE MACHINE starts two Cloud servers with each other's addresses.
-func swapAddresses(ts *testscript.TestScript, _ bool, args []string) {
+// cmdSwapAddresses implements "swap MACHINE MACHINE", which starts two Cloud servers with each other's addresses.
+func cmdSwapAddresses(ts *testscript.TestScript, _ bool, args []string) {
 	sim := ts.Value("sim").(*simulator.Simulator)
 	both := slices.DeleteFunc(sim.World.Machines(), func(m *world.Machine) bool { return !slices.Contains(args, m.Name) })
 	sim.Cloud.SwapAddresses(both[0], both[1])
@@ -32,14 +32,15 @@ func swapAddresses(ts *testscript.TestScript, _ bool, args []string) {
 	both[1].PowerOn()
 }
 
-// image VERSION gives the manager a TALOS_AMD64_IMAGE_URL.
-func setImage(ts *testscript.TestScript, _ bool, args []string) {
+// cmdSetImage implements "image VERSION", which sets the manager's TALOS_AMD64_IMAGE_URL.
+func cmdSetImage(ts *testscript.TestScript, _ bool, args []string) {
 	url := ts.Value("sim").(*simulator.Simulator).FactoryURL() + "/image/" + factory.Vanilla + "/" + args[0] + "/metal-amd64.raw.zst"
 	ts.Value("app").(*app.App).Settings.Images[fleet.AMD64] = url
 }
 
-// left ADDRESS VERSION starts a machine of no provider that has left a cluster: Talos is on its disk, without a config.
-func addLeftMachine(ts *testscript.TestScript, _ bool, args []string) {
+// cmdAddUnconfiguredMachine implements "left ADDRESS VERSION". It starts a machine without a provider that has left a cluster:
+// Talos is on its disk, without a config.
+func cmdAddUnconfiguredMachine(ts *testscript.TestScript, _ bool, args []string) {
 	sim := ts.Value("sim").(*simulator.Simulator)
 	disk := &world.Disk{Name: "sda", Serial: "B1", WWN: "0x5000c500a1b2c3d4", SizeBytes: 256 << 30, Transport: "sata"}
 	m := sim.World.AddMachine(world.Spec{Number: 77, BootTime: time.Second, IPv4: netip.MustParseAddr(args[0]), Disks: []*world.Disk{disk}})

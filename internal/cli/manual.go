@@ -18,9 +18,9 @@ but power: you restart it and boot its rescue system yourself. Its rescue system
 ssh-key show" prints. The address is an IP address, with a port if SSH is not on 22.`,
 		Example: `  talos-manager server add rack-7 198.51.100.7 --host-key SHA256:tz…
   talos-manager server add edge-1 '[2001:db8::7]:2222' --architecture arm64 --probe`,
-		Args: takes("NAME", "ADDRESS"),
+		Args: expectArgs("NAME", "ADDRESS"),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		n := client.NewServer{Name: args[0], Address: args[1]}
 		readFlags(cmd.Flags(), &n)
 		s, err := c.AddServer(ctx, n)
@@ -28,10 +28,10 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 			return err
 		}
 		if probe {
-			return p.probe(ctx, c, s.Name)
+			return p.probeServer(ctx, c, s.Name)
 		}
-		p.done("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Name)
-		return p.show(s, func(t *table) { serverTable(t, []client.Server{s}) })
+		p.notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Name)
+		return p.show(s, func(t *table) { writeServerTable(t, []client.Server{s}) })
 	})
 	addFlags(cmd, client.NewServer{})
 	cmd.Flags().BoolVar(&probe, "probe", false, "check at once what answers there")
@@ -44,30 +44,32 @@ func (p *program) serverProbe() *cobra.Command {
 	return &cobra.Command{
 		Use: "probe SERVER", Short: "Check what answers at the address of a server that you added by hand",
 		Long:    "Check what answers at the address of a server that you added by hand. A rescue system, or Talos in maintenance mode, tells\nthe hardware. Nothing changes on the machine.",
-		Example: "  talos-manager server probe rack-7", Args: takes("SERVER"),
-		ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE:              p.run(func(ctx context.Context, c *client.Client, args []string) error { return p.probe(ctx, c, args[0]) }),
+		Example: "  talos-manager server probe rack-7", Args: expectArgs("SERVER"),
+		ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return p.probeServer(ctx, c, args[0])
+		}),
 	}
 }
 
-func (p *program) probe(ctx context.Context, c *client.Client, ref string) error {
+func (p *program) probeServer(ctx context.Context, c *client.Client, ref string) error {
 	found, err := c.ProbeServer(ctx, ref)
 	if err != nil {
 		return err
 	}
 	return p.show(found, func(t *table) {
-		fmt.Fprintln(t.w, fold(printable(found.Text), wide))
+		fmt.Fprintln(t.w, wrapText(stripControlChars(found.Text), maxTextWidth))
 		t.field("SSH host key", found.HostKey)
 		t.field("certificate", found.Certificate)
 		if f := found.Facts; f != nil {
 			t.field("UUID", f.UUID)
 			describeMachine(t, *f)
-			t.block("disks", columns(each(f.Disks, func(d client.Disk) []string {
-				return []string{d.Name, first(d.ID, "(no identity)"), size(d.SizeBytes), d.Model}
+			t.block("disks", alignColumns(mapSlice(f.Disks, func(d client.Disk) []string {
+				return []string{d.Name, firstNonEmpty(d.ID, "(no identity)"), formatBytes(d.SizeBytes), d.Model}
 			})))
 		}
 		if found.Hint != "" {
-			fmt.Fprintln(t.w, foldHint(printable(found.Hint), wide))
+			fmt.Fprintln(t.w, wrapHint(stripControlChars(found.Hint), maxTextWidth))
 		}
 	})
 }
@@ -75,22 +77,22 @@ func (p *program) probe(ctx context.Context, c *client.Client, ref string) error
 func (p *program) serverMove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "move SERVER", Short: "Change the address of a server that you added by hand",
-		Example: "  talos-manager server move rack-7 --address 198.51.100.8\n  talos-manager server move rack-7 --host-key ''", Args: takes("SERVER"),
-		ValidArgsFunction: p.completeBy(serverNames, false),
+		Example: "  talos-manager server move rack-7 --address 198.51.100.8\n  talos-manager server move rack-7 --host-key ''", Args: expectArgs("SERVER"),
+		ValidArgsFunction: p.completeArgs(serverNames, false),
 	}
 	f := cmd.Flags()
 	f.String("address", "", "IP address, with a port if SSH is not on 22")
 	f.String("host-key", "", "fingerprints of the SSH host keys of its rescue system; empty: unknown")
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
-		change := client.ServerChange{Address: given(f, "address"), HostKey: given(f, "host-key")}
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		change := client.ServerChange{Address: optionalStringFlag(f, "address"), HostKey: optionalStringFlag(f, "host-key")}
 		if change == (client.ServerChange{}) {
-			return &usage{text: "server move: no change is given", hint: "--address 198.51.100.8"}
+			return &usageError{text: "server move: no change is given", hint: "--address 198.51.100.8"}
 		}
 		s, err := c.ChangeServer(ctx, args[0], change)
 		if err != nil {
 			return err
 		}
-		p.done("server %s is at %s", s.Name, s.ProviderID)
+		p.notef("server %s is at %s", s.Name, s.ProviderID)
 		return p.show(s, func(*table) {})
 	})
 	return cmd
@@ -100,13 +102,13 @@ func (p *program) serverRemove() *cobra.Command {
 	return &cobra.Command{
 		Use: "remove SERVER", Aliases: []string{"rm", "delete"}, Short: "Forget a server that no account lists",
 		Long:    "Forget a server that you added by hand, or that its account no longer lists. The machine does not change. Take the server\nout of its cluster first.",
-		Example: "  talos-manager server remove rack-7", Args: takes("SERVER"),
-		ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager server remove rack-7", Args: expectArgs("SERVER"),
+		ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveServer(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("server %s removed", args[0])
+			p.notef("server %s removed", args[0])
 			return nil
 		}),
 	}

@@ -13,12 +13,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// merged is a kubeconfig or talosconfig with the one of a cluster in it, whose context is the current one from then on. What
-// it had of another cluster of the same name is replaced only with force.
-type merged func(have, add []byte, force bool) ([]byte, error)
+// mergeFunc merges a cluster's kubeconfig or talosconfig into an existing one and makes its context current. It replaces another
+// cluster of the same name only with force.
+type mergeFunc func(have, add []byte, force bool) ([]byte, error)
 
-func mergeKubeconfig(have, add []byte, force bool) ([]byte, error) {
-	to, err := clientcmd.Load(have)
+func mergeKubeconfig(existing, add []byte, force bool) ([]byte, error) {
+	to, err := clientcmd.Load(existing)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func mergeKubeconfig(have, add []byte, force bool) ([]byte, error) {
 	}
 	for name, c := range from.Clusters {
 		if old := to.Clusters[name]; old != nil && !force && !bytes.Equal(old.CertificateAuthorityData, c.CertificateAuthorityData) {
-			return nil, namesake(name)
+			return nil, nameConflictError(name)
 		}
 		to.Clusters[name] = c
 	}
@@ -42,8 +42,8 @@ func mergeKubeconfig(have, add []byte, force bool) ([]byte, error) {
 	return clientcmd.Write(*to)
 }
 
-func mergeTalosconfig(have, add []byte, force bool) ([]byte, error) {
-	to, err := clientconfig.FromBytes(have)
+func mergeTalosconfig(existing, add []byte, force bool) ([]byte, error) {
+	to, err := clientconfig.FromBytes(existing)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func mergeTalosconfig(have, add []byte, force bool) ([]byte, error) {
 	}
 	for name, c := range from.Contexts {
 		if old := to.Contexts[name]; old != nil && !force && old.CA != c.CA {
-			return nil, namesake(name)
+			return nil, nameConflictError(name)
 		}
 		if to.Contexts == nil {
 			to.Contexts = map[string]*clientconfig.Context{}
@@ -64,23 +64,24 @@ func mergeTalosconfig(have, add []byte, force bool) ([]byte, error) {
 	return to.Bytes()
 }
 
-// renewing has a merge replace the entry of a cluster that has exchanged its authorities since. former are the fingerprints of its earlier ones.
-func renewing(merge merged, former []string) merged {
-	return func(have, add []byte, force bool) ([]byte, error) {
-		had, same := authoritiesIn(have), true
-		for name, now := range authoritiesIn(add) {
-			same = same && slices.ContainsFunc(had[name], func(ca string) bool { return slices.Contains(former, ca) || slices.Contains(now, ca) })
+// allowingRotatedCAs wraps merge so that it also replaces the entry of a cluster whose CAs were rotated. former holds the
+// fingerprints of the previous CAs.
+func allowingRotatedCAs(merge mergeFunc, former []string) mergeFunc {
+	return func(existing, add []byte, force bool) ([]byte, error) {
+		current, same := caFingerprints(existing), true
+		for name, now := range caFingerprints(add) {
+			same = same && slices.ContainsFunc(current[name], func(ca string) bool { return slices.Contains(former, ca) || slices.Contains(now, ca) })
 		}
-		return merge(have, add, force || same)
+		return merge(existing, add, force || same)
 	}
 }
 
-// authoritiesIn returns the fingerprints of the authorities in a talosconfig or kubeconfig, by context or cluster.
-func authoritiesIn(text []byte) map[string][]string {
+// caFingerprints returns the CA fingerprints in a talosconfig or kubeconfig, by context or cluster.
+func caFingerprints(text []byte) map[string][]string {
 	all := map[string][]string{}
 	if file, err := clientconfig.FromBytes(text); err == nil && len(file.Contexts) > 0 {
 		for name, c := range file.Contexts {
-			ca, _ := base64.StdEncoding.DecodeString(c.CA) // what cannot be read matches none
+			ca, _ := base64.StdEncoding.DecodeString(c.CA) // an undecodable CA matches nothing
 			all[name] = fleet.Fingerprints(ca)
 		}
 	} else if file, err := clientcmd.Load(text); err == nil {
@@ -91,14 +92,14 @@ func authoritiesIn(text []byte) map[string][]string {
 	return all
 }
 
-// staying has the file keep its current context.
-func staying(merge merged) merged {
-	return func(have, add []byte, force bool) ([]byte, error) {
-		text, err := merge(have, add, force)
+// keepingCurrentContext wraps merge so that the file's current context stays unchanged.
+func keepingCurrentContext(merge mergeFunc) mergeFunc {
+	return func(existing, add []byte, force bool) ([]byte, error) {
+		text, err := merge(existing, add, force)
 		if err != nil {
 			return nil, err
 		}
-		if was, err := clientconfig.FromBytes(have); err == nil && len(was.Contexts) > 0 {
+		if was, err := clientconfig.FromBytes(existing); err == nil && len(was.Contexts) > 0 {
 			is, err := clientconfig.FromBytes(text)
 			if err != nil {
 				return nil, err
@@ -106,7 +107,7 @@ func staying(merge merged) merged {
 			is.Context = was.Context
 			return is.Bytes()
 		}
-		was, err := clientcmd.Load(have)
+		was, err := clientcmd.Load(existing)
 		if err != nil {
 			return nil, err
 		}
@@ -119,19 +120,20 @@ func staying(merge merged) merged {
 	}
 }
 
-func namesake(name string) error {
+func nameConflictError(name string) error {
 	return fleet.Errorf(fleet.Refused, "it has another cluster that is called %s", name).WithHint("name another file, or replace that cluster in it with --force")
 }
 
-// usual is the file that kubectl or talosctl reads: the one of the variable, or the one in the home folder.
-func usual(variable string, home ...string) (string, error) {
+// defaultConfigPath returns the file that kubectl or talosctl reads: the first path in the variable, or else the path in the
+// home directory, whose parent it creates.
+func defaultConfigPath(variable string, home ...string) (string, error) {
 	if files := filepath.SplitList(os.Getenv(variable)); len(files) > 0 && files[0] != "" {
 		return files[0], nil
 	}
 	dir, err := os.UserHomeDir()
 	if err != nil {
-		return "", &usage{text: "--merge: " + err.Error(), hint: "name the file with -f"}
+		return "", &usageError{text: "--merge: " + err.Error(), hint: "name the file with -f"}
 	}
 	file := filepath.Join(append([]string{dir}, home...)...)
-	return file, unwritable(os.MkdirAll(filepath.Dir(file), 0o700))
+	return file, wrapWriteError(os.MkdirAll(filepath.Dir(file), 0o700))
 }

@@ -11,14 +11,14 @@ import (
 )
 
 func (p *program) mirrorCommand() *cobra.Command {
-	return p.noun("mirror", "Images of registries that nodes get from the manager", `Images of registries that nodes get from the manager. It fetches each once if it was started with --mirror-listen, and if the machine configs point there:
+	return p.newGroupCommand("mirror", "Images of registries that nodes get from the manager", `A cache of container images for nodes. The manager fetches each image once if it was started with --mirror-listen, and if the machine configs point there:
 see the recipe manager-mirror and docs/mirror.md.`, p.mirrorStatus())
 }
 
 func (p *program) mirrorStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show which images nodes got, and which they did not get", Example: "  talos-manager mirror status", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "status", Short: "Show which images nodes got, and which they did not get", Example: "  talos-manager mirror status", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			s, err := c.Mirror(ctx)
 			if err != nil {
 				return err
@@ -34,9 +34,9 @@ func describeMirror(t *table, s client.MirrorStatus) {
 		names = append(names, r.Name)
 	}
 	t.field("registries", strings.Join(names, ", "))
-	t.field("on disk", fmt.Sprintf("%s of %s", size(s.Bytes), size(s.MaxBytes)))
-	t.field("given to nodes", size(s.Given))
-	t.field("from registries", size(s.Fetched)) // may be more: a layer is fetched whole, whatever a node takes of it
+	t.field("on disk", fmt.Sprintf("%s of %s", formatBytes(s.Bytes), formatBytes(s.MaxBytes)))
+	t.field("given to nodes", formatBytes(s.Given))
+	t.field("from registries", formatBytes(s.Fetched)) // may be larger: a layer is fetched whole even if a node reads only part of it
 	for i, image := range s.Images {
 		if i == 0 {
 			fmt.Fprintln(t.w)
@@ -46,7 +46,7 @@ func describeMirror(t *table, s client.MirrorStatus) {
 		if more := len(image.Tags) - 3; more > 0 {
 			tags += fmt.Sprintf(" and %d more", more)
 		}
-		t.row(image.Name, tags, size(image.Given), size(image.Fetched), t.age(image.Last), image.Lacked)
+		t.row(image.Name, tags, formatBytes(image.Given), formatBytes(image.Fetched), t.age(image.Last), image.Lacked)
 	}
 	for i, x := range s.Strangers {
 		if i == 0 {

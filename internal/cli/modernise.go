@@ -17,37 +17,37 @@ import (
 func (p *program) configModernise() *cobra.Command {
 	var version, role, planes string
 	var all, inPlace bool
-	var d destination
+	var d outputFile
 	cmd := &cobra.Command{
 		Use: "modernise FILE", Aliases: []string{"modernize"}, Short: "Update an old patch for a Talos version, without a manager",
 		Long: `Update a patch for a newer Talos version. Comments and ${variables} stay. The command says on stderr what it changed, and whether
 nodes do the same with the old patch and the new one. A part that only control planes accept becomes a patch of its own
 (--control-plane-output). The exit code is 3 if the new patch has another effect.`,
-		Example: "  talos-manager config modernise all.yaml --talos-version v1.14.1 --write all-1.14.yaml", Args: takes("FILE"),
+		Example: "  talos-manager config modernise all.yaml --talos-version v1.14.1 --write all-1.14.yaml", Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			text, err := p.configFile(args[0])
+			text, err := p.readCheckedConfig(args[0])
 			if err != nil {
 				return err
 			}
 			if machineconfig.Whole(text) {
-				p.done("WARNING: %s is a whole machine config. This is for patches: what comes from the secrets of the cluster is not rewritten.\n"+
+				p.notef("WARNING: %s is a whole machine config. This is for patches: what comes from the secrets of the cluster is not rewritten.\n"+
 					"A config for another version is made by: secrets generate --from-controlplane-config, then config generate --with-secrets", args[0])
 			}
 			r := fleet.Role(role)
 			if r != "" && r != fleet.ControlPlane && r != fleet.Worker {
-				return &usage{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker; none for both"}
+				return &usageError{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker; none for both"}
 			}
 			made, err := modernise.Patch(string(text), version, modernise.Options{Role: r, All: all})
 			if err != nil {
-				return about(args[0], err)
+				return withFileName(args[0], err)
 			}
 			if p.output != "table" {
-				return cmp.Or(p.show(made, nil), useless(args[0], version, made), changing(args[0], made))
+				return cmp.Or(p.show(made, nil), unusableResultError(args[0], version, made), behaviorChangeError(args[0], made))
 			}
 			if inPlace {
 				d.output, d.force = args[0], true
 			}
-			return p.writeModern(args[0], version, made, d, planes)
+			return p.writeModernised(args[0], version, made, d, planes)
 		},
 	}
 	f := cmd.Flags()
@@ -60,15 +60,15 @@ nodes do the same with the old patch and the new one. A part that only control p
 	f.BoolVarP(&d.force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagFilename("write"))
 	must(cmd.MarkFlagFilename("control-plane-output"))
-	complete(cmd, "role", "controlplane", "worker")
+	completeFlagValues(cmd, "role", "controlplane", "worker")
 	completeVersions(cmd, "talos-version")
 
 	return cmd
 }
 
-// writeModern writes the result and says what was done, what is left to do, and what the proof found.
-func (p *program) writeModern(file, version string, made *modernise.Result, d destination, planes string) error {
-	if err := useless(file, version, made); err != nil {
+// writeModernised writes the result and reports the changes, the remaining work and the outcome of the proof.
+func (p *program) writeModernised(file, version string, made *modernise.Result, d outputFile, planes string) error {
+	if err := unusableResultError(file, version, made); err != nil {
 		return err
 	}
 	text := made.Text
@@ -77,10 +77,10 @@ func (p *program) writeModern(file, version string, made *modernise.Result, d de
 	}
 
 	if made.ControlPlane != "" && planes == "" && d.output != "-" {
-		return &usage{text: "a part of the result is for control planes only, and needs a file of its own", hint: "name it: --control-plane-output planes.yaml; or say for whom the patch is: --role"}
+		return &usageError{text: "a part of the result is for control planes only, and needs a file of its own", hint: "name it: --control-plane-output planes.yaml; or say for whom the patch is: --role"}
 	}
 	if d.output != "-" && !d.force {
-		if err := free(d.output); err != nil {
+		if err := checkNotExists(d.output); err != nil {
 			return err
 		}
 	}
@@ -94,12 +94,12 @@ func (p *program) writeModern(file, version string, made *modernise.Result, d de
 	if err := d.write(p, d.output, []byte(text)); err != nil {
 		return err
 	}
-	p.sayModern(file, version, made)
-	return changing(file, made)
+	p.printModerniseReport(file, version, made)
+	return behaviorChangeError(file, made)
 }
 
-// changing is an error if the result means something else than the patch.
-func changing(file string, made *modernise.Result) error {
+// behaviorChangeError returns an error if the result has a different effect than the original patch.
+func behaviorChangeError(file string, made *modernise.Result) error {
 	if made.Proof.Verdict != modernise.Differs {
 		return nil
 	}
@@ -107,8 +107,8 @@ func changing(file string, made *modernise.Result) error {
 		WithHint("read them above, and correct the result by hand")
 }
 
-// useless is an error if no node would take the result: the patch is not old but broken.
-func useless(file, version string, made *modernise.Result) error {
+// unusableResultError returns an error if no node would accept the result, because the patch is broken rather than outdated.
+func unusableResultError(file, version string, made *modernise.Result) error {
 	for _, f := range schema.Lint([]byte(made.Text), version) {
 		if f.Problem == schema.TooNew {
 			return fleet.Errorf(fleet.Invalid, "%s: it is too new for Talos %s, and cannot be rewritten: %s", file, version, f.Message).WithHint("%s", f.Instead)
@@ -118,7 +118,7 @@ func useless(file, version string, made *modernise.Result) error {
 	switch made.Proof.Verdict {
 	case modernise.Refused:
 		problem = fmt.Sprintf("Talos %s would refuse the result: %s", version, made.Proof.Problem)
-	case modernise.Unproven: // nothing takes the old one; the new one may be well all the same
+	case modernise.Unproven: // no version accepts the old patch, but the new one may still be valid
 		all := machineconfig.Lint([]byte(made.Text), version)
 		if i := slices.IndexFunc(all, func(f schema.Finding) bool { return f.Severity == schema.Error }); i >= 0 {
 			problem = "it is not old but broken: " + all[i].Message
@@ -135,35 +135,35 @@ func useless(file, version string, made *modernise.Result) error {
 		WithHint("correct the patch first: talos-manager config lint %s --talos-version %s", file, version)
 }
 
-func (p *program) sayModern(file, version string, made *modernise.Result) {
+func (p *program) printModerniseReport(file, version string, made *modernise.Result) {
 	if !made.Changed {
-		p.done("%s: nothing to do for Talos %s", file, version)
+		p.notef("%s: nothing to do for Talos %s", file, version)
 	}
 	for _, c := range made.Changes {
 		to := "dropped"
 		if len(c.To) > 0 {
 			to = "now " + strings.Join(c.To, ", ")
 		}
-		p.done("%s:%d: %s: %s: %s", file, c.Line, c.Path, to, c.Why)
+		p.notef("%s:%d: %s: %s: %s", file, c.Line, c.Path, to, c.Why)
 	}
 
 	for _, n := range made.Notes {
-		p.done("%s:%d: %s: %s", file, n.Line, n.Kind, strings.TrimSpace(n.Path+" "+n.Text))
+		p.notef("%s:%d: %s: %s", file, n.Line, n.Kind, strings.TrimSpace(n.Path+" "+n.Text))
 	}
 	for _, e := range made.Schematic.Extensions {
-		p.done("into the schematic: extension %s", e)
+		p.notef("into the schematic: extension %s", e)
 	}
 
 	for _, a := range made.Schematic.KernelArguments {
-		p.done("into the schematic: kernel argument %s", a)
+		p.notef("into the schematic: kernel argument %s", a)
 	}
 	switch made.Proof.Verdict {
 	case modernise.Equal:
-		p.done("proven: nodes do the same with it")
+		p.notef("proven: nodes do the same with it")
 	case modernise.EqualOlder:
-		p.done("proven: nodes do with it what Talos %s did with the old one, which %s refuses", made.Proof.Against, version)
+		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", made.Proof.Against, version)
 	case modernise.Unproven:
-		p.done("not proven: %s", made.Proof.Problem)
+		p.notef("not proven: %s", made.Proof.Problem)
 	}
 
 	for _, x := range made.Proof.Differences {

@@ -16,19 +16,19 @@ import (
 )
 
 func (p *program) nodeCommand() *cobra.Command {
-	return p.noun("node", "See into nodes that run: services, load, disks, logs", `See what nodes say of themselves at this moment: their services, how busy they are, disks, network, containers, and logs. Several nodes share one table.`,
-		p.nodeTable("services", "List the services of nodes", "services", "SERVICE, STATE, HEALTH, SINCE, LAST EVENT", serviceRows),
+	return p.newGroupCommand("node", "Inspect running nodes: services, load, disks, logs", `Inspect the current state of nodes: their services, load, disks, network, containers, and logs. Several nodes share one table.`,
+		p.newNodeTableCommand("services", "List the services of nodes", "services", "SERVICE, STATE, HEALTH, SINCE, LAST EVENT", serviceRows),
 		p.nodeTop(),
-		p.nodeTable("disks", "List the disks and volumes of nodes", "disks", "VOLUME, AT, SIZE, USED, FILE SYSTEM, MOUNTED, STATE", diskRows),
-		p.nodeTable("network", "List the network cards and addresses of nodes, and their peers in KubeSpan", "network", "LINK, KIND, STATE, SPEED, MTU, MAC, ADDRESSES", linkRows),
-		p.nodeTable("containers", "List the containers of nodes", "containers", "POD, CONTAINER, STATE, IMAGE, ID", containerRows),
-		p.nodeTable("system", "List the system extensions, kernel modules and kernel arguments of nodes", "system", "KIND, NAME, VERSION, ABOUT", systemRows),
-		p.nodeTable("certificates", "Show until when the certificates are valid that nodes present", "certificates", "CERTIFICATE, VALID UNTIL, LEFT", certificateRows),
+		p.newNodeTableCommand("disks", "List the disks and volumes of nodes", "disks", "VOLUME, AT, SIZE, USED, FILE SYSTEM, MOUNTED, STATE", diskRows),
+		p.newNodeTableCommand("network", "List the network cards and addresses of nodes, and their peers in KubeSpan", "network", "LINK, KIND, STATE, SPEED, MTU, MAC, ADDRESSES", linkRows),
+		p.newNodeTableCommand("containers", "List the containers of nodes", "containers", "POD, CONTAINER, STATE, IMAGE, ID", containerRows),
+		p.newNodeTableCommand("system", "List the system extensions, kernel modules and kernel arguments of nodes", "system", "KIND, NAME, VERSION, ABOUT", systemRows),
+		p.newNodeTableCommand("certificates", "Show when the certificates of nodes expire", "certificates", "CERTIFICATE, VALID UNTIL, LEFT", certificateRows),
 		p.nodeLogs(), p.nodeDmesg(), p.nodeEvents(), p.nodeService(), p.nodeRead(), p.nodeSupport())
 }
 
-// ofNodes asks several nodes at once. Those that do not answer are told apart, and the others show.
-func (p *program) ofNodes(ctx context.Context, c *client.Client, names []string, parts ...string) ([]client.NodeInside, error) {
+// inspectNodes queries several nodes concurrently. It returns the results of the reachable ones and the errors of the rest.
+func (p *program) inspectNodes(ctx context.Context, c *client.Client, names []string, parts ...string) ([]client.NodeInside, error) {
 	all, problems := make([]client.NodeInside, len(names)), make([]error, len(names))
 	var asked sync.WaitGroup
 	for i, name := range names {
@@ -38,12 +38,13 @@ func (p *program) ofNodes(ctx context.Context, c *client.Client, names []string,
 	return slices.DeleteFunc(all, func(n client.NodeInside) bool { return n.Node.ID == "" }), errors.Join(problems...)
 }
 
-// nodeTable is a command that shows one part of nodes. Their name is the first column if there are several.
-func (p *program) nodeTable(name, short, part, title string, rows func(t *table, n client.NodeInside, row func(...string))) *cobra.Command {
+// newNodeTableCommand returns a command that shows one aspect of nodes as a table. With several nodes, the first column is the
+// node's name.
+func (p *program) newNodeTableCommand(name, short, part, title string, rows func(t *table, n client.NodeInside, row func(...string))) *cobra.Command {
 	return &cobra.Command{
-		Use: name + " NODE...", Short: short, Example: "  talos-manager node " + name + " worker-1", Args: takes("NODE..."), ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			all, err := p.ofNodes(ctx, c, args, part)
+		Use: name + " NODE...", Short: short, Example: "  talos-manager node " + name + " worker-1", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			all, err := p.inspectNodes(ctx, c, args, part)
 			if len(all) == 0 {
 				return err
 			}
@@ -68,7 +69,7 @@ func (p *program) nodeTable(name, short, part, title string, rows func(t *table,
 
 func serviceRows(t *table, n client.NodeInside, row func(...string)) {
 	for _, s := range n.Services {
-		row(s.ID, s.State, first(s.Health, "?"), t.age(s.Since), s.Message)
+		row(s.ID, s.State, firstNonEmpty(s.Health, "?"), t.age(s.Since), s.Message)
 	}
 }
 
@@ -82,14 +83,14 @@ func diskRows(_ *table, n client.NodeInside, row func(...string)) {
 		if v.Encrypted {
 			system += ", encrypted"
 		}
-		row(v.Name, v.At, size(int64(v.Size)), used, system, v.Mounted, first(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
+		row(v.Name, v.At, formatBytes(int64(v.Size)), used, system, v.Mounted, firstNonEmpty(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
 	}
 	for _, d := range n.Disks {
 		what := strings.TrimSpace(d.Transport + " " + d.Model)
 		if d.System {
 			what += " (Talos is on it)"
 		}
-		row("disk", "/dev/"+d.Name, size(int64(d.Size)), "", "", d.Serial, what) //nolint:gosec // bytes of a disk
+		row("disk", "/dev/"+d.Name, formatBytes(int64(d.Size)), "", "", d.Serial, what) //nolint:gosec // bytes of a disk
 	}
 }
 
@@ -105,7 +106,7 @@ func linkRows(t *table, n client.NodeInside, row func(...string)) {
 		row(l.Name, l.Kind, state, speed, fmt.Sprint(l.MTU), l.MAC, strings.Join(l.Addresses, ", "))
 	}
 	for _, peer := range n.Peers {
-		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+first(t.age(peer.Handshake), "never"))
+		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+firstNonEmpty(t.age(peer.Handshake), "never"))
 	}
 }
 
@@ -133,51 +134,51 @@ func systemRows(_ *table, n client.NodeInside, row func(...string)) {
 
 func certificateRows(t *table, n client.NodeInside, row func(...string)) {
 	for _, c := range n.Certificates {
-		row(c.Of, c.Until.Local().Format(withZone), short(c.Until.Sub(t.now)))
+		row(c.Of, c.Until.Local().Format(layoutWithZone), formatDuration(c.Until.Sub(t.now)))
 	}
 }
 
 const (
-	topEvery     = 2 * time.Second
-	programWidth = 80 // -o json has all of it
+	topRefreshInterval = 2 * time.Second
+	maxCommandWidth    = 80 // -o json shows the whole command
 )
 
 func (p *program) nodeTop() *cobra.Command {
-	var most int
+	var maxProcesses int
 	var watch bool
 	cmd := &cobra.Command{
-		Use: "top NODE...", Short: "Show how busy nodes are, and which programs that is", Args: takes("NODE..."), ValidArgsFunction: p.completeBy(serverNames, true),
+		Use: "top NODE...", Short: "Show the load of nodes and their busiest processes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		Example: "  talos-manager node top worker-1 --watch\n  talos-manager node top worker-1 worker-2 --most 0",
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			for {
-				all, err := p.ofNodes(ctx, c, args, "load", "processes")
+				all, err := p.inspectNodes(ctx, c, args, "load", "processes")
 				if len(all) == 0 {
 					return err
 				}
-				if watch && p.output == "table" && columnsOf(p.out) > 0 {
-					fmt.Fprint(p.out, "\x1b[H\x1b[2J") // to the top of an empty screen
+				if watch && p.output == "table" && terminalWidth(p.out) > 0 {
+					fmt.Fprint(p.out, "\x1b[H\x1b[2J") // clear the screen
 				}
-				if shown := p.showTop(all, most); shown != nil || !watch {
+				if shown := p.showTop(all, maxProcesses); shown != nil || !watch {
 					return errors.Join(shown, err)
 				}
-				p.report(ctx, err) // those that do not answer, below the others
+				p.reportError(ctx, err) // list unreachable nodes below the others
 				select {
 				case <-ctx.Done():
 					return nil
-				case <-time.After(topEvery):
+				case <-time.After(topRefreshInterval):
 				}
 			}
 		}),
 	}
-	cmd.Flags().IntVar(&most, "most", 15, "how many programs of each node; -1 is all")
-	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "look again every two seconds")
+	cmd.Flags().IntVar(&maxProcesses, "most", 15, "how many processes to show for each node; -1 is all")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "refresh every two seconds")
 	return cmd
 }
 
-func (p *program) showTop(all []client.NodeInside, most int) error {
+func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 	for i, n := range all {
-		if most >= 0 {
-			all[i].Processes = n.Processes[:min(most, len(n.Processes))]
+		if maxProcesses >= 0 {
+			all[i].Processes = n.Processes[:min(maxProcesses, len(n.Processes))]
 		}
 	}
 	return p.show(all, func(t *table) {
@@ -185,59 +186,58 @@ func (p *program) showTop(all []client.NodeInside, most int) error {
 		for _, n := range all {
 			if l, m := n.Load, n.Memory; l != nil && m != nil {
 				t.row(n.Node.Name, t.age(l.Booted), fmt.Sprintf("%.0f%% of %d", l.Busy, l.Cores), fmt.Sprintf("%.2f %.2f %.2f", l.Average[0], l.Average[1], l.Average[2]),
-					fmt.Sprintf("%s of %s", size(int64(m.Total-min(m.Total, m.Available))), size(int64(m.Total)))) //nolint:gosec // bytes of memory
+					fmt.Sprintf("%s of %s", formatBytes(int64(m.Total-min(m.Total, m.Available))), formatBytes(int64(m.Total)))) //nolint:gosec // bytes of memory
 			}
 		}
-		if most == 0 {
+		if maxProcesses == 0 {
 			return
 		}
 		fmt.Fprintln(t.w)
 		t.row("NODE", "PID", "BUSY", "TIME", "MEMORY", "THREADS", "PROGRAM")
 		for _, n := range all {
 			for _, x := range n.Processes {
-				t.row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), short(time.Duration(x.Seconds)*time.Second), size(int64(x.Memory)), fmt.Sprint(x.Threads), cut(first(x.Arguments, x.Command), programWidth)) //nolint:gosec // bytes of memory
+				t.row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), formatDuration(time.Duration(x.Seconds)*time.Second), formatBytes(int64(x.Memory)), fmt.Sprint(x.Threads), truncateText(firstNonEmpty(x.Arguments, x.Command), maxCommandWidth)) //nolint:gosec // bytes of memory
 			}
 		}
 	})
 }
 
-// nodeLogs prints the log of a service or container.
 func (p *program) nodeLogs() *cobra.Command {
 	var o client.NodeLogOptions
 	cmd := &cobra.Command{
-		Use: "logs NODE... SOURCE", Short: "Print the log of a service or container that nodes have", Args: takes("NODE...", "SOURCE"), ValidArgsFunction: p.completeBy(serverNames, true),
-		Long: `Print the last lines of a log that nodes themselves have. SOURCE is a service, as "talos-manager node services" lists them, or the ID of a container, as
+		Use: "logs NODE... SOURCE", Short: "Print the log of a service or container on nodes", Args: expectArgs("NODE...", "SOURCE"), ValidArgsFunction: p.completeArgs(serverNames, true),
+		Long: `Print the last lines of a log, read directly from the nodes. SOURCE is a service, as "talos-manager node services" lists them, or the ID of a container, as
 "talos-manager node containers" does.`,
 		Example: "  talos-manager node logs worker-1 kubelet --follow\n  talos-manager node logs control-plane-1 control-plane-2 etcd --last 20",
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			o.Source = args[len(args)-1]
 			return p.printLogs(ctx, c, args[:len(args)-1], o)
 		}),
 	}
-	logFlags(cmd, &o)
+	addNodeLogFlags(cmd, &o)
 	return cmd
 }
 
 func (p *program) nodeDmesg() *cobra.Command {
 	o := client.NodeLogOptions{Source: "kernel"}
 	cmd := &cobra.Command{
-		Use: "dmesg NODE...", Short: "Print what the kernel of nodes has logged", Example: "  talos-manager node dmesg worker-1 --follow", Args: takes("NODE..."), ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error { return p.printLogs(ctx, c, args, o) }),
+		Use: "dmesg NODE...", Short: "Print what the kernel of nodes has logged", Example: "  talos-manager node dmesg worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error { return p.printLogs(ctx, c, args, o) }),
 	}
-	logFlags(cmd, &o)
+	addNodeLogFlags(cmd, &o)
 	return cmd
 }
 
-// nodeEvents prints events. Those that come have no end, so without --follow a node is asked for those that were.
+// nodeEvents returns the events command. The event stream never ends, so without --follow it fetches past events instead.
 func (p *program) nodeEvents() *cobra.Command {
 	var follow bool
 	cmd := &cobra.Command{
-		Use: "events NODE...", Short: "Print what has happened on nodes", Example: "  talos-manager node events worker-1 --follow", Args: takes("NODE..."), ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "events NODE...", Short: "Print what has happened on nodes", Example: "  talos-manager node events worker-1 --follow", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if follow {
 				return p.printLogs(ctx, c, args, client.NodeLogOptions{Source: "events", Follow: true})
 			}
-			all, err := p.ofNodes(ctx, c, args, "events")
+			all, err := p.inspectNodes(ctx, c, args, "events")
 			if len(all) == 0 {
 				return err
 			}
@@ -251,16 +251,16 @@ func (p *program) nodeEvents() *cobra.Command {
 			}), err)
 		}),
 	}
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on with each event that comes")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new events")
 	return cmd
 }
 
-func logFlags(cmd *cobra.Command, o *client.NodeLogOptions) {
-	cmd.Flags().IntVar(&o.Last, "last", 100, "how many lines of those that were; -1 is all")
-	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "go on with each line that comes")
+func addNodeLogFlags(cmd *cobra.Command, o *client.NodeLogOptions) {
+	cmd.Flags().IntVar(&o.Last, "last", 100, "how many past lines to print; -1 is all")
+	cmd.Flags().BoolVarP(&o.Follow, "follow", "f", false, "keep printing new lines")
 }
 
-// printLogs prints the lines of several nodes as they come, with their names if there are several.
+// printLogs prints the lines of several nodes as they arrive, prefixed with the node's name if there is more than one.
 func (p *program) printLogs(ctx context.Context, c *client.Client, names []string, o client.NodeLogOptions) error {
 	problems := make([]error, len(names))
 	var one sync.Mutex
@@ -273,7 +273,7 @@ func (p *program) printLogs(ctx context.Context, c *client.Client, names []strin
 				if len(names) > 1 {
 					line = name + "  " + line
 				}
-				fmt.Fprintln(p.out, printable(line))
+				fmt.Fprintln(p.out, stripControlChars(line))
 			})
 		})
 	}
@@ -286,17 +286,17 @@ func (p *program) printLogs(ctx context.Context, c *client.Client, names []strin
 
 func (p *program) nodeService() *cobra.Command {
 	return &cobra.Command{
-		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service of a node", Args: takes("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeBy(serverNames, false),
+		Use: "service NODE {start|stop|restart} SERVICE", Short: "Start, stop or restart a service of a node", Args: expectArgs("NODE", "{start|stop|restart}", "SERVICE"), ValidArgsFunction: p.completeArgs(serverNames, false),
 		Long:    "Start, stop or restart a service of a node. Talos allows it for the services of system extensions; kubelet can be restarted.",
 		Example: "  talos-manager node service worker-1 restart kubelet\n  talos-manager node service worker-1 stop ext-tailscale",
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if !slices.Contains([]string{"start", "stop", "restart"}, args[1]) {
-				return &usage{text: fmt.Sprintf("%q is nothing that can be done to a service", args[1]), hint: "write start, stop or restart"}
+				return &usageError{text: fmt.Sprintf("%q is nothing that can be done to a service", args[1]), hint: "write start, stop or restart"}
 			}
 			if err := c.ChangeService(ctx, args[0], args[2], args[1]); err != nil {
 				return err
 			}
-			p.done("Talos on %s was told to %s %s", args[0], args[1], args[2])
+			p.notef("Talos on %s was told to %s %s", args[0], args[1], args[2])
 			return nil
 		}),
 	}
@@ -304,9 +304,9 @@ func (p *program) nodeService() *cobra.Command {
 
 func (p *program) nodeRead() *cobra.Command {
 	return &cobra.Command{
-		Use: "read NODE PATH", Short: "Print a file of a node that has no secrets", Args: takes("NODE", "PATH"), ValidArgsFunction: p.completeBy(serverNames, false),
+		Use: "read NODE PATH", Short: "Print a non-secret file from a node", Args: expectArgs("NODE", "PATH"), ValidArgsFunction: p.completeArgs(serverNames, false),
 		Example: "  talos-manager node read worker-1 /proc/meminfo",
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			text, err := c.NodeFile(ctx, args[0], args[1])
 			if err != nil {
 				return err
@@ -320,14 +320,14 @@ func (p *program) nodeRead() *cobra.Command {
 func (p *program) nodeSupport() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
-		Use: "support NODE...", Short: "Collect what helps others to find out what is wrong with nodes", Args: takes("NODE..."), ValidArgsFunction: p.completeBy(serverNames, true),
+		Use: "support NODE...", Short: "Collect a support bundle for troubleshooting nodes", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		Long: `Write a ZIP file with the logs of nodes, what they run, the resources of Talos, and what Kubernetes says. The secrets of clusters and patches are taken
-out, but names and addresses are in it: look into it before you give it away.`,
+out, but names and addresses are in it: review it before you share it.`,
 		Example: "  talos-manager node support control-plane-1 worker-1 -f support.zip",
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			out, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if errors.Is(err, os.ErrExist) {
-				return &usage{text: file + " is there already", hint: "name another file with -f"}
+				return &usageError{text: file + " is there already", hint: "name another file with -f"}
 			}
 			if err != nil {
 				return err
@@ -336,7 +336,7 @@ out, but names and addresses are in it: look into it before you give it away.`,
 			if err != nil {
 				return errors.Join(err, os.Remove(file))
 			}
-			p.done("written to %s", file)
+			p.notef("written to %s", file)
 			return nil
 		}),
 	}
@@ -344,10 +344,9 @@ out, but names and addresses are in it: look into it before you give it away.`,
 	return cmd
 }
 
-// cut shortens a text that would fill the terminal.
-func cut(text string, most int) string {
-	if r := []rune(text); len(r) > most {
-		return string(r[:most-1]) + "…"
+func truncateText(text string, maxRunes int) string {
+	if r := []rune(text); len(r) > maxRunes {
+		return string(r[:maxRunes-1]) + "…"
 	}
 	return text
 }

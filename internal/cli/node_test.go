@@ -11,15 +11,15 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// value is a text in a secrets bundle that is long enough to be a secret.
-var value = regexp.MustCompile(`: ([A-Za-z0-9+/=.]{16,})`)
+// secretValuePattern matches values in a secrets bundle that are long enough to be secrets.
+var secretValuePattern = regexp.MustCompile(`: ([A-Za-z0-9+/=.]{16,})`)
 
-// unzip FILE SECRETS puts what is in a file below the folder "unzipped", and fails if one of the secrets is in it.
-func unzip(ts *testscript.TestScript, _ bool, args []string) {
+// cmdUnzip implements "unzip FILE SECRETS". It extracts FILE into "unzipped" and fails if it contains one of the secrets.
+func cmdUnzip(ts *testscript.TestScript, _ bool, args []string) {
 	archive, err := zip.OpenReader(ts.MkAbs(args[0]))
 	ts.Check(err)
 	defer archive.Close()
-	secrets := value.FindAllStringSubmatch(ts.ReadFile(args[1]), -1)
+	secrets := secretValuePattern.FindAllStringSubmatch(ts.ReadFile(args[1]), -1)
 	if len(secrets) < 8 {
 		ts.Fatalf("%s has %d secrets only", args[1], len(secrets))
 	}
@@ -29,7 +29,7 @@ func unzip(ts *testscript.TestScript, _ bool, args []string) {
 		text, err := io.ReadAll(r)
 		ts.Check(err)
 		for _, s := range secrets {
-			if strings.Contains(string(text), s[1]) && !strings.HasPrefix(s[1], "LS0tLS1CRUdJTiBDRVJU") { // a certificate is none
+			if strings.Contains(string(text), s[1]) && !strings.HasPrefix(s[1], "LS0tLS1CRUdJTiBDRVJU") { // certificates are not secret
 				ts.Fatalf("%s has a secret of the cluster: %.8s…", f.Name, s[1])
 			}
 		}

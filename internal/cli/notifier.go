@@ -10,25 +10,25 @@ import (
 )
 
 func (p *program) notifierCommand() *cobra.Command {
-	return p.noun("notifier", "Who is told what needs a person: chat, e-mail, ntfy, webhook", `Who is told what needs a person, and when it is over: operations that ask or stopped, clusters that are not well, accounts that cannot be read.
-Each thing is told once, and what is alike in one line.`, p.notifierAdd(), p.notifierList(), p.notifierUpdate(), p.notifierTest(), p.notifierRemove())
+	return p.newGroupCommand("notifier", "Notifications: chat, e-mail, ntfy, webhook", `Notifiers report what needs a person, and when it is resolved: operations that ask or stopped, unhealthy clusters, accounts that cannot be read.
+Each problem is reported once, and similar problems share a line.`, p.notifierAdd(), p.notifierList(), p.notifierUpdate(), p.notifierTest(), p.notifierRemove())
 }
 
 func (p *program) notifierAdd() *cobra.Command {
 	var n client.NewNotifier
 	var stdin bool
 	cmd := &cobra.Command{
-		Use: "add NAME --kind KIND", Short: "Send a test message, and add a notifier if it was taken",
-		Long: `Send a test message, and add a notifier if it was taken. The command asks for its address if you do not give it: who knows the address of a chat can
+		Use: "add NAME --kind KIND", Short: "Send a test message, and add a notifier if it was accepted",
+		Long: `Send a test message, and add a notifier if it was accepted. The command asks for its address if you do not give it, because anyone who knows the address of a chat can
 write there.`,
 		Example: `  talos-manager notifier add ops --kind slack
   talos-manager notifier add anna --kind email --address anna@example.com --urgent-only
   talos-manager notifier add phone --kind ntfy --address https://ntfy.sh/TOPIC --quiet 'daily 22:00-07:00' --time-zone Europe/Berlin`,
-		Args: takes("NAME"),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) (err error) {
+		Args: expectArgs("NAME"),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			n.Name = args[0]
 			if n.Address == "" {
-				if n.Address, err = p.line(ctx, "address-stdin", "address of the notifier"); err != nil {
+				if n.Address, err = p.readSecret(ctx, "address-stdin", "address of the notifier"); err != nil {
 					return err
 				}
 			}
@@ -36,7 +36,7 @@ write there.`,
 			if err != nil {
 				return err
 			}
-			p.done("notifier %s was sent a test message, and is told what needs a person from now on", added.Name)
+			p.notef("notifier %s was sent a test message, and is told what needs a person from now on", added.Name)
 			return p.showNotifiers(client.List[client.Notifier]{Items: []client.Notifier{added}}, added)
 		}),
 	}
@@ -44,17 +44,17 @@ write there.`,
 	f.StringVar(&n.Kind, "kind", "slack", "slack (also Mattermost, Rocket.Chat and Discord), email, ntfy or webhook")
 	f.StringVar(&n.Address, "address", "", "webhook of the chat, https://ntfy.sh/TOPIC, or e-mail addresses, comma-separated")
 	f.BoolVar(&stdin, "address-stdin", false, "read the address from stdin")
-	f.StringSliceVar(&n.Quiet, "quiet", nil, "when only what is urgent is told, like 'daily 22:00-07:00'")
-	f.StringVar(&n.TimeZone, "time-zone", "", "of --quiet, like Europe/Berlin; empty: UTC")
-	f.BoolVar(&n.UrgentOnly, "urgent-only", false, "only tell what is urgent")
+	f.StringSliceVar(&n.Quiet, "quiet", nil, "quiet hours, in which only urgent messages are sent, like 'daily 22:00-07:00'")
+	f.StringVar(&n.TimeZone, "time-zone", "", "time zone of --quiet, like Europe/Berlin; empty: UTC")
+	f.BoolVar(&n.UrgentOnly, "urgent-only", false, "only send urgent messages")
 	cmd.MarkFlagsMutuallyExclusive("address", "address-stdin")
-	complete(cmd, "kind", "slack", "email", "ntfy", "webhook")
+	completeFlagValues(cmd, "kind", "slack", "email", "ntfy", "webhook")
 	return cmd
 }
 
-// showNotifiers prints a table of the list, or v as JSON or YAML.
+// showNotifiers prints l as a table, or v as JSON or YAML.
 func (p *program) showNotifiers(l client.List[client.Notifier], v any) error {
-	p.none(len(l.Items), "notifiers", "talos-manager notifier add NAME --kind slack")
+	p.noteIfEmpty(len(l.Items), "notifiers", "talos-manager notifier add NAME --kind slack")
 	return p.show(v, func(t *table) {
 		for i, n := range l.Items {
 			if i == 0 {
@@ -71,8 +71,8 @@ func (p *program) showNotifiers(l client.List[client.Notifier], v any) error {
 
 func (p *program) notifierList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the notifiers", Example: "  talos-manager notifier list", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the notifiers", Example: "  talos-manager notifier list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Notifiers(ctx)
 			if err != nil {
 				return err
@@ -86,17 +86,17 @@ func (p *program) notifierUpdate() *cobra.Command {
 	var stdin, urgent bool
 	var quiet []string
 	cmd := &cobra.Command{
-		Use: "update NOTIFIER", Short: "Change a notifier; a new address has to take a test message",
+		Use: "update NOTIFIER", Short: "Change a notifier; a new address must accept a test message",
 		Example: `  talos-manager notifier update phone --quiet 'daily 23:00-06:00'
   talos-manager notifier update ops --address-stdin < address
   talos-manager notifier update anna --urgent-only=false --quiet ''`,
-		Args: takes("NOTIFIER"), ValidArgsFunction: p.completeBy(notifierNames, false),
+		Args: expectArgs("NOTIFIER"), ValidArgsFunction: p.completeArgs(notifierNames, false),
 	}
 	f := cmd.Flags()
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
-		u := client.NotifierUpdate{Name: given(f, "name"), Address: given(f, "address"), TimeZone: given(f, "time-zone")}
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		u := client.NotifierUpdate{Name: optionalStringFlag(f, "name"), Address: optionalStringFlag(f, "address"), TimeZone: optionalStringFlag(f, "time-zone")}
 		if stdin {
-			address, err := p.line(ctx, "address-stdin", "address of the notifier")
+			address, err := p.readSecret(ctx, "address-stdin", "address of the notifier")
 			if err != nil {
 				return err
 			}
@@ -109,7 +109,7 @@ func (p *program) notifierUpdate() *cobra.Command {
 			u.UrgentOnly = &urgent
 		}
 		if u == (client.NotifierUpdate{}) {
-			return &usage{text: "notifier update: no change is given", hint: cmd.UseLine()}
+			return &usageError{text: "notifier update: no change is given", hint: cmd.UseLine()}
 		}
 		n, err := c.UpdateNotifier(ctx, args[0], u)
 		if err != nil {
@@ -120,23 +120,23 @@ func (p *program) notifierUpdate() *cobra.Command {
 	f.String("name", "", "another name")
 	f.String("address", "", "another address of the same kind")
 	f.BoolVar(&stdin, "address-stdin", false, "read the address from stdin")
-	f.StringSliceVar(&quiet, "quiet", nil, "when only what is urgent is told, in place of what there is; '' for never")
-	f.String("time-zone", "", "of the quiet hours, like Europe/Berlin; '' for UTC")
-	f.BoolVar(&urgent, "urgent-only", false, "only tell what is urgent")
+	f.StringSliceVar(&quiet, "quiet", nil, "new quiet hours, in which only urgent messages are sent; '' for none")
+	f.String("time-zone", "", "time zone of the quiet hours, like Europe/Berlin; '' for UTC")
+	f.BoolVar(&urgent, "urgent-only", false, "only send urgent messages")
 	cmd.MarkFlagsMutuallyExclusive("address", "address-stdin")
 	return cmd
 }
 
 func (p *program) notifierTest() *cobra.Command {
 	return &cobra.Command{
-		Use: "test NOTIFIER", Short: "Send a test message to a notifier", Example: "  talos-manager notifier test ops", Args: takes("NOTIFIER"),
-		ValidArgsFunction: p.completeBy(notifierNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "test NOTIFIER", Short: "Send a test message to a notifier", Example: "  talos-manager notifier test ops", Args: expectArgs("NOTIFIER"),
+		ValidArgsFunction: p.completeArgs(notifierNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			n, err := c.TestNotifier(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			p.done("notifier %s has taken a test message", n.Name)
+			p.notef("notifier %s has taken a test message", n.Name)
 			return nil
 		}),
 	}
@@ -144,13 +144,13 @@ func (p *program) notifierTest() *cobra.Command {
 
 func (p *program) notifierRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "remove NOTIFIER", Aliases: []string{"rm", "delete"}, Short: "Forget a notifier", Example: "  talos-manager notifier remove ops", Args: takes("NOTIFIER"),
-		ValidArgsFunction: p.completeBy(notifierNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "remove NOTIFIER", Aliases: []string{"rm", "delete"}, Short: "Forget a notifier", Example: "  talos-manager notifier remove ops", Args: expectArgs("NOTIFIER"),
+		ValidArgsFunction: p.completeArgs(notifierNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.RemoveNotifier(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("notifier %s removed", args[0])
+			p.notef("notifier %s removed", args[0])
 			return nil
 		}),
 	}
@@ -158,5 +158,5 @@ func (p *program) notifierRemove() *cobra.Command {
 
 func notifierNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Notifiers(ctx)
-	return each(l.Items, func(n client.Notifier) string { return n.Name }), err
+	return mapSlice(l.Items, func(n client.Notifier) string { return n.Name }), err
 }

@@ -16,19 +16,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// described are the commands below a noun of operations that package verb describes.
-func (p *program) described(noun string) (all []*cobra.Command) {
+// verbCommands returns the commands under noun that are generated from package verb.
+func (p *program) verbCommands(noun string) (all []*cobra.Command) {
 	for _, v := range verb.All() {
 		if command := v.Command(); !v.ByHand && command[:strings.LastIndex(command, " ")] == noun {
-			all = append(all, p.describedCommand(v))
+			all = append(all, p.newVerbCommand(v))
 		}
 	}
 	return all
 }
 
-func (p *program) describedCommand(v verb.Verb) *cobra.Command {
-	var w waiting
-	var dry bool
+func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
+	var w waitFlags
+	var dryRun bool
 	what, names, example := "SERVER...", serverNames, "worker-1"
 	if v.On() == verb.Cluster {
 		what, names, example = "CLUSTER...", clusterNames, "prod"
@@ -38,7 +38,7 @@ func (p *program) describedCommand(v verb.Verb) *cobra.Command {
 	optional := len(last.Values) == 0
 	switch {
 	case last.Name == "":
-	case optional: // one at a time: nobody could tell a second name from it
+	case optional: // only one target, because a second name would be ambiguous with the optional argument
 		arguments = []string{strings.TrimSuffix(what, "..."), "[" + strings.ToUpper(last.Name) + "]"}
 	default:
 		arguments = append(arguments, strings.Join(last.Values, "|"))
@@ -56,30 +56,30 @@ func (p *program) describedCommand(v verb.Verb) *cobra.Command {
 		about += "\nYou confirm it by its name, or with --yes."
 	}
 	cmd := &cobra.Command{
-		Use: v.Command()[strings.LastIndex(v.Command(), " ")+1:] + " " + strings.Join(arguments, " "), Short: v.Short, Long: fold(about, 120), Args: takes(arguments...), ValidArgsFunction: p.completeBy(names, true),
+		Use: v.Command()[strings.LastIndex(v.Command(), " ")+1:] + " " + strings.Join(arguments, " "), Short: v.Short, Long: wrapText(about, 120), Args: expectArgs(arguments...), ValidArgsFunction: p.completeArgs(names, true),
 		Example: "  talos-manager " + v.Command() + " " + example + " --wait\n  talos-manager " + v.Command() + " " + example + " --dry-run",
 	}
 	if v.Alias != "" {
 		cmd.Aliases = []string{v.Alias}
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, refs []string) error {
-		options, err := p.optionsOf(cmd, v)
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, refs []string) error {
+		options, err := p.optionsFromFlags(cmd, v)
 		if err != nil {
 			return err
 		}
 		if last.Name != "" && (!optional || len(refs) > 1) {
 			options[last.Name], refs = refs[len(refs)-1], refs[:len(refs)-1]
 		}
-		if err := p.upload(ctx, c, v, refs, options); err != nil {
+		if err := p.uploadFileOptions(ctx, c, v, refs, options); err != nil {
 			return err
 		}
-		if dry {
-			return p.previewDescribed(ctx, c, v, refs, options)
+		if dryRun {
+			return p.showOperationPreviews(ctx, c, v, refs, options)
 		}
-		return p.order(ctx, c, v, refs, options, w)
+		return p.confirmAndStart(ctx, c, v, refs, options, w)
 	})
 
-	optionFlags(cmd, v)
+	addOptionFlags(cmd, v)
 	if cmd.Flags().Lookup("yes") == nil { // scripts pass it to every operation
 		cmd.Flags().BoolP("yes", "y", false, "has no effect: this command does not ask")
 	}
@@ -88,23 +88,22 @@ func (p *program) describedCommand(v verb.Verb) *cobra.Command {
 			p.completeFlag(cmd, o.Flag(), serverNames)
 		}
 	}
-	planFlag(cmd, &dry, "only say what it would do (or --plan)")
-	w.flags(cmd)
+	addDryRunFlag(cmd, &dryRun, "only show what it would do (or --plan)")
+	w.addFlags(cmd)
 	return cmd
 }
 
-// order has a person agree to operations, and starts them.
-func (p *program) order(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any, w waiting) error {
-	if err := p.agree(ctx, c, v, refs, options); err != nil {
+func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any, w waitFlags) error {
+	if err := p.confirmOperations(ctx, c, v, refs, options); err != nil {
 		return err
 	}
-	return p.start(ctx, c, refs, w, func(ctx context.Context, ref string) (client.Operation, error) {
+	return p.startOperations(ctx, c, refs, w, func(ctx context.Context, ref string) (client.Operation, error) {
 		return c.StartOperation(ctx, v.Kind, ref, options)
 	})
 }
 
-// optionFlags are those of what an operation can be told.
-func optionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
+// addOptionFlags adds a flag for each option of an operation, except the named ones.
+func addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
 	for _, o := range v.Told() {
 		if o.Last || slices.Contains(without, o.Name) {
 			continue
@@ -114,16 +113,16 @@ func optionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
 			cmd.Flags().BoolP(o.Flag(), o.Short, o.Default == "true", o.Doc)
 		default:
 			cmd.Flags().StringP(o.Flag(), o.Short, o.Default, o.Doc)
-			if !o.Server { // their names are asked for
-				complete(cmd, o.Flag(), o.Values...)
+			if !o.Server { // server names are completed from the manager
+				completeFlagValues(cmd, o.Flag(), o.Values...)
 			}
 		}
 	}
 }
 
-// planFlag has a command only tell: with --dry-run, or --plan.
-func planFlag(cmd *cobra.Command, dry *bool, usage string) {
-	cmd.Flags().BoolVar(dry, "dry-run", false, usage)
+// addDryRunFlag adds --dry-run and its alias --plan.
+func addDryRunFlag(cmd *cobra.Command, dryRun *bool, usage string) {
+	cmd.Flags().BoolVar(dryRun, "dry-run", false, usage)
 	cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		if name == "plan" {
 			name = "dry-run"
@@ -132,8 +131,8 @@ func planFlag(cmd *cobra.Command, dry *bool, usage string) {
 	})
 }
 
-// optionsOf are the options that were given, for a request.
-func (p *program) optionsOf(cmd *cobra.Command, v verb.Verb) (options map[string]any, err error) {
+// optionsFromFlags returns the operation's options that were given as flags.
+func (p *program) optionsFromFlags(cmd *cobra.Command, v verb.Verb) (options map[string]any, err error) {
 	options = map[string]any{}
 	for _, o := range v.Told() {
 		f := cmd.Flags().Lookup(o.Flag())
@@ -142,7 +141,7 @@ func (p *program) optionsOf(cmd *cobra.Command, v verb.Verb) (options map[string
 		case o.Kind == reflect.Bool:
 			options[o.Name] = f.Value.String() == "true"
 		case o.File:
-			if options[o.Name], err = p.read(o.Flag(), f.Value.String()); err != nil {
+			if options[o.Name], err = p.readFlagText(o.Flag(), f.Value.String()); err != nil {
 				return nil, err
 			}
 		default:
@@ -152,20 +151,21 @@ func (p *program) optionsOf(cmd *cobra.Command, v verb.Verb) (options map[string
 	return options, nil
 }
 
-// agree asks what the operations would ask before they begin, at the terminal, and begins none if one of them is refused.
-func (p *program) agree(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
+// confirmOperations asks the operations' questions up front, unless --yes was given, and then sets the option yes. It fails if
+// any operation would be rejected.
+func (p *program) confirmOperations(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
 	if !v.Asks() || options["yes"] == true {
 		return nil
 	}
-	if err := p.askPreviewed(ctx, c, v, refs, options); err != nil {
+	if err := p.confirmPreviews(ctx, c, v, refs, options); err != nil {
 		return err
 	}
 	options["yes"] = true
 	return nil
 }
 
-// askPreviewed asks the questions of the previews of operations, unless one of them is refused.
-func (p *program) askPreviewed(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
+// confirmPreviews previews the operations and has the user confirm each question. It asks nothing if any operation would be rejected.
+func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
 	var asked []client.OperationPreview
 	var problems []error
 	for _, ref := range refs {
@@ -173,7 +173,7 @@ func (p *program) askPreviewed(ctx context.Context, c *client.Client, v verb.Ver
 		for _, q := range f.Problems {
 			err = fleet.Errorf(fleet.Refused, "%s", q.Text).WithHint("%s", q.Hint)
 		}
-		problems = append(problems, explain(err))
+		problems = append(problems, addCLIHint(err))
 		if f.Question != "" {
 			asked = append(asked, f)
 		}
@@ -183,21 +183,21 @@ func (p *program) askPreviewed(ctx context.Context, c *client.Client, v verb.Ver
 	}
 
 	for _, f := range asked {
-		if !p.terminal() {
+		if !p.isInteractive() {
 			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", f.Question).WithHint("add --yes if you want that")
 		}
-		typed, err := p.prompt(ctx, fold(f.Question, wide)+"\nType its name to continue: ")
+		typed, err := p.prompt(ctx, wrapText(f.Question, maxTextWidth)+"\nType its name to continue: ")
 		if err != nil {
 			return err
 		}
 		if typed != f.Answer {
-			return &usage{text: "nothing was done"}
+			return &usageError{text: "nothing was done"}
 		}
 	}
 	return nil
 }
 
-func (p *program) previewDescribed(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
+func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
 	l := client.List[client.OperationPreview]{Items: []client.OperationPreview{}}
 	for _, ref := range refs {
 		f, err := c.PreviewOperation(ctx, v.Kind, ref, options)
@@ -209,16 +209,16 @@ func (p *program) previewDescribed(ctx context.Context, c *client.Client, v verb
 	return p.show(l, func(t *table) {
 		for _, f := range l.Items {
 			t.field(string(v.On()), f.Name)
-			t.block("what it does", fold(strings.Join(f.Does, "\n"), wide-2))
-			t.block("what is lost", fold(f.Takes, wide-2))
-			t.block("it finds", fold(f.Finds, wide-2))
-			t.block("it asks", fold(f.Question, wide-2))
+			t.block("what it does", wrapText(strings.Join(f.Does, "\n"), maxTextWidth-2))
+			t.block("what is lost", wrapText(f.Takes, maxTextWidth-2))
+			t.block("it finds", wrapText(f.Finds, maxTextWidth-2))
+			t.block("it asks", wrapText(f.Question, maxTextWidth-2))
 			for _, text := range f.Texts {
-				t.block(text.Name+", now", printable(text.Was))
-				t.block(text.Name+", then", cmp.Or(printable(text.Is), "nothing is left of it"))
+				t.block(text.Name+", now", stripControlChars(text.Was))
+				t.block(text.Name+", then", cmp.Or(stripControlChars(text.Is), "nothing is left of it"))
 			}
 			for _, q := range f.Problems {
-				t.block("refused", fold(strings.Trim(q.Text+". "+q.Hint, " ."), wide-2))
+				t.block("refused", wrapText(strings.Trim(q.Text+". "+q.Hint, " ."), maxTextWidth-2))
 			}
 		}
 	})

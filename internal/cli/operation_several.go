@@ -13,36 +13,36 @@ import (
 )
 
 func (p *program) operationRetry() *cobra.Command {
-	var w waiting
+	var w waitFlags
 	var alike bool
 	cmd := &cobra.Command{
 		Use: "retry OPERATION...", Short: "Continue failed or cancelled operations where they stopped",
 		Long: `Continue failed or cancelled operations at the step where they stopped. --alike also continues all others that stopped for the
 same reason. If one is refused, the others continue. No operation starts twice.`,
-		Example: "  talos-manager operation retry d0f3k2… --wait\n  talos-manager operation retry d0f3k2… --alike", Args: takes("OPERATION..."),
-		ValidArgsFunction: p.completeBy(operationIDs, true),
+		Example: "  talos-manager operation retry d0f3k2… --wait\n  talos-manager operation retry d0f3k2… --alike", Args: expectArgs("OPERATION..."),
+		ValidArgsFunction: p.completeArgs(operationIDs, true),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
-		change := client.RetryChange{ImageSHA256: given(cmd.Flags(), "image-sha256")}
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		change := client.RetryChange{ImageSHA256: optionalStringFlag(cmd.Flags(), "image-sha256")}
 		if len(args) == 1 && !alike {
-			w.one = true
-			return p.resume(ctx, c, args[0], w, func(ctx context.Context, id string) (client.Operation, error) {
+			w.single = true
+			return p.continueOperation(ctx, c, args[0], w, func(ctx context.Context, id string) (client.Operation, error) {
 				return c.RetryOperationWith(ctx, id, change)
 			})
 		}
-		return p.resumeAll(ctx, c, args, alike, w, func(ctx context.Context, ids []string) (client.List[client.Outcome], error) {
+		return p.continueOperations(ctx, c, args, alike, w, func(ctx context.Context, ids []string) (client.List[client.Outcome], error) {
 			return c.RetryOperations(ctx, change, ids...)
 		})
 	})
 	cmd.Flags().String("image-sha256", "", `new checksum for the image file; "" for none`)
 	cmd.Flags().BoolVar(&alike, "alike", false, "also all others that stopped for the same reason")
-	w.flags(cmd)
+	w.addFlags(cmd)
 
 	return cmd
 }
 
 func (p *program) operationApprove() *cobra.Command {
-	var w waiting
+	var w waitFlags
 	var alike bool
 	var answer string
 	cmd := &cobra.Command{
@@ -52,59 +52,59 @@ func (p *program) operationApprove() *cobra.Command {
 Two answers work for several operations, because no data is lost: "smallest" installs each server on its smallest disk, if that
 is blank; "hide" hides old systems on other disks. To delete data, give the serial number of its disk.`,
 		Example: "  talos-manager operation approve d0f3k2…\n  talos-manager operation approve d0f3k2… --answer S64GNX0T\n  talos-manager operation approve d0f3k2… --alike --answer smallest",
-		Args:    takes("OPERATION..."), ValidArgsFunction: p.completeBy(operationIDs, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Args:    expectArgs("OPERATION..."), ValidArgsFunction: p.completeArgs(operationIDs, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if len(args) > 1 || alike {
 				if answer == "" {
-					return p.whichAnswer(ctx, c, args[0])
+					return p.missingAnswerError(ctx, c, args[0])
 				}
-				return p.resumeAll(ctx, c, args, alike, w, func(ctx context.Context, ids []string) (client.List[client.Outcome], error) {
+				return p.continueOperations(ctx, c, args, alike, w, func(ctx context.Context, ids []string) (client.List[client.Outcome], error) {
 					return c.ApproveOperations(ctx, answer, ids...)
 				})
 			}
 			if answer == "" {
 				var err error
-				if answer, err = p.ask(ctx, c, args[0]); err != nil {
+				if answer, err = p.promptForAnswer(ctx, c, args[0]); err != nil {
 					return err
 				}
 			}
-			w.one = true
-			return p.resume(ctx, c, args[0], w, func(ctx context.Context, id string) (client.Operation, error) {
+			w.single = true
+			return p.continueOperation(ctx, c, args[0], w, func(ctx context.Context, id string) (client.Operation, error) {
 				return c.ApproveOperation(ctx, id, answer)
 			})
 		}),
 	}
 	cmd.Flags().StringVar(&answer, "answer", "", "the answer; the question says which ones are possible")
 	cmd.Flags().BoolVar(&alike, "alike", false, "also all others with the same question")
-	w.flags(cmd)
+	w.addFlags(cmd)
 	return cmd
 }
 
-// whichAnswer wants the answer to several questions named, and says which one they share.
-func (p *program) whichAnswer(ctx context.Context, c *client.Client, id string) error {
+// missingAnswerError explains that several questions need --answer, and suggests an answer that fits all of them.
+func (p *program) missingAnswerError(ctx context.Context, c *client.Client, id string) error {
 	o, err := c.Operation(ctx, id)
 	if err != nil {
 		return err
 	}
-	u := &usage{text: "operation approve: --answer is missing", hint: "talos-manager operation show " + id}
+	u := &usageError{text: "operation approve: --answer is missing", hint: "talos-manager operation show " + id}
 	if o.Asked != nil && o.Asked.Shared != "" {
 		u.text += fmt.Sprintf("; %q answers the question without a loss: %s", o.Asked.Shared, o.Question)
-		u.hint = p.with("--answer", o.Asked.Shared)
+		u.hint = p.commandLineWith("--answer", o.Asked.Shared)
 	} else if o.State == client.Asking {
 		u.text += "; answer this question alone: " + o.Question
 	}
 	return u
 }
 
-// resumeAll asks something of several operations, and with alike of all that stopped as they did.
-func (p *program) resumeAll(ctx context.Context, c *client.Client, ids []string, alike bool, w waiting, f func(context.Context, []string) (client.List[client.Outcome], error)) error {
+// continueOperations calls f on several operations. With alike it includes all operations that stopped in the same way.
+func (p *program) continueOperations(ctx context.Context, c *client.Client, ids []string, alike bool, w waitFlags, f func(context.Context, []string) (client.List[client.Outcome], error)) error {
 	if alike {
 		for _, id := range slices.Clone(ids) {
 			l, err := c.OperationsAlike(ctx, id)
 			if err != nil {
 				return err
 			}
-			ids = append(ids, each(l.Items, func(o client.Operation) string { return o.ID })...)
+			ids = append(ids, mapSlice(l.Items, func(o client.Operation) string { return o.ID })...)
 		}
 	}
 
@@ -126,21 +126,21 @@ func (p *program) resumeAll(ctx context.Context, c *client.Client, ids []string,
 	if err != nil {
 		return err
 	}
-	var begun []watched
+	var begun []watchedOperation
 	var problems []error
 	for _, o := range all.Items {
 		if o.Error == nil {
-			begun = append(begun, watched{Operation: o.Operation, after: seen[o.Operation.ID]})
+			begun = append(begun, watchedOperation{Operation: o.Operation, afterSeq: seen[o.Operation.ID]})
 			continue
 		}
 		if name := o.Operation.Subject(); !strings.Contains(o.Error.Message, name) {
 			o.Error.Message = name + ": " + o.Error.Message
 		}
-		problems = append(problems, explain(o.Error))
+		problems = append(problems, addCLIHint(o.Error))
 	}
 
 	if len(begun) == 0 {
 		return errors.Join(problems...)
 	}
-	return errors.Join(append(problems, p.conclude(ctx, c, begun, w))...)
+	return errors.Join(append(problems, p.awaitAndShow(ctx, c, begun, w))...)
 }

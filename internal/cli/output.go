@@ -15,16 +15,16 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// show prints an answer: as JSON or YAML, or by the function that prints it for people.
-func (p *program) show(v any, people func(t *table)) error {
+// show prints v as JSON or YAML, or calls render for the table format.
+func (p *program) show(v any, render func(t *table)) error {
 	switch p.output {
 	case "json":
 		return printJSON(p.out, v)
 	case "yaml":
 		return printYAML(p.out, v)
 	}
-	t := &table{w: newSheet(p.out), now: p.now()}
-	people(t)
+	t := &table{w: newTableWriter(p.out), now: p.now()}
+	render(t)
 	return t.w.Flush()
 }
 
@@ -35,7 +35,7 @@ func printJSON(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
-// printYAML prints the same fields in the same order as printJSON: JSON is YAML, only written another way.
+// printYAML converts the JSON output, so both formats have the same fields in the same order.
 func printYAML(w io.Writer, v any) error {
 	var text bytes.Buffer
 	if err := printJSON(&text, v); err != nil {
@@ -45,7 +45,7 @@ func printYAML(w io.Writer, v any) error {
 	if err := yaml.Unmarshal(text.Bytes(), &doc); err != nil {
 		return err
 	}
-	plain(&doc)
+	resetYAMLStyle(&doc)
 	enc := yaml.NewEncoder(w)
 	enc.SetIndent(2)
 	if err := enc.Encode(&doc); err != nil {
@@ -54,25 +54,25 @@ func printYAML(w io.Writer, v any) error {
 	return enc.Close()
 }
 
-// plain takes the quotes and braces of JSON away.
-func plain(n *yaml.Node) {
+// resetYAMLStyle removes JSON's quotes and braces from a YAML tree.
+func resetYAMLStyle(n *yaml.Node) {
 	n.Style = 0
 	if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "\n") {
 		n.Style = yaml.LiteralStyle
 	}
 	for _, c := range n.Content {
-		plain(c)
+		resetYAMLStyle(c)
 	}
 }
 
-// table is rows of aligned columns.
+// table builds human-readable output: aligned rows, fields and blocks.
 type table struct {
-	w   *sheet
+	w   *tableWriter
 	now time.Time
 }
 
-// printable takes away what a terminal would obey instead of show: texts come from machines and from others.
-func printable(s string) string {
+// stripControlChars replaces characters that a terminal would interpret. The text may come from servers or other users.
+func stripControlChars(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '\t':
@@ -84,77 +84,77 @@ func printable(s string) string {
 	}, s)
 }
 
-// row prints a line; what is empty shows as a dash. A line break in a cell would break the table.
+// row adds a row. An empty cell becomes a dash, and line breaks become spaces.
 func (t *table) row(cells ...string) {
 	for i, c := range cells {
 		if c == "" {
 			c = "-"
 		}
-		cells[i] = strings.ReplaceAll(printable(c), "\n", " ")
+		cells[i] = strings.ReplaceAll(stripControlChars(c), "\n", " ")
 	}
 	t.w.rows = append(t.w.rows, cells)
 }
 
-// field prints one line of a description; an empty one is left out.
+// field adds a "name: value" line, unless value is empty.
 func (t *table) field(name, value string) {
 	if value != "" {
-		fmt.Fprintf(t.w, "%s:\t%s\n", name, printable(value))
+		fmt.Fprintf(t.w, "%s:\t%s\n", name, stripControlChars(value))
 	}
 }
 
-// block prints lines below a title, indented.
+// block adds indented text below a title, unless text is empty.
 func (t *table) block(title, text string) {
-	if text = strings.TrimRight(printable(text), "\n"); text != "" {
+	if text = strings.TrimRight(stripControlChars(text), "\n"); text != "" {
 		fmt.Fprintf(t.w, "%s:\n  %s\n", title, strings.ReplaceAll(text, "\n", "\n  "))
 	}
 }
 
-// age says how long ago something was.
+// age formats the time since at, or returns "" for the zero time.
 func (t *table) age(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
-	return short(t.now.Sub(at))
+	return formatDuration(t.now.Sub(at))
 }
 
-// ago is age in a sentence.
+// ago formats a time as "5m ago (DATE TIME ZONE)", or returns "" for the zero time.
 func (t *table) ago(at time.Time) string {
 	if at.IsZero() {
 		return ""
 	}
-	return fmt.Sprintf("%s ago (%s)", t.age(at), at.Local().Format(withZone))
+	return fmt.Sprintf("%s ago (%s)", t.age(at), at.Local().Format(layoutWithZone))
 }
 
-// Times are local ones, and say so: the web page shows UTC. One that stands alone has its zone beside it. Many say it once, in the head of
-// their column or before the first line; then only a time of the other half of the year has its own.
+// Times are local and name their zone, because the web page shows UTC. A single time has the zone next to it. A list names it
+// once, in the column header or before the first line, and repeats it only for times across a daylight saving change.
 const (
-	withZone = time.DateTime + " MST"
-	toMinute = "2006-01-02 15:04"
+	layoutWithZone = time.DateTime + " MST"
+	layoutToMinute = "2006-01-02 15:04"
 )
 
-func zone(at time.Time) string { return at.Local().Format("MST") }
+func localZoneName(at time.Time) string { return at.Local().Format("MST") }
 
-// in is the head of a column of times.
-func (t *table) in(head string) string { return head + " (" + zone(t.now) + ")" }
+// timeHeader returns a column title with the local time zone.
+func (t *table) timeHeader(title string) string { return title + " (" + localZoneName(t.now) + ")" }
 
-// local is one of many times.
-func local(at, now time.Time, layout string) string {
+// formatLocalTime formats a time in a list. It adds the zone only if that differs from the current one.
+func formatLocalTime(at, now time.Time, layout string) string {
 	text := at.Local().Format(layout)
-	if z := zone(at); z != zone(now) {
+	if z := localZoneName(at); z != localZoneName(now) {
 		text += " " + z
 	}
 	return text
 }
 
-// timesOf says in which zone the times of lines are.
-func (p *program) timesOf(lines int) {
+// noteTimeZone names the time zone on stderr before log lines are printed.
+func (p *program) noteTimeZone(lines int) {
 	if lines > 0 && p.output == "table" {
-		p.done("times are in %s", zone(p.now()))
+		p.notef("times are in %s", localZoneName(p.now()))
 	}
 }
 
-// short writes a duration as kubectl does: two units at most, none that does not matter.
-func short(d time.Duration) string {
+// formatDuration formats a duration like kubectl, with at most two units.
+func formatDuration(d time.Duration) string {
 	d = max(d, 0).Truncate(time.Second)
 	switch days := int(d.Hours()) / 24; {
 	case d < 2*time.Minute:
@@ -173,8 +173,8 @@ func short(d time.Duration) string {
 	}
 }
 
-// size writes a number of bytes as disks and memory are sold.
-func size(n int64) string {
+// formatBytes formats a size in decimal units, as disks are sold.
+func formatBytes(n int64) string {
 	units := []string{"B", "kB", "MB", "GB", "TB"}
 	f, i := float64(n), 0
 	for f >= 1000 && i < len(units)-1 {
@@ -186,8 +186,8 @@ func size(n int64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.1f", f), ".0") + " " + units[i]
 }
 
-// name of a record that may not be there.
-func name(r *client.Ref) string {
+// refName returns a reference's name, or else its ID. It returns "" for nil.
+func refName(r *client.Ref) string {
 	switch {
 	case r == nil:
 		return ""
@@ -197,8 +197,8 @@ func name(r *client.Ref) string {
 	return r.Name
 }
 
-// none says on stderr that a table is empty.
-func (p *program) none(n int, what, hint string) {
+// noteIfEmpty prints "no WHAT" and a hint to stderr if a table has no rows.
+func (p *program) noteIfEmpty(n int, what, hint string) {
 	if n > 0 || p.output != "table" {
 		return
 	}
@@ -208,26 +208,26 @@ func (p *program) none(n int, what, hint string) {
 	}
 }
 
-// perPage is how many records of a list without a total the manager gives if no --limit says more.
-const perPage = 100
+// defaultPageSize is the manager's default limit for lists without a total.
+const defaultPageSize = 100
 
-// older says on stderr that such a list goes on after its last record, if it does. next reads what is before a record.
-func older[T any](p *program, l client.List[T], limit int, id func(T) string, next func(last string) (client.List[T], error)) error {
-	if p.output != "table" || len(l.Items) < cmp.Or(limit, perPage) {
+// noteOlderRecords prints a hint to stderr if a full page is followed by older records. next fetches the records before an ID.
+func noteOlderRecords[T any](p *program, l client.List[T], limit int, id func(T) string, next func(last string) (client.List[T], error)) error {
+	if p.output != "table" || len(l.Items) < cmp.Or(limit, defaultPageSize) {
 		return nil
 	}
 	last := id(l.Items[len(l.Items)-1])
 	more, err := next(last)
 	if len(more.Items) > 0 {
-		p.done("there are older ones: --before %s", last)
+		p.notef("there are older ones: --before %s", last)
 	}
 	return err
 }
 
-// done says on stderr what happened; scripts look at the exit code.
-func (p *program) done(format string, args ...any) { fmt.Fprintf(p.err, format+"\n", args...) }
+// notef prints a status line to stderr. Scripts should rely on the exit code instead.
+func (p *program) notef(format string, args ...any) { fmt.Fprintf(p.err, format+"\n", args...) }
 
-func yes(b bool) string {
+func yesOrEmpty(b bool) string {
 	if b {
 		return "yes"
 	}

@@ -6,8 +6,8 @@ import (
 	_ "time/tzdata" // machines of tests may have none
 )
 
-// Times are read against the zone in the head of their column, in summer and in winter.
-func TestALocalTimeIsOfTheZoneThatIsSaid(t *testing.T) {
+// Times must be correct for the zone in their column's header, in summer and in winter.
+func TestALocalTimeMatchesTheStatedZone(t *testing.T) {
 	before := time.Local
 	defer func() { time.Local = before }()
 	var err error
@@ -17,9 +17,9 @@ func TestALocalTimeIsOfTheZoneThatIsSaid(t *testing.T) {
 	winter, summer := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC), time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC)
 	now := &table{now: winter}
 	for want, got := range map[string]string{
-		"TIME (CET)":                       now.in("TIME"),
-		"2026-12-01 13:00:00":              local(winter, winter, time.DateTime),
-		"2026-07-01 14:00:00 CEST":         local(summer, winter, time.DateTime),
+		"TIME (CET)":                       now.timeHeader("TIME"),
+		"2026-12-01 13:00:00":              formatLocalTime(winter, winter, time.DateTime),
+		"2026-07-01 14:00:00 CEST":         formatLocalTime(summer, winter, time.DateTime),
 		"0s ago (2026-12-01 13:00:00 CET)": now.ago(winter),
 	} {
 		if got != want {

@@ -16,107 +16,107 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
-// file reads a machine config or patch, or stdin for "-": out of what editors and other tools have around it.
-func (p *program) file(name string) ([]byte, error) {
-	text, err := p.bytes(name)
+// readConfigText reads a machine config or patch from a file, or from stdin for "-". It strips what editors and other tools wrap
+// around it.
+func (p *program) readConfigText(name string) ([]byte, error) {
+	text, err := p.readFileOrStdin(name)
 	if errors.Is(err, context.Canceled) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, &usage{text: err.Error(), hint: cmp.Or(inFolder(name), `name a file, or "-" for stdin`)}
+		return nil, &usageError{text: err.Error(), hint: cmp.Or(directoryHint(name), `name a file, or "-" for stdin`)}
 	}
 	return incoming.Config(text), nil
 }
 
-// secretsFile reads the secrets of a cluster in any form that there is.
-func (p *program) secretsFile(flag, name, hint string) ([]byte, error) {
-	text, err := p.bytes(name)
+// readSecretsBundle reads a cluster's secrets in any supported format and returns them as a bundle.
+func (p *program) readSecretsBundle(flag, name, hint string) ([]byte, error) {
+	text, err := p.readFileOrStdin(name)
 	if errors.Is(err, context.Canceled) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, &usage{text: "--" + flag + ": " + err.Error(), hint: cmp.Or(inFolder(name), hint)}
+		return nil, &usageError{text: "--" + flag + ": " + err.Error(), hint: cmp.Or(directoryHint(name), hint)}
 	}
 	bundle, err := machineconfig.SecretsOf(text, p.now())
-	return bundle, about(name, err)
+	return bundle, withFileName(name, err)
 }
 
-func (p *program) bytes(name string) ([]byte, error) {
+func (p *program) readFileOrStdin(name string) ([]byte, error) {
 	if name == "-" {
-		return p.stdin()
+		return p.readAllStdin()
 	}
 	return os.ReadFile(name)
 }
 
-// inFolder names a file of a folder that is taken for one; "" if it is none.
-func inFolder(name string) string {
+// directoryHint suggests a YAML file inside name, for a user who gave a directory. Otherwise it returns "".
+func directoryHint(name string) string {
 	if all, err := filepath.Glob(filepath.Join(name, "*.yaml")); err == nil && len(all) > 0 {
 		return "name a file in it, such as " + all[0]
 	}
 	return ""
 }
 
-// configFile reads a machine config or patch; of another file that is taken for one it says what it is.
-func (p *program) configFile(name string) ([]byte, error) {
-	text, err := p.file(name)
+// readCheckedConfig reads a machine config or patch. For another kind of file, the error says what it is.
+func (p *program) readCheckedConfig(name string) ([]byte, error) {
+	text, err := p.readConfigText(name)
 	if err != nil {
 		return nil, err
 	}
-	return text, about(name, machineconfig.CheckText(text))
+	return text, withFileName(name, machineconfig.CheckText(text))
 }
 
-// about says of an error which file it is about.
-func about(file string, err error) error {
+// withFileName prefixes err with a file name and fills that name into its hint. It returns nil for nil.
+func withFileName(file string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fleet.Errorf(fleet.KindOf(err), "%s: %w", file, err).WithHint("%s", naming(file, fleet.HintOf(err)))
+	return fleet.Errorf(fleet.KindOf(err), "%s: %w", file, err).WithHint("%s", fillFilePlaceholder(file, fleet.HintOf(err)))
 }
 
-// ofPatch has the hint of an error name the patch that the error is about.
-func ofPatch(err error) error {
+func withPatchNameInHint(err error) error {
 	places := fleet.PlacesOf(err)
 	if len(places) == 0 || places[0].Patch == "" {
 		return err
 	}
-	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", naming(places[0].Patch, fleet.HintOf(err)))
+	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", fillFilePlaceholder(places[0].Patch, fleet.HintOf(err)))
 }
 
-var placeOfFile = regexp.MustCompile(`\bFILE\b`)
+var filePlaceholder = regexp.MustCompile(`\bFILE\b`)
 
-// naming puts the name of a file into the command of a hint.
-func naming(file, hint string) string {
+// fillFilePlaceholder replaces FILE in a hint, unless the name is "-" or would need shell quoting.
+func fillFilePlaceholder(file, hint string) string {
 	if file == "-" || strings.ContainsAny(file, " '\"$\\") {
 		return hint
 	}
-	return placeOfFile.ReplaceAllLiteralString(hint, file)
+	return filePlaceholder.ReplaceAllLiteralString(hint, file)
 }
 
 func (p *program) configPatch() *cobra.Command {
 	var patches []string
-	var d destination
+	var d outputFile
 	cmd := &cobra.Command{
 		Use: "patch FILE", Short: "Apply patches to a machine config, without a manager",
 		Long: `Apply patches to the machine config in a file, in their order, like talosctl machineconfig patch: strategic merge patches or
 JSON patches, in YAML or JSON. To check the result, use config validate.`,
-		Example: "  talos-manager config patch controlplane.yaml --patch @p.yaml --output out.yaml", Args: takes("FILE"),
+		Example: "  talos-manager config patch controlplane.yaml --patch @p.yaml --output out.yaml", Args: expectArgs("FILE"),
 		RunE: func(_ *cobra.Command, args []string) error {
-			text, err := p.file(args[0])
+			text, err := p.readConfigText(args[0])
 			if err != nil {
 				return err
 			}
-			texts, err := p.patches("patch", patches)
+			texts, err := p.readPatches("patch", patches)
 			if err != nil {
 				return err
 			}
 			out, err := machineconfig.PatchFile(text, texts)
 			if err != nil {
-				return about(args[0], ofPatch(err))
+				return withFileName(args[0], withPatchNameInHint(err))
 			}
-			if d.output == "-" { // talosctl ends it with one more newline on stdout only
+			if d.output == "-" { // talosctl adds a newline on stdout only
 				out = append(out, '\n')
 			}
-			d.force = true // as talosctl: the same command twice is no mistake
+			d.force = true // like talosctl, so that the command can be repeated
 			return d.write(p, d.output, out)
 		},
 	}
@@ -133,29 +133,29 @@ func (p *program) configValidate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "validate --config FILE --mode metal", Short: "Check a machine config, without a manager",
 		Long:    "Check a machine config as talosctl validate does, by the rules of the newest Talos this program knows.",
-		Example: "  talos-manager config validate --config controlplane.yaml --mode metal --strict", Args: takes(),
+		Example: "  talos-manager config validate --config controlplane.yaml --mode metal --strict", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
-			text, err := p.file(file)
+			text, err := p.readConfigText(file)
 			if err != nil {
 				return err
 			}
 			warnings, err := machineconfig.ValidateFile(text, mode, strict)
 			for _, w := range warnings {
-				p.done("WARNING: %s", w)
+				p.notef("WARNING: %s", w)
 			}
 			if err != nil {
-				return about(file, err)
+				return withFileName(file, err)
 			}
-			p.done("%s is valid for %s mode", file, mode)
+			p.notef("%s is valid for %s mode", file, mode)
 			return nil
 		},
 	}
 	cmd.Flags().StringVarP(&file, "config", "c", "", `file of the machine config, "-" for stdin`)
 	cmd.Flags().StringVarP(&mode, "mode", "m", "metal", "platform: metal, cloud or container")
-	cmd.Flags().BoolVar(&strict, "strict", false, "take warnings for errors")
+	cmd.Flags().BoolVar(&strict, "strict", false, "treat warnings as errors")
 	must(cmd.MarkFlagRequired("config"))
 	must(cmd.MarkFlagFilename("config", "yaml", "yml"))
-	complete(cmd, "mode", "metal", "cloud", "container")
+	completeFlagValues(cmd, "mode", "metal", "cloud", "container")
 
 	return cmd
 }

@@ -21,9 +21,9 @@ save would be refused, the command ends with its exit code.
 
 --running compares the settings with what the nodes run. --publish shows what the draft of a layer would change. The
 commands that change layers and assignments do the same with --dry-run.`,
-		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish config/base", Args: takes("[SERVER...]"),
-		ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager plan --running\n  talos-manager plan worker-1 --publish config/base", Args: expectArgs("[SERVER...]"),
+		ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			r := client.PlanRequest{Servers: args, Running: running}
 			for _, name := range publish {
 				l, err := client.ParseLayer(name)
@@ -33,16 +33,16 @@ commands that change layers and assignments do the same with --dry-run.`,
 				r.Publish = append(r.Publish, l)
 			}
 			if !running && len(publish) == 0 {
-				return &usage{text: "plan: say what to compare", hint: "plan --running, or plan --publish config/NAME"}
+				return &usageError{text: "plan: say what to compare", hint: "plan --running, or plan --publish config/NAME"}
 			}
 			if !exitCode {
-				return p.plan(ctx, c, r)
+				return p.runPlan(ctx, c, r)
 			}
-			made, err := p.comparison(ctx, c, r)
+			made, err := p.fetchAndShowPlan(ctx, c, r)
 			if err != nil {
 				return err
 			}
-			return differs(made, running)
+			return planDifferenceError(made, running)
 		}),
 	}
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if something differs")
@@ -54,8 +54,8 @@ commands that change layers and assignments do the same with --dry-run.`,
 	return cmd
 }
 
-// differs is an error if a plan has a difference, or if nobody knows.
-func differs(made client.Plan, running bool) error {
+// planDifferenceError returns an error if the plan has a difference or is incomplete.
+func planDifferenceError(made client.Plan, running bool) error {
 	var names []string
 	for _, g := range made.Groups {
 		for _, s := range g.Servers {
@@ -86,13 +86,13 @@ func differs(made client.Plan, running bool) error {
 	return nil
 }
 
-// plan asks for a plan and prints it.
-func (p *program) plan(ctx context.Context, c *client.Client, r client.PlanRequest) error {
-	_, err := p.comparison(ctx, c, r)
+// runPlan fetches a plan and prints it.
+func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRequest) error {
+	_, err := p.fetchAndShowPlan(ctx, c, r)
 	return err
 }
 
-func (p *program) comparison(ctx context.Context, c *client.Client, r client.PlanRequest) (client.Plan, error) {
+func (p *program) fetchAndShowPlan(ctx context.Context, c *client.Client, r client.PlanRequest) (client.Plan, error) {
 	made, err := c.Plan(ctx, r)
 	if err != nil {
 		return made, err
@@ -108,56 +108,55 @@ func (p *program) comparison(ctx context.Context, c *client.Client, r client.Pla
 	return made, &client.Error{Kind: client.Invalid, Message: "it would be refused: " + made.Refusal.Message, Hint: made.Refusal.Hint, Way: made.Refusal.Way}
 }
 
-// showPlan prints a plan for people; done says that it was saved already, perhaps as a draft.
-func (p *program) showPlan(made client.Plan, done bool) error {
+// showPlan prints a plan as text. saved means that the change has already been saved, perhaps as a draft.
+func (p *program) showPlan(made client.Plan, saved bool) error {
 	for i, g := range made.Groups {
 		if i > 0 {
 			fmt.Fprintln(p.out)
 		}
-		fmt.Fprintf(p.out, "%s%s:\n", names3(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config so far"}[g.From])
+		fmt.Fprintf(p.out, "%s%s:\n", summarizePlanServers(g.Servers), map[string]string{"running": ", from what they run", "nothing": ", which have no config so far"}[g.From])
 		for line := range strings.Lines(g.Text) {
-			fmt.Fprint(p.out, "  "+printable(line))
+			fmt.Fprint(p.out, "  "+stripControlChars(line))
 		}
 	}
 
 	for _, g := range made.Groups {
 		for _, s := range g.Servers {
 			if s.Note != "" {
-				p.done("note: %s", printable(s.Note))
+				p.notef("note: %s", stripControlChars(s.Note))
 			}
 		}
 	}
 
 	for _, b := range made.Broken {
-		fmt.Fprintf(p.out, "\nwould break %s: %s\n", strings.Join(b.Servers, ", "), printable(b.Reason))
+		fmt.Fprintf(p.out, "\nwould break %s: %s\n", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
 		if b.Hint != "" {
-			fmt.Fprintf(p.out, "  instead: %s\n", printable(b.Hint))
+			fmt.Fprintf(p.out, "  instead: %s\n", stripControlChars(b.Hint))
 		}
 	}
 
-	p.warn(made.Warnings)
+	p.printConfigWarnings(made.Warnings)
 	for _, b := range made.Silent {
-		p.done("%s did not answer: %s", strings.Join(b.Servers, ", "), printable(b.Reason))
+		p.notef("%s did not answer: %s", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
 	}
-	p.done("%s", summary(made, done))
+	p.notef("%s", formatPlanSummary(made, saved))
 	return nil
 }
 
-// warn prints what speaks against machine configs.
-func (p *program) warn(warnings []client.BrokenServers) {
+func (p *program) printConfigWarnings(warnings []client.BrokenServers) {
 	for _, w := range warnings {
 		about := ""
 		if len(w.Servers) > 0 {
-			about = " for " + first3(w.Servers)
+			about = " for " + summarizeNames(w.Servers)
 		}
-		p.done("warning%s: %s", about, printable(w.Reason))
+		p.notef("warning%s: %s", about, stripControlChars(w.Reason))
 		if w.Hint != "" {
-			p.done("  instead: %s", printable(w.Hint))
+			p.notef("  instead: %s", stripControlChars(w.Hint))
 		}
 	}
 }
 
-func summary(made client.Plan, done bool) string {
+func formatPlanSummary(made client.Plan, saved bool) string {
 	changed, reboots, broken := 0, made.Reboots, 0
 	for _, g := range made.Groups {
 		changed += len(g.Servers)
@@ -172,7 +171,7 @@ func summary(made client.Plan, done bool) string {
 	}
 	text += fmt.Sprintf("; %d do not change", len(made.Unchanged))
 	switch {
-	case broken > 0 && done:
+	case broken > 0 && saved:
 		text += fmt.Sprintf("; %d would break now", broken)
 	case broken > 0:
 		text += fmt.Sprintf("; %d would break, so this would be refused", broken)
@@ -180,8 +179,8 @@ func summary(made client.Plan, done bool) string {
 	return text
 }
 
-// names3 names servers, the first of many.
-func names3(servers []client.PlanServer) string {
+// summarizePlanServers joins the first six names and counts the rest.
+func summarizePlanServers(servers []client.PlanServer) string {
 	var out []string
 	for i, s := range servers {
 		if i == 6 {

@@ -11,21 +11,21 @@ import (
 
 func (p *program) clusterPolicy() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "policy CLUSTER", Short: "Show or say how a cluster upgrades Talos by itself",
-		Long: `Show how a cluster upgrades Talos by itself, and what happens next. With flags, the policy is changed; what you do not name stays.
-In maintenance windows, it does what cluster upgrade does. A window that ends lets the node at work come back; the next window goes on. If a node
-fails or a gate says no, it stops and asks you. A policy that has stopped goes on when you set it again.`,
+		Use: "policy CLUSTER", Short: "Show or set how a cluster upgrades Talos by itself",
+		Long: `Show how a cluster upgrades Talos by itself, and what happens next. Flags change the policy; the rest of it stays.
+In maintenance windows, it does what cluster upgrade does. When a window ends, the current node finishes; the next window continues. If a node
+or a gate fails, it stops and asks you. A stopped policy resumes when you set it again.`,
 		Example: `  talos-manager cluster policy prod
   talos-manager cluster policy prod --channel patch --window 'Sat 02:00-06:00' --time-zone Europe/Berlin
   talos-manager cluster policy prod --canary worker-1 --soak 72h --freeze 2026-12-20..2027-01-06
-  talos-manager cluster policy prod --channel off`, Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
+  talos-manager cluster policy prod --channel off`, Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
 	f.String("channel", "", "releases that it follows: patch, minor, pinned (none), or off")
 	addFlags(cmd, client.Policy{})
-	complete(cmd, "channel", "patch", "minor", "pinned", "off")
+	completeFlagValues(cmd, "channel", "patch", "minor", "pinned", "off")
 	p.completeFlag(cmd, "canary-cluster", clusterNames)
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		s, err := c.Policy(ctx, args[0])
 		if err != nil {
 			return err
@@ -41,8 +41,7 @@ fails or a gate says no, it stops and asks you. A policy that has stopped goes o
 	return cmd
 }
 
-// filled are the texts that are not empty.
-func filled(all []string) (out []string) {
+func dropEmpty(all []string) (out []string) {
 	for _, text := range all {
 		if text != "" {
 			out = append(out, text)
@@ -54,7 +53,7 @@ func filled(all []string) (out []string) {
 func (p *program) showPolicy(s client.PolicyState) error {
 	return p.show(s, func(t *table) {
 		t.field("next", s.Next)
-		t.field("channel", first(s.Channel, "off"))
+		t.field("channel", firstNonEmpty(s.Channel, "off"))
 		if s.Channel != "" {
 			t.fields(s.Policy)
 		}

@@ -10,14 +10,14 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// previewInstalls says what installs would do. One that cannot be looked at does not keep the others from being shown.
+// previewInstalls shows what installs would do. A failure for one server does not hide the others.
 func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers []string, o client.InstallOptions) error {
 	l := client.List[client.InstallPreview]{Items: []client.InstallPreview{}}
 	var problems []error
 	for _, ref := range servers {
 		v, err := c.PreviewInstall(ctx, ref, o)
 		if err != nil {
-			problems = append(problems, explain(err))
+			problems = append(problems, addCLIHint(err))
 			continue
 		}
 		l.Items = append(l.Items, v)
@@ -50,15 +50,15 @@ func describePreview(t *table, v client.InstallPreview) {
 		t.field("boot, delivery", v.Boot+", "+v.Delivery)
 	}
 
-	t.field("facts of", first(t.ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
+	t.field("facts of", firstNonEmpty(t.ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
 	t.field("disk policy", v.DiskPolicy)
 	if v.Disk != nil {
-		t.block("disk", diskText(*v.Disk))
+		t.block("disk", formatDisk(*v.Disk))
 	}
 
 	t.field("verdict", v.Verdict)
-	t.block("would be lost", fold(strings.Join(v.Contents, ", "), wide-2))
-	t.block("would ask", fold(v.Question, wide-2))
+	t.block("would be lost", wrapText(strings.Join(v.Contents, ", "), maxTextWidth-2))
+	t.block("would ask", wrapText(v.Question, maxTextWidth-2))
 	for _, m := range v.Meta {
 		t.block(fmt.Sprintf("META 0x%x, %s", m.Key, m.Name), m.Value)
 	}
@@ -70,30 +70,30 @@ func describePreview(t *table, v client.InstallPreview) {
 
 func describeProblems(t *table, title string, all []client.Problem) {
 	for _, problem := range all {
-		text := fold(problem.Text, wide-2)
+		text := wrapText(problem.Text, maxTextWidth-2)
 		if problem.Hint != "" {
-			text += "\n" + foldHint(problem.Hint, wide-2)
+			text += "\n" + wrapHint(problem.Hint, maxTextWidth-2)
 		}
 		t.block(title, text)
 	}
 }
 
-// printScripts prints each script once: they are the same for all servers, only what they are called with is not.
+// printScripts prints each script's text once, and its command line for each server.
 func printScripts(t *table, all []client.InstallPreview) {
 	seen := map[string]bool{}
 	for _, v := range all {
 		for _, s := range v.Scripts {
-			fmt.Fprintf(t.w, "\n# %s, step %q: %s\n", v.Server, s.Step, printable(s.Line))
+			fmt.Fprintf(t.w, "\n# %s, step %q: %s\n", v.Server, s.Step, stripControlChars(s.Line))
 			if !seen[s.Name] {
-				fmt.Fprintln(t.w, strings.TrimRight(verbatim(s.Text), "\n"))
+				fmt.Fprintln(t.w, strings.TrimRight(expandTabs(s.Text), "\n"))
 			}
 			seen[s.Name] = true
 		}
 	}
 }
 
-// verbatim is a script as it is; the table would take tabs for columns.
-func verbatim(text string) string { return strings.ReplaceAll(text, "\t", "    ") }
+// expandTabs replaces tabs, which the table would treat as column separators.
+func expandTabs(text string) string { return strings.ReplaceAll(text, "\t", "    ") }
 
 func (p *program) planInstalls(ctx context.Context, c *client.Client, r client.InstallPlanRequest) error {
 	plan, err := c.PlanInstalls(ctx, r)
@@ -110,13 +110,13 @@ func describePlan(t *table, plan client.InstallPlan) {
 		}
 		begins, done := "now", "never"
 		if wait := s.Start.Sub(plan.At); wait > time.Second {
-			begins = "in " + short(wait)
+			begins = "in " + formatDuration(wait)
 		}
 		if s.Start.IsZero() {
 			begins = ""
 		}
 		if !s.End.IsZero() {
-			done = "in " + short(s.End.Sub(plan.At))
+			done = "in " + formatDuration(s.End.Sub(plan.At))
 		}
 		if s.End.IsZero() && len(s.Questions) > 0 && len(s.Problems) == 0 {
 			done = "after your answer"
@@ -132,7 +132,7 @@ func describePlan(t *table, plan client.InstallPlan) {
 		}
 	}
 
-	switch done := short(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(withZone); ends {
+	switch done := formatDuration(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(layoutWithZone); ends {
 	case 0:
 		fmt.Fprintln(t.w, "none of them can finish without you")
 	case len(plan.Servers):
@@ -142,46 +142,46 @@ func describePlan(t *table, plan client.InstallPlan) {
 	}
 
 	for _, b := range plan.Budgets {
-		fmt.Fprintln(t.w, fold(budgetText(plan, b), wide))
+		fmt.Fprintln(t.w, wrapText(formatBudget(plan, b), maxTextWidth))
 	}
 	for _, s := range plan.Servers {
 		describeProblems(t, s.Server.Name+" cannot be installed", s.Problems)
 		describeProblems(t, s.Server.Name+": warning", s.Warnings)
 		for _, q := range s.Questions {
-			t.block(s.Server.Name+" would ask", fold(q, wide-2))
+			t.block(s.Server.Name+" would ask", wrapText(q, maxTextWidth-2))
 		}
 	}
 
 	for _, s := range plan.Shorter {
-		saves := "shorter by " + short(seconds(s.Seconds))
+		saves := "shorter by " + formatDuration(secondsToDuration(s.Seconds))
 		if s.Seconds < 1 {
-			saves = "shorter for each, by " + short(seconds(s.Each))
+			saves = "shorter for each, by " + formatDuration(secondsToDuration(s.Each))
 		}
 		if max(s.Seconds, s.Each) >= 1 {
-			t.block(saves, strings.TrimSpace(fold(s.What, wide-2)+"\n"+s.How))
+			t.block(saves, strings.TrimSpace(wrapText(s.What, maxTextWidth-2)+"\n"+s.How))
 		}
 	}
 }
 
-func seconds(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
+func secondsToDuration(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
 
-// longestWait is what an install waits for most.
+// longestWait describes an install's longest wait, or returns "".
 func longestWait(s client.PlannedInstall) string {
 	var longest time.Duration
 	what := ""
 	for _, ph := range s.Phases {
 		if wait := ph.Works.Sub(ph.Start); ph.WaitsFor != "" && wait > longest {
-			longest, what = wait, short(wait)+" for "+ph.WaitsFor
+			longest, what = wait, formatDuration(wait)+" for "+ph.WaitsFor
 		}
 	}
 	return what
 }
 
-func budgetText(plan client.InstallPlan, b client.PlannedBudget) string {
+func formatBudget(plan client.InstallPlan, b client.PlannedBudget) string {
 	text := fmt.Sprintf("account %s, %s: %d calls needed, %d allowed in %s, %d used now",
-		b.Account, b.Group, b.Needed, b.Calls, short(seconds(b.Seconds)), b.Used)
+		b.Account, b.Group, b.Needed, b.Calls, formatDuration(secondsToDuration(b.Seconds)), b.Used)
 	if back := b.Back.Sub(plan.At); b.Used > 0 && back > 0 {
-		text += ", back in " + short(back)
+		text += ", back in " + formatDuration(back)
 	}
 	return text
 }

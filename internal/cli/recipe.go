@@ -15,7 +15,7 @@ import (
 )
 
 func (p *program) recipeCommand() *cobra.Command {
-	return p.noun("recipe", "Patches for common needs",
+	return p.newGroupCommand("recipe", "Patches for common needs",
 		`Recipes are ready patches for common needs. They fit each Talos version, and say what to add to the schematic and what else
 to do. You need a manager only to save them in a layer.`,
 		p.recipeList(), p.recipeShow(), p.recipeApply())
@@ -31,13 +31,13 @@ func recipeNames() []string {
 
 func (p *program) recipeList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the recipes", Example: "  talos-manager recipe list", Args: takes(),
+		Use: "list", Short: "List the recipes", Example: "  talos-manager recipe list", Args: expectArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			all := recipe.List()
 			return p.show(all, func(t *table) {
 				t.row("NAME", "GROUP", "TALOS", "WHAT IT IS FOR")
 				for _, r := range all {
-					t.row(r.Name, r.Group, bounds(r.Span), r.Title)
+					t.row(r.Name, r.Group, formatVersionSpan(r.Span), r.Title)
 				}
 			})
 		},
@@ -46,7 +46,7 @@ func (p *program) recipeList() *cobra.Command {
 
 func (p *program) recipeShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show RECIPE", Short: "Show a recipe and its parameters", Example: "  talos-manager recipe show kubespan", Args: takes("RECIPE"),
+		Use: "show RECIPE", Short: "Show a recipe and its parameters", Example: "  talos-manager recipe show kubespan", Args: expectArgs("RECIPE"),
 		ValidArgs: recipeNames(),
 		RunE: func(_ *cobra.Command, args []string) error {
 			r, err := recipe.Get(args[0])
@@ -63,10 +63,10 @@ func (p *program) recipeShow() *cobra.Command {
 			for _, c := range r.Conflicts {
 				fmt.Fprintf(p.out, "\nNot together with %s: %s\n", c.With, strings.TrimSpace(c.Why))
 			}
-			fmt.Fprintf(p.out, "\n%s", forWhom(r))
+			fmt.Fprintf(p.out, "\n%s", formatRecipeScope(r))
 			fmt.Fprintln(p.out, "Parameters:")
 			for _, x := range r.Parameters {
-				fmt.Fprintf(p.out, "  %s\n      %s\n", parameterLine(x), strings.ReplaceAll(strings.TrimSpace(x.Help), "\n", "\n      "))
+				fmt.Fprintf(p.out, "  %s\n      %s\n", formatParameter(x), strings.ReplaceAll(strings.TrimSpace(x.Help), "\n", "\n      "))
 				for _, v := range x.Values {
 					fmt.Fprintf(p.out, "        %s: %s\n", v.Value, v.Help)
 				}
@@ -74,24 +74,24 @@ func (p *program) recipeShow() *cobra.Command {
 			if len(r.Parameters) == 0 {
 				fmt.Fprintln(p.out, "  none")
 			}
-			fmt.Fprintf(p.out, "\nExample:\n  %s\n", exampleOf(r))
+			fmt.Fprintf(p.out, "\nExample:\n  %s\n", formatRecipeExample(r))
 			return nil
 		},
 	}
 }
 
-// bounds says a range of versions, "" for all.
-func bounds(s recipe.Span) string {
+// formatVersionSpan returns "" for a span that covers all versions.
+func formatVersionSpan(s recipe.Span) string {
 	if s == (recipe.Span{}) {
 		return ""
 	}
 	return s.String()
 }
 
-// forWhom says which versions and roles a recipe is for, where it is not for all.
-func forWhom(r recipe.Recipe) string {
+// formatRecipeScope describes the versions and roles that a recipe is limited to, if any.
+func formatRecipeScope(r recipe.Recipe) string {
 	var out string
-	if s := bounds(r.Span); s != "" {
+	if s := formatVersionSpan(r.Span); s != "" {
 		out += "For " + s + ".\n"
 	}
 	if len(r.Roles) > 0 {
@@ -107,7 +107,7 @@ func forWhom(r recipe.Recipe) string {
 	return out
 }
 
-func parameterLine(x recipe.Parameter) string {
+func formatParameter(x recipe.Parameter) string {
 	line := x.Name + "  " + string(x.Type)
 	if x.Of != "" {
 		line += " of " + string(x.Of)
@@ -118,34 +118,34 @@ func parameterLine(x recipe.Parameter) string {
 	case x.Default != nil:
 		line += fmt.Sprintf(", %v by default", x.Default)
 	}
-	if s := bounds(x.Span); s != "" {
+	if s := formatVersionSpan(x.Span); s != "" {
 		line += " (" + s + ")"
 	}
 	return line
 }
 
-// exampleOf writes the recipe's example as a command.
-func exampleOf(r recipe.Recipe) string {
+// formatRecipeExample formats a recipe's example as a command line.
+func formatRecipeExample(r recipe.Recipe) string {
 	out := "talos-manager recipe apply " + r.Name
 	for _, name := range slices.Sorted(maps.Keys(r.Example)) {
-		out += fmt.Sprintf(" --set '%s=%s'", name, flat(r.Example[name]))
+		out += fmt.Sprintf(" --set '%s=%s'", name, formatSetValue(r.Example[name]))
 	}
 	return out
 }
 
-// flat writes a value as --set takes it.
-func flat(v any) string {
+// formatSetValue formats a value in the syntax of --set.
+func formatSetValue(v any) string {
 	switch v := v.(type) {
 	case []any:
 		parts := make([]string, len(v))
 		for i, e := range v {
-			parts[i] = flat(e)
+			parts[i] = formatSetValue(e)
 		}
 		return strings.Join(parts, ",")
 	case map[string]any:
 		var parts []string
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, key+"="+flat(v[key]))
+			parts = append(parts, key+"="+formatSetValue(v[key]))
 		}
 		return strings.Join(parts, ",")
 	}
@@ -156,22 +156,22 @@ func (p *program) recipeApply() *cobra.Command {
 	var version, directory string
 	var set []string
 	var force bool
-	var on *onlineRecipe
+	var on *recipeLayerFlags
 	cmd := &cobra.Command{
 		Use: "apply RECIPE", Short: "Create the patches of a recipe",
 		Long: `Create the patches of a recipe for a Talos version, on stdout or as files in a directory. The command also says what to add
 to the schematic and what else to do. --layer saves the patches in a layer of the manager and replaces those of an earlier
-use. The Talos version is then that of the clusters that use the layer.`,
+use. The Talos version then comes from the clusters that use the layer.`,
 		Example: "  talos-manager recipe apply kubespan --talos-version v1.13.9 --set mtu=1320\n" +
 			"  talos-manager recipe apply registry-auth --layer config/base --set registry=registry.example.com --set username=ci --set password=@password",
-		Args: takes("RECIPE"), ValidArgs: recipeNames(),
+		Args: expectArgs("RECIPE"), ValidArgs: recipeNames(),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			params, err := p.parameters(set)
+			params, err := p.parseSetFlags(set)
 			if err != nil {
 				return err
 			}
-			if on.asked(cmd) {
-				return p.applyOnline(cmd, args, on, params)
+			if on.anyGiven(cmd) {
+				return p.applyRecipeToLayer(cmd, args, on, params)
 			}
 			r, err := recipe.Get(args[0])
 			if err != nil {
@@ -192,20 +192,19 @@ use. The Talos version is then that of the clusters that use the layer.`,
 	must(cmd.MarkFlagDirname("directory"))
 	completeVersions(cmd, "talos-version")
 	must(cmd.RegisterFlagCompletionFunc("set", completeParameters))
-	on = p.onlineFlags(cmd)
+	on = p.addRecipeLayerFlags(cmd)
 
 	return cmd
 }
 
-// parameters reads what --set says.
-func (p *program) parameters(set []string) (recipe.Params, error) {
+func (p *program) parseSetFlags(set []string) (recipe.Params, error) {
 	params := recipe.Params{}
 	for _, s := range set {
 		name, value, ok := strings.Cut(s, "=")
 		if !ok {
-			return nil, &usage{text: fmt.Sprintf("--set %s has no value", name), hint: "write --set NAME=VALUE, or NAME=@FILE"}
+			return nil, &usageError{text: fmt.Sprintf("--set %s has no value", name), hint: "write --set NAME=VALUE, or NAME=@FILE"}
 		}
-		text, err := p.read("set", value)
+		text, err := p.readFlagText("set", value)
 		if err != nil {
 			return nil, err
 		}
@@ -221,7 +220,7 @@ func (p *program) showRecipe(made recipe.Result, directory string, force bool) e
 	switch {
 	case directory != "":
 		for _, patch := range made.Patches {
-			d := destination{force: force}
+			d := outputFile{force: force}
 			if err := d.write(p, filepath.Join(directory, patch.Name+".yaml"), []byte(patch.Text)); err != nil {
 				return err
 			}
@@ -233,27 +232,27 @@ func (p *program) showRecipe(made recipe.Result, directory string, force bool) e
 			if i > 0 {
 				fmt.Fprintln(p.out, "---")
 			}
-			fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, only(patch.Role), patch.Text)
+			fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, roleSuffix(patch.Role), patch.Text)
 		}
 	}
 
 	if len(made.Patches) == 0 {
-		p.done("no patch is needed")
+		p.notef("no patch is needed")
 	}
 	for _, e := range made.Schematic.Extensions {
-		p.done("into the schematic: extension %s", e)
+		p.notef("into the schematic: extension %s", e)
 	}
 
 	for _, a := range made.Schematic.KernelArgs {
-		p.done("into the schematic: kernel argument %s", a)
+		p.notef("into the schematic: kernel argument %s", a)
 	}
 	for _, note := range made.Notes {
-		p.done("\n%s", strings.TrimSpace(note))
+		p.notef("\n%s", strings.TrimSpace(note))
 	}
 	return nil
 }
 
-func only(role fleet.Role) string {
+func roleSuffix(role fleet.Role) string {
 	switch role {
 	case fleet.ControlPlane:
 		return ", for control planes"

@@ -13,20 +13,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
 )
 
-// onlineRecipe are the flags of a recipe for a layer.
-type onlineRecipe struct {
+// recipeLayerFlags holds the flags for saving a recipe in a layer.
+type recipeLayerFlags struct {
 	layer, as, schematic string
-	how                  *client.LayerSave
-	dry                  *bool
+	saveOpts             *client.LayerSave
+	dryRun               *bool
 }
 
-func (p *program) onlineFlags(cmd *cobra.Command) *onlineRecipe {
-	o := &onlineRecipe{}
+func (p *program) addRecipeLayerFlags(cmd *cobra.Command) *recipeLayerFlags {
+	o := &recipeLayerFlags{}
 	f := cmd.Flags()
 	f.StringVar(&o.layer, "layer", "", "put the patches into this layer: config/NAME, cluster/NAME, role/CLUSTER/worker, server/NAME")
-	f.StringVar(&o.as, "as", "", "with --layer: what its patches are called instead of the recipe's name, to use it twice")
-	f.StringVar(&o.schematic, "schematic", "", "with --layer: add what belongs into a schematic to this one")
-	o.how, o.dry = draftFlags(cmd)
+	f.StringVar(&o.as, "as", "", "with --layer: name for its patches instead of the recipe's name, to use it twice")
+	f.StringVar(&o.schematic, "schematic", "", "with --layer: schematic that gets the recipe's extensions and kernel arguments")
+	o.saveOpts, o.dryRun = addDraftFlags(cmd)
 	must(cmd.RegisterFlagCompletionFunc("layer", func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
 		return p.completeLayer(cmd, nil, word)
 	}))
@@ -34,37 +34,37 @@ func (p *program) onlineFlags(cmd *cobra.Command) *onlineRecipe {
 	return o
 }
 
-// asked says whether a manager is to do it.
-func (o *onlineRecipe) asked(cmd *cobra.Command) bool {
+// anyGiven reports whether any of the flags was given, in which case the command needs a manager.
+func (f *recipeLayerFlags) anyGiven(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"layer", "as", "schematic", "why", "base", "draft", "dry-run"}, cmd.Flags().Changed)
 }
 
-func (p *program) applyOnline(cmd *cobra.Command, args []string, o *onlineRecipe, params recipe.Params) error {
+func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, o *recipeLayerFlags, params recipe.Params) error {
 	if o.layer == "" {
-		return &usage{text: "recipe apply: --layer is missing", hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
+		return &usageError{text: "recipe apply: --layer is missing", hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
 	}
 	if cmd.Flags().Changed("directory") || cmd.Flags().Changed("force") {
-		return &usage{text: "recipe apply: --layer and --directory do not go together", hint: "leave --directory and --force out"}
+		return &usageError{text: "recipe apply: --layer and --directory do not go together", hint: "leave --directory and --force out"}
 	}
 	l, err := client.ParseLayer(o.layer)
 	if err != nil {
 		return err
 	}
-	use := client.RecipeUse{LayerSave: *o.how, Parameters: params, Layer: &l, As: o.as, DryRun: *o.dry, Schematic: o.schematic}
-	if v := given(cmd.Flags(), "talos-version"); v != nil {
+	use := client.RecipeUse{LayerSave: *o.saveOpts, Parameters: params, Layer: &l, As: o.as, DryRun: *o.dryRun, Schematic: o.schematic}
+	if v := optionalStringFlag(cmd.Flags(), "talos-version"); v != nil {
 		use.TalosVersion = *v
 	}
-	return p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	return p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		made, err := c.ApplyRecipe(ctx, args[0], use)
 		if err != nil {
 			return err
 		}
-		return p.showApplied(made, l, o.how.Draft)
+		return p.showRecipeResult(made, l, o.saveOpts.Draft)
 	})(cmd, args)
 }
 
-// showApplied says what a recipe did to a layer, or would do.
-func (p *program) showApplied(made client.RecipeResult, l client.LayerRef, draft bool) error {
+// showRecipeResult prints what a recipe did or would do to a layer.
+func (p *program) showRecipeResult(made client.RecipeResult, l client.LayerRef, draft bool) error {
 	if p.output != "table" {
 		return p.show(made, nil)
 	}
@@ -72,11 +72,11 @@ func (p *program) showApplied(made client.RecipeResult, l client.LayerRef, draft
 		if i > 0 {
 			fmt.Fprintln(p.out, "---")
 		}
-		fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, only(fleet.Role(patch.Role)), printable(patch.Text))
+		fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, roleSuffix(fleet.Role(patch.Role)), stripControlChars(patch.Text))
 	}
 
 	for _, name := range made.Removed {
-		p.done("removed patch %s of an earlier use", name)
+		p.notef("removed patch %s of an earlier use", name)
 	}
 	if made.Plan != nil {
 		if err := p.showPlan(*made.Plan, made.Saved); err != nil {
@@ -84,16 +84,16 @@ func (p *program) showApplied(made client.RecipeResult, l client.LayerRef, draft
 		}
 	}
 
-	p.intoSchematic(made.Extensions, made.KernelArgs, made.Schematics, made.Schematic)
+	p.printSchematicAdditions(made.Extensions, made.KernelArgs, made.Schematics, made.Schematic)
 	for _, note := range made.Notes {
-		p.done("\n%s", strings.TrimSpace(note))
+		p.notef("\n%s", strings.TrimSpace(note))
 	}
-	p.savedLayer(made.Layer, l, draft)
+	p.printSaveResult(made.Layer, l, draft)
 	return nil
 }
 
-// intoSchematic says what belongs into a schematic, and into which.
-func (p *program) intoSchematic(extensions, arguments, schematics []string, added *client.Ref) {
+// printSchematicAdditions lists the extensions and kernel arguments that belong in a schematic, and names that schematic.
+func (p *program) printSchematicAdditions(extensions, arguments, schematics []string, added *client.Ref) {
 	if len(extensions)+len(arguments) == 0 {
 		return
 	}
@@ -107,21 +107,20 @@ func (p *program) intoSchematic(extensions, arguments, schematics []string, adde
 		where = "schematic " + strings.Join(schematics, " and ")
 	}
 	for _, e := range extensions {
-		p.done("into %s: extension %s", where, e)
+		p.notef("into %s: extension %s", where, e)
 	}
 	for _, a := range arguments {
-		p.done("into %s: kernel argument %s", where, a)
+		p.notef("into %s: kernel argument %s", where, a)
 	}
 }
 
-// savedLayer says what became of a layer.
-func (p *program) savedLayer(v *client.Layer, l client.LayerRef, draft bool) {
+func (p *program) printSaveResult(v *client.Layer, l client.LayerRef, draft bool) {
 	switch {
 	case v == nil:
-		p.done("nothing was saved")
+		p.notef("nothing was saved")
 	case draft && v.Draft != nil:
-		p.done("%s: saved as a draft, revision %.12s; publish it to use it", l, v.Draft.Revision)
+		p.notef("%s: saved as a draft, revision %.12s; publish it to use it", l, v.Draft.Revision)
 	default:
-		p.done("%s: saved, revision %.12s", l, v.Revision)
+		p.notef("%s: saved, revision %.12s", l, v.Revision)
 	}
 }

@@ -13,20 +13,20 @@ import (
 )
 
 func (p *program) rolloutCommand() *cobra.Command {
-	return p.noun("rollout", "Pause, resume and stop what goes through the nodes of a cluster",
-		"Pause, resume and stop what goes through the nodes of a cluster, one after the other: an upgrade, new machine configs, reboots.\nName the cluster or the operation.",
-		p.rolloutVerb("pause", "Begin with no other node until it is resumed", (*client.Client).PauseOperation),
-		p.rolloutVerb("resume", "Continue with the next node", (*client.Client).ResumeOperation),
-		p.rolloutVerb("stop", "Stop when the nodes that are away are back", (*client.Client).StopOperation),
+	return p.newGroupCommand("rollout", "Pause, resume and stop roll-outs",
+		"Pause, resume and stop roll-outs. A roll-out handles the nodes of a cluster one after the other: an upgrade, new machine configs, reboots.\nName the cluster or the operation.",
+		p.newRolloutActionCommand("pause", "Start no further node until it is resumed", (*client.Client).PauseOperation),
+		p.newRolloutActionCommand("resume", "Continue with the next node", (*client.Client).ResumeOperation),
+		p.newRolloutActionCommand("stop", "Stop after the nodes in progress have finished", (*client.Client).StopOperation),
 		p.rolloutSkip(),
 	)
 }
 
-func (p *program) rolloutVerb(name, short string, do func(*client.Client, context.Context, string) (client.Operation, error)) *cobra.Command {
+func (p *program) newRolloutActionCommand(name, short string, do func(*client.Client, context.Context, string) (client.Operation, error)) *cobra.Command {
 	return &cobra.Command{
-		Use: name + " CLUSTER", Short: short, Example: "  talos-manager rollout " + name + " prod", Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			return p.ofRollout(ctx, c, args[0], func(id string) (client.Operation, error) { return do(c, ctx, id) })
+		Use: name + " CLUSTER", Short: short, Example: "  talos-manager rollout " + name + " prod", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return p.actOnRollout(ctx, c, args[0], func(id string) (client.Operation, error) { return do(c, ctx, id) })
 		}),
 	}
 }
@@ -34,20 +34,20 @@ func (p *program) rolloutVerb(name, short string, do func(*client.Client, contex
 func (p *program) rolloutSkip() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
-		Use: "skip CLUSTER SERVER", Short: "Leave out a node that has not begun", Example: "  talos-manager rollout skip prod db-1 --reason 'the nightly import runs'", Args: takes("CLUSTER", "SERVER"),
-		ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
-			return p.ofRollout(ctx, c, args[0], func(id string) (client.Operation, error) {
+		Use: "skip CLUSTER SERVER", Short: "Leave out a node that has not begun", Example: "  talos-manager rollout skip prod db-1 --reason 'the nightly import runs'", Args: expectArgs("CLUSTER", "SERVER"),
+		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			return p.actOnRollout(ctx, c, args[0], func(id string) (client.Operation, error) {
 				return c.LeaveOut(ctx, id, client.LeftOut{Node: args[1], Why: why})
 			})
 		}),
 	}
-	cmd.Flags().StringVar(&why, "reason", "", "for those who look at it: why")
+	cmd.Flags().StringVar(&why, "reason", "", "reason, shown with the roll-out")
 	return cmd
 }
 
-// ofRollout does something to the roll-out that runs in a cluster, or to the operation of this id, and shows it.
-func (p *program) ofRollout(ctx context.Context, c *client.Client, ref string, do func(id string) (client.Operation, error)) error {
+// actOnRollout calls do on a cluster's active roll-out, or on the operation with the ID ref, and shows the result.
+func (p *program) actOnRollout(ctx context.Context, c *client.Client, ref string, do func(id string) (client.Operation, error)) error {
 	id := ref
 	if l, err := c.Operations(ctx, client.OperationFilter{Cluster: ref, States: []string{"active"}}); err == nil {
 		i := slices.IndexFunc(l.Items, func(o client.Operation) bool { return verb.Of(o.Kind).IsRollout() })
@@ -62,11 +62,10 @@ func (p *program) ofRollout(ctx context.Context, c *client.Client, ref string, d
 	if err != nil {
 		return err
 	}
-	return p.show(o, func(t *table) { showRolled(t, o.Nodes) })
+	return p.show(o, func(t *table) { writeRolloutTable(t, o.Nodes) })
 }
 
-// showRolled lists the nodes of a roll-out.
-func showRolled(t *table, all []client.Rolled) {
+func writeRolloutTable(t *table, all []client.Rolled) {
 	for i, n := range all {
 		if i == 0 {
 			t.row("NODE", "TURN", "OPERATION", "WHY")

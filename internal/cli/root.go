@@ -7,9 +7,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// root is the tree of all commands.
+// root builds the tree of all commands.
 func (p *program) root() *cobra.Command {
-	root := p.noun("talos-manager", "From rented servers to healthy Talos clusters",
+	root := p.newGroupCommand("talos-manager", "From rented servers to healthy Talos clusters",
 		`Talos Manager turns rented Hetzner servers into healthy Talos Linux clusters.
 
 Start a manager with "serve", or see one at work on a simulated Hetzner with "demo". Commands that work on files need
@@ -40,19 +40,19 @@ operation failed.`)
   talos-manager cluster kubeconfig prod -f kubeconfig`
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return &usage{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
+		return &usageError{text: fmt.Sprintf("%s: %v", cmd.CommandPath(), err), hint: cmd.CommandPath() + " --help"}
 	})
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
 		p.cmd = cmd
-		return p.checkOutput()
+		return p.checkOutputFormat()
 	}
 	flags := root.PersistentFlags()
 	flags.StringVar(&p.url, "url", "", "address of the manager (TALOS_MANAGER_URL)")
 	flags.StringVar(&p.token, "token", "", "API token (TALOS_MANAGER_TOKEN)")
 	flags.StringVar(&p.context, "context", "", "context to use instead of the current one")
 	flags.StringVarP(&p.output, "output", "o", "table", "table, json or yaml")
-	complete(root, "output", "table", "json", "yaml")
-	complete(root, "context", p.contextNames()...)
+	completeFlagValues(root, "output", "table", "json", "yaml")
+	completeFlagValues(root, "context", p.contextNames()...)
 	for _, g := range []struct {
 		id, title string
 		commands  []*cobra.Command
@@ -73,8 +73,8 @@ operation failed.`)
 	return root
 }
 
-// noun is a command that only has others below it.
-func (p *program) noun(name, short, long string, verbs ...*cobra.Command) *cobra.Command {
+// newGroupCommand returns a command that only groups subcommands.
+func (p *program) newGroupCommand(name, short, long string, subcommands ...*cobra.Command) *cobra.Command {
 	if long == "" {
 		long = short + "."
 	}
@@ -82,21 +82,21 @@ func (p *program) noun(name, short, long string, verbs ...*cobra.Command) *cobra
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		u := &usage{text: fmt.Sprintf("%s: there is no command %q", cmd.CommandPath(), args[0]), hint: cmd.CommandPath() + " --help lists them"}
+		u := &usageError{text: fmt.Sprintf("%s: there is no command %q", cmd.CommandPath(), args[0]), hint: cmd.CommandPath() + " --help lists them"}
 		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
 			u.hint = "did you mean " + strings.Join(near, " or ") + "?"
 		}
 		return u
 	}}
 	cmd.SuggestionsMinimumDistance = 2
-	cmd.AddCommand(verbs...)
+	cmd.AddCommand(subcommands...)
 	return cmd
 }
 
-func (p *program) checkOutput() error {
+func (p *program) checkOutputFormat() error {
 	switch p.output {
 	case "table", "json", "yaml":
 		return nil
 	}
-	return &usage{text: fmt.Sprintf("--output: %q is none of table, json and yaml", p.output), hint: "-o json"}
+	return &usageError{text: fmt.Sprintf("--output: %q is none of table, json and yaml", p.output), hint: "-o json"}
 }

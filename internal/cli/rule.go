@@ -14,7 +14,7 @@ import (
 )
 
 func (p *program) ruleCommand() *cobra.Command {
-	return p.noun("rule", "Labels and taints for nodes that match",
+	return p.newGroupCommand("rule", "Labels and taints for nodes that match",
 		"A rule puts labels and taints on nodes, by a text in the names of their servers or by what they have in common, and keeps them there. If two\nrules set the same key, the newer one wins.",
 		p.ruleCreate(), p.ruleList(), p.ruleUpdate(), p.ruleDelete())
 }
@@ -26,10 +26,10 @@ func (p *program) ruleCreate() *cobra.Command {
 		Use: "create --match TEXT", Short: "Create a label and taint rule",
 		Example: `  talos-manager rule create --match worker --label node-role.kubernetes.io/worker=
   talos-manager rule create --match db --cluster prod --label tier=db --taint dedicated=db:NoSchedule
-  talos-manager rule create --match role=worker,location=fsn1 --label zone=a`, Args: takes(),
+  talos-manager rule create --match role=worker,location=fsn1 --label zone=a`, Args: expectArgs(),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, _ []string) (err error) {
-		if n.Labels, n.Taints, err = marks(labels, taints); err != nil {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
+		if n.Labels, n.Taints, err = parseLabelsAndTaints(labels, taints); err != nil {
 			return err
 		}
 		r, err := c.CreateRule(ctx, n)
@@ -48,29 +48,28 @@ func (p *program) ruleCreate() *cobra.Command {
 	return cmd
 }
 
-// marks reads labels and taints as flags have them.
-func marks(labels, taints []string) (map[string]string, []client.Taint, error) {
+func parseLabelsAndTaints(labels, taints []string) (map[string]string, []client.Taint, error) {
 	l, err := fleet.ParseLabels(strings.Join(labels, "\n"))
 	if err != nil {
 		return nil, nil, err
 	}
 	t, err := fleet.ParseTaints(strings.Join(taints, "\n"))
-	return l, each(t, func(t fleet.Taint) client.Taint { return client.Taint(t) }), err
+	return l, mapSlice(t, func(t fleet.Taint) client.Taint { return client.Taint(t) }), err
 }
 
 func (p *program) ruleUpdate() *cobra.Command {
 	var match, cluster string
-	var labels, taints, less []string
+	var labels, taints, removeKeys []string
 	cmd := &cobra.Command{
 		Use: "update RULE", Short: "Change a rule; it keeps its place in the list",
 		Long: `Change a rule: add labels and taints, replace them by their key, or remove them. Running nodes get the new ones, and
-lose what no rule says any more.`,
+lose labels and taints that no rule sets any more.`,
 		Example: `  talos-manager rule update d0f3k2… --label tier=db --remove gpu
-  talos-manager rule update d0f3k2… --match worker --cluster ""`, Args: takes("RULE"),
-		ValidArgsFunction: p.completeBy(ruleIDs, false),
+  talos-manager rule update d0f3k2… --match worker --cluster ""`, Args: expectArgs("RULE"),
+		ValidArgsFunction: p.completeArgs(ruleIDs, false),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
-		more, mores, err := marks(labels, taints)
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		newLabels, newTaints, err := parseLabelsAndTaints(labels, taints)
 		if err != nil {
 			return err
 		}
@@ -81,13 +80,13 @@ lose what no rule says any more.`,
 		if cmd.Flags().Changed("cluster") {
 			u.Cluster = &cluster
 		}
-		if len(more)+len(mores)+len(less) > 0 {
-			if err := remark(ctx, c, args[0], &u, more, mores, less); err != nil {
+		if len(newLabels)+len(newTaints)+len(removeKeys) > 0 {
+			if err := mergeLabelsAndTaints(ctx, c, args[0], &u, newLabels, newTaints, removeKeys); err != nil {
 				return err
 			}
 		}
 		if u == (client.RuleUpdate{}) {
-			return &usage{text: "rule update: no change is given", hint: cmd.UseLine()}
+			return &usageError{text: "rule update: no change is given", hint: cmd.UseLine()}
 		}
 		r, err := c.UpdateRule(ctx, args[0], u)
 		if err != nil {
@@ -100,14 +99,14 @@ lose what no rule says any more.`,
 	f.StringVar(&cluster, "cluster", "", "only in this cluster; empty: every cluster")
 	f.StringArrayVar(&labels, "label", nil, "KEY=VALUE to add or replace, may be given several times")
 	f.StringArrayVar(&taints, "taint", nil, "KEY=VALUE:EFFECT or KEY:EFFECT to add or replace, may be given several times")
-	f.StringArrayVar(&less, "remove", nil, "KEY of a label or taint to remove, may be given several times")
+	f.StringArrayVar(&removeKeys, "remove", nil, "KEY of a label or taint to remove, may be given several times")
 	p.completeFlag(cmd, "cluster", clusterNames)
 
 	return cmd
 }
 
-// remark works out what labels and taints a rule has after a change.
-func remark(ctx context.Context, c *client.Client, id string, u *client.RuleUpdate, labels map[string]string, taints []client.Taint, less []string) error {
+// mergeLabelsAndTaints applies additions and removals to a rule's current labels and taints, and stores the result in u.
+func mergeLabelsAndTaints(ctx context.Context, c *client.Client, id string, u *client.RuleUpdate, labels map[string]string, taints []client.Taint, removeKeys []string) error {
 	all, err := c.Rules(ctx)
 	if err != nil {
 		return err
@@ -118,7 +117,7 @@ func remark(ctx context.Context, c *client.Client, id string, u *client.RuleUpda
 	}
 
 	r := all.Items[i]
-	for _, key := range less {
+	for _, key := range removeKeys {
 		_, labelled := r.Labels[key]
 		tainted := slices.ContainsFunc(r.Taints, func(t client.Taint) bool { return t.Key == key })
 		if !labelled && !tainted {
@@ -126,13 +125,13 @@ func remark(ctx context.Context, c *client.Client, id string, u *client.RuleUpda
 		}
 	}
 
-	maps.DeleteFunc(r.Labels, func(key, _ string) bool { return slices.Contains(less, key) })
+	maps.DeleteFunc(r.Labels, func(key, _ string) bool { return slices.Contains(removeKeys, key) })
 	if r.Labels == nil {
 		r.Labels = map[string]string{}
 	}
 	maps.Copy(r.Labels, labels)
 	r.Taints = slices.DeleteFunc(r.Taints, func(t client.Taint) bool {
-		return slices.Contains(less, t.Key) || slices.ContainsFunc(taints, func(n client.Taint) bool { return n.Key == t.Key && n.Effect == t.Effect })
+		return slices.Contains(removeKeys, t.Key) || slices.ContainsFunc(taints, func(n client.Taint) bool { return n.Key == t.Key && n.Effect == t.Effect })
 	})
 	r.Taints = append(r.Taints, taints...)
 	u.Labels, u.Taints = &r.Labels, &r.Taints
@@ -140,16 +139,16 @@ func remark(ctx context.Context, c *client.Client, id string, u *client.RuleUpda
 	return nil
 }
 
-// showRules prints a table of the list, or v as JSON or YAML.
+// showRules prints l as a table, or v as JSON or YAML.
 func (p *program) showRules(l client.List[client.Rule], v any) error {
-	p.none(len(l.Items), "rules", "talos-manager rule create --match TEXT --label KEY=VALUE")
+	p.noteIfEmpty(len(l.Items), "rules", "talos-manager rule create --match TEXT --label KEY=VALUE")
 	return p.show(v, func(t *table) {
 		for i, r := range l.Items {
 			if i == 0 {
 				t.row("ID", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
 			}
-			taints := each(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.row(r.ID, r.Match, first(name(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
+			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
+			t.row(r.ID, r.Match, firstNonEmpty(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
 		}
 	})
 }
@@ -157,8 +156,8 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 func (p *program) ruleList() *cobra.Command {
 	var cluster string
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the rules, in the order they are applied", Example: "  talos-manager rule list --cluster prod", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the rules, in the order they are applied", Example: "  talos-manager rule list --cluster prod", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Rules(ctx)
 			if err != nil {
 				return err
@@ -180,13 +179,13 @@ func (p *program) ruleList() *cobra.Command {
 
 func (p *program) ruleDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose what it put on them", Example: "  talos-manager rule delete d0f3k2…", Args: takes("RULE"),
-		ValidArgsFunction: p.completeBy(ruleIDs, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "delete RULE", Aliases: []string{"rm", "remove"}, Short: "Delete a rule; nodes lose what it put on them", Example: "  talos-manager rule delete d0f3k2…", Args: expectArgs("RULE"),
+		ValidArgsFunction: p.completeArgs(ruleIDs, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteRule(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("rule %s deleted", fmt.Sprint(args[0]))
+			p.notef("rule %s deleted", fmt.Sprint(args[0]))
 			return nil
 		}),
 	}

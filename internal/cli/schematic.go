@@ -11,7 +11,7 @@ import (
 )
 
 func (p *program) schematicCommand() *cobra.Command {
-	return p.noun("schematic", "What the image factory builds images from: extensions, kernel arguments",
+	return p.newGroupCommand("schematic", "What the image factory builds images from: extensions, kernel arguments",
 		`A schematic lists what the Talos image factory adds to an image: system extensions, kernel arguments, META, an overlay.
 Anybody who knows its id can read it there, so it must not contain secrets.`,
 		p.schematicCreate(), p.schematicList(), p.schematicShow(), p.schematicUpdate(), p.schematicCheck(), p.schematicExtensions(),
@@ -25,41 +25,40 @@ func (p *program) schematicCreate() *cobra.Command {
 overlays for the newest Talos version, or for --talos-version.`,
 		Example: `  talos-manager schematic create storage --extension iscsi-tools --extension zfs --kernel-arg net.ifnames=0
   talos-manager schematic create storage --file storage.yaml
-  talos-manager schematic create board --overlay rpi_generic --overlay-option configTxt=@config.txt`, Args: takes("NAME"),
+  talos-manager schematic create board --overlay rpi_generic --overlay-option configTxt=@config.txt`, Args: expectArgs("NAME"),
 	}
-	parts := p.declareParts(cmd)
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	parts := p.addPartFlags(cmd)
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		n := client.NewSchematic{Name: args[0]}
 		var err error
 		if n.YAML, n.Parts, err = parts.read(p, cmd); err != nil {
 			return err
 		}
-		if n.Parts == nil && !parts.text(cmd) {
-			return &usage{text: "schematic create: give parts such as --extension, or --file or --yaml", hint: cmd.UseLine()}
+		if n.Parts == nil && !parts.hasYAML(cmd) {
+			return &usageError{text: "schematic create: give parts such as --extension, or --file or --yaml", hint: cmd.UseLine()}
 		}
 		n.TalosVersion, n.Unchecked = parts.talos, parts.unchecked
 		v, err := c.CreateSchematic(ctx, n)
 		if err != nil {
 			return err
 		}
-		p.done("schematic %s created", v.Name)
-		p.twins(v)
+		p.notef("schematic %s created", v.Name)
+		p.noteIdenticalSchematics(v)
 		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
 	})
 
 	return cmd
 }
 
-// twins says that the factory builds the same images for another schematic.
-func (p *program) twins(v client.Schematic) {
+func (p *program) noteIdenticalSchematics(v client.Schematic) {
 	if len(v.SameAs) > 0 {
-		p.done("it has the same contents as %s, so the factory builds the same images", strings.Join(v.SameAs, ", "))
+		p.notef("it has the same contents as %s, so the factory builds the same images", strings.Join(v.SameAs, ", "))
 	}
 }
 
-// showSchematics prints a table of the list, or v as JSON or YAML.
+// showSchematics prints l as a table, or v as JSON or YAML.
 func (p *program) showSchematics(l client.List[client.Schematic], v any) error {
-	p.none(len(l.Items), "schematics", "talos-manager schematic create NAME --extension EXTENSION")
+	p.noteIfEmpty(len(l.Items), "schematics", "talos-manager schematic create NAME --extension EXTENSION")
 	return p.show(v, func(t *table) {
 		for i, s := range l.Items {
 			if i == 0 {
@@ -67,7 +66,7 @@ func (p *program) showSchematics(l client.List[client.Schematic], v any) error {
 			}
 			var extensions []string
 			if s.Parts != nil {
-				extensions = each(s.Parts.Extensions, func(name string) string { return strings.TrimPrefix(name, "siderolabs/") })
+				extensions = mapSlice(s.Parts.Extensions, func(name string) string { return strings.TrimPrefix(name, "siderolabs/") })
 			}
 			t.row(s.Name, s.FactoryID, strings.Join(extensions, ","), strings.Join(s.SameAs, ","), t.age(s.CreatedAt))
 		}
@@ -76,8 +75,8 @@ func (p *program) showSchematics(l client.List[client.Schematic], v any) error {
 
 func (p *program) schematicList() *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the schematics", Example: "  talos-manager schematic list", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Use: "list", Aliases: []string{"ls"}, Short: "List the schematics", Example: "  talos-manager schematic list", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Schematics(ctx)
 			if err != nil {
 				return err
@@ -90,10 +89,10 @@ func (p *program) schematicList() *cobra.Command {
 func (p *program) schematicShow() *cobra.Command {
 	var text bool
 	cmd := &cobra.Command{
-		Use: "show SCHEMATIC", Short: "Show a schematic", Args: takes("SCHEMATIC"),
+		Use: "show SCHEMATIC", Short: "Show a schematic", Args: expectArgs("SCHEMATIC"),
 		Example:           "  talos-manager schematic show storage\n  talos-manager schematic show storage --yaml > storage.yaml",
-		ValidArgsFunction: p.completeBy(schematicNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		ValidArgsFunction: p.completeArgs(schematicNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			v, err := c.Schematic(ctx, args[0])
 			if err != nil {
 				return err
@@ -125,57 +124,57 @@ func (p *program) schematicUpdate() *cobra.Command {
 future installs and upgrades get the new one. The factory must have the extensions and overlays for the Talos versions of
 the clusters that use it.`,
 		Example: `  talos-manager schematic update storage --extension drbd --remove-extension zfs
-  talos-manager schematic update storage --name data --kernel-arg mitigations=off`, Args: takes("SCHEMATIC"),
-		ValidArgsFunction: p.completeBy(schematicNames, false),
+  talos-manager schematic update storage --name data --kernel-arg mitigations=off`, Args: expectArgs("SCHEMATIC"),
+		ValidArgsFunction: p.completeArgs(schematicNames, false),
 	}
-	parts := p.declareParts(cmd)
-	less := declareLess(cmd)
+	parts := p.addPartFlags(cmd)
+	less := addRemoveFlags(cmd)
 	cmd.Flags().StringVar(&name, "name", "", "new name")
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		u := client.SchematicUpdate{Name: name, TalosVersion: parts.talos, Unchecked: parts.unchecked}
 		text, more, err := parts.read(p, cmd)
 		if err != nil {
 			return err
 		}
 		switch {
-		case parts.text(cmd):
-			if less.any() {
-				return &usage{text: "schematic update: a new text and --remove-… do not go together", hint: "change the text, or leave --file and --yaml out"}
+		case parts.hasYAML(cmd):
+			if less.anyGiven() {
+				return &usageError{text: "schematic update: a new text and --remove-… do not go together", hint: "change the text, or leave --file and --yaml out"}
 			}
 			u.YAML, u.Parts = &text, more
-		case more != nil || less.any():
-			if u.FactoryID, u.Parts, err = edited(ctx, c, args[0], more, less); err != nil {
+		case more != nil || less.anyGiven():
+			if u.FactoryID, u.Parts, err = editSchematicParts(ctx, c, args[0], more, less); err != nil {
 				return err
 			}
 		case name == "":
-			return &usage{text: "schematic update: no change is given", hint: cmd.UseLine()}
+			return &usageError{text: "schematic update: no change is given", hint: cmd.UseLine()}
 		}
 		v, err := c.UpdateSchematic(ctx, args[0], u)
 		if err != nil {
 			return err
 		}
-		p.done("schematic %s changed", v.Name)
-		p.twins(v)
+		p.notef("schematic %s changed", v.Name)
+		p.noteIdenticalSchematics(v)
 		return p.showSchematics(client.List[client.Schematic]{Items: []client.Schematic{v}}, v)
 	})
 
 	return cmd
 }
 
-// edited reads a schematic and changes its parts. It says what the change is based on.
-func edited(ctx context.Context, c *client.Client, ref string, more *client.SchematicParts, less *lessParts) (string, *client.SchematicParts, error) {
+// editSchematicParts fetches a schematic and applies the changes to its parts. It also returns the factory ID that the change is based on.
+func editSchematicParts(ctx context.Context, c *client.Client, ref string, additions *client.SchematicParts, removals *removeFlags) (string, *client.SchematicParts, error) {
 	v, err := c.Schematic(ctx, ref)
 	if err != nil {
 		return "", nil, err
 	}
 	if v.Parts == nil {
-		return "", nil, &usage{text: fmt.Sprintf("schematic %s cannot be changed by parts, because it cannot be read", v.Name), hint: "replace it with --file"}
+		return "", nil, &usageError{text: fmt.Sprintf("schematic %s cannot be changed by parts, because it cannot be read", v.Name), hint: "replace it with --file"}
 	}
-	if err := less.from(v.Name, v.Parts); err != nil {
+	if err := removals.removeFrom(v.Name, v.Parts); err != nil {
 		return "", nil, err
 	}
-	if more != nil {
-		add(v.Parts, more)
+	if additions != nil {
+		mergeSchematicParts(v.Parts, additions)
 	}
 	return v.FactoryID, v.Parts, nil
 }
@@ -186,30 +185,30 @@ func (p *program) schematicCheck() *cobra.Command {
 		Use: "check SCHEMATIC", Short: "Check a schematic for a Talos version",
 		Long: `Show which parts of a schematic a Talos version does not have. Without --talos-version it checks the versions of the clusters
 that use it, or the newest. The exit code is 3 if a part is missing: the factory cannot build the image then.`,
-		Example: "  talos-manager schematic check storage --talos-version v1.14.1", Args: takes("SCHEMATIC"),
-		ValidArgsFunction: p.completeBy(schematicNames, false),
+		Example: "  talos-manager schematic check storage --talos-version v1.14.1", Args: expectArgs("SCHEMATIC"),
+		ValidArgsFunction: p.completeArgs(schematicNames, false),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, args []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		l, err := c.CheckSchematic(ctx, args[0], version)
 		if err != nil {
 			return err
 		}
-		if err := p.show(l, func(t *table) { reports(t, l.Items) }); err != nil {
+		if err := p.show(l, func(t *table) { writeSchematicReports(t, l.Items) }); err != nil {
 			return err
 		}
-		return lacks(args[0], l.Items)
+		return missingPartsError(args[0], l.Items)
 	})
 	cmd.Flags().StringVar(&version, "talos-version", "", "Talos version")
 	completeVersions(cmd, "talos-version")
 	return cmd
 }
 
-func reports(t *table, all []client.SchematicReport) {
+func writeSchematicReports(t *table, all []client.SchematicReport) {
 	t.row("TALOS", "WHAT", "NAME", "STATE", "INSTEAD", "USED BY")
 	for _, r := range all {
 		used := strings.Join(r.UsedBy, ", ")
 		for _, m := range r.Missing {
-			t.row(r.TalosVersion, m.Kind, m.Name, first(m.Text, "missing"), strings.Join(m.Nearest, ", "), used)
+			t.row(r.TalosVersion, m.Kind, m.Name, firstNonEmpty(m.Text, "missing"), strings.Join(m.Nearest, ", "), used)
 		}
 		for _, x := range r.Renamed {
 			t.row(r.TalosVersion, "extension", x.From, "renamed", x.To, used)
@@ -220,13 +219,13 @@ func reports(t *table, all []client.SchematicReport) {
 	}
 }
 
-// lacks is an error if anything is missing.
-func lacks(name string, all []client.SchematicReport) error {
+// missingPartsError returns an error if any report lists a missing part.
+func missingPartsError(name string, all []client.SchematicReport) error {
 	for _, r := range all {
 		if len(r.Missing) == 0 {
 			continue
 		}
-		names := each(r.Missing, func(m client.MissingPart) string { return m.Kind + " " + m.Name })
+		names := mapSlice(r.Missing, func(m client.MissingPart) string { return m.Kind + " " + m.Name })
 		return &client.Error{
 			Kind: client.Invalid, Message: fmt.Sprintf("schematic %s: Talos %s has no %s", name, r.TalosVersion, strings.Join(names, ", ")),
 			Hint: "talos-manager schematic update " + name + " --remove-extension NAME, or keep a Talos version that has it",
@@ -239,14 +238,14 @@ func (p *program) schematicExtensions() *cobra.Command {
 	var f client.FactoryFilter
 	cmd := &cobra.Command{
 		Use: "extensions", Short: "List the extensions that the image factory has",
-		Example: "  talos-manager schematic extensions --talos-version v1.14.1 --search nvidia", Args: takes(),
+		Example: "  talos-manager schematic extensions --talos-version v1.14.1 --search nvidia", Args: expectArgs(),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		l, err := c.Extensions(ctx, f)
 		if err != nil {
 			return err
 		}
-		p.none(len(l.Items), "such extensions for Talos "+l.TalosVersion, "")
+		p.noteIfEmpty(len(l.Items), "such extensions for Talos "+l.TalosVersion, "")
 		return p.show(l, func(t *table) {
 			for i, e := range l.Items {
 				if i == 0 {
@@ -256,7 +255,7 @@ func (p *program) schematicExtensions() *cobra.Command {
 			}
 		})
 	})
-	factoryFlags(cmd, &f)
+	addFactoryFilterFlags(cmd, &f)
 	return cmd
 }
 
@@ -264,14 +263,14 @@ func (p *program) schematicOverlays() *cobra.Command {
 	var f client.FactoryFilter
 	cmd := &cobra.Command{
 		Use: "overlays", Short: "List the overlays for boards that the image factory has",
-		Example: "  talos-manager schematic overlays --search rpi", Args: takes(),
+		Example: "  talos-manager schematic overlays --search rpi", Args: expectArgs(),
 	}
-	cmd.RunE = p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 		l, err := c.Overlays(ctx, f)
 		if err != nil {
 			return err
 		}
-		p.none(len(l.Items), "such overlays for Talos "+l.TalosVersion, "")
+		p.noteIfEmpty(len(l.Items), "such overlays for Talos "+l.TalosVersion, "")
 		return p.show(l, func(t *table) {
 			for i, o := range l.Items {
 				if i == 0 {
@@ -281,11 +280,11 @@ func (p *program) schematicOverlays() *cobra.Command {
 			}
 		})
 	})
-	factoryFlags(cmd, &f)
+	addFactoryFilterFlags(cmd, &f)
 	return cmd
 }
 
-func factoryFlags(cmd *cobra.Command, f *client.FactoryFilter) {
+func addFactoryFilterFlags(cmd *cobra.Command, f *client.FactoryFilter) {
 	cmd.Flags().StringVar(&f.TalosVersion, "talos-version", "", "Talos version; the default is the newest")
 	cmd.Flags().StringVar(&f.Search, "search", "", "part of the name or description")
 	completeVersions(cmd, "talos-version")
@@ -293,13 +292,13 @@ func factoryFlags(cmd *cobra.Command, f *client.FactoryFilter) {
 
 func (p *program) schematicDelete() *cobra.Command {
 	return &cobra.Command{
-		Use: "delete SCHEMATIC", Aliases: []string{"rm", "remove"}, Short: "Delete a schematic that nobody uses", Example: "  talos-manager schematic delete storage", Args: takes("SCHEMATIC"),
-		ValidArgsFunction: p.completeBy(schematicNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "delete SCHEMATIC", Aliases: []string{"rm", "remove"}, Short: "Delete an unused schematic", Example: "  talos-manager schematic delete storage", Args: expectArgs("SCHEMATIC"),
+		ValidArgsFunction: p.completeArgs(schematicNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			if err := c.DeleteSchematic(ctx, args[0]); err != nil {
 				return err
 			}
-			p.done("schematic %s deleted", args[0])
+			p.notef("schematic %s deleted", args[0])
 			return nil
 		}),
 	}

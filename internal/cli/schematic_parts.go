@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// partFlags are the flags that make up a schematic.
+// partFlags holds the flags that describe a schematic.
 type partFlags struct {
 	file, yaml                      string
 	extensions, args, without, meta []string
@@ -27,7 +27,7 @@ type partFlags struct {
 	unchecked                       bool
 }
 
-func (p *program) declareParts(cmd *cobra.Command) *partFlags {
+func (p *program) addPartFlags(cmd *cobra.Command) *partFlags {
 	var o partFlags
 	f := cmd.Flags()
 	f.StringVarP(&o.file, "file", "f", "", "file with the customization, - for stdin")
@@ -36,7 +36,7 @@ func (p *program) declareParts(cmd *cobra.Command) *partFlags {
 	f.StringArrayVar(&o.args, "kernel-arg", nil, "kernel argument to add, NAME=VALUE; may be given several times")
 	f.StringArrayVar(&o.without, "without-kernel-arg", nil, "name of a kernel argument of Talos to leave out; may be given several times")
 	f.StringArrayVar(&o.meta, "meta", nil, "KEY=VALUE or KEY=@FILE to write into META, 0xc=text; may be given several times")
-	f.StringVar(&o.overlay, "overlay", "", "what a board with arm64 needs, such as rpi_generic")
+	f.StringVar(&o.overlay, "overlay", "", "overlay for an arm64 board, such as rpi_generic")
 	f.StringVar(&o.overlayImage, "overlay-image", "", "image of the overlay; the default is the factory's")
 	f.StringArrayVar(&o.options, "overlay-option", nil, "NAME=VALUE or NAME=@FILE, a value in YAML; may be given several times")
 	f.StringVar(&o.bootloader, "bootloader", "", "auto, dual-boot, sd-boot or grub")
@@ -50,35 +50,35 @@ func (p *program) declareParts(cmd *cobra.Command) *partFlags {
 	p.completeFlag(cmd, "extension", extensionNames)
 	p.completeFlag(cmd, "overlay", overlayNames)
 	completeVersions(cmd, "talos-version")
-	complete(cmd, "bootloader", "auto", "dual-boot", "sd-boot", "grub")
-	complete(cmd, "secureboot-enroll-keys", "off", "manual", "if-safe", "force")
+	completeFlagValues(cmd, "bootloader", "auto", "dual-boot", "sd-boot", "grub")
+	completeFlagValues(cmd, "secureboot-enroll-keys", "off", "manual", "if-safe", "force")
 
 	return &o
 }
 
 func extensionNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Extensions(ctx, client.FactoryFilter{})
-	return each(l.Items, func(e client.Extension) string { return e.Name + "\t" + strings.TrimSpace(e.Description) }), err
+	return mapSlice(l.Items, func(e client.Extension) string { return e.Name + "\t" + strings.TrimSpace(e.Description) }), err
 }
 
 func overlayNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Overlays(ctx, client.FactoryFilter{})
-	return each(l.Items, func(o client.OfficialOverlay) string { return o.Name + "\t" + o.Image }), err
+	return mapSlice(l.Items, func(o client.OfficialOverlay) string { return o.Name + "\t" + o.Image }), err
 }
 
-// text says whether the customization is given as text.
-func (o *partFlags) text(cmd *cobra.Command) bool {
+// hasYAML reports whether --yaml or --file was given.
+func (o *partFlags) hasYAML(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("yaml") || cmd.Flags().Changed("file")
 }
 
-// read gives the text and the parts that the flags say; nil without any part.
+// read returns the YAML and the parts that the flags describe. parts is nil if no part flag was given.
 func (o *partFlags) read(p *program, cmd *cobra.Command) (text string, parts *client.SchematicParts, err error) {
 	if cmd.Flags().Changed("yaml") && cmd.Flags().Changed("file") {
-		return "", nil, &usage{text: cmd.CommandPath() + ": give either --file or --yaml", hint: cmd.UseLine()}
+		return "", nil, &usageError{text: cmd.CommandPath() + ": give either --file or --yaml", hint: cmd.UseLine()}
 	}
 	text = o.yaml
 	if o.file != "" {
-		if text, err = p.read("file", "@"+strings.TrimPrefix(o.file, "@")); err != nil {
+		if text, err = p.readFlagText("file", "@"+strings.TrimPrefix(o.file, "@")); err != nil {
 			return "", nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func (o *partFlags) read(p *program, cmd *cobra.Command) (text string, parts *cl
 	if o.wellKnown || o.enrollKeys != "" {
 		parts.SecureBoot = &client.SecureBoot{WellKnownCertificates: o.wellKnown, EnrollKeys: o.enrollKeys}
 	}
-	if parts.MachineConfig, err = p.read("machine-config", o.machineConfig); err != nil {
+	if parts.MachineConfig, err = p.readFlagText("machine-config", o.machineConfig); err != nil {
 		return "", nil, err
 	}
 
@@ -117,11 +117,11 @@ func (o *partFlags) readMeta(p *program) ([]client.MetaValue, error) {
 	var all []client.MetaValue
 	for _, m := range o.meta {
 		name, value, ok := strings.Cut(m, "=")
-		key, err := metaKey(name)
+		key, err := parseMetaKey(name)
 		if err != nil || !ok {
-			return nil, &usage{text: fmt.Sprintf("--meta: %q is not of the form KEY=VALUE with a KEY from 1 to 255", name), hint: "--meta 0xc=text"}
+			return nil, &usageError{text: fmt.Sprintf("--meta: %q is not of the form KEY=VALUE with a KEY from 1 to 255", name), hint: "--meta 0xc=text"}
 		}
-		if value, err = p.read("meta", value); err != nil {
+		if value, err = p.readFlagText("meta", value); err != nil {
 			return nil, err
 		}
 		all = append(all, client.MetaValue{Key: key, Value: value})
@@ -129,8 +129,8 @@ func (o *partFlags) readMeta(p *program) ([]client.MetaValue, error) {
 	return all, nil
 }
 
-// metaKey reads 10, 0xa or 0x0a.
-func metaKey(text string) (uint8, error) {
+// parseMetaKey parses a key from 1 to 255, such as 10, 0xa or 0x0a.
+func parseMetaKey(text string) (uint8, error) {
 	n, err := strconv.ParseUint(text, 0, 8)
 	if err == nil && n == 0 {
 		err = strconv.ErrRange
@@ -141,7 +141,7 @@ func metaKey(text string) (uint8, error) {
 func (o *partFlags) readOverlay(p *program) (*client.Overlay, error) {
 	if o.overlay == "" {
 		if o.overlayImage != "" || len(o.options) > 0 {
-			return nil, &usage{text: "--overlay is missing: which one are its image and options for?", hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
+			return nil, &usageError{text: "--overlay is missing: which one are its image and options for?", hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
 		}
 		return nil, nil
 	}
@@ -150,13 +150,13 @@ func (o *partFlags) readOverlay(p *program) (*client.Overlay, error) {
 	for _, option := range o.options {
 		name, value, ok := strings.Cut(option, "=")
 		if !ok || name == "" {
-			return nil, &usage{text: fmt.Sprintf("--overlay-option: %q is not of the form NAME=VALUE", option), hint: "--overlay-option configTxt=@config.txt"}
+			return nil, &usageError{text: fmt.Sprintf("--overlay-option: %q is not of the form NAME=VALUE", option), hint: "--overlay-option configTxt=@config.txt"}
 		}
-		text, err := p.read("overlay-option", value)
+		text, err := p.readFlagText("overlay-option", value)
 		if err != nil {
 			return nil, err
 		}
-		var parsed any = text // a file is a text, whatever is in it
+		var parsed any = text // a file's content is always a string
 		if !strings.HasPrefix(value, "@") {
 			if err := yaml.Unmarshal([]byte(text), &parsed); err != nil || parsed == nil {
 				parsed = text
@@ -171,8 +171,8 @@ func (o *partFlags) readOverlay(p *program) (*client.Overlay, error) {
 	return v, nil
 }
 
-// add changes parts by others: lists get longer, values are replaced.
-func add(to, more *client.SchematicParts) {
+// mergeSchematicParts merges more into to. It extends lists and replaces single values.
+func mergeSchematicParts(to, more *client.SchematicParts) {
 	full := func(name string) string {
 		if strings.Contains(name, "/") {
 			return name
@@ -192,7 +192,7 @@ func add(to, more *client.SchematicParts) {
 	}
 
 	for _, m := range more.Meta {
-		to.Meta = append(slices.DeleteFunc(to.Meta, func(have client.MetaValue) bool { return have.Key == m.Key }), m)
+		to.Meta = append(slices.DeleteFunc(to.Meta, func(existing client.MetaValue) bool { return existing.Key == m.Key }), m)
 	}
 	if more.Overlay != nil {
 		to.Overlay = more.Overlay
@@ -201,74 +201,74 @@ func add(to, more *client.SchematicParts) {
 	if more.SecureBoot != nil {
 		to.SecureBoot = more.SecureBoot
 	}
-	to.Bootloader = first(more.Bootloader, to.Bootloader)
-	to.MachineConfig = first(more.MachineConfig, to.MachineConfig)
+	to.Bootloader = firstNonEmpty(more.Bootloader, to.Bootloader)
+	to.MachineConfig = firstNonEmpty(more.MachineConfig, to.MachineConfig)
 
 	if more.SectorSize != 0 {
 		to.SectorSize = more.SectorSize
 	}
 }
 
-// lessParts are the flags that take something out of a schematic.
-type lessParts struct {
-	extensions, args, meta    []string
-	overlay, secureBoot, text bool
+// removeFlags holds the flags that remove parts from a schematic.
+type removeFlags struct {
+	extensions, args, meta             []string
+	overlay, secureBoot, machineConfig bool
 }
 
-func declareLess(cmd *cobra.Command) *lessParts {
-	var o lessParts
+func addRemoveFlags(cmd *cobra.Command) *removeFlags {
+	var o removeFlags
 	f := cmd.Flags()
 	f.StringArrayVar(&o.extensions, "remove-extension", nil, "extension to take out; may be given several times")
 	f.StringArrayVar(&o.args, "remove-kernel-arg", nil, "kernel argument to take out, NAME=VALUE, or NAME for all of that name; may be given several times")
 	f.StringArrayVar(&o.meta, "remove-meta", nil, "key of META to take out; may be given several times")
 	f.BoolVar(&o.overlay, "remove-overlay", false, "take the overlay out")
 	f.BoolVar(&o.secureBoot, "remove-secureboot", false, "take the settings for secure boot out")
-	f.BoolVar(&o.text, "remove-machine-config", false, "take the built-in documents out")
+	f.BoolVar(&o.machineConfig, "remove-machine-config", false, "take the built-in documents out")
 	return &o
 }
 
-func (o *lessParts) any() bool {
-	return len(o.extensions)+len(o.args)+len(o.meta) > 0 || o.overlay || o.secureBoot || o.text
+func (f *removeFlags) anyGiven() bool {
+	return len(f.extensions)+len(f.args)+len(f.meta) > 0 || f.overlay || f.secureBoot || f.machineConfig
 }
 
-// from takes the parts out; what is not there is an error, because something else was meant.
-func (o *lessParts) from(schematic string, v *client.SchematicParts) error {
+// removeFrom removes the parts from v. A part that is not there is an error, because the user must have meant another.
+func (f *removeFlags) removeFrom(schematic string, v *client.SchematicParts) error {
 	missing := func(what, name string) error {
-		return &usage{text: fmt.Sprintf("schematic update: it has no %s %s", what, name), hint: "talos-manager schematic show " + schematic + " says what it has"}
+		return &usageError{text: fmt.Sprintf("schematic update: it has no %s %s", what, name), hint: "talos-manager schematic show " + schematic + " says what it has"}
 	}
-	for _, name := range o.extensions {
-		left := slices.DeleteFunc(slices.Clone(v.Extensions), func(have string) bool { return have == name || have == "siderolabs/"+name })
+	for _, name := range f.extensions {
+		left := slices.DeleteFunc(slices.Clone(v.Extensions), func(existing string) bool { return existing == name || existing == "siderolabs/"+name })
 		if len(left) == len(v.Extensions) {
 			return missing("extension", name)
 		}
 		v.Extensions = left
 	}
 
-	for _, arg := range o.args {
-		left := slices.DeleteFunc(slices.Clone(v.KernelArgs), func(have string) bool { return have == arg || strings.HasPrefix(have, arg+"=") })
+	for _, arg := range f.args {
+		left := slices.DeleteFunc(slices.Clone(v.KernelArgs), func(existing string) bool { return existing == arg || strings.HasPrefix(existing, arg+"=") })
 		if len(left) == len(v.KernelArgs) {
 			return missing("kernel argument", arg)
 		}
 		v.KernelArgs = left
 	}
 
-	for _, name := range o.meta {
-		key, err := metaKey(name)
-		left := slices.DeleteFunc(slices.Clone(v.Meta), func(have client.MetaValue) bool { return err == nil && have.Key == key })
+	for _, name := range f.meta {
+		key, err := parseMetaKey(name)
+		left := slices.DeleteFunc(slices.Clone(v.Meta), func(existing client.MetaValue) bool { return err == nil && existing.Key == key })
 		if len(left) == len(v.Meta) {
 			return missing("META key", name)
 		}
 		v.Meta = left
 	}
 
-	if o.overlay {
+	if f.overlay {
 		v.Overlay = nil
 	}
-	if o.secureBoot {
+	if f.secureBoot {
 		v.SecureBoot = nil
 	}
 
-	if o.text {
+	if f.machineConfig {
 		v.MachineConfig = ""
 	}
 	return nil

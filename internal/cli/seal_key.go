@@ -19,19 +19,19 @@ the manager gets it (NEW,OLD), and run this command: it seals with the first key
 Several managers have to know the new key before one of them uses it. Put it last for all of them (OLD,NEW), then first for all of them (NEW,OLD), then run
 this command. If the keys are in SEAL_KEY, restart all managers after each change.
 
-The old key opens your backups of before: keep it as long as those.`,
-		Example: "  talos-manager seal-key change", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+Earlier backups need the old key: keep it as long as you keep them.`,
+		Example: "  talos-manager seal-key change", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			k, err := c.ChangeSealKey(ctx)
 			if err != nil {
 				return err
 			}
-			p.done("%d secrets are sealed with the new key %s: keep a copy of %s at another place", k.Sealed, k.ID, k.Place)
+			p.notef("%d secrets are sealed with the new key %s: keep a copy of %s at another place", k.Sealed, k.ID, k.Place)
 			return p.show(k, func(t *table) {
 				t.field("key", k.ID)
 				t.field("is in", k.Place)
 			})
 		}),
 	}
-	return p.noun("seal-key", "The key that encrypts secrets in the database", "", change)
+	return p.newGroupCommand("seal-key", "The key that encrypts secrets in the database", "", change)
 }

@@ -30,13 +30,13 @@ variables, and variables over the file.`,
 		Example: `  talos-manager serve --host manager.example.com
   HOST=manager.example.com HETZNER_CLOUD_API_TOKEN=… talos-manager serve
   talos-manager serve --config talos-manager.yaml --log-format json`,
-		Args: takes(),
+		Args: expectArgs(),
 	}
-	settingFlags(cmd, &file)
+	addSettingFlags(cmd, &file)
 	f := cmd.Flags()
 	f.BoolVar(&accept, "accept-database", false, "start with an empty or older database, even if this manager had another one before")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		settings, err := app.Read(changed(f), os.Getenv, file)
+		settings, err := app.Read(givenSettingFlags(f), os.Getenv, file)
 		if err != nil {
 			return err
 		}
@@ -47,8 +47,8 @@ variables, and variables over the file.`,
 	return cmd
 }
 
-// settingFlags adds the flags of these settings, or of all, and that of a file with settings.
-func settingFlags(cmd *cobra.Command, file *string, only ...string) {
+// addSettingFlags adds flags for the named settings, or for all if none are named. It adds --config unless file is nil.
+func addSettingFlags(cmd *cobra.Command, file *string, only ...string) {
 	f := cmd.Flags()
 	if file != nil {
 		f.StringVar(file, "config", "", "file with settings, YAML")
@@ -61,8 +61,7 @@ func settingFlags(cmd *cobra.Command, file *string, only ...string) {
 	}
 }
 
-// changed gives the settings among the flags that were given.
-func changed(f *pflag.FlagSet) map[string]string {
+func givenSettingFlags(f *pflag.FlagSet) map[string]string {
 	given := map[string]string{}
 	for _, s := range app.List {
 		if f.Lookup(s.Name) != nil && f.Changed(s.Name) {
@@ -72,28 +71,28 @@ func changed(f *pflag.FlagSet) map[string]string {
 	return given
 }
 
-// memoryWanted is what Go's part of the memory stays below if what is in use fits: programs share small machines.
-const memoryWanted = 180 << 20
+// defaultMemoryLimit is the Go runtime's soft memory limit, because the manager often shares a small machine.
+const defaultMemoryLimit = 180 << 20
 
-// serve runs until ctx ends.
+// serve runs a manager until ctx is done.
 func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(memoryWanted)
+		debug.SetMemoryLimit(defaultMemoryLimit)
 	}
-	l, err := net.Listen("tcp", s.Listen) // before a data folder is made
+	l, err := net.Listen("tcp", s.Listen) // fail before the data directory is created
 	if err != nil {
 		return fleet.Errorf(fleet.Invalid, "setting listen (LISTEN): %w", err).WithHint("choose another address: --listen :8081")
 	}
-	a, err := app.New(ctx, s, app.Options{Version: p.build.Version, Log: logger(p.err, s)})
+	a, err := app.New(ctx, s, app.Options{Version: p.build.Version, Log: newLogger(p.err, s)})
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	fmt.Fprintf(p.out, "Talos Manager %s at %s\n", p.build.Version, address(s, l))
+	fmt.Fprintf(p.out, "Talos Manager %s at %s\n", p.build.Version, managerURL(s, l))
 	if file := a.Access.PasswordFile; file != "" {
 		fmt.Fprintf(p.out, "log in as admin with the password in %s\n", file)
 	}
 	if a.NewDatabase {
-		fmt.Fprintf(p.out, "it is new and empty; its data is in %s. If it should know your clusters, --data-dir or DATABASE_URL is wrong\n", dataPlace(s))
+		fmt.Fprintf(p.out, "it is new and empty; its data is in %s. If it should know your clusters, --data-dir or DATABASE_URL is wrong\n", describeDataLocation(s))
 	}
 	if s.URL == "" {
 		fmt.Fprintln(p.out, "HOST is not set: you can list and rescue servers, but not install them")
@@ -101,8 +100,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	return errors.Join(a.Run(ctx, l), a.Close())
 }
 
-// dataPlace is where the data is, for people.
-func dataPlace(s app.Settings) string {
+func describeDataLocation(s app.Settings) string {
 	if s.DatabaseURL != "" {
 		return "the database of DATABASE_URL"
 	}
@@ -112,8 +110,8 @@ func dataPlace(s app.Settings) string {
 	return s.DataDir
 }
 
-// address is where people find the manager.
-func address(s app.Settings, l net.Listener) string {
+// managerURL returns the URL at which users reach the manager.
+func managerURL(s app.Settings, l net.Listener) string {
 	if s.URL != "" {
 		return s.URL
 	}
@@ -131,10 +129,9 @@ func address(s app.Settings, l net.Listener) string {
 	return scheme + net.JoinHostPort(host, port)
 }
 
-// logger writes to stderr as the settings say.
-func logger(w io.Writer, s app.Settings) *slog.Logger {
+func newLogger(w io.Writer, s app.Settings) *slog.Logger {
 	var level slog.Level
-	must(level.UnmarshalText([]byte(strings.ToUpper(s.LogLevel)))) // checked by app.Read
+	must(level.UnmarshalText([]byte(strings.ToUpper(s.LogLevel)))) // validated by app.Read
 	o := &slog.HandlerOptions{Level: level}
 	if s.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, o))

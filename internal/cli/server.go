@@ -15,7 +15,7 @@ import (
 )
 
 func (p *program) serverCommand() *cobra.Command {
-	return p.noun("server", "Rented servers: list, assign, install", "", append(p.described("server"),
+	return p.newGroupCommand("server", "Rented servers: list, assign, install", "", append(p.verbCommands("server"),
 		p.serverList(), p.serverShow(), p.serverEdit(), p.serverSync(), p.serverRename(), p.serverVSwitch(), p.serverAssign(), p.serverAdopt(), p.serverAccept(), p.serverRescue(), p.serverSSH(), p.serverBoot(), p.serverInstall(), p.serverAdd(), p.serverProbe(), p.serverMove(), p.serverRemove(),
 		p.serverOverrideUUID(), p.serverRecoverUUID(), p.serverOpenDisks())...)
 }
@@ -24,18 +24,18 @@ func (p *program) serverList() *cobra.Command {
 	var f client.ServerFilter
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List servers",
-		Example: "  talos-manager server list --cluster prod\n  talos-manager server list --state known --search ax41 --sort=-created\n  talos-manager server list --problem uuid --location FSN1-DC8", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: "  talos-manager server list --cluster prod\n  talos-manager server list --state known --search ax41 --sort=-created\n  talos-manager server list --problem uuid --location FSN1-DC8", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.Servers(ctx, f)
 			if err != nil {
 				return err
 			}
-			p.none(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
-			if err := p.show(l, func(t *table) { serverTable(t, l.Items) }); err != nil {
+			p.noteIfEmpty(len(l.Items), "servers", "talos-manager server sync reads them from the accounts")
+			if err := p.show(l, func(t *table) { writeServerTable(t, l.Items) }); err != nil {
 				return err
 			}
 			if more := l.Total - f.Offset - len(l.Items); more > 0 && p.output == "table" {
-				p.done("%d more: --offset %d", more, f.Offset+len(l.Items))
+				p.notef("%d more: --offset %d", more, f.Offset+len(l.Items))
 			}
 			return nil
 		}),
@@ -45,7 +45,7 @@ func (p *program) serverList() *cobra.Command {
 	fs.StringVar(&f.Cluster, "cluster", "", "only servers of this cluster")
 	fs.BoolVar(&f.Unassigned, "unassigned", false, "only servers without a cluster")
 	fs.StringSliceVar(&f.States, "state", nil, "only servers in these states: known, installing, configured, ready, unhealthy, broken")
-	fs.StringSliceVar(&f.Conditions, "condition", nil, "only servers that do so: "+strings.Join(conditions, ", "))
+	fs.StringSliceVar(&f.Conditions, "condition", nil, "only servers in these conditions: "+strings.Join(conditionCodes, ", "))
 	fs.StringVar(&f.Role, "role", "", "only servers with this role: controlplane or worker")
 	fs.StringVar(&f.Location, "location", "", "only servers at this location: FSN1-DC8, fsn1, …")
 	fs.StringVar(&f.Problem, "problem", "", "only servers with this problem: uuid (missing, placeholder or duplicate), gone (missing or cancelled, but in a cluster), draft, config (its node runs something else than the settings say), or reboot (its node has settings that wait for its reboot)")
@@ -56,17 +56,17 @@ func (p *program) serverList() *cobra.Command {
 	fs.IntVar(&f.Offset, "offset", 0, "skip this many")
 	p.completeFlag(cmd, "account", accountNames)
 	p.completeFlag(cmd, "cluster", clusterNames)
-	complete(cmd, "state", "known", "installing", "configured", "ready", "unhealthy", "broken")
-	complete(cmd, "condition", conditions...)
-	complete(cmd, "problem", client.ProblemUUID, client.ProblemGone, client.ProblemDraft, client.ProblemConfig, client.ProblemReboot)
-	complete(cmd, "role", client.ControlPlane, client.Worker)
-	complete(cmd, "sort", backwards(sortKeys)...)
-	p.completeFlag(cmd, "location", locations)
+	completeFlagValues(cmd, "state", "known", "installing", "configured", "ready", "unhealthy", "broken")
+	completeFlagValues(cmd, "condition", conditionCodes...)
+	completeFlagValues(cmd, "problem", client.ProblemUUID, client.ProblemGone, client.ProblemDraft, client.ProblemConfig, client.ProblemReboot)
+	completeFlagValues(cmd, "role", client.ControlPlane, client.Worker)
+	completeFlagValues(cmd, "sort", withDescendingKeys(serverSortKeys)...)
+	p.completeFlag(cmd, "location", locationNames)
 
 	return cmd
 }
 
-func serverTable(t *table, all []client.Server) {
+func writeServerTable(t *table, all []client.Server) {
 	for i, s := range all {
 		if i == 0 {
 			t.row("NAME", "STATE", "CLUSTER", "ROLE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "NOW")
@@ -75,12 +75,12 @@ func serverTable(t *table, all []client.Server) {
 		if a := s.Assignment; a != nil {
 			cluster, role = a.Cluster.Name, a.Role
 		}
-		t.row(s.Name, stateOf(s), cluster, role, s.Address(), s.Product, s.Location, s.Power, s.Account.Name, now(s, t))
+		t.row(s.Name, serverState(s), cluster, role, s.Address(), s.Product, s.Location, s.Power, s.Account.Name, currentActivity(s, t))
 	}
 }
 
-// now says what is special about a server at this moment.
-func now(s client.Server, t *table) string {
+// currentActivity returns the column NOW: a server's running operation or another notable state.
+func currentActivity(s client.Server, t *table) string {
 	switch {
 	case s.Operation != nil && s.Operation.Step != "":
 		return s.Operation.Step
@@ -100,9 +100,9 @@ func now(s client.Server, t *table) string {
 
 func (p *program) serverShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show SERVER", Short: "Show all details of a server", Example: "  talos-manager server show worker-1", Args: takes("SERVER"),
-		ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "show SERVER", Short: "Show all details of a server", Example: "  talos-manager server show worker-1", Args: expectArgs("SERVER"),
+		ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.Server(ctx, args[0])
 			if err != nil {
 				return err
@@ -117,12 +117,12 @@ func describeServer(t *table, s client.Server) {
 	t.field("id", s.ID)
 	t.field("account", fmt.Sprintf("%s (%s %s)", s.Account.Name, s.Provider, s.ProviderID))
 	t.field("product", strings.Join(strings.Fields(s.Product+" "+s.Location+" "+s.Architecture), ", "))
-	t.field("state", cmp.Or(conditionLine(t, s.Condition), s.State))
+	t.field("state", cmp.Or(formatCondition(t, s.Condition), s.State))
 	if s.Differs > 0 {
 		t.field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.ago(s.DiffersSince), s.Name))
 	}
 	if s.Trial != nil {
-		t.field("tries", triedBy(s))
+		t.field("tries", describeTrial(s))
 	}
 	if w := s.AtReboot; w != nil {
 		t.field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.Some(w.Settings, 3), t.ago(w.Since), s.Name))
@@ -131,10 +131,10 @@ func describeServer(t *table, s client.Server) {
 	t.field("provider says", s.Status)
 	t.field("IPv4", s.IPv4)
 	t.field("IPv6", s.IPv6)
-	t.field("vSwitch", name(s.VSwitch))
-	t.field("locked", yes(s.Locked))
-	t.field("cancelled", yes(s.Cancelled))
-	if s.Provider == string(fleet.Manual) { // no listing has it
+	t.field("vSwitch", refName(s.VSwitch))
+	t.field("locked", yesOrEmpty(s.Locked))
+	t.field("cancelled", yesOrEmpty(s.Cancelled))
+	if s.Provider == string(fleet.Manual) { // it appears in no listing
 		t.field("added", t.ago(s.CreatedAt))
 	} else {
 		t.field("seen", t.ago(s.SeenAt))
@@ -148,8 +148,8 @@ func describeServer(t *table, s client.Server) {
 		t.field("note", a.HostnameNote)
 		t.field("Talos", fleet.Versions(s.TalosVersion, s.WantedTalosVersion))
 		t.field("Kubernetes", s.KubernetesVersion)
-		t.field("config", name(a.Config))
-		t.field("schematic", name(a.Schematic))
+		t.field("config", refName(a.Config))
+		t.field("schematic", refName(a.Schematic))
 		t.fields(a)
 		t.field("install disk", a.InstallDisk)
 		t.field("disk policy", a.DiskPolicy)
@@ -168,8 +168,8 @@ func (p *program) serverSync() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "sync", Short: "Read the servers of all accounts now",
 		Long:    "Read the servers of all accounts now. The manager also does this every few minutes. If an account no longer lists a server, the\nserver is marked as missing, and never removed.",
-		Example: "  talos-manager server sync\n  talos-manager server sync --account robot", Args: takes(),
-		RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+		Example: "  talos-manager server sync\n  talos-manager server sync --account robot", Args: expectArgs(),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l := client.List[client.Synced]{Items: []client.Synced{}}
 			var err error
 			if account == "" {
@@ -181,8 +181,8 @@ func (p *program) serverSync() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.none(len(l.Items), "accounts", "talos-manager account add --name NAME")
-			problems := []error{p.show(l, func(t *table) { syncTable(t, l.Items) })}
+			p.noteIfEmpty(len(l.Items), "accounts", "talos-manager account add --name NAME")
+			problems := []error{p.show(l, func(t *table) { writeSyncTable(t, l.Items) })}
 			for _, s := range l.Items {
 				if s.Error != nil {
 					problems = append(problems, s.Error)
@@ -197,7 +197,7 @@ func (p *program) serverSync() *cobra.Command {
 	return cmd
 }
 
-func syncTable(t *table, all []client.Synced) {
+func writeSyncTable(t *table, all []client.Synced) {
 	for i, s := range all {
 		if i == 0 {
 			t.row("ACCOUNT", "ADDED", "CHANGED", "BACK", "MISSING")
@@ -206,12 +206,11 @@ func syncTable(t *table, all []client.Synced) {
 			t.row(s.Account.Name, "failed")
 			continue
 		}
-		t.row(s.Account.Name, strconv.Itoa(len(s.Added)), strconv.Itoa(len(s.Changed)), strconv.Itoa(len(s.Back)), some(s.Missing))
+		t.row(s.Account.Name, strconv.Itoa(len(s.Added)), strconv.Itoa(len(s.Changed)), strconv.Itoa(len(s.Back)), formatCountWithNames(s.Missing))
 	}
 }
 
-// some names a few: of what is missing one wants to know what.
-func some(all []string) string {
+func formatCountWithNames(all []string) string {
 	if len(all) == 0 {
 		return "0"
 	}
@@ -220,14 +219,14 @@ func some(all []string) string {
 
 func (p *program) serverRename() *cobra.Command {
 	return &cobra.Command{
-		Use: "rename SERVER NAME", Short: "Change the name of a server at its provider", Example: "  talos-manager server rename 321321 worker-7", Args: takes("SERVER", "NAME"),
-		ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Use: "rename SERVER NAME", Short: "Change the name of a server at its provider", Example: "  talos-manager server rename 321321 worker-7", Args: expectArgs("SERVER", "NAME"),
+		ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			s, err := c.ChangeServer(ctx, args[0], client.ServerChange{Name: &args[1]})
 			if err != nil {
 				return err
 			}
-			p.done("server %s is now %s", args[0], s.Name)
+			p.notef("server %s is now %s", args[0], s.Name)
 			return p.show(s, func(*table) {})
 		}),
 	}
@@ -237,9 +236,9 @@ func (p *program) serverVSwitch() *cobra.Command {
 	return &cobra.Command{
 		Use: "vswitch SERVER VSWITCH", Short: "Move a dedicated server into a vSwitch, or out of all",
 		Long:    "Move a dedicated server into a vSwitch; none removes it from all. Robot needs one or two minutes.",
-		Example: "  talos-manager vswitch list\n  talos-manager server vswitch worker-7 cg1hs5...", Args: takes("SERVER", "VSWITCH"),
-		ValidArgsFunction: p.completeEach(serverNames, vswitchesOrNone),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager vswitch list\n  talos-manager server vswitch worker-7 cg1hs5...", Args: expectArgs("SERVER", "VSWITCH"),
+		ValidArgsFunction: p.completePositional(serverNames, vswitchesOrNone),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			id := args[1]
 			if id == "none" {
 				id = ""
@@ -248,22 +247,22 @@ func (p *program) serverVSwitch() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p.done("server %s: vSwitch %s", s.Name, args[1])
+			p.notef("server %s: vSwitch %s", s.Name, args[1])
 			return p.show(s, func(*table) {})
 		}),
 	}
 }
 
 func (p *program) vswitchCommand() *cobra.Command {
-	return p.noun("vswitch", "Layer-2 networks of dedicated servers", "",
+	return p.newGroupCommand("vswitch", "Layer-2 networks of dedicated servers", "",
 		&cobra.Command{
-			Use: "list", Aliases: []string{"ls"}, Short: "List the vSwitches of all Robot accounts", Example: "  talos-manager vswitch list", Args: takes(),
-			RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+			Use: "list", Aliases: []string{"ls"}, Short: "List the vSwitches of all Robot accounts", Example: "  talos-manager vswitch list", Args: expectArgs(),
+			RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 				l, err := c.VSwitches(ctx)
 				if err != nil {
 					return err
 				}
-				p.none(len(l.Items), "vSwitches", "create one at https://robot.hetzner.com/vswitch, then: talos-manager server sync")
+				p.noteIfEmpty(len(l.Items), "vSwitches", "create one at https://robot.hetzner.com/vswitch, then: talos-manager server sync")
 				return p.show(l, func(t *table) {
 					for i, v := range l.Items {
 						if i == 0 {
@@ -277,16 +276,16 @@ func (p *program) vswitchCommand() *cobra.Command {
 }
 
 func (p *program) sshKeyCommand() *cobra.Command {
-	return p.noun("ssh-key", "The SSH key for rescue systems", "",
+	return p.newGroupCommand("ssh-key", "The SSH key for rescue systems", "",
 		&cobra.Command{
-			Use: "show", Short: "Show the public key", Example: "  talos-manager ssh-key show >> ~/.ssh/authorized_keys", Args: takes(),
-			RunE: p.run(func(ctx context.Context, c *client.Client, _ []string) error {
+			Use: "show", Short: "Show the public key", Example: "  talos-manager ssh-key show >> ~/.ssh/authorized_keys", Args: expectArgs(),
+			RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 				k, err := c.SSHKey(ctx)
 				if err != nil {
 					return err
 				}
 				if p.output == "table" {
-					p.done("fingerprints %s and %s", k.SHA256, k.MD5)
+					p.notef("fingerprints %s and %s", k.SHA256, k.MD5)
 				}
 				return p.show(k, func(t *table) { fmt.Fprintln(t.w, k.Public) })
 			}),

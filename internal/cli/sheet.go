@@ -12,20 +12,20 @@ import (
 	"golang.org/x/term"
 )
 
-// sheet aligns text. On a terminal, rows that do not fit get shorter: what wraps is no table any more. All else, such as a
-// file or a pipe, gets every column.
-type sheet struct {
+// tableWriter aligns text in columns. On a terminal it drops or wraps columns to fit, because wrapped rows are unreadable. A
+// file or pipe gets every column.
+type tableWriter struct {
 	tab   *tabwriter.Writer
-	width int        // of the terminal; 0 is none
-	rows  [][]string // of the table that is being written, its header first
+	width int        // of the terminal; 0 if there is none
+	rows  [][]string // of the pending table, header first
 }
 
-func newSheet(w io.Writer) *sheet {
-	return &sheet{tab: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), width: columnsOf(w)}
+func newTableWriter(w io.Writer) *tableWriter {
+	return &tableWriter{tab: tabwriter.NewWriter(w, 0, 0, 2, ' ', 0), width: terminalWidth(w)}
 }
 
-// columnsOf is how wide the terminal is that w writes to, 0 if it is none.
-func columnsOf(w io.Writer) int {
+// terminalWidth returns 0 if w is not a terminal.
+func terminalWidth(w io.Writer) int {
 	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0
@@ -36,62 +36,61 @@ func columnsOf(w io.Writer) int {
 	return 80
 }
 
-// Write ends a table, if there is one, and writes lines below it.
-func (s *sheet) Write(text []byte) (int, error) {
-	s.end()
-	return s.tab.Write(text)
+// Write ends the pending table and writes text below it.
+func (w *tableWriter) Write(text []byte) (int, error) {
+	w.flushRows()
+	return w.tab.Write(text)
 }
 
-// Flush prints everything.
-func (s *sheet) Flush() error {
-	s.end()
-	return s.tab.Flush()
+// Flush ends the pending table and writes all buffered output.
+func (w *tableWriter) Flush() error {
+	w.flushRows()
+	return w.tab.Flush()
 }
 
-func (s *sheet) end() {
-	for _, r := range fit(s.rows, s.width) {
-		fmt.Fprintln(s.tab, strings.Join(r, "\t"))
+func (w *tableWriter) flushRows() {
+	for _, r := range fitToWidth(w.rows, w.width) {
+		fmt.Fprintln(w.tab, strings.Join(r, "\t"))
 	}
-	s.rows = nil
+	w.rows = nil
 }
 
-// spare are the columns that can be missed, first the one that goes first; prose are those at the end of a row that go on
-// in further lines.
+// droppableColumns are dropped in this order when a table is too wide. wrappableColumns are wrapped if they come last.
 var (
-	spare = []string{"ACCOUNT", "POWER", "BY", "BOOTSTRAPPED", "ATTEMPTS", "GROUP", "PRODUCT", "LOCATION", "KIND", "SERVER", "AGE", "KUBELET", "KUBERNETES", "STEP", "ADDRESS", "CLUSTER"}
-	prose = []string{"NOW", "DETAIL", "ERROR", "PROBLEM", "TEXT", "WAITS FOR", "WHY", "WHAT IT IS FOR"}
+	droppableColumns = []string{"ACCOUNT", "POWER", "BY", "BOOTSTRAPPED", "ATTEMPTS", "GROUP", "PRODUCT", "LOCATION", "KIND", "SERVER", "AGE", "KUBELET", "KUBERNETES", "STEP", "ADDRESS", "CLUSTER"}
+	wrappableColumns = []string{"NOW", "DETAIL", "ERROR", "PROBLEM", "TEXT", "WAITS FOR", "WHY", "WHAT IT IS FOR"}
 )
 
-// narrowest is how narrow a column of prose may become before others are left out for it.
-const narrowest = 24
+// minWrapWidth is how narrow a wrapped column may get before other columns are dropped.
+const minWrapWidth = 24
 
-// fit makes the rows of a table fit into a terminal: without empty columns, then without spare ones, with prose in lines.
-func fit(rows [][]string, width int) [][]string {
-	if len(rows) < 2 || width == 0 || total(rows, false) <= width {
+// fitToWidth shrinks a table: it drops empty columns, then droppable ones, and finally wraps the last column.
+func fitToWidth(rows [][]string, width int) [][]string {
+	if len(rows) < 2 || width == 0 || tableWidth(rows, false) <= width {
 		return rows
 	}
-	rows = without(rows, func(i int) bool {
+	rows = dropColumns(rows, func(i int) bool {
 		return i > 0 && !slices.ContainsFunc(rows[1:], func(r []string) bool { return i < len(r) && r[i] != "-" })
 	})
-	for _, name := range spare {
-		if total(rows, true) <= width {
+	for _, name := range droppableColumns {
+		if tableWidth(rows, true) <= width {
 			break
 		}
-		rows = without(rows, func(i int) bool { return i > 0 && rows[0][i] == name })
+		rows = dropColumns(rows, func(i int) bool { return i > 0 && rows[0][i] == name })
 	}
 
 	last := len(rows[0]) - 1
-	if total(rows, false) <= width || !slices.Contains(prose, rows[0][last]) {
+	if tableWidth(rows, false) <= width || !slices.Contains(wrappableColumns, rows[0][last]) {
 		return rows
 	}
-	room := max(narrowest, width-total(without(rows, func(i int) bool { return i == last }), false)-2)
+	room := max(minWrapWidth, width-tableWidth(dropColumns(rows, func(i int) bool { return i == last }), false)-2)
 	var out [][]string
 	for _, r := range rows {
 		if len(r) <= last {
 			out = append(out, r)
 			continue
 		}
-		for i, line := range strings.Split(fold(r[last], room), "\n") {
+		for i, line := range strings.Split(wrapText(r[last], room), "\n") {
 			if i > 0 {
 				r = make([]string, last+1)
 			}
@@ -102,12 +101,11 @@ func fit(rows [][]string, width int) [][]string {
 	return out
 }
 
-// without leaves columns out.
-func without(rows [][]string, out func(column int) bool) [][]string {
+func dropColumns(rows [][]string, drop func(column int) bool) [][]string {
 	left := make([][]string, len(rows))
 	for n, r := range rows {
 		for i, cell := range r {
-			if !out(i) {
+			if !drop(i) {
 				left[n] = append(left[n], cell)
 			}
 		}
@@ -115,8 +113,8 @@ func without(rows [][]string, out func(column int) bool) [][]string {
 	return left
 }
 
-// total is how wide a table is. With folded, prose is as narrow as it may become.
-func total(rows [][]string, folded bool) int {
+// tableWidth returns a table's width. If wrapped is set, a wrappable last column counts as minWrapWidth at most.
+func tableWidth(rows [][]string, wrapped bool) int {
 	last, sum := len(rows[0])-1, 0
 	for i, title := range rows[0] {
 		widest := 0
@@ -125,8 +123,8 @@ func total(rows [][]string, folded bool) int {
 				widest = max(widest, utf8.RuneCountInString(r[i]))
 			}
 		}
-		if folded && i == last && slices.Contains(prose, title) {
-			widest = min(widest, narrowest)
+		if wrapped && i == last && slices.Contains(wrappableColumns, title) {
+			widest = min(widest, minWrapWidth)
 		}
 		sum += widest + 2
 	}

@@ -19,10 +19,10 @@ func (p *program) etcdSnapshots() *cobra.Command {
 	var save, id string
 	cmd := &cobra.Command{
 		Use: "snapshots CLUSTER", Short: "List the snapshots of etcd that the manager keeps, or save one",
-		Long: `List the snapshots of etcd that the manager keeps of a cluster. With --save, the newest is written to a file, or the one with this --id. It
+		Long: `List the snapshots of etcd that the manager keeps of a cluster. With --save, the newest snapshot, or the snapshot named by --id, is written to a file. It
 has secrets of the cluster.`,
-		Example: "  talos-manager etcd snapshots prod\n  talos-manager etcd snapshots prod --save etcd.db", Args: takes("CLUSTER"), ValidArgsFunction: p.completeBy(clusterNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  talos-manager etcd snapshots prod\n  talos-manager etcd snapshots prod --save etcd.db", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			l, err := c.EtcdSnapshots(ctx, args[0])
 			if err != nil {
 				return err
@@ -33,19 +33,19 @@ has secrets of the cluster.`,
 				}
 				return p.saveSnapshot(ctx, c, args[0], id, save)
 			}
-			p.none(len(l.Items), "snapshots", "")
+			p.noteIfEmpty(len(l.Items), "snapshots", "")
 			return p.show(l, func(t *table) {
 				for i, s := range l.Items {
 					if i == 0 {
-						t.row("ID", t.in("MADE"), "OF", "REVISION", "SIZE")
+						t.row("ID", t.timeHeader("MADE"), "OF", "REVISION", "SIZE")
 					}
-					t.row(s.ID, local(s.MadeAt, t.now, toMinute), s.Source, fmt.Sprint(s.Revision), size(s.Size))
+					t.row(s.ID, formatLocalTime(s.MadeAt, t.now, layoutToMinute), s.Source, fmt.Sprint(s.Revision), formatBytes(s.Size))
 				}
 			})
 		}),
 	}
 	cmd.Flags().StringVar(&save, "save", "", "write a snapshot to this file, which must not be there yet")
-	cmd.Flags().StringVar(&id, "id", "", "which one; the newest by default")
+	cmd.Flags().StringVar(&id, "id", "", "id of the snapshot to save; the newest by default")
 	return cmd
 }
 
@@ -60,15 +60,15 @@ func (p *program) saveSnapshot(ctx context.Context, c *client.Client, cluster, i
 	if err := errors.Join(c.ReadEtcdSnapshot(ctx, cluster, id, file), file.Close()); err != nil {
 		return errors.Join(err, os.Remove(name))
 	}
-	p.done("%s has the snapshot %s", name, id)
+	p.notef("%s has the snapshot %s", name, id)
 	return nil
 }
 
-// idLength is that of every id: see fleet.NewID.
+// idLength is the length of all IDs, see fleet.NewID.
 const idLength = 20
 
-// upload sends the files among the options of an operation to the manager, which gives each an id.
-func (p *program) upload(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
+// uploadFileOptions uploads the files that an operation's options name, and replaces each name with the resulting ID.
+func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
 	for _, o := range v.Told() {
 		name, given := options[o.Name].(string)
 		if !o.Upload || !given {
@@ -76,20 +76,20 @@ func (p *program) upload(ctx context.Context, c *client.Client, v verb.Verb, ref
 		}
 		file, err := os.Open(name)
 		if errors.Is(err, fs.ErrNotExist) && len(name) == idLength && !strings.ContainsAny(name, `./\`) {
-			continue // the manager has it
+			continue // already the ID of an uploaded file
 		}
 		if err != nil {
 			return err
 		}
 		defer file.Close()
 		if len(refs) != 1 {
-			return &usage{text: "--" + o.Flag() + " is for one " + string(v.On()) + " at a time"}
+			return &usageError{text: "--" + o.Flag() + " is for one " + string(v.On()) + " at a time"}
 		}
 		kept, err := c.TakeEtcdSnapshot(ctx, refs[0], filepath.Base(name), file)
 		if err != nil {
 			return err
 		}
-		p.done("%s is kept as snapshot %s, revision %d", name, kept.ID, kept.Revision)
+		p.notef("%s is kept as snapshot %s, revision %d", name, kept.ID, kept.Revision)
 		options[o.Name] = kept.ID
 	}
 	return nil

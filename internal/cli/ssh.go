@@ -24,18 +24,18 @@ func (p *program) serverSSH() *cobra.Command {
 		Long: `Log in as root to the rescue system of a server, with a new key that works until the server boots again. The host key is
 checked against the one from the boot of the rescue system. You need the ssh program of OpenSSH.`,
 		Example: "  talos-manager server rescue db-1 --wait && talos-manager server ssh db-1\n  talos-manager server ssh db-1 -- lsblk", Args: cobra.MinimumNArgs(1),
-		ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			program, err := exec.LookPath("ssh")
 			if err != nil {
-				return &usage{text: "ssh is not installed here", hint: "install OpenSSH's client"}
+				return &usageError{text: "ssh is not installed here", hint: "install OpenSSH's client"}
 			}
 			dir, err := os.MkdirTemp("", "talos-manager-ssh-")
 			if err != nil {
 				return err
 			}
 			defer os.RemoveAll(dir)
-			options, err := letIn(ctx, c, dir, args[0])
+			options, err := authorizeSSHKey(ctx, c, dir, args[0])
 			if err != nil {
 				return err
 			}
@@ -43,15 +43,15 @@ checked against the one from the boot of the rescue system. You need the ssh pro
 			cmd.Stdin, cmd.Stdout, cmd.Stderr = p.in, p.out, p.err
 			err = cmd.Run()
 			if e, ok := errors.AsType[*exec.ExitError](err); ok {
-				return ended(e.ExitCode())
+				return exitStatus(e.ExitCode())
 			}
 			return err
 		}),
 	}
 }
 
-// letIn has a new key let in, and gives the arguments of ssh.
-func letIn(ctx context.Context, c *client.Client, dir, server string) ([]string, error) {
+// authorizeSSHKey generates a key in dir, has the manager authorize it on the server, and returns the arguments for ssh.
+func authorizeSSHKey(ctx context.Context, c *client.Client, dir, server string) ([]string, error) {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, err
@@ -65,44 +65,44 @@ func letIn(ctx context.Context, c *client.Client, dir, server string) ([]string,
 	if err != nil {
 		return nil, err
 	}
-	door, err := c.LetIn(ctx, server, string(ssh.MarshalAuthorizedKey(key)))
+	access, err := c.LetIn(ctx, server, string(ssh.MarshalAuthorizedKey(key)))
 	if err != nil {
 		return nil, err
 	}
 
-	name := door.Address
-	if door.Port != 22 {
-		name = fmt.Sprintf("[%s]:%d", door.Address, door.Port)
+	name := access.Address
+	if access.Port != 22 {
+		name = fmt.Sprintf("[%s]:%d", access.Address, access.Port)
 	}
 	identity, known := filepath.Join(dir, "key"), filepath.Join(dir, "known_hosts")
-	if err := errors.Join(os.WriteFile(identity, pem.EncodeToMemory(block), 0o600), os.WriteFile(known, []byte(name+" "+door.HostKey+"\n"), 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(identity, pem.EncodeToMemory(block), 0o600), os.WriteFile(known, []byte(name+" "+access.HostKey+"\n"), 0o600)); err != nil {
 		return nil, err
 	}
 	return []string{
 		"-F", "none", "-i", identity, "-o", "IdentitiesOnly=yes", "-o", "UserKnownHostsFile=" + known, "-o", "GlobalKnownHostsFile=/dev/null",
-		"-o", "StrictHostKeyChecking=yes", "-p", strconv.Itoa(door.Port), door.User + "@" + door.Address,
+		"-o", "StrictHostKeyChecking=yes", "-p", strconv.Itoa(access.Port), access.User + "@" + access.Address,
 	}, nil
 }
 
-// ended is a program that was run for the user, and said no by itself.
-type ended int
+// exitStatus is an error that only sets the exit code, for example after a child process failed. The reason has already been printed.
+type exitStatus int
 
-func (e ended) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
+func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(e)) }
 
 func (p *program) serverBoot() *cobra.Command {
-	var w waiting
+	var w waitFlags
 	cmd := &cobra.Command{
 		Use: "boot SERVER...", Short: "Restart servers from the rescue system into their own system",
 		Long:    "Restart servers from the rescue system: they boot from their disks. Servers that are not in the rescue system do not restart.",
-		Example: "  talos-manager server boot db-1 --wait", Args: takes("SERVER..."),
-		ValidArgsFunction: p.completeBy(serverNames, true),
-		RunE: p.run(func(ctx context.Context, c *client.Client, servers []string) error {
-			if err := known(ctx, c, servers); err != nil {
+		Example: "  talos-manager server boot db-1 --wait", Args: expectArgs("SERVER..."),
+		ValidArgsFunction: p.completeArgs(serverNames, true),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
+			if err := checkServersExist(ctx, c, servers); err != nil {
 				return err
 			}
-			return p.start(ctx, c, servers, w, c.BootServer)
+			return p.startOperations(ctx, c, servers, w, c.BootServer)
 		}),
 	}
-	w.flags(cmd)
+	w.addFlags(cmd)
 	return cmd
 }

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// types WANT KEYS COMMAND… runs a command at a terminal of its own, types the keys once it shows what is wanted, and
-// prints what the terminal showed and "exit CODE". In keys, \r is Enter, \x03 Ctrl-C and \x04 Ctrl-D.
-func types(ts *testscript.TestScript, _ bool, args []string) {
-	person, tty := terminal(ts)
+// cmdTypeAtTerminal implements "types WANT KEYS COMMAND…". It runs a command on a pseudo-terminal, types the keys once WANT
+// appears, and prints the terminal's output and "exit CODE". In KEYS, \r is Enter, \x03 Ctrl-C and \x04 Ctrl-D.
+func cmdTypeAtTerminal(ts *testscript.TestScript, _ bool, args []string) {
+	person, tty := openPTY(ts)
 	defer person.Close()
 	keys, err := strconv.Unquote(`"` + args[1] + `"`)
 	ts.Check(err)
-	cmd := exec.Command(programOf(ts, args[2]), args[3:]...)
+	cmd := exec.Command(lookPathInScript(ts, args[2]), args[3:]...)
 	cmd.Dir = ts.MkAbs(".")
 
 	for _, name := range []string{"PATH", "HOME", "TZ", "GORACE", "TALOS_MANAGER_URL", "TALOS_MANAGER_TOKEN", "TALOS_MANAGER_CONFIG", "HCLOUD_TOKEN"} {
@@ -44,7 +44,7 @@ func types(ts *testscript.TestScript, _ bool, args []string) {
 			_, err := person.WriteString(keys)
 			ts.Check(err)
 		}
-		if err != nil { // nobody has the terminal open any more
+		if err != nil { // the terminal's other end is closed
 			break
 		}
 	}
@@ -61,8 +61,7 @@ func types(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 }
 
-// programOf finds a program where the script would.
-func programOf(ts *testscript.TestScript, name string) string {
+func lookPathInScript(ts *testscript.TestScript, name string) string {
 	for _, dir := range filepath.SplitList(ts.Getenv("PATH")) {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 			return filepath.Join(dir, name)
@@ -72,8 +71,8 @@ func programOf(ts *testscript.TestScript, name string) string {
 	return ""
 }
 
-// terminal opens a pseudo-terminal: the end of a person, and that of the program.
-func terminal(ts *testscript.TestScript) (person, tty *os.File) {
+// openPTY returns the user's and the program's end of a new pseudo-terminal.
+func openPTY(ts *testscript.TestScript) (person, tty *os.File) {
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	ts.Check(err)
 	number, err := unix.IoctlGetInt(int(person.Fd()), unix.TIOCGPTN)

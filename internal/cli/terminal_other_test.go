@@ -4,10 +4,10 @@ package cli
 
 import "github.com/rogpeppe/go-internal/testscript"
 
-func types(ts *testscript.TestScript, _ bool, _ []string) {
+func cmdTypeAtTerminal(ts *testscript.TestScript, _ bool, _ []string) {
 	ts.Fatalf("terminals are tried on Linux only")
 }
 
-func quick(*testscript.Env) error { return nil }
+func useWorkerPool(*testscript.Env) error { return nil }
 
-func runKept(string) {}
+func runWorker(string) {}

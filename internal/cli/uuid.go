@@ -11,11 +11,11 @@ import (
 func (p *program) serverOverrideUUID() *cobra.Command {
 	return &cobra.Command{
 		Use: "override-uuid SERVER UUID", Short: "Set the UUID that the next install gives to Talos",
-		Long: `Set the UUID that the next install gives to Talos instead of the one of the board; none means the one of the board. The machine
+		Long: `Set the UUID that the next install gives to Talos instead of the board's UUID; none restores the board's UUID. The machine
 does not change now. "server install --override-uuid" makes a random one if the UUID of the board is not usable.`,
 		Example: "  talos-manager server override-uuid worker-7 5d3c1d7c-3a0f-4b5e-9c1e-0f6a2f2f8a11\n  talos-manager server override-uuid worker-7 none",
-		Args:    takes("SERVER", "UUID"), ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, args []string) error {
+		Args:    expectArgs("SERVER", "UUID"), ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			uuid := args[1]
 			if uuid == "none" {
 				uuid = ""
@@ -24,27 +24,27 @@ does not change now. "server install --override-uuid" makes a random one if the 
 			if err != nil {
 				return err
 			}
-			p.done("the next install of server %s gives Talos the UUID %s", s.Name, first(s.UUIDOverride, "of its board"))
+			p.notef("the next install of server %s gives Talos the UUID %s", s.Name, firstNonEmpty(s.UUIDOverride, "of its board"))
 			return p.show(s, func(*table) {})
 		}),
 	}
 }
 
 func (p *program) serverRecoverUUID() *cobra.Command {
-	w := waiting{one: true}
+	w := waitFlags{single: true}
 	var r client.UUIDRecovery
 	cmd := &cobra.Command{
 		Use: "recover-uuid SERVER", Short: "Restore the UUID of a node after a new mainboard",
 		Long: `Restore the old UUID of a node after a new mainboard. With another UUID, Talos cannot open the disks that it encrypted. The
 server boots into the rescue system, META on its disk gets the old UUID, and the node boots again. Nothing else on the disk
 changes.`,
-		Example: "  talos-manager server recover-uuid worker-7 --wait", Args: takes("SERVER"),
-		ValidArgsFunction: p.completeBy(serverNames, false),
-		RunE: p.run(func(ctx context.Context, c *client.Client, servers []string) error {
-			return p.start(ctx, c, servers, w, func(ctx context.Context, ref string) (client.Operation, error) { return c.RecoverUUID(ctx, ref, r) })
+		Example: "  talos-manager server recover-uuid worker-7 --wait", Args: expectArgs("SERVER"),
+		ValidArgsFunction: p.completeArgs(serverNames, false),
+		RunE: p.withClient(func(ctx context.Context, c *client.Client, servers []string) error {
+			return p.startOperations(ctx, c, servers, w, func(ctx context.Context, ref string) (client.Operation, error) { return c.RecoverUUID(ctx, ref, r) })
 		}),
 	}
-	cmd.Flags().StringVar(&r.UUID, "uuid", "", "the UUID; the default is the last one with which Talos ran")
-	w.flags(cmd)
+	cmd.Flags().StringVar(&r.UUID, "uuid", "", "UUID to restore; the default is the last UUID that Talos ran with")
+	w.addFlags(cmd)
 	return cmd
 }

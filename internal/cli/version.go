@@ -10,25 +10,24 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// build is what this program was built from.
-type build struct {
+type buildInfo struct {
 	Version string `json:"version"`
 	Commit  string `json:"commit,omitempty"`
 	Go      string `json:"go"`
 }
 
-// thisBuild completes the version by what the toolchain stamped into the binary: the tag, or one made of the commit.
-func thisBuild(version string) build {
-	b := build{Version: version, Go: runtime.Version()}
+// readBuildInfo completes version with what the Go toolchain stamped into the binary: the tag or a pseudo-version, and the commit.
+func readBuildInfo(version string) buildInfo {
+	b := buildInfo{Version: version, Go: runtime.Version()}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		b.Version = first(version, "unknown")
+		b.Version = firstNonEmpty(version, "unknown")
 		return b
 	}
 	if v := info.Main.Version; b.Version == "" && v != "(devel)" {
 		b.Version = v
 	}
-	b.Version = first(b.Version, "development")
+	b.Version = firstNonEmpty(b.Version, "development")
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" {
 			b.Commit = s.Value
@@ -38,19 +37,19 @@ func thisBuild(version string) build {
 }
 
 func (p *program) versionCommand() *cobra.Command {
-	var here bool
+	var clientOnly bool
 	cmd := &cobra.Command{
 		Use: "version", Short: "Print the versions of this program and of the manager",
-		Example: "  talos-manager version\n  talos-manager version --client -o json", Args: takes(),
+		Example: "  talos-manager version\n  talos-manager version --client -o json", Args: expectArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := struct {
-				Client build           `json:"client"`
+				Client buildInfo       `json:"client"`
 				Server *client.Version `json:"server,omitempty"`
 			}{Client: p.build}
-			c, problem := p.client()
-			if problem == nil && !here {
+			c, problem := p.newClient()
+			if problem == nil && !clientOnly {
 				s, err := c.Version(cmd.Context())
-				if problem = explain(err); err == nil {
+				if problem = addCLIHint(err); err == nil {
 					v.Server = &s
 				}
 			}
@@ -65,13 +64,13 @@ func (p *program) versionCommand() *cobra.Command {
 					t.field("default Kubernetes", v.Server.Kubernetes)
 				}
 			})
-			if _, unnamed := errors.AsType[*usage](problem); err != nil || here || unnamed {
+			if _, unnamed := errors.AsType[*usageError](problem); err != nil || clientOnly || unnamed {
 				return err
 			}
 			return problem
 		},
 	}
-	cmd.Flags().BoolVar(&here, "client", false, "only the version of this program")
+	cmd.Flags().BoolVar(&clientOnly, "client", false, "only the version of this program")
 
 	return cmd
 }

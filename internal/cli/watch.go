@@ -13,15 +13,15 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// watched is an operation to follow, from after the line of this number.
-type watched struct {
+// watchedOperation is an operation to follow, starting after the log line afterSeq.
+type watchedOperation struct {
 	client.Operation
-	after int64
+	afterSeq int64
 }
 
-// watch follows operations until all are over, showing on stderr what happens, and leaves in them how they ended.
-func (p *program) watch(ctx context.Context, c *client.Client, ops []watched) error {
-	s := newScreen(p.err)
+// watchOperations follows operations to their end and shows the progress on stderr. It updates ops with their final state.
+func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []watchedOperation) error {
+	s := newProgressView(p.err)
 	for _, o := range ops {
 		s.width = max(s.width, len(o.Subject()))
 	}
@@ -30,11 +30,11 @@ func (p *program) watch(ctx context.Context, c *client.Client, ops []watched) er
 	for i := range ops {
 		followers.Go(func() {
 			id, subject := ops[i].ID, ops[i].Subject()
-			problems[i] = c.Follow(ctx, id, ops[i].after, func(e client.Event) {
+			problems[i] = c.Follow(ctx, id, ops[i].afterSeq, func(e client.Event) {
 				if e.Operation != nil {
 					ops[i].Operation = *e.Operation
 				}
-				s.event(id, subject, e)
+				s.handleEvent(id, subject, e)
 			})
 		})
 	}
@@ -42,80 +42,78 @@ func (p *program) watch(ctx context.Context, c *client.Client, ops []watched) er
 	followers.Wait()
 	s.close()
 	if ctx.Err() != nil {
-		if _, late := errors.AsType[*overdue](context.Cause(ctx)); !late {
-			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", following(ops))
+		if _, late := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !late {
+			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", followCommand(ops))
 		}
 		return context.Cause(ctx)
 	}
 	return errors.Join(problems...)
 }
 
-// screen shows what happens to operations: lines that stay, and on a terminal one line below them that changes.
-type screen struct {
+// progressView prints the progress of operations as permanent lines. On a terminal it also keeps a status line below them.
+type progressView struct {
 	w     io.Writer
 	live  bool
-	width int // of the names
+	width int // of the column of subjects
 
 	mu      sync.Mutex
 	seen    map[string]client.Operation
-	held    map[string]client.LogLine // the last line of an operation, while what follows may say the same
+	held    map[string]client.LogLine // an operation's last line, held back in case its state repeats it
 	order   []string
-	status  string // what stands on the changing line
-	lost    outage
+	status  string // current text of the status line
+	lost    outageTracker
 	columns func() int
 }
 
-func newScreen(w io.Writer) *screen {
-	s := &screen{w: w, seen: map[string]client.Operation{}, held: map[string]client.LogLine{}, columns: func() int { return 80 }}
-	if columnsOf(w) > 0 && os.Getenv("TERM") != "dumb" {
-		s.live, s.columns = true, func() int { return columnsOf(w) }
+func newProgressView(w io.Writer) *progressView {
+	s := &progressView{w: w, seen: map[string]client.Operation{}, held: map[string]client.LogLine{}, columns: func() int { return 80 }}
+	if terminalWidth(w) > 0 && os.Getenv("TERM") != "dumb" {
+		s.live, s.columns = true, func() int { return terminalWidth(w) }
 	}
 	return s
 }
 
-// event shows one thing that happened to one operation.
-func (s *screen) event(id, subject string, e client.Event) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if told := s.lost.hear(id, e); told != "" {
-		s.line(time.Now(), "", told)
+func (v *progressView) handleEvent(id, subject string, e client.Event) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if message := v.lost.observe(id, e); message != "" {
+		v.printLine(time.Now(), "", message)
 	}
 	switch {
-	case e.Line != nil && (e.Line.Level == "error" || strings.HasPrefix(e.Line.Text, askedInLog)):
-		s.release(id, subject)
-		s.held[id] = *e.Line
+	case e.Line != nil && (e.Line.Level == "error" || strings.HasPrefix(e.Line.Text, questionPrefix)):
+		v.flushHeldLine(id, subject)
+		v.held[id] = *e.Line
 	case e.Line != nil:
-		s.release(id, subject)
-		s.line(e.Line.At, subject, level(e.Line.Level)+e.Line.Text)
+		v.flushHeldLine(id, subject)
+		v.printLine(e.Line.At, subject, levelPrefix(e.Line.Level)+e.Line.Text)
 	case e.Operation != nil:
-		held := s.held[id]
-		if held.Text == e.Operation.Error || held.Text == askedInLog+e.Operation.Question {
-			delete(s.held, id) // the question is shown now, the error at the end
+		held := v.held[id]
+		if held.Text == e.Operation.Error || held.Text == questionPrefix+e.Operation.Question {
+			delete(v.held, id) // the question is printed now, the error at the end
 		}
-		if !e.Operation.UpdatedAt.Before(held.At) { // a state from before the line may still be on its way
-			s.release(id, subject)
+		if !e.Operation.UpdatedAt.Before(held.At) { // a state older than the line may still arrive
+			v.flushHeldLine(id, subject)
 		}
-		s.change(id, subject, *e.Operation)
+		v.printStateChange(id, subject, *e.Operation)
 	}
-	s.redraw()
+	v.redrawStatus()
 }
 
-// askedInLog is how the log begins a question.
-const askedInLog = "asking: "
+// questionPrefix starts the log line of a question.
+const questionPrefix = "asking: "
 
-// release shows the line that was held back.
-func (s *screen) release(id, subject string) {
-	if l, ok := s.held[id]; ok {
-		delete(s.held, id)
-		s.line(l.At, subject, level(l.Level)+l.Text)
+func (v *progressView) flushHeldLine(id, subject string) {
+	if l, ok := v.held[id]; ok {
+		delete(v.held, id)
+		v.printLine(l.At, subject, levelPrefix(l.Level)+l.Text)
 	}
 }
 
-// outage remembers which operations cannot be followed at the moment: the connection to the manager is one for all.
-type outage map[string]bool
+// outageTracker holds the operations whose connection to the manager is down, so that an outage is reported once for all of them.
+type outageTracker map[string]bool
 
-// hear gives what to say when the connection is lost, and when it is back; "" if neither is new.
-func (o *outage) hear(id string, e client.Event) string {
+// observe returns a message when the first connection is lost or the last one is restored, and "" otherwise.
+func (o *outageTracker) observe(id string, e client.Event) string {
 	before := len(*o)
 	if e.Lost == nil {
 		if delete(*o, id); before > 0 && len(*o) == 0 {
@@ -124,7 +122,7 @@ func (o *outage) hear(id string, e client.Event) string {
 		return ""
 	}
 	if *o == nil {
-		*o = outage{}
+		*o = outageTracker{}
 	}
 	if (*o)[id] = true; before > 0 {
 		return ""
@@ -132,88 +130,86 @@ func (o *outage) hear(id string, e client.Event) string {
 	return "connection to the manager lost, trying again; the work continues: " + e.Lost.Error()
 }
 
-// level names what is not usual.
-func level(l string) string {
+// levelPrefix returns "LEVEL: ", or "" for info.
+func levelPrefix(l string) string {
 	if l == "info" || l == "" {
 		return ""
 	}
 	return l + ": "
 }
 
-// change tells what is new about an operation.
-func (s *screen) change(id, subject string, o client.Operation) {
-	was, known := s.seen[id]
+func (v *progressView) printStateChange(id, subject string, o client.Operation) {
+	was, known := v.seen[id]
 	if !known {
-		s.order = append(s.order, id)
+		v.order = append(v.order, id)
 	}
 	if o.State == client.Running && o.Step == was.Step && o.WaitingFor == "" {
-		o.WaitingFor = was.WaitingFor // it looks whether the wait is over; the changing line would flicker
+		o.WaitingFor = was.WaitingFor // it is only rechecking; keep the status line from flickering
 	}
-	s.seen[id] = o
+	v.seen[id] = o
 	at := o.UpdatedAt
 	if o.Step != "" && o.Step != was.Step && !o.Final() {
-		s.line(at, subject, "— "+o.Step)
+		v.printLine(at, subject, "— "+o.Step)
 	}
 	switch {
 	case o.State == client.Asking && (was.State != o.State || was.Question != o.Question):
-		s.line(at, subject, "asks: "+o.Question)
-		s.line(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
+		v.printLine(at, subject, "asks: "+o.Question)
+		v.printLine(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
 	case o.Final() && was.State != o.State:
-		text := o.State + " after " + short(o.FinishedAt.Sub(o.CreatedAt))
+		text := o.State + " after " + formatDuration(o.FinishedAt.Sub(o.CreatedAt))
 		if o.Outcome != "" {
 			text += ": " + o.Outcome
 		}
-		s.line(at, subject, text)
+		v.printLine(at, subject, text)
 	}
 }
 
-func (s *screen) line(at time.Time, subject, text string) {
-	s.wipe()
-	fmt.Fprintf(s.w, "%s  %-*s  %s\n", at.Local().Format(time.TimeOnly), s.width, subject, strings.ReplaceAll(strings.TrimRight(printable(text), "\n"), "\n", "\n          "))
+func (v *progressView) printLine(at time.Time, subject, text string) {
+	v.clearStatus()
+	fmt.Fprintf(v.w, "%s  %-*s  %s\n", at.Local().Format(time.TimeOnly), v.width, subject, strings.ReplaceAll(strings.TrimRight(stripControlChars(text), "\n"), "\n", "\n          "))
 }
 
-func (s *screen) wipe() {
-	if s.status != "" {
-		fmt.Fprint(s.w, "\r\x1b[K")
-		s.status = ""
+func (v *progressView) clearStatus() {
+	if v.status != "" {
+		fmt.Fprint(v.w, "\r\x1b[K")
+		v.status = ""
 	}
 }
 
-// redraw writes the changing line: how many are under way, and what the first of them does.
-func (s *screen) redraw() {
-	if !s.live {
+// redrawStatus rewrites the status line with the number of running operations and their activities.
+func (v *progressView) redrawStatus() {
+	if !v.live {
 		return
 	}
 	var parts []string
-	for _, id := range s.order {
-		if o := s.seen[id]; !o.Final() {
-			parts = append(parts, strings.TrimSpace(o.Subject()+" "+doing(o)))
+	for _, id := range v.order {
+		if o := v.seen[id]; !o.Final() {
+			parts = append(parts, strings.TrimSpace(o.Subject()+" "+describeActivity(o)))
 		}
 	}
 	if len(parts) == 0 {
-		s.wipe()
+		v.clearStatus()
 		return
 	}
-	text := []rune(printable(fmt.Sprintf("%d of %d under way: %s", len(parts), len(s.order), strings.Join(parts, " · "))))
-	if most := s.columns() - 1; len(text) > most {
+	text := []rune(stripControlChars(fmt.Sprintf("%d of %d under way: %s", len(parts), len(v.order), strings.Join(parts, " · "))))
+	if most := v.columns() - 1; len(text) > most {
 		text = append(text[:most-1], '…')
 	}
-	if s.status != string(text) {
-		s.wipe()
-		s.status = string(text)
-		fmt.Fprint(s.w, s.status)
+	if v.status != string(text) {
+		v.clearStatus()
+		v.status = string(text)
+		fmt.Fprint(v.w, v.status)
 	}
 }
 
-// doing says in a few words what an operation does now.
-func doing(o client.Operation) string {
+func describeActivity(o client.Operation) string {
 	switch {
 	case o.State == client.Asking:
 		return "asks a question"
-	case percent(o) != "" && o.WaitingFor != "" && !o.Final(): // it says how fast it is, and how long it will take
-		return percent(o) + ", waits for " + o.WaitingFor
-	case percent(o) != "" && !o.Final():
-		return o.Step + " " + percent(o)
+	case formatPercent(o) != "" && o.WaitingFor != "" && !o.Final(): // WaitingFor then has the speed and the remaining time
+		return formatPercent(o) + ", waits for " + o.WaitingFor
+	case formatPercent(o) != "" && !o.Final():
+		return o.Step + " " + formatPercent(o)
 	case o.WaitingFor != "" && (o.State == client.Waiting || o.State == client.Running):
 		return "waits for " + o.WaitingFor
 	case o.Step != "":
@@ -222,8 +218,8 @@ func doing(o client.Operation) string {
 	return o.State
 }
 
-func (s *screen) close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.wipe()
+func (v *progressView) close() {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.clearStatus()
 }
