@@ -145,7 +145,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 		v := client.Cluster{
 			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers),
 			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(is.Condition), Vitals: toVitals(c.Health),
-			Servers:   client.ServerCounts{ControlPlanes: is.Planes, ReadyControlPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
+			Servers:   client.ServerCounts{ControlPlanes: is.ControlPlanes, ReadyControlPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
 			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
 			FormerAuthorities: fleet.Fingerprints([]byte(c.Former)),
 		}

@@ -12,7 +12,7 @@ import (
 )
 
 func toCondition(c condition.Condition) *client.Condition {
-	return &client.Condition{Level: string(c.Level), Code: string(c.Code), Word: c.Word, Why: c.Why, Since: c.Since}
+	return &client.Condition{Level: string(c.Level), Code: string(c.Code), Word: c.Word, Why: c.Reason, Since: c.Since}
 }
 
 func toVital(f fleet.Finding) *client.Vital {

@@ -11,134 +11,134 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// The codes of clusters; Stopped, Asks and Busy are theirs, too.
+// Codes of clusters, which also use Stopped, Asks and Busy.
 const (
 	Empty           Code = "empty"
 	NotBootstrapped Code = "not-bootstrapped"
 	Healthy         Code = "healthy"
-	Degraded        Code = "degraded"  // it works, and some of it does not
+	Degraded        Code = "degraded"  // works, but not all of it
 	NoQuorum        Code = "no-quorum" // etcd takes no writes: nothing in Kubernetes can change
 	NoAPI           Code = "no-api"    // Kubernetes does not answer
 )
 
-// Node is what the condition of a cluster takes from one of its servers.
+// Node is one server's input to the condition of its cluster.
 type Node struct {
-	Name  string // of its node
-	Role  fleet.Role
-	State fleet.State
-	Is    Condition
+	Name      string // the node's name
+	Role      fleet.Role
+	State     fleet.State
+	Condition Condition
 }
 
-// Cluster is how a cluster does, with its nodes counted.
+// Cluster is the condition of a cluster, with its node counts.
 type Cluster struct {
 	Condition
-	Planes, ReadyPlanes   int
-	Workers, ReadyWorkers int
+	ControlPlanes, ReadyControlPlanes int
+	Workers, ReadyWorkers             int
 }
 
-// OfCluster says how a cluster does. latest are the newest operations on the cluster itself.
+// OfCluster returns the condition of a cluster. latest are the newest operations on the cluster itself.
 func OfCluster(c fleet.Cluster, nodes []Node, latest ...fleet.Operation) Cluster {
 	out := Cluster{}
 	for _, n := range nodes {
 		all, ready := &out.Workers, &out.ReadyWorkers
 		if n.Role == fleet.ControlPlane {
-			all, ready = &out.Planes, &out.ReadyPlanes
+			all, ready = &out.ControlPlanes, &out.ReadyControlPlanes
 		}
 		*all++
 		if n.State == fleet.Ready {
 			*ready++
 		}
 	}
-	sums := sum(nodes, latest)
+	sums := groupNodes(nodes, latest)
 	if c.BootstrappedAt.IsZero() {
-		out.Condition = unborn(c, out, sums)
+		out.Condition = ofNewCluster(c, out, sums)
 	} else {
-		out.Condition = running(c, out, sums)
+		out.Condition = ofBootstrappedCluster(c, out, sums)
 	}
 	return out
 }
 
-// Despite is how a cluster does that has troubles, the urgent first: with an urgent one it is not healthy, though its nodes are Ready.
-// A lost server that runs again comes before everything else, because it may be the cause.
-func (c Cluster) Despite(troubles []fleet.Trouble) Cluster {
-	if len(troubles) > 0 && troubles[0].Check == fleet.TroubleReturned {
-		c.Condition = Condition{Broken, Degraded, "Degraded", fleet.Capital(troubles[0].Why), troubles[0].Since}
+// WithFaults adjusts the condition for the cluster's faults, which must be sorted urgent first. An urgent fault degrades a
+// cluster even if all nodes are Ready. A lost server that runs again overrides everything else, because it may be the cause.
+func (c Cluster) WithFaults(faults []fleet.Trouble) Cluster {
+	if len(faults) > 0 && faults[0].Check == fleet.TroubleReturned {
+		c.Condition = Condition{Broken, Degraded, "Degraded", fleet.Capital(faults[0].Why), faults[0].Since}
 		return c
 	}
-	if c.Code != Healthy || len(troubles) == 0 || !troubles[0].Urgent {
+	if c.Code != Healthy || len(faults) == 0 || !faults[0].Urgent {
 		return c
 	}
-	why := fleet.Capital(troubles[0].String())
-	if more := len(troubles) - 1; more > 0 {
+	why := fleet.Capital(faults[0].String())
+	if more := len(faults) - 1; more > 0 {
 		why += fmt.Sprintf(", and %d more", more)
 	}
-	c.Condition = Condition{Attention, Degraded, "Degraded", why, troubles[0].Since}
+	c.Condition = Condition{Attention, Degraded, "Degraded", why, faults[0].Since}
 	return c
 }
 
-// unborn is how a cluster does whose etcd was never started.
-func unborn(c fleet.Cluster, of Cluster, s sums) Condition {
+// ofNewCluster returns the condition of a cluster whose etcd was never started.
+func ofNewCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condition {
 	switch {
-	case of.Planes+of.Workers == 0:
+	case counts.ControlPlanes+counts.Workers == 0:
 		return Condition{Attention, Empty, "Empty", "Assign servers to it", c.CreatedAt}
-	case s.asks.number > 0:
+	case s.asks.count > 0:
 		return s.asks.condition(Attention, Asks, "")
-	case s.stopped.number > 0:
+	case s.stopped.count > 0:
 		return s.stopped.condition(Broken, Stopped, "")
-	case of.Planes == 0:
+	case counts.ControlPlanes == 0:
 		return Condition{Attention, NotBootstrapped, "No control plane", "Assign a server as control plane", c.CreatedAt}
-	case s.busy.number > 0:
+	case s.busy.count > 0:
 		return s.busy.condition(Working, Busy, "Coming up")
-	case s.found.number > 0:
-		return s.found.condition(Attention, RunsAlready, "")
+	case s.unadopted.count > 0:
+		return s.unadopted.condition(Attention, Unadopted, "")
 	}
 	return Condition{Attention, NotBootstrapped, "Not installed", "Install its control planes", c.CreatedAt}
 }
 
-// running is how a cluster does that was bootstrapped. What nobody could ask yet is judged by its nodes.
-func running(c fleet.Cluster, of Cluster, s sums) Condition {
+// ofBootstrappedCluster returns the condition of a bootstrapped cluster. Where a health check has not run yet, it goes by the nodes.
+func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condition {
 	h := c.Health
 	switch {
-	case of.Planes+of.Workers == 0: // what was seen of it is of before
-		return Condition{Level: Attention, Code: Empty, Word: "Empty", Why: "Assign servers to it"}
+	case counts.ControlPlanes+counts.Workers == 0: // its recorded health is outdated
+		return Condition{Level: Attention, Code: Empty, Word: "Empty", Reason: "Assign servers to it"}
 	case h.Etcd.Known() && !h.Etcd.OK && h.Leader() != "":
 		return Condition{Broken, NoQuorum, "No writes", fleet.Capital(h.Etcd.Why), h.Etcd.Since}
 	case h.Etcd.Known() && !h.Etcd.OK:
-		return Condition{Broken, NoQuorum, "No quorum", votes(h), h.Etcd.Since}
+		return Condition{Broken, NoQuorum, "No quorum", describeQuorum(h), h.Etcd.Since}
 	case h.API.Known() && !h.API.OK:
 		return Condition{Broken, NoAPI, "No answer", fleet.Capital(h.API.Why), h.API.Since}
-	case !h.API.Known() && of.ReadyPlanes == 0 && s.busy.number == 0 && s.down.number > 0:
+	case !h.API.Known() && counts.ReadyControlPlanes == 0 && s.busy.count == 0 && s.down.count > 0:
 		return s.down.condition(Broken, NoAPI, "Down")
-	case s.down.number > 0:
-		return s.down.condition(downLevel(of), Degraded, "Degraded")
-	case s.asks.number > 0:
+	case s.down.count > 0:
+		return s.down.condition(downLevel(counts), Degraded, "Degraded")
+	case s.asks.count > 0:
 		return s.asks.condition(Attention, Asks, "")
-	case s.stopped.number > 0:
+	case s.stopped.count > 0:
 		return s.stopped.condition(Attention, Stopped, "")
 	case h.Endpoint.Known() && !h.Endpoint.OK:
 		return Condition{Attention, Degraded, "Degraded", fleet.Capital(h.Endpoint.Why), h.Endpoint.Since}
 	case h.Talos.Known() && !h.Talos.OK:
 		return Condition{Attention, Degraded, "Degraded", h.Talos.Why, h.Talos.Since}
-	case s.busy.number > 0 && of.ReadyPlanes == 0:
+	case s.busy.count > 0 && counts.ReadyControlPlanes == 0:
 		return s.busy.condition(Working, Busy, "Coming up")
-	case s.busy.number > 0:
+	case s.busy.count > 0:
 		return s.busy.condition(Working, Busy, "Growing")
-	case of.ReadyPlanes == 0:
-		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Why: "None of its control planes is a node that is known to run"}
+	case counts.ReadyControlPlanes == 0:
+		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Reason: "None of its control planes is a node that is known to run"}
 	}
 
 	why := ""
-	if rest := of.Planes + of.Workers - of.ReadyPlanes - of.ReadyWorkers - s.found.number; rest > 0 {
+	if rest := counts.ControlPlanes + counts.Workers - counts.ReadyControlPlanes - counts.ReadyWorkers - s.unadopted.count; rest > 0 {
 		why = fmt.Sprintf("Not installed yet: %d of its servers", rest)
 	}
-	if s.found.number > 0 {
-		why = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", why, s.found.number), ". ")
+	if s.unadopted.count > 0 {
+		why = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", why, s.unadopted.count), ". ")
 	}
-	return Condition{OK, Healthy, "Healthy", why, later(later(h.API.Since, h.Etcd.Since), s.ready)}
+	return Condition{OK, Healthy, "Healthy", why, laterTime(laterTime(h.API.Since, h.Etcd.Since), s.lastReady)}
 }
 
-// votes says how many members of etcd run and have to, or what is wrong if that is not it.
-func votes(h fleet.ClusterHealth) string {
+// describeQuorum says how many etcd members run and how many are needed. If enough run, it returns etcd's recorded problem.
+func describeQuorum(h fleet.ClusterHealth) string {
 	running, voters := h.Votes()
 	if needed := voters/2 + 1; voters > 0 && running < needed {
 		return fmt.Sprintf("%d of %d members of etcd run, %d are needed", running, voters, needed)
@@ -146,85 +146,85 @@ func votes(h fleet.ClusterHealth) string {
 	return fleet.Capital(h.Etcd.Why)
 }
 
-// downLevel is broken where a part is gone that the cluster was built around: a control plane, or half of the workers.
-func downLevel(of Cluster) Level {
-	if of.ReadyPlanes < of.Planes || of.ReadyWorkers*2 < of.Workers {
+// downLevel returns Broken if a control plane, or more than half of the workers, is not Ready, and else Attention.
+func downLevel(counts Cluster) Level {
+	if counts.ReadyControlPlanes < counts.ControlPlanes || counts.ReadyWorkers*2 < counts.Workers {
 		return Broken
 	}
 	return Attention
 }
 
-// sums are the nodes of a cluster by what matters to it.
-type sums struct {
-	down, stopped, asks, busy group
-	found                     group     // run already, and are not taken over
-	ready                     time.Time // when the last of those that are Ready became so
+// nodeGroups sorts the nodes of a cluster by their condition.
+type nodeGroups struct {
+	down, stopped, asks, busy nodeGroup
+	unadopted                 nodeGroup // already running, but not taken over
+	lastReady                 time.Time // when the last node became Ready
 }
 
-// group are nodes that do alike: the first of them by name, and since when the first has been so.
-type group struct {
-	number int
+// nodeGroup collects nodes with the same condition. It keeps the first node's word and reason, and the earliest time.
+type nodeGroup struct {
+	count  int
 	names  []string
-	why    string
-	one    string // what one of them is called: "Install stopped"
+	reason string
+	word   string // "Install stopped"
 	since  time.Time
 }
 
-func (g *group) add(name string, is Condition) {
-	g.number++
+func (g *nodeGroup) add(name string, cond Condition) {
+	g.count++
 	g.names = append(g.names, name)
-	if g.one == "" {
-		g.one, g.why = is.Word, is.Why
+	if g.word == "" {
+		g.word, g.reason = cond.Word, cond.Reason
 	}
-	if g.since.IsZero() || !is.Since.IsZero() && is.Since.Before(g.since) {
-		g.since = is.Since
+	if g.since.IsZero() || !cond.Since.IsZero() && cond.Since.Before(g.since) {
+		g.since = cond.Since
 	}
 }
 
-// namesShown is how many nodes are named; of more there is the number.
-const namesShown = 3
+// maxNamesShown is the largest group that is listed by name. Larger groups are counted.
+const maxNamesShown = 3
 
-// condition says the same of all of them. Without a word of its own it is called as the first of them is.
-func (g *group) condition(level Level, code Code, word string) Condition {
-	who := fmt.Sprintf("%d servers", g.number)
-	if g.number <= namesShown {
+// condition returns one condition for the whole group. An empty word means the first node's.
+func (g *nodeGroup) condition(level Level, code Code, word string) Condition {
+	who := fmt.Sprintf("%d servers", g.count)
+	if g.count <= maxNamesShown {
 		slices.SortFunc(g.names, fleet.CompareNames)
 		who = strings.Join(g.names, ", ")
 	}
 	if word != "" {
-		who += ": " + g.one
+		who += ": " + g.word
 	}
-	if g.number == 1 && g.why != "" {
-		who += ". " + g.why
+	if g.count == 1 && g.reason != "" {
+		who += ". " + g.reason
 	}
-	return Condition{level, code, cmp.Or(word, g.one), who, g.since}
+	return Condition{level, code, cmp.Or(word, g.word), who, g.since}
 }
 
-func sum(nodes []Node, latest []fleet.Operation) (s sums) {
+func groupNodes(nodes []Node, latest []fleet.Operation) (s nodeGroups) {
 	for _, n := range nodes {
-		switch n.Is.Code {
+		switch n.Condition.Code {
 		case NotReady, Missing:
-			s.down.add(n.Name, n.Is)
+			s.down.add(n.Name, n.Condition)
 		case Stopped:
-			s.stopped.add(n.Name, n.Is)
+			s.stopped.add(n.Name, n.Condition)
 		case Asks:
-			s.asks.add(n.Name, n.Is)
+			s.asks.add(n.Name, n.Condition)
 		case Busy, Joining:
-			s.busy.add(n.Name, n.Is)
-		case RunsAlready:
-			s.found.add(n.Name, n.Is)
+			s.busy.add(n.Name, n.Condition)
+		case Unadopted:
+			s.unadopted.add(n.Name, n.Condition)
 		case Ready:
-			s.ready = later(s.ready, n.Is.Since)
+			s.lastReady = laterTime(s.lastReady, n.Condition.Since)
 		}
 	}
 
 	for _, op := range latest {
-		is := Condition{Word: stopped(op.Kind), Why: fleet.Capital(place(op)), Since: op.FinishedAt}
+		cond := Condition{Word: stoppedWord(op.Kind), Reason: fleet.Capital(describeFailure(op)), Since: op.FinishedAt}
 		switch op.State {
 		case fleet.Asking:
-			s.asks.add("etcd", Condition{Word: "Asks", Why: op.Question.Title, Since: op.UpdatedAt})
+			s.asks.add("etcd", Condition{Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt})
 		case fleet.Failed:
-			s.stopped.add(cmp.Or(verb.Of(op.Kind).Part, "etcd"), is)
+			s.stopped.add(cmp.Or(verb.Of(op.Kind).Part, "etcd"), cond)
 		}
 	}
 

@@ -1,8 +1,8 @@
-// Package condition gives the state of a server, a cluster or an operation: in a word, since when, and why. Pages, REST and CLI all
-// show this word, so one thing never has two names. It decides by records alone and changes nothing.
+// Package condition derives the state of a server, a cluster or an operation: one word, since when, and why. Pages, REST and CLI
+// all show this word, so one state never has two names. It reads only records and changes nothing.
 //
-// Trouble wins over work: a question comes first, then what is broken, then what is under way, and "well" only where something
-// is known to be well.
+// Problems take precedence over work: a question comes first, then what is broken, then what is in progress. Something is OK
+// only if that is known.
 package condition
 
 import (
@@ -14,35 +14,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Level is how much something wants a person.
+// Level is how much attention something needs.
 type Level string
 
-// The levels. An empty one needs no judgement: a free server is neither well nor unwell.
+// The levels. The empty level is neutral: a free server is neither healthy nor unhealthy.
 const (
 	OK        Level = "ok"        // nothing to do
-	Working   Level = "working"   // something is being done; it ends by itself
+	Working   Level = "working"   // work is in progress and ends by itself
 	Attention Level = "attention" // a person is needed, or should know
 	Broken    Level = "broken"    // it stopped
 )
 
-// Condition is how something does.
+// Condition is the state of something as people see it.
 type Condition struct {
-	Level Level
-	Code  Code      // the same for programs; "" of operations, whose state says it
-	Word  string    // "Ready"
-	Why   string    // a sentence without its dot; "" if there is nothing to add
-	Since time.Time // zero: not known
+	Level  Level
+	Code   Code      // for programs; "" for operations, which have a state
+	Word   string    // "Ready"
+	Reason string    // a sentence without its period; may be empty
+	Since  time.Time // zero: not known
 }
 
-// Code is what a condition of servers and clusters is called by programs.
+// Code is the machine-readable name of a server's or cluster's condition.
 type Code string
 
-// The codes of servers. A cluster's are in cluster.go.
+// Codes of servers. See cluster.go for the codes of clusters.
 const (
 	Free         Code = "free"          // in no cluster
-	NotInstalled Code = "not-installed" // in a cluster, without Talos of ours
-	RunsAlready  Code = "runs-already"  // runs as a node of its cluster, and is not taken over yet
-	Busy         Code = "busy"          // an operation has it
+	NotInstalled Code = "not-installed" // in a cluster, but we have not installed Talos
+	Unadopted    Code = "runs-already"  // runs as a node of its cluster, and is not taken over yet
+	Busy         Code = "busy"          // an operation is working on it
 	Joining      Code = "joining"       // runs Talos; its node is not Ready yet
 	Ready        Code = "ready"
 	NotReady     Code = "not-ready" // its node was Ready
@@ -52,45 +52,44 @@ const (
 	Missing      Code = "missing"   // its account does not list it any more
 )
 
-// OfServer says how a server does. latest is the newest operation on it, nil if there is none, or none that still matters: see
-// manage.Standing.
+// OfServer returns the condition of a server. latest is its newest operation, or nil if none still matters; see manage.FleetStatus.
 func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	var op fleet.Operation
-	if latest != nil && !past(s, *latest) {
+	if latest != nil && !isFromFormerCluster(s, *latest) {
 		op = *latest
 	}
 	active := op.ID != "" && !op.State.Final()
-	lost := s.State == fleet.Unhealthy
+	unhealthy := s.State == fleet.Unhealthy
 	switch {
 	case op.State == fleet.Asking:
 		return Condition{Attention, Asks, "Asks", op.Question.Title, op.UpdatedAt}
-	case active && (!lost || verb.Of(op.Kind).StopsNode):
-		return Condition{Working, Busy, verb.Of(op.Kind).Doing, Standing(op), op.CreatedAt}
+	case active && (!unhealthy || verb.Of(op.Kind).StopsNode):
+		return Condition{Working, Busy, verb.Of(op.Kind).Doing, DescribeProgress(op), op.CreatedAt}
 	case !s.MissingAt.IsZero():
-		return Condition{gone(lost), Missing, "Missing", "Its account does not list it any more", s.MissingAt}
-	case inRescue(s, op):
-		return Condition{gone(lost), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
-	case lost:
+		return Condition{absenceLevel(unhealthy), Missing, "Missing", "Its account does not list it any more", s.MissingAt}
+	case isLeftInRescue(s, op):
+		return Condition{absenceLevel(unhealthy), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
+	case unhealthy:
 		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capital(s.StateWhy), "Its node was Ready and is not any more"), s.StateSince}
 	case op.State == fleet.Failed && s.State == fleet.Ready:
-		return Condition{Attention, Ready, "Ready", stopped(op.Kind) + " " + place(op), op.FinishedAt}
+		return Condition{Attention, Ready, "Ready", stoppedWord(op.Kind) + " " + describeFailure(op), op.FinishedAt}
 	case op.State == fleet.Failed && (s.State != fleet.Broken || verb.Of(op.Kind).StopsNode):
-		return Condition{Broken, Stopped, stopped(op.Kind), fleet.Capital(place(op)), op.FinishedAt}
+		return Condition{Broken, Stopped, stoppedWord(op.Kind), fleet.Capital(describeFailure(op)), op.FinishedAt}
 	}
 
-	return byState(s, op)
+	return ofServerState(s, op)
 }
 
-// Cordoned is the condition of a server whose node takes no new pods since a moment. Only one that is Ready changes: all else matters more.
-func (c Condition) Cordoned(since time.Time) Condition {
+// WithCordon adjusts a server's condition for a cordon. Only Ready changes, because every other condition matters more.
+func (c Condition) WithCordon(since time.Time) Condition {
 	if c.Code != Ready {
 		return c
 	}
-	return Condition{Attention, Ready, "Ready, cordoned", cmp.Or(c.Why, "It takes no new pods"), since}
+	return Condition{Attention, Ready, "Ready, cordoned", cmp.Or(c.Reason, "It takes no new pods"), since}
 }
 
-// byState is how a server does that no operation has, or stopped at.
-func byState(s fleet.Server, op fleet.Operation) Condition {
+// ofServerState returns the condition of a server from its state, when no operation determines it.
+func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	cancelled := ""
 	if op.State == fleet.Cancelled {
 		cancelled = "Its " + verb.Of(op.Kind).Noun + " was cancelled"
@@ -104,41 +103,42 @@ func byState(s fleet.Server, op fleet.Operation) Condition {
 		return Condition{Working, Joining, "Joining", "It runs Talos; its node is not Ready yet", s.StateSince}
 	case fleet.Broken:
 		why := cmp.Or(cancelled, "Its disk was written, but it is no node yet")
-		return Condition{Broken, Stopped, stopped(verb.Install.Kind), why, later(op.FinishedAt, s.StateSince)}
+		return Condition{Broken, Stopped, stoppedWord(verb.Install.Kind), why, laterTime(op.FinishedAt, s.StateSince)}
 	}
 
 	switch {
 	case !s.Assignment.Assigned() && s.StateWhy != "":
 		return Condition{Attention, Free, "Free", s.StateWhy, s.StateSince}
 	case !s.Assignment.Assigned():
-		return Condition{Level: "", Code: Free, Word: "Free", Why: cancelled}
+		return Condition{Level: "", Code: Free, Word: "Free", Reason: cancelled}
 	case s.Unadopted():
-		return Condition{Attention, RunsAlready, "Runs already", s.StateWhy, s.StateSince}
+		return Condition{Attention, Unadopted, "Runs already", s.StateWhy, s.StateSince}
 	case s.Assignment.Draft:
-		return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Why: "Its assignment is a draft. Publish it before you install"}
+		return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Reason: "Its assignment is a draft. Publish it before you install"}
 	}
 
-	return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Why: cmp.Or(cancelled, "Install Talos to make it a node")}
+	return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Reason: cmp.Or(cancelled, "Install Talos to make it a node")}
 }
 
-// gone is how bad it is that a server cannot be a node.
-func gone(lost bool) Level {
-	if lost {
+// absenceLevel returns the level for a server that is missing or in rescue. It is worse if a node went down with it.
+func absenceLevel(unhealthy bool) Level {
+	if unhealthy {
 		return Broken
 	}
 	return Attention
 }
 
-// past says whether an operation that is over was on the server as part of another cluster, or of one that it has left.
-func past(s fleet.Server, op fleet.Operation) bool {
+// isFromFormerCluster reports whether a finished operation belongs to a cluster that the server is no longer in.
+func isFromFormerCluster(s fleet.Server, op fleet.Operation) bool {
 	return op.State.Final() && op.ClusterID != "" && op.ClusterID != s.Assignment.ClusterID
 }
 
-// noticed is how long it may take until a node is found to be down.
-const noticed = 10 * time.Minute
+// maxDetectionDelay is how long it may take until a node is found to be down.
+const maxDetectionDelay = 10 * time.Minute
 
-// inRescue says whether a server was left in the rescue system. A node that is Ready since, or was lost long after, has left it.
-func inRescue(s fleet.Server, op fleet.Operation) bool {
+// isLeftInRescue reports whether op left the server in the rescue system. A node that has become Ready since, or failed long
+// afterwards, has left it.
+func isLeftInRescue(s fleet.Server, op fleet.Operation) bool {
 	if !verb.Of(op.Kind).EndsRescued || op.State != fleet.Succeeded {
 		return false
 	}
@@ -146,13 +146,13 @@ func inRescue(s fleet.Server, op fleet.Operation) bool {
 	case fleet.Ready:
 		return since <= 0
 	case fleet.Unhealthy:
-		return since < noticed
+		return since < maxDetectionDelay
 	}
 	return true
 }
 
-// place is where an operation stopped, and why.
-func place(op fleet.Operation) string {
+// describeFailure returns the step at which an operation stopped, and its error.
+func describeFailure(op fleet.Operation) string {
 	text := ""
 	if op.Step != "" {
 		text = "at “" + op.Step + "”"
@@ -163,7 +163,7 @@ func place(op fleet.Operation) string {
 	return text
 }
 
-func later(a, b time.Time) time.Time {
+func laterTime(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

@@ -18,8 +18,8 @@ var update = flag.Bool("update", false, "write the golden files anew")
 
 var noon = time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 
-// golden compares a text with a file that people have read.
-func golden(t *testing.T, name, got string) {
+// checkGolden compares got with a reviewed file in testdata.
+func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := "testdata/" + name
 	if *update {
@@ -36,20 +36,20 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-func line(b *strings.Builder, of string, c condition.Condition) {
+func writeCondition(b *strings.Builder, label string, c condition.Condition) {
 	since := ""
 	if !c.Since.IsZero() {
 		since = c.Since.Format(" (15:04)")
 	}
-	fmt.Fprintf(b, "%-44s %-9s %-13s %s%s", of, c.Level, c.Code, c.Word, since)
-	if c.Why != "" {
-		fmt.Fprintf(b, ": %s", c.Why)
+	fmt.Fprintf(b, "%-44s %-9s %-13s %s%s", label, c.Level, c.Code, c.Word, since)
+	if c.Reason != "" {
+		fmt.Fprintf(b, ": %s", c.Reason)
 	}
 	b.WriteByte('\n')
 }
 
-// stages are the states of an operation with what it says in each.
-func stages(kind string) []*fleet.Operation {
+// operationsInEachState returns nil, followed by an operation of this kind in each state.
+func operationsInEachState(kind string) []*fleet.Operation {
 	op := fleet.Operation{ID: "o", Kind: kind, ClusterID: "prod", Step: "boot Talos", CreatedAt: noon.Add(time.Hour), UpdatedAt: noon.Add(2 * time.Hour)}
 	all := []*fleet.Operation{nil}
 	for _, state := range []fleet.OperationState{fleet.Running, fleet.Waiting, fleet.Asking, fleet.Failed, fleet.Cancelled, fleet.Succeeded} {
@@ -71,12 +71,12 @@ func stages(kind string) []*fleet.Operation {
 	return all
 }
 
-// Every mix of a server's record and the newest operation on it.
+// Covers every combination of a server's record and its newest operation.
 func TestHowServersDo(t *testing.T) {
 	var b strings.Builder
 	for _, state := range []fleet.State{fleet.Known, fleet.Installing, fleet.Configured, fleet.Ready, fleet.Unhealthy, fleet.Broken} {
 		for _, kind := range []string{"server.install", "server.rescue", "server.vswitch"} {
-			for _, op := range stages(kind) {
+			for _, op := range operationsInEachState(kind) {
 				if op == nil && kind != "server.install" {
 					continue
 				}
@@ -84,24 +84,24 @@ func TestHowServersDo(t *testing.T) {
 				if state == fleet.Unhealthy {
 					s.StateWhy = "it is switched off"
 				}
-				of := string(state)
+				counts := string(state)
 				if op != nil {
-					of += ", " + kind + " " + string(op.State)
+					counts += ", " + kind + " " + string(op.State)
 				}
 				c := condition.OfServer(s, op)
-				line(&b, of, c)
+				writeCondition(&b, counts, c)
 				if op != nil && op.State == fleet.Failed && c.Level != condition.Broken && state != fleet.Ready {
-					t.Errorf("%s looks like %s", of, c.Level)
+					t.Errorf("%s looks like %s", counts, c.Level)
 				}
 				if c.Level == condition.OK && state != fleet.Ready {
-					t.Errorf("%s is said to be well", of)
+					t.Errorf("%s is said to be well", counts)
 				}
 			}
 		}
 	}
 
-	failed := stages("server.install")[4]
-	for _, of := range []struct {
+	failed := operationsInEachState("server.install")[4]
+	for _, counts := range []struct {
 		why string
 		s   fleet.Server
 		op  *fleet.Operation
@@ -113,15 +113,15 @@ func TestHowServersDo(t *testing.T) {
 		{"a node that is not listed any more", fleet.Server{State: fleet.Ready, MissingAt: noon, Assignment: fleet.Assignment{ClusterID: "prod"}}, nil},
 		{"a lost node that is not listed any more", fleet.Server{State: fleet.Unhealthy, MissingAt: noon, Assignment: fleet.Assignment{ClusterID: "prod"}}, nil},
 	} {
-		line(&b, of.why, condition.OfServer(of.s, of.op))
+		writeCondition(&b, counts.why, condition.OfServer(counts.s, counts.op))
 	}
-	golden(t, "servers.txt", b.String())
+	checkGolden(t, "servers.txt", b.String())
 }
 
-// nodes are servers by a word each: "cp+" is a Ready control plane, "w-" a worker that is not Ready any more, "w!" one whose
-// install stopped, "w?" one whose install asks, "w~" one that is being installed, "w." one that is not installed.
-func nodes(words string) (all []condition.Node) {
-	ops := stages("server.install")
+// parseNodes builds one node per word. "cp+" is a Ready control plane. For workers, "w-" is no longer Ready, "w!" has a stopped
+// install, "w?" an install that asks, "w~" is being installed, and "w." is not installed.
+func parseNodes(words string) (all []condition.Node) {
+	ops := operationsInEachState("server.install")
 	for i, word := range strings.Fields(words) {
 		role, name := fleet.Worker, fmt.Sprintf("w-%d", i+1)
 		if strings.HasPrefix(word, "cp") {
@@ -141,7 +141,7 @@ func nodes(words string) (all []condition.Node) {
 		case '~':
 			op = ops[1]
 		}
-		all = append(all, condition.Node{Name: name, Role: role, State: s.State, Is: condition.OfServer(s, op)})
+		all = append(all, condition.Node{Name: name, Role: role, State: s.State, Condition: condition.OfServer(s, op)})
 	}
 
 	return all
@@ -152,7 +152,7 @@ func TestHowClustersDo(t *testing.T) {
 	bad := func(why string) fleet.Finding { return fleet.Finding{Since: noon.Add(time.Hour), Why: why} }
 	fine := fleet.ClusterHealth{API: well, Endpoint: well, Etcd: well}
 	var b strings.Builder
-	for _, of := range []struct {
+	for _, counts := range []struct {
 		why    string
 		born   bool
 		health fleet.ClusterHealth
@@ -183,23 +183,23 @@ func TestHowClustersDo(t *testing.T) {
 		{"its control planes have left", true, fine, "w+ w+"},
 		{"all are down, nobody looked yet", true, fleet.ClusterHealth{}, "cp- w-"},
 	} {
-		c := fleet.Cluster{CreatedAt: noon, Health: of.health}
-		if of.born {
+		c := fleet.Cluster{CreatedAt: noon, Health: counts.health}
+		if counts.born {
 			c.BootstrappedAt = noon
 		}
-		is := condition.OfCluster(c, nodes(of.nodes))
-		line(&b, of.why, is.Condition)
-		if strings.ContainsAny(of.nodes, "-!?") && is.Level != condition.Broken && is.Level != condition.Attention {
-			t.Errorf("%s: trouble looks like %q", of.why, is.Level)
+		cond := condition.OfCluster(c, parseNodes(counts.nodes))
+		writeCondition(&b, counts.why, cond.Condition)
+		if strings.ContainsAny(counts.nodes, "-!?") && cond.Level != condition.Broken && cond.Level != condition.Attention {
+			t.Errorf("%s: trouble looks like %q", counts.why, cond.Level)
 		}
 	}
-	golden(t, "clusters.txt", b.String())
+	checkGolden(t, "clusters.txt", b.String())
 }
 
 func TestHowOperationsDo(t *testing.T) {
 	var b strings.Builder
-	for _, op := range stages("server.install")[1:] {
-		line(&b, string(op.State), condition.OfOperation(*op))
+	for _, op := range operationsInEachState("server.install")[1:] {
+		writeCondition(&b, string(op.State), condition.OfOperation(*op))
 	}
-	golden(t, "operations.txt", b.String())
+	checkGolden(t, "operations.txt", b.String())
 }

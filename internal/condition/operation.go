@@ -7,56 +7,56 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// stopped says that an operation of a kind did not come to its end.
-func stopped(kind string) string { return fleet.Capital(verb.Of(kind).Noun) + " stopped" }
+// stoppedWord returns the word for a failed operation of this kind: "Install stopped".
+func stoppedWord(kind string) string { return fleet.Capital(verb.Of(kind).Noun) + " stopped" }
 
-// OfOperation says how an operation does.
+// OfOperation returns the condition of an operation.
 func OfOperation(op fleet.Operation) Condition {
 	switch op.State {
 	case fleet.Pending:
 		return Condition{Level: Working, Word: "Queued", Since: op.CreatedAt}
 	case fleet.Running:
-		return Condition{Level: Working, Word: "Running", Why: op.Step, Since: op.CreatedAt}
+		return Condition{Level: Working, Word: "Running", Reason: op.Step, Since: op.CreatedAt}
 	case fleet.Waiting:
-		return Condition{Level: Working, Word: "Waiting", Why: WaitingFor(op), Since: op.CreatedAt}
+		return Condition{Level: Working, Word: "Waiting", Reason: DescribeWait(op), Since: op.CreatedAt}
 	case fleet.Asking:
-		return Condition{Level: Attention, Word: "Asks", Why: op.Question.Title, Since: op.UpdatedAt}
+		return Condition{Level: Attention, Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt}
 	case fleet.Succeeded:
 		if op.Outcome != "" {
-			return Condition{Level: Attention, Word: op.Outcome, Why: WithoutSteps(op), Since: op.FinishedAt}
+			return Condition{Level: Attention, Word: op.Outcome, Reason: DescribeSkippedSteps(op), Since: op.FinishedAt}
 		}
-		return Condition{Level: OK, Word: "Done", Why: WithoutSteps(op), Since: op.FinishedAt}
+		return Condition{Level: OK, Word: "Done", Reason: DescribeSkippedSteps(op), Since: op.FinishedAt}
 	case fleet.Cancelled:
-		return Condition{Level: Attention, Word: "Cancelled", Why: "at “" + op.Step + "”", Since: op.FinishedAt}
+		return Condition{Level: Attention, Word: "Cancelled", Reason: "at “" + op.Step + "”", Since: op.FinishedAt}
 	case fleet.Failed:
-		return Condition{Level: Broken, Word: "Failed", Why: op.Error, Since: op.FinishedAt}
+		return Condition{Level: Broken, Word: "Failed", Reason: op.Error, Since: op.FinishedAt}
 	}
 	return Condition{Level: Attention, Word: string(op.State)}
 }
 
-// Standing is where a running operation stands, and what for it waits.
-func Standing(op fleet.Operation) string {
+// DescribeProgress returns the current step of an active operation, and what it waits for.
+func DescribeProgress(op fleet.Operation) string {
 	switch {
 	case op.State == fleet.Asking:
 		return "Asks a question at “" + op.Step + "”"
 	case op.State == fleet.Waiting && op.WaitingFor != "":
-		return fleet.Capital(op.Step) + ": " + WaitingFor(op)
+		return fleet.Capital(op.Step) + ": " + DescribeWait(op)
 	case op.Step == "":
 		return "Queued"
 	}
 	return fleet.Capital(op.Step)
 }
 
-// WaitingFor says for what an operation waits.
-func WaitingFor(op fleet.Operation) string {
+// DescribeWait returns what an operation waits for, as "waiting for …".
+func DescribeWait(op fleet.Operation) string {
 	if op.WaitingFor == "" {
 		return "Waiting"
 	}
 	return "waiting for " + op.WaitingFor
 }
 
-// WithoutSteps names the steps that a person had left out.
-func WithoutSteps(op fleet.Operation) string {
+// DescribeSkippedSteps names the steps that a person skipped, as "without …". It returns "" if there are none.
+func DescribeSkippedSteps(op fleet.Operation) string {
 	var names []string
 	for _, s := range op.Steps {
 		if s.State == fleet.Skipped {

@@ -56,7 +56,7 @@ func (s Standing) Busy(serverID string) bool {
 func (s Standing) Server(v fleet.Server) condition.Condition {
 	is := condition.OfServer(v, s.servers[v.ID])
 	if since, cordoned := s.cordons[v.ID]; cordoned {
-		return is.Cordoned(since)
+		return is.WithCordon(since)
 	}
 	return is
 }
@@ -71,9 +71,9 @@ func (s Standing) Cordoned(serverID string) bool {
 func (s Standing) Cluster(c fleet.Cluster, nodes []fleet.Server) condition.Cluster {
 	all := make([]condition.Node, len(nodes))
 	for i, v := range nodes {
-		all[i] = condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: v.State, Is: s.Server(v)}
+		all[i] = condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: v.State, Condition: s.Server(v)}
 	}
-	return condition.OfCluster(c, all, s.clusters[c.ID]...).Despite(s.troubles[c.ID])
+	return condition.OfCluster(c, all, s.clusters[c.ID]...).WithFaults(s.troubles[c.ID])
 }
 
 // Troubles are what is not well with a cluster now, the urgent first.

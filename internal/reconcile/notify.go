@@ -165,7 +165,7 @@ func (r *Reconciler) stops(ctx context.Context, clusters map[string]string) (all
 	for _, s := range stops {
 		// What is alike is said in the same words: that of the first.
 		is := condition.OfOperation(s.Operations[0])
-		text := verb.Of(s.Operations[0].Kind).Noun + " " + strings.ToLower(is.Word) + ": " + is.Why
+		text := verb.Of(s.Operations[0].Kind).Noun + " " + strings.ToLower(is.Word) + ": " + is.Reason
 		for _, op := range s.Operations {
 			subject := servers[op.ServerID]
 			if subject == "" {

@@ -29,7 +29,7 @@ type Status struct {
 }
 
 // Said is a condition as a status. Since when is told beside it.
-func Said(c condition.Condition) Status { return Status{c.Level, c.Word, c.Why} }
+func Said(c condition.Condition) Status { return Status{c.Level, c.Word, c.Reason} }
 
 // OperationStatus says how an operation does.
 func OperationStatus(op fleet.Operation) Status { return Said(condition.OfOperation(op)) }
@@ -46,11 +46,11 @@ func StepStatus(s fleet.OperationStep) Status {
 }
 
 // StepDetail is where an operation stands, and what for it waits or asks.
-func StepDetail(op fleet.Operation) string { return condition.Standing(op) }
+func StepDetail(op fleet.Operation) string { return condition.DescribeProgress(op) }
 
-func WithoutSteps(op fleet.Operation) string { return condition.WithoutSteps(op) }
+func WithoutSteps(op fleet.Operation) string { return condition.DescribeSkippedSteps(op) }
 
-func WaitingFor(op fleet.Operation) string { return condition.WaitingFor(op) }
+func WaitingFor(op fleet.Operation) string { return condition.DescribeWait(op) }
 
 func KindTitle(kind string) string { return verb.Of(kind).Title }
 

@@ -44,7 +44,7 @@ func StateOptions() []page.Option {
 		{Value: string(condition.Missing), Name: "Missing"},
 		{Value: string(condition.InRescue), Name: "In rescue"},
 		{Value: string(condition.NotInstalled), Name: "Not installed"},
-		{Value: string(condition.RunsAlready), Name: "Runs already"},
+		{Value: string(condition.Unadopted), Name: "Runs already"},
 		{Value: string(condition.Busy), Name: "Under way"},
 		{Value: string(condition.Joining), Name: "Joining"},
 		{Value: string(condition.Ready), Name: "Ready"},

@@ -63,7 +63,7 @@ func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.Standin
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
 		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(nodes),
 		Status: page.Said(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.Urgent(c.ID), Health: c.Health,
-		Planes: is.Planes, ReadyPlanes: is.ReadyPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers,
+		Planes: is.ControlPlanes, ReadyPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers,
 	}
 	for _, v := range nodes {
 		if site := SiteOf(v.Location); !slices.Contains(row.Sites, site) {
