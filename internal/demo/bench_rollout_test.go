@@ -14,14 +14,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// All of 100 nodes reboot, ten workers at a time. The least that this can take is told by one worker and one control plane that reboot alone:
-// control planes go one by one, and workers that are away together are in one location.
+// BenchmarkRollout reboots 100 nodes, ten workers at a time. The lower bound comes from rebooting one worker and one control
+// plane alone: control planes go one by one, and workers that go down together share a location.
 func BenchmarkRollout(b *testing.B) {
 	const atOnce = 10
 	for b.Loop() {
-		s := stageFor(b, Options{Servers: 100, Speed: 20, Dir: b.TempDir()})
+		s := startBenchRunner(b, Options{Servers: 100, Speed: 20, Dir: b.TempDir()})
 		ctx, cancel := context.WithTimeout(b.Context(), 20*time.Minute)
-		if err := s.perform(ctx); err != nil {
+		if err := s.runWithTimeout(ctx); err != nil {
 			b.Fatal(err)
 		}
 		clusters, err := s.app.Store.Clusters(ctx)
@@ -37,7 +37,7 @@ func BenchmarkRollout(b *testing.B) {
 		for _, n := range nodes {
 			role := n.Assignment.Role
 			if alone[role] == 0 {
-				alone[role] = s.takes(ctx, b, verb.Reboot.Kind, n.Name, verb.RebootOptions{Sure: verb.Sure{Yes: true}})
+				alone[role] = s.timeOperation(ctx, b, verb.Reboot.Kind, n.Name, verb.RebootOptions{Sure: verb.Sure{Yes: true}})
 			}
 			if role == fleet.ControlPlane {
 				least += alone[role]
@@ -59,13 +59,13 @@ func BenchmarkRollout(b *testing.B) {
 			b.Fatal(err)
 		}
 		b.ReportMetric(time.Since(begun).Seconds(), "s-plan-of-100")
-		var calls atomic.Int64 // connections to nodes and to the Kubernetes API, each for a call or a few
+		var calls atomic.Int64 // connections to nodes and the Kubernetes API, each for a few calls at most
 		dial := s.app.Operations.Dial
 		s.app.Operations.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			calls.Add(1)
 			return dial(ctx, network, addr)
 		}
-		took := s.takes(ctx, b, verb.RebootCluster.Kind, clusters[0].Name, options)
+		took := s.timeOperation(ctx, b, verb.RebootCluster.Kind, clusters[0].Name, options)
 		var memory runtime.MemStats
 		runtime.ReadMemStats(&memory)
 		b.ReportMetric(float64(calls.Load())/float64(len(nodes)), "connections-a-node")
@@ -73,12 +73,12 @@ func BenchmarkRollout(b *testing.B) {
 		b.ReportMetric(took.Seconds(), "s-rollout-of-100")
 		b.ReportMetric(took.Seconds()/least.Seconds(), "of-the-least(<1.1)")
 		cancel()
-		s.drop()
+		s.shutdown()
 	}
 }
 
-// takes is how long an operation takes that has to succeed.
-func (s *stage) takes(ctx context.Context, b *testing.B, kind, ref string, options any) time.Duration {
+// timeOperation runs an operation, which must succeed, and returns its duration.
+func (s *runner) timeOperation(ctx context.Context, b *testing.B, kind, ref string, options any) time.Duration {
 	b.Helper()
 	text, err := json.Marshal(options)
 	if err != nil {

@@ -15,26 +15,26 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// How long from the start of the program to its first answer, how much memory it has resident with 1,000 servers, how
-// large it is. The program is the stripped binary that people run.
+// BenchmarkStart measures the stripped release binary: its size, the time to its first response, and its resident memory with
+// 1,000 servers.
 func BenchmarkStart(b *testing.B) {
 	dir := b.TempDir()
 	binary := filepath.Join(dir, "talos-manager")
-	build(b, binary)
+	buildBinary(b, binary)
 	info, err := os.Stat(binary)
 	if err != nil {
 		b.Fatal(err)
 	}
 	data := filepath.Join(dir, "data")
-	fleetOf(b, data, 1000)
+	seedDataDir(b, data, 1000)
 	for b.Loop() {
-		b.ReportMetric(startOnce(b, binary, data, 1000), "s-to-answer(<1)")
+		b.ReportMetric(timeStartup(b, binary, data, 1000), "s-to-answer(<1)")
 	}
 	b.ReportMetric(float64(info.Size())/1e6, "MB-binary(<100)")
 }
 
-// build makes the stripped binary that people run.
-func build(b *testing.B, binary string) {
+// buildBinary builds the stripped release binary.
+func buildBinary(b *testing.B, binary string) {
 	b.Helper()
 	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", binary, "../../cmd/talos-manager")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
@@ -43,34 +43,34 @@ func build(b *testing.B, binary string) {
 	}
 }
 
-// fleetOf makes a data directory of a manager that has listed so many servers.
-func fleetOf(b *testing.B, data string, servers int) {
+// seedDataDir creates the data directory of a manager that has synced the given number of servers.
+func seedDataDir(b *testing.B, data string, servers int) {
 	b.Helper()
-	s := stageFor(b, Options{Servers: servers, Speed: 100, Dir: filepath.Dir(data)})
-	defer s.drop()
-	if err := s.accounts(b.Context()); err != nil {
+	s := startBenchRunner(b, Options{Servers: servers, Speed: 100, Dir: filepath.Dir(data)})
+	defer s.shutdown()
+	if err := s.addAccounts(b.Context()); err != nil {
 		b.Fatal(err)
 	}
 }
 
-func stageFor(b *testing.B, o Options) *stage {
+func startBenchRunner(b *testing.B, o Options) *runner {
 	b.Helper()
 	o = o.withDefaults()
 	o.Listen = "127.0.0.1:0"
-	o.Log = quiet
+	o.Log = discardLog
 	if err := os.MkdirAll(filepath.Join(o.Dir, "data"), 0o700); err != nil {
 		b.Fatal(err)
 	}
-	s, err := raise(b.Context(), o)
+	s, err := startRunner(b.Context(), o)
 	if err != nil {
 		b.Fatal(err)
 	}
 	return s
 }
 
-var resident = regexp.MustCompile(`VmRSS:\s+(\d+) kB`)
+var rssPattern = regexp.MustCompile(`VmRSS:\s+(\d+) kB`)
 
-func startOnce(b *testing.B, binary, data string, servers int) float64 {
+func timeStartup(b *testing.B, binary, data string, servers int) float64 {
 	b.Helper()
 	password, err := os.ReadFile(filepath.Join(data, "password"))
 	if err != nil {
@@ -119,19 +119,19 @@ func startOnce(b *testing.B, binary, data string, servers int) float64 {
 		b.Fatal(err)
 	}
 
-	kb, _ := strconv.Atoi(resident.FindStringSubmatch(string(status))[1])
+	kb, _ := strconv.Atoi(rssPattern.FindStringSubmatch(string(status))[1])
 	b.ReportMetric(float64(kb)/1024, "MB-resident(<150)")
 	return took
 }
 
-// 1,000 servers are listed: how long it takes, and how many calls of the budgets it costs.
+// BenchmarkSync measures the time and the API calls that syncing 1,000 servers takes.
 func BenchmarkSync(b *testing.B) {
-	s := stageFor(b, Options{Servers: 1000, Speed: 100, Dir: b.TempDir()})
-	defer s.drop()
-	if err := s.accounts(b.Context()); err != nil {
+	s := startBenchRunner(b, Options{Servers: 1000, Speed: 100, Dir: b.TempDir()})
+	defer s.shutdown()
+	if err := s.addAccounts(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	before, _ := s.calls()
+	before, _ := s.apiCallCounts()
 	n := 0
 	for b.Loop() {
 		begun := time.Now()
@@ -141,19 +141,19 @@ func BenchmarkSync(b *testing.B) {
 		b.ReportMetric(time.Since(begun).Seconds(), "s-sync-1000")
 		n++
 	}
-	after, refused := s.calls()
+	after, refused := s.apiCallCounts()
 	b.ReportMetric(float64(after-before)/float64(n), "calls/sync")
 	b.ReportMetric(float64(refused), "refused(=0)")
 }
 
-// calls counts what the simulated APIs were asked, and what they refused.
-func (s *stage) calls() (calls, refused int) {
-	for _, l := range s.world.logins {
+// apiCallCounts returns how many calls the simulated APIs received and how many they rejected.
+func (s *runner) apiCallCounts() (calls, refused int) {
+	for _, l := range s.inventory.logins {
 		for _, c := range s.sim.Robot.Counts(l.User) {
 			calls, refused = calls+c.Calls, refused+c.Refused
 		}
 	}
-	for _, t := range s.world.tokens {
+	for _, t := range s.inventory.tokens {
 		for _, c := range s.sim.Cloud.Counts(t) {
 			calls, refused = calls+c.Calls, refused+c.Refused
 		}
@@ -161,16 +161,16 @@ func (s *stage) calls() (calls, refused int) {
 	return calls, refused
 }
 
-// 200 installs at once, from rented servers to a cluster of 200 Ready nodes.
+// BenchmarkInstalls runs 200 installs at once, from rented servers to 200 Ready nodes.
 func BenchmarkInstalls(b *testing.B) {
 	for b.Loop() {
-		s := stageFor(b, Options{Servers: 200, Speed: 20, Dir: b.TempDir()})
+		s := startBenchRunner(b, Options{Servers: 200, Speed: 20, Dir: b.TempDir()})
 		begun := time.Now()
 		ctx, cancel := context.WithTimeout(b.Context(), 9*time.Minute)
-		err := s.perform(ctx)
+		err := s.runWithTimeout(ctx)
 		cancel()
-		_, refused := s.calls()
-		s.drop()
+		_, refused := s.apiCallCounts()
+		s.shutdown()
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -10,17 +10,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// BenchmarkYear has 500 servers for two years, each upgraded once a week. Ten are upgraded by a manager on a simulated Hetzner; what that leaves in the
-// database is written down again for the other servers and weeks. What is older than a year is deleted meanwhile, as the manager does.
+// BenchmarkYear simulates 500 servers that are upgraded weekly for two years. Ten are really upgraded on a simulated Hetzner,
+// and their records are copied for the other servers and weeks. Records older than a year are pruned along the way, as the
+// manager does.
 func BenchmarkYear(b *testing.B) {
 	const (
 		real, all = 10, 500
 		week      = 7 * 24 * time.Hour
 	)
 	for b.Loop() {
-		s := stageFor(b, Options{Story: "upgrade", Servers: real, Speed: 20, Dir: b.TempDir()})
+		s := startBenchRunner(b, Options{Story: "upgrade", Servers: real, Speed: 20, Dir: b.TempDir()})
 		ctx, cancel := context.WithTimeout(b.Context(), 20*time.Minute)
-		if err := s.perform(ctx); err != nil {
+		if err := s.runWithTimeout(ctx); err != nil {
 			b.Fatal(err)
 		}
 		operations, err := s.app.Store.Operations(ctx, store.OperationFilter{Kind: verb.Of(string(verb.Server) + ".upgrade").Kind})
@@ -40,6 +41,6 @@ func BenchmarkYear(b *testing.B) {
 			}
 		}
 		cancel()
-		s.drop()
+		s.shutdown()
 	}
 }

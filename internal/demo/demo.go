@@ -1,5 +1,5 @@
-// Package demo creates a cluster on a simulated Hetzner. It starts an app as serve does, only with the addresses and the dialer of the
-// simulator, and does everything else as a client of its API. So it shows what the product does.
+// Package demo creates a cluster on a simulated Hetzner. It starts an app as serve does, but with the simulator's addresses and
+// dialer. It does everything else through the API, so it shows the real product.
 package demo
 
 import (
@@ -22,26 +22,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Options of a demo. Zero values: five servers, no faults, 20 times faster than life.
+// Options configure a demo. The zero value means five servers, no faults, and 20 times real speed.
 type Options struct {
-	Story   string        // what it shows: one of Stories; "": the first
+	Story   string        // one of Stories; "" means the first
 	Servers int           // how many to install
-	Faults  uint64        // seed of injected faults; 0: none
-	Dir     string        // where it keeps its data and writes talosconfig, kubeconfig and env.sh
-	Once    bool          // end when the cluster is healthy, instead of staying up
-	Expose  bool          // every simulated API on loopback addresses
+	Faults  uint64        // seed for injected faults; 0 disables them
+	Dir     string        // for its data, talosconfig, kubeconfig and env.sh
+	Once    bool          // exit when the cluster is healthy
+	Expose  bool          // serve every simulated API on a loopback address
 	Speed   float64       // of the simulated world
-	Listen  string        // of the manager; "": 127.0.0.1:8080, or a free port if that is taken
-	Within  time.Duration // the job must be done by then; 0: 10 min
+	Listen  string        // the manager's address; default 127.0.0.1:8080, or a free port if that is taken
+	Timeout time.Duration // for the whole story; default 10 minutes
 	Out     io.Writer
 	Version string
-	Log     *slog.Logger // nil: to DIR/manager.log
+	Log     *slog.Logger // default: DIR/manager.log
 }
 
-// marker tells a folder of ours from one whose contents somebody needs.
-const marker = ".talos-manager-demo"
+// markerFile marks a directory as created by the demo, which may then delete its contents.
+const markerFile = ".talos-manager-demo"
 
-// Run runs the demo. With Once its error says why the cluster is not healthy; without it, it returns when ctx ends.
+// Run runs the demo. With Once it returns as soon as the story is over, with an error if the cluster is not healthy. Otherwise
+// it returns when ctx is done.
 func Run(ctx context.Context, o Options) error {
 	o = o.withDefaults()
 	if o.Servers < 1 || o.Servers > 2000 {
@@ -56,7 +57,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 
 	o.Dir = dir
-	release, err := prepare(o.Dir)
+	release, err := prepareDir(o.Dir)
 	if err != nil {
 		return err
 	}
@@ -73,14 +74,14 @@ func Run(ctx context.Context, o Options) error {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stage, err := raise(ctx, o)
+	stage, err := startRunner(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer stage.drop()
+	defer stage.shutdown()
 
-	err = stage.perform(ctx)
-	if err != nil && ctx.Err() != nil { // whatever it says: the manager that it asks ends, too
+	err = stage.runWithTimeout(ctx)
+	if err != nil && ctx.Err() != nil { // the error is a side effect: the manager is shutting down too
 		err = ctx.Err()
 	}
 	if o.Once || err != nil && ctx.Err() == nil {
@@ -93,7 +94,7 @@ func Run(ctx context.Context, o Options) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case err := <-stage.ended:
+	case err := <-stage.appDone:
 		return err
 	}
 }
@@ -109,8 +110,8 @@ func (o Options) withDefaults() Options {
 	if o.Speed <= 0 {
 		o.Speed = 20
 	}
-	if o.Within <= 0 {
-		o.Within = 10 * time.Minute
+	if o.Timeout <= 0 {
+		o.Timeout = 10 * time.Minute
 	}
 	if o.Out == nil {
 		o.Out = io.Discard
@@ -118,37 +119,37 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// prepare makes the folder anew, and keeps others out until release. One that is not empty and not ours is refused.
-func prepare(dir string) (release func(), err error) {
+// prepareDir resets the demo's directory and locks it until release is called. It rejects a non-empty directory that no demo created.
+func prepareDir(dir string) (release func(), err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
-	if _, err := os.Stat(filepath.Join(dir, marker)); err != nil && len(entries) > 0 {
+	if _, err := os.Stat(filepath.Join(dir, markerFile)); err != nil && len(entries) > 0 {
 		return nil, fleet.Errorf(fleet.Refused, "--dir %s is not empty and no demo made it", dir).WithHint("name another folder")
 	}
 
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
-	f, err := os.OpenFile(filepath.Join(dir, marker), os.O_CREATE|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(filepath.Join(dir, markerFile), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
 
-	if !lock(f) {
+	if !tryLock(f) {
 		f.Close()
 		return nil, fleet.Errorf(fleet.Conflict, "a demo runs in --dir %s", dir).WithHint("end it first, or name another folder")
 	}
-	if err := renew(dir, f); err != nil {
+	if err := resetDir(dir, f); err != nil {
 		f.Close()
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
 	return func() { f.Close() }, nil
 }
 
-// renew removes what an earlier demo left.
-func renew(dir string, f *os.File) error {
+// resetDir removes the files of an earlier demo.
+func resetDir(dir string, f *os.File) error {
 	for _, name := range []string{"data", "talosconfig", "kubeconfig", "env.sh", "manager.log"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
@@ -161,27 +162,27 @@ func renew(dir string, f *os.File) error {
 	return err
 }
 
-// stage is the manager and its pretend world.
-type stage struct {
-	o        Options
-	world    *cast
-	sim      *simulator.Simulator
-	app      *app.App
-	client   *client.Client
-	url      string
-	password string
-	token    string
-	begun    time.Time
-	ended    chan error // the manager's end
-	stop     context.CancelFunc
-	asked    *answers.Counter // of the service, in stories that have one
+// runner holds the manager and the simulator of a running demo.
+type runner struct {
+	opts      Options
+	inventory *inventory
+	sim       *simulator.Simulator
+	app       *app.App
+	client    *client.Client
+	url       string
+	password  string
+	token     string
+	startedAt time.Time
+	appDone   chan error // receives the result of App.Run
+	stop      context.CancelFunc
+	probes    *answers.Counter // nil in stories without a service
 }
 
-// raise starts the simulator and the manager.
-func raise(ctx context.Context, o Options) (*stage, error) {
-	s := &stage{o: o, begun: time.Now(), ended: make(chan error, 1)}
+// startRunner starts the simulator and the manager.
+func startRunner(ctx context.Context, o Options) (*runner, error) {
+	s := &runner{opts: o, startedAt: time.Now(), appDone: make(chan error, 1)}
 	var err error
-	if s.sim, s.world, err = populate(o); err != nil {
+	if s.sim, s.inventory, err = startSimulator(o); err != nil {
 		return nil, err
 	}
 
@@ -195,13 +196,13 @@ func raise(ctx context.Context, o Options) (*stage, error) {
 	settings, err := app.Read(map[string]string{
 		"data-dir": filepath.Join(o.Dir, "data"), "host": s.url, "listen": l.Addr().String(),
 		"robot-url": s.sim.RobotURL(), "cloud-url": s.sim.CloudURL(), "factory-url": s.sim.FactoryURL(),
-		"sync-every": "5m", "look-every": "2s", "pace": fmt.Sprint(o.Speed), "node-logs-listen": logsAt,
+		"sync-every": "5m", "look-every": "2s", "pace": fmt.Sprint(o.Speed), "node-logs-listen": logsAddr,
 	}, func(string) string { return "" }, "")
 	if err == nil {
 		s.app, err = app.New(ctx, settings, app.Options{
 			Version: o.Version, Log: o.Log, Dial: s.sim.Dial, UserSSHPort: s.sim.SSHPort(), QuickSecrets: true,
-			ListenLogs: func() (net.Listener, error) { return s.sim.World.Net.Listen(logsAt) },
-			// All its machines share the processor of this one.
+			ListenLogs: func() (net.Listener, error) { return s.sim.World.Net.Listen(logsAddr) },
+			// All simulated servers share this machine's CPU.
 			Engine: workflow.Options{Poll: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 		})
 	}
@@ -215,11 +216,11 @@ func raise(ctx context.Context, o Options) (*stage, error) {
 	running, stop := context.WithCancel(ctx)
 	s.stop = stop
 	go func() {
-		s.ended <- s.app.Run(running, l)
-		close(s.ended) // more than one may wait for it
+		s.appDone <- s.app.Run(running, l)
+		close(s.appDone) // there may be several waiters
 	}()
 	if err := s.login(ctx); err != nil {
-		s.drop()
+		s.shutdown()
 		return nil, err
 	}
 	return s, nil
@@ -241,18 +242,17 @@ func listen(ctx context.Context, addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// login makes an API token with the generated password, as a person would.
-func (s *stage) login(ctx context.Context) error {
+// login creates an API token with the generated password, as a user would.
+func (s *runner) login(ctx context.Context) error {
 	password, err := os.ReadFile(s.app.Access.PasswordFile)
 	if err != nil {
 		return err
 	}
 	s.password = string(password[:len(password)-1])
-	return s.enter(ctx)
+	return s.createTokenClient(ctx)
 }
 
-// enter makes a client that has a token of its own.
-func (s *stage) enter(ctx context.Context) error {
+func (s *runner) createTokenClient(ctx context.Context) error {
 	first, err := client.New(client.Options{URL: s.url, Password: s.password})
 	if err != nil {
 		return err
@@ -266,11 +266,11 @@ func (s *stage) enter(ctx context.Context) error {
 	return err
 }
 
-// drop ends the manager, then its world.
-func (s *stage) drop() {
+// shutdown stops the manager, then the simulator.
+func (s *runner) shutdown() {
 	s.stop()
 	select {
-	case <-s.ended:
+	case <-s.appDone:
 	case <-time.After(15 * time.Second):
 	}
 	s.app.Close()

@@ -17,13 +17,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-var quiet = slog.New(slog.DiscardHandler)
+var discardLog = slog.New(slog.DiscardHandler)
 
 // It has more workers than usual. The test of the upgrade has the default of five servers.
 func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Once: true, Servers: 7, Dir: dir, Speed: 60 / slower, Listen: "127.0.0.1:0", Out: &out, Log: quiet})
+	err := Run(t.Context(), Options{Once: true, Servers: 7, Dir: dir, Speed: 60 / raceSlowdown, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
@@ -54,7 +54,7 @@ func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 }
 
 func TestAllServersAreUpBeforeTheDemoOrdersAnything(t *testing.T) {
-	sim, cast, err := populate(Options{Servers: 5, Speed: 1})
+	sim, cast, err := startSimulator(Options{Servers: 5, Speed: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,14 +68,14 @@ func TestAllServersAreUpBeforeTheDemoOrdersAnything(t *testing.T) {
 
 func TestTheDemoSurvivesInjectedFaults(t *testing.T) {
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / slower, Faults: 7, Listen: "127.0.0.1:0", Out: &out, Log: quiet})
+	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / raceSlowdown, Faults: 7, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 }
 
 func TestADemoThatCannotBecomeHealthyFails(t *testing.T) {
-	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 20, Within: time.Second, Listen: "127.0.0.1:0", Log: quiet})
+	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 20, Timeout: time.Second, Listen: "127.0.0.1:0", Log: discardLog})
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
@@ -86,7 +86,7 @@ func TestADemoTakesNoFolderThatIsNotItsOwn(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "thesis.txt"), []byte("years of work"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err := Run(t.Context(), Options{Once: true, Dir: dir, Listen: "127.0.0.1:0", Log: quiet})
+	err := Run(t.Context(), Options{Once: true, Dir: dir, Listen: "127.0.0.1:0", Log: discardLog})
 	if fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("got %v", err)
 	}
@@ -97,7 +97,7 @@ func TestADemoTakesNoFolderThatIsNotItsOwn(t *testing.T) {
 
 func TestAServiceAnswersWhileEachNodeIsUpgraded(t *testing.T) {
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Once: true, Story: "upgrade", Dir: filepath.Join(t.TempDir(), "demo"), Speed: 40 / slower, Listen: "127.0.0.1:0", Out: &out, Log: quiet})
+	err := Run(t.Context(), Options{Once: true, Story: "upgrade", Dir: filepath.Join(t.TempDir(), "demo"), Speed: 40 / raceSlowdown, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
 	if err != nil || !strings.Contains(out.String(), "all 5 nodes run Talos") || !strings.Contains(out.String(), "the service answered all") {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
@@ -105,7 +105,7 @@ func TestAServiceAnswersWhileEachNodeIsUpgraded(t *testing.T) {
 
 func TestAStoryThatCannotBeShownIsRefused(t *testing.T) {
 	for _, o := range []Options{{Story: "ragnarok"}, {Story: "reboot", Servers: 4}} {
-		o.Once, o.Dir, o.Listen, o.Log = true, filepath.Join(t.TempDir(), "demo"), "127.0.0.1:0", quiet
+		o.Once, o.Dir, o.Listen, o.Log = true, filepath.Join(t.TempDir(), "demo"), "127.0.0.1:0", discardLog
 		if err := Run(t.Context(), o); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("%s with %d servers: %v", o.Story, o.Servers, err)
 		}

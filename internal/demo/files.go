@@ -7,56 +7,54 @@ import (
 	"strings"
 )
 
-// writeEnv writes env.sh: what other tools need to talk to this manager, and, in an exposed world, to everything.
-func (s *stage) writeEnv() error {
-	dir := s.o.Dir
+// writeEnv writes env.sh with the variables that other tools need to reach this manager and, with Expose, the simulated APIs.
+func (s *runner) writeEnv() error {
+	dir := s.opts.Dir
 	var b strings.Builder
-	set := func(name, value string) { fmt.Fprintf(&b, "export %s=%s\n", name, quote(value)) }
+	set := func(name, value string) { fmt.Fprintf(&b, "export %s=%s\n", name, shellQuote(value)) }
 	b.WriteString("# source this file: . env.sh\n")
 	set("TALOS_MANAGER_URL", s.url)
 	set("TALOS_MANAGER_TOKEN", s.token)
 
-	if s.o.Expose {
+	if s.opts.Expose {
 		set("TALOSCONFIG", filepath.Join(dir, "talosconfig"))
 		set("KUBECONFIG", filepath.Join(dir, "kubeconfig"))
-		if len(s.world.tokens) > 0 {
+		if len(s.inventory.tokens) > 0 {
 			set("HCLOUD_ENDPOINT", s.sim.ExposedCloud())
-			set("HCLOUD_TOKEN", s.world.tokens[0])
+			set("HCLOUD_TOKEN", s.inventory.tokens[0])
 		}
 		set("ROBOT_URL", s.sim.ExposedRobot())
 		set("FACTORY_URL", s.sim.ExposedFactory())
-		set("HETZNER_WEBSERVICE_USER", s.world.logins[0].User)
-		set("HETZNER_WEBSERVICE_PASSWORD", s.world.logins[0].Password)
+		set("HETZNER_WEBSERVICE_USER", s.inventory.logins[0].User)
+		set("HETZNER_WEBSERVICE_PASSWORD", s.inventory.logins[0].Password)
 	} else {
 		b.WriteString("# talosctl and kubectl reach the nodes only if you start the demo with --expose: else they are inside the program.\n")
 	}
 
 	if self, err := os.Executable(); err == nil && filepath.Base(self) == "talos-manager" { // `go run` installs nothing
-		fmt.Fprintf(&b, "command -v talos-manager >/dev/null || export PATH=\"$PATH\":%s\n", quote(filepath.Dir(self)))
+		fmt.Fprintf(&b, "command -v talos-manager >/dev/null || export PATH=\"$PATH\":%s\n", shellQuote(filepath.Dir(self)))
 	}
 	return os.WriteFile(filepath.Join(dir, "env.sh"), []byte(b.String()), 0o600)
 }
 
-// quote makes one word of any shell out of a text.
-func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// whereToLook says what to do next.
-func (s *stage) whereToLook() string {
+func (s *runner) formatNextSteps() string {
 	var b strings.Builder
-	env := filepath.Join(s.o.Dir, "env.sh")
+	env := filepath.Join(s.opts.Dir, "env.sh")
 	if strings.ContainsAny(env, " '\"$\\`&;()<>|*?[]#~!{}") {
-		env = quote(env)
+		env = shellQuote(env)
 	}
 	fmt.Fprintf(&b, "Look at it:\n")
 	fmt.Fprintf(&b, "  %s   user admin, password %s\n", s.url, s.password)
 	fmt.Fprintf(&b, "  . %s && talos-manager server list\n", env)
-	if s.o.Servers <= mostLogging {
+	if s.opts.Servers <= maxLoggingServers {
 		fmt.Fprintf(&b, "  . %s && talos-manager log search --follow\n", env)
 	}
-	if s.asked != nil {
+	if s.probes != nil {
 		fmt.Fprintf(&b, "  %s/operations   what was done to each node, step by step\n", s.url)
 	}
-	if !s.o.Expose {
+	if !s.opts.Expose {
 		fmt.Fprintf(&b, "  start it with --expose to use hcloud, talosctl and kubectl with it\n")
 		return b.String()
 	}

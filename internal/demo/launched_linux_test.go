@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// launched is the program that people run as a process of its own, beside a simulated Hetzner on real sockets. Call stop.
-func launched(b *testing.B, binary string, o Options) (s *stage, pid int) {
+// startManagerProcess runs the binary as a separate process against a simulated Hetzner on real sockets. The caller must call s.stop.
+func startManagerProcess(b *testing.B, binary string, o Options) (s *runner, pid int) {
 	b.Helper()
 	o = o.withDefaults()
 	o.Expose = true
-	sim, world, err := populate(o)
+	sim, world, err := startSimulator(o)
 	if err != nil {
 		b.Fatal(err)
 	}
 	const listen = "127.0.0.1:18081"
-	s = &stage{o: o, world: world, sim: sim, url: "http://" + listen, password: "only for figures", begun: time.Now(), stop: sim.Close}
+	s = &runner{opts: o, inventory: world, sim: sim, url: "http://" + listen, password: "only for figures", startedAt: time.Now(), stop: sim.Close}
 	run := exec.Command(binary, "serve")
 	run.Env = append(os.Environ(), "LISTEN="+listen, "HOST="+s.url, "DATA_DIR="+filepath.Join(o.Dir, "data"), "BASIC_AUTH_PASSWORD="+s.password,
 		"ROBOT_URL="+sim.ExposedRobot(), "HCLOUD_ENDPOINT="+sim.ExposedCloud(), "FACTORY_URL="+sim.ExposedFactory(),
@@ -36,11 +36,11 @@ func launched(b *testing.B, binary string, o Options) (s *stage, pid int) {
 		run.Wait()
 		sim.Close()
 	}
-	for err = s.page(b.Context(), "/healthz"); err != nil && time.Since(s.begun) < 20*time.Second; err = s.page(b.Context(), "/healthz") {
+	for err = s.getPage(b.Context(), "/healthz"); err != nil && time.Since(s.startedAt) < 20*time.Second; err = s.getPage(b.Context(), "/healthz") {
 		time.Sleep(10 * time.Millisecond)
 	}
 	if err == nil {
-		err = s.enter(b.Context())
+		err = s.createTokenClient(b.Context())
 	}
 	if err != nil {
 		s.stop()
@@ -49,8 +49,7 @@ func launched(b *testing.B, binary string, o Options) (s *stage, pid int) {
 	return s, run.Process.Pid
 }
 
-// page asks for a page as a browser does.
-func (s *stage) page(ctx context.Context, path string) error {
+func (s *runner) getPage(ctx context.Context, path string) error {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+path, nil)
 	if err != nil {
 		return err

@@ -4,5 +4,5 @@ package demo
 
 import "os"
 
-// lock keeps nobody out here: two demos in one folder are the user's to avoid.
-func lock(*os.File) bool { return true }
+// tryLock always succeeds on this OS. The user must avoid running two demos in one directory.
+func tryLock(*os.File) bool { return true }

@@ -7,5 +7,7 @@ import (
 	"syscall"
 )
 
-// lock has the file for this process alone until it is closed, false if another process has it.
-func lock(f *os.File) bool { return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil }
+// tryLock locks f exclusively until it is closed. It returns false if another process holds the lock.
+func tryLock(f *os.File) bool {
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil
+}

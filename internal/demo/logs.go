@@ -8,17 +8,17 @@ import (
 )
 
 const (
-	logsAt      = "198.18.0.1:5044" // where the nodes find the manager in their world
-	mostLogging = 20                // servers; the logs of more would be most of the work of a demo
+	logsAddr          = "198.18.0.1:5044" // the manager's address in the simulated network
+	maxLoggingServers = 20                // with more, logs would dominate the demo's work
 )
 
-// sendLogs makes nodes send them.
-func (s *stage) sendLogs(ctx context.Context, cluster string) error {
-	if s.o.Servers > mostLogging {
+// enableNodeLogs makes the cluster's nodes send their logs to the manager.
+func (s *runner) enableNodeLogs(ctx context.Context, cluster string) error {
+	if s.opts.Servers > maxLoggingServers {
 		return nil
 	}
 	_, err := s.client.ApplyRecipe(ctx, "manager-logs", client.RecipeUse{
-		Layer: &client.LayerRef{Scope: "cluster", Owner: cluster}, Parameters: map[string]any{"manager": fmt.Sprintf("tcp://%s/", logsAt)},
+		Layer: &client.LayerRef{Scope: "cluster", Owner: cluster}, Parameters: map[string]any{"manager": fmt.Sprintf("tcp://%s/", logsAddr)},
 	})
 	return err
 }

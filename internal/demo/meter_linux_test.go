@@ -11,54 +11,55 @@ import (
 	"time"
 )
 
-// meter notes what another process needs.
+// meter measures the resource use of another process.
 type meter struct {
-	b       *testing.B
-	pid     int
-	figures []figure
+	b            *testing.B
+	pid          int
+	measurements []measurement
 }
 
-// figure is something that was measured.
-type figure struct {
+type measurement struct {
 	name  string
 	value float64
 }
 
-func (m *meter) note(name string, value float64) { m.figures = append(m.figures, figure{name, value}) }
+func (m *meter) record(name string, value float64) {
+	m.measurements = append(m.measurements, measurement{name, value})
+}
 
-// processor notes the processor time, in seconds, that the process has while somebody does something.
-func (m *meter) processor(name string, do func() error) {
+// recordCPUSeconds records the CPU time that the process uses while do runs.
+func (m *meter) recordCPUSeconds(name string, do func() error) {
 	m.b.Helper()
-	before := m.used()
+	before := m.cpuTime()
 	if err := do(); err != nil {
 		m.b.Fatalf("%s: %v", name, err)
 	}
-	m.note(name, (m.used() - before).Seconds())
+	m.record(name, (m.cpuTime() - before).Seconds())
 }
 
-// each notes the processor time, in milliseconds, that the process has each time somebody does something.
-func (m *meter) each(name string, do func() error) {
+// recordCPUPerCall records the process's average CPU time per call of do, in milliseconds.
+func (m *meter) recordCPUPerCall(name string, do func() error) {
 	m.b.Helper()
 	const times = 10
-	before := m.used()
+	before := m.cpuTime()
 	for range times {
 		if err := do(); err != nil {
 			m.b.Fatalf("%s: %v", name, err)
 		}
 	}
-	m.note(name, float64(m.used()-before)/float64(time.Millisecond)/times)
+	m.record(name, float64(m.cpuTime()-before)/float64(time.Millisecond)/times)
 }
 
-// share notes how much of a core the process has for so long, in percent.
-func (m *meter) share(name string, long time.Duration) {
+// recordCPUPercent records the share of one core that the process uses over a period.
+func (m *meter) recordCPUPercent(name string, period time.Duration) {
 	m.b.Helper()
-	before, begun := m.used(), time.Now()
-	time.Sleep(long)
-	m.note(name, 100*float64(m.used()-before)/float64(time.Since(begun)))
+	before, begun := m.cpuTime(), time.Now()
+	time.Sleep(period)
+	m.record(name, 100*float64(m.cpuTime()-before)/float64(time.Since(begun)))
 }
 
-// median notes how long something takes, in milliseconds: the median of five times.
-func (m *meter) median(name string, do func() error) {
+// recordMedianLatency records the median duration of five calls of do, in milliseconds.
+func (m *meter) recordMedianLatency(name string, do func() error) {
 	m.b.Helper()
 	var took []time.Duration
 	for range 5 {
@@ -69,26 +70,26 @@ func (m *meter) median(name string, do func() error) {
 		took = append(took, time.Since(begun))
 	}
 	slices.Sort(took)
-	m.note(name, float64(took[len(took)/2])/float64(time.Millisecond))
+	m.record(name, float64(took[len(took)/2])/float64(time.Millisecond))
 }
 
-var peak = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
+var peakRSSPattern = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
 
-// memory notes the most memory that the process has had, in MB.
-func (m *meter) memory(name string) {
+// recordPeakMemory records the process's peak resident memory in MB.
+func (m *meter) recordPeakMemory(name string) {
 	m.b.Helper()
-	kb, err := strconv.Atoi(string(peak.FindSubmatch(m.proc("status"))[1]))
+	kb, err := strconv.Atoi(string(peakRSSPattern.FindSubmatch(m.readProcFile("status"))[1]))
 	if err != nil {
 		m.b.Fatal(err)
 	}
-	m.note(name, float64(kb)/1024)
+	m.record(name, float64(kb)/1024)
 }
 
-// used is the processor time that the process has had, to a hundredth of a second.
-func (m *meter) used() (used time.Duration) {
+// cpuTime returns the process's CPU time with a resolution of 10 ms.
+func (m *meter) cpuTime() (used time.Duration) {
 	m.b.Helper()
-	text := m.proc("stat")
-	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) // its name comes before, and may have spaces
+	text := m.readProcFile("stat")
+	fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) // skip the process name, which may contain spaces
 	for _, ticks := range fields[11:13] {
 		n, err := strconv.Atoi(string(ticks))
 		if err != nil {
@@ -99,7 +100,7 @@ func (m *meter) used() (used time.Duration) {
 	return used
 }
 
-func (m *meter) proc(file string) []byte {
+func (m *meter) readProcFile(file string) []byte {
 	m.b.Helper()
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", m.pid, file))
 	if err != nil {

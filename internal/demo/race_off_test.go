@@ -2,4 +2,4 @@
 
 package demo
 
-const slower = 1
+const raceSlowdown = 1

@@ -2,6 +2,5 @@
 
 package demo
 
-// slower is how much slower the race detector makes this program: pretend worlds run that much slower, and promises about
-// time are that much wider.
-const slower = 2
+// raceSlowdown is the slowdown under the race detector. Simulations run slower and time limits are longer by this factor.
+const raceSlowdown = 2

@@ -20,45 +20,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// There is a small web service in the demo's cluster, and somebody asks it all the time.
+// The demo's cluster runs a small web service that is probed continuously.
 const (
-	serviceName = "web"
-	servicePods = 2
-	askEvery    = 50 * time.Millisecond
+	serviceName   = "web"
+	servicePods   = 2
+	probeInterval = 50 * time.Millisecond
 )
 
-// serves runs the service, and counts its answers until ctx ends.
-func (s *stage) serves(ctx context.Context, kubeconfig []byte) error {
+// startProbedService deploys the service and counts its responses until ctx is done.
+func (s *runner) startProbedService(ctx context.Context, kubeconfig []byte) error {
 	access, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
 		return err
 	}
-	access.Dial = s.anyPlane
+	access.Dial = s.dialAnyControlPlane
 	access.Timeout = 2 * time.Second
-	access.NextProtos = []string{"http/1.1"} // what is asked of a node that has gone ends its connection
+	access.NextProtos = []string{"http/1.1"} // a failed request to a stopped node then closes its connection
 	access.QPS = -1
 
-	if err := runService(ctx, access); err != nil {
+	if err := deployService(ctx, access); err != nil {
 		return err
 	}
 	pods, err := discovery.NewForConfig(access)
 	if err != nil {
 		return err
 	}
-	s.asked = answers.Count(ctx, pods.EndpointSlices(metav1.NamespaceDefault), s.sim.World.Net.DialContext, serviceName, askEvery)
-	err = wait.Until(ctx, "both pods of the service to answer", askEvery, func(context.Context) (bool, error) {
-		return s.asked.Answering() == servicePods, nil
+	s.probes = answers.Count(ctx, pods.EndpointSlices(metav1.NamespaceDefault), s.sim.World.Net.DialContext, serviceName, probeInterval)
+	err = wait.Until(ctx, "both pods of the service to answer", probeInterval, func(context.Context) (bool, error) {
+		return s.probes.Answering() == servicePods, nil
 	})
 	if err != nil {
 		return err
 	}
-	s.say("service %s: each of its %d pods is asked %d times a second", serviceName, servicePods, time.Second/askEvery)
+	s.logf("service %s: each of its %d pods is asked %d times a second", serviceName, servicePods, time.Second/probeInterval)
 	return nil
 }
 
-// anyPlane connects to the Kubernetes API where a control plane answers, as a load balancer does.
-func (s *stage) anyPlane(ctx context.Context, network, _ string) (conn net.Conn, err error) {
-	for _, m := range s.world.machines[:planesOf(len(s.world.machines))] {
+// dialAnyControlPlane connects to the first Kubernetes API server that responds, as a load balancer would.
+func (s *runner) dialAnyControlPlane(ctx context.Context, network, _ string) (conn net.Conn, err error) {
+	for _, m := range s.inventory.machines[:controlPlaneCount(len(s.inventory.machines))] {
 		short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		conn, err = s.sim.World.Net.DialContext(short, network, net.JoinHostPort(m.IPv4.String(), "6443"))
 		cancel()
@@ -69,9 +69,9 @@ func (s *stage) anyPlane(ctx context.Context, network, _ string) (conn net.Conn,
 	return nil, err
 }
 
-// runService creates a deployment as people write it who want no gap: a new pod counts when it answers, and an old one goes on for a
-// while after it was told to stop.
-func runService(ctx context.Context, access *rest.Config) error {
+// deployService creates a zero-downtime deployment and its service. A new pod only counts once it is ready, and an old pod keeps
+// serving for a while after it is told to stop.
+func deployService(ctx context.Context, access *rest.Config) error {
 	own, pods, port := map[string]string{"app": serviceName}, int32(servicePods), int32(80)
 	deployment := &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: serviceName}, Spec: appsv1.DeploymentSpec{
 		Replicas: &pods, Selector: &metav1.LabelSelector{MatchLabels: own},

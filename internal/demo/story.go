@@ -16,19 +16,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// perform is the job, in the words of the API.
-func (s *stage) perform(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.o.Within)
+func (s *runner) runWithTimeout(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
 	defer cancel()
-	err := s.act(ctx)
+	err := s.runStory(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return s.late()
+		return s.timeoutError()
 	}
 	return err
 }
 
-// late says what is not done when the time is over.
-func (s *stage) late() error {
+// timeoutError lists the operations that were still active at the timeout.
+func (s *runner) timeoutError() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	active, err := s.client.Operations(ctx, client.OperationFilter{States: []string{"active"}})
@@ -46,67 +45,67 @@ func (s *stage) late() error {
 	if len(left) == 0 {
 		left = []string{"no operation is under way"}
 	}
-	return fleet.Errorf(fleet.Unavailable, "the cluster is not healthy after %s: %s: %w", s.o.Within, strings.Join(left, ", "), context.DeadlineExceeded).
-		WithHint("give it more time with --within; %s tells what went on", filepath.Join(s.o.Dir, "manager.log"))
+	return fleet.Errorf(fleet.Unavailable, "the cluster is not healthy after %s: %s: %w", s.opts.Timeout, strings.Join(left, ", "), context.DeadlineExceeded).
+		WithHint("give it more time with --within; %s tells what went on", filepath.Join(s.opts.Dir, "manager.log"))
 }
 
-func (s *stage) act(ctx context.Context) error {
-	fmt.Fprintf(s.o.Out, "Talos Manager on a simulated Hetzner, %g times faster than life\n\n", s.o.Speed)
-	fmt.Fprintf(s.o.Out, "  web page  %s   (user admin, password %s)\n", s.url, s.password)
-	fmt.Fprintf(s.o.Out, "  files     %s\n\n", s.o.Dir)
+func (s *runner) runStory(ctx context.Context) error {
+	fmt.Fprintf(s.opts.Out, "Talos Manager on a simulated Hetzner, %g times faster than life\n\n", s.opts.Speed)
+	fmt.Fprintf(s.opts.Out, "  web page  %s   (user admin, password %s)\n", s.url, s.password)
+	fmt.Fprintf(s.opts.Out, "  files     %s\n\n", s.opts.Dir)
 	if err := s.writeEnv(); err != nil {
 		return err
 	}
-	if err := s.accounts(ctx); err != nil {
+	if err := s.addAccounts(ctx); err != nil {
 		return err
 	}
-	cluster, err := s.cluster(ctx)
+	cluster, err := s.createCluster(ctx)
 	if err != nil {
 		return err
 	}
-	operations, err := s.install(ctx, cluster)
+	operations, err := s.startInstalls(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	if err := s.watch(ctx, operations); err != nil {
+	if err := s.waitForOperations(ctx, operations); err != nil {
 		return err
 	}
-	kubeconfig, err := s.writeAccess(ctx, cluster)
+	kubeconfig, err := s.writeClientConfigs(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	if err := s.healthy(ctx); err != nil {
+	if err := s.checkHealthy(ctx); err != nil {
 		return err
 	}
-	s.say("all %d nodes are Ready", len(s.world.machines))
-	fmt.Fprint(s.o.Out, "\n", timeline(operations, verb.Install, s.begun))
+	s.logf("all %d nodes are Ready", len(s.inventory.machines))
+	fmt.Fprint(s.opts.Out, "\n", formatTimeline(operations, verb.Install, s.startedAt))
 
-	if s.o.Story != Stories[0] {
-		fmt.Fprintln(s.o.Out)
-		if err := s.takesAway(ctx, kubeconfig); err != nil {
+	if s.opts.Story != Stories[0] {
+		fmt.Fprintln(s.opts.Out)
+		if err := s.restartAllNodes(ctx, kubeconfig); err != nil {
 			return err
 		}
 	}
-	if !s.o.Once { // else it ends now
-		fmt.Fprint(s.o.Out, "\n", s.whereToLook())
+	if !s.opts.Once { // with Once, the demo exits now
+		fmt.Fprint(s.opts.Out, "\n", s.formatNextSteps())
 	}
 	return nil
 }
 
-// say prints a line with the time since the beginning.
-func (s *stage) say(format string, args ...any) {
-	fmt.Fprintf(s.o.Out, "%6.1fs  %s\n", time.Since(s.begun).Seconds(), fmt.Sprintf(format, args...))
+// logf prints a line, prefixed with the elapsed time.
+func (s *runner) logf(format string, args ...any) {
+	fmt.Fprintf(s.opts.Out, "%6.1fs  %s\n", time.Since(s.startedAt).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// accounts adds the accounts and lists what they have.
-func (s *stage) accounts(ctx context.Context) error {
-	for i, l := range s.world.logins {
-		if _, err := s.client.AddAccount(ctx, client.NewAccount{Name: numbered("robot", i), Provider: "hetzner_robot", User: l.User, Password: l.Password}); err != nil {
+// addAccounts adds the accounts and syncs their servers.
+func (s *runner) addAccounts(ctx context.Context) error {
+	for i, l := range s.inventory.logins {
+		if _, err := s.client.AddAccount(ctx, client.NewAccount{Name: numberedName("robot", i), Provider: "hetzner_robot", User: l.User, Password: l.Password}); err != nil {
 			return err
 		}
 	}
-	for i, token := range s.world.tokens {
-		if _, err := s.client.AddAccount(ctx, client.NewAccount{Name: numbered("cloud", i), Provider: "hetzner_cloud", Token: token}); err != nil {
+	for i, token := range s.inventory.tokens {
+		if _, err := s.client.AddAccount(ctx, client.NewAccount{Name: numberedName("cloud", i), Provider: "hetzner_cloud", Token: token}); err != nil {
 			return err
 		}
 	}
@@ -117,11 +116,11 @@ func (s *stage) accounts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.say("%d accounts added, %d servers found", len(s.world.logins)+len(s.world.tokens), servers.Total)
+	s.logf("%d accounts added, %d servers found", len(s.inventory.logins)+len(s.inventory.tokens), servers.Total)
 	return nil
 }
 
-func numbered(name string, i int) string {
+func numberedName(name string, i int) string {
 	if i == 0 {
 		return name
 	}
@@ -130,18 +129,18 @@ func numbered(name string, i int) string {
 
 const clusterName = "demo"
 
-// cluster makes the cluster, says which nodes get labels and taints, and assigns every server.
-func (s *stage) cluster(ctx context.Context) (client.Cluster, error) {
-	endpoint := "https://" + s.world.machines[0].IPv4.String() + ":6443"
+// createCluster creates the cluster and its rules for labels and taints, and assigns every server.
+func (s *runner) createCluster(ctx context.Context) (client.Cluster, error) {
+	endpoint := "https://" + s.inventory.machines[0].IPv4.String() + ":6443"
 	made := client.NewCluster{Name: clusterName, Endpoint: endpoint}
-	if s.upgrades() {
-		made.TalosVersion = talosBefore
+	if s.isUpgradeStory() {
+		made.TalosVersion = talosVersionBeforeUpgrade
 	}
 	c, err := s.client.CreateCluster(ctx, made)
 	if err != nil {
 		return c, err
 	}
-	if err := s.sendLogs(ctx, clusterName); err != nil {
+	if err := s.enableNodeLogs(ctx, clusterName); err != nil {
 		return c, err
 	}
 
@@ -153,14 +152,14 @@ func (s *stage) cluster(ctx context.Context) (client.Cluster, error) {
 	}
 
 	database := client.NewRule{Cluster: clusterName, Match: "worker-1", Labels: map[string]string{"node-role.kubernetes.io/database": ""}}
-	if s.o.Story == Stories[0] { // in the others, pods move to each worker
+	if s.opts.Story == Stories[0] { // in the other stories, pods must be able to move to any worker
 		database.Taints = []client.Taint{{Key: "role", Value: "database", Effect: "NoSchedule"}}
 	}
 	if _, err := s.client.CreateRule(ctx, database); err != nil {
 		return c, err
 	}
 
-	for _, m := range s.world.machines {
+	for _, m := range s.inventory.machines {
 		name := clusterName
 		change := client.AssignmentChange{Cluster: &name}
 		if len(m.Disks) > 1 {
@@ -170,28 +169,28 @@ func (s *stage) cluster(ctx context.Context) (client.Cluster, error) {
 			return c, err
 		}
 	}
-	s.say("cluster %s: Talos %s, Kubernetes %s, endpoint %s", c.Name, c.TalosVersion, c.KubernetesVersion, c.Endpoint)
+	s.logf("cluster %s: Talos %s, Kubernetes %s, endpoint %s", c.Name, c.TalosVersion, c.KubernetesVersion, c.Endpoint)
 
 	return c, nil
 }
 
-// install starts all installs at once.
-func (s *stage) install(ctx context.Context, _ client.Cluster) ([]client.Operation, error) {
+// startInstalls starts all installs at once. The result includes the cluster's bootstrap operation.
+func (s *runner) startInstalls(ctx context.Context, _ client.Cluster) ([]client.Operation, error) {
 	var out []client.Operation
-	for _, m := range s.world.machines {
+	for _, m := range s.inventory.machines {
 		op, err := s.client.InstallServer(ctx, m.Name, client.InstallOptions{})
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, op)
 	}
-	s.say("%d installs started", len(out))
+	s.logf("%d installs started", len(out))
 	bootstraps, err := s.client.Operations(ctx, client.OperationFilter{Cluster: clusterName, Kind: verb.Bootstrap.Kind})
 	return append(out, bootstraps.Items...), err
 }
 
-// told are the steps worth a line when they end; the rest is on the web page.
-var told = map[string]string{
+// stepMessages maps the notable steps to the line printed when they finish. The web page shows all steps.
+var stepMessages = map[string]string{
 	"reach the rescue system": "in the rescue system",
 	"write the image":         "image written and read back",
 	"hand over the config":    "has its machine config",
@@ -204,15 +203,15 @@ var told = map[string]string{
 	"uncordon the node":    "takes pods again",
 }
 
-// watch follows every operation to its end, and answers nothing: a question or a failure ends the demo.
-func (s *stage) watch(ctx context.Context, operations []client.Operation) error {
+// waitForOperations follows all operations to their end. It answers no questions: a question or a failure ends the demo.
+func (s *runner) waitForOperations(ctx context.Context, operations []client.Operation) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for i := range operations {
 		wg.Go(func() {
-			op, err := s.follow(ctx, &mu, operations[i].ID, operations[i].Subject())
+			op, err := s.followOperation(ctx, &mu, operations[i].ID, operations[i].Subject())
 			if err != nil {
 				cancel(fmt.Errorf("%s: %w", operations[i].Subject(), err))
 			}
@@ -223,21 +222,21 @@ func (s *stage) watch(ctx context.Context, operations []client.Operation) error 
 	return context.Cause(ctx)
 }
 
-func (s *stage) follow(ctx context.Context, mu *sync.Mutex, id, subject string) (client.Operation, error) {
+func (s *runner) followOperation(ctx context.Context, mu *sync.Mutex, id, subject string) (client.Operation, error) {
 	seen := map[string]bool{}
 	op, err := s.client.WaitOperation(ctx, id, func(e client.Event) {
 		mu.Lock()
 		defer mu.Unlock()
 		if e.Line != nil && strings.Contains(e.Line.Text, "did not come within") {
-			s.say("%-16s %s", subject, "restarted once more: "+e.Line.Text)
+			s.logf("%-16s %s", subject, "restarted once more: "+e.Line.Text)
 		}
 		if e.Operation == nil {
 			return
 		}
 		for _, step := range e.Operation.Steps {
-			if text := told[step.Name]; text != "" && step.State == "succeeded" && !seen[step.Name] && len(s.world.machines) <= 20 {
+			if text := stepMessages[step.Name]; text != "" && step.State == "succeeded" && !seen[step.Name] && len(s.inventory.machines) <= 20 {
 				seen[step.Name] = true
-				s.say("%-16s %s", subject, text+s.tally())
+				s.logf("%-16s %s", subject, text+s.formatProbeCounts())
 			}
 		}
 	})
@@ -247,8 +246,8 @@ func (s *stage) follow(ctx context.Context, mu *sync.Mutex, id, subject string) 
 	return op, op.Err()
 }
 
-// writeAccess writes the files that talosctl and kubectl need.
-func (s *stage) writeAccess(ctx context.Context, c client.Cluster) (kubeconfig []byte, err error) {
+// writeClientConfigs writes the talosconfig and the kubeconfig.
+func (s *runner) writeClientConfigs(ctx context.Context, c client.Cluster) (kubeconfig []byte, err error) {
 	talosconfig, err := s.client.Talosconfig(ctx, c.ID)
 	if err != nil {
 		return nil, err
@@ -256,26 +255,26 @@ func (s *stage) writeAccess(ctx context.Context, c client.Cluster) (kubeconfig [
 	if kubeconfig, err = s.client.Kubeconfig(ctx, c.ID); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(s.o.Dir, "talosconfig"), talosconfig, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(s.opts.Dir, "talosconfig"), talosconfig, 0o600); err != nil {
 		return nil, err
 	}
-	return kubeconfig, os.WriteFile(filepath.Join(s.o.Dir, "kubeconfig"), kubeconfig, 0o600)
+	return kubeconfig, os.WriteFile(filepath.Join(s.opts.Dir, "kubeconfig"), kubeconfig, 0o600)
 }
 
-// healthy is the last word: every server's state, as the manager sees its node.
-func (s *stage) healthy(ctx context.Context) error {
+// checkHealthy returns an error unless the manager sees every server as a ready node.
+func (s *runner) checkHealthy(ctx context.Context) error {
 	servers, err := s.client.Servers(ctx, client.ServerFilter{Cluster: clusterName})
 	if err != nil {
 		return err
 	}
-	var not []string
+	var notReady []string
 	for _, one := range servers.Items {
 		if one.State != "ready" {
-			not = append(not, one.Name+" is "+one.State)
+			notReady = append(notReady, one.Name+" is "+one.State)
 		}
 	}
-	if len(not) > 0 || servers.Total != len(s.world.machines) {
-		return fmt.Errorf("%d of %d servers are nodes; %s", servers.Total-len(not), len(s.world.machines), strings.Join(not, ", "))
+	if len(notReady) > 0 || servers.Total != len(s.inventory.machines) {
+		return fmt.Errorf("%d of %d servers are nodes; %s", servers.Total-len(notReady), len(s.inventory.machines), strings.Join(notReady, ", "))
 	}
 	return nil
 }

@@ -11,20 +11,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// signs are what the phases of an operation are drawn with.
-var signs = []rune("░▒▓█")
+var phaseGlyphs = []rune("░▒▓█")
 
 const (
-	barWidth = 50
-	rows     = 20
+	barWidth        = 50
+	maxTimelineRows = 20
 )
 
-// timeline draws what was done to each server on one axis of time.
-func timeline(operations []client.Operation, does verb.Verb, begun time.Time) string {
+// formatTimeline draws the operations of all servers on one time axis.
+func formatTimeline(operations []client.Operation, desc verb.Verb, begun time.Time) string {
 	var shown []client.Operation
 	end := begun
 	for _, op := range operations {
-		if op.Kind == does.Kind {
+		if op.Kind == desc.Kind {
 			shown = append(shown, op)
 		}
 		if op.FinishedAt.After(end) {
@@ -41,30 +40,30 @@ func timeline(operations []client.Operation, does verb.Verb, begun time.Time) st
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-*s  0s%*s\n", width, "", barWidth-2, fmt.Sprintf("%.1fs", end.Sub(begun).Seconds()))
 	for i, op := range shown {
-		if i == rows {
-			fmt.Fprintf(&b, "%-*s  … and %d more\n", width, "", len(shown)-rows)
+		if i == maxTimelineRows {
+			fmt.Fprintf(&b, "%-*s  … and %d more\n", width, "", len(shown)-maxTimelineRows)
 			break
 		}
-		fmt.Fprintf(&b, "%-*s  %s  %5.1fs\n", width, op.Subject(), bar(op, does, begun, end), op.FinishedAt.Sub(op.CreatedAt).Seconds())
+		fmt.Fprintf(&b, "%-*s  %s  %5.1fs\n", width, op.Subject(), formatBar(op, desc, begun, end), op.FinishedAt.Sub(op.CreatedAt).Seconds())
 	}
 
 	fmt.Fprintf(&b, "%-*s ", width, "")
-	for i, p := range does.Phases {
-		fmt.Fprintf(&b, " %c %s ", signs[i], p.Name)
+	for i, p := range desc.Phases {
+		fmt.Fprintf(&b, " %c %s ", phaseGlyphs[i], p.Name)
 	}
 	return b.String() + "\n"
 }
 
-// bar draws one operation.
-func bar(op client.Operation, does verb.Verb, begun, end time.Time) string {
+// formatBar draws one operation, with a different glyph for each phase.
+func formatBar(op client.Operation, desc verb.Verb, begun, end time.Time) string {
 	cells := []rune(strings.Repeat(" ", barWidth))
 	at := func(t time.Time) int {
 		return min(barWidth, max(0, int(float64(barWidth)*float64(t.Sub(begun))/float64(end.Sub(begun)))))
 	}
 	sign := ' '
 	for _, step := range op.Steps {
-		if i := does.PhaseOf(step.Name); i >= 0 {
-			sign = signs[i]
+		if i := desc.PhaseOf(step.Name); i >= 0 {
+			sign = phaseGlyphs[i]
 		}
 		if step.StartedAt.IsZero() {
 			continue

@@ -12,30 +12,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// An account of Robot has 50 resets an hour, one of the Cloud 3600 calls: more servers are spread over more accounts,
-// as one would in life.
+// A Robot account allows 50 resets per hour, a Cloud project 3600 calls. Larger demos spread their servers over several
+// accounts, as a real user would.
 const (
-	perRobot = 30
-	perCloud = 100
+	serversPerRobotAccount = 30
+	serversPerCloudProject = 100
 )
 
-// cast is who plays: the accounts, and the servers by name with the disk to install on.
-type cast struct {
+// inventory lists the simulated accounts and servers.
+type inventory struct {
 	logins   []hetzner.Login
 	tokens   []string
 	machines []*world.Machine
 }
 
-// populate starts a simulator and rents the servers: two in five are dedicated.
-func populate(o Options) (*simulator.Simulator, *cast, error) {
+// startSimulator starts a simulator with the demo's servers. Two in five are dedicated.
+func startSimulator(o Options) (*simulator.Simulator, *inventory, error) {
 	dedicated := max(1, o.Servers*2/5)
 	cloud := o.Servers - dedicated
-	c := &cast{}
-	for i := range (dedicated + perRobot - 1) / perRobot {
+	c := &inventory{}
+	for i := range (dedicated + serversPerRobotAccount - 1) / serversPerRobotAccount {
 		c.logins = append(c.logins, hetzner.Login{User: fmt.Sprintf("#ws+demo%04d", i+1), Password: fmt.Sprintf("demo-password-%d", i+1)})
 	}
 
-	for i := range (cloud + perCloud - 1) / perCloud {
+	for i := range (cloud + serversPerCloudProject - 1) / serversPerCloudProject {
 		c.tokens = append(c.tokens, hetzner.Token(fmt.Sprintf("demo %d", i+1)))
 	}
 	so := simulator.Options{
@@ -53,28 +53,28 @@ func populate(o Options) (*simulator.Simulator, *cast, error) {
 		return nil, nil, err
 	}
 	d, v := 0, 0
-	for i, name := range names(o.Servers) {
-		if v >= cloud || d < dedicated && i%5%3 == 0 { // of each five the first and the fourth
+	for i, name := range serverNames(o.Servers) {
+		if v >= cloud || d < dedicated && i%5%3 == 0 { // the first and the fourth of every five
 			if strings.HasPrefix(name, "worker") {
-				name += ".example.com" // as many call theirs at Robot
+				name += ".example.com" // a common naming style at Robot
 			}
-			c.machines = append(c.machines, sim.AddDedicated(c.logins[d/perRobot].User, name))
+			c.machines = append(c.machines, sim.AddDedicated(c.logins[d/serversPerRobotAccount].User, name))
 			d++
 			continue
 		}
-		c.machines = append(c.machines, sim.AddCloud(c.tokens[v/perCloud], name))
+		c.machines = append(c.machines, sim.AddCloud(c.tokens[v/serversPerCloudProject], name))
 		v++
 	}
 
 	if o.Faults != 0 {
-		c.misfortunes(o.Faults)
+		c.injectFaults(o.Faults)
 	}
 	return sim, c, nil
 }
 
-// names are three control planes (one, of fewer than three servers) and workers.
-func names(n int) []string {
-	planes := planesOf(n)
+// serverNames returns n names: the control planes first, then the workers.
+func serverNames(n int) []string {
+	planes := controlPlaneCount(n)
 	var out []string
 	for i := range n {
 		if i < planes {
@@ -86,15 +86,15 @@ func names(n int) []string {
 	return out
 }
 
-func planesOf(servers int) int {
+func controlPlaneCount(servers int) int {
 	if servers < 3 {
 		return 1
 	}
 	return 3
 }
 
-// misfortunes injects faults that an install has to survive by itself: about every second machine gets one.
-func (c *cast) misfortunes(seed uint64) {
+// injectFaults gives about every second server a fault that an install must survive without help.
+func (i *inventory) injectFaults(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	faults := []func(*world.Faults){
 		func(f *world.Faults) { f.RescueBootTime = 330 * 1e9 },
@@ -102,7 +102,7 @@ func (c *cast) misfortunes(seed uint64) {
 		func(f *world.Faults) { f.RescueOldSystem = 1 },
 		func(f *world.Faults) { f.ResetIgnored = 1 },
 	}
-	for _, m := range c.machines {
+	for _, m := range i.machines {
 		if r.IntN(2) == 0 {
 			m.Fault(faults[r.IntN(len(faults))])
 		}
