@@ -86,7 +86,7 @@ func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string
 		return d, err
 	}
 	defer func() { err = errors.Join(err, sandbox.Close()) }()
-	sandbox.Say = p.notef
+	sandbox.Logf = p.notef
 
 	found, err := p.startFromBackup(ctx, c, cluster, b, key, sandbox)
 	if err == nil {
@@ -104,7 +104,7 @@ func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string
 	return d, err
 }
 
-func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, sandbox *drill.Room) (f drill.Found, err error) {
+func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, sandbox *drill.Workspace) (f drill.Result, err error) {
 	file, err := downloadBackup(ctx, c, cluster, b)
 	if err != nil {
 		return f, err
@@ -117,7 +117,7 @@ func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster
 	switch {
 	case facts.Revision != b.Revision:
 		return f, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, and was written down with %d", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", cluster)
-	case len(facts.Authorities) > 0 && !facts.Of(plane.Authority()):
+	case len(facts.Authorities) > 0 && !facts.Of(plane.KubernetesCA()):
 		return f, fleet.Errorf(fleet.Invalid, "its snapshot is of another cluster than its machine configs").WithHint("take another one: talos-manager cluster backup now %s", cluster)
 	}
 	p.notef("%s is whole: revision %d of etcd, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
@@ -131,7 +131,7 @@ const snapshotFile = "etcd.db"
 
 // unpackForDrill decrypts a backup and writes its snapshot into the sandbox. It derives the control plane's settings from the
 // first machine config.
-func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Room) (plane drill.Plane, facts snapshot.Facts, err error) {
+func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane drill.ControlPlane, facts snapshot.Facts, err error) {
 	var config []byte
 	var ran drill.Versions
 	err = backup.Read(from, key, func(f backup.File) error {
@@ -143,7 +143,7 @@ func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Room) (plane dril
 			}
 			defer file.Close()
 			if _, err := io.Copy(file, f.Data); err != nil {
-				return sandbox.Written(err)
+				return sandbox.WrapWriteError(err)
 			}
 			facts, err = snapshot.Look(file, f.Size)
 			return err
@@ -158,7 +158,7 @@ func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Room) (plane dril
 		return nil
 	})
 	if err == nil {
-		plane, err = drill.ReadPlane(config, ran)
+		plane, err = drill.ParseControlPlane(config, ran)
 	}
 	return plane, facts, err
 }

@@ -20,36 +20,37 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// errNotYet is for programs that are starting.
-var errNotYet = errors.New("not yet")
+// errNotReady means that a program is still starting.
+var errNotReady = errors.New("not yet")
 
 const (
-	callTime  = time.Minute
-	pageSize  = 500 // objects at a time: Kubernetes' own clients ask so
-	mostText  = 16 << 20
-	namesOnly = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1" // without what is in the objects
+	requestTimeout     = time.Minute
+	pageSize           = 500 // objects per request, as in Kubernetes' own clients
+	maxResponseBytes   = 16 << 20
+	acceptMetadataOnly = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1" // omits the objects' contents
 )
 
-// caller calls a program of a drill.
-type caller struct {
-	at   string // its URL
-	http *http.Client
+// apiClient calls the HTTP API of etcd or kube-apiserver.
+type apiClient struct {
+	baseURL string
+	http    *http.Client
 }
 
-func callerOf(port string, authority []byte, as *x509.PEMEncodedCertificateAndKey) (c caller, err error) {
-	pair, err := tls.X509KeyPair(as.Crt, as.Key)
+func newAPIClient(port string, caPEM []byte, clientCert *x509.PEMEncodedCertificateAndKey) (c apiClient, err error) {
+	pair, err := tls.X509KeyPair(clientCert.Crt, clientCert.Key)
 	if err != nil {
 		return c, fmt.Errorf("certificate of the drill: %w", err)
 	}
-	believed := stdx509.NewCertPool()
-	believed.AppendCertsFromPEM(authority)
-	return caller{"https://" + net.JoinHostPort(loopback, port), &http.Client{Timeout: callTime, Transport: &http.Transport{ // and no proxy
-		TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: believed, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true,
+	roots := stdx509.NewCertPool()
+	roots.AppendCertsFromPEM(caPEM)
+	return apiClient{"https://" + net.JoinHostPort(loopback, port), &http.Client{Timeout: requestTimeout, Transport: &http.Transport{ // never uses a proxy
+		TLSClientConfig: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS12}, DisableKeepAlives: true,
 	}}}, nil
 }
 
-// call sends JSON, if there is any, and reads some. errNotYet is the answer of who is starting.
-func (c caller) call(ctx context.Context, path string, body, answer any) error {
+// call posts body as JSON, or sends a GET if it is nil, and decodes the response into result. It returns errNotReady while the
+// program is starting.
+func (c apiClient) call(ctx context.Context, path string, body, result any) error {
 	method, text := http.MethodGet, []byte(nil)
 	if body != nil {
 		method = http.MethodPost
@@ -58,43 +59,43 @@ func (c caller) call(ctx context.Context, path string, body, answer any) error {
 			return err
 		}
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.at+path, bytes.NewReader(text))
+	req, err := http.NewRequestWithContext(ctx, method, c.baseURL+path, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}
-	req.Header.Set("Accept", namesOnly+", application/json")
+	req.Header.Set("Accept", acceptMetadataOnly+", application/json")
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNotYet, err)
+		return fmt.Errorf("%w: %w", errNotReady, err)
 	}
 	defer resp.Body.Close()
-	said, err := io.ReadAll(io.LimitReader(resp.Body, mostText))
+	output, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	switch {
 	case err != nil:
-		return fmt.Errorf("%w: %w", errNotYet, err)
-	case resp.StatusCode == http.StatusOK && answer == nil:
+		return fmt.Errorf("%w: %w", errNotReady, err)
+	case resp.StatusCode == http.StatusOK && result == nil:
 		return nil
 	case resp.StatusCode == http.StatusOK:
-		return json.Unmarshal(said, answer)
+		return json.Unmarshal(output, result)
 	case resp.StatusCode == http.StatusInternalServerError:
-		return fleet.Errorf(fleet.Invalid, "%s", reason(said))
+		return fleet.Errorf(fleet.Invalid, "%s", errorMessage(output))
 	}
-	return fmt.Errorf("%w: it answers %s: %s", errNotYet, resp.Status, reason(said))
+	return fmt.Errorf("%w: it answers %s: %s", errNotReady, resp.Status, errorMessage(output))
 }
 
-// reason is what Kubernetes says in an error.
-func reason(text []byte) string {
+// errorMessage extracts the message from a Kubernetes error response.
+func errorMessage(text []byte) string {
 	var s struct {
 		Message string `json:"Message"`
 	}
 	if json.Unmarshal(text, &s) != nil || s.Message == "" {
-		return last(text)
+		return lastLine(text)
 	}
 	return s.Message
 }
 
-// count counts the objects of a kind. Kubernetes reads and decrypts all of each for that, and gives us nothing but names.
-func (c caller) count(ctx context.Context, kind string) (n int, err error) {
+// countObjects counts the objects of a kind. Kubernetes reads and decrypts each one, but returns only metadata.
+func (c apiClient) countObjects(ctx context.Context, kind string) (n int, err error) {
 	for next := ""; ; {
 		var page struct {
 			Metadata struct {
@@ -104,7 +105,7 @@ func (c caller) count(ctx context.Context, kind string) (n int, err error) {
 		}
 		path := fmt.Sprintf("/api/v1/%s?limit=%d&continue=%s", kind, pageSize, url.QueryEscape(next))
 		if err := c.call(ctx, path, nil, &page); err != nil {
-			return 0, ofObjects(kind, err)
+			return 0, explainListError(kind, err)
 		}
 		n += len(page.Items)
 		if next = page.Metadata.Continue; next == "" {
@@ -113,8 +114,8 @@ func (c caller) count(ctx context.Context, kind string) (n int, err error) {
 	}
 }
 
-// ofObjects says what it means that objects cannot be read.
-func ofObjects(kind string, err error) error {
+// explainListError adds the likely cause and a hint to a failure to list objects.
+func explainListError(kind string, err error) error {
 	if fleet.KindOf(err) != fleet.Invalid {
 		return err
 	}

@@ -1,9 +1,9 @@
-// Package drill proves that a backup brings a cluster back: it starts etcd and kube-apiserver from one, and counts what they have.
+// Package drill proves that a backup can restore a cluster: it starts etcd and kube-apiserver from the backup and counts their objects.
 //
-// The cluster itself never notices. Both programs listen on the loopback address alone, and nothing else of Kubernetes runs: a controller of a
-// restored cluster believes that it is the real one, and deletes its servers. What has the API server call others by itself is taken out of the
-// copy before it starts. It all stands in one folder that nobody else can read, and is gone afterwards: what a killed program has left there, the
-// next one deletes.
+// The real cluster is never affected. Both programs listen only on the loopback address, and no other part of Kubernetes runs,
+// because a restored controller would act as the real one and delete its servers. Objects that make the API server call other
+// services are removed from the copy before it starts. All files are in one private folder that is deleted afterwards, or by the
+// next drill if the process is killed.
 //
 //	Open ─ Create (the snapshot) ─ Start ─ Close
 package drill
@@ -21,108 +21,110 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Room is a folder in which one drill at a time has its files. What images gave stays there.
-type Room struct {
-	// Say tells a person what happens.
-	Say func(format string, args ...any)
+// Workspace is the folder of one drill at a time. It also caches the programs extracted from images.
+type Workspace struct {
+	// Logf reports progress to the user.
+	Logf func(format string, args ...any)
 
-	dir   string // images stay in it
-	run   string // folder below it, for this drill alone
-	lock  *os.File
-	ports func(n int) ([]string, error)
+	dir    string // holds the image cache
+	runDir string // temporary subfolder for this drill
+	lock   *os.File
+	ports  func(n int) ([]string, error)
 }
 
-// Open takes a folder for a drill, and deletes what one has left in it that was killed.
-func Open(dir string) (*Room, error) {
+// Open locks dir for a drill and deletes the leftovers of a killed one.
+func Open(dir string) (*Workspace, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, atDisk(dir, err)
+		return nil, wrapDiskError(dir, err)
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, atDisk(dir, err)
+		return nil, wrapDiskError(dir, err)
 	}
-	if err := alone(lock); err != nil {
+	if err := lockFile(lock); err != nil {
 		lock.Close()
 		return nil, fleet.Errorf(fleet.Conflict, "another drill runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
 	}
-	r := &Room{Say: func(string, ...any) {}, dir: dir, run: filepath.Join(dir, "run"), lock: lock, ports: freePorts}
-	if err := errors.Join(os.RemoveAll(r.run), os.Mkdir(r.run, 0o700)); err != nil {
+	r := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, "run"), lock: lock, ports: freePorts}
+	if err := errors.Join(os.RemoveAll(r.runDir), os.Mkdir(r.runDir, 0o700)); err != nil {
 		lock.Close()
-		return nil, atDisk(dir, err)
+		return nil, wrapDiskError(dir, err)
 	}
 	return r, nil
 }
 
-// Close deletes all that the drill has written, but for what came from images.
-func (r *Room) Close() error {
-	return errors.Join(os.RemoveAll(r.run), r.lock.Close())
+// Close deletes the drill's files, except the image cache, and releases the lock.
+func (w *Workspace) Close() error {
+	return errors.Join(os.RemoveAll(w.runDir), w.lock.Close())
 }
 
-// Create makes a file that is gone with the drill.
-func (r *Room) Create(name string) (*os.File, error) {
-	file, err := os.OpenFile(r.at(name), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	return file, atDisk(r.dir, err)
+// Create creates a file that Close deletes.
+func (w *Workspace) Create(name string) (*os.File, error) {
+	file, err := os.OpenFile(w.path(name), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	return file, wrapDiskError(w.dir, err)
 }
 
-// Written says what to do if a file in the room could not be written.
-func (r *Room) Written(err error) error { return atDisk(r.dir, err) }
+// WrapWriteError adds a hint to an error from writing a file in the workspace.
+func (w *Workspace) WrapWriteError(err error) error { return wrapDiskError(w.dir, err) }
 
-func (r *Room) at(name string) string { return filepath.Join(r.run, name) }
+func (w *Workspace) path(name string) string { return filepath.Join(w.runDir, name) }
 
-// write writes a file anew.
-func (r *Room) write(name string, data []byte) error {
-	return atDisk(r.dir, os.WriteFile(r.at(name), data, 0o600))
+func (w *Workspace) writeFile(name string, data []byte) error {
+	return wrapDiskError(w.dir, os.WriteFile(w.path(name), data, 0o600))
 }
 
-// clear deletes what an earlier try has left.
-func (r *Room) clear(name string) error { return atDisk(r.dir, os.RemoveAll(r.at(name))) }
+// remove deletes a file or folder left by an earlier attempt.
+func (w *Workspace) remove(name string) error {
+	return wrapDiskError(w.dir, os.RemoveAll(w.path(name)))
+}
 
-// Found is what a cluster has that was started from a backup. Nobody has seen a Secret: those that could be decrypted are counted.
-type Found struct {
+// Result counts the objects of the restored cluster. Secrets counts the Secrets that could be decrypted; their contents are never fetched.
+type Result struct {
 	Nodes, Namespaces, Secrets int
-	Kubernetes, Etcd           string // images that ran
+	Kubernetes, Etcd           string // the images that ran
 }
 
-// Start starts etcd from a snapshot in the room, and kube-apiserver over it, and counts. An error of kind fleet.Invalid is one of the backup. One of
-// fleet.Unavailable says why nothing was started, and says nothing of the backup. All others are of this machine.
-func (r *Room) Start(ctx context.Context, p Plane, snapshot string) (f Found, err error) {
+// Start runs etcd from a snapshot in the workspace and kube-apiserver on top of it, and counts the objects. A fleet.Invalid
+// error is a fault of the backup. A fleet.Unavailable error means that nothing could be started, and says nothing about the
+// backup. All other errors are faults of this machine.
+func (w *Workspace) Start(ctx context.Context, p ControlPlane, snapshot string) (f Result, err error) {
 	if runtime.GOOS != "linux" {
 		return f, fleet.Errorf(fleet.Unavailable, "the programs of a control plane run on Linux, and this is %s", runtime.GOOS).WithHint("try it on a machine with Linux")
 	}
-	etcd, err := r.image(ctx, p.Etcd, "etcd", "etcdutl")
+	etcd, err := w.ensureBinaries(ctx, p.Etcd, "etcd", "etcdutl")
 	if err != nil {
 		return f, err
 	}
-	api, err := r.image(ctx, p.APIServer, "kube-apiserver")
+	api, err := w.ensureBinaries(ctx, p.APIServer, "kube-apiserver")
 	if err != nil {
 		return f, err
 	}
 	f.Etcd, f.Kubernetes = p.Etcd, p.APIServer
-	r.Say("start etcd and the Kubernetes API from it, on this machine alone")
+	w.Logf("start etcd and the Kubernetes API from it, on this machine alone")
 
-	for try := 1; ; try++ { // a port that was free may be taken before it is used
-		err = r.once(ctx, p, snapshot, etcd, api, &f)
-		if !errors.Is(err, errTaken) || try == 5 {
+	for try := 1; ; try++ { // a free port may be taken before it is used
+		err = w.runOnce(ctx, p, snapshot, etcd, api, &f)
+		if !errors.Is(err, errPortTaken) || try == 5 {
 			return f, err
 		}
-		r.Say("%v: once more with others", err)
+		w.Logf("%v: once more with others", err)
 	}
 }
 
-// atDisk says what to do about a file that cannot be written.
-func atDisk(dir string, err error) error {
+// wrapDiskError adds a hint to a write error. It returns nil for nil.
+func wrapDiskError(dir string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return full(dir)
+		return diskFullError(dir)
 	case errors.Is(err, fs.ErrPermission):
 		return fleet.Errorf(fleet.Forbidden, "%w", err).WithHint("name a folder that you may write to with --cache-dir")
 	}
 	return fmt.Errorf("drill: %w", err)
 }
 
-func full(dir string) error {
+func diskFullError(dir string) error {
 	return fleet.Errorf(fleet.Exhausted, "the disk of %s is full", dir).
 		WithHint("make room there, or name a folder on another disk with --cache-dir: a drill needs 300 MB, and twice what the snapshot has")
 }

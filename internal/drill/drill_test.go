@@ -23,36 +23,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// room has a snapshot of a real cluster in it.
-func room(t *testing.T, dir string) *Room {
+// openWorkspace returns a workspace with a real cluster's snapshot in it.
+func openWorkspace(t *testing.T, dir string) *Workspace {
 	t.Helper()
 	r, err := Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Say = t.Logf
-	if err := r.write("etcd.db", drilltest.Snapshot(t)); err != nil {
+	r.Logf = t.Logf
+	if err := r.writeFile("etcd.db", drilltest.Snapshot(t)); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func planeWith(t *testing.T, etcd, api, key string) Plane {
+func newControlPlane(t *testing.T, etcd, api, key string) ControlPlane {
 	t.Helper()
-	p, err := ReadPlane(drilltest.Config(t, etcd, api, key), Versions{})
+	p, err := ParseControlPlane(drilltest.Config(t, etcd, api, key), Versions{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return p
 }
 
-// With another key than that of its Secrets a cluster is of no use, though it starts. A port that is taken does not matter. That a cluster comes back
-// is for the test of the command.
+// With the wrong encryption key a cluster starts but is useless. A taken port is retried. The command's test covers a successful restore.
 func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
 	server, at := drilltest.Registry(t)
 	etcd, api := drilltest.Images(t, at)
 	dir := t.TempDir()
-	r := room(t, dir)
+	r := openWorkspace(t, dir)
 	taken, err := net.Listen("tcp", loopback+":0")
 	if err != nil {
 		t.Fatal(err)
@@ -66,16 +65,16 @@ func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
 		}
 		return all, err
 	}
-	p := planeWith(t, etcd, api, strings.Repeat("A", 43)+"=")
+	p := newControlPlane(t, etcd, api, strings.Repeat("A", 43)+"=")
 	_, err = r.Start(t.Context(), p, "etcd.db")
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "secrets in the snapshot do not open with the keys") || tries != 2 {
 		t.Fatalf("after %d tries it says %v", tries, err)
 	}
 
-	server.Close() // what was fetched is here
-	r.callsNobody(t, p)
+	server.Close() // the images are cached now
+	r.assertNoOutboundKeys(t, p)
 	stopped, stop := context.WithCancel(t.Context())
-	r.Say = func(format string, args ...any) {
+	r.Logf = func(format string, args ...any) {
 		if strings.HasPrefix(format, "fetch") {
 			t.Errorf(format, args...)
 		}
@@ -92,11 +91,11 @@ func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
 	}
 }
 
-// callsNobody looks into the copy that a drill starts: what has the API server call others is gone. It would be the cluster's own services that are
-// called.
-func (r *Room) callsNobody(t *testing.T, p Plane) {
+// assertNoOutboundKeys checks that the restored copy has no keys that make the API server call out. Such calls would reach the
+// real cluster's services.
+func (w *Workspace) assertNoOutboundKeys(t *testing.T, p ControlPlane) {
 	t.Helper()
-	etcd, err := r.image(t.Context(), p.Etcd, "etcd", "etcdutl")
+	etcd, err := w.ensureBinaries(t.Context(), p.Etcd, "etcd", "etcdutl")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,29 +103,29 @@ func (r *Room) callsNobody(t *testing.T, p Plane) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	to, _, err := r.files(p, ports)
+	to, _, err := w.writeCredentials(p, ports)
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := r.startEtcd(t.Context(), etcd, "etcd.db", to, "https://"+net.JoinHostPort(loopback, ports[1]))
+	store, err := w.startEtcd(t.Context(), etcd, "etcd.db", to, "https://"+net.JoinHostPort(loopback, ports[1]))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer store.stop()
 	for prefix, want := range map[string]string{"/registry/apiregistration.k8s.io/": "", "/registry/validatingwebhook": "", "/registry/secrets/": "2"} {
 		var found struct{ Count string }
-		if err := to.call(t.Context(), "/v3/kv/range", all(prefix), &found); err != nil || found.Count != want {
+		if err := to.call(t.Context(), "/v3/kv/range", prefixRange(prefix), &found); err != nil || found.Count != want {
 			t.Errorf("it has %q of %s, %v", found.Count, prefix, err)
 		}
 	}
 }
 
-// A program that was killed takes those with it that it had started, and the next one deletes what it has left.
+// A killed drill takes its child processes with it, and the next drill deletes its files.
 func TestNothingOutlivesAKilledDrill(t *testing.T) {
 	const variable = "DRILL_IN"
-	if dir := os.Getenv(variable); dir != "" { // the program that is killed
-		r := room(t, dir)
-		sleeper, err := r.begin("sleep", "/bin/sleep", "1000")
+	if dir := os.Getenv(variable); dir != "" { // the process that is killed
+		r := openWorkspace(t, dir)
+		sleeper, err := r.startProcess("sleep", "/bin/sleep", "1000")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -172,12 +171,12 @@ func TestNothingOutlivesAKilledDrill(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	if left, err := os.ReadDir(r.run); err != nil || len(left) > 0 {
+	if left, err := os.ReadDir(r.runDir); err != nil || len(left) > 0 {
 		t.Errorf("what it had is still there: %v, %v", left, err)
 	}
 }
 
-// Nothing runs out of an image that is not what its digest says, on a kind of machine that it is not for, or out of one that was changed later.
+// No program runs from an image that does not match its digest or the architecture, or from a modified cache.
 func TestOnlyWhatItsDigestSaysIsRun(t *testing.T) {
 	t.Parallel()
 	server, at := drilltest.Registry(t)
@@ -200,7 +199,7 @@ func TestOnlyWhatItsDigestSaysIsRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { // on the way
+	changed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) { // tampers in transit
 		answer := httptest.NewRecorder()
 		server.Config.Handler.ServeHTTP(answer, q)
 		text := answer.Body.Bytes()
@@ -222,27 +221,27 @@ func TestOnlyWhatItsDigestSaysIsRun(t *testing.T) {
 		{"there is none", at + "/other:v1", "etcd", "cannot be fetched"},
 		{"it lacks the program", at + "/good:v1", "etcdutl", "has no program etcdutl"},
 	} {
-		if _, err := r.image(t.Context(), tc.ref, tc.program); fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), tc.says) || fleet.HintOf(err) == "" {
+		if _, err := r.ensureBinaries(t.Context(), tc.ref, tc.program); fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), tc.says) || fleet.HintOf(err) == "" {
 			t.Errorf("%s: %v; %s", tc.why, err, fleet.HintOf(err))
 		}
 	}
 
-	p, err := r.image(t.Context(), at+"/good@"+digest.String(), "etcd")
+	p, err := r.ensureBinaries(t.Context(), at+"/good@"+digest.String(), "etcd")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // somebody changes what is here: it is fetched anew, once
-		if err := os.WriteFile(p.at("etcd"), []byte("#!/bin/evil"), 0o700); err != nil {
+	for range 2 { // a modified cache is fetched again, once
+		if err := os.WriteFile(p.path("etcd"), []byte("#!/bin/evil"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if p, err = r.image(t.Context(), at+"/good@"+digest.String(), "etcd"); err != nil || text(t, p.at("etcd")) != "#!/bin/true" {
-			t.Errorf("it runs %s, %v", text(t, p.at("etcd")), err)
+		if p, err = r.ensureBinaries(t.Context(), at+"/good@"+digest.String(), "etcd"); err != nil || readFile(t, p.path("etcd")) != "#!/bin/true" {
+			t.Errorf("it runs %s, %v", readFile(t, p.path("etcd")), err)
 		}
 		server.CloseClientConnections()
 	}
 }
 
-func text(t *testing.T, path string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -251,7 +250,7 @@ func text(t *testing.T, path string) string {
 	return string(data)
 }
 
-// A cluster comes back with the versions that it had, and its own way to encrypt.
+// A cluster is restored with its own versions and encryption settings.
 func TestAMachineConfigSaysWhatToStart(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ talos, ran, etcd string }{
@@ -261,20 +260,20 @@ func TestAMachineConfigSaysWhatToStart(t *testing.T) {
 		{"v1.13.9", "", "registry.k8s.io/etcd:v3.6.12"},
 		{"v1.14.1", "3.7.1", "registry.k8s.io/etcd:3.7.1"},
 	} {
-		if got := talosEtcd(Versions{Talos: tc.talos, Etcd: tc.ran}); got != tc.etcd {
+		if got := defaultEtcdImage(Versions{Talos: tc.talos, Etcd: tc.ran}); got != tc.etcd {
 			t.Errorf("Talos %s with etcd %q: %s", tc.talos, tc.ran, got)
 		}
 	}
-	p, err := ReadPlane(drilltest.Config(t, "", "", "a2V5"), Versions{Talos: "v1.13.9", Kubernetes: "v1.36.3"})
-	if err != nil || p.APIServer != "registry.k8s.io/kube-apiserver:v1.36.3" || p.services != "10.96.0.0/12" || !strings.Contains(string(p.encryption), "secret: a2V5") {
+	p, err := ParseControlPlane(drilltest.Config(t, "", "", "a2V5"), Versions{Talos: "v1.13.9", Kubernetes: "v1.36.3"})
+	if err != nil || p.APIServer != "registry.k8s.io/kube-apiserver:v1.36.3" || p.serviceCIDRs != "10.96.0.0/12" || !strings.Contains(string(p.encryptionConfig), "secret: a2V5") {
 		t.Errorf("it starts %+v, %v", p, err)
 	}
-	if _, err := ReadPlane([]byte("version: v1alpha1\nmachine: {type: worker}\ncluster: {}\n"), Versions{}); fleet.KindOf(err) != fleet.Invalid {
+	if _, err := ParseControlPlane([]byte("version: v1alpha1\nmachine: {type: worker}\ncluster: {}\n"), Versions{}); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("that of a worker: %v", err)
 	}
 }
 
-// A program that ends says whose fault it is: only some are those of the backup.
+// An exit is attributed correctly: only some are the backup's fault.
 func TestAProgramThatEndsSaysWhy(t *testing.T) {
 	t.Parallel()
 	r, err := Open(t.TempDir())
@@ -290,7 +289,7 @@ func TestAProgramThatEndsSaysWhy(t *testing.T) {
 		{"the memory", "kill -9 $$", "has killed it", fleet.Exhausted},
 		{"the backup", "echo begins; echo cannot read page 7; exit 1", "does not start from the backup: cannot read page 7", fleet.Invalid},
 	} {
-		p, err := r.begin("it", "/bin/sh", "-c", tc.script)
+		p, err := r.startProcess("it", "/bin/sh", "-c", tc.script)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -298,10 +297,10 @@ func TestAProgramThatEndsSaysWhy(t *testing.T) {
 			t.Errorf("%s: %v; %s", tc.why, err, fleet.HintOf(err))
 		}
 	}
-	if _, err := r.begin("it", r.run); fleet.KindOf(err) != fleet.Unavailable {
+	if _, err := r.startProcess("it", r.runDir); fleet.KindOf(err) != fleet.Unavailable {
 		t.Errorf("what cannot be run: %v", err)
 	}
-	if err := r.Written(&os.PathError{Op: "write", Path: r.run, Err: syscall.ENOSPC}); !strings.Contains(fleet.HintOf(err), "--cache-dir") {
+	if err := r.WrapWriteError(&os.PathError{Op: "write", Path: r.runDir, Err: syscall.ENOSPC}); !strings.Contains(fleet.HintOf(err), "--cache-dir") {
 		t.Errorf("a full disk: %v; %s", err, fleet.HintOf(err))
 	}
 }
@@ -312,7 +311,7 @@ func TestImagesComeFromARegistryThatRedirects(t *testing.T) {
 	if _, err := r.Push("etcd:v3", nil, ""); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := fetched(t.Context(), r.Host()+"/etcd:v3"); err != nil {
+	if _, err := pullImage(t.Context(), r.Host()+"/etcd:v3"); err != nil {
 		t.Error(err)
 	}
 }

@@ -29,72 +29,73 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redirect"
 )
 
-// fetchTime is how long an image may take. The largest has some 40 MB.
-const fetchTime = 20 * time.Minute
+// pullTimeout limits the download of one image. The largest is about 40 MB.
+const pullTimeout = 20 * time.Minute
 
-// programs are some of an image, in a folder of their own.
-type programs struct {
+// binaries is a folder of programs extracted from an image.
+type binaries struct {
 	Image string            `json:"image"`
 	Sums  map[string]string `json:"sums"` // SHA-256 by name
 
 	dir string
 }
 
-func (p programs) at(name string) string { return filepath.Join(p.dir, name) }
+func (b binaries) path(name string) string { return filepath.Join(b.dir, name) }
 
-// image gives programs out of an image for this machine: those that are here if they are as they were, else they are fetched.
-func (r *Room) image(ctx context.Context, of string, names ...string) (programs, error) {
-	id := sha256.Sum256([]byte(of + " " + runtime.GOARCH))
-	p := programs{dir: filepath.Join(r.dir, "images", hex.EncodeToString(id[:16]))}
-	if p.whole(names) {
+// ensureBinaries returns the named programs of an image for this architecture. It uses the cache if it is intact, and pulls the
+// image otherwise.
+func (w *Workspace) ensureBinaries(ctx context.Context, imageRef string, names ...string) (binaries, error) {
+	id := sha256.Sum256([]byte(imageRef + " " + runtime.GOARCH))
+	p := binaries{dir: filepath.Join(w.dir, "images", hex.EncodeToString(id[:16]))}
+	if p.verifyCache(names) {
 		return p, nil
 	}
 	if err := os.RemoveAll(p.dir); err != nil {
-		return p, atDisk(r.dir, err)
+		return p, wrapDiskError(w.dir, err)
 	}
 
-	r.Say("fetch %s", of)
-	ctx, cancel := context.WithTimeout(ctx, fetchTime)
+	w.Logf("fetch %s", imageRef)
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
-	found, err := fetched(ctx, of)
+	found, err := pullImage(ctx, imageRef)
 	if err != nil {
 		return p, err
 	}
-	taken := programs{Image: of, Sums: map[string]string{}, dir: r.at("image")}
+	taken := binaries{Image: imageRef, Sums: map[string]string{}, dir: w.path("image")}
 	defer os.RemoveAll(taken.dir)
-	if err := taken.take(found, names); err != nil {
+	if err := taken.extract(found, names); err != nil {
 		return p, err
 	}
 	if err := os.MkdirAll(filepath.Dir(p.dir), 0o700); err != nil {
-		return p, atDisk(r.dir, err)
+		return p, wrapDiskError(w.dir, err)
 	}
-	return p, atDisk(r.dir, os.Rename(taken.dir, p.dir))
+	return p, wrapDiskError(w.dir, os.Rename(taken.dir, p.dir))
 }
 
-// whole says whether programs are here, and are what was fetched once.
-func (p *programs) whole(names []string) bool {
-	text, err := os.ReadFile(p.at("image.json"))
-	if err != nil || json.Unmarshal(text, p) != nil {
+// verifyCache loads the stored checksums and reports whether all named programs match them.
+func (b *binaries) verifyCache(names []string) bool {
+	text, err := os.ReadFile(b.path("image.json"))
+	if err != nil || json.Unmarshal(text, b) != nil {
 		return false
 	}
 	for _, name := range names {
-		file, err := os.Open(p.at(name))
+		file, err := os.Open(b.path(name))
 		if err != nil {
 			return false
 		}
 		sum := sha256.New()
 		_, err = io.Copy(sum, file)
 		file.Close()
-		if err != nil || hex.EncodeToString(sum.Sum(nil)) != p.Sums[name] {
+		if err != nil || hex.EncodeToString(sum.Sum(nil)) != b.Sums[name] {
 			return false
 		}
 	}
 	return true
 }
 
-// fetched asks the registry for an image. Its layers come when they are read, and are compared with their digests then.
-func fetched(ctx context.Context, of string) (v1.Image, error) {
-	ref, err := name.ParseReference(of)
+// pullImage fetches an image's manifest. Layers are downloaded and checked against their digests when they are read.
+func pullImage(ctx context.Context, imageRef string) (v1.Image, error) {
+	ref, err := name.ParseReference(imageRef)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "the machine config in the backup names no image: %w", err).WithHint("correct it with a patch, and take another backup")
 	}
@@ -103,71 +104,71 @@ func fetched(ctx context.Context, of string) (v1.Image, error) {
 	i, err := remote.Image(ref, remote.WithContext(ctx), remote.WithTransport(redirect.Transport{Base: calls}), remote.WithAuthFromKeychain(authn.DefaultKeychain),
 		remote.WithPlatform(v1.Platform{OS: "linux", Architecture: runtime.GOARCH}))
 	if err != nil {
-		return nil, notHad(of, err)
+		return nil, pullError(imageRef, err)
 	}
 	is, err := i.ConfigFile()
 	if err != nil {
-		return nil, notHad(of, err)
+		return nil, pullError(imageRef, err)
 	}
 	if is.Architecture != "" && is.Architecture != runtime.GOARCH {
-		return nil, fleet.Errorf(fleet.Unavailable, "%s is for %s, and this machine is %s", of, is.Architecture, runtime.GOARCH).WithHint("try it on such a machine")
+		return nil, fleet.Errorf(fleet.Unavailable, "%s is for %s, and this machine is %s", imageRef, is.Architecture, runtime.GOARCH).WithHint("try it on such a machine")
 	}
 	return i, nil
 }
 
-// notHad says why there is no image.
-func notHad(of string, err error) error {
+// pullError explains why an image could not be fetched.
+func pullError(imageRef string, err error) error {
 	hint := "does this machine reach the registry?"
 	refused, answered := errors.AsType[*transport.Error](err)
 	switch text := err.Error(); {
 	case errors.Is(err, context.Canceled):
 		return err
 	case strings.Contains(text, "does not match requested digest"), strings.Contains(text, "error verifying"):
-		return fleet.Errorf(fleet.Unavailable, "what the registry gives as %s is not what its digest says: nothing of it was run: %w", of, err).
+		return fleet.Errorf(fleet.Unavailable, "what the registry gives as %s is not what its digest says: nothing of it was run: %w", imageRef, err).
 			WithHint("try again. If it stays so, somebody changes images on the way to this machine, or in the registry")
 	case strings.Contains(text, "no child with platform"):
-		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", of, runtime.GOARCH).WithHint("try it on a machine of another kind")
+		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", imageRef, runtime.GOARCH).WithHint("try it on a machine of another kind")
 	case answered && (refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden):
 		hint = "log in to the registry first, as for docker pull: docker login"
 	case answered && refused.StatusCode == http.StatusNotFound:
 		hint = "the registry does not have it (any more): look at the images in the machine config"
 	}
-	return fleet.Errorf(fleet.Unavailable, "%s cannot be fetched: %w", of, err).WithHint("%s", hint)
+	return fleet.Errorf(fleet.Unavailable, "%s cannot be fetched: %w", imageRef, err).WithHint("%s", hint)
 }
 
-// take writes programs of an image to the folder. Who comes last in an image counts, so its layers are read from the end.
-func (p *programs) take(from v1.Image, names []string) error {
-	if err := os.Mkdir(p.dir, 0o700); err != nil {
-		return atDisk(p.dir, err)
+// extract writes the named programs of an image to the folder. Later layers win, so it reads them in reverse.
+func (b *binaries) extract(from v1.Image, names []string) error {
+	if err := os.Mkdir(b.dir, 0o700); err != nil {
+		return wrapDiskError(b.dir, err)
 	}
 	layers, err := from.Layers()
 	if err != nil {
-		return notHad(p.Image, err)
+		return pullError(b.Image, err)
 	}
 	for _, l := range slices.Backward(layers) {
-		if len(p.Sums) == len(names) {
+		if len(b.Sums) == len(names) {
 			break
 		}
-		if err := p.takeOf(l, names); err != nil {
+		if err := b.extractFromLayer(l, names); err != nil {
 			return err
 		}
 	}
 	for _, name := range names {
-		if p.Sums[name] == "" {
-			return fleet.Errorf(fleet.Unavailable, "%s has no program %s", p.Image, name).WithHint("the drill knows the images that Talos takes by itself")
+		if b.Sums[name] == "" {
+			return fleet.Errorf(fleet.Unavailable, "%s has no program %s", b.Image, name).WithHint("the drill knows the images that Talos takes by itself")
 		}
 	}
-	text, err := json.Marshal(p)
+	text, err := json.Marshal(b)
 	if err != nil {
 		return err
 	}
-	return atDisk(p.dir, os.WriteFile(p.at("image.json"), text, 0o600))
+	return wrapDiskError(b.dir, os.WriteFile(b.path("image.json"), text, 0o600))
 }
 
-func (p *programs) takeOf(l v1.Layer, names []string) error {
+func (b *binaries) extractFromLayer(l v1.Layer, names []string) error {
 	data, err := l.Uncompressed()
 	if err != nil {
-		return notHad(p.Image, err)
+		return pullError(b.Image, err)
 	}
 	defer data.Close()
 	found := map[string]string{}
@@ -177,44 +178,44 @@ func (p *programs) takeOf(l v1.Layer, names []string) error {
 			break
 		}
 		if err != nil {
-			return notHad(p.Image, err)
+			return pullError(b.Image, err)
 		}
 		name := path.Base(h.Name)
-		if h.Typeflag != tar.TypeReg || !slices.Contains(names, name) || p.Sums[name] != "" {
+		if h.Typeflag != tar.TypeReg || !slices.Contains(names, name) || b.Sums[name] != "" {
 			continue
 		}
-		if found[name], err = p.write(name, files); err != nil {
+		if found[name], err = b.writeBinary(name, files); err != nil {
 			return err
 		}
 	}
-	if _, err := io.Copy(io.Discard, data); err != nil { // only at its end the digest is known
-		return notHad(p.Image, err)
+	if _, err := io.Copy(io.Discard, data); err != nil { // the digest is verified only at the end
+		return pullError(b.Image, err)
 	}
-	maps.Copy(p.Sums, found)
+	maps.Copy(b.Sums, found)
 	return nil
 }
 
-func (p *programs) write(name string, data io.Reader) (sum string, err error) {
-	file, err := os.OpenFile(p.at(name), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o700)
+func (b *binaries) writeBinary(name string, data io.Reader) (sum string, err error) {
+	file, err := os.OpenFile(b.path(name), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o700)
 	if err != nil {
-		return "", atDisk(p.dir, err)
+		return "", wrapDiskError(b.dir, err)
 	}
-	of, read := sha256.New(), &remembers{Reader: data}
+	of, read := sha256.New(), &errorTrackingReader{Reader: data}
 	_, err = io.Copy(io.MultiWriter(file, of), read)
 	if read.err != nil {
 		file.Close()
-		return "", notHad(p.Image, fmt.Errorf("%s: %w", name, read.err))
+		return "", pullError(b.Image, fmt.Errorf("%s: %w", name, read.err))
 	}
-	return hex.EncodeToString(of.Sum(nil)), atDisk(p.dir, errors.Join(err, file.Close()))
+	return hex.EncodeToString(of.Sum(nil)), wrapDiskError(b.dir, errors.Join(err, file.Close()))
 }
 
-// remembers tells an error in reading from one in writing.
-type remembers struct {
+// errorTrackingReader records a read error, to distinguish it from a write error.
+type errorTrackingReader struct {
 	io.Reader
 	err error
 }
 
-func (r *remembers) Read(b []byte) (int, error) {
+func (r *errorTrackingReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
 	if err != nil && !errors.Is(err, io.EOF) {
 		r.err = err

@@ -17,39 +17,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Versions are those that a cluster ran when it was backed up, as v1.14.1, v1.37.0 and 3.7.1. That of etcd may be missing.
+// Versions holds a cluster's versions at backup time, e.g. v1.14.1, v1.37.0 and 3.7.1. Etcd may be empty.
 type Versions struct {
 	Talos      string `json:"Talos"`
 	Kubernetes string `json:"Kubernetes"`
 	Etcd       string `json:"Etcd"`
 }
 
-// Plane is what the machine config of a control plane says of etcd and kube-apiserver.
-type Plane struct {
+// ControlPlane holds the etcd and kube-apiserver settings from a control plane's machine config.
+type ControlPlane struct {
 	Etcd, APIServer string // images
 
-	etcd, kubernetes *x509.PEMEncodedCertificateAndKey // authorities
-	accounts         []byte                            // key that signs for service accounts
-	services         string                            // their addresses
-	encryption       []byte                            // how Secrets are encrypted in etcd, as Kubernetes reads it
+	etcdCA, kubernetesCA *x509.PEMEncodedCertificateAndKey
+	serviceAccountKey    []byte
+	serviceCIDRs         string // comma-separated
+	encryptionConfig     []byte // EncryptionConfiguration for Secrets in etcd
 }
 
-// Authority is the certificate authority of Kubernetes, in PEM.
-func (p Plane) Authority() []byte { return p.kubernetes.Crt }
+// KubernetesCA returns the CA certificate in PEM.
+func (p ControlPlane) KubernetesCA() []byte { return p.kubernetesCA.Crt }
 
-// ReadPlane reads the machine config of a control plane. fleet.Invalid says what it lacks.
-func ReadPlane(text []byte, ran Versions) (p Plane, err error) {
+// ParseControlPlane reads a control plane's machine config. It returns fleet.Invalid if something is missing.
+func ParseControlPlane(text []byte, versions Versions) (p ControlPlane, err error) {
 	c, err := configloader.NewFromBytes(text)
 	if err != nil {
-		return p, wrongPlane("it cannot be read")
+		return p, invalidConfigError("it cannot be read")
 	}
 	ca, accounts := c.K8sAPIServerCAConfig(), c.K8sServiceAccountConfig()
 	if c.Cluster() == nil || c.Cluster().Etcd() == nil || c.Cluster().Etcd().CA() == nil || ca == nil || ca.IssuingCA() == nil || accounts == nil || accounts.IssuingKey() == nil {
-		return p, wrongPlane("it is not that of a control plane")
+		return p, invalidConfigError("it is not that of a control plane")
 	}
-	p.etcd, p.kubernetes, p.accounts = c.Cluster().Etcd().CA(), ca.IssuingCA(), accounts.IssuingKey().Key
-	p.Etcd, p.APIServer = images(c, ran)
-	if p.encryption, err = encryption(c); err != nil {
+	p.etcdCA, p.kubernetesCA, p.serviceAccountKey = c.Cluster().Etcd().CA(), ca.IssuingCA(), accounts.IssuingKey().Key
+	p.Etcd, p.APIServer = imageRefs(c, versions)
+	if p.encryptionConfig, err = buildEncryptionConfig(c); err != nil {
 		return p, err
 	}
 	var all []string
@@ -58,16 +58,16 @@ func ReadPlane(text []byte, ran Versions) (p Plane, err error) {
 			all = append(all, cidr.String())
 		}
 	}
-	p.services = cmp.Or(strings.Join(all, ","), "10.96.0.0/12")
+	p.serviceCIDRs = cmp.Or(strings.Join(all, ","), "10.96.0.0/12")
 	return p, nil
 }
 
-func wrongPlane(why string) error {
+func invalidConfigError(why string) error {
 	return fleet.Errorf(fleet.Invalid, "the machine config in the backup is of no use: %s", why).WithHint("take another backup")
 }
 
-// images are those that a config names, else those that Talos takes.
-func images(c config.Provider, ran Versions) (etcd, api string) {
+// imageRefs returns the images that the config names, or Talos's defaults.
+func imageRefs(c config.Provider, versions Versions) (etcd, api string) {
 	for _, d := range c.Documents() {
 		switch d := d.(type) {
 		case *k8s.KubeAPIServerConfigV1Alpha1:
@@ -84,28 +84,28 @@ func images(c config.Provider, ran Versions) (etcd, api string) {
 			}
 		}
 	}
-	return cmp.Or(etcd, talosEtcd(ran)), cmp.Or(api, "registry.k8s.io/kube-apiserver:"+ran.Kubernetes)
+	return cmp.Or(etcd, defaultEtcdImage(versions)), cmp.Or(api, "registry.k8s.io/kube-apiserver:"+versions.Kubernetes)
 }
 
-// talosEtcd is the image that a version of Talos starts etcd from (EtcdImage and DefaultEtcdVersion in the constants of its machinery). Its patch is
-// that of the etcd that ran, if somebody knows it.
-func talosEtcd(ran Versions) string {
+// defaultEtcdImage returns the etcd image of a Talos version (EtcdImage and DefaultEtcdVersion in its machinery constants). It
+// uses the recorded etcd version, if known.
+func defaultEtcdImage(versions Versions) string {
 	of, version := "registry.k8s.io/etcd:", "3.7.1"
 	for _, was := range []struct{ before, of, version string }{
 		{"v1.11", "gcr.io/etcd-development/etcd:v", "3.5.21"},
 		{"v1.12", "gcr.io/etcd-development/etcd:v", "3.6.4"},
 		{"v1.14", "registry.k8s.io/etcd:v", "3.6.12"},
 	} {
-		if older(ran.Talos, was.before) {
+		if isOlderMinor(versions.Talos, was.before) {
 			of, version = was.of, was.version
 			break
 		}
 	}
-	return of + cmp.Or(strings.TrimPrefix(ran.Etcd, "v"), version)
+	return of + cmp.Or(strings.TrimPrefix(versions.Etcd, "v"), version)
 }
 
-// older compares minors: v1.9.3 is older than v1.11.
-func older(a, b string) bool {
+// isOlderMinor reports whether a's minor version is older than b's: v1.9.3 is older than v1.11.
+func isOlderMinor(a, b string) bool {
 	minor := func(v string) (major, minor int) {
 		_, _ = fmt.Sscanf(v, "v%d.%d", &major, &minor)
 		return major, minor
@@ -115,9 +115,9 @@ func older(a, b string) bool {
 	return aMajor < bMajor || aMajor == bMajor && aMinor < bMinor
 }
 
-// encryption is the file that says how Secrets are encrypted. Since Talos 1.14 a document has it. Before, Talos made it of keys, with names of its
-// own (k8stemplates/apiserver.go).
-func encryption(c config.Provider) ([]byte, error) {
+// buildEncryptionConfig returns the EncryptionConfiguration for Secrets. Since Talos 1.14 it is a config document. Earlier
+// versions derive it from the keys, with fixed key names (k8stemplates/apiserver.go).
+func buildEncryptionConfig(c config.Provider) ([]byte, error) {
 	all := map[string]any{}
 	if doc := c.K8sEtcdEncryptionConfig(); doc != nil {
 		for key, value := range doc.EtcdEncryptionConfig() {

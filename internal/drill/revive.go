@@ -14,49 +14,49 @@ import (
 )
 
 const (
-	loopback  = "127.0.0.1"
-	startTime = 10 * time.Minute // for each program: a large snapshot on a slow disk
-	lookAgain = 200 * time.Millisecond
-	validFor  = 24 * time.Hour // certificates of a drill
+	loopback     = "127.0.0.1"
+	startTimeout = 10 * time.Minute // per program; allows for a large snapshot on a slow disk
+	pollInterval = 200 * time.Millisecond
+	certValidity = 24 * time.Hour
 )
 
-// callers are what has an API server call others by itself, or refuse its own first writes: other API servers that it looks for or passes requests
-// to, and who wants to be asked before a change. They are deleted from the copy.
-var callers = []string{
+// outboundKeyPrefixes are the etcd keys that make an API server call other services or reject its own first writes: peer and
+// aggregated API servers, and admission hooks. They are deleted from the copy.
+var outboundKeyPrefixes = []string{
 	"/registry/apiregistration.k8s.io/apiservices/", "/registry/mutatingwebhookconfigurations/", "/registry/validatingwebhookconfigurations/",
 	"/registry/mutatingadmissionpolic", "/registry/validatingadmissionpolic", "/registry/leases/", "/registry/masterleases/", "/registry/peerserverleases/",
 }
 
-// once restores the snapshot, starts both programs, counts, and ends them.
-func (r *Room) once(ctx context.Context, p Plane, snapshot string, etcd, api programs, f *Found) error {
-	ports, err := r.ports(3)
+// runOnce restores the snapshot, starts both programs, counts the objects and stops the programs.
+func (w *Workspace) runOnce(ctx context.Context, p ControlPlane, snapshot string, etcd, api binaries, f *Result) error {
+	ports, err := w.ports(3)
 	if err != nil {
 		return err
 	}
-	toEtcd, toAPI, err := r.files(p, ports)
+	toEtcd, toAPI, err := w.writeCredentials(p, ports)
 	if err != nil {
 		return err
 	}
-	store, err := r.startEtcd(ctx, etcd, snapshot, toEtcd, "https://"+net.JoinHostPort(loopback, ports[2]))
+	store, err := w.startEtcd(ctx, etcd, snapshot, toEtcd, "https://"+net.JoinHostPort(loopback, ports[2]))
 	if err != nil {
 		return err
 	}
 	defer store.stop()
 
-	server, err := r.begin("kube-apiserver", api.at("kube-apiserver"), "--etcd-servers="+toEtcd.at,
-		"--etcd-cafile="+r.at("etcd-ca.crt"), "--etcd-certfile="+r.at("etcd.crt"), "--etcd-keyfile="+r.at("etcd.key"),
+	server, err := w.startProcess("kube-apiserver", api.path("kube-apiserver"), "--etcd-servers="+toEtcd.baseURL,
+		"--etcd-cafile="+w.path("etcd-ca.crt"), "--etcd-certfile="+w.path("etcd.crt"), "--etcd-keyfile="+w.path("etcd.key"),
 		"--bind-address="+loopback, "--advertise-address="+loopback, "--secure-port="+ports[1], "--endpoint-reconciler-type=none",
-		"--tls-cert-file="+r.at("api.crt"), "--tls-private-key-file="+r.at("api.key"), "--client-ca-file="+r.at("ca.crt"), "--anonymous-auth=false",
-		"--authorization-mode=RBAC", "--service-cluster-ip-range="+p.services, "--service-account-issuer=https://kubernetes.default.svc",
-		"--service-account-key-file="+r.at("accounts.key"), "--service-account-signing-key-file="+r.at("accounts.key"),
-		"--encryption-provider-config="+r.at("encryption.yaml"))
+		"--tls-cert-file="+w.path("api.crt"), "--tls-private-key-file="+w.path("api.key"), "--client-ca-file="+w.path("ca.crt"), "--anonymous-auth=false",
+		"--authorization-mode=RBAC", "--service-cluster-ip-range="+p.serviceCIDRs, "--service-account-issuer=https://kubernetes.default.svc",
+		"--service-account-key-file="+w.path("accounts.key"), "--service-account-signing-key-file="+w.path("accounts.key"),
+		"--encryption-provider-config="+w.path("encryption.yaml"))
 	if err != nil {
 		return err
 	}
 	defer server.stop()
-	return r.until(ctx, server, func(ctx context.Context) (err error) {
+	return w.waitUntilReady(ctx, server, func(ctx context.Context) (err error) {
 		for kind, n := range map[string]*int{"namespaces": &f.Namespaces, "nodes": &f.Nodes, "secrets": &f.Secrets} {
-			if *n, err = toAPI.count(ctx, kind); err != nil {
+			if *n, err = toAPI.countObjects(ctx, kind); err != nil {
 				return err
 			}
 		}
@@ -64,23 +64,23 @@ func (r *Room) once(ctx context.Context, p Plane, snapshot string, etcd, api pro
 	})
 }
 
-// startEtcd starts a member that has what is in the snapshot, without what would have the API server call others.
-func (r *Room) startEtcd(ctx context.Context, etcd programs, snapshot string, to caller, peers string) (*program, error) {
-	if err := r.restore(ctx, etcd, snapshot, peers); err != nil {
+// startEtcd starts a member with the snapshot's data and deletes outboundKeyPrefixes.
+func (w *Workspace) startEtcd(ctx context.Context, etcd binaries, snapshot string, to apiClient, peers string) (*process, error) {
+	if err := w.restoreSnapshot(ctx, etcd, snapshot, peers); err != nil {
 		return nil, err
 	}
-	store, err := r.begin("etcd", etcd.at("etcd"), "--name=drill", "--data-dir="+r.at("data"), "--unsafe-no-fsync",
-		"--listen-client-urls="+to.at, "--advertise-client-urls="+to.at, "--listen-peer-urls="+peers, "--initial-advertise-peer-urls="+peers,
+	store, err := w.startProcess("etcd", etcd.path("etcd"), "--name=drill", "--data-dir="+w.path("data"), "--unsafe-no-fsync",
+		"--listen-client-urls="+to.baseURL, "--advertise-client-urls="+to.baseURL, "--listen-peer-urls="+peers, "--initial-advertise-peer-urls="+peers,
 		"--initial-cluster=drill="+peers, "--client-cert-auth", "--peer-client-cert-auth",
-		"--cert-file="+r.at("etcd.crt"), "--key-file="+r.at("etcd.key"), "--trusted-ca-file="+r.at("etcd-ca.crt"),
-		"--peer-cert-file="+r.at("etcd.crt"), "--peer-key-file="+r.at("etcd.key"), "--peer-trusted-ca-file="+r.at("etcd-ca.crt"))
+		"--cert-file="+w.path("etcd.crt"), "--key-file="+w.path("etcd.key"), "--trusted-ca-file="+w.path("etcd-ca.crt"),
+		"--peer-cert-file="+w.path("etcd.crt"), "--peer-key-file="+w.path("etcd.key"), "--peer-trusted-ca-file="+w.path("etcd-ca.crt"))
 	if err != nil {
 		return nil, err
 	}
-	err = r.until(ctx, store, func(ctx context.Context) error { return to.call(ctx, "/health", nil, nil) })
-	for _, prefix := range callers {
+	err = w.waitUntilReady(ctx, store, func(ctx context.Context) error { return to.call(ctx, "/health", nil, nil) })
+	for _, prefix := range outboundKeyPrefixes {
 		if err == nil {
-			err = to.call(ctx, "/v3/kv/deleterange", all(prefix), nil) // the JSON that etcd speaks as well
+			err = to.call(ctx, "/v3/kv/deleterange", prefixRange(prefix), nil) // etcd's JSON gateway
 		}
 	}
 	if err != nil {
@@ -90,31 +90,31 @@ func (r *Room) startEtcd(ctx context.Context, etcd programs, snapshot string, to
 	return store, nil
 }
 
-// all are the keys that begin so, as etcd wants them.
-func all(prefix string) map[string]any {
+// prefixRange returns the etcd key range for a prefix.
+func prefixRange(prefix string) map[string]any {
 	end := []byte(prefix)
 	end[len(end)-1]++
 	return map[string]any{"key": []byte(prefix), "range_end": end}
 }
 
-// restore has etcd's own tool make data of a member from the snapshot.
-func (r *Room) restore(ctx context.Context, etcd programs, snapshot, peers string) error {
-	if err := r.clear("data"); err != nil {
+// restoreSnapshot runs etcdutl to create a member's data folder from the snapshot.
+func (w *Workspace) restoreSnapshot(ctx context.Context, etcd binaries, snapshot, peers string) error {
+	if err := w.remove("data"); err != nil {
 		return err
 	}
-	tool, err := r.begin("etcdutl", etcd.at("etcdutl"), "snapshot", "restore", r.at(snapshot), "--data-dir="+r.at("data"),
+	tool, err := w.startProcess("etcdutl", etcd.path("etcdutl"), "snapshot", "restore", w.path(snapshot), "--data-dir="+w.path("data"),
 		"--name=drill", "--initial-cluster=drill="+peers, "--initial-advertise-peer-urls="+peers)
 	if err != nil {
 		return err
 	}
-	return tool.wait(ctx, r.dir)
+	return tool.wait(ctx, w.dir)
 }
 
-// until waits until a program does what it is for.
-func (r *Room) until(ctx context.Context, p *program, works func(context.Context) error) error {
-	limited, cancel := context.WithTimeout(ctx, startTime)
+// waitUntilReady polls probe until it succeeds, the process exits or startTimeout passes.
+func (w *Workspace) waitUntilReady(ctx context.Context, p *process, probe func(context.Context) error) error {
+	limited, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	go func() { // nobody waits for the answer of one that has ended
+	go func() { // stop waiting if the process exits
 		select {
 		case <-p.ended:
 			cancel()
@@ -122,9 +122,9 @@ func (r *Room) until(ctx context.Context, p *program, works func(context.Context
 		}
 	}()
 	var last error
-	err := wait.Until(limited, p.name+" to answer", lookAgain, func(ctx context.Context) (bool, error) {
-		err := works(ctx)
-		if errors.Is(err, errNotYet) {
+	err := wait.Until(limited, p.name+" to answer", pollInterval, func(ctx context.Context) (bool, error) {
+		err := probe(ctx)
+		if errors.Is(err, errNotReady) {
 			last = err
 			return false, nil
 		}
@@ -135,57 +135,58 @@ func (r *Room) until(ctx context.Context, p *program, works func(context.Context
 	}
 	select {
 	case <-p.ended:
-		return p.why(r.dir)
+		return p.exitError(w.dir)
 	default:
-		return fleet.Errorf(fleet.Exhausted, "%s does not do its work after %s: %w", p.name, fleet.InWords(startTime), last).WithHint("try it on a machine that is less busy")
+		return fleet.Errorf(fleet.Exhausted, "%s does not do its work after %s: %w", p.name, fleet.InWords(startTimeout), last).WithHint("try it on a machine that is less busy")
 	}
 }
 
-// files writes what both programs read, and gives who may call them. All is signed by the authorities in the backup.
-func (r *Room) files(p Plane, ports []string) (toEtcd, toAPI caller, err error) {
-	member, err := issued(p.etcd, "drill")
+// writeCredentials writes the certificates, keys and config of both programs, and returns a client for each. The backup's CAs
+// sign all certificates.
+func (w *Workspace) writeCredentials(p ControlPlane, ports []string) (toEtcd, toAPI apiClient, err error) {
+	member, err := issueCertificate(p.etcdCA, "drill")
 	if err != nil {
 		return toEtcd, toAPI, err
 	}
-	server, err := issued(p.kubernetes, "kube-apiserver")
+	server, err := issueCertificate(p.kubernetesCA, "kube-apiserver")
 	if err != nil {
 		return toEtcd, toAPI, err
 	}
-	admin, err := issued(p.kubernetes, "drill", "system:masters")
+	admin, err := issueCertificate(p.kubernetesCA, "drill", "system:masters")
 	if err != nil {
 		return toEtcd, toAPI, err
 	}
 	for name, data := range map[string][]byte{
-		"etcd-ca.crt": p.etcd.Crt, "etcd.crt": member.Crt, "etcd.key": member.Key, "ca.crt": p.kubernetes.Crt, "api.crt": server.Crt, "api.key": server.Key,
-		"accounts.key": p.accounts, "encryption.yaml": p.encryption,
+		"etcd-ca.crt": p.etcdCA.Crt, "etcd.crt": member.Crt, "etcd.key": member.Key, "ca.crt": p.kubernetesCA.Crt, "api.crt": server.Crt, "api.key": server.Key,
+		"accounts.key": p.serviceAccountKey, "encryption.yaml": p.encryptionConfig,
 	} {
-		if err := r.write(name, data); err != nil {
+		if err := w.writeFile(name, data); err != nil {
 			return toEtcd, toAPI, err
 		}
 	}
-	if toEtcd, err = callerOf(ports[0], p.etcd.Crt, member); err != nil {
+	if toEtcd, err = newAPIClient(ports[0], p.etcdCA.Crt, member); err != nil {
 		return toEtcd, toAPI, err
 	}
-	toAPI, err = callerOf(ports[1], p.kubernetes.Crt, admin)
+	toAPI, err = newAPIClient(ports[1], p.kubernetesCA.Crt, admin)
 	return toEtcd, toAPI, err
 }
 
-// issued is a certificate for a program on the loopback address, and for who calls it.
-func issued(by *x509.PEMEncodedCertificateAndKey, name string, groups ...string) (*x509.PEMEncodedCertificateAndKey, error) {
-	authority, err := x509.NewCertificateAuthorityFromCertificateAndKey(by)
+// issueCertificate returns a server and client certificate for the loopback address.
+func issueCertificate(issuer *x509.PEMEncodedCertificateAndKey, name string, groups ...string) (*x509.PEMEncodedCertificateAndKey, error) {
+	ca, err := x509.NewCertificateAuthorityFromCertificateAndKey(issuer)
 	if err == nil {
 		var pair *x509.KeyPair
-		pair, err = x509.NewKeyPair(authority, x509.CommonName(name), x509.Organization(groups...), x509.IPAddresses([]net.IP{net.ParseIP(loopback)}),
-			x509.NotBefore(time.Now().Add(-time.Minute)), x509.NotAfter(time.Now().Add(validFor)), x509.KeyUsage(stdx509.KeyUsageDigitalSignature|stdx509.KeyUsageKeyEncipherment),
+		pair, err = x509.NewKeyPair(ca, x509.CommonName(name), x509.Organization(groups...), x509.IPAddresses([]net.IP{net.ParseIP(loopback)}),
+			x509.NotBefore(time.Now().Add(-time.Minute)), x509.NotAfter(time.Now().Add(certValidity)), x509.KeyUsage(stdx509.KeyUsageDigitalSignature|stdx509.KeyUsageKeyEncipherment),
 			x509.ExtKeyUsage([]stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth, stdx509.ExtKeyUsageClientAuth}))
 		if err == nil {
 			return x509.NewCertificateAndKeyFromKeyPair(pair), nil
 		}
 	}
-	return nil, wrongPlane("a certificate authority in it signs nothing: " + err.Error())
+	return nil, invalidConfigError("a certificate authority in it signs nothing: " + err.Error())
 }
 
-// freePorts finds ports of the loopback address that nobody uses now.
+// freePorts returns n loopback ports that are currently unused.
 func freePorts(n int) (all []string, err error) {
 	for range n {
 		l, err := net.Listen("tcp", net.JoinHostPort(loopback, "0"))

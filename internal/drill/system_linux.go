@@ -6,12 +6,12 @@ import (
 	"syscall"
 )
 
-// alone takes a file for this program, as long as it lives.
-func alone(lock *os.File) error {
+// alone takes an exclusive lock that lasts until the file is closed or this process exits.
+func lockFile(lock *os.File) error {
 	return syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 }
 
-// tie has a program die with this one, however that ends. Ctrl-C is for this one alone.
-func tie(cmd *exec.Cmd) {
+// tie makes the child die with this process, however it ends. Only this process receives Ctrl-C.
+func killWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }

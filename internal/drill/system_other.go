@@ -7,7 +7,7 @@ import (
 	"os/exec"
 )
 
-// Elsewhere nothing is started, so nothing is left.
-func alone(*os.File) error { return nil }
+// Other systems start no programs, so there is nothing to lock or kill.
+func lockFile(*os.File) error { return nil }
 
-func tie(*exec.Cmd) {}
+func killWithParent(*exec.Cmd) {}
