@@ -119,9 +119,9 @@ func (d *drillFixture) lastDrill(t *testing.T) fleet.Drill {
 func TestADrillBringsAClusterBack(t *testing.T) {
 	t.Parallel()
 	d := newDrillFixture(t)
-	_, at := drilltest.Registry(t)
-	etcd, api := drilltest.Images(t, at)
-	d.addBackup(t, "good.tar.age", drilltest.Snapshot(t), drilltest.Config(t, etcd, api, drilltest.Key()))
+	_, at := drilltest.StartRegistry(t)
+	etcd, api := drilltest.PushRealImages(t, at)
+	d.addBackup(t, "good.tar.age", drilltest.Snapshot(t), drilltest.ControlPlaneConfig(t, etcd, api, drilltest.EncryptionKey()))
 
 	code, out, said := d.run(t)
 	if last := d.lastDrill(t); code != 0 || !strings.Contains(out, "2, all could be decrypted") || last.Result != fleet.DrillPassed || last.Name != "good.tar.age" ||
@@ -141,7 +141,7 @@ func TestADrillBringsAClusterBack(t *testing.T) {
 func TestADrillSaysWhatStopsIt(t *testing.T) {
 	t.Parallel()
 	d := newDrillFixture(t)
-	data, config := drilltest.Snapshot(t), drilltest.Config(t, "127.0.0.1:1/etcd:v3.6.8", "127.0.0.1:1/kube-apiserver:v1.36.3", drilltest.Key())
+	data, config := drilltest.Snapshot(t), drilltest.ControlPlaneConfig(t, "127.0.0.1:1/etcd:v3.6.8", "127.0.0.1:1/kube-apiserver:v1.36.3", drilltest.EncryptionKey())
 	packed, err := os.Open("../snapshot/testdata/etcd-3.4.db.gz")
 	if err != nil {
 		t.Fatal(err)

@@ -39,7 +39,7 @@ func openWorkspace(t *testing.T, dir string) *Workspace {
 
 func newControlPlane(t *testing.T, etcd, api, key string) ControlPlane {
 	t.Helper()
-	p, err := ParseControlPlane(drilltest.Config(t, etcd, api, key), Versions{})
+	p, err := ParseControlPlane(drilltest.ControlPlaneConfig(t, etcd, api, key), Versions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,8 +48,8 @@ func newControlPlane(t *testing.T, etcd, api, key string) ControlPlane {
 
 // With the wrong encryption key a cluster starts but is useless. A taken port is retried. The command's test covers a successful restore.
 func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
-	server, at := drilltest.Registry(t)
-	etcd, api := drilltest.Images(t, at)
+	server, at := drilltest.StartRegistry(t)
+	etcd, api := drilltest.PushRealImages(t, at)
 	dir := t.TempDir()
 	r := openWorkspace(t, dir)
 	taken, err := net.Listen("tcp", loopback+":0")
@@ -179,13 +179,13 @@ func TestNothingOutlivesAKilledDrill(t *testing.T) {
 // No program runs from an image that does not match its digest or the architecture, or from a modified cache.
 func TestOnlyWhatItsDigestSaysIsRun(t *testing.T) {
 	t.Parallel()
-	server, at := drilltest.Registry(t)
+	server, at := drilltest.StartRegistry(t)
 	r, err := Open(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	good := drilltest.Push(t, at+"/good:v1", map[string][]byte{"etcd": []byte("#!/bin/true")})
+	good := drilltest.PushImage(t, at+"/good:v1", map[string][]byte{"etcd": []byte("#!/bin/true")})
 	digest, err := good.Digest()
 	if err != nil {
 		t.Fatal(err)
@@ -264,7 +264,7 @@ func TestAMachineConfigSaysWhatToStart(t *testing.T) {
 			t.Errorf("Talos %s with etcd %q: %s", tc.talos, tc.ran, got)
 		}
 	}
-	p, err := ParseControlPlane(drilltest.Config(t, "", "", "a2V5"), Versions{Talos: "v1.13.9", Kubernetes: "v1.36.3"})
+	p, err := ParseControlPlane(drilltest.ControlPlaneConfig(t, "", "", "a2V5"), Versions{Talos: "v1.13.9", Kubernetes: "v1.36.3"})
 	if err != nil || p.APIServer != "registry.k8s.io/kube-apiserver:v1.36.3" || p.serviceCIDRs != "10.96.0.0/12" || !strings.Contains(string(p.encryptionConfig), "secret: a2V5") {
 		t.Errorf("it starts %+v, %v", p, err)
 	}

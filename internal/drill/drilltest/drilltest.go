@@ -1,5 +1,5 @@
-// Package drilltest has what a drill needs in tests: real programs in images of a registry here, and a snapshot of a real cluster, which make.sh has
-// made.
+// Package drilltest provides fixtures for drills: real programs as images in a local registry, and a real cluster's snapshot,
+// created by make.sh.
 package drilltest
 
 import (
@@ -34,25 +34,25 @@ import (
 )
 
 //go:embed kubernetes.db.gz
-var packed []byte
+var snapshotGz []byte
 
 //go:embed key
 var key string
 
-// What is in the snapshot.
+// The number of objects in the snapshot.
 const (
 	Nodes      = 3
 	Namespaces = 5
 	Secrets    = 2
 )
 
-// Key is that by which the Secrets in the snapshot are encrypted.
-func Key() string { return strings.TrimSpace(key) }
+// EncryptionKey returns the key that encrypts the snapshot's Secrets.
+func EncryptionKey() string { return strings.TrimSpace(key) }
 
-// Snapshot is one of etcd, as etcd itself writes it.
+// Snapshot returns a snapshot as etcd writes it.
 func Snapshot(t *testing.T) []byte {
 	t.Helper()
-	r, err := gzip.NewReader(bytes.NewReader(packed))
+	r, err := gzip.NewReader(bytes.NewReader(snapshotGz))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,16 +63,16 @@ func Snapshot(t *testing.T) []byte {
 	return data
 }
 
-// Registry is one on the loopback address.
-func Registry(t *testing.T) (s *httptest.Server, at string) {
+// StartRegistry starts a container registry on the loopback address.
+func StartRegistry(t *testing.T) (s *httptest.Server, host string) {
 	t.Helper()
 	s = httptest.NewServer(registry.New(registry.Logger(log.New(io.Discard, "", 0)), registry.WithBlobHandler(registry.NewDiskBlobHandler(t.TempDir()))))
 	t.Cleanup(s.Close)
 	return s, strings.TrimPrefix(s.URL, "http://")
 }
 
-// Images are the real etcd and kube-apiserver in a registry. Where they were not built, a developer's run goes on without; CI fails.
-func Images(t *testing.T, at string) (etcd, api string) {
+// PushRealImages pushes the real etcd and kube-apiserver to a registry. If they are not built, it skips the test, or fails it in CI.
+func PushRealImages(t *testing.T, host string) (etcd, api string) {
 	t.Helper()
 	dir := filepath.Join("..", "..", "bin", "kube-apiserver")
 	if path := os.Getenv("TALOS_MANAGER_KUBE_APISERVER"); path != "" {
@@ -86,14 +86,14 @@ func Images(t *testing.T, at string) (etcd, api string) {
 		}
 		programs[name] = data
 	}
-	etcd, api = at+"/etcd:v3.6.8", at+"/kube-apiserver:v1.36.3"
-	Push(t, etcd, map[string][]byte{"etcd": programs["etcd"], "etcdutl": programs["etcdutl"]})
-	Push(t, api, map[string][]byte{"kube-apiserver": programs["kube-apiserver"]})
+	etcd, api = host+"/etcd:v3.6.8", host+"/kube-apiserver:v1.36.3"
+	PushImage(t, etcd, map[string][]byte{"etcd": programs["etcd"], "etcdutl": programs["etcdutl"]})
+	PushImage(t, api, map[string][]byte{"kube-apiserver": programs["kube-apiserver"]})
 	return etcd, api
 }
 
-// Push makes an image with programs, for this kind of machine.
-func Push(t *testing.T, ref string, programs map[string][]byte) v1.Image {
+// PushImage pushes an image with the given programs for this architecture.
+func PushImage(t *testing.T, ref string, programs map[string][]byte) v1.Image {
 	t.Helper()
 	var text bytes.Buffer
 	for _, data := range programs {
@@ -128,13 +128,13 @@ func Push(t *testing.T, ref string, programs map[string][]byte) v1.Image {
 	return i
 }
 
-// known are the secrets of a cluster: its RSA key takes a second to make.
-var known = sync.OnceValues(func() (*secrets.Bundle, error) { return secrets.NewBundle(secrets.NewClock(), config.TalosVersion1_13) })
+// clusterSecrets is generated once, because its RSA key takes a second.
+var clusterSecrets = sync.OnceValues(func() (*secrets.Bundle, error) { return secrets.NewBundle(secrets.NewClock(), config.TalosVersion1_13) })
 
-// Config is the machine config of a control plane with these images, whose cluster encrypts Secrets with a key.
-func Config(t *testing.T, etcd, api, key string) []byte {
+// ControlPlaneConfig returns a machine config with the given images and Secrets encryption key.
+func ControlPlaneConfig(t *testing.T, etcd, api, key string) []byte {
 	t.Helper()
-	bundle, err := known()
+	bundle, err := clusterSecrets()
 	if err != nil {
 		t.Fatal(err)
 	}
