@@ -1,7 +1,7 @@
-// Package expression asks whether something is true of an object of Kubernetes, in CEL as Kubernetes itself has it for validating admission
-// policies: the object is called object, and there are the same functions.
+// Package expression evaluates a condition on a Kubernetes object, in the CEL dialect of Kubernetes' validating admission
+// policies: the variable is called object, and the same functions are available.
 //
-// It refuses to look anything up: whoever asks has the object. An expression that costs too much is an error, not a wait.
+// It looks nothing up; the caller supplies the object. An expression that costs too much fails instead of running on.
 package expression
 
 import (
@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	mostCost   = 1_000_000 // that Kubernetes allows one of its own, too
-	checkEvery = 1_000     // steps after which a context that has ended is noticed
-	longest    = 4_000     // characters
+	maxCost             = 1_000_000 // the same limit as in Kubernetes
+	interruptCheckSteps = 1_000     // how often the context is checked
+	maxLength           = 4_000     // characters
 )
 
-// language is that of Kubernetes, with an object of any kind. It is made once: that takes some milliseconds.
-var language = sync.OnceValues(func() (*cel.Env, error) {
+// celEnv is Kubernetes' CEL environment, with an object of any kind. It is built once, because that takes some milliseconds.
+var celEnv = sync.OnceValues(func() (*cel.Env, error) {
 	version := environment.DefaultCompatibilityVersion()
 	set, err := environment.MustBaseEnvSet(version).Extend(environment.VersionedOptions{
 		IntroducedVersion: version, EnvOptions: []cel.EnvOption{cel.Variable("object", cel.DynType)},
@@ -33,17 +33,17 @@ var language = sync.OnceValues(func() (*cel.Env, error) {
 	return set.StoredExpressionsEnv(), nil
 })
 
-// Expression is something that is true of an object, or not.
+// Expression is a compiled condition on an object.
 type Expression struct {
 	program cel.Program
 }
 
-// Read reads an expression. A wrong one is fleet.Invalid, with line and column of the place.
-func Read(text string) (*Expression, error) {
-	if len(text) > longest {
-		return nil, fleet.Errorf(fleet.Invalid, "the expression has %d characters, %d are the end", len(text), longest)
+// Compile parses and type-checks an expression. Its errors are fleet.Invalid and include the line and column.
+func Compile(text string) (*Expression, error) {
+	if len(text) > maxLength {
+		return nil, fleet.Errorf(fleet.Invalid, "the expression has %d characters, %d are the end", len(text), maxLength)
 	}
-	env, err := language()
+	env, err := celEnv()
 	if err != nil {
 		return nil, err
 	}
@@ -57,22 +57,23 @@ func Read(text string) (*Expression, error) {
 	if kind := tree.OutputType(); !kind.IsExactType(cel.BoolType) && !kind.IsExactType(cel.DynType) {
 		return nil, fleet.Errorf(fleet.Invalid, "the expression gives a value of type %s, not yes or no", kind).WithHint("compare it with something: == 3")
 	}
-	program, err := env.Program(tree, cel.CostLimit(mostCost), cel.InterruptCheckFrequency(checkEvery))
+	program, err := env.Program(tree, cel.CostLimit(maxCost), cel.InterruptCheckFrequency(interruptCheckSteps))
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "the expression cannot be used: %w", err)
 	}
 	return &Expression{program}, nil
 }
 
-// IsTrueOf says whether it is true of an object. why is what kept it from an answer, as a field that is not there; "" if there is one.
-func (e *Expression) IsTrueOf(ctx context.Context, object map[string]any) (is bool, why string) {
+// Eval reports whether the expression is true of object. If it cannot be evaluated, for example because a field is missing,
+// problem says why.
+func (e *Expression) Eval(ctx context.Context, object map[string]any) (result bool, problem string) {
 	value, _, err := e.program.ContextEval(ctx, map[string]any{"object": object})
 	if err != nil {
 		return false, err.Error()
 	}
-	is, answers := value.Value().(bool)
-	if !answers {
+	result, isBool := value.Value().(bool)
+	if !isBool {
 		return false, "it gives a value of type " + value.Type().TypeName() + ", not yes or no"
 	}
-	return is, ""
+	return result, ""
 }

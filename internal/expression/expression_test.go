@@ -17,18 +17,18 @@ func TestAnExpressionIsTrueOfAnObject(t *testing.T) {
 	}{
 		"object.status.readyReplicas == object.spec.replicas":         {true, ""},
 		"object.status.readyReplicas > 3":                             {false, ""},
-		"quantity(object.spec.memory).isGreaterThan(quantity('1Gi'))": {true, ""}, // of Kubernetes' own functions
+		"quantity(object.spec.memory).isGreaterThan(quantity('1Gi'))": {true, ""}, // one of Kubernetes' own functions
 		"object.?status.phase.orValue('Running') == 'Running'":        {true, ""},
 		"object.status.phase == 'Running'":                            {false, "no such key: phase"},
 		"object.spec.replicas":                                        {false, "not yes or no"},
 		"[1,2,3,4,5,6,7,8,9,10].all(a, [1,2,3,4,5,6,7,8,9,10].all(b, [1,2,3,4,5,6,7,8,9,10].all(c, [1,2,3,4,5,6,7,8,9,10].all(d, [1,2,3,4,5,6,7,8,9,10].all(e, [1,2,3,4,5,6,7,8,9,10].all(f, a+b+c+d+e+f > 0))))))": {false, "cost limit"},
 	} {
-		e, err := expression.Read(text)
+		e, err := expression.Compile(text)
 		if err != nil {
 			t.Errorf("%s: %v", text, err)
 			continue
 		}
-		is, why := e.IsTrueOf(t.Context(), object)
+		is, why := e.Eval(t.Context(), object)
 		if is != want.is || !strings.Contains(why, want.why) || want.why == "" && why != "" {
 			t.Errorf("%s: %v, %q", text, is, why)
 		}
@@ -44,7 +44,7 @@ func TestAWrongExpressionIsRefusedWithThePlace(t *testing.T) {
 		"":                       "line 1, column ",
 		strings.Repeat(" ", 5e3): "5000 characters",
 	} {
-		_, err := expression.Read(text)
+		_, err := expression.Compile(text)
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v", text, err)
 		}

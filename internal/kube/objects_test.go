@@ -34,12 +34,12 @@ func TestObjectsOfAnyKindAreRead(t *testing.T) {
 				l.Errorf("%+v: %d objects, %v", c.which, len(all), err)
 				continue
 			}
-			e, err := expression.Read(c.is)
+			e, err := expression.Compile(c.is)
 			if err != nil {
 				l.Fatal(err)
 			}
 			for _, o := range all {
-				if is, why := e.IsTrueOf(l.Context(), o); !is {
+				if is, why := e.Eval(l.Context(), o); !is {
 					l.Errorf("%s is not true of %v: %s", c.is, o["metadata"], why)
 				}
 			}

@@ -21,7 +21,7 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 		return g, err
 	}
 	if g.Check == fleet.GateObject {
-		if _, err := expression.Read(g.Expression); err != nil {
+		if _, err := expression.Compile(g.Expression); err != nil {
 			return g, err
 		}
 		if _, err := labels.Parse(g.Selector); err != nil {

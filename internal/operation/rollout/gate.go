@@ -138,7 +138,7 @@ func podsReady(ctx context.Context, k *kube.Cluster, before int) (bool, string, 
 
 // holds says whether an expression is true of all objects that a gate means. Where there are none, nothing is well.
 func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, error) {
-	wants, err := expression.Read(g.Expression)
+	wants, err := expression.Compile(g.Expression)
 	if err != nil {
 		return false, "", err
 	}
@@ -149,7 +149,7 @@ func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, er
 	var not []string
 	why := ""
 	for _, object := range all {
-		if yes, problem := wants.IsTrueOf(ctx, object); !yes {
+		if yes, problem := wants.Eval(ctx, object); !yes {
 			not = append(not, nameOf(object))
 			why = problem
 		}
