@@ -38,7 +38,7 @@ A program is a static Linux program, or a script together with what runs it. You
 		}
 		p.notef("extension %s created in %s", t.Name, dir)
 		if len(t.Programs) == 0 {
-			p.notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.Containers, t.Name, t.Name))
+			p.notef("hint: put its program at %s", filepath.Join(dir, "rootfs", extension.ContainerDir, t.Name, t.Name))
 		}
 		return p.show(files, func(tab *table) {
 			for _, f := range files {
@@ -187,7 +187,7 @@ func (p *program) showBuiltImages(images *extension.Images) error {
 	return p.show(nil, func(t *table) {
 		t.row("IMAGE", "PLATFORM", "DIGEST", "SIZE")
 		name := images.Name + ":" + images.Version
-		for _, i := range images.Each {
+		for _, i := range images.PerArch {
 			t.row(name, "linux/"+i.Architecture, i.Digest, formatBytes(i.Size))
 		}
 		t.row(name, "all", index.String(), "")

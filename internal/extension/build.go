@@ -21,24 +21,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Images are the images of an extension, one for each architecture, and the index of them.
+// Images holds an extension's image for each architecture, and their index.
 type Images struct {
 	Name, Version string
 	Index         v1.ImageIndex
-	Each          []Image
+	PerArch       []Image
 }
 
-// Image is the one of an architecture.
+// Image is an extension's image for one architecture.
 type Image struct {
 	Architecture string
 	Digest       string
-	Size         int64 // of the layer, compressed
+	Size         int64 // compressed size of the layer
 	image        v1.Image
 }
 
-// Build makes images of an extension that Lint found nothing wrong with. The same folder always gives the same
-// bytes: files are sorted, belong to root, have no time, and lose the right of group and others to write, which
-// depends on who checked them out. No architectures are all that it can be built for.
+// Build builds the images of an extension that passed Lint. Without arguments it builds every supported architecture.
+//
+// Builds are reproducible: files are sorted, owned by root and have no timestamps. Group and other write permissions are
+// dropped, because they depend on who checked the files out.
 func (e *Extension) Build(architectures ...string) (*Images, error) {
 	if len(architectures) == 0 {
 		architectures = e.Architectures
@@ -51,18 +52,18 @@ func (e *Extension) Build(architectures ...string) (*Images, error) {
 			return nil, fleet.Errorf(fleet.Invalid, "extension %s has no programs for %s, only for %s", m.Name, arch, strings.Join(e.Architectures, " and ")).
 				WithHint("put them into rootfs-%s", arch)
 		}
-		image, err := e.image(arch)
+		image, err := e.buildImage(arch)
 		if err != nil {
 			return nil, fmt.Errorf("build extension %s for %s: %w", m.Name, arch, err)
 		}
-		images.Each = append(images.Each, image)
-		images.Index = mutate.AppendManifests(images.Index, mutate.IndexAddendum{Add: image.image, Descriptor: v1.Descriptor{Platform: platform(arch)}})
+		images.PerArch = append(images.PerArch, image)
+		images.Index = mutate.AppendManifests(images.Index, mutate.IndexAddendum{Add: image.image, Descriptor: v1.Descriptor{Platform: linuxPlatform(arch)}})
 	}
 	images.Index = mutate.Annotations(images.Index, e.annotations()).(v1.ImageIndex)
 	return images, nil
 }
 
-func platform(arch string) *v1.Platform { return &v1.Platform{OS: "linux", Architecture: arch} }
+func linuxPlatform(arch string) *v1.Platform { return &v1.Platform{OS: "linux", Architecture: arch} }
 
 func (e *Extension) annotations() map[string]string {
 	m := e.Manifest.Metadata
@@ -74,11 +75,11 @@ func (e *Extension) annotations() map[string]string {
 	return all
 }
 
-func (e *Extension) image(arch string) (Image, error) {
-	tree := e.on(arch)
+func (e *Extension) buildImage(arch string) (Image, error) {
+	tree := e.filesForArch(arch)
 	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) {
 		r, w := io.Pipe()
-		go func() { w.CloseWithError(e.pack(w, tree)) }() // ends when r is read or closed
+		go func() { w.CloseWithError(e.writeLayer(w, tree)) }() // ends when r is read or closed
 		return r, nil
 	}, tarball.WithMediaType(types.OCILayer))
 	if err != nil {
@@ -107,8 +108,8 @@ func (e *Extension) image(arch string) (Image, error) {
 	return Image{Architecture: arch, Digest: digest.String(), Size: size, image: image}, err
 }
 
-// pack writes the layer: the manifest and rootfs, as Talos' loader wants them.
-func (e *Extension) pack(to io.Writer, tree map[string]placed) error {
+// writeLayer writes the manifest and rootfs as a tar, in the layout that Talos' loader expects.
+func (e *Extension) writeLayer(to io.Writer, tree map[string]rootedFile) error {
 	w := tar.NewWriter(to)
 	manifest, err := os.ReadFile(filepath.Join(e.dir, ManifestFile))
 	if err != nil {
@@ -121,15 +122,15 @@ func (e *Extension) pack(to io.Writer, tree map[string]placed) error {
 		return err
 	}
 	for _, at := range slices.Sorted(maps.Keys(tree)) {
-		if err := e.packFile(w, tree[at]); err != nil {
+		if err := e.writeLayerFile(w, tree[at]); err != nil {
 			return err
 		}
 	}
 	return w.Close()
 }
 
-func (e *Extension) packFile(w *tar.Writer, f placed) error {
-	h := &tar.Header{Name: strings.TrimSuffix("rootfs"+f.path, "/"), Mode: mode(f.mode), ModTime: time.Unix(0, 0)}
+func (e *Extension) writeLayerFile(w *tar.Writer, f rootedFile) error {
+	h := &tar.Header{Name: strings.TrimSuffix("rootfs"+f.path, "/"), Mode: tarMode(f.mode), ModTime: time.Unix(0, 0)}
 	switch {
 	case f.mode.IsDir():
 		h.Typeflag, h.Name = tar.TypeDir, h.Name+"/"
@@ -141,21 +142,21 @@ func (e *Extension) packFile(w *tar.Writer, f placed) error {
 	if err := w.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
 		return err
 	}
-	in, err := os.Open(filepath.Join(e.dir, f.where()))
+	in, err := os.Open(filepath.Join(e.dir, f.relativePath()))
 	if err != nil {
 		return err
 	}
 	defer in.Close()
 	n, err := io.Copy(w, in)
 	if err == nil && n != f.size {
-		err = fmt.Errorf("%s changed while it was read", f.where())
+		err = fmt.Errorf("%s changed while it was read", f.relativePath())
 	}
 	return err
 }
 
-// mode is what an image keeps of a file's mode: all but the right of group and others to write. A folder that
-// everybody writes into, as /tmp, keeps it.
-func mode(m fs.FileMode) int64 {
+// tarMode returns a file's mode in the image: without write permission for group and others. Sticky directories such as /tmp
+// keep those permissions.
+func tarMode(m fs.FileMode) int64 {
 	bits := int64(m.Perm() &^ 0o022)
 	if m.IsDir() && m&fs.ModeSticky != 0 {
 		bits = int64(m.Perm()) | 0o1000

@@ -24,9 +24,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func build(t *testing.T, dir string, architectures ...string) *Images {
+func mustBuild(t *testing.T, dir string, architectures ...string) *Images {
 	t.Helper()
-	e, problems := lint(t, dir, LintOptions{})
+	e, problems := mustLint(t, dir, LintOptions{})
 	if problems.Err() != nil {
 		t.Fatal(problems.Err())
 	}
@@ -37,9 +37,9 @@ func build(t *testing.T, dir string, architectures ...string) *Images {
 	return images
 }
 
-// forTalos finds the image of an architecture as Talos' imager does (pkg/imager/profile/input.go pullFromOCI): in the
-// index of the layout, by the platform of the descriptor.
-func forTalos(t *testing.T, dir, arch string) v1.Image {
+// imageForArch finds an image as Talos' imager does (pkg/imager/profile/input.go pullFromOCI): by the platform of its descriptor
+// in the layout's index.
+func imageForArch(t *testing.T, dir, arch string) v1.Image {
 	t.Helper()
 	path, err := layout.FromPath(dir)
 	if err != nil {
@@ -69,8 +69,8 @@ func forTalos(t *testing.T, dir, arch string) v1.Image {
 	return nil
 }
 
-// unpack extracts an image as Talos does (pkg/archiver/untar.go), which takes nothing but files, folders and symbolic
-// links, and lists what was in it.
+// unpack extracts an image and returns its tar headers. Like Talos (pkg/archiver/untar.go), it accepts only files, directories
+// and symbolic links.
 func unpack(t *testing.T, image v1.Image, to string) map[string]*tar.Header {
 	t.Helper()
 	if err := validate.Image(image); err != nil {
@@ -114,25 +114,25 @@ func unpack(t *testing.T, image v1.Image, to string) map[string]*tar.Header {
 
 func TestTheReferencesExtensionIsBuiltAndTalosTakesIt(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "image")
-	files := with(with(reference(t), box+"link -> hello", "-"), box+"share/deep/file", "x")
-	images := build(t, write(t, files))
+	files := withFile(withFile(helloWorldFiles(t), containerRootDir+"link -> hello", "-"), containerRootDir+"share/deep/file", "x")
+	images := mustBuild(t, writeExtension(t, files))
 	if err := images.Write(out); err != nil {
 		t.Fatal(err)
 	}
 
-	image := forTalos(t, out, "amd64")
+	image := imageForArch(t, out, "amd64")
 	unpacked := filepath.Join(t.TempDir(), "hello-world")
 	content := unpack(t, image, unpacked)
 	want := []string{
 		"manifest.yaml", "rootfs", "rootfs/usr", "rootfs/usr/local", "rootfs/usr/local/etc", "rootfs/usr/local/etc/containers",
-		serviceFile, "rootfs/usr/local/lib", "rootfs/usr/local/lib/containers", strings.TrimSuffix(box, "/"), box + "config.ini", box + "hello", box + "link",
-		box + "share", box + "share/deep", box + "share/deep/file",
+		serviceFile, "rootfs/usr/local/lib", "rootfs/usr/local/lib/containers", strings.TrimSuffix(containerRootDir, "/"), containerRootDir + "config.ini", containerRootDir + "hello", containerRootDir + "link",
+		containerRootDir + "share", containerRootDir + "share/deep", containerRootDir + "share/deep/file",
 	}
 	if got := slices.Sorted(maps.Keys(content)); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("it has %q", got)
 	}
 
-	if h := content[box+"hello"]; h.Mode != 0o755 || h.Uid != 0 || !h.ModTime.Equal(time.Unix(0, 0)) {
+	if h := content[containerRootDir+"hello"]; h.Mode != 0o755 || h.Uid != 0 || !h.ModTime.Equal(time.Unix(0, 0)) {
 		t.Errorf("hello has %+v", h)
 	}
 	e, err := extensions.Load(unpacked)
@@ -144,7 +144,7 @@ func TestTheReferencesExtensionIsBuiltAndTalosTakesIt(t *testing.T) {
 	if err := e.Validate(extensions.WithValidateConstraints(), extensions.WithValidateContents(), extensions.WithTalosVersion(&version)); err != nil {
 		t.Error(err)
 	}
-	text, err := os.ReadFile(filepath.Join(e.RootfsPath(), ServiceFiles, "hello-world.yaml"))
+	text, err := os.ReadFile(filepath.Join(e.RootfsPath(), ServiceFileDir, "hello-world.yaml"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,26 +157,26 @@ func TestTheReferencesExtensionIsBuiltAndTalosTakesIt(t *testing.T) {
 		t.Errorf("config %+v, %v", config, err)
 	}
 
-	if digest, err := image.Digest(); err != nil || digest.String() != images.Each[0].Digest {
-		t.Errorf("digest %s, want %s", digest, images.Each[0].Digest)
+	if digest, err := image.Digest(); err != nil || digest.String() != images.PerArch[0].Digest {
+		t.Errorf("digest %s, want %s", digest, images.PerArch[0].Digest)
 	}
 }
 
-func TestEachArchitectureGetsItsOwn(t *testing.T) {
-	files := with(reference(t), box+"hello", "")
-	amd, arm := program(t, elf.EM_X86_64, ""), program(t, elf.EM_AARCH64, "")
-	files["rootfs-amd64"+strings.TrimPrefix(box, "rootfs")+"hello"] = amd
-	files["rootfs-arm64"+strings.TrimPrefix(box, "rootfs")+"hello"] = arm
-	dir := write(t, files)
+func TestEachArchitectureGetsItsOwnFiles(t *testing.T) {
+	files := withFile(helloWorldFiles(t), containerRootDir+"hello", "")
+	amd, arm := fakeELF(t, elf.EM_X86_64, ""), fakeELF(t, elf.EM_AARCH64, "")
+	files["rootfs-amd64"+strings.TrimPrefix(containerRootDir, "rootfs")+"hello"] = amd
+	files["rootfs-arm64"+strings.TrimPrefix(containerRootDir, "rootfs")+"hello"] = arm
+	dir := writeExtension(t, files)
 	out := filepath.Join(t.TempDir(), "image")
-	if err := build(t, dir).Write(out); err != nil {
+	if err := mustBuild(t, dir).Write(out); err != nil {
 		t.Fatal(err)
 	}
 
 	for arch, want := range map[string]string{"amd64": amd, "arm64": arm} {
 		to := filepath.Join(t.TempDir(), "x")
-		unpack(t, forTalos(t, out, arch), to)
-		if got, err := os.ReadFile(filepath.Join(to, box, "hello")); err != nil || string(got) != want {
+		unpack(t, imageForArch(t, out, arch), to)
+		if got, err := os.ReadFile(filepath.Join(to, containerRootDir, "hello")); err != nil || string(got) != want {
 			t.Errorf("%s has another program, %v", arch, err)
 		}
 		if _, err := extensions.Load(to); err != nil {
@@ -184,10 +184,10 @@ func TestEachArchitectureGetsItsOwn(t *testing.T) {
 		}
 	}
 
-	if images := build(t, dir, "arm64", "arm64"); len(images.Each) != 1 || images.Each[0].Architecture != "arm64" {
-		t.Errorf("only arm64: %+v", images.Each)
+	if images := mustBuild(t, dir, "arm64", "arm64"); len(images.PerArch) != 1 || images.PerArch[0].Architecture != "arm64" {
+		t.Errorf("only arm64: %+v", images.PerArch)
 	}
-	e, _ := lint(t, write(t, reference(t)), LintOptions{})
+	e, _ := mustLint(t, writeExtension(t, helloWorldFiles(t)), LintOptions{})
 	if _, err := e.Build("arm64"); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "rootfs-arm64") {
 		t.Errorf("programs that are not there: %v", err)
 	}
@@ -196,9 +196,9 @@ func TestEachArchitectureGetsItsOwn(t *testing.T) {
 func TestTheSameFolderGivesTheSameBytes(t *testing.T) {
 	var digests []string
 	for i := range 3 {
-		dir := write(t, with(reference(t), box+"a/b", "x"))
+		dir := writeExtension(t, withFile(helloWorldFiles(t), containerRootDir+"a/b", "x"))
 		switch i {
-		case 1: // checked out by somebody else, later
+		case 1: // checked out later by another user
 			err := filepath.WalkDir(dir, func(at string, d fs.DirEntry, err error) error {
 				if err != nil {
 					return err
@@ -215,12 +215,12 @@ func TestTheSameFolderGivesTheSameBytes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-		case 2: // what is beside it is not in it
+		case 2: // unrelated files stay out of the image
 			if err := os.WriteFile(filepath.Join(dir, "README.md"), []byte("x"), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
-		images := build(t, dir)
+		images := mustBuild(t, dir)
 		digest, err := images.Index.Digest()
 		if err != nil {
 			t.Fatal(err)
@@ -243,14 +243,14 @@ func TestTheSameFolderGivesTheSameBytes(t *testing.T) {
 	if digests[0] != digests[1] || digests[0] != digests[2] {
 		t.Errorf("digests %q", digests)
 	}
-	other := build(t, write(t, with(reference(t), box+"a/b", "y")))
+	other := mustBuild(t, writeExtension(t, withFile(helloWorldFiles(t), containerRootDir+"a/b", "y")))
 	if digest, err := other.Index.Digest(); err != nil || strings.HasPrefix(digests[0], digest.String()) {
 		t.Errorf("another folder has the same digest, %v", err)
 	}
 }
 
 func TestOnlyAnImageIsWrittenOver(t *testing.T) {
-	images := build(t, write(t, reference(t)))
+	images := mustBuild(t, writeExtension(t, helloWorldFiles(t)))
 	dir := t.TempDir()
 	for _, to := range []string{"image", "image", "image.tar", "image.tar", "new/folder/image"} {
 		if err := images.Write(filepath.Join(dir, to)); err != nil {
@@ -279,10 +279,10 @@ func TestOnlyAnImageIsWrittenOver(t *testing.T) {
 	}
 }
 
-// A name that ends in .tar may be somebody's backup.
+// An existing .tar file may be a backup.
 func TestAnArchiveThatIsNoImageIsLeftAlone(t *testing.T) {
-	images := build(t, write(t, reference(t)))
-	for why, text := range map[string]string{"not even an archive": "my notes", "empty": "", "an archive of other files": archiveOf(t, "home/me/letter.txt", "oci-layout")} {
+	images := mustBuild(t, writeExtension(t, helloWorldFiles(t)))
+	for why, text := range map[string]string{"not even an archive": "my notes", "empty": "", "an archive of other files": tarWithFiles(t, "home/me/letter.txt", "oci-layout")} {
 		t.Run(why, func(t *testing.T) {
 			mine := filepath.Join(t.TempDir(), "backup.tar")
 			if err := os.WriteFile(mine, []byte(text), 0o600); err != nil {
@@ -298,7 +298,7 @@ func TestAnArchiveThatIsNoImageIsLeftAlone(t *testing.T) {
 	}
 }
 
-func archiveOf(t *testing.T, names ...string) string {
+func tarWithFiles(t *testing.T, names ...string) string {
 	t.Helper()
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)

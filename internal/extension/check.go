@@ -13,9 +13,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/extensions/services"
 )
 
-// checkPaths says which files are where Talos allows none. Like Talos it compares only how paths begin.
-func (e *Extension) checkPaths(talos versions) Problems {
-	allowed := talos.allowed()
+// checkPaths reports files outside the paths that Talos allows. Like Talos, it only compares prefixes.
+func (e *Extension) checkPaths(talos targetVersions) Problems {
+	allowed := talos.allowedPaths()
 	var problems Problems
 	for _, r := range e.roots {
 		for _, f := range r.files {
@@ -23,11 +23,11 @@ func (e *Extension) checkPaths(talos versions) Problems {
 				continue
 			}
 			p := Problem{File: r.name + f.path, Text: "an extension may not have a file here", Hint: "put it below /usr/local"}
-			for _, m := range newerPaths() {
+			for _, m := range pathChanges() {
 				switch {
-				case m.before != "" && below(f.path, m.before):
+				case m.before != "" && isWithin(f.path, m.before):
 					p.Hint = "since Talos v" + m.since + " it is " + m.path + strings.TrimPrefix(f.path, m.before)
-				case below(f.path, m.path) && m.before != "":
+				case isWithin(f.path, m.path) && m.before != "":
 					p.Hint = "before Talos v" + m.since + " it is " + m.before + strings.TrimPrefix(f.path, m.path)
 				}
 			}
@@ -37,13 +37,13 @@ func (e *Extension) checkPaths(talos versions) Problems {
 	return problems
 }
 
-// checkServices reads the service files of each architecture, and looks whether their containers are there. What
-// several architectures have in common is said once.
-func (e *Extension) checkServices(talos versions) Problems {
+// checkServices checks the service files and their containers for every architecture. A problem that several architectures share
+// is reported once.
+func (e *Extension) checkServices(talos targetVersions) Problems {
 	var problems Problems
 	seen := map[string]bool{}
 	for _, arch := range e.Architectures {
-		for _, p := range e.servicesOn(arch, talos) {
+		for _, p := range e.checkServicesForArch(arch, talos) {
 			if !seen[p.Error()] {
 				seen[p.Error()] = true
 				problems = append(problems, p)
@@ -53,35 +53,35 @@ func (e *Extension) checkServices(talos versions) Problems {
 	return problems
 }
 
-func (e *Extension) servicesOn(arch string, talos versions) Problems {
-	tree := e.on(arch)
+func (e *Extension) checkServicesForArch(arch string, talos targetVersions) Problems {
+	tree := e.filesForArch(arch)
 	var problems Problems
 	names := map[string]string{}
 	for _, at := range slices.Sorted(maps.Keys(tree)) {
 		f := tree[at]
-		if path.Dir(at) != ServiceFiles || f.mode.IsDir() {
+		if path.Dir(at) != ServiceFileDir || f.mode.IsDir() {
 			continue
 		}
 		if path.Ext(at) != ".yaml" {
-			problems = append(problems, Problem{Warning: true, File: f.where(), Text: "Talos looks only at files that end in .yaml", Hint: "call it " + strings.TrimSuffix(path.Base(at), path.Ext(at)) + ".yaml"})
+			problems = append(problems, Problem{Warning: true, File: f.relativePath(), Text: "Talos looks only at files that end in .yaml", Hint: "call it " + strings.TrimSuffix(path.Base(at), path.Ext(at)) + ".yaml"})
 			continue
 		}
-		real, where := follow(tree, "/", at) // as on Talos, not as on this machine
+		real, where := resolvePath(tree, "/", at) // resolve links as on Talos, not on this machine
 		if real == nil || !real.mode.IsRegular() {
-			problems = append(problems, Problem{File: f.where(), Text: "the symbolic link leads to " + where + ", where the extension has no file", Hint: "put the file itself here"})
+			problems = append(problems, Problem{File: f.relativePath(), Text: "the symbolic link leads to " + where + ", where the extension has no file", Hint: "put the file itself here"})
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(e.dir, real.where()))
+		text, err := os.ReadFile(filepath.Join(e.dir, real.relativePath()))
 		if err != nil {
-			problems = append(problems, Problem{File: f.where(), Text: err.Error()})
+			problems = append(problems, Problem{File: f.relativePath(), Text: err.Error()})
 			continue
 		}
-		s, found := parseService(f.where(), text, talos)
+		s, found := parseService(f.relativePath(), text, talos)
 		problems = append(problems, found...)
 		if other := names[s.Name]; other != "" && s.Name != "" {
-			problems = append(problems, Problem{File: f.where(), Field: "name", Text: fmt.Sprintf("%s is called %q too, and Talos takes only the first", other, s.Name), Hint: "give one of them another name"})
+			problems = append(problems, Problem{File: f.relativePath(), Field: "name", Text: fmt.Sprintf("%s is called %q too, and Talos takes only the first", other, s.Name), Hint: "give one of them another name"})
 		}
-		names[s.Name] = f.where()
+		names[s.Name] = f.relativePath()
 		if !slices.ContainsFunc(e.Services, func(have Service) bool { return have.File == s.File }) {
 			e.Services = append(e.Services, s)
 		}
@@ -93,13 +93,13 @@ func (e *Extension) servicesOn(arch string, talos versions) Problems {
 	return problems
 }
 
-// checkProgram looks whether what a service runs is there and can run.
-func (e *Extension) checkProgram(s Service, tree map[string]placed, arch string) Problems {
-	box := path.Join(Containers, s.Name)
+// checkProgram checks that a service's entrypoint exists and can run.
+func (e *Extension) checkProgram(s Service, tree map[string]rootedFile, arch string) Problems {
+	containerRoot := path.Join(ContainerDir, s.Name)
 	if s.RunnerMode == services.RunnerModeHost {
-		box = "/"
-	} else if f, ok := tree[box]; !ok || !f.mode.IsDir() {
-		p := Problem{File: s.File, Field: "name", Text: "there is no folder " + box, Hint: fmt.Sprintf("the container's root file system goes into rootfs%s", box)}
+		containerRoot = "/"
+	} else if f, ok := tree[containerRoot]; !ok || !f.mode.IsDir() {
+		p := Problem{File: s.File, Field: "name", Text: "there is no folder " + containerRoot, Hint: fmt.Sprintf("the container's root file system goes into rootfs%s", containerRoot)}
 		return Problems{p}
 	}
 
@@ -108,25 +108,25 @@ func (e *Extension) checkProgram(s Service, tree map[string]placed, arch string)
 		return Problems{{Warning: true, File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("%q is looked for in PATH, which the container has not unless its environment sets it", program), Hint: "write ./" + program}}
 	}
 	at := path.Join("/", program)
-	f, where := follow(tree, box, at)
+	f, where := resolvePath(tree, containerRoot, at)
 	switch {
-	case mounted(s, where):
-		return nil // of the host
-	case f == nil && (box != "/" || below(where, "/usr/local")):
-		return Problems{{File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("there is no %s in the %s", where, place(s, arch, e)), Hint: "put the program at rootfs" + path.Join(box, where)}}
+	case isMounted(s, where):
+		return nil // the host provides it
+	case f == nil && (containerRoot != "/" || isWithin(where, "/usr/local")):
+		return Problems{{File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("there is no %s in the %s", where, describeSearchRoot(s, arch, e)), Hint: "put the program at rootfs" + path.Join(containerRoot, where)}}
 	case f == nil:
 		return nil
 	case f.mode.IsDir():
-		return Problems{{File: f.where(), Text: "the service should run it, but it is a folder"}}
+		return Problems{{File: f.relativePath(), Text: "the service should run it, but it is a folder"}}
 	case f.mode.Perm()&0o111 == 0:
-		return Problems{{File: f.where(), Text: "the service should run it, but it is not executable", Hint: "chmod +x " + f.where()}}
+		return Problems{{File: f.relativePath(), Text: "the service should run it, but it is not executable", Hint: "chmod +x " + f.relativePath()}}
 	}
 
-	return e.checkRuns(s, tree, box, *f, arch)
+	return e.checkRunnable(s, tree, containerRoot, *f, arch)
 }
 
-// place names where a program is looked for.
-func place(s Service, arch string, e *Extension) string {
+// describeSearchRoot names the file system that must contain the service's program, for messages.
+func describeSearchRoot(s Service, arch string, e *Extension) string {
 	text := "container's root file system"
 	if s.RunnerMode == services.RunnerModeHost {
 		text = "extension"
@@ -137,39 +137,39 @@ func place(s Service, arch string, e *Extension) string {
 	return text
 }
 
-// checkRuns looks whether a program is of the architecture, and whether what it needs to start is there.
-func (e *Extension) checkRuns(s Service, tree map[string]placed, box string, f placed, arch string) Problems {
+// checkRunnable checks that a program is built for arch and that its loader or interpreter exists.
+func (e *Extension) checkRunnable(s Service, tree map[string]rootedFile, containerRoot string, f rootedFile, arch string) Problems {
 	needs := ""
 	switch {
 	case f.elf != nil && f.elf.arch != arch:
-		return Problems{{File: f.where(), Text: fmt.Sprintf("it is a program for %s, not for %s", f.elf.arch, arch), Hint: "put the program of each architecture into rootfs-amd64 and rootfs-arm64"}}
+		return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it is a program for %s, not for %s", f.elf.arch, arch), Hint: "put the program of each architecture into rootfs-amd64 and rootfs-arm64"}}
 	case f.elf != nil:
 		needs = f.elf.loader
 	default:
-		script, err := interpreter(filepath.Join(e.dir, f.where()))
+		script, err := readShebang(filepath.Join(e.dir, f.relativePath()))
 		if err != nil {
-			return Problems{{File: f.where(), Text: err.Error()}}
+			return Problems{{File: f.relativePath(), Text: err.Error()}}
 		}
 		if needs = script; needs == "" {
-			return Problems{{File: f.where(), Text: "it is neither a program for Linux nor a script that begins with #!, so it cannot be run"}}
+			return Problems{{File: f.relativePath(), Text: "it is neither a program for Linux nor a script that begins with #!, so it cannot be run"}}
 		}
 	}
 	if needs == "" || s.RunnerMode == services.RunnerModeHost {
 		return nil
 	}
-	if found, where := follow(tree, box, needs); found != nil || mounted(s, where) {
+	if found, where := resolvePath(tree, containerRoot, needs); found != nil || isMounted(s, where) {
 		return nil
 	}
-	return Problems{{File: f.where(), Text: fmt.Sprintf("it needs %s, which is not in the container's root file system", needs), Hint: "link it statically, put what it needs there, or mount it from the host"}}
+	return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it needs %s, which is not in the container's root file system", needs), Hint: "link it statically, put what it needs there, or mount it from the host"}}
 }
 
-// follow looks for a path in a container, through symbolic links as the kernel does inside of it: its root is theirs.
-// It says where the path leads, even if nothing is there.
-func follow(tree map[string]placed, box, at string) (*placed, string) {
-	done, rest := "/", strings.Split(strings.Trim(path.Clean(at), "/"), "/")
+// resolvePath looks up a path inside a container, following symbolic links relative to the container's root as the kernel does.
+// It returns the resolved path even if no file exists there.
+func resolvePath(tree map[string]rootedFile, containerRoot, name string) (*rootedFile, string) {
+	done, rest := "/", strings.Split(strings.Trim(path.Clean(name), "/"), "/")
 	for links := 0; len(rest) > 0; {
 		next := path.Join(done, rest[0])
-		f, ok := tree[path.Join(box, next)]
+		f, ok := tree[path.Join(containerRoot, next)]
 		if !ok {
 			return nil, path.Join(next, path.Join(rest[1:]...))
 		}
@@ -187,12 +187,12 @@ func follow(tree map[string]placed, box, at string) (*placed, string) {
 		}
 		done, rest = "/", append(strings.Split(strings.Trim(path.Clean(target), "/"), "/"), rest...)
 	}
-	f := tree[path.Join(box, done)]
+	f := tree[path.Join(containerRoot, done)]
 
 	return &f, done
 }
 
-// mounted says whether a path of a container comes from a mount.
-func mounted(s Service, at string) bool {
-	return slices.ContainsFunc(s.Container.Mounts, func(m specs.Mount) bool { return m.Destination != "" && below(at, m.Destination) })
+// isMounted reports whether a path in the container comes from a mount.
+func isMounted(s Service, at string) bool {
+	return slices.ContainsFunc(s.Container.Mounts, func(m specs.Mount) bool { return m.Destination != "" && isWithin(at, m.Destination) })
 }

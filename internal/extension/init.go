@@ -15,14 +15,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Template is what Init lays out.
+// Template describes the extension that Init creates.
 type Template struct {
 	Name        string   // of the extension and of its service
 	Version     string   // default v1.0.0
 	Author      string   // default "unknown"
-	Description string   // default says what it is
-	Talos       string   // range of versions; default >= v1.6.0
-	Programs    []string // files of the program: one, or one of each architecture; none: it comes later
+	Description string   // default: a sentence with the name
+	Talos       string   // version range; default >= v1.6.0
+	Programs    []string // one executable, or one per architecture; may be empty
 }
 
 const manifestTemplate = `version: v1alpha1
@@ -55,9 +55,9 @@ depends:
 restart: always
 `
 
-// Init lays out a new extension in dir, which must not have anything in it, and lists the files.
+// Init creates a new extension in dir, which must be empty or not exist. It returns the names of the files it wrote.
 func Init(dir string, t Template) ([]string, error) {
-	if !serviceName.MatchString(t.Name) || !extensionName.MatchString(t.Name) {
+	if !serviceNamePattern.MatchString(t.Name) || !extensionNamePattern.MatchString(t.Name) {
 		return nil, fleet.Errorf(fleet.Invalid, "%q cannot be the name of an extension", t.Name).WithHint("use a-z and 0-9, with - between them: hello-world")
 	}
 	have, err := os.ReadDir(dir)
@@ -68,16 +68,16 @@ func Init(dir string, t Template) ([]string, error) {
 	if len(have) > 0 {
 		return nil, fleet.Errorf(fleet.Conflict, "folder %s has %s in it", dir, have[0].Name()).WithHint("choose another with --dir, or remove what is there")
 	}
-	t.Version, t.Author, t.Talos = first(t.Version, "v1.0.0"), first(t.Author, "unknown"), first(t.Talos, ">= v1.6.0")
-	t.Description = first(t.Description, "This system extension runs "+t.Name+" as a service of Talos.")
-	places, err := programPlaces(t)
+	t.Version, t.Author, t.Talos = firstNonEmpty(t.Version, "v1.0.0"), firstNonEmpty(t.Author, "unknown"), firstNonEmpty(t.Talos, ">= v1.6.0")
+	t.Description = firstNonEmpty(t.Description, "This system extension runs "+t.Name+" as a service of Talos.")
+	places, err := programDestinations(t)
 	if err != nil {
 		return nil, err
 	}
 
 	files := map[string][]byte{}
-	for name, text := range map[string]string{ManifestFile: manifestTemplate, "rootfs" + ServiceFiles + "/" + t.Name + ".yaml": serviceTemplate} {
-		if files[name], err = fill(text, t); err != nil {
+	for name, text := range map[string]string{ManifestFile: manifestTemplate, "rootfs" + ServiceFileDir + "/" + t.Name + ".yaml": serviceTemplate} {
+		if files[name], err = renderTemplate(text, t); err != nil {
 			return nil, err
 		}
 	}
@@ -85,11 +85,11 @@ func Init(dir string, t Template) ([]string, error) {
 	if _, problems := ParseManifest(files[ManifestFile]); problems.Err() != nil {
 		return nil, problems.Err()
 	}
-	return lay(dir, t, files, places)
+	return writeSkeleton(dir, t, files, places)
 }
 
-// lay writes the files, and copies the programs.
-func lay(dir string, t Template, files map[string][]byte, places map[string]string) ([]string, error) {
+// writeSkeleton writes the files and copies the programs into dir.
+func writeSkeleton(dir string, t Template, files map[string][]byte, programs map[string]string) ([]string, error) {
 	var written []string
 	for name, text := range files {
 		to := filepath.Join(dir, name)
@@ -101,10 +101,10 @@ func lay(dir string, t Template, files map[string][]byte, places map[string]stri
 		}
 		written = append(written, name)
 	}
-	if err := os.MkdirAll(filepath.Join(dir, "rootfs", Containers, t.Name), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, "rootfs", ContainerDir, t.Name), 0o755); err != nil {
 		return nil, err
 	}
-	for name, from := range places {
+	for name, from := range programs {
 		if err := copyProgram(from, filepath.Join(dir, name)); err != nil {
 			return nil, err
 		}
@@ -114,8 +114,9 @@ func lay(dir string, t Template, files map[string][]byte, places map[string]stri
 	return written, nil
 }
 
-// programPlaces says where which program goes: the only one into rootfs, several by their architecture.
-func programPlaces(t Template) (map[string]string, error) {
+// programDestinations maps paths in the extension to the programs to copy there. A single program goes into rootfs, several go
+// into the directories of their architectures.
+func programDestinations(t Template) (map[string]string, error) {
 	places := map[string]string{}
 	for _, from := range t.Programs {
 		facts, err := readELF(from)
@@ -129,7 +130,7 @@ func programPlaces(t Template) (map[string]string, error) {
 			}
 			name += "-" + facts.arch
 		}
-		name += Containers + "/" + t.Name + "/" + t.Name
+		name += ContainerDir + "/" + t.Name + "/" + t.Name
 		if places[name] != "" {
 			return nil, fleet.Errorf(fleet.Invalid, "%s and %s are both for %s", places[name], from, facts.arch).WithHint("give one program for each architecture")
 		}
@@ -155,8 +156,8 @@ func copyProgram(from, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-func fill(text string, t Template) ([]byte, error) {
-	parsed, err := template.New("").Funcs(template.FuncMap{"quote": quote}).Parse(text)
+func renderTemplate(text string, t Template) ([]byte, error) {
+	parsed, err := template.New("").Funcs(template.FuncMap{"quote": quoteYAML}).Parse(text)
 	if err != nil {
 		return nil, err
 	}
@@ -165,12 +166,11 @@ func fill(text string, t Template) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// quote writes a text that YAML reads back as it is.
-func quote(text string) string {
+func quoteYAML(text string) string {
 	return fmt.Sprintf(`"%s"`, strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\t", `\t`).Replace(text))
 }
 
-func first(values ...string) string {
+func firstNonEmpty(values ...string) string {
 	for _, v := range values {
 		if v != "" {
 			return v

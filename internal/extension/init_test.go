@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func programFile(t *testing.T, text string) string {
+func writeProgramFile(t *testing.T, text string) string {
 	t.Helper()
 	at := filepath.Join(t.TempDir(), "program")
 	if err := os.WriteFile(at, []byte(text), 0o644); err != nil {
@@ -26,28 +26,28 @@ func TestWhatInitLaysOutLacksOnlyTheProgram(t *testing.T) {
 	if err != nil || !slices.Equal(files, []string{"manifest.yaml", serviceFile}) {
 		t.Fatal(files, err)
 	}
-	e, problems := lint(t, dir, LintOptions{})
+	e, problems := mustLint(t, dir, LintOptions{})
 	if len(problems) != 1 || !strings.Contains(problems[0].Error(), "there is no /hello-world in the container") {
 		t.Error(problems)
 	}
 	if m := e.Manifest.Metadata; m.Name != "hello-world" || m.Version != "v1.0.0" || m.Author != `A "quoted" name` || m.Description != "Says:\nhello # and more" {
 		t.Errorf("%+v", m)
 	}
-	if err := os.WriteFile(filepath.Join(dir, box, "hello-world"), []byte(program(t, elf.EM_AARCH64, "")), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, containerRootDir, "hello-world"), []byte(fakeELF(t, elf.EM_AARCH64, "")), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	e, problems = lint(t, dir, LintOptions{})
+	e, problems = mustLint(t, dir, LintOptions{})
 	if len(problems) > 0 || !slices.Equal(e.Architectures, []string{"arm64"}) {
 		t.Error(e.Architectures, problems)
 	}
 }
 
 func TestInitPlacesPrograms(t *testing.T) {
-	amd, arm, script := programFile(t, program(t, elf.EM_X86_64, "")), programFile(t, program(t, elf.EM_AARCH64, "")), programFile(t, "#!/bin/sh\n")
+	amd, arm, script := writeProgramFile(t, fakeELF(t, elf.EM_X86_64, "")), writeProgramFile(t, fakeELF(t, elf.EM_AARCH64, "")), writeProgramFile(t, "#!/bin/sh\n")
 	for _, c := range []struct {
 		why      string
 		programs []string
-		want     []string // architectures; none: refused
+		want     []string // architectures; empty if rejected
 	}{
 		{"one", []string{arm}, []string{"arm64"}},
 		{"one of each", []string{arm, amd}, []string{"amd64", "arm64"}},
@@ -70,7 +70,7 @@ func TestInitPlacesPrograms(t *testing.T) {
 			t.Errorf("%s: %v", c.why, err)
 			continue
 		}
-		e, problems := lint(t, dir, LintOptions{})
+		e, problems := mustLint(t, dir, LintOptions{})
 		if len(problems) > 0 || !slices.Equal(e.Architectures, c.want) {
 			t.Errorf("%s: %v, %v", c.why, e.Architectures, problems)
 		}
@@ -78,7 +78,7 @@ func TestInitPlacesPrograms(t *testing.T) {
 }
 
 func TestInitWritesOverNothing(t *testing.T) {
-	dir := write(t, map[string]string{"letter": "x"})
+	dir := writeExtension(t, map[string]string{"letter": "x"})
 	if _, err := Init(dir, Template{Name: "hello"}); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("over a letter: %v", err)
 	}

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// program is the beginning of a Linux program, which is all that is looked at.
-func program(t *testing.T, machine elf.Machine, loader string) string {
+// fakeELF returns the headers of a Linux program. Lint reads nothing else.
+func fakeELF(t *testing.T, machine elf.Machine, loader string) string {
 	t.Helper()
 	var out bytes.Buffer
 	h := elf.Header64{
@@ -35,9 +35,9 @@ func program(t *testing.T, machine elf.Machine, loader string) string {
 	return out.String()
 }
 
-// write writes the files of an extension, by their paths; what a path says after " -> " is a symbolic link. Programs,
-// and what begins with #!, are executable.
-func write(t *testing.T, files map[string]string) string {
+// writeExtension writes files to a new directory and returns it. A name of the form "link -> target" is a symbolic link. ELF
+// files and scripts are executable.
+func writeExtension(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "extension")
 	for name, text := range files {
@@ -76,12 +76,12 @@ metadata:
 `
 
 const (
-	serviceFile = "rootfs/usr/local/etc/containers/hello-world.yaml"
-	box         = "rootfs/usr/local/lib/containers/hello-world/"
+	serviceFile      = "rootfs/usr/local/etc/containers/hello-world.yaml"
+	containerRootDir = "rootfs/usr/local/lib/containers/hello-world/"
 )
 
-// reference is the extension of Talos' documentation.
-func reference(t *testing.T) map[string]string {
+// helloWorldFiles returns the example extension from Talos' documentation.
+func helloWorldFiles(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("testdata/hello-world.yaml")
 	if err != nil {
@@ -89,12 +89,12 @@ func reference(t *testing.T) map[string]string {
 	}
 	return map[string]string{
 		"manifest.yaml": manifest, serviceFile: string(text),
-		box + "hello": program(t, elf.EM_X86_64, ""), box + "config.ini": "greeting = hello\n",
+		containerRootDir + "hello": fakeELF(t, elf.EM_X86_64, ""), containerRootDir + "config.ini": "greeting = hello\n",
 	}
 }
 
-// with is a copy of the files with one changed; "" takes it away.
-func with(files map[string]string, name, text string) map[string]string {
+// withFile returns a copy of files with one file replaced. An empty text removes it.
+func withFile(files map[string]string, name, text string) map[string]string {
 	changed := map[string]string{}
 	for n, t := range files {
 		changed[n] = t
@@ -105,7 +105,7 @@ func with(files map[string]string, name, text string) map[string]string {
 	return changed
 }
 
-func lint(t *testing.T, dir string, o LintOptions) (*Extension, Problems) {
+func mustLint(t *testing.T, dir string, o LintOptions) (*Extension, Problems) {
 	t.Helper()
 	e, problems, err := Lint(dir, o)
 	if err != nil {

@@ -15,52 +15,51 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Architectures that Talos runs on.
+// Architectures returns the architectures that Talos runs on.
 func Architectures() []string { return []string{"amd64", "arm64"} }
 
-// Extension is one as its folder says it is.
+// Extension is an extension as read from its directory.
 type Extension struct {
 	Manifest extensions.Manifest
 	Services []Service
-	// Architectures that it can be built for: those that have a folder rootfs-ARCHITECTURE, or whose programs are in
-	// rootfs; all if there is neither.
+	// Architectures it can be built for: the ones with a rootfs-ARCH directory, or else the ones of the programs in rootfs, or else all.
 	Architectures []string
 
 	dir   string
-	roots []root
+	roots []rootFS
 }
 
-// root is one root file system of the folder: what every architecture gets, or one.
-type root struct {
+// rootFS is one root file system of an extension, either shared or for one architecture.
+type rootFS struct {
 	arch  string // "" for all
 	name  string // rootfs, rootfs-amd64
 	files []file // sorted by path
 }
 
-// file of a root file system.
+// file is an entry of a root file system.
 type file struct {
 	path string // /usr/local/…
 	mode fs.FileMode
-	link string // of a symbolic link
+	link string // target, if it is a symbolic link
 	size int64
-	elf  *elfFacts
+	elf  *elfInfo
 }
 
-// LintOptions of Lint.
+// LintOptions are the options of Lint.
 type LintOptions struct {
-	Talos string // version that it must work on; "" takes the manifest's word
+	Talos string // version it must work on; "" uses the manifest's range
 }
 
-// Lint reads an extension and lists everything that is wrong with it. The error is only of what keeps it from being
-// read at all; Problems.Err is of what was found.
+// Lint reads an extension and returns all its problems. The error is non-nil only if the extension cannot be read; use
+// Problems.Err for the findings.
 func Lint(dir string, o LintOptions) (*Extension, Problems, error) {
-	var talos versions
+	var talos targetVersions
 	if o.Talos != "" {
-		v, err := parseTalos(o.Talos)
+		v, err := parseTalosVersion(o.Talos)
 		if err != nil {
 			return nil, nil, err
 		}
-		talos = versions{v, true}
+		talos = targetVersions{v, true}
 	}
 
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
@@ -84,17 +83,17 @@ func Lint(dir string, o LintOptions) (*Extension, Problems, error) {
 	if len(e.roots) == 0 {
 		problems = append(problems, Problem{File: "rootfs", Text: "there is no such folder", Hint: "make it; the files of the extension go below it"})
 	}
-	e.Architectures = e.possible()
+	e.Architectures = e.supportedArchitectures()
 	problems = append(problems, e.checkPaths(talos)...)
 	problems = append(problems, e.checkServices(talos)...)
 	if problems.Err() == nil {
-		problems = append(problems, e.askTalos(talos)...)
+		problems = append(problems, e.runTalosValidation(talos)...)
 	}
 
 	return e, problems, nil
 }
 
-func (e *Extension) readManifest(talos *versions) (Problems, error) {
+func (e *Extension) readManifest(talos *targetVersions) (Problems, error) {
 	text, err := os.ReadFile(filepath.Join(e.dir, ManifestFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Problems{{File: ManifestFile, Text: "there is no such file", Hint: "talos-manager extension init NAME writes one"}}, nil
@@ -105,19 +104,19 @@ func (e *Extension) readManifest(talos *versions) (Problems, error) {
 
 	m, d := parseManifest(text)
 	e.Manifest = m
-	within, err := constraint(m.Metadata.Compatibility.Talos.Version)
+	within, err := parseVersionRange(m.Metadata.Compatibility.Talos.Version)
 	if m.Metadata.Compatibility.Talos.Version == "" || err != nil {
 		return d.problems, nil
 	}
 
 	at := Problem{File: ManifestFile, Field: "metadata.compatibility.talos.version"}
 	switch v := talos.oldest; {
-	case talos.asked && !within(semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}):
+	case talos.explicit && !within(semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}):
 		at.Text = fmt.Sprintf("%q leaves out Talos v%s", m.Metadata.Compatibility.Talos.Version, v)
 		at.Hint = fmt.Sprintf("write \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
 		d.problems = append(d.problems, at)
-	case !talos.asked:
-		talos.oldest = oldest(within)
+	case !talos.explicit:
+		talos.oldest = oldestMinorInRange(within)
 		if talos.oldest.EQ(semver.Version{}) {
 			at.Warning, at.Text = true, fmt.Sprintf("%q leaves out every Talos from v1.6.0 to v1.14.0", m.Metadata.Compatibility.Talos.Version)
 			at.Hint = `write it like ">= v1.9.0"`
@@ -128,8 +127,7 @@ func (e *Extension) readManifest(talos *versions) (Problems, error) {
 	return d.problems, nil
 }
 
-// possible are the architectures that the extension can be built for.
-func (e *Extension) possible() []string {
+func (e *Extension) supportedArchitectures() []string {
 	var own, common []string
 	for _, r := range e.roots {
 		if r.arch != "" {
@@ -152,13 +150,13 @@ func (e *Extension) possible() []string {
 	return Architectures()
 }
 
-// askTalos runs the validation that Talos' own imager runs (pkg/imager/extensions).
-func (e *Extension) askTalos(talos versions) Problems {
-	if talos.asked && talos.oldest.LT(semver.MustParse("1.10.0")) {
-		return nil // the library knows the paths of newer ones only
+// runTalosValidation runs the same validation as Talos' imager (pkg/imager/extensions).
+func (e *Extension) runTalosValidation(talos targetVersions) Problems {
+	if talos.explicit && talos.oldest.LT(semver.MustParse("1.10.0")) {
+		return nil // the library only knows the paths of newer versions
 	}
 	options := []extensions.ValidationOption{extensions.WithValidateContents()}
-	if talos.asked {
+	if talos.explicit {
 		options = append(options, extensions.WithValidateConstraints(), extensions.WithTalosVersion(&talos.oldest))
 	}
 	var problems Problems
@@ -170,30 +168,30 @@ func (e *Extension) askTalos(talos versions) Problems {
 	return problems
 }
 
-// on is the root file system as one architecture gets it: the files of all, and its own over them.
-func (e *Extension) on(arch string) map[string]placed {
-	all := map[string]placed{}
+// filesForArch returns the shared files, overlaid with the files of arch, by path.
+func (e *Extension) filesForArch(arch string) map[string]rootedFile {
+	all := map[string]rootedFile{}
 	for _, r := range e.roots {
 		if r.arch != "" && r.arch != arch {
 			continue
 		}
 		for _, f := range r.files {
-			all[f.path] = placed{f, r.name}
+			all[f.path] = rootedFile{f, r.name}
 		}
 	}
 	return all
 }
 
-// placed is a file and the root it is in.
-type placed struct {
+// rootedFile is a file and the name of the root file system that contains it.
+type rootedFile struct {
 	file
 	root string
 }
 
-// where is the file's path in the extension's folder.
-func (p placed) where() string { return p.root + p.path }
+// relativePath returns the file's path in the extension's directory.
+func (f rootedFile) relativePath() string { return f.root + f.path }
 
-// below says whether a path is in a folder or is it.
-func below(path, folder string) bool {
+// isWithin reports whether path is folder or lies below it.
+func isWithin(path, folder string) bool {
 	return path == folder || strings.HasPrefix(path, strings.TrimSuffix(folder, "/")+"/")
 }

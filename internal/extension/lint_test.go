@@ -13,7 +13,7 @@ import (
 )
 
 func TestTheExtensionOfTheReferenceIsFine(t *testing.T) {
-	e, problems := lint(t, write(t, reference(t)), LintOptions{})
+	e, problems := mustLint(t, writeExtension(t, helloWorldFiles(t)), LintOptions{})
 	if len(problems) > 0 {
 		t.Error(problems)
 	}
@@ -23,21 +23,21 @@ func TestTheExtensionOfTheReferenceIsFine(t *testing.T) {
 }
 
 func TestEachFaultOfAnExtensionIsSaid(t *testing.T) {
-	fine := reference(t)
+	fine := helloWorldFiles(t)
 	change := func(name, old, text string) map[string]string {
 		if !strings.Contains(fine[name], old) {
 			t.Fatalf("%s has no %q", name, old)
 		}
-		return with(fine, name, strings.Replace(fine[name], old, text, 1))
+		return withFile(fine, name, strings.Replace(fine[name], old, text, 1))
 	}
 	for _, c := range []struct {
 		why   string
 		files map[string]string
 		talos string
-		want  string // "warning: " for one
+		want  string // starts with "warning: " for a warning
 		hint  string
 	}{
-		{"no manifest", with(fine, "manifest.yaml", ""), "", "manifest.yaml: there is no such file", "extension init"},
+		{"no manifest", withFile(fine, "manifest.yaml", ""), "", "manifest.yaml: there is no such file", "extension init"},
 		{"no rootfs", map[string]string{"manifest.yaml": manifest}, "", "rootfs: there is no such folder", "make it"},
 		{"another version of the manifest", change("manifest.yaml", "v1alpha1", "v1"), "", `manifest.yaml, line 1: version: "v1" is none of v1alpha1`, "v1alpha1"},
 		{"no name", change("manifest.yaml", "  name: hello-world\n", ""), "", "manifest.yaml, line 3: metadata.name: it is missing", "name: NAME"},
@@ -49,32 +49,32 @@ func TestEachFaultOfAnExtensionIsSaid(t *testing.T) {
 		{"a range without the version", change("manifest.yaml", ">= v1.6.0", ">= v1.12.0"), "v1.11.3", `manifest.yaml: metadata.compatibility.talos.version: ">= v1.12.0" leaves out Talos v1.11.3`, ">= v1.11.0"},
 		{"a range of the future", change("manifest.yaml", ">= v1.6.0", ">= v2.0.0"), "", `warning: manifest.yaml: metadata.compatibility.talos.version: ">= v2.0.0" leaves out every Talos`, ">= v1.9.0"},
 
-		{"a file where none may be", with(fine, "rootfs/etc/passwd", "root"), "", "rootfs/etc/passwd: an extension may not have a file here", "below /usr/local"},
-		{"a path of old", with(fine, "rootfs/lib/firmware/a", "x"), "", "rootfs/lib/firmware/a: an extension may not have a file here", "since Talos v1.10.0 it is /usr/lib/firmware/a"},
-		{"a path of new", with(fine, "rootfs/usr/lib/firmware/a", "x"), "v1.9.6", "rootfs/usr/lib/firmware/a: an extension may not have a file here", "before Talos v1.10.0 it is /lib/firmware/a"},
-		{"a whiteout", with(fine, box+".wh.hello", "x"), "", box + ".wh.hello: in an image this name removes files", "another name"},
-		{"a link that leads out", with(fine, box+"out -> ../../../../../../../etc/passwd", "-"), "", box + "out: the symbolic link to ../../../../../../../etc/passwd leads out", "from the root"},
-		{"a link that leads out on the way", with(fine, "rootfs/usr/local/a -> ../../../x/../usr", "-"), "", "rootfs/usr/local/a: the symbolic link to", "from the root"},
+		{"a file where none may be", withFile(fine, "rootfs/etc/passwd", "root"), "", "rootfs/etc/passwd: an extension may not have a file here", "below /usr/local"},
+		{"a path of old", withFile(fine, "rootfs/lib/firmware/a", "x"), "", "rootfs/lib/firmware/a: an extension may not have a file here", "since Talos v1.10.0 it is /usr/lib/firmware/a"},
+		{"a path of new", withFile(fine, "rootfs/usr/lib/firmware/a", "x"), "v1.9.6", "rootfs/usr/lib/firmware/a: an extension may not have a file here", "before Talos v1.10.0 it is /lib/firmware/a"},
+		{"a whiteout", withFile(fine, containerRootDir+".wh.hello", "x"), "", containerRootDir + ".wh.hello: in an image this name removes files", "another name"},
+		{"a link that leads out", withFile(fine, containerRootDir+"out -> ../../../../../../../etc/passwd", "-"), "", containerRootDir + "out: the symbolic link to ../../../../../../../etc/passwd leads out", "from the root"},
+		{"a link that leads out on the way", withFile(fine, "rootfs/usr/local/a -> ../../../x/../usr", "-"), "", "rootfs/usr/local/a: the symbolic link to", "from the root"},
 
-		{"a file of another kind", with(fine, "rootfs/usr/local/etc/containers/other.yml", "name: other"), "", "warning: rootfs/usr/local/etc/containers/other.yml: Talos looks only at files that end in .yaml", "other.yaml"},
-		{"a service file that is somewhere else", with(with(fine, serviceFile, ""), strings.TrimSuffix(serviceFile, ".yaml")+".yaml -> /etc/passwd", "-"), "", serviceFile + ": the symbolic link leads to /etc/passwd, where the extension has no file", "itself"},
-		{"the same service twice", with(fine, "rootfs/usr/local/etc/containers/x.yaml", fine[serviceFile]), "", "rootfs/usr/local/etc/containers/x.yaml: name: rootfs/usr/local/etc/containers/hello-world.yaml is called \"hello-world\" too", "another name"},
+		{"a file of another kind", withFile(fine, "rootfs/usr/local/etc/containers/other.yml", "name: other"), "", "warning: rootfs/usr/local/etc/containers/other.yml: Talos looks only at files that end in .yaml", "other.yaml"},
+		{"a service file that is somewhere else", withFile(withFile(fine, serviceFile, ""), strings.TrimSuffix(serviceFile, ".yaml")+".yaml -> /etc/passwd", "-"), "", serviceFile + ": the symbolic link leads to /etc/passwd, where the extension has no file", "itself"},
+		{"the same service twice", withFile(fine, "rootfs/usr/local/etc/containers/x.yaml", fine[serviceFile]), "", "rootfs/usr/local/etc/containers/x.yaml: name: rootfs/usr/local/etc/containers/hello-world.yaml is called \"hello-world\" too", "another name"},
 		{"no container", change(serviceFile, "name: hello-world", "name: hello"), "", serviceFile + ": name: there is no folder /usr/local/lib/containers/hello", "rootfs/usr/local/lib/containers/hello"},
-		{"no program", with(fine, box+"hello", ""), "", serviceFile + ": container.entrypoint: there is no /hello in the container's root file system", "put the program at " + box + "hello"},
-		{"a folder as program", with(with(fine, box+"hello", ""), box+"hello/x", "x"), "", box + "hello: the service should run it, but it is a folder", ""},
-		{"a program that nobody may run", with(fine, box+"hello", "x"), "", box + "hello: the service should run it, but it is not executable", "chmod +x"},
+		{"no program", withFile(fine, containerRootDir+"hello", ""), "", serviceFile + ": container.entrypoint: there is no /hello in the container's root file system", "put the program at " + containerRootDir + "hello"},
+		{"a folder as program", withFile(withFile(fine, containerRootDir+"hello", ""), containerRootDir+"hello/x", "x"), "", containerRootDir + "hello: the service should run it, but it is a folder", ""},
+		{"a program that nobody may run", withFile(fine, containerRootDir+"hello", "x"), "", containerRootDir + "hello: the service should run it, but it is not executable", "chmod +x"},
 		{"a program without a path", change(serviceFile, "./hello", "hello"), "", "warning: " + serviceFile + `: container.entrypoint: "hello" is looked for in PATH`, "write ./hello"},
-		{"a program that needs a loader", with(fine, box+"hello", program(t, elf.EM_X86_64, "/lib64/ld-linux-x86-64.so.2")), "", box + "hello: it needs /lib64/ld-linux-x86-64.so.2", "statically"},
-		{"a script that needs a shell", with(fine, box+"hello", "#!/bin/sh -e\n"), "", box + "hello: it needs /bin/sh", "mount it"},
-		{"a program for other machines", with(fine, box+"hello", program(t, elf.EM_RISCV, "")), "", box + "hello: it is a program for riscv, not for amd64", "rootfs-arm64"},
-		{"a program for one architecture as that of both", with(with(fine, "rootfs-amd64/usr/local/share/a", "x"), "rootfs-arm64/usr/local/share/a", "x"), "", box + "hello: it is a program for amd64, not for arm64", "rootfs-arm64"},
+		{"a program that needs a loader", withFile(fine, containerRootDir+"hello", fakeELF(t, elf.EM_X86_64, "/lib64/ld-linux-x86-64.so.2")), "", containerRootDir + "hello: it needs /lib64/ld-linux-x86-64.so.2", "statically"},
+		{"a script that needs a shell", withFile(fine, containerRootDir+"hello", "#!/bin/sh -e\n"), "", containerRootDir + "hello: it needs /bin/sh", "mount it"},
+		{"a program for other machines", withFile(fine, containerRootDir+"hello", fakeELF(t, elf.EM_RISCV, "")), "", containerRootDir + "hello: it is a program for riscv, not for amd64", "rootfs-arm64"},
+		{"a program for one architecture as that of both", withFile(withFile(fine, "rootfs-amd64/usr/local/share/a", "x"), "rootfs-arm64/usr/local/share/a", "x"), "", containerRootDir + "hello: it is a program for amd64, not for arm64", "rootfs-arm64"},
 
-		{"too new for the version", with(fine, serviceFile, strings.Replace(fine[serviceFile], "depends:", "depends:\n  - configuration: true", 1)), "v1.6.8", serviceFile + ", line 8: depends[0].configuration: Talos v1.6.8 does not know it", ">= v1.7.0"},
-		{"too new for the manifest", with(fine, serviceFile, strings.Replace(fine[serviceFile], "depends:", "depends:\n  - configuration: true", 1)), "", "warning: " + serviceFile + ", line 8: depends[0].configuration: Talos v1.6.0, for which the manifest says it is, does not know it", ">= v1.7.0"},
-		{"ignored by the version", with(fine, serviceFile, fine[serviceFile]+"logToConsole: true\n"), "v1.8.0", "warning: " + serviceFile + ", line 11: logToConsole: Talos v1.8.0 does not know it", ""},
+		{"too new for the version", withFile(fine, serviceFile, strings.Replace(fine[serviceFile], "depends:", "depends:\n  - configuration: true", 1)), "v1.6.8", serviceFile + ", line 8: depends[0].configuration: Talos v1.6.8 does not know it", ">= v1.7.0"},
+		{"too new for the manifest", withFile(fine, serviceFile, strings.Replace(fine[serviceFile], "depends:", "depends:\n  - configuration: true", 1)), "", "warning: " + serviceFile + ", line 8: depends[0].configuration: Talos v1.6.0, for which the manifest says it is, does not know it", ">= v1.7.0"},
+		{"ignored by the version", withFile(fine, serviceFile, fine[serviceFile]+"logToConsole: true\n"), "v1.8.0", "warning: " + serviceFile + ", line 11: logToConsole: Talos v1.8.0 does not know it", ""},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			_, problems := lint(t, write(t, c.files), LintOptions{Talos: c.talos})
+			_, problems := mustLint(t, writeExtension(t, c.files), LintOptions{Talos: c.talos})
 			want, warning := strings.CutPrefix(c.want, "warning: ")
 			if (problems.Err() == nil) != warning {
 				t.Errorf("errors: %v", problems.Err())
@@ -92,8 +92,8 @@ func TestEachFaultOfAnExtensionIsSaid(t *testing.T) {
 	}
 }
 
-func TestWhatTheContainerGetsElsewhereIsNotMissed(t *testing.T) {
-	fine := reference(t)
+func TestFilesFromOutsideTheContainerAreNotReportedMissing(t *testing.T) {
+	fine := helloWorldFiles(t)
 	mount := func(path string) string {
 		return strings.Replace(fine[serviceFile], "  args:", "  mounts:\n    - {source: "+path+", destination: "+path+", type: bind, options: [bind, ro]}\n  args:", 1)
 	}
@@ -101,48 +101,48 @@ func TestWhatTheContainerGetsElsewhereIsNotMissed(t *testing.T) {
 		why   string
 		files map[string]string
 	}{
-		{"a loader of the host", with(with(fine, serviceFile, mount("/lib64")), box+"hello", program(t, elf.EM_X86_64, "/lib64/ld.so"))},
-		{"a program of the host", with(with(fine, serviceFile, strings.Replace(mount("/usr/local/bin"), "./hello", "/usr/local/bin/hello", 1)), box+"hello", "")},
-		{"a loader of its own", with(with(fine, box+"hello", program(t, elf.EM_X86_64, "/lib64/ld.so")), box+"lib64/ld.so", "x")},
-		{"a loader behind links", with(with(with(fine, box+"hello", program(t, elf.EM_X86_64, "/lib64/ld.so")), box+"lib64 -> /usr/lib", "-"), box+"usr/lib/ld.so", "x")},
-		{"a program behind a link", with(with(with(fine, box+"hello", ""), box+"hello -> bin/../bin/real", "-"), box+"bin/real", program(t, elf.EM_X86_64, ""))},
-		{"a script with its shell", with(with(fine, box+"hello", "#!/bin/sh\n"), box+"bin/sh", program(t, elf.EM_X86_64, ""))},
+		{"a loader of the host", withFile(withFile(fine, serviceFile, mount("/lib64")), containerRootDir+"hello", fakeELF(t, elf.EM_X86_64, "/lib64/ld.so"))},
+		{"a program of the host", withFile(withFile(fine, serviceFile, strings.Replace(mount("/usr/local/bin"), "./hello", "/usr/local/bin/hello", 1)), containerRootDir+"hello", "")},
+		{"a loader of its own", withFile(withFile(fine, containerRootDir+"hello", fakeELF(t, elf.EM_X86_64, "/lib64/ld.so")), containerRootDir+"lib64/ld.so", "x")},
+		{"a loader behind links", withFile(withFile(withFile(fine, containerRootDir+"hello", fakeELF(t, elf.EM_X86_64, "/lib64/ld.so")), containerRootDir+"lib64 -> /usr/lib", "-"), containerRootDir+"usr/lib/ld.so", "x")},
+		{"a program behind a link", withFile(withFile(withFile(fine, containerRootDir+"hello", ""), containerRootDir+"hello -> bin/../bin/real", "-"), containerRootDir+"bin/real", fakeELF(t, elf.EM_X86_64, ""))},
+		{"a script with its shell", withFile(withFile(fine, containerRootDir+"hello", "#!/bin/sh\n"), containerRootDir+"bin/sh", fakeELF(t, elf.EM_X86_64, ""))},
 	} {
-		if _, problems := lint(t, write(t, c.files), LintOptions{}); len(problems) > 0 {
+		if _, problems := mustLint(t, writeExtension(t, c.files), LintOptions{}); len(problems) > 0 {
 			t.Errorf("%s: %v", c.why, problems)
 		}
 	}
 
-	linked := with(with(with(fine, serviceFile, ""), strings.TrimSuffix(serviceFile, ".yaml")+".yaml -> ../../share/s.yaml", "-"), "rootfs/usr/local/share/s.yaml", fine[serviceFile])
-	if e, problems := lint(t, write(t, linked), LintOptions{}); len(problems) > 0 || len(e.Services) != 1 {
+	linked := withFile(withFile(withFile(fine, serviceFile, ""), strings.TrimSuffix(serviceFile, ".yaml")+".yaml -> ../../share/s.yaml", "-"), "rootfs/usr/local/share/s.yaml", fine[serviceFile])
+	if e, problems := mustLint(t, writeExtension(t, linked), LintOptions{}); len(problems) > 0 || len(e.Services) != 1 {
 		t.Errorf("a service file behind a link: %v", problems)
 	}
-	loop := with(with(fine, box+"hello", ""), box+"hello -> hello", "-")
-	if _, problems := lint(t, write(t, loop), LintOptions{}); problems.Err() == nil {
+	loop := withFile(withFile(fine, containerRootDir+"hello", ""), containerRootDir+"hello -> hello", "-")
+	if _, problems := mustLint(t, writeExtension(t, loop), LintOptions{}); problems.Err() == nil {
 		t.Error("a link to itself is a program")
 	}
 }
 
 func TestSpecialFilesAreRefused(t *testing.T) {
-	dir := write(t, reference(t))
-	if err := syscall.Mkfifo(filepath.Join(dir, box, "pipe"), 0o644); err != nil {
+	dir := writeExtension(t, helloWorldFiles(t))
+	if err := syscall.Mkfifo(filepath.Join(dir, containerRootDir, "pipe"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chmod(filepath.Join(dir, box, "config.ini"), 0o666); err != nil {
+	if err := os.Chmod(filepath.Join(dir, containerRootDir, "config.ini"), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	_, problems := lint(t, dir, LintOptions{})
-	if text := problems.Err().Error(); !strings.Contains(text, box+"pipe: it is a named pipe") || !strings.Contains(text, box+"config.ini: everybody may write it (mode 0666)") {
+	_, problems := mustLint(t, dir, LintOptions{})
+	if text := problems.Err().Error(); !strings.Contains(text, containerRootDir+"pipe: it is a named pipe") || !strings.Contains(text, containerRootDir+"config.ini: everybody may write it (mode 0666)") {
 		t.Error(text)
 	}
 }
 
-func TestAnExtensionWithoutServicesIsOne(t *testing.T) {
-	e, problems := lint(t, write(t, map[string]string{"manifest.yaml": manifest, "rootfs/usr/lib/firmware/a.bin": "x"}), LintOptions{Talos: "1.14.1"})
+func TestAnExtensionNeedsNoService(t *testing.T) {
+	e, problems := mustLint(t, writeExtension(t, map[string]string{"manifest.yaml": manifest, "rootfs/usr/lib/firmware/a.bin": "x"}), LintOptions{Talos: "1.14.1"})
 	if len(problems) > 0 || len(e.Services) > 0 || !slices.Equal(e.Architectures, []string{"amd64", "arm64"}) {
 		t.Error(e, problems)
 	}
-	if _, problems := lint(t, write(t, map[string]string{"manifest.yaml": manifest, "rootfs/lib/firmware/a.bin": "x"}), LintOptions{Talos: "v1.9.6"}); len(problems) > 0 {
+	if _, problems := mustLint(t, writeExtension(t, map[string]string{"manifest.yaml": manifest, "rootfs/lib/firmware/a.bin": "x"}), LintOptions{Talos: "v1.9.6"}); len(problems) > 0 {
 		t.Errorf("as old Talos has it: %v", problems)
 	}
 }

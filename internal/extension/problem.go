@@ -7,18 +7,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Problem is something about an extension that keeps Talos from taking it or its service from starting; a warning is
-// something that may.
+// Problem is a defect that makes Talos reject an extension or keeps its service from starting. A warning only might do so.
 type Problem struct {
 	Warning bool   `json:"warning,omitempty"`
-	File    string `json:"file,omitempty"`  // in the extension's folder
-	Line    int    `json:"line,omitempty"`  // 0: of no line
+	File    string `json:"file,omitempty"`  // relative to the extension's directory
+	Line    int    `json:"line,omitempty"`  // 0 if unknown
 	Field   string `json:"field,omitempty"` // container.mounts[0].source
 	Text    string `json:"text"`
 	Hint    string `json:"hint,omitempty"` // what to write instead
 }
 
-// Error says where and what.
+// Error formats the problem with its file, line and field.
 func (p Problem) Error() string {
 	text := p.File
 	if p.Line > 0 {
@@ -33,10 +32,10 @@ func (p Problem) Error() string {
 	return text
 }
 
-// Problems is everything about one extension, in the order of its files.
+// Problems lists the problems of one extension in file order.
 type Problems []Problem
 
-// Err is nil if there are only warnings; else the errors, joined, each with its hint.
+// Err joins all problems that are not warnings, each with its hint. It returns nil if there are none.
 func (all Problems) Err() error {
 	var errs []error
 	for _, p := range all {
@@ -47,7 +46,6 @@ func (all Problems) Err() error {
 	return errors.Join(errs...)
 }
 
-// Warnings are the problems that are no errors.
 func (all Problems) Warnings() Problems {
 	var some Problems
 	for _, p := range all {

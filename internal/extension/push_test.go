@@ -19,8 +19,8 @@ import (
 	redirecting "github.com/talos-manager/talos-manager/internal/simulator/registry"
 )
 
-// keep is a registry on localhost, without TLS, that wants this login; none if it is empty.
-func keep(t *testing.T, user, password string) string {
+// startRegistry starts a plain HTTP registry on localhost. It requires the given login, unless that is empty.
+func startRegistry(t *testing.T, user, password string) string {
 	t.Helper()
 	r := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
@@ -37,8 +37,8 @@ func keep(t *testing.T, user, password string) string {
 
 func TestAnExtensionIsPushedAndPulled(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
-	host := keep(t, "", "")
-	images := build(t, write(t, reference(t)))
+	host := startRegistry(t, "", "")
+	images := mustBuild(t, writeExtension(t, helloWorldFiles(t)))
 	for _, c := range []struct{ why, to, tag string }{
 		{"with a tag", host + "/me/hello-world:edge", "edge"},
 		{"the version is the tag", host + "/me/hello-world", "v1.0.0"},
@@ -55,27 +55,27 @@ func TestAnExtensionIsPushedAndPulled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// As Talos' imager pulls: by the platform.
+		// Pull by platform, as Talos' imager does.
 		image, err := remote.Image(tag, remote.WithPlatform(v1.Platform{OS: "linux", Architecture: "amd64"}))
 		if err != nil {
 			t.Fatalf("%s: %v", c.why, err)
 		}
-		if content := unpack(t, image, filepath.Join(t.TempDir(), "x")); content["manifest.yaml"] == nil || content[box+"hello"] == nil {
+		if content := unpack(t, image, filepath.Join(t.TempDir(), "x")); content["manifest.yaml"] == nil || content[containerRootDir+"hello"] == nil {
 			t.Errorf("%s: it has %v", c.why, content)
 		}
 	}
 }
 
 func TestTheLoginIsThatOfDocker(t *testing.T) {
-	host := keep(t, "me", "hunter2")
-	images := build(t, write(t, reference(t)))
+	host := startRegistry(t, "me", "hunter2")
+	images := mustBuild(t, writeExtension(t, helloWorldFiles(t)))
 	config := t.TempDir()
 	t.Setenv("DOCKER_CONFIG", config)
 	_, err := images.Push(t.Context(), host+"/me/hello-world", PushOptions{})
 	if fleet.KindOf(err) != fleet.Forbidden || !strings.Contains(fleet.HintOf(err), "docker login "+host) {
 		t.Errorf("without a login: %v (%s)", err, fleet.HintOf(err))
 	}
-	// me:hunter2, as docker login keeps it
+	// me:hunter2, as docker login stores it
 	if err := os.WriteFile(filepath.Join(config, "config.json"), []byte(`{"auths":{"`+host+`":{"auth":"bWU6aHVudGVyMg=="}}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -92,15 +92,15 @@ func TestTheLoginDoesNotFollowARedirect(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(config, "config.json"), []byte(`{"auths":{"`+r.Host()+`":{"auth":"bWU6aHVudGVyMg=="}}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := build(t, write(t, reference(t))).Push(t.Context(), r.Host()+"/me/hello-world", PushOptions{})
+	_, err := mustBuild(t, writeExtension(t, helloWorldFiles(t))).Push(t.Context(), r.Host()+"/me/hello-world", PushOptions{})
 	if fleet.KindOf(err) != fleet.Forbidden || r.Leaks.Load() > 0 {
 		t.Errorf("%v, and %d requests brought the login to another host", err, r.Leaks.Load())
 	}
 }
 
-func TestAPushThatCannotBeSaysWhy(t *testing.T) {
+func TestAFailedPushReportsWhy(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", t.TempDir())
-	images := build(t, write(t, reference(t)))
+	images := mustBuild(t, writeExtension(t, helloWorldFiles(t)))
 	broken := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNotFound) }))
 	t.Cleanup(broken.Close)
 	for _, c := range []struct {

@@ -9,25 +9,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// versions are the Talos versions that an extension must work on.
-type versions struct {
-	oldest semver.Version // of them; zero if nobody says so
-	asked  bool           // somebody asked for this one, not only the manifest
+// targetVersions are the Talos versions that an extension must work on.
+type targetVersions struct {
+	oldest   semver.Version // zero if unspecified
+	explicit bool           // set by the caller, not derived from the manifest
 }
 
-// since says of a thing that came with a version what older ones do without it: "" if it must not work on them.
-func (v versions) since(first string) string {
-	if v.oldest.EQ(semver.Version{}) || v.oldest.GTE(semver.MustParse(first)) {
+// describeIfOlder names the oldest target version for a message if it is older than the given version. Otherwise it returns "".
+func (v targetVersions) describeIfOlder(version string) string {
+	if v.oldest.EQ(semver.Version{}) || v.oldest.GTE(semver.MustParse(version)) {
 		return ""
 	}
-	if v.asked {
+	if v.explicit {
 		return fmt.Sprintf("Talos v%s", v.oldest)
 	}
 	return fmt.Sprintf("Talos v%s, for which the manifest says it is,", v.oldest)
 }
 
-// minors are the first versions of each minor that we know, oldest first.
-func minors() []semver.Version {
+// knownMinors returns the first release of each known Talos minor version, oldest first.
+func knownMinors() []semver.Version {
 	var all []semver.Version
 	for minor := uint64(6); minor <= 14; minor++ {
 		all = append(all, semver.Version{Major: 1, Minor: minor})
@@ -35,8 +35,8 @@ func minors() []semver.Version {
 	return all
 }
 
-// parseTalos reads a version that somebody wrote, with or without its v.
-func parseTalos(text string) (semver.Version, error) {
+// parseTalosVersion parses a version with or without the leading v.
+func parseTalosVersion(text string) (semver.Version, error) {
 	v, err := semver.ParseTolerant(text)
 	if err != nil {
 		return v, fleet.Errorf(fleet.Invalid, "%q is not a Talos version", text).WithHint("write it like v1.14.1")
@@ -44,9 +44,8 @@ func parseTalos(text string) (semver.Version, error) {
 	return v, nil
 }
 
-// constraint reads the range of versions of a manifest as Talos does: a v before a digit does not count
-// (machinery extensions/validate.go).
-func constraint(text string) (semver.Range, error) {
+// parseVersionRange parses a manifest's version range as Talos does, ignoring a v before a digit (machinery extensions/validate.go).
+func parseVersionRange(text string) (semver.Range, error) {
 	plain := strings.Builder{}
 	for i, c := range text {
 		if c == 'v' && i+1 < len(text) && text[i+1] >= '0' && text[i+1] <= '9' {
@@ -57,9 +56,9 @@ func constraint(text string) (semver.Range, error) {
 	return semver.ParseRange(plain.String())
 }
 
-// oldest is the first of the minors that we know which a range has; zero if it has none.
-func oldest(r semver.Range) semver.Version {
-	for _, v := range minors() {
+// oldestMinorInRange returns the oldest known minor version in r, or the zero version.
+func oldestMinorInRange(r semver.Range) semver.Version {
+	for _, v := range knownMinors() {
 		if r(v) {
 			return v
 		}
@@ -67,12 +66,12 @@ func oldest(r semver.Range) semver.Version {
 	return semver.Version{}
 }
 
-// moved are the paths that had another name before Talos merged / into /usr, with the first version of the new one
-// (machinery extensions/extensions.go of v1.9.6, v1.10.0, v1.12.0, v1.13.0).
-type moved struct{ path, since, before string }
+// pathChange is an allowed path that Talos added in version since. before is its name before Talos merged / into /usr, if it had
+// one (machinery extensions/extensions.go of v1.9.6, v1.10.0, v1.12.0, v1.13.0).
+type pathChange struct{ path, since, before string }
 
-func newerPaths() []moved {
-	return []moved{
+func pathChanges() []pathChange {
+	return []pathChange{
 		{"/usr/lib/firmware", "1.10.0", "/lib/firmware"},
 		{"/usr/lib/modules", "1.10.0", "/lib/modules"},
 		{"/usr/lib/ld-linux-x86-64.so.2", "1.10.0", "/lib64/ld-linux-x86-64.so.2"},

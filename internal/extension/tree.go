@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// readRoot lists the files of one root file system, and says which cannot be in an extension whatever Talos it is for.
+// readRoot reads the files of one root file system and reports the files that no Talos version accepts.
 func (e *Extension) readRoot(arch string) (Problems, error) {
 	name := "rootfs"
 	if arch != "" {
@@ -29,7 +29,7 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 		return Problems{{File: name, Text: "it is not a folder"}}, nil
 	}
 
-	r, problems := root{arch: arch, name: name}, Problems(nil)
+	r, problems := rootFS{arch: arch, name: name}, Problems(nil)
 	err = filepath.WalkDir(dir, func(at string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -43,7 +43,7 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 			return err
 		}
 		f := file{path: path.Join("/", filepath.ToSlash(rel)), mode: info.Mode(), size: info.Size()}
-		if p := f.read(at); p != nil {
+		if p := f.inspect(at); p != nil {
 			p.File = name + strings.TrimSuffix(f.path, "/")
 			problems = append(problems, *p)
 		}
@@ -55,29 +55,29 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 	return problems, err
 }
 
-// read completes what is known of a file.
-func (f *file) read(at string) *Problem {
+// inspect fills in the link target and ELF information, and checks the file's name, type and mode.
+func (f *file) inspect(diskPath string) *Problem {
 	switch {
 	case strings.HasPrefix(path.Base(f.path), ".wh."):
 		return &Problem{Text: "in an image this name removes files of the layers below", Hint: "give it another name"}
 	case f.mode.Type() == fs.ModeSymlink:
-		link, err := os.Readlink(at)
+		link, err := os.Readlink(diskPath)
 		if err != nil {
 			return &Problem{Text: err.Error()}
 		}
 		f.link, f.size = link, 0
-		return f.leaves()
+		return f.checkLinkEscape()
 	case f.mode.IsDir():
 		f.size = 0
 	case !f.mode.IsRegular():
-		return &Problem{Text: "it is a " + special(f.mode) + "; Talos takes only files, folders and symbolic links", Hint: "remove it"}
+		return &Problem{Text: "it is a " + describeSpecialFile(f.mode) + "; Talos takes only files, folders and symbolic links", Hint: "remove it"}
 	}
 
 	if f.mode.IsRegular() {
 		if f.mode.Perm()&0o002 != 0 {
 			return &Problem{Text: fmt.Sprintf("everybody may write it (mode %04o)", f.mode.Perm()), Hint: "chmod o-w"}
 		}
-		facts, err := readELF(at)
+		facts, err := readELF(diskPath)
 		if err != nil {
 			return &Problem{Text: err.Error(), Hint: "make it readable"}
 		}
@@ -87,11 +87,11 @@ func (f *file) read(at string) *Problem {
 	return nil
 }
 
-// leaves says that a symbolic link climbs out of the extension; while an image is unpacked, it would point into the
-// system that unpacks it.
-func (f *file) leaves() *Problem {
+// checkLinkEscape reports a symbolic link that leads out of the extension. During unpacking, such a link would point into the
+// system that unpacks the image.
+func (f *file) checkLinkEscape() *Problem {
 	if path.IsAbs(f.link) {
-		return nil // on Talos, from Talos' own root
+		return nil // resolved from Talos' own root
 	}
 	depth := strings.Count(strings.Trim(path.Dir(f.path), "/"), "/") + 1
 	if path.Dir(f.path) == "/" {
@@ -112,7 +112,7 @@ func (f *file) leaves() *Problem {
 	return nil
 }
 
-func special(mode fs.FileMode) string {
+func describeSpecialFile(mode fs.FileMode) string {
 	switch {
 	case mode&fs.ModeNamedPipe != 0:
 		return "named pipe"
@@ -124,15 +124,15 @@ func special(mode fs.FileMode) string {
 	return "special file"
 }
 
-// elfFacts are what a program says of where it runs.
-type elfFacts struct {
-	arch   string // amd64, arm64, or what the format calls another
-	loader string // dynamic loader that it needs; "" for a static one
+// elfInfo describes what an ELF binary needs to run.
+type elfInfo struct {
+	arch   string // amd64, arm64, or another ELF machine name
+	loader string // dynamic loader; "" if statically linked
 }
 
-// readELF reads the facts of a program or library; nil for any other file.
-func readELF(at string) (*elfFacts, error) {
-	f, err := os.Open(at)
+// readELF inspects a program or library. It returns nil for any other file.
+func readELF(name string) (*elfInfo, error) {
+	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
@@ -140,9 +140,9 @@ func readELF(at string) (*elfFacts, error) {
 
 	parsed, err := elf.NewFile(f)
 	if err != nil {
-		return nil, nil // no program
+		return nil, nil // not an ELF file
 	}
-	facts := &elfFacts{arch: strings.ToLower(strings.TrimPrefix(parsed.Machine.String(), "EM_"))}
+	facts := &elfInfo{arch: strings.ToLower(strings.TrimPrefix(parsed.Machine.String(), "EM_"))}
 	switch parsed.Machine {
 	case elf.EM_X86_64:
 		facts.arch = "amd64"
@@ -164,9 +164,9 @@ func readELF(at string) (*elfFacts, error) {
 	return facts, nil
 }
 
-// interpreter is the program that a script names in its first line; "" if it is none.
-func interpreter(at string) (string, error) {
-	f, err := os.Open(at)
+// readShebang returns the interpreter in a script's #! line, or "" if the file is not a script.
+func readShebang(name string) (string, error) {
+	f, err := os.Open(name)
 	if err != nil {
 		return "", err
 	}

@@ -26,13 +26,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redirect"
 )
 
-// Write writes an OCI image layout: into a folder, or into a file that ends in .tar. What is there is replaced if it is
-// such a layout, and else left alone. The layout's index has the image of each architecture with its platform,
-// because Talos' imager looks for them there (pkg/imager/profile ContainerAsset), and the index of them all with the
-// version as its name, for tools that copy by name.
+// Write writes an OCI image layout to a directory, or to an archive if the name ends in .tar. It replaces an existing layout and
+// refuses to overwrite anything else.
+//
+// The layout's index lists each architecture's image with its platform, because Talos' imager looks for them there
+// (pkg/imager/profile ContainerAsset). It also lists the multi-platform index, named by version, for tools that copy by name.
 func (i *Images) Write(to string) error {
 	archive := strings.HasSuffix(to, ".tar")
-	if err := replaceable(to, archive); err != nil {
+	if err := checkReplaceable(to, archive); err != nil {
 		return err
 	}
 	parent := filepath.Dir(filepath.Clean(to))
@@ -46,11 +47,11 @@ func (i *Images) Write(to string) error {
 	}
 	defer os.RemoveAll(temporary)
 
-	if err := i.layOut(temporary); err != nil {
+	if err := i.writeLayout(temporary); err != nil {
 		return fmt.Errorf("write %s: %w", to, err)
 	}
 	if archive {
-		return pack(temporary, to)
+		return tarDirectory(temporary, to)
 	}
 
 	if err := os.Chmod(temporary, 0o755); err != nil {
@@ -62,15 +63,15 @@ func (i *Images) Write(to string) error {
 	return os.Rename(temporary, to)
 }
 
-// replaceable refuses to write over what is no image layout.
-func replaceable(to string, archive bool) error {
+// checkReplaceable returns an error if the destination exists and is not an image layout.
+func checkReplaceable(to string, archive bool) error {
 	info, err := os.Lstat(to)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
-	case archive && info.Mode().IsRegular() && packed(to):
+	case archive && info.Mode().IsRegular() && isLayoutArchive(to):
 		return nil
 	case archive || !info.IsDir():
 		return fleet.Errorf(fleet.Conflict, "%s is something else than an image", to).WithHint("choose another name")
@@ -80,20 +81,19 @@ func replaceable(to string, archive bool) error {
 		return err
 	}
 	for _, f := range have {
-		if !ofLayout(f.Name()) {
+		if !isLayoutEntry(f.Name()) {
 			return fleet.Errorf(fleet.Conflict, "folder %s has %s in it, which is not of an image", to, f.Name()).WithHint("choose a folder that is not there yet, or a name that ends in .tar")
 		}
 	}
 	return nil
 }
 
-// ofLayout says whether a name is one of those in an image layout.
-func ofLayout(name string) bool {
+func isLayoutEntry(name string) bool {
 	return slices.Contains([]string{"oci-layout", "index.json", "blobs"}, name)
 }
 
-// packed says whether a file is a packed image layout, be it whole or one whose writing was cut short.
-func packed(file string) bool {
+// isLayoutArchive reports whether a file is a tar of an image layout, even a truncated one.
+func isLayoutArchive(file string) bool {
 	in, err := os.Open(file)
 	if err != nil {
 		return false
@@ -105,27 +105,27 @@ func packed(file string) bool {
 		if err != nil {
 			return n > 0
 		}
-		if first, _, _ := strings.Cut(h.Name, "/"); !ofLayout(first) {
+		if first, _, _ := strings.Cut(h.Name, "/"); !isLayoutEntry(first) {
 			return false
 		}
 	}
 }
 
-func (i *Images) layOut(dir string) error {
+func (i *Images) writeLayout(dir string) error {
 	out, err := layout.Write(dir, empty.Index)
 	if err != nil {
 		return err
 	}
-	for _, image := range i.Each {
-		if err := out.AppendImage(image.image, layout.WithPlatform(*platform(image.Architecture))); err != nil {
+	for _, image := range i.PerArch {
+		if err := out.AppendImage(image.image, layout.WithPlatform(*linuxPlatform(image.Architecture))); err != nil {
 			return err
 		}
 	}
 	return out.AppendIndex(i.Index, layout.WithAnnotations(map[string]string{"org.opencontainers.image.ref.name": i.Version}))
 }
 
-// pack makes a tar of a folder, of the same bytes for the same folder.
-func pack(dir, to string) (err error) {
+// tarDirectory writes a reproducible tar of dir.
+func tarDirectory(dir, to string) (err error) {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err
@@ -165,17 +165,17 @@ func pack(dir, to string) (err error) {
 	return errors.Join(err, w.Close())
 }
 
-// PushOptions of Push.
+// PushOptions are the options of Push.
 type PushOptions struct {
-	PlainHTTP bool // no TLS; never needed for localhost and private addresses, with which it is tried by itself
+	PlainHTTP bool // no TLS; tried automatically for localhost and private addresses
 	Transport http.RoundTripper
 	UserAgent string
 }
 
-// Push sends the images to a registry and gives the reference by digest. A reference without a tag gets the version as
-// its tag. The login is the one of docker login: its config file and credential helpers.
+// Push uploads the images to a registry and returns their reference by digest. The tag defaults to the extension's version.
+// Credentials come from Docker's config file and credential helpers.
 func (i *Images) Push(ctx context.Context, to string, o PushOptions) (string, error) {
-	ref, err := i.reference(to, o)
+	ref, err := i.parseReference(to, o)
 	if err != nil {
 		return "", err
 	}
@@ -185,14 +185,14 @@ func (i *Images) Push(ctx context.Context, to string, o PushOptions) (string, er
 	err = remote.WriteIndex(ref, i.Index, remote.WithContext(ctx), remote.WithAuthFromKeychain(authn.DefaultKeychain),
 		remote.WithTransport(redirect.Transport{Base: o.Transport}), remote.WithUserAgent(o.UserAgent))
 	if err != nil {
-		return "", explain(ref, err)
+		return "", pushError(ref, err)
 	}
 	digest, err := i.Index.Digest()
 	return ref.Context().Digest(digest.String()).String(), err
 }
 
-// reference reads where to push to. The registry must be said: Docker Hub is meant by nobody who forgets it.
-func (i *Images) reference(to string, o PushOptions) (name.Reference, error) {
+// parseReference parses the destination of a push. It requires a registry, because a user who omits it does not mean Docker Hub.
+func (i *Images) parseReference(to string, o PushOptions) (name.Reference, error) {
 	options := []name.Option{name.StrictValidation}
 	if o.PlainHTTP {
 		options = append(options, name.Insecure)
@@ -211,7 +211,7 @@ func (i *Images) reference(to string, o PushOptions) (name.Reference, error) {
 	return ref, nil
 }
 
-func explain(ref name.Reference, err error) error {
+func pushError(ref name.Reference, err error) error {
 	doing := "push to " + ref.String()
 	kind, hint := fleet.Unavailable, "does the registry answer? For one without TLS give --plain-http"
 	if e, ok := errors.AsType[*transport.Error](err); ok {
