@@ -24,7 +24,7 @@ func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[clie
 	}
 	all, err := a.store.Grants(ctx, c.ID)
 	return respond(toList(all, func(g fleet.Grant) client.Access {
-		return client.Access{Opens: string(g.Opens), For: g.For, By: g.By, As: g.As, At: g.At, Until: g.Until, Certificate: g.Certificate}
+		return client.Access{Opens: string(g.API), For: g.Holder, By: g.IssuedBy, As: g.Roles, At: g.At, Until: g.ExpiresAt, Certificate: g.Certificate}
 	}), err)
 }
 

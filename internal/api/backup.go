@@ -44,7 +44,7 @@ func formatDuration(d time.Duration) string {
 
 func (a *api) toBackupPlan(p fleet.BackupPlan) client.BackupPlan { // omits the secret
 	return client.BackupPlan{
-		To: p.To, Region: p.Region, KeyID: p.KeyID, Recipient: p.Recipient, Every: formatDuration(p.Every), Keep: p.Keep, KeepFor: formatDuration(p.KeepFor),
+		To: p.Destination, Region: p.Region, KeyID: p.KeyID, Recipient: p.Recipient, Every: formatDuration(p.Interval), Keep: p.Keep, KeepFor: formatDuration(p.KeepFor),
 		Warning: a.Manager.BackupWarning(p),
 	}
 }
@@ -73,7 +73,7 @@ func (a *api) setBackupPlan(ctx context.Context, in *struct {
 		return nil, err
 	}
 	p, err := a.Manager.SetBackupPlan(ctx, access.Actor(ctx), in.Ref, fleet.BackupPlan{
-		To: b.To, Region: b.Region, KeyID: b.KeyID, Secret: b.Secret, Recipient: b.Recipient, Every: every, Keep: b.Keep, KeepFor: keepFor,
+		Destination: b.To, Region: b.Region, KeyID: b.KeyID, Secret: b.Secret, Recipient: b.Recipient, Interval: every, Keep: b.Keep, KeepFor: keepFor,
 	})
 	return respond(a.toBackupPlan(p), err)
 }
@@ -89,8 +89,8 @@ func (a *api) listBackups(ctx context.Context, in *ByRef) (*body[client.List[cli
 	}
 	drills, err := a.store.Drills(ctx, c.ID)
 	return respond(toList(all, func(b fleet.Backup) client.Backup {
-		out := client.Backup{ID: b.ID, Name: b.Name, To: b.To, At: b.At, Revision: b.Revision, Source: b.Source, Members: b.Members, Size: b.Size, SHA256: b.Sum}
-		if i := slices.IndexFunc(drills, func(d fleet.Drill) bool { return d.Backup == b.ID }); i >= 0 {
+		out := client.Backup{ID: b.ID, Name: b.Name, To: b.Destination, At: b.At, Revision: b.Revision, Source: b.Source, Members: b.Members, Size: b.Size, SHA256: b.Sum}
+		if i := slices.IndexFunc(drills, func(d fleet.Drill) bool { return d.BackupID == b.ID }); i >= 0 {
 			last := toDrill(drills[i])
 			out.Drill = &last
 		}
@@ -100,7 +100,7 @@ func (a *api) listBackups(ctx context.Context, in *ByRef) (*body[client.List[cli
 
 func toDrill(d fleet.Drill) client.Drill {
 	return client.Drill{
-		ID: d.ID, At: d.At, Backup: d.Backup, Name: d.Name, Actor: d.Actor, Result: client.DrillResult(d.Result), Why: d.Why,
+		ID: d.ID, At: d.At, Backup: d.BackupID, Name: d.Name, Actor: d.Actor, Result: client.DrillResult(d.Result), Why: d.Reason,
 		Nodes: d.Nodes, Namespaces: d.Namespaces, Secrets: d.Secrets,
 	}
 }
@@ -122,7 +122,7 @@ func (a *api) recordDrill(ctx context.Context, in *struct {
 ) (*body[client.Drill], error) {
 	b := in.Body
 	d, err := a.Manager.NoteDrill(ctx, access.Actor(ctx), in.Ref, in.ID, fleet.Drill{
-		Result: fleet.DrillResult(b.Result), Why: b.Why, Nodes: b.Nodes, Namespaces: b.Namespaces, Secrets: b.Secrets,
+		Result: fleet.DrillResult(b.Result), Reason: b.Why, Nodes: b.Nodes, Namespaces: b.Namespaces, Secrets: b.Secrets,
 	})
 	return respond(toDrill(d), err)
 }

@@ -15,11 +15,11 @@ func toCondition(c condition.Condition) *client.Condition {
 	return &client.Condition{Level: string(c.Level), Code: string(c.Code), Word: c.Word, Why: c.Reason, Since: c.Since}
 }
 
-func toVital(f fleet.Finding) *client.Vital {
+func toVital(f fleet.HealthStatus) *client.Vital {
 	if !f.Known() {
 		return nil
 	}
-	return &client.Vital{OK: f.OK, Since: f.Since, Why: f.Why}
+	return &client.Vital{OK: f.OK, Since: f.Since, Why: f.Reason}
 }
 
 func toVitals(h fleet.ClusterHealth) *client.Vitals {

@@ -33,7 +33,7 @@ func TestServersAndClustersSayHowTheyDo(t *testing.T) {
 	at := time.Now().UTC().Truncate(time.Microsecond)
 	l.must(l.app.Store.MarkBootstrapped(t.Context(), id, at))
 	l.must(l.app.Store.SetClusterHealth(t.Context(), id, fleet.ClusterHealth{
-		API: fleet.Finding{OK: true, Since: at}, Etcd: fleet.Finding{Since: at, Why: "no leader"},
+		API: fleet.HealthStatus{OK: true, Since: at}, Etcd: fleet.HealthStatus{Since: at, Reason: "no leader"},
 		Members: []fleet.EtcdMember{{ID: 1, Name: "cp-1", Running: true}, {ID: 2, Name: "cp-2"}},
 	}))
 	c, err := l.Cluster(t.Context(), id)

@@ -38,7 +38,7 @@ var patternRedactor = &diff.Redactor{}
 
 func newErrorResponse(err error) *errorResponse {
 	kind, shown := fleet.KindOf(err), patternRedactor.Error(err)
-	f := &errorResponse{Body: client.Error{Status: httpd.Status(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.WayOf(shown), Places: toPlaces(fleet.PlacesOf(shown))}, headers: http.Header{}}
+	f := &errorResponse{Body: client.Error{Status: httpd.Status(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.SuggestedFieldOf(shown), Places: toPlaces(fleet.LocationsOf(shown))}, headers: http.Header{}}
 	if kind == fleet.Unauthorized {
 		f.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
 	}
@@ -52,12 +52,12 @@ func newErrorResponse(err error) *errorResponse {
 }
 
 // toPlaces converts locations in patches. It drops locations in other texts, which have no name to send.
-func toPlaces(all []fleet.Place) (out []client.Place) {
+func toPlaces(all []fleet.PatchLocation) (out []client.Place) {
 	for _, p := range all {
 		if p.Patch == "" {
 			continue
 		}
-		sent := client.Place{Patch: p.Patch, Line: p.Line, Column: p.Column, Path: p.Path, Message: p.Why}
+		sent := client.Place{Patch: p.Patch, Line: p.Line, Column: p.Column, Path: p.Path, Message: p.Reason}
 		if p.Layer.Owner != "" {
 			layer := toLayerRef(p.Layer)
 			sent.Layer = &layer
@@ -116,7 +116,7 @@ func transformHumaErrors(ctx huma.Context, _ string, v any) (any, error) {
 		if words, ok := strings.CutPrefix(message, `expected value to be one of "`); ok {
 			words = strings.TrimPrefix(strings.TrimSuffix(words, `"`), ", ") // an enum may begin with the empty value
 			message = "use " + words
-			if near := fleet.Nearest(fmt.Sprint(d.Value), strings.Split(words, ", ")); len(near) > 0 {
+			if near := fleet.SimilarWords(fmt.Sprint(d.Value), strings.Split(words, ", ")); len(near) > 0 {
 				e.Hint = "did you mean " + strings.Join(near, " or ") + "?"
 			}
 		}

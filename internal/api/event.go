@@ -22,8 +22,8 @@ func (a *api) listEvents(ctx context.Context, in *client.EventFilter) (*body[cli
 		}
 	}
 	all, err := a.store.Events(ctx, f)
-	if err == nil && len(all) == 0 && in.Subject != "" && !slices.Contains(fleet.Subjects, in.Subject) {
-		err = fleet.Errorf(fleet.Invalid, "no event is about a %q", in.Subject).WithHint("choose one of %s", strings.Join(fleet.Subjects, ", "))
+	if err == nil && len(all) == 0 && in.Subject != "" && !slices.Contains(fleet.EventSubjects, in.Subject) {
+		err = fleet.Errorf(fleet.Invalid, "no event is about a %q", in.Subject).WithHint("choose one of %s", strings.Join(fleet.EventSubjects, ", "))
 	}
 	return respond(toList(all, func(e fleet.Event) client.AuditEvent {
 		return client.AuditEvent{ID: e.ID, At: e.At, Actor: e.Actor, Verb: e.Verb, Subject: e.Subject, Target: e.TargetID, Text: e.Text}

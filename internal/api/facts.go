@@ -14,7 +14,7 @@ const maxChangesShown = 10
 
 // addInstallHistory adds the server's last install, its loss and its hardware changes to out.
 func (a *api) addInstallHistory(ctx context.Context, s fleet.Server, out *client.Server) error {
-	out.UUIDOverride, out.RanAs, out.HostKeys = s.UUIDOverride, s.RanAs, s.HostKeys()
+	out.UUIDOverride, out.RanAs, out.HostKeys = s.UUIDOverride, s.LastNodeUUID, s.HostKeys()
 	if i := s.Installed; !i.At.IsZero() {
 		out.Installed = &client.Installed{Disk: i.Disk, Serial: i.Serial, Cluster: i.Cluster, At: i.At}
 	}
@@ -58,7 +58,7 @@ func toFacts(f fleet.Facts) *client.Facts {
 func toDisk(d fleet.Disk) client.Disk {
 	out := client.Disk{
 		ID: d.ID(), Name: d.Name, WWID: d.WWID, Serial: d.Serial, Model: d.Model, SizeBytes: d.SizeBytes, SectorBytes: d.SectorBytes,
-		Rotational: d.Rotational, Transport: d.Transport, Contents: d.Contents, BeforeInstall: d.Earlier,
+		Rotational: d.Rotational, Transport: d.Transport, Contents: d.Contents, BeforeInstall: d.Stale,
 	}
 	for _, p := range d.Partitions {
 		out.Partitions = append(out.Partitions, client.Partition{

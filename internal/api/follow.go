@@ -155,7 +155,7 @@ func (s *stream) sendUpdates(ctx context.Context) (finished bool, err error) {
 	if out.Len() > 0 {
 		err = s.write(out.Bytes())
 	}
-	return o.State.Final(), err
+	return o.State.IsFinal(), err
 }
 
 // updateLastState remembers o and reports whether it differs from the state sent last. It ignores UpdatedAt, which every log line changes.

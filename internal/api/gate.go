@@ -44,10 +44,10 @@ func (a *api) setGate(ctx context.Context, in *struct {
 		Expression: b.Expression, URL: b.URL, Status: b.Status,
 	}
 	var err error
-	if g.For, err = fleet.ParseDuration(b.For); err != nil {
+	if g.StableFor, err = fleet.ParseDuration(b.For); err != nil {
 		return nil, err
 	}
-	if g.Within, err = fleet.ParseDuration(b.Within); err != nil {
+	if g.Timeout, err = fleet.ParseDuration(b.Within); err != nil {
 		return nil, err
 	}
 	g, err = a.Manager.SetGate(ctx, access.Actor(ctx), in.Ref, g)
@@ -68,10 +68,10 @@ func (a *api) testGates(ctx context.Context, in *ByRef) (*body[client.List[clien
 func toGate(g fleet.Gate) client.Gate {
 	out := client.Gate{
 		Name: g.Name, Check: string(g.Check), Kind: g.Kind, Namespace: g.Namespace, Object: g.Object, Selector: g.Selector, Expression: g.Expression,
-		URL: g.URL, Status: g.Status, For: g.For.String(), Within: g.Within.String(),
+		URL: g.URL, Status: g.Status, For: g.StableFor.String(), Within: g.Timeout.String(),
 	}
 	if g.Check != "" {
-		out.Says = g.Says()
+		out.Says = g.Description()
 	}
 	return out
 }

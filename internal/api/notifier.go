@@ -20,7 +20,7 @@ func (a *api) notifierRoutes(h huma.API) {
 
 func toNotifier(n fleet.Notifier) client.Notifier {
 	return client.Notifier{
-		ID: n.ID, Name: n.Name, Kind: string(n.Kind), Address: n.Shown(), Quiet: n.Quiet, TimeZone: n.TimeZone, UrgentOnly: n.UrgentOnly, Problem: n.Problem, CreatedAt: n.CreatedAt,
+		ID: n.ID, Name: n.Name, Kind: string(n.Kind), Address: n.RedactedAddress(), Quiet: n.QuietHours, TimeZone: n.TimeZone, UrgentOnly: n.UrgentOnly, Problem: n.Problem, CreatedAt: n.CreatedAt,
 	}
 }
 
@@ -32,7 +32,7 @@ func (a *api) listNotifiers(ctx context.Context, _ *empty) (*body[client.List[cl
 func (a *api) addNotifier(ctx context.Context, in *body[client.NewNotifier]) (*body[client.Notifier], error) {
 	b := in.Body
 	n, err := a.Manager.AddNotifier(ctx, access.Actor(ctx), fleet.Notifier{
-		Name: b.Name, Kind: fleet.NotifierKind(b.Kind), Address: b.Address, Quiet: b.Quiet, TimeZone: b.TimeZone, UrgentOnly: b.UrgentOnly,
+		Name: b.Name, Kind: fleet.NotifierKind(b.Kind), Address: b.Address, QuietHours: b.Quiet, TimeZone: b.TimeZone, UrgentOnly: b.UrgentOnly,
 	})
 	return respond(toNotifier(n), err)
 }

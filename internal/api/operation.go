@@ -185,9 +185,9 @@ func toQuestion(q fleet.Question) *client.Question {
 	if q.Text == "" {
 		return nil
 	}
-	out := &client.Question{Title: q.Title, Answers: q.Answers, All: q.All, Shared: q.Shared()}
+	out := &client.Question{Title: q.Title, Answers: q.Answers, All: q.RequireAll, Shared: q.BulkAnswer()}
 	for _, d := range q.Disks {
-		out.Disks = append(out.Disks, client.AskedDisk{Name: d.Name, Disk: toDisk(d.Disk), Lost: d.Lost, Becomes: d.Becomes})
+		out.Disks = append(out.Disks, client.AskedDisk{Name: d.Name, Disk: toDisk(d.Disk), Lost: d.LosesData, Becomes: d.Effects})
 	}
 	return out
 }
@@ -200,8 +200,8 @@ func toCause(c fleet.Cause) *client.Cause {
 	for _, d := range c.Disks {
 		out.Disks = append(out.Disks, toDisk(d))
 	}
-	for _, w := range c.Ways {
-		out.Ways = append(out.Ways, client.Way{Do: w.Do, About: w.About, Command: w.Command})
+	for _, w := range c.Remedies {
+		out.Ways = append(out.Ways, client.Way{Do: w.Action, About: w.Target, Command: w.Command})
 	}
 	return out
 }

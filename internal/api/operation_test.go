@@ -84,7 +84,7 @@ func TestOperationsAskAndAreRetried(t *testing.T) {
 	l.must(err)
 	_, err = l.ApproveOperation(t.Context(), o.ID, "yes")
 	l.assertError(err, client.Conflict, 409, "asks nothing", "")
-	question := fleet.Question{Text: "wipe S1? Answer with S1", Title: "wipe S1?", Answers: []string{"S1"}, All: true, Disks: []fleet.AskedDisk{{Name: "S1", Disk: fleet.Disk{Name: "sda", Serial: "S1"}, Lost: true}}}
+	question := fleet.Question{Text: "wipe S1? Answer with S1", Title: "wipe S1?", Answers: []string{"S1"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", Disk: fleet.Disk{Name: "sda", Serial: "S1"}, LosesData: true}}}
 	l.writeOperation(o.ID, workflow.Change{State: fleet.Asking, Question: &question})
 
 	if o, err = l.Operation(t.Context(), o.ID); err != nil || o.Question != question.Text || o.Asked == nil || o.Asked.Title != "wipe S1?" || o.Asked.Disks[0].Disk.Name != "sda" {
@@ -180,10 +180,10 @@ func TestSimilarStoppedOperationsAreContinuedTogether(t *testing.T) {
 	}
 
 	ask := func(lost bool) workflow.Change {
-		disk := func(name string, lost bool) fleet.AskedDisk {
-			return fleet.AskedDisk{Name: name, Disk: fleet.Disk{Name: name, SizeBytes: 512e9}, Lost: lost}
+		disk := func(name string, lost bool) fleet.QuestionDisk {
+			return fleet.QuestionDisk{Name: name, Disk: fleet.Disk{Name: name, SizeBytes: 512e9}, LosesData: lost}
 		}
-		return workflow.Change{State: fleet.Asking, Question: &fleet.Question{Text: "which disk?", Title: "which disk?", Answers: []string{"S1", "S2"}, Disks: []fleet.AskedDisk{disk("S1", true), disk("S2", lost)}}}
+		return workflow.Change{State: fleet.Asking, Question: &fleet.Question{Text: "which disk?", Title: "which disk?", Answers: []string{"S1", "S2"}, Disks: []fleet.QuestionDisk{disk("S1", true), disk("S2", lost)}}}
 	}
 	l.writeOperation(first, ask(false))
 	l.writeOperation(second, ask(false))

@@ -62,7 +62,7 @@ func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) 
 
 func toOperationPreview(f operation.Forecast) client.OperationPreview {
 	out := client.OperationPreview{
-		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Takes, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.Accepted(),
+		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Takes, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.ExampleAnswer(),
 	}
 	if f.Question.Text == "" {
 		out.Finds = f.Question.Title

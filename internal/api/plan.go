@@ -53,7 +53,7 @@ func toPlan(p patches.Plan) client.Plan {
 		Warnings: convertOrNil(p.Warnings, toBrokenServers), Reboots: p.Reboots(),
 	}
 	if p.Refusal != nil {
-		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.WayOf(p.Refusal), Places: toPlaces(fleet.PlacesOf(p.Refusal))}
+		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.SuggestedFieldOf(p.Refusal), Places: toPlaces(fleet.LocationsOf(p.Refusal))}
 	}
 	for _, g := range p.Groups {
 		out.Groups = append(out.Groups, client.PlanGroup{Servers: convert(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Verdict)})

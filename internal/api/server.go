@@ -15,7 +15,7 @@ import (
 
 func (a *api) listServers(ctx context.Context, in *client.ServerFilter) (*body[client.List[client.Server]], error) {
 	f := store.ServerFilter{
-		Unassigned: in.Unassigned, Role: fleet.Role(in.Role), States: convertStrings[fleet.State](in.States), Location: in.Location, Problem: fleet.Problem(in.Problem), Search: in.Search, IncludeMissing: in.Missing,
+		Unassigned: in.Unassigned, Role: fleet.Role(in.Role), States: convertStrings[fleet.State](in.States), Location: in.Location, Problem: fleet.ServerProblem(in.Problem), Search: in.Search, IncludeMissing: in.Missing,
 		Sort: in.Sort, Limit: in.Limit, Offset: in.Offset, WithoutFacts: true,
 	}
 	var err error
@@ -118,14 +118,14 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		if _, err := a.Manager.Hide(ctx, &own.Contents); err != nil {
 			return out, err
 		}
-		out.Assignment.Patch = own.Text(fleet.PatchOwn)
+		out.Assignment.Patch = own.PatchText(fleet.PatchOwn)
 	}
 	if s.IsNode() && out.Assignment != nil {
 		c, err := a.store.Cluster(ctx, s.Assignment.ClusterID)
 		if err != nil {
 			return out, err
 		}
-		_, out.WantedTalosVersion = c.TalosOn(&s)
+		_, out.WantedTalosVersion = c.NodeTalosVersions(&s)
 	}
 
 	if trial, trying, err := a.Operations.TrialOf(ctx, s.ID); err != nil {
@@ -137,9 +137,9 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 	if err := a.addInstallHistory(ctx, s, &out); err != nil || s.Facts.At.IsZero() {
 		return out, err
 	}
-	out.Facts = toFacts(s.Today())
+	out.Facts = toFacts(s.CurrentFacts())
 	if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
-		out.UUIDProblem, out.UUIDMail = err.Error(), fleet.UUIDMail(s.Facts)
+		out.UUIDProblem, out.UUIDMail = err.Error(), fleet.UUIDSupportMail(s.Facts)
 	}
 	return out, nil
 }
@@ -271,12 +271,12 @@ func toServer(s fleet.Server, n names, active *client.Active, status manage.Stan
 		ID: s.ID, Name: s.Name, Account: n.ref(s.AccountID), Provider: string(s.Provider), ProviderID: s.ProviderID,
 		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: toCondition(status.Server(s)), Status: s.Status,
 		Power: string(s.Power), Locked: s.Locked, IPv4: s.IPv4, IPv6: s.IPv6, IPv6Network: s.IPv6Net, VSwitch: n.optionalRef(s.VSwitchID),
-		Differs: s.Differs, DiffersSince: s.DiffersSince, Cancelled: s.Cancelled, Operation: active, CreatedAt: s.CreatedAt, SeenAt: s.SeenAt, MissingSince: s.MissingAt,
+		Differs: s.DriftedFields, DiffersSince: s.DriftedSince, Cancelled: s.Cancelled, Operation: active, CreatedAt: s.CreatedAt, SeenAt: s.SeenAt, MissingSince: s.MissingAt,
 	}
 	if s.IsNode() {
 		out.TalosVersion, out.KubernetesVersion = s.TalosVersion, s.KubernetesVersion
 	}
-	if w := s.AtReboot; w.Any() {
+	if w := s.PendingReboot; w.Any() {
 		out.AtReboot = &client.AtReboot{Settings: append([]string{}, w.Settings...), Since: w.Since}
 	}
 	if out.Power == "" {
@@ -284,7 +284,7 @@ func toServer(s fleet.Server, n names, active *client.Active, status manage.Stan
 	}
 	if a := s.Assignment; a.Assigned() {
 		out.Assignment = &client.Assignment{
-			Cluster: n.ref(a.ClusterID), HostnameNote: s.NodeNameNote(), Config: n.optionalRef(a.ConfigID), Schematic: n.optionalRef(a.SchematicID),
+			Cluster: n.ref(a.ClusterID), HostnameNote: s.NodeNameWarning(), Config: n.optionalRef(a.ConfigID), Schematic: n.optionalRef(a.SchematicID),
 		}
 		field.Copy(out.Assignment, a)
 		out.Assignment.Hostname = s.Hostname()

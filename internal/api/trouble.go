@@ -22,7 +22,7 @@ func (a *api) listTroubles(ctx context.Context, in *struct {
 		return nil, err
 	}
 	n, err := a.loadNames(ctx)
-	return respond(toList(all, func(t fleet.Trouble) client.Trouble {
+	return respond(toList(all, func(t fleet.Fault) client.Trouble {
 		out := client.Trouble{Check: t.Check, Node: t.Node, Problem: t.String(), Hint: t.Hint.Text, Urgent: t.Urgent, Since: t.Since}
 		if n[t.ServerID] != "" {
 			out.Server = n.optionalRef(t.ServerID)

@@ -90,7 +90,7 @@ func (d *driverCache) checkAccountEndpoint(a fleet.Account) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "account %s was added at %s: its login is not sent to %s", a.Name, a.Address, to).
-		WithHint("if this is the data of a demo, do nothing. If the login is Hetzner's, enter it again: %s. If the other address is right, set ROBOT_URL or HCLOUD_ENDPOINT", fleet.Do("account rotate", a.Name))
+		WithHint("if this is the data of a demo, do nothing. If the login is Hetzner's, enter it again: %s. If the other address is right, set ROBOT_URL or HCLOUD_ENDPOINT", fleet.Command("account rotate", a.Name))
 }
 
 func (d *driverCache) newDriver(a fleet.Account, b provider.Budget) (provider.Driver, error) {

@@ -82,7 +82,7 @@ func (r kmsRecords) Machines(ctx context.Context) ([]kms.Machine, error) {
 			continue
 		}
 		m := kms.Machine{ID: v.ID, Name: v.Name, Open: open[v.ID]}
-		for _, uuid := range []string{v.UUIDOverride, v.RanAs, v.Facts.UUID} {
+		for _, uuid := range []string{v.UUIDOverride, v.LastNodeUUID, v.Facts.UUID} {
 			if uuid = strings.ToLower(uuid); uuid != "" && !slices.Contains(m.UUIDs, uuid) {
 				m.UUIDs = append(m.UUIDs, uuid)
 			}

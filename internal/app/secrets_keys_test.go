@@ -33,11 +33,11 @@ func (l *lab) backUpAndRotateCAs() {
 	was, err := l.app.Store.Cluster(ctx, "prod")
 	l.must(err)
 	next := was
-	next.Accepts, err = machineconfig.NewAuthorities(&was, []fleet.API{fleet.KubernetesAPI, fleet.TalosAPI}, time.Now())
+	next.AcceptedSecrets, err = machineconfig.NewAuthorities(&was, []fleet.API{fleet.KubernetesAPI, fleet.TalosAPI}, time.Now())
 	l.must(err)
 	l.must(l.app.Store.SetAuthorities(ctx, was, next))
 	l.secrets = append(l.secrets, secret{what: "the key of the storage", value: storage, notInConfig: true})
-	for _, s := range bundleSecrets(l.T, "prod, in an exchange", next.Accepts) {
+	for _, s := range bundleSecrets(l.T, "prod, in an exchange", next.AcceptedSecrets) {
 		s.notInConfig = true
 		l.secrets = append(l.secrets, s)
 	}

@@ -49,7 +49,7 @@ func scrapeMetrics(t *testing.T) string {
 	if err := a.Store.CreateOperation(t.Context(), running, []byte("{}")); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: clusters[0].ID, To: "/backups", Every: 7 * 24 * time.Hour}); err != nil {
+	if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: clusters[0].ID, Destination: "/backups", Interval: 7 * 24 * time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	a.telemetry.Ended(finishedOperation())
@@ -113,7 +113,7 @@ func TestFiguresLeaveOutWhatIsFine(t *testing.T) {
 	due := `talos_manager_cluster_backup_due_timestamp_seconds{cluster="`
 	wants("there is no plan", due, false)
 	for _, c := range clusters {
-		if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: c.ID, To: "/backups", Every: 7 * 24 * time.Hour}); err != nil {
+		if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: c.ID, Destination: "/backups", Interval: 7 * 24 * time.Hour}); err != nil {
 			t.Fatal(err)
 		}
 	}

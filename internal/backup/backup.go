@@ -26,28 +26,28 @@ type Destination interface {
 }
 
 func OpenDestination(p fleet.BackupPlan) (Destination, error) {
-	if host, bucket, prefix, secure, is := p.Storage(); is {
+	if host, bucket, prefix, secure, is := p.ParseS3(); is {
 		return openS3Storage(p, host, bucket, prefix, secure)
 	}
-	return folder(p.To), nil
+	return folder(p.Destination), nil
 }
 
 // Prepare creates a plan's folder. S3 storage needs no preparation.
 func Prepare(p fleet.BackupPlan) error {
-	if _, _, _, _, is := p.Storage(); is {
+	if _, _, _, _, is := p.ParseS3(); is {
 		return nil
 	}
-	return folder(p.To).prepare()
+	return folder(p.Destination).prepare()
 }
 
 // OpenDestinationOf opens the destination that holds b. It returns fleet.Refused for S3 storage that the plan no longer uses,
 // because its credentials are gone.
 func OpenDestinationOf(p fleet.BackupPlan, b fleet.Backup) (Destination, error) {
-	was := fleet.BackupPlan{To: b.To}
-	if _, _, _, _, storage := was.Storage(); storage && b.To != p.To {
-		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is not the place of the plan any more", b.Name, b.To).WithHint("fetch or delete it there yourself")
+	was := fleet.BackupPlan{Destination: b.Destination}
+	if _, _, _, _, storage := was.ParseS3(); storage && b.Destination != p.Destination {
+		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is not the place of the plan any more", b.Name, b.Destination).WithHint("fetch or delete it there yourself")
 	}
-	if b.To == p.To {
+	if b.Destination == p.Destination {
 		return OpenDestination(p)
 	}
 	return OpenDestination(was)

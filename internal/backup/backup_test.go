@@ -45,7 +45,7 @@ func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
 	}
 	long := strings.Repeat("0123456789abcdef", 2<<20) // more than one part
 	for _, to := range []string{filepath.Join(t.TempDir(), "new", "folder"), server.URL + "/backups/prod"} {
-		plan := fleet.BackupPlan{To: to, KeyID: "id", Secret: "secret", Region: "eu"}
+		plan := fleet.BackupPlan{Destination: to, KeyID: "id", Secret: "secret", Region: "eu"}
 		place, err := OpenDestination(plan)
 		if err == nil {
 			err = Prepare(plan)
@@ -95,7 +95,7 @@ func TestAPlaceSaysWhatIsWrongWithIt(t *testing.T) {
 		server.URL + "/nowhere": "make the bucket", strict.URL + "/backups": "refuses such a request",
 		blocked: "look at the folder", unmounted: "is its disk mounted?", "http://127.0.0.1:1/x": "can be reached", "/dev/full": "look at the folder",
 	} {
-		place, err := OpenDestination(fleet.BackupPlan{To: to, KeyID: "id", Secret: "secret", Region: "eu"})
+		place, err := OpenDestination(fleet.BackupPlan{Destination: to, KeyID: "id", Secret: "secret", Region: "eu"})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -156,7 +156,7 @@ func TestALockedBucketTakesFilesOfAnySize(t *testing.T) {
 	}
 	server := httptest.NewServer(locked)
 	t.Cleanup(server.Close)
-	place, err := OpenDestination(fleet.BackupPlan{To: server.URL + "/" + bucket.Name, KeyID: "id", Secret: "secret", Region: "eu"})
+	place, err := OpenDestination(fleet.BackupPlan{Destination: server.URL + "/" + bucket.Name, KeyID: "id", Secret: "secret", Region: "eu"})
 	if err != nil {
 		t.Fatal(err)
 	}

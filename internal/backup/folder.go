@@ -43,7 +43,7 @@ func (f folder) checkMounted() error {
 		}
 		return fleet.Errorf(fleet.Unavailable, "folder for backups: %s is not what it was when the plan was made: it has no file %s", string(f), markerFile).
 			WithHint("is its disk mounted? If several managers run, all need the same folder, or a storage that speaks S3. "+
-				"If the folder is to be a new one, say so: %s", fleet.Do("cluster backup plan", fleet.Any, "--to="+string(f)))
+				"If the folder is to be a new one, say so: %s", fleet.Command("cluster backup plan", fleet.NamePlaceholder, "--to="+string(f)))
 	}
 	return nil
 }

@@ -26,9 +26,9 @@ const partSize = 16 << 20
 func openS3Storage(p fleet.BackupPlan, host, bucket, prefix string, secure bool) (*s3Storage, error) {
 	c, err := minio.New(host, &minio.Options{Creds: credentials.NewStaticV4(p.KeyID, p.Secret, ""), Secure: secure, Region: p.Region})
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "storage %s: %w", p.To, err)
+		return nil, fleet.Errorf(fleet.Invalid, "storage %s: %w", p.Destination, err)
 	}
-	return &s3Storage{c, bucket, prefix, p.To}, nil
+	return &s3Storage{c, bucket, prefix, p.Destination}, nil
 }
 
 // Put sends a checksum with the file and with each part, because buckets with Object Lock require one.

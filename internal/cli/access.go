@@ -51,8 +51,8 @@ func formatExpiry(at time.Time) string {
 	switch {
 	case left < 0:
 		return day + " (ended)"
-	case left < fleet.GrantEndsSoon:
-		return day + " (in " + fleet.InWords(left.Truncate(time.Minute)) + ")"
+	case left < fleet.GrantRenewalWindow:
+		return day + " (in " + fleet.FormatDuration(left.Truncate(time.Minute)) + ")"
 	}
 	return day
 }

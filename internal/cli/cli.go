@@ -89,7 +89,7 @@ func (p *program) reportError(ctx context.Context, err error) int {
 
 // suggestCommand returns a hint suffix that repeats the command with the flag that resolves err, or "" if there is no such flag.
 func (p *program) suggestCommand(err error) string {
-	way := fleet.WayOf(err)
+	way := fleet.SuggestedFieldOf(err)
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		way = e.Way
 	}

@@ -80,7 +80,7 @@ func (p *program) showClusters(l client.List[client.Cluster], v any) error {
 			}
 			s := c.Servers
 			t.row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
-				fleet.Versions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, firstNonEmpty(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
+				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, firstNonEmpty(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
 		}
 	})
 }
@@ -119,7 +119,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("state", formatCondition(t, v.Condition))
 				describeVitals(t, v.Vitals)
 				t.field("endpoint", v.Endpoint)
-				t.field("Talos", fleet.Versions(v.TalosVersion, v.WantedTalosVersion))
+				t.field("Talos", fleet.FormatVersions(v.TalosVersion, v.WantedTalosVersion))
 				t.field("Kubernetes", formatKubernetesVersion(v))
 				t.field("config form", v.ConfigForm)
 				t.field("config", refName(v.Config))

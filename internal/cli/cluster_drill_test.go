@@ -61,7 +61,7 @@ func newDrillFixture(t *testing.T) *drillFixture {
 	ok(err)
 	d.cluster, err = a.Store.CreateCluster(t.Context(), fleet.Cluster{Name: "prod", Endpoint: "https://192.0.2.1:6443", Secrets: secrets, TalosVersion: "v1.13.9", KubernetesVersion: "v1.36.3"})
 	ok(err)
-	_, err = a.Manager.SetBackupPlan(t.Context(), "maria", "prod", fleet.BackupPlan{To: d.dir, Recipient: d.identity.Recipient().String()})
+	_, err = a.Manager.SetBackupPlan(t.Context(), "maria", "prod", fleet.BackupPlan{Destination: d.dir, Recipient: d.identity.Recipient().String()})
 	ok(err)
 	return d
 }
@@ -86,7 +86,7 @@ func (d *drillFixture) addBackup(t *testing.T, name string, data, config []byte)
 	if err == nil {
 		sum := sha256.Sum256(sealed.Bytes())
 		err = d.app.Store.AddBackup(t.Context(), fleet.Backup{
-			ID: fleet.NewID(), ClusterID: d.cluster.ID, At: time.Now(), Name: name, To: d.dir, Revision: facts.Revision, Size: int64(sealed.Len()), Sum: hex.EncodeToString(sum[:]),
+			ID: fleet.NewID(), ClusterID: d.cluster.ID, At: time.Now(), Name: name, Destination: d.dir, Revision: facts.Revision, Size: int64(sealed.Len()), Sum: hex.EncodeToString(sum[:]),
 		})
 	}
 	if err != nil {

@@ -55,7 +55,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 
 // formatKubernetesVersion formats a cluster's Kubernetes version, with the target and progress of an upgrade.
 func formatKubernetesVersion(c client.Cluster) string {
-	return fleet.KubernetesVersions(c.KubernetesVersion, c.WantedKubernetesVersion, c.KubernetesProgress)
+	return fleet.FormatKubernetesVersions(c.KubernetesVersion, c.WantedKubernetesVersion, c.KubernetesProgress)
 }
 
 func (p *program) clusterLint() *cobra.Command {

@@ -134,7 +134,7 @@ func (p *program) warnIfEndpointDown(ctx context.Context, c *client.Client, ref 
 	}
 	for _, v := range []*client.Vital{cluster.Vitals.API, cluster.Vitals.Endpoint} {
 		if v != nil && !v.OK {
-			p.notef("warning: this kubeconfig leads to %s, which does not answer the manager. See why: %s", cluster.Endpoint, fleet.Do("cluster health", cluster.Name))
+			p.notef("warning: this kubeconfig leads to %s, which does not answer the manager. See why: %s", cluster.Endpoint, fleet.Command("cluster health", cluster.Name))
 			return
 		}
 	}

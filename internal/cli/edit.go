@@ -76,7 +76,7 @@ func unappliedEditsError(nodes []string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "what you changed for %s is saved, but not applied", strings.Join(nodes, ", ")).
-		WithHint("%s", fleet.Do("server apply", strings.Join(nodes, " ")))
+		WithHint("%s", fleet.Command("server apply", strings.Join(nodes, " ")))
 }
 
 // editMachineConfig opens a server's machine config in the editor until it is valid or the user gives up. It returns the name of
@@ -166,7 +166,7 @@ func describeTrial(s client.Server) string {
 		what = fmt.Sprintf("patch %s of %s", s.Trial.Patch, s.Trial.Layer)
 	}
 	return fmt.Sprintf("%s, until %s. To keep it: %s. To take it back now: %s",
-		what, s.Trial.Until.Local().Format("15:04:05 MST"), fleet.Do("server keep", s.Name), fleet.Do("server revert", s.Name))
+		what, s.Trial.Until.Local().Format("15:04:05 MST"), fleet.Command("server keep", s.Name), fleet.Command("server revert", s.Name))
 }
 
 // editHeaderPrefix distinguishes our header lines from the config's own comments.
@@ -195,7 +195,7 @@ func editHeader(server string, refused error) string {
 
 // shiftLineNumber adjusts the error's line number in text to the line that the editor shows below the header.
 func shiftLineNumber(text string, refused error, headerLines int) string {
-	places := fleet.PlacesOf(refused)
+	places := fleet.LocationsOf(refused)
 	if len(places) == 0 {
 		return text
 	}

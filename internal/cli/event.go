@@ -44,11 +44,11 @@ func (p *program) eventCommand() *cobra.Command {
 		}),
 	}
 	fs := list.Flags()
-	fs.StringVar(&f.Subject, "subject", "", "only about this: "+strings.Join(fleet.Subjects, ", "))
+	fs.StringVar(&f.Subject, "subject", "", "only about this: "+strings.Join(fleet.EventSubjects, ", "))
 	fs.StringVar(&f.Target, "target", "", "only about the record with this id, or the server, cluster or account of this name")
 	fs.IntVar(&f.Limit, "limit", 50, "maximum number")
 	fs.StringVar(&f.Before, "before", "", "only entries before this id")
-	completeFlagValues(list, "subject", fleet.Subjects...)
+	completeFlagValues(list, "subject", fleet.EventSubjects...)
 
 	return p.newGroupCommand("event", "Who did what, and what happened by itself", "", list)
 }

@@ -287,7 +287,7 @@ func simulateStep(a *app.App, action, operation string, words ...string) error {
 		}
 	case "fail":
 		hint := "do better: talos-manager server ssh cp-1"
-		change.Cause = fleet.Cause{Code: fleet.CodeRescueSilent, Ways: []fleet.Way{fleet.Do("server ssh", "cp-1")}}
+		change.Cause = fleet.Cause{Code: fleet.CodeRescueUnreachable, Remedies: []fleet.Remedy{fleet.Command("server ssh", "cp-1")}}
 		change.State, change.Error, change.Hint, change.Finished = fleet.Failed, &text, &hint, &now
 		change.Log = []fleet.LogLine{{At: now, Step: step, Level: "error", Text: text}}
 	case "succeed":
@@ -345,7 +345,7 @@ func cmdUntil(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(wait.Until(ctx, "an active operation of "+args[0], 20*time.Millisecond, func(ctx context.Context) (bool, error) {
 		if args[1] == "differs" {
 			s, err = a.Store.Server(ctx, s.ID)
-			return s.Differs > 0, cmp.Or(err, a.Reconciler.CompareConfigs(ctx))
+			return s.DriftedFields > 0, cmp.Or(err, a.Reconciler.CompareConfigs(ctx))
 		}
 		all, err := a.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true})
 		return len(all) > 0 && (args[1] != "asks" || all[0].State == fleet.Asking), err

@@ -75,7 +75,7 @@ func withFileName(file string, err error) error {
 }
 
 func withPatchNameInHint(err error) error {
-	places := fleet.PlacesOf(err)
+	places := fleet.LocationsOf(err)
 	if len(places) == 0 || places[0].Patch == "" {
 		return err
 	}

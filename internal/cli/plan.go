@@ -75,13 +75,13 @@ func planDifferenceError(made client.Plan, running bool) error {
 	switch {
 	case len(names) > 0 && running:
 		return fleet.Errorf(fleet.Conflict, "these nodes run something else than the settings say: %s", strings.Join(names, ", ")).
-			WithHint("%s", fleet.Do("server apply", strings.Join(names, " ")))
+			WithHint("%s", fleet.Command("server apply", strings.Join(names, " ")))
 	case len(names) > 0:
 		return fleet.Errorf(fleet.Conflict, "the machine configs of these servers change: %s", strings.Join(names, ", "))
 	case len(broken) > 0:
 		return fleet.Errorf(fleet.Invalid, "the machine configs of these servers cannot be made: %s", strings.Join(broken, ", "))
 	case len(silent) > 0:
-		return fleet.Errorf(fleet.Unavailable, "these nodes did not say what they run: %s", strings.Join(silent, ", ")).WithHint("look at the clusters: %s", fleet.Do("cluster list", ""))
+		return fleet.Errorf(fleet.Unavailable, "these nodes did not say what they run: %s", strings.Join(silent, ", ")).WithHint("look at the clusters: %s", fleet.Command("cluster list", ""))
 	}
 	return nil
 }

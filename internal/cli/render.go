@@ -133,7 +133,7 @@ func suggestModernise(in machineconfig.Input, renderErr error) error {
 	if !strings.HasPrefix(old[at].Name, "--") && old[at].Name != "stdin" {
 		hint += ": config modernise " + old[at].Name + " writes it, and so does"
 	}
-	return fleet.Errorf(fleet.Invalid, "%w", renderErr).WithHint("%s", hint).WithWay("modernise")
+	return fleet.Errorf(fleet.Invalid, "%w", renderErr).WithHint("%s", hint).WithSuggestedField("modernise")
 }
 
 // escapeVariables escapes every ${ in text that is not escaped yet.

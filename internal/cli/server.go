@@ -125,7 +125,7 @@ func describeServer(t *table, s client.Server) {
 		t.field("tries", describeTrial(s))
 	}
 	if w := s.AtReboot; w != nil {
-		t.field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.Some(w.Settings, 3), t.ago(w.Since), s.Name))
+		t.field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.ago(w.Since), s.Name))
 	}
 	t.field("power", s.Power)
 	t.field("provider says", s.Status)
@@ -146,7 +146,7 @@ func describeServer(t *table, s client.Server) {
 		t.field("role", a.Role)
 		t.field("hostname", a.Hostname)
 		t.field("note", a.HostnameNote)
-		t.field("Talos", fleet.Versions(s.TalosVersion, s.WantedTalosVersion))
+		t.field("Talos", fleet.FormatVersions(s.TalosVersion, s.WantedTalosVersion))
 		t.field("Kubernetes", s.KubernetesVersion)
 		t.field("config", refName(a.Config))
 		t.field("schematic", refName(a.Schematic))

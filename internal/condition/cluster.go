@@ -60,15 +60,15 @@ func OfCluster(c fleet.Cluster, nodes []Node, latest ...fleet.Operation) Cluster
 
 // WithFaults adjusts the condition for the cluster's faults, which must be sorted urgent first. An urgent fault degrades a
 // cluster even if all nodes are Ready. A lost server that runs again overrides everything else, because it may be the cause.
-func (c Cluster) WithFaults(faults []fleet.Trouble) Cluster {
-	if len(faults) > 0 && faults[0].Check == fleet.TroubleReturned {
-		c.Condition = Condition{Broken, Degraded, "Degraded", fleet.Capital(faults[0].Why), faults[0].Since}
+func (c Cluster) WithFaults(faults []fleet.Fault) Cluster {
+	if len(faults) > 0 && faults[0].Check == fleet.FaultReturned {
+		c.Condition = Condition{Broken, Degraded, "Degraded", fleet.Capitalize(faults[0].Reason), faults[0].Since}
 		return c
 	}
 	if c.Code != Healthy || len(faults) == 0 || !faults[0].Urgent {
 		return c
 	}
-	why := fleet.Capital(faults[0].String())
+	why := fleet.Capitalize(faults[0].String())
 	if more := len(faults) - 1; more > 0 {
 		why += fmt.Sprintf(", and %d more", more)
 	}
@@ -102,11 +102,11 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condit
 	case counts.ControlPlanes+counts.Workers == 0: // its recorded health is outdated
 		return Condition{Level: Attention, Code: Empty, Word: "Empty", Reason: "Assign servers to it"}
 	case h.Etcd.Known() && !h.Etcd.OK && h.Leader() != "":
-		return Condition{Broken, NoQuorum, "No writes", fleet.Capital(h.Etcd.Why), h.Etcd.Since}
+		return Condition{Broken, NoQuorum, "No writes", fleet.Capitalize(h.Etcd.Reason), h.Etcd.Since}
 	case h.Etcd.Known() && !h.Etcd.OK:
 		return Condition{Broken, NoQuorum, "No quorum", describeQuorum(h), h.Etcd.Since}
 	case h.API.Known() && !h.API.OK:
-		return Condition{Broken, NoAPI, "No answer", fleet.Capital(h.API.Why), h.API.Since}
+		return Condition{Broken, NoAPI, "No answer", fleet.Capitalize(h.API.Reason), h.API.Since}
 	case !h.API.Known() && counts.ReadyControlPlanes == 0 && s.busy.count == 0 && s.down.count > 0:
 		return s.down.condition(Broken, NoAPI, "Down")
 	case s.down.count > 0:
@@ -116,9 +116,9 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condit
 	case s.stopped.count > 0:
 		return s.stopped.condition(Attention, Stopped, "")
 	case h.Endpoint.Known() && !h.Endpoint.OK:
-		return Condition{Attention, Degraded, "Degraded", fleet.Capital(h.Endpoint.Why), h.Endpoint.Since}
+		return Condition{Attention, Degraded, "Degraded", fleet.Capitalize(h.Endpoint.Reason), h.Endpoint.Since}
 	case h.Talos.Known() && !h.Talos.OK:
-		return Condition{Attention, Degraded, "Degraded", h.Talos.Why, h.Talos.Since}
+		return Condition{Attention, Degraded, "Degraded", h.Talos.Reason, h.Talos.Since}
 	case s.busy.count > 0 && counts.ReadyControlPlanes == 0:
 		return s.busy.condition(Working, Busy, "Coming up")
 	case s.busy.count > 0:
@@ -139,11 +139,11 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condit
 
 // describeQuorum says how many etcd members run and how many are needed. If enough run, it returns etcd's recorded problem.
 func describeQuorum(h fleet.ClusterHealth) string {
-	running, voters := h.Votes()
+	running, voters := h.CountVoters()
 	if needed := voters/2 + 1; voters > 0 && running < needed {
 		return fmt.Sprintf("%d of %d members of etcd run, %d are needed", running, voters, needed)
 	}
-	return fleet.Capital(h.Etcd.Why)
+	return fleet.Capitalize(h.Etcd.Reason)
 }
 
 // downLevel returns Broken if a control plane, or more than half of the workers, is not Ready, and else Attention.
@@ -219,7 +219,7 @@ func groupNodes(nodes []Node, latest []fleet.Operation) (s nodeGroups) {
 	}
 
 	for _, op := range latest {
-		cond := Condition{Word: stoppedWord(op.Kind), Reason: fleet.Capital(describeFailure(op)), Since: op.FinishedAt}
+		cond := Condition{Word: stoppedWord(op.Kind), Reason: fleet.Capitalize(describeFailure(op)), Since: op.FinishedAt}
 		switch op.State {
 		case fleet.Asking:
 			s.asks.add("etcd", Condition{Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt})

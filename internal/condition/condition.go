@@ -58,7 +58,7 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	if latest != nil && !isFromFormerCluster(s, *latest) {
 		op = *latest
 	}
-	active := op.ID != "" && !op.State.Final()
+	active := op.ID != "" && !op.State.IsFinal()
 	unhealthy := s.State == fleet.Unhealthy
 	switch {
 	case op.State == fleet.Asking:
@@ -70,11 +70,11 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	case isLeftInRescue(s, op):
 		return Condition{absenceLevel(unhealthy), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
 	case unhealthy:
-		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capital(s.StateWhy), "Its node was Ready and is not any more"), s.StateSince}
+		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capitalize(s.StateReason), "Its node was Ready and is not any more"), s.StateSince}
 	case op.State == fleet.Failed && s.State == fleet.Ready:
 		return Condition{Attention, Ready, "Ready", stoppedWord(op.Kind) + " " + describeFailure(op), op.FinishedAt}
 	case op.State == fleet.Failed && (s.State != fleet.Broken || verb.Of(op.Kind).StopsNode):
-		return Condition{Broken, Stopped, stoppedWord(op.Kind), fleet.Capital(describeFailure(op)), op.FinishedAt}
+		return Condition{Broken, Stopped, stoppedWord(op.Kind), fleet.Capitalize(describeFailure(op)), op.FinishedAt}
 	}
 
 	return ofServerState(s, op)
@@ -107,12 +107,12 @@ func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	}
 
 	switch {
-	case !s.Assignment.Assigned() && s.StateWhy != "":
-		return Condition{Attention, Free, "Free", s.StateWhy, s.StateSince}
+	case !s.Assignment.Assigned() && s.StateReason != "":
+		return Condition{Attention, Free, "Free", s.StateReason, s.StateSince}
 	case !s.Assignment.Assigned():
 		return Condition{Level: "", Code: Free, Word: "Free", Reason: cancelled}
-	case s.Unadopted():
-		return Condition{Attention, Unadopted, "Runs already", s.StateWhy, s.StateSince}
+	case s.IsUnadopted():
+		return Condition{Attention, Unadopted, "Runs already", s.StateReason, s.StateSince}
 	case s.Assignment.Draft:
 		return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Reason: "Its assignment is a draft. Publish it before you install"}
 	}
@@ -130,7 +130,7 @@ func absenceLevel(unhealthy bool) Level {
 
 // isFromFormerCluster reports whether a finished operation belongs to a cluster that the server is no longer in.
 func isFromFormerCluster(s fleet.Server, op fleet.Operation) bool {
-	return op.State.Final() && op.ClusterID != "" && op.ClusterID != s.Assignment.ClusterID
+	return op.State.IsFinal() && op.ClusterID != "" && op.ClusterID != s.Assignment.ClusterID
 }
 
 // maxDetectionDelay is how long it may take until a node is found to be down.

@@ -63,7 +63,7 @@ func operationsInEachState(kind string) []*fleet.Operation {
 		case fleet.Failed:
 			one.Error = "it does not answer"
 		}
-		if state.Final() {
+		if state.IsFinal() {
 			one.FinishedAt = noon.Add(3 * time.Hour)
 		}
 		all = append(all, &one)
@@ -82,7 +82,7 @@ func TestHowServersDo(t *testing.T) {
 				}
 				s := fleet.Server{Name: "w-1", State: state, StateSince: noon, Assignment: fleet.Assignment{ClusterID: "prod"}}
 				if state == fleet.Unhealthy {
-					s.StateWhy = "it is switched off"
+					s.StateReason = "it is switched off"
 				}
 				counts := string(state)
 				if op != nil {
@@ -133,7 +133,7 @@ func parseNodes(words string) (all []condition.Node) {
 		case '+':
 			s.State = fleet.Ready
 		case '-':
-			s.State, s.StateWhy = fleet.Unhealthy, "it is switched off"
+			s.State, s.StateReason = fleet.Unhealthy, "it is switched off"
 		case '!':
 			op = ops[4]
 		case '?':
@@ -148,8 +148,10 @@ func parseNodes(words string) (all []condition.Node) {
 }
 
 func TestHowClustersDo(t *testing.T) {
-	well := fleet.Finding{OK: true, Since: noon}
-	bad := func(why string) fleet.Finding { return fleet.Finding{Since: noon.Add(time.Hour), Why: why} }
+	well := fleet.HealthStatus{OK: true, Since: noon}
+	bad := func(why string) fleet.HealthStatus {
+		return fleet.HealthStatus{Since: noon.Add(time.Hour), Reason: why}
+	}
 	fine := fleet.ClusterHealth{API: well, Endpoint: well, Etcd: well}
 	var b strings.Builder
 	for _, counts := range []struct {

@@ -8,7 +8,7 @@ import (
 )
 
 // stoppedWord returns the word for a failed operation of this kind: "Install stopped".
-func stoppedWord(kind string) string { return fleet.Capital(verb.Of(kind).Noun) + " stopped" }
+func stoppedWord(kind string) string { return fleet.Capitalize(verb.Of(kind).Noun) + " stopped" }
 
 // OfOperation returns the condition of an operation.
 func OfOperation(op fleet.Operation) Condition {
@@ -40,11 +40,11 @@ func DescribeProgress(op fleet.Operation) string {
 	case op.State == fleet.Asking:
 		return "Asks a question at “" + op.Step + "”"
 	case op.State == fleet.Waiting && op.WaitingFor != "":
-		return fleet.Capital(op.Step) + ": " + DescribeWait(op)
+		return fleet.Capitalize(op.Step) + ": " + DescribeWait(op)
 	case op.Step == "":
 		return "Queued"
 	}
-	return fleet.Capital(op.Step)
+	return fleet.Capitalize(op.Step)
 }
 
 // DescribeWait returns what an operation waits for, as "waiting for …".

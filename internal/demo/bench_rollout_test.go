@@ -86,7 +86,7 @@ func (s *runner) timeOperation(ctx context.Context, b *testing.B, kind, ref stri
 	}
 	begun := time.Now()
 	op, err := s.app.Operations.Start(ctx, "bench", kind, ref, text)
-	for err == nil && !op.State.Final() {
+	for err == nil && !op.State.IsFinal() {
 		if op.State == fleet.Asking {
 			b.Fatalf("%s of %s asks: %s", kind, ref, op.Question.Text)
 		}

@@ -129,7 +129,7 @@ func (d *document) checkField(key, value *yaml.Node, at string, known []field) {
 		names = append(names, f.name)
 	}
 	hint := "the fields here are " + strings.Join(names, ", ")
-	if near := fleet.Nearest(key.Value, names); len(near) > 0 {
+	if near := fleet.SimilarWords(key.Value, names); len(near) > 0 {
 		hint = "write " + near[0]
 	}
 	d.addError(key, joinFieldPath(at, key.Value), hint, "there is no such field, so Talos ignores it")
@@ -190,7 +190,7 @@ func (d *document) enumCheck(words ...string) func(n *yaml.Node, at string) {
 			}
 		}
 		hint := "write one of these"
-		if near := fleet.Nearest(text, words); len(near) > 0 {
+		if near := fleet.SimilarWords(text, words); len(near) > 0 {
 			hint = "write " + near[0]
 		} else if len(words) == 1 {
 			hint = "write " + words[0]

@@ -52,7 +52,7 @@ func (d *document) checkMountType(n *yaml.Node, at, text string) {
 		return
 	}
 	hint := "types are " + strings.Join(known, ", ")
-	if near := fleet.Nearest(text, known); len(near) > 0 {
+	if near := fleet.SimilarWords(text, known); len(near) > 0 {
 		hint = "write " + near[0]
 	}
 	d.addWarning(n, at, hint, "%q is a type of mount that containers rarely have", text)
@@ -85,7 +85,7 @@ func (d *document) checkMountOption(n *yaml.Node, at, text string) {
 		return
 	}
 	hint := "usual ones are bind, rbind, ro, rw, rshared, rslave"
-	if near := fleet.Nearest(text, mountOptions()); len(near) > 0 {
+	if near := fleet.SimilarWords(text, mountOptions()); len(near) > 0 {
 		hint = "write " + strings.Join(near, " or ")
 	}
 	d.addWarning(n, at, hint, "no mount option is called %q", text)

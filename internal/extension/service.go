@@ -277,7 +277,7 @@ func (d *document) checkServiceDependency(n *yaml.Node, at, text string) {
 	hint := "services of Talos are " + strings.Join(talosServices(), ", ") + "; those of extensions are called ext-NAME"
 	if other := map[string]string{"time": "time: true", "configuration": "configuration: true", "network": "network: [addresses]"}[text]; other != "" {
 		hint = "write - " + other
-	} else if near := fleet.Nearest(text, talosServices()); len(near) > 0 {
+	} else if near := fleet.SimilarWords(text, talosServices()); len(near) > 0 {
 		hint = "write " + strings.Join(near, " or ") + ", or ext-" + text + " if it is of an extension"
 	}
 	d.addWarning(n, at, hint, "Talos has no service %q, and this one would wait for it for ever", text)

@@ -5,20 +5,20 @@ import (
 	"regexp"
 )
 
-// coded is an address within an address of ours, as imagecache writes what cannot stand in a path.
-var coded = regexp.MustCompile(`/base64/[A-Za-z0-9_-]+`)
+// base64Segment matches a URL that imagecache has encoded into the path of one of our own URLs.
+var base64Segment = regexp.MustCompile(`/base64/[A-Za-z0-9_-]+`)
 
-// ShownURL is an address for people and logs: without a password or the query, which may hold a key.
-func ShownURL(address string) string {
+// RedactURL returns address without its password and its query, which may hold a key, for display and logs.
+func RedactURL(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
 		return "of an unusable address"
 	}
 	u.User, u.RawQuery, u.Fragment = nil, "", ""
-	return coded.ReplaceAllString(u.String(), "/base64/...")
+	return base64Segment.ReplaceAllString(u.String(), "/base64/...")
 }
 
-// CheckEndpoint refuses what is no address of a cluster's Kubernetes API.
+// CheckEndpoint returns an Invalid error unless endpoint has the form https://HOST:PORT.
 func CheckEndpoint(cluster, endpoint string) error {
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Scheme != "https" || u.Hostname() == "" || u.Port() == "" || u.Path != "" && u.Path != "/" {

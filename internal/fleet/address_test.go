@@ -13,7 +13,7 @@ func TestAnAddressIsShownWithoutItsSecrets(t *testing.T) {
 		"https://manager.example.com/image/5ec4e7/base64/c2VjcmV0LV8/a.raw.zst": "https://manager.example.com/image/5ec4e7/base64/.../a.raw.zst",
 		"https://user:secret@exa mple.com/a.raw.zst":                            "of an unusable address",
 	} {
-		if got := fleet.ShownURL(address); got != want {
+		if got := fleet.RedactURL(address); got != want {
 			t.Errorf("%s is shown as %s", address, got)
 		}
 	}

@@ -2,22 +2,22 @@ package fleet
 
 import "time"
 
-// AtReboot is which settings of its machine config a node has, but does not follow before its next boot. The zero value: none.
-type AtReboot struct {
-	Settings []string  `json:"settings,omitempty"` // for people: "cluster.etcd.extraArgs"
-	Staged   bool      `json:"staged,omitempty"`   // the node boots with another machine config than it runs
-	Boot     string    `json:"boot,omitempty"`     // id of the boot that they wait in: in another one, they wait no more
+// PendingReboot lists the settings of a node's machine config that take effect only at its next boot. The zero value means none.
+type PendingReboot struct {
+	Settings []string  `json:"settings,omitempty"` // for display: "cluster.etcd.extraArgs"
+	Staged   bool      `json:"staged,omitempty"`   // the next boot uses a different machine config
+	BootID   string    `json:"boot,omitempty"`     // the settings are pending only while the node has this boot ID
 	Since    time.Time `json:"since,omitzero"`
 }
 
-// Any says whether settings wait.
-func (w AtReboot) Any() bool { return w.Boot != "" }
+// Any reports whether any settings are waiting for a reboot.
+func (r PendingReboot) Any() bool { return r.BootID != "" }
 
-// Text names the settings.
-func (w AtReboot) Text() string {
-	const most = 3
-	if len(w.Settings) == 0 {
+// Summary names the first few settings, for display.
+func (r PendingReboot) Summary() string {
+	const maxNames = 3
+	if len(r.Settings) == 0 {
 		return "its machine config"
 	}
-	return Some(w.Settings, most)
+	return JoinTruncated(r.Settings, maxNames)
 }

@@ -9,23 +9,23 @@ import (
 	"time"
 )
 
-// BackupPlan says where backups of a cluster go, who can read them, and how long they stay.
+// BackupPlan describes where a cluster's backups go, who can decrypt them, and how long they are kept.
 type BackupPlan struct {
 	ClusterID string `json:"-"`
-	// To is a folder of the machine that the manager runs on, or https://HOST/BUCKET/PREFIX of a storage that speaks S3.
-	To        string        `json:"to,omitempty"`
-	Region    string        `json:"region,omitempty"`
-	KeyID     string        `json:"keyID,omitempty"`
-	Secret    string        `json:"secret,omitempty"`    // of the storage
-	Recipient string        `json:"recipient,omitempty"` // the age or SSH public key of who can read them
-	Every     time.Duration `json:"every,omitempty"`     // 0: only when somebody says so
-	Keep      int           `json:"keep,omitempty"`      // how many stay; 0: all
-	KeepFor   time.Duration `json:"keepFor,omitempty"`   // how long one stays; 0: for ever
+	// Destination is a directory on the manager's machine, or the https://HOST/BUCKET/PREFIX of an S3-compatible storage.
+	Destination string        `json:"to,omitempty"`
+	Region      string        `json:"region,omitempty"`
+	KeyID       string        `json:"keyID,omitempty"`
+	Secret      string        `json:"secret,omitempty"`    // secret access key of the storage
+	Recipient   string        `json:"recipient,omitempty"` // age or SSH public key that backups are encrypted to
+	Interval    time.Duration `json:"every,omitempty"`     // 0: only on request
+	Keep        int           `json:"keep,omitempty"`      // number of backups to keep; 0: all
+	KeepFor     time.Duration `json:"keepFor,omitempty"`   // maximum age; 0: forever
 }
 
-// Storage reads where a storage is that speaks S3; false: To is a folder.
-func (p BackupPlan) Storage() (host, bucket, prefix string, secure, is bool) {
-	u, err := url.Parse(p.To)
+// ParseS3 splits Destination into the parts of an S3 location. ok is false if Destination is a directory.
+func (p BackupPlan) ParseS3() (host, bucket, prefix string, secure, ok bool) {
+	u, err := url.Parse(p.Destination)
 	if err != nil || u.Host == "" {
 		return "", "", "", false, false
 	}
@@ -33,102 +33,99 @@ func (p BackupPlan) Storage() (host, bucket, prefix string, secure, is bool) {
 	return u.Host, bucket, prefix, u.Scheme == "https", true
 }
 
-// leastEvery is how often backups can be made.
-const leastEvery = 5 * time.Minute
+const minBackupInterval = 5 * time.Minute
 
-// Validate refuses a plan that cannot work.
 func (p BackupPlan) Validate() error {
-	_, bucket, _, _, storage := p.Storage()
+	_, bucket, _, _, storage := p.ParseS3()
 	switch {
-	case p.To == "" && p.Every == 0:
+	case p.Destination == "" && p.Interval == 0:
 		return nil
-	case storage && !strings.HasPrefix(p.To, "https://") && !strings.HasPrefix(p.To, "http://"), !storage && !filepath.IsAbs(p.To):
-		return Errorf(Invalid, "%q is no place for backups", p.To).WithHint("name a folder, as /var/lib/talos-manager/backups, or a bucket, as https://fsn1.your-objectstorage.com/BUCKET")
+	case storage && !strings.HasPrefix(p.Destination, "https://") && !strings.HasPrefix(p.Destination, "http://"), !storage && !filepath.IsAbs(p.Destination):
+		return Errorf(Invalid, "%q is no place for backups", p.Destination).WithHint("name a folder, as /var/lib/talos-manager/backups, or a bucket, as https://fsn1.your-objectstorage.com/BUCKET")
 	case storage && bucket == "":
-		return Errorf(Invalid, "%s names no bucket", p.To).WithHint("write it as https://HOST/BUCKET or https://HOST/BUCKET/FOLDER")
+		return Errorf(Invalid, "%s names no bucket", p.Destination).WithHint("write it as https://HOST/BUCKET or https://HOST/BUCKET/FOLDER")
 	case storage && (p.KeyID == "" || p.Secret == ""):
 		return Errorf(Invalid, "a storage needs an access key").WithHint("give its ID and its secret")
 	case p.Recipient == "":
 		return Errorf(Invalid, "nobody could read the backups").WithHint("make a key on a machine outside of the cluster, keep it there, and give its public part: age-keygen -o backups.key")
-	case p.Every != 0 && p.Every < leastEvery:
-		return Errorf(Invalid, "backups can be made every %s at most", InWords(leastEvery))
+	case p.Interval != 0 && p.Interval < minBackupInterval:
+		return Errorf(Invalid, "backups can be made every %s at most", FormatDuration(minBackupInterval))
 	case p.Keep < 0 || p.KeepFor < 0:
 		return Errorf(Invalid, "backups cannot be kept for less than nothing")
 	}
 	return nil
 }
 
-// Backup is one file that holds what a cluster needs to live again, as it was written down when it was made.
+// Backup is the record of one backup file, written when the file was made. The file holds everything needed to restore the cluster.
 type Backup struct {
-	ID        string    `json:"-"`
-	ClusterID string    `json:"-"`
-	At        time.Time `json:"-"`
-	Name      string    `json:"name"` // of the file
-	To        string    `json:"to"`   // where it was put
-	Source    string    `json:"source"`
-	Revision  int64     `json:"revision"` // of etcd: the higher, the newer
-	Members   []string  `json:"members"`  // of etcd
-	Size      int64     `json:"size"`     // of the file
-	Sum       string    `json:"sum"`      // SHA-256 of the file, hex
+	ID          string    `json:"-"`
+	ClusterID   string    `json:"-"`
+	At          time.Time `json:"-"`
+	Name        string    `json:"name"` // of the file
+	Destination string    `json:"to"`   // where the file was stored
+	Source      string    `json:"source"`
+	Revision    int64     `json:"revision"` // etcd revision; higher is newer
+	Members     []string  `json:"members"`  // etcd members
+	Size        int64     `json:"size"`     // of the file
+	Sum         string    `json:"sum"`      // SHA-256 of the file, hex
 }
 
-// DrillResult says how far a drill came.
+// DrillResult is the outcome of a Drill.
 type DrillResult string
 
-// Results of drills.
 const (
 	DrillPassed     DrillResult = "passed"
-	DrillNotStarted DrillResult = "not started" // the backup was read to its end and is whole, but nothing was started from it
+	DrillNotStarted DrillResult = "not started" // the backup is complete and readable, but nothing was started from it
 	DrillFailed     DrillResult = "failed"
 )
 
-// DrillResults are all of them.
+// DrillResults returns every DrillResult.
 func DrillResults() []DrillResult { return []DrillResult{DrillPassed, DrillNotStarted, DrillFailed} }
 
-// Drill is a try whether a cluster comes back from a backup. It runs where the key of the backups is, and is written down here.
+// Drill records a test restore of a backup. The test itself runs on the machine that has the backups' private key.
 type Drill struct {
 	ID        string      `json:"-"`
 	ClusterID string      `json:"-"`
 	At        time.Time   `json:"-"`
-	Backup    string      `json:"backup"` // its id; it may be gone by now
-	Name      string      `json:"name"`   // of its file
+	BackupID  string      `json:"backup"` // the backup may have been deleted since
+	Name      string      `json:"name"`   // of the backup file
 	Actor     string      `json:"actor"`
 	Result    DrillResult `json:"result"`
-	Why       string      `json:"why,omitempty"` // it did not pass
+	Reason    string      `json:"why,omitempty"` // why it did not pass
 
-	// What the cluster had that was started. All Secrets could be decrypted.
+	// Object counts of the restored cluster. All Secrets could be decrypted.
 	Nodes      int `json:"nodes,omitempty"`
 	Namespaces int `json:"namespaces,omitempty"`
 	Secrets    int `json:"secrets,omitempty"`
 }
 
-// Says is the result in words.
-func (d Drill) Says() string {
+// Summary describes the result for display.
+func (d Drill) Summary() string {
 	if d.Result == DrillPassed {
 		return fmt.Sprintf("passed with %d nodes, %d namespaces and %d Secrets", d.Nodes, d.Namespaces, d.Secrets)
 	}
-	return string(d.Result) + ": " + d.Why
+	return string(d.Result) + ": " + d.Reason
 }
 
-// NewestFirst puts those at the end that have a time to come: they were made while a clock was wrong, and nobody knows how old they are. The others are
-// in order already.
-func NewestFirst(all []Backup, now time.Time) []Backup {
-	ahead := func(b Backup) bool { return b.At.After(now.Add(clocksDiffer)) }
+// FutureDatedLast moves backups dated in the future to the end of a list that is sorted newest first. They were made while a
+// clock was wrong, so their age is unknown.
+func FutureDatedLast(all []Backup, now time.Time) []Backup {
+	ahead := func(b Backup) bool { return b.At.After(now.Add(maxClockSkew)) }
 	return slices.Concat(
 		slices.DeleteFunc(slices.Clone(all), ahead),
 		slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !ahead(b) }),
 	)
 }
 
-// Outdated are the backups that a plan does not keep any more; both lists have the newest first. The newest backup stays, whatever the plan says, and
-// so does the one that is known to bring the cluster back while a newer one is known not to.
+// Outdated returns the backups that the plan no longer keeps. Both arguments must be sorted newest first. The newest backup is
+// always kept, and so is the last backup that passed a drill if a later drill failed.
 func (p BackupPlan) Outdated(all []Backup, drills []Drill, now time.Time) (old []Backup) {
-	all = NewestFirst(all, now)
+	all = FutureDatedLast(all, now)
 	good := ""
 	for i, d := range drills {
 		if d.Result == DrillPassed {
 			if slices.ContainsFunc(drills[:i], func(later Drill) bool { return later.Result == DrillFailed }) {
-				good = d.Backup
+				good = d.BackupID
 			}
 			break
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Old backups go, but never the newest, nor the only one that is known to bring the cluster back.
+// Old backups are dropped, but never the newest, nor the only one known to restore the cluster.
 func TestAPlanKeepsTheGoodBackups(t *testing.T) {
 	const day = 24 * time.Hour
 	now := time.Date(2026, 12, 21, 12, 0, 0, 0, time.UTC)
@@ -14,7 +14,7 @@ func TestAPlanKeepsTheGoodBackups(t *testing.T) {
 	for _, tc := range []struct {
 		why    string
 		plan   BackupPlan
-		drills []Drill // the newest first
+		drills []Drill // newest first
 		old    string
 	}{
 		{"no limit", BackupPlan{}, nil, ""},
@@ -22,9 +22,9 @@ func TestAPlanKeepsTheGoodBackups(t *testing.T) {
 		{"by age", BackupPlan{KeepFor: 3*day + time.Hour}, nil, "b a"},
 		{"by whichever is less", BackupPlan{Keep: 4, KeepFor: 2*day + time.Hour}, nil, "c b a"},
 		{"the newest stays, however old", BackupPlan{KeepFor: time.Hour}, nil, "d c b a"},
-		{"one that has passed is nothing special", BackupPlan{Keep: 1}, []Drill{{Backup: "b", Result: DrillPassed}}, "d c b a"},
-		{"a newer one has failed", BackupPlan{Keep: 1}, []Drill{{Backup: "e", Result: DrillNotStarted}, {Backup: "d", Result: DrillFailed}, {Backup: "b", Result: DrillPassed}, {Backup: "a", Result: DrillPassed}}, "d c a"},
-		{"a newer one has passed again", BackupPlan{Keep: 1}, []Drill{{Backup: "e", Result: DrillPassed}, {Backup: "d", Result: DrillFailed}, {Backup: "b", Result: DrillPassed}}, "d c b a"},
+		{"one that has passed is nothing special", BackupPlan{Keep: 1}, []Drill{{BackupID: "b", Result: DrillPassed}}, "d c b a"},
+		{"a newer one has failed", BackupPlan{Keep: 1}, []Drill{{BackupID: "e", Result: DrillNotStarted}, {BackupID: "d", Result: DrillFailed}, {BackupID: "b", Result: DrillPassed}, {BackupID: "a", Result: DrillPassed}}, "d c a"},
+		{"a newer one has passed again", BackupPlan{Keep: 1}, []Drill{{BackupID: "e", Result: DrillPassed}, {BackupID: "d", Result: DrillFailed}, {BackupID: "b", Result: DrillPassed}}, "d c b a"},
 	} {
 		var old []string
 		for _, b := range tc.plan.Outdated(all, tc.drills, now) {
@@ -36,19 +36,19 @@ func TestAPlanKeepsTheGoodBackups(t *testing.T) {
 	}
 }
 
-// Two backups were made while the clock was a year ahead. Those that were made since then count.
+// Two backups were made while the clock was a year ahead. The later backups count as newer.
 func TestBackupsWithATimeToComeGoFirst(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 	next := now.AddDate(1, 0, 0)
 	all := []Backup{{ID: "wrong-2", At: next}, {ID: "wrong-1", At: next.Add(-time.Hour)}, {ID: "new", At: now.Add(-time.Hour)}}
-	if all := NewestFirst(all, now); all[0].ID != "new" || all[1].ID != "wrong-2" {
+	if all := FutureDatedLast(all, now); all[0].ID != "new" || all[1].ID != "wrong-2" {
 		t.Errorf("the newest is %+v", all)
 	}
 	if old := (BackupPlan{Keep: 2}).Outdated(all, nil, now); len(old) != 1 || old[0].ID != "wrong-1" {
 		t.Errorf("it deletes %+v", old)
 	}
-	if Ago(now, next) < time.Hour || Ago(now, now.Add(-time.Hour)) != time.Hour {
+	if Elapsed(now, next) < time.Hour || Elapsed(now, now.Add(-time.Hour)) != time.Hour {
 		t.Error("nothing is done until the wrong time comes")
 	}
 }

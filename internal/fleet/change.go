@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// What of a machine has changed.
+// Values of HardwareChange.Component.
 const (
 	ChangedBoard    = "board"
 	ChangedFirmware = "firmware"
@@ -16,40 +16,41 @@ const (
 	ChangedDisk     = "disk"
 )
 
-// Change is something of a machine that is not as it was.
-type Change struct {
-	What string // board, firmware, memory, nic or disk
-	Text string // for people: "its UUID was … and is …"
+// HardwareChange is one difference between two readings of a machine's hardware.
+type HardwareChange struct {
+	Component string // board, firmware, memory, nic or disk
+	Text      string // for display: "its UUID was … and is …"
 }
 
-// CompareFacts lists what changed in a machine since it was last asked, for people. What it was never asked, or did
-// not know then, is no change.
-func CompareFacts(old, new Facts) []Change {
+// CompareFacts lists the hardware changes between two readings. A value that was unknown in the old reading does not count as a change.
+func CompareFacts(old, new Facts) []HardwareChange {
 	if old.At.IsZero() {
 		return nil
 	}
-	var all []Change
-	say := func(what, format string, args ...any) { all = append(all, Change{what, fmt.Sprintf(format, args...)}) }
-	compareBoard(old, new, say)
+	var all []HardwareChange
+	report := func(what, format string, args ...any) {
+		all = append(all, HardwareChange{what, fmt.Sprintf(format, args...)})
+	}
+	compareBoard(old, new, report)
 	if old.Firmware != "" && old.Firmware != new.Firmware {
-		say(ChangedFirmware, "it booted by %s and boots by %s now: the boot mode was changed in its firmware", old.Firmware, new.Firmware)
+		report(ChangedFirmware, "it booted by %s and boots by %s now: the boot mode was changed in its firmware", old.Firmware, new.Firmware)
 	}
 	if !old.SecureBoot && new.SecureBoot {
-		say(ChangedFirmware, "secure boot was switched on")
+		report(ChangedFirmware, "secure boot was switched on")
 	}
-	// The kernel's share differs by some megabytes between kernels; a module that is gone is a gigabyte at least.
+	// The memory that the kernel reserves varies by some megabytes between kernels. A missing module is at least a gigabyte.
 	if old.MemoryBytes-new.MemoryBytes > max(512<<20, old.MemoryBytes/32) {
-		say(ChangedMemory, "its memory was %d GB and is %d GB now", GiB(old.MemoryBytes), GiB(new.MemoryBytes))
+		report(ChangedMemory, "its memory was %d GB and is %d GB now", RoundToGiB(old.MemoryBytes), RoundToGiB(new.MemoryBytes))
 	}
-	compareDisks(old.Disks, new.Disks, say)
+	compareDisks(old.Disks, new.Disks, report)
 	return all
 }
 
-// GiB is a size of memory as people know it: a little of it is the firmware's, so it is rounded.
-func GiB(n int64) int64 { return (n + 1<<29) >> 30 }
+// RoundToGiB converts a memory size in bytes to the nearest GiB. Rounding hides the small part that the firmware reserves.
+func RoundToGiB(n int64) int64 { return (n + 1<<29) >> 30 }
 
-// compareBoard looks at what an exchange of the mainboard changes.
-func compareBoard(old, new Facts, say func(string, string, ...any)) {
+// compareBoard reports the values that change when the mainboard is replaced.
+func compareBoard(old, new Facts, report func(string, string, ...any)) {
 	board := false
 	for _, v := range []struct{ name, was, is string }{
 		{"UUID", old.UUID, new.UUID},
@@ -58,26 +59,26 @@ func compareBoard(old, new Facts, say func(string, string, ...any)) {
 		{"board's serial number", old.Board.Serial, new.Board.Serial},
 	} {
 		if v.was != "" && v.was != v.is {
-			say(ChangedBoard, "its %s was %s and is %s now: the mainboard was exchanged", v.name, v.was, cmp.Or(v.is, "missing"))
+			report(ChangedBoard, "its %s was %s and is %s now: the mainboard was exchanged", v.name, v.was, cmp.Or(v.is, "missing"))
 			board = true
 		}
 	}
 
-	was, is := macs(old.NICs), macs(new.NICs)
+	was, is := sortedMACs(old.NICs), sortedMACs(new.NICs)
 	gone := slices.DeleteFunc(slices.Clone(was), func(mac string) bool { return slices.Contains(is, mac) })
 	added := slices.DeleteFunc(slices.Clone(is), func(mac string) bool { return slices.Contains(was, mac) })
 	switch {
 	case len(gone) == 0 && len(added) == 0 || len(was) == 0:
 	case board || len(gone) > 0 && len(added) > 0:
-		say(ChangedNIC, "its network cards were %s and are %s now", strings.Join(was, ", "), cmp.Or(strings.Join(is, ", "), "none"))
+		report(ChangedNIC, "its network cards were %s and are %s now", strings.Join(was, ", "), cmp.Or(strings.Join(is, ", "), "none"))
 	case len(gone) > 0:
-		say(ChangedNIC, "its network card %s is gone", strings.Join(gone, ", "))
+		report(ChangedNIC, "its network card %s is gone", strings.Join(gone, ", "))
 	default:
-		say(ChangedNIC, "it has a new network card %s", strings.Join(added, ", "))
+		report(ChangedNIC, "it has a new network card %s", strings.Join(added, ", "))
 	}
 }
 
-func macs(nics []NIC) []string {
+func sortedMACs(nics []NIC) []string {
 	var all []string
 	for _, n := range nics {
 		if n.MAC != "" {
@@ -88,29 +89,29 @@ func macs(nics []NIC) []string {
 	return slices.Compact(all)
 }
 
-// compareDisks tells disks that went from those that came. One that went while one came of its size was exchanged.
-func compareDisks(old, new []Disk, say func(string, string, ...any)) {
-	gone, came := without(old, new), without(new, old)
+// compareDisks reports removed and added disks. A removed and an added disk of the same size count as a replacement.
+func compareDisks(old, new []Disk, report func(string, string, ...any)) {
+	gone, came := subtractDisks(old, new), subtractDisks(new, old)
 	for _, g := range gone {
 		i := slices.IndexFunc(came, func(c Disk) bool { return c.SizeBytes == g.SizeBytes && c.Rotational == g.Rotational })
 		if i < 0 {
-			say(ChangedDisk, "disk %s is gone", g.describe())
+			report(ChangedDisk, "disk %s is gone", g.describe())
 			continue
 		}
-		say(ChangedDisk, "disk %s was exchanged for %s", g.describe(), came[i].describe())
+		report(ChangedDisk, "disk %s was exchanged for %s", g.describe(), came[i].describe())
 		came = slices.Delete(came, i, i+1)
 	}
 	for _, c := range came {
-		say(ChangedDisk, "disk %s is new", c.describe())
+		report(ChangedDisk, "disk %s is new", c.describe())
 	}
 }
 
-// without lists the disks that are not among others. Disks without a name of their own are counted by their size.
-func without(disks, others []Disk) []Disk {
+// subtractDisks returns the disks that are not in others. Disks without an ID are matched by size and model.
+func subtractDisks(disks, others []Disk) []Disk {
 	rest := slices.Clone(others)
 	var left []Disk
 	for _, d := range disks {
-		i := slices.IndexFunc(rest, d.same)
+		i := slices.IndexFunc(rest, d.isSameDisk)
 		if i < 0 {
 			left = append(left, d)
 			continue
@@ -120,8 +121,8 @@ func without(disks, others []Disk) []Disk {
 	return left
 }
 
-// same says whether two looks, perhaps before and after an update of ours, saw one disk.
-func (d Disk) same(e Disk) bool {
+// isSameDisk reports whether two readings describe one disk. The readings may come from different releases of the manager.
+func (d Disk) isSameDisk(e Disk) bool {
 	switch {
 	case d.Serial != "" && e.Serial != "":
 		return d.Serial == e.Serial && d.SizeBytes == e.SizeBytes

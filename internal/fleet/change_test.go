@@ -25,7 +25,7 @@ func TestWhatChangedInAMachineIsSaid(t *testing.T) {
 		why    string
 		old    fleet.Facts
 		change func(*fleet.Facts)
-		want   []string // "what: part of the text"
+		want   []string // "component: part of the text"
 	}{
 		{"nothing", facts(func(*fleet.Facts) {}), func(*fleet.Facts) {}, nil},
 		{"never asked before", fleet.Facts{}, func(*fleet.Facts) {}, nil},
@@ -58,7 +58,7 @@ func TestWhatChangedInAMachineIsSaid(t *testing.T) {
 		}
 		for i, want := range tc.want {
 			what, text, _ := strings.Cut(want, ": ")
-			if got[i].What != what || !strings.Contains(got[i].Text, text) {
+			if got[i].Component != what || !strings.Contains(got[i].Text, text) {
 				t.Errorf("%s: got %+v, want %s", tc.why, got[i], want)
 			}
 		}

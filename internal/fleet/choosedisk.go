@@ -2,20 +2,19 @@ package fleet
 
 import "strings"
 
-// ChooseDisk finds the disk to install on: the wanted one (a WWID in Talos' notation, "serial:…" or "rule:…"), or, if
-// none is wanted, the only one that is large enough; with several it refuses, and lists them. Refused if there
-// is no such disk, or more than one that calls itself so.
+// ChooseDisk returns the disk to install on. wanted is a WWID in Talos' notation, "serial:…" or "rule:…"; if it is empty,
+// exactly one disk must be large enough. The error is Refused, and lists the disks, if no disk or several disks match.
 func ChooseDisk(server, wanted string, disks []Disk) (Disk, error) {
 	if wanted == "" {
-		return onlyDisk(server, disks)
+		return chooseOnlyDisk(server, disks)
 	}
-	if strings.HasPrefix(wanted, RulePrefix) {
-		return byRule(server, wanted, disks)
+	if strings.HasPrefix(wanted, DiskRulePrefix) {
+		return chooseDiskByRule(server, wanted, disks)
 	}
 
 	var found []Disk
 	for _, d := range disks {
-		if d.Called(wanted) {
+		if d.MatchesID(wanted) {
 			found = append(found, d)
 		}
 	}
@@ -23,22 +22,22 @@ func ChooseDisk(server, wanted string, disks []Disk) (Disk, error) {
 	switch {
 	case len(found) == 0:
 		return Disk{}, Errorf(Refused, "server %s has no disk %s", server, wanted).
-			Because(Cause{Code: CodeNoDisk, Disks: disks}).
-			WithHint("its disks are %s; assign one of them: %s", DescribeDisks(disks), Do("server assign", server, "--disk", "WWID"))
+			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).
+			WithHint("its disks are %s; assign one of them: %s", DescribeDisks(disks), Command("server assign", server, "--disk", "WWID"))
 	case len(found) > 1:
 		return Disk{}, Errorf(Refused, "server %s has %d disks with the same name %s", server, len(found), wanted).
-			Because(Cause{Code: CodeNoDisk, Disks: disks}).
+			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).
 			WithHint("its disks are %s; choose another one, or ask Hetzner to replace one of these", DescribeDisks(disks))
-	case found[0].SizeBytes < MinDisk:
+	case found[0].SizeBytes < MinDiskBytes:
 		return Disk{}, Errorf(Refused, "disk %s of server %s has less than 10 GB", wanted, server).
-			Because(Cause{Code: CodeNoDisk, Disks: disks}).WithHint("its disks are %s", DescribeDisks(disks))
+			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).WithHint("its disks are %s", DescribeDisks(disks))
 	}
 
 	return found[0], nil
 }
 
-// byRule finds the disk that a rule chooses, and makes sure that its name is its own: it is what counts from then on.
-func byRule(server, rule string, disks []Disk) (Disk, error) {
+// chooseDiskByRule applies a disk rule and checks that the chosen disk's ID is unique, because the ID identifies the disk from then on.
+func chooseDiskByRule(server, rule string, disks []Disk) (Disk, error) {
 	r, err := ParseDiskRule(rule)
 	if err != nil {
 		return Disk{}, err
@@ -50,10 +49,10 @@ func byRule(server, rule string, disks []Disk) (Disk, error) {
 	return ChooseDisk(server, d.ID(), disks)
 }
 
-func onlyDisk(server string, disks []Disk) (Disk, error) {
+func chooseOnlyDisk(server string, disks []Disk) (Disk, error) {
 	var fit []Disk
 	for _, d := range disks {
-		if d.SizeBytes >= MinDisk {
+		if d.SizeBytes >= MinDiskBytes {
 			fit = append(fit, d)
 		}
 	}
@@ -62,9 +61,9 @@ func onlyDisk(server string, disks []Disk) (Disk, error) {
 		return fit[0], nil
 	case len(fit) == 0:
 		return Disk{}, Errorf(Refused, "server %s has no disk of 10 GB or more", server).
-			Because(Cause{Code: CodeNoDisk, Disks: disks}).WithHint("its disks are %s", DescribeDisks(disks))
+			WithCause(Cause{Code: CodeNoDisk, Disks: disks}).WithHint("its disks are %s", DescribeDisks(disks))
 	}
 	return Disk{}, Errorf(Refused, "server %s has %d disks and none was chosen", server, len(fit)).
-		Because(Cause{Code: CodeNoDisk, Disks: disks}).
-		WithHint("assign one by its WWID: %s; its disks are %s", Do("server assign", server, "--disk", "WWID"), DescribeDisks(disks))
+		WithCause(Cause{Code: CodeNoDisk, Disks: disks}).
+		WithHint("assign one by its WWID: %s; its disks are %s", Command("server assign", server, "--disk", "WWID"), DescribeDisks(disks))
 }

@@ -2,13 +2,13 @@ package fleet
 
 import "strings"
 
-const byID = "/dev/disk/by-id/"
+const diskByIDDir = "/dev/disk/by-id/"
 
-// DiskID gives the id of a disk that a person named as they found it: by its WWID in any case, its bare serial number, or a link
-// below /dev/disk/by-id, which udev makes of either (60-persistent-storage.rules). What names none of the disks that are known
-// stays as it is.
-func (f *Facts) DiskID(name string) string {
-	link, isLink := strings.CutPrefix(name, byID)
+// ResolveDiskID converts a disk name that a user typed to the disk's ID. It accepts a WWID in any case, a bare serial number, or
+// a link in /dev/disk/by-id, which udev builds from either (60-persistent-storage.rules). A name that matches no known disk is
+// returned unchanged.
+func (f *Facts) ResolveDiskID(name string) string {
+	link, isLink := strings.CutPrefix(name, diskByIDDir)
 	wwid := strings.TrimPrefix(link, "nvme-")
 	if wwn, ok := strings.CutPrefix(link, "wwn-"); ok {
 		wwid = TalosWWID(wwn)
@@ -30,7 +30,7 @@ func (f *Facts) DiskID(name string) string {
 		return found[0]
 	}
 	if isLink && (strings.HasPrefix(wwid, "eui.") || strings.HasPrefix(wwid, "naa.")) {
-		return wwid // nobody has looked at its disks yet
+		return wwid // its disks have not been read yet
 	}
 	return name
 }

@@ -24,7 +24,7 @@ func TestDisksAreKnownAsPeopleCopyTheirNames(t *testing.T) {
 		{"nvme0n1", "nvme0n1"},
 		{"", ""},
 	} {
-		if got := f.DiskID(tc.name); got != tc.want {
+		if got := f.ResolveDiskID(tc.name); got != tc.want {
 			t.Errorf("%s is %s, want %s", tc.name, got, tc.want)
 		}
 	}

@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// MinDisk is the smallest disk Talos installs on. Source: Talos' system requirements.
-const MinDisk = 10 << 30
+// MinDiskBytes is the size of the smallest disk that Talos installs on. Source: Talos' system requirements.
+const MinDiskBytes = 10 << 30
 
-// RulePrefix begins an install disk that is chosen by rule.
-const RulePrefix = "rule:"
+// DiskRulePrefix marks an install disk that is given as a DiskRule.
+const DiskRulePrefix = "rule:"
 
-// DiskRule chooses a disk by what it is. All conditions must hold; of several disks, smallest or largest picks one,
-// and only if a single disk is.
+// DiskRule chooses a disk by its properties. All conditions must hold. "smallest" or "largest" picks one of several matches, and
+// a tie is an error.
 //
 //	rule:smallest,transport=nvme,size>=400GB,size<=2TB,model=SAMSUNG*
 type DiskRule struct {
@@ -30,43 +30,43 @@ type diskCondition struct {
 	field string // transport, type, size, model, serial, wwid
 	op    string // =, >=, <=, >, <
 	value string
-	bytes int64 // of size
+	bytes int64 // parsed value if field is "size"
 }
 
-var conditionForm = regexp.MustCompile(`^([a-z]+)\s*(>=|<=|=|>|<)\s*(.+)$`)
+var conditionPattern = regexp.MustCompile(`^([a-z]+)\s*(>=|<=|=|>|<)\s*(.+)$`)
 
 const ruleHint = "write it as rule:smallest,transport=nvme,size>=400GB,model=SAMSUNG*: conditions are transport=, type=ssd|hdd, size=, size>=, size<=, size>, size<, model=, serial=, wwid=; smallest or largest picks one of several"
 
-// ParseDiskRule reads a rule; fleet.Invalid, with what is wrong, if it is none.
+// ParseDiskRule parses a rule. Its errors are Invalid.
 func ParseDiskRule(text string) (DiskRule, error) {
-	body, ok := strings.CutPrefix(text, RulePrefix)
+	body, ok := strings.CutPrefix(text, DiskRulePrefix)
 	if !ok {
 		return DiskRule{}, Errorf(Invalid, "%q is no rule for a disk", text).WithHint(ruleHint)
 	}
 	r := DiskRule{text: text}
 	for _, word := range strings.Split(body, ",") {
-		if err := r.add(strings.TrimSpace(word)); err != nil {
+		if err := r.addTerm(strings.TrimSpace(word)); err != nil {
 			return DiskRule{}, Errorf(Invalid, "disk rule %q: %w", text, err).WithHint(ruleHint)
 		}
 	}
 	return r, nil
 }
 
-func (r *DiskRule) add(word string) error {
+func (r *DiskRule) addTerm(term string) error {
 	switch {
-	case word == "":
+	case term == "":
 		return fmt.Errorf("a condition is empty")
-	case word == "smallest" || word == "largest":
+	case term == "smallest" || term == "largest":
 		if r.pick != "" {
-			return fmt.Errorf("%s and %s: one of smallest and largest is enough", r.pick, word)
+			return fmt.Errorf("%s and %s: one of smallest and largest is enough", r.pick, term)
 		}
-		r.pick = word
+		r.pick = term
 		return nil
 	}
 
-	m := conditionForm.FindStringSubmatch(word)
+	m := conditionPattern.FindStringSubmatch(term)
 	if m == nil {
-		return fmt.Errorf("%q is no condition", word)
+		return fmt.Errorf("%q is no condition", term)
 	}
 	c := diskCondition{field: m[1], op: m[2], value: strings.TrimSpace(m[3])}
 	if c.field != "size" && c.op != "=" {
@@ -98,11 +98,11 @@ func (r *DiskRule) add(word string) error {
 	return nil
 }
 
-var sizeForm = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([KMGTP]?)(i?)B?$`)
+var sizePattern = regexp.MustCompile(`^(\d+(?:\.\d+)?)\s*([KMGTP]?)(i?)B?$`)
 
-// parseSize reads 400GB (of 1000), 400GiB (of 1024) and bytes.
+// parseSize parses 400GB (powers of 1000), 400GiB (powers of 1024) or a number of bytes.
 func parseSize(text string) (int64, error) {
-	m := sizeForm.FindStringSubmatch(text)
+	m := sizePattern.FindStringSubmatch(text)
 	if m == nil || m[3] == "i" && m[2] == "" {
 		return 0, fmt.Errorf("%q is no size: write 400GB, 1.92TB or 512GiB", text)
 	}
@@ -122,24 +122,24 @@ func parseSize(text string) (int64, error) {
 	return int64(n), nil
 }
 
-// Matches says whether a disk fulfils every condition and is large enough for Talos.
+// Matches reports whether d meets every condition and is large enough for Talos.
 func (r DiskRule) Matches(d Disk) bool {
-	return d.SizeBytes >= MinDisk && !slices.ContainsFunc(r.conditions, func(c diskCondition) bool { return !c.holds(d) })
+	return d.SizeBytes >= MinDiskBytes && !slices.ContainsFunc(r.conditions, func(c diskCondition) bool { return !c.matches(d) })
 }
 
-func (c diskCondition) holds(d Disk) bool {
+func (c diskCondition) matches(d Disk) bool {
 	switch c.field {
 	case "size":
-		return c.compare(d.SizeBytes)
+		return c.matchesSize(d.SizeBytes)
 	case "type":
 		return d.Rotational == (c.value == "hdd")
 	}
 	value := map[string]string{"transport": d.Transport, "model": d.Model, "serial": d.Serial, "wwid": d.WWID}[c.field]
-	ok, _ := path.Match(strings.ToLower(c.value), strings.ToLower(value)) // the pattern was tried when it was read
+	ok, _ := path.Match(strings.ToLower(c.value), strings.ToLower(value)) // the pattern was validated during parsing
 	return ok
 }
 
-func (c diskCondition) compare(size int64) bool {
+func (c diskCondition) matchesSize(size int64) bool {
 	switch c.op {
 	case ">=":
 		return size >= c.bytes
@@ -150,11 +150,11 @@ func (c diskCondition) compare(size int64) bool {
 	case "<":
 		return size < c.bytes
 	}
-	// A disk of "512 GB" has 512110190592 bytes: what is on its box is meant.
+	// A "512 GB" disk has 512110190592 bytes, so allow 1% around the advertised size.
 	return size >= c.bytes-c.bytes/100 && size <= c.bytes+c.bytes/100
 }
 
-// Choose finds the one disk that is meant; fleet.Refused if there is none, or more than one.
+// Choose returns the disk that the rule selects. The error is Refused if there is none, or more than one.
 func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
 	var fit []Disk
 	for _, d := range disks {
@@ -168,7 +168,7 @@ func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
 	}
 	best := fit
 	if r.pick != "" {
-		size := slices.MinFunc(fit, r.order).SizeBytes
+		size := slices.MinFunc(fit, r.compareByPreference).SizeBytes
 		best = slices.DeleteFunc(slices.Clone(fit), func(d Disk) bool { return d.SizeBytes != size })
 	}
 
@@ -183,14 +183,14 @@ func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
 	return best[0], nil
 }
 
-func (r DiskRule) order(a, b Disk) int {
+func (r DiskRule) compareByPreference(a, b Disk) int {
 	if r.pick == "largest" {
 		a, b = b, a
 	}
 	return cmp.Compare(a.SizeBytes, b.SizeBytes)
 }
 
-// DescribeDisks lists disks for people, smallest first.
+// DescribeDisks formats disks for display, smallest first.
 func DescribeDisks(disks []Disk) string {
 	if len(disks) == 0 {
 		return "none"
@@ -206,11 +206,11 @@ func DescribeDisks(disks []Disk) string {
 	return strings.Join(out, "; ")
 }
 
-// InstallDisk is the disk that the server's config names: what its assignment says; for a rule, the disk that it
-// chooses among those that are known, or "" while that cannot be told.
+// InstallDisk returns the ID of the disk that the server's machine config names. A rule is resolved against the known disks, and
+// yields "" while it selects none.
 func (s *Server) InstallDisk() string {
 	wanted := s.Assignment.InstallDisk
-	if !strings.HasPrefix(wanted, RulePrefix) {
+	if !strings.HasPrefix(wanted, DiskRulePrefix) {
 		return wanted
 	}
 	d, err := ChooseDisk(s.Name, wanted, s.Facts.Disks)

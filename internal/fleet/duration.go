@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// InWords writes a duration for people: "48 s", "10 min", "1 h 30 min", "2 d"; two units at most, none that is zero.
-func InWords(d time.Duration) string {
+// FormatDuration formats d with at most two units, leaving out zeros: "48 s", "10 min", "1 h 30 min", "2 d".
+func FormatDuration(d time.Duration) string {
 	d = max(0, d)
 	units := []struct {
 		size time.Duration
@@ -48,13 +48,12 @@ func ParseDuration(text string) (time.Duration, error) {
 	return d, nil
 }
 
-// clocksDiffer is how far the clocks of two machines may be apart.
-const clocksDiffer = 5 * time.Minute
+const maxClockSkew = 5 * time.Minute
 
-// Ago is how long ago something was, for what is done again after a while. What has a time to come was written while a clock was wrong: that counts as long
-// ago, or nothing would be done until then.
-func Ago(now, at time.Time) time.Duration {
-	if at.After(now.Add(clocksDiffer)) {
+// Elapsed returns the time since at, for scheduling periodic work. A time in the future was written by a wrong clock and counts
+// as long ago; otherwise the work would stall until then.
+func Elapsed(now, at time.Time) time.Duration {
+	if at.After(now.Add(maxClockSkew)) {
 		return math.MaxInt64
 	}
 	return now.Sub(at)

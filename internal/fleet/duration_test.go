@@ -12,7 +12,7 @@ func TestDurationsInWords(t *testing.T) {
 		time.Hour: "1 h", 59*time.Minute + 59*time.Second + 900*time.Millisecond: "1 h", 90 * time.Minute: "1 h 30 min",
 		24 * time.Hour: "1 d", 49 * time.Hour: "2 d 1 h", 48*time.Hour - time.Minute: "2 d", 7 * 24 * time.Hour: "7 d",
 	} {
-		if got := InWords(d); got != want {
+		if got := FormatDuration(d); got != want {
 			t.Errorf("%v: %q, want %q", d, got, want)
 		}
 	}

@@ -7,37 +7,35 @@ import (
 	"strings"
 )
 
-// Kind says what sort of error it is; one table (httpd) turns it into an HTTP status, one (cli) into an
-// exit code.
+// Kind classifies an error. Package httpd maps it to an HTTP status, and package cli to an exit code.
 type Kind string
 
-// The kinds of error that a person or a client can tell apart.
+// The kinds of error that users and clients can distinguish.
 const (
-	Invalid      Kind = "invalid"      // the request is wrong: say what to write instead
+	Invalid      Kind = "invalid"      // the request is wrong; say what to write instead
 	NotFound     Kind = "not-found"    // no such thing
-	Conflict     Kind = "conflict"     // somebody was faster, or it is busy
-	Forbidden    Kind = "forbidden"    // known, but not allowed
-	Unauthorized Kind = "unauthorized" // not known
-	Exhausted    Kind = "exhausted"    // a budget is used up; comes back by itself
-	Unavailable  Kind = "unavailable"  // a foreign system does not answer; may be tried again
-	Refused      Kind = "refused"      // we do not do it, because it would do harm
-	Internal     Kind = "internal"     // a bug of ours
+	Conflict     Kind = "conflict"     // a concurrent change won, or the object is busy
+	Forbidden    Kind = "forbidden"    // authenticated, but not allowed
+	Unauthorized Kind = "unauthorized" // not authenticated
+	Exhausted    Kind = "exhausted"    // a budget is used up; it refills over time
+	Unavailable  Kind = "unavailable"  // an external system does not answer; may be retried
+	Refused      Kind = "refused"      // the request would do harm
+	Internal     Kind = "internal"     // a bug in this program
 )
 
-// Error is an error for people: what went wrong, to whom, and what to do next.
+// Error is an error for users: what went wrong, with which object, and what to do next.
 type Error struct {
-	Kind Kind
-	Text string // "server db-1 has no cluster"
-	Hint string // "assign it first: talos-manager server assign db-1 --cluster prod"; may be empty
-	Way  string // a field of the request with which it would work: "modernise"; may be empty
-	Err  error  // cause; may be nil
+	Kind           Kind
+	Text           string // "server db-1 has no cluster"
+	Hint           string // "assign it first: talos-manager server assign db-1 --cluster prod"; may be empty
+	SuggestedField string // request field that would make it succeed: "modernise"; may be empty
+	Err            error  // cause; may be nil
 
-	Cause  Cause    // as data, with the ways on that are in Hint; may be empty
-	Places []Place  // in patches that it is about, in the order of Text; may be empty
-	Values []string // that Text quotes, and numbers in it: what was asked for and cannot be
+	Cause     Cause           // machine-readable, with the remedies in Hint; may be empty
+	Locations []PatchLocation // in patches, in the order of Text; may be empty
+	Values    []string        // the rejected values: quoted strings and numbers in Text
 }
 
-// Error is Text and the cause's text.
 func (e *Error) Error() string {
 	switch {
 	case e.Err == nil:
@@ -48,13 +46,12 @@ func (e *Error) Error() string {
 	return e.Text + ": " + e.Err.Error()
 }
 
-// Unwrap gives the cause.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Errorf makes an Error of this kind; a %w in format becomes its cause's text and stays unwrappable.
+// Errorf returns an Error of the given kind. A %w verb wraps its operand, as in fmt.Errorf.
 func Errorf(kind Kind, format string, args ...any) *Error {
 	err := fmt.Errorf(format, args...)
-	e := &Error{Kind: kind, Values: valuesIn(err.Error(), args)}
+	e := &Error{Kind: kind, Values: quotedValues(err.Error(), args)}
 	if _, several := err.(interface{ Unwrap() []error }); several || errors.Unwrap(err) != nil {
 		e.Err = err
 	} else {
@@ -63,8 +60,8 @@ func Errorf(kind Kind, format string, args ...any) *Error {
 	return e
 }
 
-// valuesIn are those of args that a text quotes, and numbers.
-func valuesIn(text string, args []any) (all []string) {
+// quotedValues returns the args that are integers or appear quoted in text.
+func quotedValues(text string, args []any) (all []string) {
 	for _, arg := range args {
 		v := fmt.Sprint(arg)
 		_, number := arg.(int)
@@ -75,7 +72,7 @@ func valuesIn(text string, args []any) (all []string) {
 	return all
 }
 
-// ValuesOf are the values that err and its causes are about.
+// ValuesOf returns the Values of every Error in err's chain.
 func ValuesOf(err error) (all []string) {
 	for err != nil {
 		e, ok := errors.AsType[*Error](err)
@@ -87,42 +84,42 @@ func ValuesOf(err error) (all []string) {
 	return all
 }
 
-// WithHint returns e with the next step for a person. A Way or an Advice among args is kept as data, too.
+// WithHint returns a copy of e with the user's next step. A Remedy or Advice in args is also recorded in e.Cause.
 func (e *Error) WithHint(format string, args ...any) *Error {
-	advice, c := Advise(format, args...), *e
-	c.Hint, c.Cause.Ways = advice.Text, advice.Ways
+	advice, c := Advicef(format, args...), *e
+	c.Hint, c.Cause.Remedies = advice.Text, advice.Remedies
 	return &c
 }
 
-// Because returns e with its cause as data; the ways on are those of its hint.
-func (e *Error) Because(cause Cause) *Error {
+// WithCause returns a copy of e with the given cause. It keeps the remedies of e's hint.
+func (e *Error) WithCause(cause Cause) *Error {
 	c := *e
-	cause.Ways = c.Cause.Ways
+	cause.Remedies = c.Cause.Remedies
 	c.Cause = cause
 	return &c
 }
 
-// WithWay returns e with a field of the request with which it would work.
-func (e *Error) WithWay(field string) *Error {
+// WithSuggestedField returns a copy of e that names the request field that would make the request succeed.
+func (e *Error) WithSuggestedField(field string) *Error {
 	c := *e
-	c.Way = field
+	c.SuggestedField = field
 	return &c
 }
 
-// WayOf finds the way on after err, "" if it has none.
-func WayOf(err error) string {
-	e := find(err, func(e *Error) bool { return e.Way != "" })
-	return e.Way
+// SuggestedFieldOf returns the first SuggestedField in err's chain, or "".
+func SuggestedFieldOf(err error) string {
+	e := findError(err, func(e *Error) bool { return e.SuggestedField != "" })
+	return e.SuggestedField
 }
 
-// find is the outermost error for people in err that has something; an empty one if none has.
-func find(err error, has func(*Error) bool) Error {
+// findError returns the outermost Error in err's chain that satisfies match, or the zero Error.
+func findError(err error, match func(*Error) bool) Error {
 	for err != nil {
 		e, ok := errors.AsType[*Error](err)
 		if !ok {
 			break
 		}
-		if has(e) {
+		if match(e) {
 			return *e
 		}
 		err = e.Err
@@ -130,28 +127,28 @@ func find(err error, has func(*Error) bool) Error {
 	return Error{}
 }
 
-// Hiding is err without its causes, after hide took the secrets out of each text in it.
-func Hiding(err error, hide func(string) string) Error {
-	out, advice := Error{Kind: KindOf(err), Text: hide(err.Error()), Way: WayOf(err)}, AdviceOf(err)
-	out.Hint, out.Cause.Code = hide(advice.Text), CauseOf(err).Code
-	for _, w := range advice.Ways {
-		if hide(w.Command) == w.Command { // else it does not work any more
-			out.Cause.Ways = append(out.Cause.Ways, w)
+// RedactError flattens err into one Error and passes each of its texts through redact to remove secrets.
+func RedactError(err error, redact func(string) string) Error {
+	out, advice := Error{Kind: KindOf(err), Text: redact(err.Error()), SuggestedField: SuggestedFieldOf(err)}, AdviceOf(err)
+	out.Hint, out.Cause.Code = redact(advice.Text), CauseOf(err).Code
+	for _, w := range advice.Remedies {
+		if redact(w.Command) == w.Command { // a redacted command would not work
+			out.Cause.Remedies = append(out.Cause.Remedies, w)
 		}
 	}
 	for _, v := range ValuesOf(err) {
-		if hide(v) == v {
+		if redact(v) == v {
 			out.Values = append(out.Values, v)
 		}
 	}
-	for _, p := range PlacesOf(err) {
-		p.Layer.Owner, p.Patch, p.Path, p.Why = hide(p.Layer.Owner), hide(p.Patch), hide(p.Path), hide(p.Why)
-		out.Places = append(out.Places, p)
+	for _, p := range LocationsOf(err) {
+		p.Layer.Owner, p.Patch, p.Path, p.Reason = redact(p.Layer.Owner), redact(p.Patch), redact(p.Path), redact(p.Reason)
+		out.Locations = append(out.Locations, p)
 	}
 	return out
 }
 
-// KindOf finds the kind of err; an error of nobody's kind is Internal.
+// KindOf returns the kind of the outermost Error in err's chain, or Internal if there is none.
 func KindOf(err error) Kind {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
@@ -159,10 +156,10 @@ func KindOf(err error) Kind {
 	return Internal
 }
 
-// Some names the first of many: "a, b and 3 more".
-func Some(names []string, most int) string {
-	if len(names) <= most+1 { // one more name is no longer than "and 1 more"
+// JoinTruncated joins the first limit names and counts the rest: "a, b and 3 more".
+func JoinTruncated(names []string, limit int) string {
+	if len(names) <= limit+1 { // one more name is no longer than "and 1 more"
 		return strings.Join(names, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:limit], ", "), len(names)-limit)
 }

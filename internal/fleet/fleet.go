@@ -1,5 +1,5 @@
-// Package fleet holds the nouns: accounts, servers, clusters, configs, rules, schematics, operations and
-// events, with their states, their validation and the kinds of error. It is pure: no I/O, no clock of its own.
+// Package fleet defines the records: accounts, servers, clusters, configs, rules, schematics, operations and events, with their
+// states, their validation and the kinds of error. It is pure: it does no I/O and reads no clock.
 package fleet
 
 import (
@@ -9,27 +9,25 @@ import (
 	"github.com/rs/xid"
 )
 
-// NewID makes an identifier for a record: 20 characters of [0-9a-v], ordered by time. Identifiers of
-// providers are never used as ours.
+// NewID returns a new record ID: 20 characters of [0-9a-v], ordered by time. A provider's IDs are never used as record IDs.
 func NewID() string { return xid.New().String() }
 
-// IsID says whether a text is such an identifier, of whatever record.
+// IsID reports whether text has the format of NewID.
 func IsID(text string) bool {
 	_, err := xid.FromString(text)
 	return err == nil
 }
 
-// Provider is where a server comes from.
+// Provider is the company or source that a server comes from.
 type Provider string
 
-// The providers.
 const (
 	HetznerCloud Provider = "hetzner_cloud" // names as in the reference application
 	HetznerRobot Provider = "hetzner_robot"
-	Manual       Provider = "manual" // somebody added the server by address: it is reached, never ordered, armed or reset
+	Manual       Provider = "manual" // added by address; the manager never orders or resets it, or enables its rescue system
 )
 
-// Architecture of a server's processors, in Go's and Talos' words.
+// Architecture is a CPU architecture, named as in Go and Talos.
 type Architecture string
 
 // The architectures Talos runs on.
@@ -38,10 +36,9 @@ const (
 	ARM64 Architecture = "arm64"
 )
 
-// Role of a node in its cluster. It is a field; the name of a server only suggests a default.
+// Role is the role of a node in its cluster. It is stored explicitly; a server's name only suggests a default.
 type Role string
 
-// The roles.
 const (
 	ControlPlane Role = "controlplane"
 	Worker       Role = "worker"
@@ -49,16 +46,16 @@ const (
 
 var dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// CheckName refuses a name that is not a DNS label (RFC 1123): what is "server", "cluster" and so on.
-func CheckName(what, name string) error {
+// CheckName returns an Invalid error unless name is a DNS label (RFC 1123). kind is used in the message: "server", "cluster" and so on.
+func CheckName(kind, name string) error {
 	if dnsLabel.MatchString(name) {
 		return nil
 	}
-	return Errorf(Invalid, "%s name %q is not a DNS label", what, name).
+	return Errorf(Invalid, "%s name %q is not a DNS label", kind, name).
 		WithHint("use 1 to 63 of a-z, 0-9 and '-', with a letter or digit at both ends")
 }
 
-// Account is access to one Robot login or one Cloud project, or holds servers that were added by hand.
+// Account is one Robot login or one Cloud project, or a group of manually added servers.
 type Account struct {
 	ID       string
 	Name     string
@@ -67,14 +64,14 @@ type Account struct {
 	Token     string
 	User      string
 	Password  string
-	Address   string // of the provider's API at which they were used first, "" if they were not yet
+	Address   string // provider API where the credentials were first used; "" if unused
 	CreatedAt time.Time
 	CheckedAt time.Time // zero: never
-	Problem   string    // why the last check or sync failed, "" if it did not
+	Problem   string    // error of the last check or sync; "" if it succeeded
 	SyncedAt  time.Time // zero: never
 }
 
-// Validate checks what can be checked without asking the provider.
+// Validate checks the account without contacting the provider.
 func (a *Account) Validate() error {
 	if err := CheckName("account", a.Name); err != nil {
 		return err
@@ -90,7 +87,7 @@ func (a *Account) Validate() error {
 			return Errorf(Invalid, "account %s needs a webservice user and its password", a.Name).
 				WithHint("create them at https://robot.hetzner.com/preferences/index: Webservice and app settings")
 		}
-	case Manual: // its servers are reached, nobody is asked for them
+	case Manual: // there is no API, so no credentials are needed
 	default:
 		return Errorf(Invalid, "account %s: unknown provider %q", a.Name, a.Provider).
 			WithHint("use %s, %s or %s", HetznerCloud, HetznerRobot, Manual)
@@ -112,30 +109,30 @@ type VSwitch struct {
 type Cluster struct {
 	ID                string
 	Name              string
-	Endpoint          string     // https://host:port of the Kubernetes API
-	Issuer            string     // of the tokens of its service accounts; empty: the endpoint. Kept when the endpoint changes
-	TalosVersion      string     // v1.14.1; of a running cluster: what its nodes run
-	KubernetesVersion string     // v1.36.3; likewise
-	WantedTalos       string     // what its nodes are to run; empty: what they run. Installs use it already: see NextTalos
-	WantedKubernetes  string     // likewise, but nodes join with what the others run
-	KubernetesAhead   Ahead      // parts that have a later version than KubernetesVersion already
-	ConfigForm        string     // see Form; empty: that of TalosVersion. An upgrade keeps it
-	ConfigID          string     // default config of its servers; may be empty
-	SchematicID       string     // default schematic; may be empty: the plain one
-	VSwitchID         string     // may be empty
-	PrivateNetwork    string     // of its servers, "10.0.0.0/16"; may be empty: not known
-	PrivateMTU        int        // 0: what the provider has
-	DiskPolicy        DiskPolicy // of its servers' installs; empty: CleanOnly
-	Secrets           []byte     // Talos secrets bundle, YAML; sealed in the store
-	// Accepts is a second bundle while certificate authorities are exchanged: its nodes believe those in it, too. It has the new ones until all
-	// nodes know them, then the old ones; sealed in the store.
-	Accepts   []byte
-	Former    string // certificates of the authorities that it had earlier, in PEM
-	CreatedAt time.Time
-	// BootstrapServerID is the control plane chosen to bootstrap etcd. It is written once, before the call is
-	// made, and never changed: a second bootstrap splits etcd.
+	Endpoint          string            // https://host:port of the Kubernetes API
+	Issuer            string            // of service account tokens; empty: the endpoint. Kept when the endpoint changes
+	TalosVersion      string            // v1.14.1; in a running cluster, the version that the nodes run
+	KubernetesVersion string            // v1.36.3; likewise
+	WantedTalos       string            // target version; empty: TalosVersion. Installs already use it: see NextTalos
+	WantedKubernetes  string            // target version; new nodes still join with KubernetesVersion
+	KubernetesUpgrade KubernetesUpgrade // components that are already newer than KubernetesVersion
+	ConfigForm        string            // see ConfigFormVersion; empty: TalosVersion. An upgrade keeps it
+	ConfigID          string            // default config of its servers; may be empty
+	SchematicID       string            // default schematic; may be empty: the plain one
+	VSwitchID         string            // may be empty
+	PrivateNetwork    string            // "10.0.0.0/16"; empty if unknown
+	PrivateMTU        int               // 0: the provider's MTU
+	DiskPolicy        DiskPolicy        // for installs of its servers; empty: CleanOnly
+	Secrets           []byte            // Talos secrets bundle, YAML; sealed in the store
+	// AcceptedSecrets is a second bundle whose CAs the nodes also trust during a CA rotation. It holds the new CAs until all
+	// nodes know them, and then the old ones. It is sealed in the store.
+	AcceptedSecrets []byte
+	FormerCAs       string // certificates of the cluster's previous CAs, in PEM
+	CreatedAt       time.Time
+	// BootstrapServerID is the control plane chosen to bootstrap etcd. It is written before the call is made, and only a
+	// person's answer can change it, because a second bootstrap splits etcd.
 	BootstrapServerID string
-	BootstrappedAt    time.Time // zero: the call was not seen to succeed yet
+	BootstrappedAt    time.Time // zero until the call is seen to succeed
 	Health            ClusterHealth
 }
 
@@ -151,7 +148,7 @@ type Config struct {
 	UpdatedAt time.Time
 }
 
-// Layer is the config's.
+// Layer returns the config as a Layer.
 func (c *Config) Layer() Layer {
 	return Layer{Scope: ScopeConfig, OwnerID: c.ID, Contents: c.Contents, Revision: c.Revision, Draft: c.Draft, DraftBase: c.DraftBase, SavedAt: c.UpdatedAt}
 }
@@ -160,20 +157,20 @@ func (c *Config) Layer() Layer {
 type Rule struct {
 	ID        string
 	ClusterID string            // empty: every cluster
-	Match     string            // substring of the server's name
+	Match     string            // substring of the server's name, or a selector; see parseMatch
 	Labels    map[string]string // key -> value
 	Taints    []Taint
 	CreatedAt time.Time
 }
 
-// Taint of a Kubernetes node.
+// Taint is a taint of a Kubernetes node.
 type Taint struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
 	Effect string `json:"effect"` // NoSchedule, PreferNoSchedule or NoExecute
 }
 
-// Schematic is what the image factory builds an image from.
+// Schematic describes an image for the image factory to build.
 type Schematic struct {
 	ID        string
 	Name      string
@@ -181,8 +178,8 @@ type Schematic struct {
 	CreatedAt time.Time
 }
 
-// Subjects are what events are about.
-var Subjects = []string{"server", "cluster", "account", "config", "schematic", "rule", "operation", "notifier", "token", "login", "settings"}
+// EventSubjects lists the values of Event.Subject.
+var EventSubjects = []string{"server", "cluster", "account", "config", "schematic", "rule", "operation", "notifier", "token", "login", "settings"}
 
 // Event is a line of the audit log: who did what, or what happened by itself and why.
 type Event struct {

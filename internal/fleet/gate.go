@@ -9,64 +9,63 @@ import (
 	"time"
 )
 
-// Gate is something that has to be so before the next node of a roll-out begins: a cluster has those that people gave it.
+// Gate is a user-defined condition of a cluster that must hold before a roll-out moves on to the next node.
 type Gate struct {
 	ClusterID string    `json:"-"`
 	Name      string    `json:"-"`
 	CreatedAt time.Time `json:"-"`
 
 	Check GateCheck `json:"check"`
-	// Of an object: which ones, and what has to be true of each, in CEL.
-	Kind       string `json:"kind,omitempty"` // with its version, as manifests have both: apps/v1/Deployment
+	// For GateObject: the objects to check, and the CEL expression that must be true of each.
+	Kind       string `json:"kind,omitempty"` // API version and kind: apps/v1/Deployment
 	Namespace  string `json:"namespace,omitempty"`
-	Object     string `json:"object,omitempty"` // its name
+	Object     string `json:"object,omitempty"` // name of the object
 	Selector   string `json:"selector,omitempty"`
 	Expression string `json:"expression,omitempty"`
-	// Of an address: what it has to answer.
+	// For GateHTTP: the URL and the status that it must return.
 	URL    string `json:"url,omitempty"`
 	Status int    `json:"status,omitempty"`
 
-	For    time.Duration `json:"for"`    // so long it has to say yes without a break
-	Within time.Duration `json:"within"` // after that, a person is asked
+	StableFor time.Duration `json:"for"`    // how long the check must pass without interruption
+	Timeout   time.Duration `json:"within"` // after this, the roll-out asks a person
 }
 
-// GateCheck is what a gate looks at.
+// GateCheck is the type of check that a gate runs.
 type GateCheck string
 
-// What gates look at.
 const (
 	GateNodes  GateCheck = "nodes"  // all nodes are Ready
 	GatePods   GateCheck = "pods"   // no more pods are unready than before the roll-out
 	GateEtcd   GateCheck = "etcd"   // etcd has its quorum, and no alarm
 	GateObject GateCheck = "object" // an expression is true of objects in Kubernetes
-	GateHTTP   GateCheck = "http"   // an address answers with a status
+	GateHTTP   GateCheck = "http"   // a URL returns the expected status
 )
 
-// How long a gate has to say yes, and how long people wait for it, if they say nothing.
+// Defaults and limits of Gate.StableFor and Gate.Timeout.
 const (
-	GateFor    = 30 * time.Second
-	GateWithin = 15 * time.Minute
-	mostWithin = 24 * time.Hour
+	DefaultGateStableFor = 30 * time.Second
+	DefaultGateTimeout   = 15 * time.Minute
+	maxGateTimeout       = 24 * time.Hour
 )
 
-var gateName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var gateNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// Complete fills in what a gate does not say, and refuses one that could never say yes. Its expression is not read here.
-func (g *Gate) Complete() error {
-	if !gateName.MatchString(g.Name) {
+// Normalize fills in defaults and rejects a gate that could never pass. It does not parse the expression.
+func (g *Gate) Normalize() error {
+	if !gateNamePattern.MatchString(g.Name) {
 		return Errorf(Invalid, "%q is no name for a gate", g.Name).WithHint("use small letters, digits and dashes: shop-answers")
 	}
 	if g.Check == "" {
-		g.Check = g.means()
+		g.Check = g.inferCheck()
 	}
-	if g.For == 0 {
-		g.For = GateFor
+	if g.StableFor == 0 {
+		g.StableFor = DefaultGateStableFor
 	}
-	if g.Within == 0 {
-		g.Within = max(GateWithin, 2*g.For)
+	if g.Timeout == 0 {
+		g.Timeout = max(DefaultGateTimeout, 2*g.StableFor)
 	}
-	if g.For < 0 || g.Within <= g.For || g.Within > mostWithin {
-		return Errorf(Invalid, "gate %s cannot say yes for %s within %s", g.Name, InWords(g.For), InWords(g.Within)).WithHint("the second has to be the longer one, and at most %s", InWords(mostWithin))
+	if g.StableFor < 0 || g.Timeout <= g.StableFor || g.Timeout > maxGateTimeout {
+		return Errorf(Invalid, "gate %s cannot say yes for %s within %s", g.Name, FormatDuration(g.StableFor), FormatDuration(g.Timeout)).WithHint("the second has to be the longer one, and at most %s", FormatDuration(maxGateTimeout))
 	}
 	switch object, address := g.Kind+g.Namespace+g.Object+g.Selector+g.Expression != "", g.URL != "" || g.Status != 0; {
 	case object && g.Check != GateObject || address && g.Check != GateHTTP:
@@ -81,8 +80,8 @@ func (g *Gate) Complete() error {
 	return Errorf(Invalid, "gate %s does not say what to look at", g.Name).WithHint("call it nodes, pods or etcd, or give it an object with an expression, or an address")
 }
 
-// means is what a gate looks at that does not say so: what it has something for, or what it is called.
-func (g *Gate) means() GateCheck {
+// inferCheck derives the check from the fields that are set, or else from the gate's name.
+func (g *Gate) inferCheck() GateCheck {
 	switch {
 	case g.URL != "":
 		return GateHTTP
@@ -122,8 +121,8 @@ func (g *Gate) checkURL() error {
 	return nil
 }
 
-// Says is what a gate wants, for people.
-func (g *Gate) Says() string {
+// Description returns the gate's condition for display.
+func (g *Gate) Description() string {
 	switch g.Check {
 	case GateNodes:
 		return "all nodes are Ready"

@@ -2,22 +2,22 @@ package fleet
 
 import "time"
 
-// Grant is a file that opens a cluster, as it was handed out to somebody. The file itself is kept nowhere.
+// Grant records a talosconfig or kubeconfig that was issued. The file itself is not stored.
 type Grant struct {
 	ID        string    `json:"-"`
 	ClusterID string    `json:"-"`
 	At        time.Time `json:"-"`
-	Until     time.Time `json:"-"`
+	ExpiresAt time.Time `json:"-"`
 
-	Opens API      `json:"opens"`
-	For   string   `json:"for"` // the person or program that uses it
-	By    string   `json:"by"`  // who fetched it
-	As    []string `json:"as"`  // roles of Talos, or groups of Kubernetes
+	API      API      `json:"opens"`
+	Holder   string   `json:"for"` // the person or program that uses it
+	IssuedBy string   `json:"by"`  // the user who downloaded it
+	Roles    []string `json:"as"`  // Talos roles or Kubernetes groups
 
-	Certificate string `json:"certificate,omitempty"` // of the client in the file: its SHA-256, hex; "" if it was handed out before these were kept
+	Certificate string `json:"certificate,omitempty"` // SHA-256 of the client certificate, hex; "" if issued before this was recorded
 }
 
-// API is what a file opens.
+// API names the cluster API that a Grant gives access to.
 type API string
 
 // The two APIs of a cluster.
@@ -26,5 +26,5 @@ const (
 	KubernetesAPI API = "kubernetes"
 )
 
-// GrantEndsSoon is before the end of a grant: then it is time for another one.
-const GrantEndsSoon = 14 * 24 * time.Hour
+// GrantRenewalWindow is how long before its expiry a grant should be replaced.
+const GrantRenewalWindow = 14 * 24 * time.Hour

@@ -2,47 +2,46 @@ package fleet
 
 import "time"
 
-// Finding is whether something is well, since when, and why not.
-type Finding struct {
-	OK    bool      `json:"OK"`
-	Since time.Time `json:"Since"` // zero: nobody looked yet
-	Why   string    `json:"Why"`   // "" while it is well
+// HealthStatus is the result of a repeated health check: whether it passes, since when, and why not.
+type HealthStatus struct {
+	OK     bool      `json:"OK"`
+	Since  time.Time `json:"Since"` // zero: never checked
+	Reason string    `json:"Why"`   // "" while OK
 }
 
-// Known says whether somebody looked.
-func (f Finding) Known() bool { return !f.Since.IsZero() }
+// Known reports whether the check has ever run.
+func (s HealthStatus) Known() bool { return !s.Since.IsZero() }
 
-// Now is the finding after another look. Since stays while the answer is the same.
-func (f Finding) Now(why string, at time.Time) Finding {
-	well := why == ""
-	if !f.Known() || f.OK != well {
-		f.Since = at
+// WithResult returns the status after a new check; an empty problem means healthy. Since changes only when OK does.
+func (s HealthStatus) WithResult(problem string, at time.Time) HealthStatus {
+	ok := problem == ""
+	if !s.Known() || s.OK != ok {
+		s.Since = at
 	}
-	f.OK, f.Why = well, why
-	return f
+	s.OK, s.Reason = ok, problem
+	return s
 }
 
-// ClusterHealth is what was last seen of a running cluster as a whole. How its nodes are is in the servers' records.
+// ClusterHealth is the last observed health of a running cluster as a whole. The health of each node is in its Server.
 type ClusterHealth struct {
-	API      Finding      `json:"API"`      // whether any control plane answers for Kubernetes
-	Endpoint Finding      `json:"Endpoint"` // whether the cluster's endpoint does
-	Etcd     Finding      `json:"Etcd"`     // whether etcd has its quorum
-	Talos    Finding      `json:"Talos"`    // whether any control plane's Talos answers to us
+	API      HealthStatus `json:"API"`      // the Kubernetes API of any control plane answers
+	Endpoint HealthStatus `json:"Endpoint"` // the cluster's endpoint answers
+	Etcd     HealthStatus `json:"Etcd"`     // etcd has its quorum
+	Talos    HealthStatus `json:"Talos"`    // the Talos API of any control plane answers
 	Members  []EtcdMember `json:"Members"`
 }
 
-// EtcdMember is a member of a cluster's etcd.
 type EtcdMember struct {
 	ID      uint64 `json:"ID"`
-	Name    string `json:"Name"`    // of its node; "" while it has just joined
-	Address string `json:"Address"` // of its node, likewise
+	Name    string `json:"Name"`    // node name; "" just after it has joined
+	Address string `json:"Address"` // node address; "" just after it has joined
 	Leader  bool   `json:"Leader"`
 	Learner bool   `json:"Learner"` // it has no vote yet
-	Running bool   `json:"Running"` // its own node says so
+	Running bool   `json:"Running"` // as reported by its own node
 }
 
-// Votes counts the members that vote, and those of them that run.
-func (h ClusterHealth) Votes() (running, voters int) {
+// CountVoters returns the number of running voting members and of all voting members.
+func (h ClusterHealth) CountVoters() (running, voters int) {
 	for _, m := range h.Members {
 		if m.Learner {
 			continue
@@ -55,7 +54,7 @@ func (h ClusterHealth) Votes() (running, voters int) {
 	return running, voters
 }
 
-// Leader is the name of etcd's leader, "" if none is known.
+// Leader returns the name of etcd's leader, or "" if none is known.
 func (h ClusterHealth) Leader() string {
 	for _, m := range h.Members {
 		if m.Leader {

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// DiskPolicy says what an install may overwrite without asking. What it may not, it asks for by serial number.
+// DiskPolicy sets what an install may overwrite without asking. For any other disk, the user must confirm its serial number.
 type DiskPolicy string
 
-// The policies. Empty is CleanOnly, or what the cluster says.
+// The policies. Empty means the cluster's policy, or else CleanOnly.
 const (
 	CleanOnly DiskPolicy = "clean-only" // blank disks only
-	WipeOurs  DiskPolicy = "wipe-ours"  // and the disk that an install of ours wrote on this server before
-	WipeAll   DiskPolicy = "wipe-all"   // and whatever is listed on the chosen disk
+	WipeOurs  DiskPolicy = "wipe-ours"  // also the disk that our previous install of this server wrote
+	WipeAll   DiskPolicy = "wipe-all"   // also anything listed on the chosen disk
 )
 
-// Check refuses an unknown policy.
+// Check rejects an unknown policy.
 func (p DiskPolicy) Check() error {
 	switch p {
 	case "", CleanOnly, WipeOurs, WipeAll:
@@ -26,16 +26,16 @@ func (p DiskPolicy) Check() error {
 	return Errorf(Invalid, "unknown disk policy %q", p).WithHint("use %s, %s or %s", CleanOnly, WipeOurs, WipeAll)
 }
 
-// Delivery is the way a config takes to its machine.
+// Delivery is how a machine config reaches its machine.
 type Delivery string
 
-// The ways. Empty is Pull.
+// The delivery methods. Empty means Pull.
 const (
 	Pull Delivery = "pull" // the machine fetches it from us (talos.config=)
-	Push Delivery = "push" // we hand it to the maintenance API, for machines that cannot reach us
+	Push Delivery = "push" // we send it to the maintenance API, for machines that cannot reach us
 )
 
-// Check refuses an unknown way.
+// Check rejects an unknown delivery method.
 func (d Delivery) Check() error {
 	switch d {
 	case "", Pull, Push:
@@ -44,17 +44,17 @@ func (d Delivery) Check() error {
 	return Errorf(Invalid, "unknown delivery %q", d).WithHint("use %s or %s", Pull, Push)
 }
 
-// BootMethod is how Talos gets to run on a machine the first time.
+// BootMethod is how Talos is started on a machine for the first time.
 type BootMethod string
 
 // The methods. Empty is BootImage.
 const (
 	BootImage BootMethod = "image" // its image is written to the disk, and the disk is booted
 	BootKexec BootMethod = "kexec" // its kernel is started from the rescue system; Talos installs itself
-	BootAuto  BootMethod = "auto"  // kexec when the budget of restarts is short, else image
+	BootAuto  BootMethod = "auto"  // kexec when the restart budget is low, else image
 )
 
-// Check refuses an unknown method.
+// Check rejects an unknown boot method.
 func (b BootMethod) Check() error {
 	switch b {
 	case "", BootImage, BootKexec, BootAuto:
@@ -63,7 +63,7 @@ func (b BootMethod) Check() error {
 	return Errorf(Invalid, "unknown boot method %q", b).WithHint("use %s, %s or %s", BootImage, BootKexec, BootAuto)
 }
 
-// CheckImageSHA256 refuses what is no checksum of an image file; "" is one that nobody knows.
+// CheckImageSHA256 returns an Invalid error unless sum is 64 hex digits, or empty for unknown.
 func CheckImageSHA256(sum string) error {
 	if sum == "" {
 		return nil
@@ -74,49 +74,49 @@ func CheckImageSHA256(sum string) error {
 	return nil
 }
 
-// Installed is what an install of ours wrote last on a server. The zero value: nothing.
-type Installed struct {
+// InstallRecord describes what our last install wrote on a server. The zero value means that there was none.
+type InstallRecord struct {
 	Disk      string     `json:"Disk"`   // Disk.ID
-	Serial    string     `json:"Serial"` // its serial number, for people
+	Serial    string     `json:"Serial"` // serial number of the disk, for display
 	ClusterID string     `json:"ClusterID"`
-	Cluster   string     `json:"Cluster"` // its name then
+	Cluster   string     `json:"Cluster"` // the cluster's name at the time
 	At        time.Time  `json:"At"`
-	Boot      BootMethod `json:"Boot"` // BootKexec if Talos installed itself; its config says where to
+	Boot      BootMethod `json:"Boot"` // BootKexec if Talos installed itself, to the disk in its config
 }
 
-// Today are the server's facts as far as they hold today. What was read before its last install says nothing of the disk that
-// was written since, and of the others only what was there then.
-func (s *Server) Today() Facts {
+// CurrentFacts returns the server's facts, adjusted for an install that ran after they were read. The install disk is shown as
+// holding Talos, and the other disks are marked Stale.
+func (s *Server) CurrentFacts() Facts {
 	f := s.Facts
 	if f.At.IsZero() || !f.At.Before(s.Installed.At) {
 		return f
 	}
 	f.Disks = slices.Clone(f.Disks)
 	for i, d := range f.Disks {
-		if !f.Wrote(s.Installed, d) {
-			f.Disks[i].Earlier = true
+		if !f.IsInstalledDisk(s.Installed, d) {
+			f.Disks[i].Stale = true
 			continue
 		}
 		was := f.Disks[i]
-		f.Arrays = slices.DeleteFunc(slices.Clone(f.Arrays), func(a Array) bool { return slices.ContainsFunc(a.Members, was.holds) })
+		f.Arrays = slices.DeleteFunc(slices.Clone(f.Arrays), func(a Array) bool { return slices.ContainsFunc(a.Members, was.hasDevice) })
 		d.Partitions, d.Signatures, d.BootCode = nil, []string{"gpt"}, false
-		d.Talos = &EarlierTalos{Cluster: s.Installed.Cluster}
+		d.Talos = &ExistingTalos{Cluster: s.Installed.Cluster}
 		d.Contents = []string{"what our last install wrote"}
 		f.Disks[i] = d
 	}
 	return f
 }
 
-// Wrote says whether a disk is the one that an install wrote. One without a name of its own is, if no other lacks one.
-func (f *Facts) Wrote(was Installed, d Disk) bool {
-	if was.Disk != "" || was.At.IsZero() || d.ID() != "" {
-		return d.Called(was.Disk)
+// IsInstalledDisk reports whether install wrote d. A disk without an ID qualifies only if it is the only such disk.
+func (f *Facts) IsInstalledDisk(install InstallRecord, d Disk) bool {
+	if install.Disk != "" || install.At.IsZero() || d.ID() != "" {
+		return d.MatchesID(install.Disk)
 	}
-	nameless := slices.DeleteFunc(slices.Clone(f.Disks), func(d Disk) bool { return d.ID() != "" || d.SizeBytes < MinDisk })
+	nameless := slices.DeleteFunc(slices.Clone(f.Disks), func(d Disk) bool { return d.ID() != "" || d.SizeBytes < MinDiskBytes })
 	return len(nameless) == 1 && nameless[0].Name == d.Name
 }
 
-// NodeUUID is the UUID by which the machine's Talos goes: the override in META where we wrote one, else the board's.
+// NodeUUID returns the UUID that Talos reports: the override that we wrote to META, if any, or else the board's.
 func (s *Server) NodeUUID() string {
 	if s.UUIDOverride != "" {
 		return s.UUIDOverride

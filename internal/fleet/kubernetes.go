@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Parts of Kubernetes with an image of their own in machine configs.
+// Kubernetes components that have their own image in machine configs.
 const (
 	APIServer         = "kube-apiserver"
 	ControllerManager = "kube-controller-manager"
@@ -15,61 +15,64 @@ const (
 	Kubelet           = "kubelet"
 )
 
-// KubernetesParts lists them in the order in which they are upgraded: none may be newer than an API server. Those before the kubelet are in the
-// machine configs of control planes only.
-func KubernetesParts() []string {
+// KubernetesComponents returns the components in upgrade order: none may be newer than an API server. All but the kubelet appear
+// only in the machine configs of control planes.
+func KubernetesComponents() []string {
 	return []string{APIServer, ControllerManager, Scheduler, Proxy, Kubelet}
 }
 
-// Ahead is how far an upgrade of Kubernetes has come with the parts of the control planes, while the kubelets have the version before. Zero: there is
-// none. If Version equals the kubelets' version, the upgrade was abandoned and the control planes are being rolled back.
-type Ahead struct {
-	Version string   `json:"version,omitempty"`
-	Parts   []string `json:"parts,omitempty"`
-	// Dropped are the versions that were given up for Version, oldest first. Parts may still run them.
-	Dropped []string `json:"dropped,omitempty"`
+// KubernetesUpgrade is the progress of an upgrade through the control plane components, while the kubelets still run the
+// previous version. The zero value means no upgrade. If Version equals the kubelets' version, the upgrade was abandoned and the
+// control planes are being rolled back.
+type KubernetesUpgrade struct {
+	Version    string   `json:"version,omitempty"`
+	Components []string `json:"parts,omitempty"`
+	// Abandoned lists the earlier targets that Version replaced, oldest first. Components may still run them.
+	Abandoned []string `json:"dropped,omitempty"`
 }
 
-// Has says whether a part is to run the new version already.
-func (a Ahead) Has(part string) bool { return slices.Contains(a.Parts, part) }
+// Has reports whether the component should already run Version.
+func (u KubernetesUpgrade) Has(component string) bool {
+	return slices.Contains(u.Components, component)
+}
 
 // Involves reports whether an API server may run a version because of this upgrade.
-func (a Ahead) Involves(version string) bool {
-	return a.Version == version || slices.Contains(a.Dropped, version)
+func (u KubernetesUpgrade) Involves(version string) bool {
+	return u.Version == version || slices.Contains(u.Abandoned, version)
 }
 
-// Toward is the upgrade with another target. Within a minor, the parts that were ahead follow at once. To another minor, they go one by one again:
-// none may be newer than an API server.
-func (a Ahead) Toward(version string) Ahead {
-	if a.Version == version {
-		return a
+// Retarget returns the upgrade with a new target version. Within a minor release, the upgraded components follow at once. For
+// another minor release they go one by one again, because none may be newer than an API server.
+func (u KubernetesUpgrade) Retarget(version string) KubernetesUpgrade {
+	if u.Version == version {
+		return u
 	}
-	next := Ahead{Version: version}
-	if a.Version != "" {
-		next.Dropped = append(slices.Clone(a.Dropped), a.Version)
+	next := KubernetesUpgrade{Version: version}
+	if u.Version != "" {
+		next.Abandoned = append(slices.Clone(u.Abandoned), u.Version)
 	}
-	if sameMinor(a.Version, version) {
-		next.Parts = slices.Clone(a.Parts)
+	if sameMinor(u.Version, version) {
+		next.Components = slices.Clone(u.Components)
 	}
 	return next
 }
 
-// WantedAhead is KubernetesAhead as far as it is still wanted. If the cluster is to stay at the version that it runs, no part is ahead any more.
-func (c Cluster) WantedAhead() Ahead {
-	a := c.KubernetesAhead
+// WantedKubernetesUpgrade returns c.KubernetesUpgrade, or its rollback if the cluster should stay at its current version.
+func (c Cluster) WantedKubernetesUpgrade() KubernetesUpgrade {
+	a := c.KubernetesUpgrade
 	if a.Version == "" || c.NextKubernetes() != c.KubernetesVersion {
 		return a
 	}
-	a = a.Toward(c.KubernetesVersion)
-	a.Parts = nil
+	a = a.Retarget(c.KubernetesVersion)
+	a.Components = nil
 	return a
 }
 
-// KubernetesProgress says for people what is left of an upgrade of Kubernetes, "" if nothing is.
+// KubernetesProgress describes an unfinished Kubernetes upgrade for display. It returns "" if there is none.
 func (c Cluster) KubernetesProgress(servers []Server) string {
-	switch a := c.KubernetesAhead; {
-	case a.Version == c.KubernetesVersion && len(a.Dropped) > 0:
-		return "half-way back from " + a.Dropped[len(a.Dropped)-1]
+	switch a := c.KubernetesUpgrade; {
+	case a.Version == c.KubernetesVersion && len(a.Abandoned) > 0:
+		return "half-way back from " + a.Abandoned[len(a.Abandoned)-1]
 	case a.Version != "":
 		return "half-way to " + a.Version
 	}
@@ -89,7 +92,7 @@ func (c Cluster) KubernetesProgress(servers []Server) string {
 	return fmt.Sprintf("%d kubelets differ", others)
 }
 
-// sameMinor reports whether two releases, as v1.37.0, are of one minor.
+// sameMinor reports whether two versions, such as v1.37.0, belong to the same minor release.
 func sameMinor(a, b string) bool {
 	x, y := strings.SplitN(a, ".", 3), strings.SplitN(b, ".", 3)
 	return len(x) == 3 && len(y) == 3 && x[0] == y[0] && x[1] == y[1]

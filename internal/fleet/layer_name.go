@@ -2,7 +2,7 @@ package fleet
 
 import "strings"
 
-// Name is what commands and the API call a layer: config/base, cluster/prod, role/prod/worker, server/db-1.
+// Name returns the layer's name in commands and the API: config/base, cluster/prod, role/prod/worker, server/db-1.
 func (r LayerRef) Name() string {
 	if r.Scope == ScopeRole {
 		return string(r.Scope) + "/" + r.Owner + "/" + string(r.Role)
@@ -10,8 +10,8 @@ func (r LayerRef) Name() string {
 	return string(r.Scope) + "/" + r.Owner
 }
 
-// LayerNamed reads the name of a layer.
-func LayerNamed(name string) (LayerRef, error) {
+// ParseLayerRef is the inverse of LayerRef.Name.
+func ParseLayerRef(name string) (LayerRef, error) {
 	parts := strings.Split(name, "/")
 	scope := Scope(parts[0])
 	switch {

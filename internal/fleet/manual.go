@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// ManualAccount is the name of the account that servers come into which somebody adds without naming one.
+// ManualAccount is the name of the default account for servers that are added by address.
 const ManualAccount = "manual"
 
-// ParseAddress reads where a server is reached by SSH: an IPv4 or IPv6 address and, unless it is 22, a port:
-// "203.0.113.10", "203.0.113.10:2222", "2001:db8::1", "[2001:db8::1]:2222". Names are refused: one may lead to another
-// machine tomorrow, and an install overwrites a disk.
-func ParseAddress(text string) (netip.AddrPort, error) {
+// ParseSSHAddress parses an IP address with an optional port, 22 by default: "203.0.113.10", "203.0.113.10:2222", "2001:db8::1",
+// "[2001:db8::1]:2222". It rejects host names, because a name may later resolve to another machine and an install overwrites a
+// disk.
+func ParseSSHAddress(text string) (netip.AddrPort, error) {
 	text = strings.TrimSpace(text)
 	at, err := netip.ParseAddrPort(text)
 	if err != nil {
@@ -37,8 +37,8 @@ func ParseAddress(text string) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(a, at.Port()), nil
 }
 
-// SSHPort is the port of the server's rescue system; 0 is the usual one. A provider's rescue systems have that; of
-// servers that were added by hand, ProviderID says it.
+// SSHPort returns the port of the server's rescue system, or 0 for the default. Only servers added by address can have another
+// port, which is part of their ProviderID.
 func (s *Server) SSHPort() int {
 	if s.Provider != Manual {
 		return 0
@@ -50,7 +50,7 @@ func (s *Server) SSHPort() int {
 	return int(at.Port())
 }
 
-// SetAddress has a server that was added by hand be reached there: its ProviderID is the address with the port.
+// SetAddress sets the SSH address of a manually added server. The address and port become its ProviderID.
 func (s *Server) SetAddress(at netip.AddrPort) {
 	s.ProviderID, s.IPv4, s.IPv6 = at.String(), "", ""
 	if at.Addr().Is4() {
@@ -60,12 +60,11 @@ func (s *Server) SetAddress(at netip.AddrPort) {
 	}
 }
 
-// HostKeys are the SHA-256 fingerprints that the operator gave of the rescue system's SSH host keys: one of these must
-// answer. None: whatever answers first is pinned for the operation.
+// HostKeys returns the SHA-256 fingerprints that the operator gave for the rescue system's SSH host keys. The server must
+// present one of them. If there are none, the first key seen is pinned for the operation.
 func (s *Server) HostKeys() []string { return strings.Fields(s.HostKey) }
 
-// ParseHostKeys reads fingerprints as ssh-keygen prints them, one or several: "SHA256:…". It gives them with one space
-// between.
+// ParseHostKeys parses one or more fingerprints as ssh-keygen prints them ("SHA256:…") and returns them separated by single spaces.
 func ParseHostKeys(text string) (string, error) {
 	words := strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ' ' || r == '\n' || r == '\t' || r == '\r' })
 	var keys []string

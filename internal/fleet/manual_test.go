@@ -8,7 +8,7 @@ import (
 func TestParseAddress(t *testing.T) {
 	for _, tc := range []struct {
 		text, want string
-		port       int // of the server: 0 is the usual one
+		port       int // 0 is the default port
 		address    string
 		refusal    string
 	}{
@@ -31,7 +31,7 @@ func TestParseAddress(t *testing.T) {
 		{"255.255.255.255", "", 0, "", "not the address of a machine"},
 		{"ff02::1", "", 0, "", "not the address of a machine"},
 	} {
-		at, err := ParseAddress(tc.text)
+		at, err := ParseSSHAddress(tc.text)
 		if tc.refusal != "" {
 			if err == nil || !strings.Contains(err.Error(), tc.refusal) || HintOf(err) == "" || KindOf(err) != Invalid {
 				t.Errorf("%q: got %v, %v", tc.text, at, err)

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Nearest lists those of the known words which somebody may have meant who wrote another, nearest first, three at
-// most: words that differ in a few letters, and longer ones that contain what was written.
-func Nearest(word string, known []string) []string {
+// SimilarWords returns up to three known words that word may be a misspelling of, closest first. A candidate differs in a few
+// letters or contains word.
+func SimilarWords(word string, known []string) []string {
 	type near struct {
 		word     string
 		distance int
@@ -16,7 +16,7 @@ func Nearest(word string, known []string) []string {
 	var all []near
 	lower := strings.ToLower(word)
 	for _, k := range known {
-		d := distance(lower, strings.ToLower(k))
+		d := editDistance(lower, strings.ToLower(k))
 		switch {
 		case k == word:
 		case d <= max(1, len(word)/3):
@@ -30,15 +30,15 @@ func Nearest(word string, known []string) []string {
 	var words []string
 	for _, n := range all[:min(len(all), 3)] {
 		if all[0].distance < len(word) && n.distance < len(word) && n.distance > all[0].distance+1 {
-			continue // nobody means it who is so much nearer to another
+			continue // another word is much closer
 		}
 		words = append(words, n.word)
 	}
 	return words
 }
 
-// distance is how many letters have to be added, taken away, replaced or swapped with their neighbour.
-func distance(a, b string) int {
+// editDistance counts the insertions, deletions, substitutions and adjacent swaps that turn a into b.
+func editDistance(a, b string) int {
 	before, last := []int(nil), make([]int, len(b)+1)
 	for j := range last {
 		last[j] = j

@@ -20,7 +20,7 @@ func TestNearestWordsAreWhatSomebodyMeant(t *testing.T) {
 		{"nothing at all", "", nil},
 		{"the word itself is no suggestion", "restart", nil},
 	} {
-		if got := Nearest(c.word, known); !slices.Equal(got, c.want) {
+		if got := SimilarWords(c.word, known); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.why, got, c.want)
 		}
 	}

@@ -5,32 +5,34 @@ import (
 	"strings"
 )
 
-var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+var invalidNameChars = regexp.MustCompile(`[^a-z0-9]+`)
 
-// NodeName makes a name that a node can have of a server's: of db1.example.com it is db1, of "Web server_7" web-server-7.
+// NodeName derives a valid node name from a server's name: db1.example.com becomes db1, and "Web server_7" becomes web-server-7.
 func NodeName(server string) string {
 	first, _, _ := strings.Cut(strings.ToLower(server), ".")
 	if dnsLabel.MatchString(first) {
 		return first
 	}
-	return wholeNodeName(server)
+	return fullNodeName(server)
 }
 
-// wholeNodeName makes a name of all of a server's: db1-example-com.
-func wholeNodeName(server string) string {
-	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(server), "-"), "-")
+// fullNodeName is like NodeName but keeps the domain: db1-example-com.
+func fullNodeName(server string) string {
+	name := strings.Trim(invalidNameChars.ReplaceAllString(strings.ToLower(server), "-"), "-")
 	if name == "" {
 		return "node"
 	}
 	return strings.TrimRight(name[:min(len(name), 60)], "-")
 }
 
-// NodeNames are names that the node of a server can have, the best first.
-func NodeNames(server string) []string { return []string{NodeName(server), wholeNodeName(server)} }
+// NodeNameCandidates returns possible node names for a server, best first.
+func NodeNameCandidates(server string) []string {
+	return []string{NodeName(server), fullNodeName(server)}
+}
 
-// NodeNameNote says what follows from a node that is called otherwise than its server at Hetzner; "" if it is not. Source:
+// NodeNameWarning returns a warning if the node's name differs from the server's name at Hetzner, or else "". Source:
 // hcloud-cloud-controller-manager, which finds a dedicated or cloud server by the name of its node.
-func (s *Server) NodeNameNote() string {
+func (s *Server) NodeNameWarning() string {
 	name := s.Hostname()
 	if !s.Assignment.Assigned() || name == s.Name || s.Provider == Manual {
 		return ""

@@ -8,36 +8,34 @@ import (
 	"time"
 )
 
-// Notifier is where people are told what needs them, and when it is over.
+// Notifier is a destination for messages about things that need attention, and about their resolution.
 type Notifier struct {
 	ID      string
 	Name    string
 	Kind    NotifierKind
-	Address string // where it goes; secret, for who knows one of a chat can write there
-	// Quiet are times, as ParseWindow reads them, in which only what is urgent is told. The rest comes after them.
-	Quiet      []string
-	TimeZone   string // of Quiet; "": UTC
+	Address string // secret, because anyone who knows a chat's webhook URL can post there
+	// QuietHours are windows, in the syntax of ParseWindow, during which only urgent notices are sent. Other notices are sent afterwards.
+	QuietHours []string
+	TimeZone   string // of QuietHours; "": UTC
 	UrgentOnly bool
 	CreatedAt  time.Time
-	Problem    string // why the last message did not arrive, "" if it did
+	Problem    string // why the last message failed; "" if it was delivered
 	ProblemAt  time.Time
 }
 
-// NotifierKind is how messages go out.
+// NotifierKind is the protocol that a notifier uses.
 type NotifierKind string
 
-// Kinds of notifiers.
 const (
 	Webhook NotifierKind = "webhook" // JSON
-	Slack   NotifierKind = "slack"   // what else takes Slack's messages: Mattermost, Rocket.Chat, Discord with /slack
+	Slack   NotifierKind = "slack"   // also compatible services: Mattermost, Rocket.Chat, Discord with /slack
 	Ntfy    NotifierKind = "ntfy"
 	Email   NotifierKind = "email" // addresses, comma-separated
 )
 
-// NotifierKinds are all of them.
+// NotifierKinds lists every NotifierKind.
 var NotifierKinds = []NotifierKind{Slack, Email, Ntfy, Webhook}
 
-// Validate refuses a notifier that could tell nobody.
 func (n *Notifier) Validate() error {
 	if err := CheckName("notifier", n.Name); err != nil {
 		return err
@@ -51,7 +49,7 @@ func (n *Notifier) Validate() error {
 	if _, err := time.LoadLocation(n.TimeZone); err != nil || n.TimeZone == "Local" {
 		return Errorf(Invalid, "there is no time zone %q", n.TimeZone).WithHint("write it as Europe/Berlin")
 	}
-	for _, text := range n.Quiet {
+	for _, text := range n.QuietHours {
 		if _, err := ParseWindow(text); err != nil {
 			return Errorf(Invalid, "%q are no quiet hours", text).WithHint("write days and times: daily 22:00-07:00, Sat-Sun 00:00-24:00")
 		}
@@ -76,8 +74,8 @@ func (n *Notifier) checkAddress() error {
 	return nil
 }
 
-// Shown is the address without what opens it.
-func (n *Notifier) Shown() string {
+// RedactedAddress returns the address without the secret parts of its URL.
+func (n *Notifier) RedactedAddress() string {
 	if n.Kind == Email {
 		return n.Address
 	}
@@ -88,32 +86,32 @@ func (n *Notifier) Shown() string {
 	return u.Scheme + "://" + u.Host + "/…"
 }
 
-// QuietAt says whether only what is urgent is told at a time.
-func (n *Notifier) QuietAt(t time.Time) bool {
+// IsQuietAt reports whether t is within the notifier's quiet hours.
+func (n *Notifier) IsQuietAt(t time.Time) bool {
 	zone, err := time.LoadLocation(n.TimeZone)
 	if err != nil {
 		zone = time.UTC
 	}
 	t = t.In(zone)
-	return slices.ContainsFunc(n.Quiet, func(text string) bool {
+	return slices.ContainsFunc(n.QuietHours, func(text string) bool {
 		w, err := ParseWindow(text)
 		return err == nil && slices.ContainsFunc([]time.Time{t, t.AddDate(0, 0, -1)}, func(begin time.Time) bool {
-			s, is := w.on(begin)
+			s, is := w.spanOn(begin)
 			return is && !t.Before(s.From) && t.Before(s.To)
 		})
 	})
 }
 
-// Notice is something that needs a person.
+// Notice is a problem that needs a person's attention.
 type Notice struct {
-	About   string    `json:"about"`           // names it, also when its words change
-	Subject string    `json:"subject"`         // the server or cluster
-	Node    string    `json:"node,omitempty"`  // of the cluster; Text begins with it
-	Text    string    `json:"text"`            // what is wrong, without the subject
-	Page    string    `json:"page,omitempty"`  // path of the page that says more
-	Urgent  bool      `json:"urgent,omitzero"` // told in quiet hours, too
-	Grade   int64     `json:"grade,omitzero"`  // rises when it gets worse, or asks something else: then it is told again
-	First   bool      `json:"first,omitzero"`  // found once so far: nobody is told before it is found again
-	Since   time.Time `json:"-"`
-	Until   time.Time `json:"-"` // zero: it still is
+	Key         string    `json:"about"`           // identifies the notice, even when its text changes
+	Subject     string    `json:"subject"`         // the server or cluster
+	Node        string    `json:"node,omitempty"`  // of the cluster; Text begins with it
+	Text        string    `json:"text"`            // what is wrong, without the subject
+	Page        string    `json:"page,omitempty"`  // path of the page with details
+	Urgent      bool      `json:"urgent,omitzero"` // also sent in quiet hours
+	Severity    int64     `json:"grade,omitzero"`  // rises when it gets worse or asks a new question; it is then sent again
+	Unconfirmed bool      `json:"first,omitzero"`  // found only once; not sent until it is found again
+	Since       time.Time `json:"-"`
+	Until       time.Time `json:"-"` // zero while it lasts
 }

@@ -2,48 +2,48 @@ package fleet
 
 import "time"
 
-// OperationState is where an operation stands. See package workflow for the diagram.
+// OperationState is the state of an operation. See package workflow for the diagram.
 type OperationState string
 
 // The states of an operation. The last three are final.
 const (
-	Pending   OperationState = "pending"   // nobody took it up yet
-	Running   OperationState = "running"   // a replica is in one of its steps
-	Waiting   OperationState = "waiting"   // for the world; WaitingFor says for what
-	Asking    OperationState = "asking"    // for a person; Question says what
+	Pending   OperationState = "pending"   // not claimed by a replica yet
+	Running   OperationState = "running"   // a replica is running one of its steps
+	Waiting   OperationState = "waiting"   // for an external condition; see WaitingFor
+	Asking    OperationState = "asking"    // waiting for a person; see Question
 	Succeeded OperationState = "succeeded" // done
-	Failed    OperationState = "failed"    // stopped; Error says why, Hint what to do; may be retried
+	Failed    OperationState = "failed"    // stopped; see Error and Hint; may be retried
 	Cancelled OperationState = "cancelled" // stopped by a person; may be retried
 )
 
-// Skipped is the state of a step that a person had left out; no operation is in it.
+// Skipped is the state of a step that a person skipped. An operation is never in this state.
 const Skipped OperationState = "skipped"
 
-// Final says whether nothing more happens by itself.
-func (s OperationState) Final() bool { return s == Succeeded || s == Failed || s == Cancelled }
+// IsFinal reports whether the operation has ended.
+func (s OperationState) IsFinal() bool { return s == Succeeded || s == Failed || s == Cancelled }
 
-// Operation is something being done to machines: a list of named steps with a log.
+// Operation is work on servers: a list of named steps with a log.
 type Operation struct {
 	ID        string
 	Kind      string // "server.install"
-	ServerID  string // the server it has for itself, or ""
-	ClusterID string // the cluster it has for itself, or ""
-	ParentID  string // operation it belongs to, or ""
-	Actor     string // who asked for it
+	ServerID  string // the server that it locks, or ""
+	ClusterID string // the cluster that it locks, or ""
+	ParentID  string // the operation that it is part of, or ""
+	Actor     string // who started it
 	State     OperationState
-	Step      string // name of the step it stands at
+	Step      string // name of the current step
 	Steps     []OperationStep
 
 	WaitingFor string    // "rescue system to answer SSH"
-	WaitUntil  time.Time // when it looks again
+	WaitUntil  time.Time // time of the next check
 	Question   Question  // while Asking
 	Answer     string    // of the last question
 	Error      string    // while Failed, or of the attempt that is being retried
 	Hint       string
-	Cause      Cause  // of Error, as data; empty if a release before it stopped there
-	Outcome    string // of one that succeeded only in part: "Drained, 2 pods stayed"
+	Cause      Cause  // of Error; empty if an older release recorded the failure
+	Outcome    string // set after partial success: "Drained, 2 pods stayed"
 
-	Done, Total int64  // progress of the step it stands at, 0 of 0 if it has none
+	Done, Total int64  // progress of the current step; 0 of 0 if it reports none
 	Unit        string // "bytes"
 
 	CreatedAt  time.Time
@@ -51,8 +51,8 @@ type Operation struct {
 	FinishedAt time.Time
 }
 
-// Standing is the step that the operation stands at, if its steps were read with it.
-func (o Operation) Standing() OperationStep {
+// CurrentStep returns the step named by o.Step. If the steps were not loaded, it returns a pending step of that name.
+func (o Operation) CurrentStep() OperationStep {
 	for _, s := range o.Steps {
 		if s.Name == o.Step {
 			return s
@@ -61,7 +61,6 @@ func (o Operation) Standing() OperationStep {
 	return OperationStep{Name: o.Step, State: Pending}
 }
 
-// OperationStep is one step of an operation.
 type OperationStep struct {
 	Name       string
 	State      OperationState // Pending, Running, Waiting, Asking, Succeeded, Failed, Cancelled or Skipped

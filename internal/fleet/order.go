@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// numberLength is how many digits a number in a name is brought to, to be compared as text.
-const numberLength = 20
+// sortKeyDigits is the width to which numbers in a name are padded, so that they compare as text.
+const sortKeyDigits = 20
 
-// OrderKey is a name as lists are sorted by it: numbers count as people count them, worker-2 before worker-10, and case does not
-// matter. Keys are compared byte by byte. The store has the same in SQL.
-func OrderKey(name string) string {
+// SortKey returns a key that sorts names in natural order when compared byte by byte: worker-2 comes before worker-10, and case
+// is ignored. The store computes the same key in SQL.
+func SortKey(name string) string {
 	var key strings.Builder
-	key.Grow(len(name) + 2*numberLength)
+	key.Grow(len(name) + 2*sortKeyDigits)
 	for i := 0; i < len(name); {
 		end := i
 		for end < len(name) && name[end] >= '0' && name[end] <= '9' {
@@ -28,7 +28,7 @@ func OrderKey(name string) string {
 			continue
 		}
 		number := strings.TrimLeft(name[i:end], "0")
-		for range numberLength - len(number) {
+		for range sortKeyDigits - len(number) {
 			key.WriteByte('0')
 		}
 		key.WriteString(number)
@@ -38,7 +38,7 @@ func OrderKey(name string) string {
 	return key.String()
 }
 
-// CompareNames orders two names as lists do.
+// CompareNames compares two names in the natural order of SortKey.
 func CompareNames(a, b string) int {
-	return cmp.Or(strings.Compare(OrderKey(a), OrderKey(b)), strings.Compare(a, b))
+	return cmp.Or(strings.Compare(SortKey(a), SortKey(b)), strings.Compare(a, b))
 }

@@ -16,7 +16,7 @@ func TestNamesAreSortedAsPeopleCount(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("\n got %q\nwant %q", got, want)
 	}
-	if CompareNames("web-1", "web-01") == 0 || OrderKey("web-1") != OrderKey("WEB-01") {
+	if CompareNames("web-1", "web-01") == 0 || SortKey("web-1") != SortKey("WEB-01") {
 		t.Error("names that count alike are not told apart, or do not stand together")
 	}
 }

@@ -6,52 +6,53 @@ import (
 	"time"
 )
 
-// Policy is how a cluster stays current by itself. Without a channel, it does not.
+// Policy configures automatic Talos upgrades of a cluster. It is off if Channel is empty.
 type Policy struct {
-	ClusterID string `json:"-"`
-	Revision  int64  `json:"-"` // of what is written: who has read an older one may not write
-	Course    Course `json:"-"`
+	ClusterID string         `json:"-"`
+	Revision  int64          `json:"-"` // for optimistic locking: a write from an older revision fails
+	Progress  PolicyProgress `json:"-"`
 
 	Channel  Channel  `json:"channel,omitempty"`
-	Windows  []string `json:"windows,omitempty"` // as ParseWindow reads them
+	Windows  []string `json:"windows,omitempty"` // see ParseWindow
 	TimeZone string   `json:"timeZone,omitempty"`
-	Freeze   []string `json:"freeze,omitempty"` // as ParseFreeze reads them
+	Freeze   []string `json:"freeze,omitempty"` // see ParseFreeze
 	Approve  bool     `json:"approve,omitempty"`
-	Nodes    int      `json:"nodes,omitempty"` // that are begun with in a window; 0: all
-	// Canary are nodes that go first, and CanaryCluster is a cluster, by id, that has to run a version first. For Soak the others wait then.
+	Nodes    int      `json:"nodes,omitempty"` // nodes started in one window; 0: all
+	// Canary selects the nodes that are upgraded first. CanaryCluster is the ID of a cluster that must run a version first. The
+	// other nodes then wait for Soak.
 	Canary        string        `json:"canary,omitempty"`
 	CanaryCluster string        `json:"canaryCluster,omitempty"`
 	Soak          time.Duration `json:"soak,omitempty"`
 }
 
-// Channel is which versions of Talos a cluster goes to by itself.
+// Channel selects the Talos releases that a cluster upgrades to automatically.
 type Channel string
 
-// A cluster follows patch releases of its minor, or also later minors, or stays where it is.
+// A cluster follows the patch releases of its minor version, follows later minor versions too, or is pinned.
 const (
-	NoChannel Channel = ""
-	Patches   Channel = "patch"
-	Minors    Channel = "minor"
-	Pinned    Channel = "pinned"
+	NoChannel     Channel = ""
+	PatchChannel  Channel = "patch"
+	MinorChannel  Channel = "minor"
+	PinnedChannel Channel = "pinned"
 )
 
-// Course is how far a policy is with a version.
-type Course struct {
-	Talos   string    `json:"talos,omitempty"`   // that it goes to
-	Canary  string    `json:"canary,omitempty"`  // operation that upgrades the nodes that go first
-	All     string    `json:"all,omitempty"`     // operation that upgrades all
-	Tried   time.Time `json:"tried,omitzero"`    // when it last began with something, or wanted to
-	Problem string    `json:"problem,omitempty"` // why it could not begin then
-	Told    string    `json:"told,omitempty"`    // why a person is needed, as the events say it
+// PolicyProgress is the state of a policy's upgrade to one version.
+type PolicyProgress struct {
+	Talos           string    `json:"talos,omitempty"`   // target version
+	CanaryOperation string    `json:"canary,omitempty"`  // ID of the operation that upgrades the canary nodes
+	FullOperation   string    `json:"all,omitempty"`     // ID of the operation that upgrades all nodes
+	LastAttempt     time.Time `json:"tried,omitzero"`    // when it last started an operation, or tried to
+	Problem         string    `json:"problem,omitempty"` // why that attempt failed
+	Notified        string    `json:"told,omitempty"`    // why a person is needed, as already recorded in an event
 }
 
-// PolicyActor is who orders what a policy does.
+// PolicyActor is the actor of the operations that a policy starts.
 const PolicyActor = "policy"
 
-// Validate refuses a policy that could never do anything, or that nobody understands.
+// Validate rejects a malformed policy, or a policy that could never act.
 func (p *Policy) Validate() error {
-	if !slices.Contains([]Channel{NoChannel, Patches, Minors, Pinned}, p.Channel) {
-		return Errorf(Invalid, "there is no channel %q", p.Channel).WithHint("use %s, %s or %s", Patches, Minors, Pinned)
+	if !slices.Contains([]Channel{NoChannel, PatchChannel, MinorChannel, PinnedChannel}, p.Channel) {
+		return Errorf(Invalid, "there is no channel %q", p.Channel).WithHint("use %s, %s or %s", PatchChannel, MinorChannel, PinnedChannel)
 	}
 	if _, err := time.LoadLocation(p.TimeZone); err != nil || p.TimeZone == "Local" {
 		return Errorf(Invalid, "there is no time zone %q", p.TimeZone).WithHint("write it as Europe/Berlin")
@@ -66,39 +67,38 @@ func (p *Policy) Validate() error {
 			return err
 		}
 	}
-	if (p.Channel == Patches || p.Channel == Minors) && len(p.Windows) == 0 {
+	if (p.Channel == PatchChannel || p.Channel == MinorChannel) && len(p.Windows) == 0 {
 		return Errorf(Invalid, "the policy has no maintenance window").WithHint("say when the cluster may be worked on: Sat 02:00-06:00")
 	}
 	if p.Nodes < 0 || p.Soak < 0 {
 		return Errorf(Invalid, "a policy has no negative numbers")
 	}
-	if _, err := ParseChoice(p.Canary); err != nil {
+	if _, err := ParseNodeSelector(p.Canary); err != nil {
 		return err
 	}
 	if p.Soak > 0 && p.Canary+p.CanaryCluster == "" {
-		return Errorf(Invalid, "the policy waits for %s, but for nobody", InWords(p.Soak)).WithHint("say which nodes or which cluster go first")
+		return Errorf(Invalid, "the policy waits for %s, but for nobody", FormatDuration(p.Soak)).WithHint("say which nodes or which cluster go first")
 	}
 	return nil
 }
 
-// mostDays is how far ahead a window is looked for.
-const mostDays = 400
+const windowSearchDays = 400
 
-// Window is the maintenance window that is open at a time, or else the next one; none if there is none within a year.
-func (p *Policy) Window(now time.Time) (s Span, found bool) {
+// NextWindow returns the maintenance window that is open at now, or else the next one. found is false if none opens within about a year.
+func (p *Policy) NextWindow(now time.Time) (s Span, found bool) {
 	zone, err := time.LoadLocation(p.TimeZone)
 	if err != nil {
 		return s, false
 	}
 	now = now.In(zone)
-	midnight := time.Date(now.Year(), now.Month(), now.Day(), 12, 0, 0, 0, zone) // noon: every day has one
-	for i := -1; i < mostDays && !found; i++ {
-		on := midnight.AddDate(0, 0, i)
+	noon := time.Date(now.Year(), now.Month(), now.Day(), 12, 0, 0, 0, zone) // noon exists on every day; midnight may not
+	for i := -1; i < windowSearchDays && !found; i++ {
+		on := noon.AddDate(0, 0, i)
 		for _, text := range p.Windows {
 			w, err := ParseWindow(text)
-			next, is := w.on(on)
+			next, is := w.spanOn(on)
 			if err == nil && is {
-				next, is = p.thaw(next)
+				next, is = p.trimFrozenDays(next)
 			}
 			if err == nil && is && next.To.After(now) && (!found || next.From.Before(s.From)) {
 				s, found = next, true
@@ -108,35 +108,35 @@ func (p *Policy) Window(now time.Time) (s Span, found bool) {
 	return s, found
 }
 
-// thaw is what frozen days leave of a window: it may go over midnight.
-func (p *Policy) thaw(s Span) (Span, bool) {
+// trimFrozenDays removes the frozen days from a window, which may span midnight. It reports whether any time is left.
+func (p *Policy) trimFrozenDays(s Span) (Span, bool) {
 	for _, text := range p.Freeze {
 		f, err := ParseFreeze(text)
 		if err != nil {
 			continue
 		}
-		if f.Has(s.From) {
-			s.From = wall(s.From, day)
+		if f.Contains(s.From) {
+			s.From = wallClockTime(s.From, day)
 		}
-		if f.Has(s.From) {
+		if f.Contains(s.From) {
 			return s, false
 		}
-		if last := s.To.Add(-time.Nanosecond); f.Has(last) {
-			s.To = wall(last, 0)
+		if last := s.To.Add(-time.Nanosecond); f.Contains(last) {
+			s.To = wallClockTime(last, 0)
 		}
 	}
 	return s, s.To.After(s.From)
 }
 
-// Open says whether the cluster may be worked on at a time.
-func (s Span) Open(now time.Time) bool { return !now.Before(s.From) && now.Before(s.To) }
+// Contains reports whether now is in [From, To).
+func (s Span) Contains(now time.Time) bool { return !now.Before(s.From) && now.Before(s.To) }
 
-// Says is a policy in one line.
-func (p *Policy) Says() string {
+// Summary describes the policy in one line.
+func (p *Policy) Summary() string {
 	switch p.Channel {
 	case NoChannel:
 		return "off"
-	case Pinned:
+	case PinnedChannel:
 		return "pinned: it stays at its version"
 	}
 	return string(p.Channel) + " releases, " + strings.Join(p.Windows, ", ")

@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// What time it is, is given: nothing here reads a clock.
+// The time is passed in; nothing here reads a clock.
 func TestAPolicyKnowsItsNextWindow(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -36,11 +36,11 @@ func TestAPolicyKnowsItsNextWindow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := fleet.Policy{Channel: fleet.Patches, Windows: c.windows, TimeZone: "Europe/Berlin", Freeze: c.freeze}
+		p := fleet.Policy{Channel: fleet.PatchChannel, Windows: c.windows, TimeZone: "Europe/Berlin", Freeze: c.freeze}
 		if err := p.Validate(); err != nil {
 			t.Errorf("%s: %v", c.why, err)
 		}
-		s, found := p.Window(now)
+		s, found := p.NextWindow(now)
 		opens, shuts := s.From.UTC().Format(time.RFC3339), s.To.UTC().Format(time.RFC3339)
 		if found != (c.opens != "") || found && (opens != c.opens || shuts != c.shuts) {
 			t.Errorf("%s: from %s to %s, want %s to %s", c.why, opens, shuts, c.opens, c.shuts)
@@ -63,8 +63,8 @@ func TestAPolicyIsRefusedThatNobodyUnderstands(t *testing.T) {
 		"but for nobody":        func(p *fleet.Policy) { p.Soak = time.Hour },
 		"no role":               func(p *fleet.Policy) { p.Canary = "role=boss" },
 	} {
-		p := fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"}
+		p := fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"}
 		change(&p)
-		refused(t, p.Validate(), text)
+		wantInvalid(t, p.Validate(), text)
 	}
 }

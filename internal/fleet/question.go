@@ -6,49 +6,49 @@ import (
 	"strings"
 )
 
-// Question is what an operation asks a person: whole as text, and as facts for who shows it in another way.
+// Question is what an operation asks a person. It has the full text, and structured fields for other presentations.
 type Question struct {
-	Text    string      `json:"Text"`              // all of it, as a terminal shows it; "" if nothing is asked
-	Title   string      `json:"Title"`             // its first sentence
-	Disks   []AskedDisk `json:"Disks,omitempty"`   // that it is about, or among which to choose
-	Answers []string    `json:"Answers,omitempty"` // that are accepted; none: any is
-	All     bool        `json:"All,omitempty"`     // the answer has to name each of Answers, not one
+	Text       string         `json:"Text"`              // as a terminal shows it; "" if there is no question
+	Title      string         `json:"Title"`             // its first sentence
+	Disks      []QuestionDisk `json:"Disks,omitempty"`   // the disks concerned, or the candidates
+	Answers    []string       `json:"Answers,omitempty"` // accepted answers; if empty, any answer is accepted
+	RequireAll bool           `json:"All,omitempty"`     // the answer must list all of Answers
 }
 
-// AskedDisk is a disk that a question is about.
-type AskedDisk struct {
-	Name    string   `json:"Name"`              // by which an answer calls it: its serial number, if it has one
-	Disk    Disk     `json:"Disk"`              // as the machine showed it when the question was asked
-	Lost    bool     `json:"Lost,omitempty"`    // everything on it is lost, and not only something hidden
-	Becomes []string `json:"Becomes,omitempty"` // what is on it, and what becomes of that
+// QuestionDisk is a disk that a Question is about.
+type QuestionDisk struct {
+	Name      string   `json:"Name"`              // used in answers: the serial number, if it has one
+	Disk      Disk     `json:"Disk"`              // as read when the question was asked
+	LosesData bool     `json:"Lost,omitempty"`    // all its data is destroyed, not just hidden
+	Effects   []string `json:"Becomes,omitempty"` // what is on it, and what happens to that
 }
 
-// Choice says whether the answer is one of several disks, and not the consent to lose what they hold.
-func (q *Question) Choice() bool { return len(q.Disks) > 0 && !q.All }
+// IsDiskChoice reports whether the question asks to pick one disk, as opposed to confirming the loss of data.
+func (q *Question) IsDiskChoice() bool { return len(q.Disks) > 0 && !q.RequireAll }
 
-// Words that answer the same question of several servers at once. Neither loses data: that is given up only by the serial
-// number of its disk, one server at a time.
+// Bulk answers, which answer the same question for several servers at once. Neither loses data: that always needs the disk's
+// serial number, one server at a time.
 const (
-	AnswerSmallest = "smallest" // to a choice of disks: the smallest one, which has to be blank
-	AnswerHide     = "hide"     // where nothing is lost, but leftovers of other systems are hidden
+	AnswerSmallest = "smallest" // picks the smallest disk, which must be blank
+	AnswerHide     = "hide"     // hides leftovers of other systems; nothing is lost
 )
 
-// Shared is the word that answers this question and others like it, without a loss; "" if there is none.
-func (q *Question) Shared() string {
+// BulkAnswer returns the bulk answer that fits this question without losing data, or "".
+func (q *Question) BulkAnswer() string {
 	switch {
-	case q.Choice() && q.Smallest().harmless():
+	case q.IsDiskChoice() && q.SmallestDisk().isSafeToUse():
 		return AnswerSmallest
-	case len(q.Disks) > 0 && q.All && !slices.ContainsFunc(q.Disks, func(d AskedDisk) bool { return d.Lost }):
+	case len(q.Disks) > 0 && q.RequireAll && !slices.ContainsFunc(q.Disks, func(d QuestionDisk) bool { return d.LosesData }):
 		return AnswerHide
 	}
 	return ""
 }
 
-// Smallest is the smallest disk to choose from; of several that are equally small, a blank one.
-func (q *Question) Smallest() AskedDisk {
-	return slices.MinFunc(q.Disks, func(a, b AskedDisk) int {
-		if a.Disk.SizeBytes == b.Disk.SizeBytes && a.harmless() != b.harmless() {
-			if a.harmless() {
+// SmallestDisk returns the smallest candidate. Among disks of equal size it prefers a blank one.
+func (q *Question) SmallestDisk() QuestionDisk {
+	return slices.MinFunc(q.Disks, func(a, b QuestionDisk) int {
+		if a.Disk.SizeBytes == b.Disk.SizeBytes && a.isSafeToUse() != b.isSafeToUse() {
+			if a.isSafeToUse() {
 				return -1
 			}
 			return 1
@@ -57,64 +57,64 @@ func (q *Question) Smallest() AskedDisk {
 	})
 }
 
-func (d AskedDisk) harmless() bool { return !d.Lost && len(d.Becomes) == 0 }
+func (d QuestionDisk) isSafeToUse() bool { return !d.LosesData && len(d.Effects) == 0 }
 
-// Means is an answer in the question's own words: those that several questions share stand for something else in each.
-// Refused where that would lose something.
-func (q *Question) Means(answer string) (string, error) {
+// ResolveAnswer translates a bulk answer into this question's own answer, and validates any other answer. The error is Refused
+// if a bulk answer would lose data.
+func (q *Question) ResolveAnswer(answer string) (string, error) {
 	word := strings.ToLower(strings.TrimSpace(answer))
-	shared := word == AnswerSmallest && q.Choice() || word == AnswerHide && q.All && len(q.Disks) > 0
+	shared := word == AnswerSmallest && q.IsDiskChoice() || word == AnswerHide && q.RequireAll && len(q.Disks) > 0
 	switch {
 	case !shared || slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, word) }):
-		return answer, q.Check(answer)
-	case word != q.Shared():
+		return answer, q.CheckAnswer(answer)
+	case word != q.BulkAnswer():
 		return "", Errorf(Refused, "%q is for what loses nothing, and here data is lost", word).
-			WithHint("look at what is on the disks, then answer this server by itself with %s", q.accepted())
+			WithHint("look at what is on the disks, then answer this server by itself with %s", q.describeAnswers())
 	case word == AnswerSmallest:
-		return q.Smallest().Name, nil
+		return q.SmallestDisk().Name, nil
 	}
-	return q.Accepted(), nil
+	return q.ExampleAnswer(), nil
 }
 
-// accepted says in words which answers are.
-func (q *Question) accepted() string {
-	if q.All {
-		return q.Accepted()
+// describeAnswers lists the accepted answers for a hint.
+func (q *Question) describeAnswers() string {
+	if q.RequireAll {
+		return q.ExampleAnswer()
 	}
 	return strings.Join(q.Answers, " or ")
 }
 
-// Accepted is an answer that is accepted; "" if it cannot be told.
-func (q *Question) Accepted() string {
+// ExampleAnswer returns an answer that the question accepts, or "" if it lists none.
+func (q *Question) ExampleAnswer() string {
 	switch {
 	case len(q.Answers) == 0:
 		return ""
-	case q.All:
+	case q.RequireAll:
 		return strings.Join(q.Answers, " ")
 	}
 	return q.Answers[0]
 }
 
-// Check refuses an answer with which the operation would only ask once more.
-func (q *Question) Check(answer string) error {
+// CheckAnswer rejects an answer that would only make the operation ask again.
+func (q *Question) CheckAnswer(answer string) error {
 	answer = strings.TrimSpace(answer)
 	switch {
 	case answer == "":
 		return Errorf(Invalid, "no answer was given").WithHint("write what the question asks for, or cancel the operation")
 	case len(q.Answers) == 0:
 		return nil
-	case q.All && !NamesExactly(answer, q.Answers):
+	case q.RequireAll && !ListsExactly(answer, q.Answers):
 		return Errorf(Invalid, "%q does not name what the question is about, and nothing else", answer).
-			WithHint("answer with %s, or cancel the operation", q.accepted())
-	case !q.All && !slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, answer) }):
+			WithHint("answer with %s, or cancel the operation", q.describeAnswers())
+	case !q.RequireAll && !slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, answer) }):
 		return Errorf(Invalid, "%q is none of the answers that are accepted", answer).
-			WithHint("answer with %s, or cancel the operation", q.accepted())
+			WithHint("answer with %s, or cancel the operation", q.describeAnswers())
 	}
 	return nil
 }
 
-// NamesExactly says whether an answer holds these names and nothing else, in any order. Serial numbers may contain spaces.
-func NamesExactly(answer string, names []string) bool {
+// ListsExactly reports whether answer consists of exactly these names, in any order. Names, such as serial numbers, may contain spaces.
+func ListsExactly(answer string, names []string) bool {
 	words := func(text string) string {
 		return " " + strings.Join(strings.Fields(strings.ReplaceAll(text, ",", " ")), "  ") + " "
 	}

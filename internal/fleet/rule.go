@@ -8,14 +8,14 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// The effects of a taint, as Kubernetes writes them.
+// Taint effects, spelled as in Kubernetes.
 const (
 	NoSchedule       = "NoSchedule"
 	PreferNoSchedule = "PreferNoSchedule"
 	NoExecute        = "NoExecute"
 )
 
-// String writes a taint as kubectl does: key=value:Effect, or key:Effect without a value.
+// String formats the taint as kubectl does: key=value:Effect, or key:Effect without a value.
 func (t Taint) String() string {
 	if t.Value == "" {
 		return t.Key + ":" + t.Effect
@@ -23,7 +23,7 @@ func (t Taint) String() string {
 	return t.Key + "=" + t.Value + ":" + t.Effect
 }
 
-// Validate refuses what the Kubernetes API would refuse, and the taints that its node controller takes away again.
+// Validate rejects taints that the Kubernetes API would reject, or that its node controller would remove.
 func (t Taint) Validate() error {
 	if problems := validation.IsQualifiedName(t.Key); len(problems) > 0 {
 		return Errorf(Invalid, "taint %s: bad key %q: %s", t, t.Key, strings.Join(problems, "; "))
@@ -44,7 +44,7 @@ func (t Taint) Validate() error {
 	return nil
 }
 
-// ParseTaint reads "key=value:Effect", "key:Effect" or "key=value", which means NoSchedule.
+// ParseTaint parses "key=value:Effect", "key:Effect" or "key=value", which means NoSchedule.
 func ParseTaint(s string) (Taint, error) {
 	s = strings.TrimSpace(s)
 	t := Taint{Key: s, Effect: NoSchedule}
@@ -62,10 +62,10 @@ func ParseTaint(s string) (Taint, error) {
 	return t, nil
 }
 
-// ParseTaints reads taints separated by commas or new lines. Of two with the same key and effect the later wins.
+// ParseTaints parses taints separated by commas or newlines. If two have the same key and effect, the later wins.
 func ParseTaints(s string) ([]Taint, error) {
 	var all []Taint
-	for _, part := range items(s) {
+	for _, part := range splitList(s) {
 		t, err := ParseTaint(part)
 		if err != nil {
 			return nil, err
@@ -75,8 +75,7 @@ func ParseTaints(s string) ([]Taint, error) {
 	return UniqueTaints(all), nil
 }
 
-// UniqueTaints keeps one taint for each key and effect, the later one, in the order of their first appearance: a
-// node cannot have two.
+// UniqueTaints keeps the last taint for each key and effect, because a node cannot have two. The result is in order of first appearance.
 func UniqueTaints(taints []Taint) []Taint {
 	var unique []Taint
 	for _, t := range taints {
@@ -90,7 +89,7 @@ func UniqueTaints(taints []Taint) []Taint {
 	return unique
 }
 
-// CheckLabels refuses labels that the Kubernetes API would refuse.
+// CheckLabels rejects labels that the Kubernetes API would reject.
 func CheckLabels(labels map[string]string) error {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		if problems := validation.IsQualifiedName(k); len(problems) > 0 {
@@ -103,11 +102,11 @@ func CheckLabels(labels map[string]string) error {
 	return nil
 }
 
-// ParseLabels reads "key=value" pairs separated by commas or new lines; "key=" and "key" have an empty value, as
-// roles do (node-role.kubernetes.io/db).
+// ParseLabels parses "key=value" pairs separated by commas or newlines. "key=" and "key" have an empty value, as role labels do
+// (node-role.kubernetes.io/db).
 func ParseLabels(s string) (map[string]string, error) {
 	labels := map[string]string{}
-	for _, part := range items(s) {
+	for _, part := range splitList(s) {
 		k, v, _ := strings.Cut(part, "=")
 		if old, twice := labels[k]; twice && old != v {
 			return nil, Errorf(Invalid, "label %s is given twice, as %q and %q", k, old, v)
@@ -120,7 +119,7 @@ func ParseLabels(s string) (map[string]string, error) {
 	return labels, nil
 }
 
-// FormatLabels writes labels as ParseLabels reads them, sorted.
+// FormatLabels is the inverse of ParseLabels. It sorts by key.
 func FormatLabels(labels map[string]string) string {
 	var parts []string
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
@@ -129,8 +128,8 @@ func FormatLabels(labels map[string]string) string {
 	return strings.Join(parts, ",")
 }
 
-// items splits at commas and new lines and drops what is empty.
-func items(s string) []string {
+// splitList splits s at commas and newlines, and drops empty items.
+func splitList(s string) []string {
 	var all []string
 	for part := range strings.FieldsFuncSeq(s, func(r rune) bool { return r == ',' || r == '\n' || r == '\r' }) {
 		if part = strings.TrimSpace(part); part != "" {
@@ -140,45 +139,45 @@ func items(s string) []string {
 	return all
 }
 
-// For says whether a rule is for a server, whose node has these labels: by a part of its name, by what it is, and where the rule has one, by its
-// cluster.
-func (r *Rule) For(s *Server, labels map[string]string) bool {
+// AppliesTo reports whether the rule matches s, whose node has the given labels. It compares the cluster, if the rule has one,
+// the server's name and its attributes.
+func (r *Rule) AppliesTo(s *Server, labels map[string]string) bool {
 	if r.ClusterID != "" && r.ClusterID != s.Assignment.ClusterID {
 		return false
 	}
 	if !strings.Contains(r.Match, "=") {
 		return strings.Contains(s.Name, r.Match)
 	}
-	names, choice, err := r.terms()
-	return err == nil && choice.Has(s, labels) && !slices.ContainsFunc(names, func(part string) bool { return !strings.Contains(s.Name, part) })
+	names, choice, err := r.parseMatch()
+	return err == nil && choice.Matches(s, labels) && !slices.ContainsFunc(names, func(part string) bool { return !strings.Contains(s.Name, part) })
 }
 
-// terms are what a rule looks for that has more than a part of names, as "role=worker,location=fsn1,db": all of it has to be true. It stands in
-// the place of the name: a release before this one finds no server with such a name, and does nothing.
-func (r *Rule) terms() (names []string, c Choice, err error) {
+// parseMatch splits a Match such as "role=worker,location=fsn1,db" into name substrings and a selector, which must all match.
+// The selector is stored in Match so that an older release matches no server and does nothing.
+func (r *Rule) parseMatch() (names []string, c NodeSelector, err error) {
 	var terms []string
-	for _, part := range items(r.Match) {
+	for _, part := range splitList(r.Match) {
 		if strings.Contains(part, "=") {
 			terms = append(terms, part)
 		} else {
 			names = append(names, part)
 		}
 	}
-	c, err = ParseChoice(strings.Join(terms, ","))
+	c, err = ParseNodeSelector(strings.Join(terms, ","))
 	return names, c, err
 }
 
-// ByLabel says whether labels of nodes decide for whom the rule is.
-func (r *Rule) ByLabel() bool {
-	_, c, err := r.terms()
-	return err == nil && c.ByLabel()
+// UsesLabels reports whether the rule matches on Kubernetes labels.
+func (r *Rule) UsesLabels() bool {
+	_, c, err := r.parseMatch()
+	return err == nil && c.UsesLabels()
 }
 
-// LabelsFor collects what rules put on a server's node, which has these labels that no rule put there; later ones win over earlier ones.
-func LabelsFor(s *Server, has map[string]string, rules []Rule) (map[string]string, []Taint) {
+// LabelsAndTaintsFor returns what the rules put on the node of s; later rules win. nodeLabels are the node's labels that no rule has set.
+func LabelsAndTaintsFor(s *Server, nodeLabels map[string]string, rules []Rule) (map[string]string, []Taint) {
 	labels, taints := map[string]string{}, []Taint(nil)
 	for _, r := range rules {
-		if r.For(s, has) {
+		if r.AppliesTo(s, nodeLabels) {
 			maps.Copy(labels, r.Labels)
 			taints = append(taints, r.Taints...)
 		}
@@ -186,12 +185,12 @@ func LabelsFor(s *Server, has map[string]string, rules []Rule) (map[string]strin
 	return labels, UniqueTaints(taints)
 }
 
-// Validate checks what a rule puts on nodes, and that it puts something on some.
+// Validate checks that the rule has a valid match, and at least one valid label or taint.
 func (r *Rule) Validate() error {
 	if r.Match == "" {
 		return Errorf(Invalid, "a rule needs a part of server names to match").WithHint("--match worker")
 	}
-	if _, c, err := r.terms(); err != nil {
+	if _, c, err := r.parseMatch(); err != nil {
 		return err
 	} else if i := slices.IndexFunc(slices.Sorted(maps.Keys(r.Labels)), func(key string) bool { return c.terms[key] != nil }); i >= 0 {
 		return Errorf(Invalid, "the rule sets label %s, and goes by it", slices.Sorted(maps.Keys(r.Labels))[i]).WithHint("use another label for one of the two")

@@ -31,7 +31,7 @@ func TestTaintsAreReadAsPeopleWriteThem(t *testing.T) {
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			got, err := fleet.ParseTaint(c.in)
-			refused(t, err, c.bad)
+			wantInvalid(t, err, c.bad)
 			if got != c.want {
 				t.Errorf("got %+v, want %+v", got, c.want)
 			}
@@ -76,7 +76,7 @@ func TestLabelsAreReadAsPeopleWriteThem(t *testing.T) {
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			got, err := fleet.ParseLabels(c.in)
-			refused(t, err, c.bad)
+			wantInvalid(t, err, c.bad)
 			if !maps.Equal(got, c.want) {
 				t.Errorf("got %v, want %v", got, c.want)
 			}
@@ -106,7 +106,7 @@ func TestARuleSaysWhatAndOnWhom(t *testing.T) {
 		t.Run(c.reason, func(t *testing.T) {
 			r := good
 			c.change(&r)
-			refused(t, r.Validate(), c.bad)
+			wantInvalid(t, r.Validate(), c.bad)
 		})
 	}
 }
@@ -133,15 +133,15 @@ func TestARuleIsForServersOfItsNameAndCluster(t *testing.T) {
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			r := fleet.Rule{Match: c.match, ClusterID: c.cluster}
-			if got := r.For(&fleet.Server{Name: c.name, Product: "AX41", Location: "FSN1-DC8", Assignment: fleet.Assignment{ClusterID: "prod", Role: fleet.Worker}}, map[string]string{"disk": "nvme"}); got != c.want {
+			if got := r.AppliesTo(&fleet.Server{Name: c.name, Product: "AX41", Location: "FSN1-DC8", Assignment: fleet.Assignment{ClusterID: "prod", Role: fleet.Worker}}, map[string]string{"disk": "nvme"}); got != c.want {
 				t.Errorf("got %t", got)
 			}
 		})
 	}
 }
 
-// refused wants an Invalid error with a text, or none for "".
-func refused(t *testing.T, err error, text string) {
+// wantInvalid checks that err is an Invalid error that contains text, or nil if text is "".
+func wantInvalid(t *testing.T, err error, text string) {
 	t.Helper()
 	switch {
 	case text == "" && err != nil:

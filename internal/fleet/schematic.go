@@ -2,12 +2,12 @@ package fleet
 
 import "slices"
 
-// Customization is what is special about the images of a schematic, in the words of the image factory.
+// Customization is the content of a schematic, in the terms of the image factory.
 type Customization struct {
 	Extensions    []string // "siderolabs/gvisor"
-	KernelArgs    []string // added to Talos' own; "-console" takes those of that name away
+	KernelArgs    []string // added to Talos' own; "-console" removes the arguments of that name
 	Meta          []MetaValue
-	Overlay       Overlay // what a board of arm64 needs to boot; zero: none
+	Overlay       Overlay // boot support for an arm64 board; zero: none
 	Bootloader    string  // dual-boot, sd-boot or grub; "" lets Talos choose
 	SecureBoot    SecureBoot
 	SectorSize    uint   // of disk images, in bytes; 0 is 512
@@ -20,22 +20,22 @@ type MetaValue struct {
 	Value string
 }
 
-// Overlay names what a board needs; the image is where it is kept.
+// Overlay names a board's boot support and the container image that holds it.
 type Overlay struct {
 	Name, Image string
 	Options     map[string]any
 }
 
-// SecureBoot is how the images for secure boot bring their keys into the firmware.
+// SecureBoot configures how secure boot images enroll their keys in the firmware.
 type SecureBoot struct {
-	WellKnownCertificates bool   // those of Microsoft too
-	EnrollKeys            string // off, manual, if-safe or force; "" is if-safe: by itself in a virtual machine only
+	WellKnownCertificates bool   // also enroll Microsoft's certificates
+	EnrollKeys            string // off, manual, if-safe or force; "" is if-safe: automatic only in a VM
 }
 
-// With is the customization with another one added: lists get longer, META values and single values are replaced.
-func (c Customization) With(more Customization) Customization {
-	c.Extensions = united(c.Extensions, more.Extensions)
-	c.KernelArgs = united(c.KernelArgs, more.KernelArgs)
+// Merge returns c combined with more. Lists are extended; META values and single values are replaced.
+func (c Customization) Merge(more Customization) Customization {
+	c.Extensions = union(c.Extensions, more.Extensions)
+	c.KernelArgs = union(c.KernelArgs, more.KernelArgs)
 	c.Meta = slices.Clone(c.Meta)
 	for _, m := range more.Meta {
 		c.Meta = append(slices.DeleteFunc(c.Meta, func(have MetaValue) bool { return have.Key == m.Key }), m)
@@ -62,7 +62,7 @@ func (c Customization) With(more Customization) Customization {
 	return c
 }
 
-func united(have, more []string) []string {
+func union(have, more []string) []string {
 	all := slices.Clone(have)
 	for _, v := range more {
 		if !slices.Contains(all, v) {
@@ -72,25 +72,25 @@ func united(have, more []string) []string {
 	return all
 }
 
-// VanillaSchematic is the id of the schematic of nothing: the hash of an empty customization, the same at every image factory.
+// VanillaSchematic is the ID of the empty schematic. It is a hash of the content, so it is the same at every image factory.
 const VanillaSchematic = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
-// SchematicReport says what one Talos version lacks of a schematic. Images for it cannot be built while anything is
-// missing.
+// SchematicReport lists the parts of a schematic that one Talos version lacks. No image can be built for that version while
+// anything is missing.
 type SchematicReport struct {
 	TalosVersion string
-	Missing      []Missing
-	Renamed      []Renamed // found by another name
-	UsedBy       []string  // clusters and servers with this version, "cluster prod"
+	Missing      []MissingItem
+	Renamed      []RenamedExtension // found under another name
+	UsedBy       []string           // clusters and servers with this version, "cluster prod"
 }
 
-// Missing is one thing that a version has not.
-type Missing struct {
+// MissingItem is an extension, overlay or feature that a Talos version lacks.
+type MissingItem struct {
 	Kind    string   // "extension", "overlay" or "feature"
 	Name    string   // siderolabs/gvisor
-	Text    string   // why, if there is more to say than that it is not there
-	Nearest []string // what may have been meant
+	Text    string   // further explanation; may be empty
+	Nearest []string // similar names that exist
 }
 
-// Renamed is an extension that a version has by another name, which the factory finds.
-type Renamed struct{ From, To string }
+// RenamedExtension is an extension that has another name in a Talos version. The factory resolves the name.
+type RenamedExtension struct{ From, To string }

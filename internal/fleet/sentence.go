@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Capital has a text begin as a sentence does: errors, hints and steps are written in lower case.
-func Capital(text string) string {
+// Capitalize upper-cases the first letter of text. Errors, hints and step names are written in lower case.
+func Capitalize(text string) string {
 	first, size := utf8.DecodeRuneInString(text)
 	if size == 0 {
 		return ""
@@ -15,11 +15,11 @@ func Capital(text string) string {
 	return string(unicode.ToUpper(first)) + text[size:]
 }
 
-// Sentence has a text begin and end as one.
-func Sentence(text string) string {
+// AsSentence capitalizes text and ends it with one period.
+func AsSentence(text string) string {
 	text = strings.TrimRight(strings.TrimSpace(text), ".")
 	if text == "" {
 		return ""
 	}
-	return Capital(text) + "."
+	return Capitalize(text) + "."
 }

@@ -8,17 +8,16 @@ import (
 	"time"
 )
 
-// Power is what a provider says of a server's power.
+// Power is a server's power state as reported by its provider.
 type Power string
 
-// The power states.
 const (
 	PowerUnknown Power = "unknown"
 	PowerOn      Power = "on"
 	PowerOff     Power = "off"
 )
 
-// State of a server in its life with us.
+// State is a server's position in its life cycle.
 type State string
 
 // The states of a server. The diagram:
@@ -29,82 +28,81 @@ type State string
 //	                     broken                                    unhealthy
 const (
 	Known      State = "known"      // listed by its account; nothing of ours on it
-	Installing State = "installing" // an install is under way
+	Installing State = "installing" // an install is in progress
 	Configured State = "configured" // runs Talos with its cluster's config; not in Kubernetes yet
 	Ready      State = "ready"      // its node is Ready
-	Unhealthy  State = "unhealthy"  // was ready, is not any more
+	Unhealthy  State = "unhealthy"  // was Ready, but no longer is
 	Broken     State = "broken"     // an install stopped; see its operation
 )
 
-// Problem is why a person should look at a server, by its record alone.
-type Problem string
+// ServerProblem is a reason why a server needs attention that follows from its record alone.
+type ServerProblem string
 
-// The problems of servers.
 const (
-	ProblemUUID  Problem = "uuid"  // its UUID is missing, a placeholder, or that of another server, too
-	ProblemGone  Problem = "gone"  // it belongs to a cluster, and its provider has taken it back or will: missing or cancelled
-	ProblemDraft Problem = "draft" // its assignment is a draft
-	// ProblemConfig is that its node runs another machine config than the settings make.
-	ProblemConfig Problem = "config"
-	// ProblemReboot is that its node has settings that it does not follow before its next boot.
-	ProblemReboot Problem = "reboot"
+	ProblemUUID  ServerProblem = "uuid"  // its UUID is missing, a placeholder, or shared with another server
+	ProblemGone  ServerProblem = "gone"  // it is in a cluster, but missing or cancelled at its provider
+	ProblemDraft ServerProblem = "draft" // its assignment is a draft
+	// ProblemConfig means that the node's machine config has drifted from the settings.
+	ProblemConfig ServerProblem = "config"
+	// ProblemReboot means that the node has settings that take effect only at its next boot.
+	ProblemReboot ServerProblem = "reboot"
 )
 
-// OfMissing says whether servers that their accounts do not list any more have the problem, too.
-func (p Problem) OfMissing() bool { return p == ProblemGone || p == ProblemDraft }
+// IncludesMissing reports whether the problem also applies to servers that their account no longer lists.
+func (p ServerProblem) IncludesMissing() bool { return p == ProblemGone || p == ProblemDraft }
 
 // Server is a rented machine.
 type Server struct {
 	ID           string
 	AccountID    string
 	Provider     Provider
-	ProviderID   string // Robot server number or Cloud server id; "address:port" of SSH if somebody added it
+	ProviderID   string // Robot server number, Cloud server ID, or SSH "address:port" if added by address
 	Name         string // at the provider
 	Product      string // AX41-NVMe, cx23
 	Location     string // FSN1-DC8, fsn1
 	Architecture Architecture
-	Status       string // the provider's own word: ready, running, in process, …
+	Status       string // as the provider reports it: ready, running, in process, …
 	Power        Power
 	Locked       bool   // the provider is busy with it
 	IPv4         string // "" for IPv6-only servers
-	IPv6         string // host address we reach it by (the /64 plus 1, or 2 in Robot's rescue); "" if none
+	IPv6         string // the address that we use: ::1 of the /64, or ::2 at Robot; "" if none
 	IPv6Net      string // 2001:db8:10:20::/64; "" if none
 	VSwitchID    string
 	Cancelled    bool
 	CreatedAt    time.Time
 	SeenAt       time.Time // last listing that contained it
-	MissingAt    time.Time // first complete listing that did not; zero while listed. Never deleted by a sync
+	MissingAt    time.Time // first complete listing without it; zero while listed. A sync never deletes a server
 	State        State
 	StateSince   time.Time // zero: not known
-	StateWhy     string    // what is wrong with its node, while it is Unhealthy; what still runs on it, while it is Known
-	// Differs is in how many fields the machine config that its node runs differs from the settings, DiffersSince since when.
-	Differs      int
-	DiffersSince time.Time
-	// Runs is the hash of the machine config of the settings that its node was last seen to run; "": nobody has seen that.
-	Runs     string
-	AtReboot AtReboot
-	Observed *Observed // nil unless it runs as a node, and has been asked
-	Facts    Facts
-	// UUIDOverride is the UUID that META gives to Talos in place of the board's (key 0xf); "" if it gives none. It
-	// outlives an exchange of the board: what is encrypted by it stays readable.
+	StateReason  string    // if Unhealthy, what is wrong; if Known, what still runs on it
+	// DriftedFields counts the fields in which the node's machine config differs from the settings. DriftedSince is when that began.
+	DriftedFields int
+	DriftedSince  time.Time
+	// ConfigHash is the hash of the rendered machine config that the node was last seen to run. It is "" if it was never seen to run one.
+	ConfigHash    string
+	PendingReboot PendingReboot
+	Observed      *Observed // nil unless it is a node that has been queried
+	Facts         Facts
+	// UUIDOverride is the UUID in META (key 0xf) that Talos uses instead of the board's, or "". It survives a board replacement,
+	// so disks that are encrypted with it stay readable.
 	UUIDOverride string
-	// RanAs is the UUID by which its Talos was last seen to run: disks that Talos encrypted by nodeID open with that one
-	// only, whatever the board says after an exchange. "": it never ran.
-	RanAs     string
-	Installed Installed
-	Lost      Loss
-	// TalosVersion and KubernetesVersion are what its node was last seen to run; "": nobody looked yet.
+	// LastNodeUUID is the UUID that Talos last reported, or "" if it never ran. Disks that Talos encrypted by nodeID open only
+	// with this UUID, even after a board replacement.
+	LastNodeUUID string
+	Installed    InstallRecord
+	Lost         LostRecord
+	// TalosVersion and KubernetesVersion are the versions that the node was last seen to run, or "" before the first check.
 	TalosVersion, KubernetesVersion string
-	// ConfigForm is the Talos version in whose form the machine config of its node is written, if that is a later one than its cluster has: somebody
-	// made it with newer tools. "": that of the cluster.
+	// ConfigForm is the Talos version whose format the node's machine config uses, if newer tools wrote it in a later format
+	// than the cluster's. "" means the cluster's format.
 	ConfigForm string
-	// HostKey has the fingerprints of its rescue system's SSH host keys that an operator gave, for a server added by hand;
-	// see HostKeys. "": none.
+	// HostKey holds the SSH host key fingerprints that an operator gave for the rescue system of a manually added server. It may
+	// be empty. See HostKeys.
 	HostKey    string
 	Assignment Assignment
 }
 
-// Address is where the server is reached: IPv4 if it has one.
+// Address returns the server's IPv4 address, or its IPv6 address if it has none.
 func (s *Server) Address() string {
 	if s.IPv4 != "" {
 		return s.IPv4
@@ -117,8 +115,8 @@ func (s *Server) HasAddress(ip string) bool {
 	return ip != "" && (ip == s.IPv4 || ip == s.IPv6 || ip == s.Assignment.PrivateIP)
 }
 
-// RescueAddress is where its rescue system is reached. That of a cloud server without IPv4 has the second address of the
-// network, where an installed system has the first.
+// RescueAddress returns the address of the server's rescue system. On a cloud server without IPv4, that is the second address of
+// its network; an installed system uses the first.
 func (s *Server) RescueAddress() string {
 	if s.Provider == HetznerCloud && s.IPv4 == "" {
 		if p, err := netip.ParsePrefix(s.IPv6Net); err == nil {
@@ -128,33 +126,33 @@ func (s *Server) RescueAddress() string {
 	return s.Address()
 }
 
-// runsAlready begins the StateWhy of a server that Unadopted is true of.
-const runsAlready = "It runs already"
+// unadoptedPrefix begins the StateReason of a server for which IsUnadopted is true.
+const unadoptedPrefix = "It runs already"
 
-// RunsAs is the StateWhy of a Known server on which Talos answers as a node of its cluster.
-func RunsAs(hostname string) string {
-	return runsAlready + ", as node " + hostname + " of this cluster. Take it over; an install would wipe it"
+// UnadoptedReason returns the StateReason for a Known server whose Talos answers as a node of its cluster.
+func UnadoptedReason(hostname string) string {
+	return unadoptedPrefix + ", as node " + hostname + " of this cluster. Take it over; an install would wipe it"
 }
 
-// Unadopted says that Talos answers on a server as a node of its cluster, though by our records it is none: somebody else installed
-// it, or it was taken out of the cluster and came back.
-func (s *Server) Unadopted() bool {
-	return s.State == Known && s.Assignment.Assigned() && strings.HasPrefix(s.StateWhy, runsAlready)
+// IsUnadopted reports whether Talos on s answers as a node of its cluster although our records say that it is not one. Either it
+// was installed by other means, or it was removed from the cluster and came back.
+func (s *Server) IsUnadopted() bool {
+	return s.State == Known && s.Assignment.Assigned() && strings.HasPrefix(s.StateReason, unadoptedPrefix)
 }
 
 // NodeStates are the states of servers that run as nodes.
 var NodeStates = []State{Configured, Ready, Unhealthy}
 
-// IsNode says that the server runs as a node of its cluster.
+// IsNode reports whether the server runs as a node of its cluster.
 func (s *Server) IsNode() bool {
 	return s.State == Configured || s.State == Ready || s.State == Unhealthy
 }
 
-// WasNode says that Talos was installed here, or taken over, before. A person who takes such a node out of its cluster and installs it
-// again knows what runs on it.
-func (s *Server) WasNode() bool { return s.RanAs != "" || !s.Installed.At.IsZero() }
+// WasNode reports whether we have ever installed or taken over Talos on s. A person who removes such a node from its cluster and
+// reinstalls it knows what runs on it.
+func (s *Server) WasNode() bool { return s.LastNodeUUID != "" || !s.Installed.At.IsZero() }
 
-// Hostname is the name of its node: the assignment's, or else the server's own.
+// Hostname returns the node's name: the assignment's hostname, or else the server's name.
 func (s *Server) Hostname() string {
 	if s.Assignment.Hostname != "" {
 		return s.Assignment.Hostname
@@ -162,7 +160,7 @@ func (s *Server) Hostname() string {
 	return s.Name
 }
 
-// Assignment is the cluster, role, disk and config of a server. The zero value: none.
+// Assignment is the cluster, role, disk and config of a server. The zero value means unassigned.
 type Assignment struct {
 	ClusterID     string     `json:"ClusterID"`
 	Role          Role       `json:"Role"`
@@ -173,10 +171,10 @@ type Assignment struct {
 	DiskPolicy    DiskPolicy `json:"DiskPolicy"`    // empty: the cluster's
 	EphemeralDisk string     `json:"EphemeralDisk"` // "wwid:…" or "uuid:…" of an md array, or ""
 	SchematicID   string     `json:"SchematicID"`   // empty: the cluster's
-	Draft         bool       `json:"Draft"`         // not in effect: with it the server's config would not render, or it is not meant to be yet
+	Draft         bool       `json:"Draft"`         // not in effect, by choice or because the machine config would not render
 }
 
-// EphemeralWWID is the WWID of the disk that EPHEMERAL goes to, "" if it goes to no disk of its own.
+// EphemeralWWID returns the WWID of the disk that is dedicated to EPHEMERAL, or "".
 func (a Assignment) EphemeralWWID() string {
 	id, ok := strings.CutPrefix(a.EphemeralDisk, "wwid:")
 	if !ok {
@@ -185,24 +183,24 @@ func (a Assignment) EphemeralWWID() string {
 	return id
 }
 
-// Assigned says whether the server belongs to a cluster.
+// Assigned reports whether the server belongs to a cluster.
 func (a Assignment) Assigned() bool { return a.ClusterID != "" }
 
-var planeName = regexp.MustCompile(`control-?plane|master|^([^.]*[^a-z.])?cp([^a-z]|$)`)
+var controlPlaneName = regexp.MustCompile(`control-?plane|master|^([^.]*[^a-z.])?cp([^a-z]|$)`)
 
-// GuessRole is the default role for a server of this name, such as control-plane-1, master2 or cp-3; it binds nobody.
+// GuessRole suggests a role from a server's name. Names such as control-plane-1, master2 or cp-3 suggest ControlPlane.
 func GuessRole(name string) Role {
-	if planeName.MatchString(strings.ToLower(name)) {
+	if controlPlaneName.MatchString(strings.ToLower(name)) {
 		return ControlPlane
 	}
 	return Worker
 }
 
-var uuidForm = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
+var uuidPattern = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$`)
 
-// placeholders are UUIDs that many boards have which nobody gave one of their own. Talos' test lets them pass.
-var placeholders = map[string]bool{
-	"03000200-0400-0500-0006-000700080009": true, // the BIOS maker's default, in both orders of its bytes
+// placeholderUUIDs are default values that many boards share. Talos' own check accepts them.
+var placeholderUUIDs = map[string]bool{
+	"03000200-0400-0500-0006-000700080009": true, // the BIOS vendor's default, in both byte orders
 	"00020003-0004-0005-0006-000700080009": true,
 	"12345678-1234-5678-90ab-cddeefaabbcc": true,
 	"01234567-89ab-cdef-0123-456789abcdef": true,
@@ -210,40 +208,40 @@ var placeholders = map[string]bool{
 	"fefefefe-fefe-fefe-fefe-fefefefefefe": true,
 }
 
-// CheckUUID refuses an SMBIOS UUID that cannot tell machines apart or seed Talos' nodeID disk keys: what Talos' own
-// test refuses, and placeholders that its test lets pass, such as those whose last part was never filled in.
+// CheckUUID rejects an SMBIOS UUID that cannot identify a machine or seed Talos' nodeID disk keys. Beyond Talos' own check, it
+// rejects placeholders, such as UUIDs whose last group is all zeros.
 func CheckUUID(server, uuid string) error {
 	why := uuidProblem(uuid)
 	if why == "" {
 		return nil
 	}
 	return Errorf(Refused, "server %s: its SMBIOS UUID %q %s", server, strings.ToLower(strings.TrimSpace(uuid)), why).
-		Because(Cause{Code: CodeUUID}).
+		WithCause(Cause{Code: CodeUUID}).
 		WithHint("some rented servers come without a proper UUID, and disk encryption needs one. Ask the provider's support to set it: `%s` has the mail to send. Or `%s`: META then gives Talos a random one, for good",
-			Do("server show", server), Do("server install", server, "--override-uuid"))
+			Command("server show", server), Command("server install", server, "--override-uuid"))
 }
 
-// uuidProblem says what is wrong with a UUID, as in "it …"; "" if nothing is.
+// uuidProblem describes what is wrong with a UUID, in a phrase that follows "it". It returns "" for a good UUID.
 func uuidProblem(uuid string) string {
 	uuid = strings.ToLower(strings.TrimSpace(uuid))
 	switch {
 	case uuid == "":
 		return "is missing"
-	case !uuidForm.MatchString(uuid):
+	case !uuidPattern.MatchString(uuid):
 		return "is not a UUID"
-	case placeholders[uuid]:
+	case placeholderUUIDs[uuid]:
 		return "is the board maker's placeholder"
 	case strings.HasSuffix(uuid, "-000000000000"):
 		return "ends in zeroes: its maker did not fill it in"
-	case lowEntropy(uuid):
+	case hasLowEntropy(uuid):
 		return "is mostly one character"
 	}
 	return ""
 }
 
-// lowEntropy is Talos' test of a UUID that is to be a key: one character may not be more than half of it. Source: talos
+// hasLowEntropy is Talos' check of a UUID that is used as a key: no character may make up more than half of it. Source: talos
 // internal/pkg/encryption/keys/nodeid.go, the same from 1.10 to 1.14.
-func lowEntropy(uuid string) bool {
+func hasLowEntropy(uuid string) bool {
 	count := map[rune]int{}
 	for _, r := range uuid {
 		count[r]++
@@ -254,8 +252,8 @@ func lowEntropy(uuid string) bool {
 	return false
 }
 
-// UUIDMail is the mail to Hetzner for a server whose UUID CheckUUID refuses.
-func UUIDMail(f Facts) string {
+// UUIDSupportMail returns the mail to send to Hetzner's support about a UUID that CheckUUID rejects.
+func UUIDSupportMail(f Facts) string {
 	problem := ""
 	if why := uuidProblem(f.UUID); why != "" {
 		problem = "\nNote the UUID: it " + why + ".\n"

@@ -2,14 +2,14 @@ package fleet
 
 import "time"
 
-// EtcdSnapshot is a copy of the database of a cluster's etcd.
+// EtcdSnapshot describes a copy of a cluster's etcd database.
 type EtcdSnapshot struct {
 	ID        string
 	ClusterID string
-	Source    string // the server that it is of, or the name of the file that it came in
-	Revision  int64  // of etcd: the higher, the newer
+	Source    string // the server that it was taken from, or the name of the uploaded file
+	Revision  int64  // etcd revision; higher is newer
 	Size      int64  // bytes
-	// Hashed says that it ends with its own checksum, as etcd writes it. A copy of the database's file has none.
-	Hashed bool
-	MadeAt time.Time
+	// HasChecksum is set if the file ends with its own checksum, as etcd's snapshots do. A plain copy of the database file has none.
+	HasChecksum bool
+	MadeAt      time.Time
 }

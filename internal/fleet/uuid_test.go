@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// talosTest is what Talos does with the UUID of a machine whose disks are encrypted by nodeID, word for word
+// talosUUIDCheck is a verbatim copy of the check that Talos runs on the UUID when disks are encrypted by nodeID
 // (internal/pkg/encryption/keys/nodeid.go).
-func talosTest(nodeUUID string) error {
+func talosUUIDCheck(nodeUUID string) error {
 	if nodeUUID == "" {
 		return fmt.Errorf("machine UUID is not populated %s", nodeUUID)
 	}
@@ -48,7 +48,7 @@ func TestAUUIDThatWillNotDoIsRefusedWithTheReason(t *testing.T) {
 	}
 }
 
-// What Talos could not make a disk key of is refused, and nothing that it could but placeholders.
+// CheckUUID rejects every UUID that Talos could not derive a disk key from. Beyond these, it rejects only placeholders.
 func TestAUUIDIsTestedAsTalosDoes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	refused := 0
@@ -61,7 +61,7 @@ func TestAUUIDIsTestedAsTalosDoes(t *testing.T) {
 			}
 		}
 		uuid := string(text)
-		ours, theirs := CheckUUID("x", uuid), talosTest(uuid)
+		ours, theirs := CheckUUID("x", uuid), talosUUIDCheck(uuid)
 		if theirs != nil {
 			refused++
 		}

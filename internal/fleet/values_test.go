@@ -8,11 +8,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Forms find the field that a refusal is about by its values: they stay when secrets are taken out of it, and secrets go.
+// Forms use an error's values to find the field that it is about. Redaction must keep the values and drop the secrets.
 func TestARefusalKeepsItsValuesButNoSecret(t *testing.T) {
 	t.Parallel()
 	err := fleet.Errorf(fleet.Invalid, "rule of %s: %w", "web", fleet.Errorf(fleet.Invalid, "unknown effect %q for %q, %d in all", "Never", "hunter2", 3))
-	hidden := fleet.Hiding(err, func(s string) string { return strings.ReplaceAll(s, "hunter2", "[secret]") })
+	hidden := fleet.RedactError(err, func(s string) string { return strings.ReplaceAll(s, "hunter2", "[secret]") })
 	if got := fleet.ValuesOf(&hidden); !slices.Equal(got, []string{"Never", "3"}) {
 		t.Errorf("its values are %q", got)
 	}

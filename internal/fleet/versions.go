@@ -2,49 +2,48 @@ package fleet
 
 import "cmp"
 
-// NextTalos is the Talos that an install puts on a server of the cluster: what is wanted, before all of its nodes run it.
+// NextTalos returns the Talos version for new installs: the wanted version, even before all nodes run it.
 func (c Cluster) NextTalos() string { return cmp.Or(c.WantedTalos, c.TalosVersion) }
 
-// NextKubernetes is the Kubernetes that is wanted. Servers that are installed before the cluster has it join with what runs.
-// Once API servers are at the next minor, that stays wanted: Kubernetes cannot go back.
+// NextKubernetes returns the Kubernetes version that the cluster should reach. Until then, new nodes join with the running
+// version. Once API servers run the next minor version, it remains the target, because Kubernetes cannot be downgraded.
 func (c Cluster) NextKubernetes() string {
-	next, begun := cmp.Or(c.WantedKubernetes, c.KubernetesVersion), c.KubernetesAhead.Version
+	next, begun := cmp.Or(c.WantedKubernetes, c.KubernetesVersion), c.KubernetesUpgrade.Version
 	if begun != "" && !sameMinor(begun, c.KubernetesVersion) && !sameMinor(begun, next) {
 		return begun
 	}
 	return next
 }
 
-// Form is the Talos version in whose form the cluster's machine configs and patches are written.
-func (c Cluster) Form() string { return cmp.Or(c.ConfigForm, c.TalosVersion) }
+// ConfigFormVersion returns the Talos version whose format the cluster's machine configs and patches use.
+func (c Cluster) ConfigFormVersion() string { return cmp.Or(c.ConfigForm, c.TalosVersion) }
 
-// TalosOn is what the node of a server is known to run, and what it is to run where that is something else. Both are "" for a server
-// that is no node.
-func (c Cluster) TalosOn(s *Server) (runs, wanted string) {
+// NodeTalosVersions returns the Talos version that s runs, and the wanted version if that differs. Both are "" if s is not a node.
+func (c Cluster) NodeTalosVersions(s *Server) (running, wanted string) {
 	if !s.IsNode() {
 		return "", ""
 	}
-	if runs = s.TalosVersion; runs != c.WantedTalos {
+	if running = s.TalosVersion; running != c.WantedTalos {
 		wanted = c.WantedTalos
 	}
-	return runs, wanted
+	return running, wanted
 }
 
-// Versions is a version for people, with the one that is wanted if there is another.
-func Versions(runs, wanted string) string {
+// FormatVersions formats a running version and, unless it is empty, the wanted version.
+func FormatVersions(running, wanted string) string {
 	switch {
 	case wanted == "":
-		return runs
-	case runs == "":
+		return running
+	case running == "":
 		return wanted + " wanted"
 	}
-	return runs + ", " + wanted + " wanted"
+	return running + ", " + wanted + " wanted"
 }
 
-// KubernetesVersions is Versions with the text of Cluster.KubernetesProgress.
-func KubernetesVersions(runs, wanted, progress string) string {
+// FormatKubernetesVersions is like FormatVersions, and appends the text of Cluster.KubernetesProgress.
+func FormatKubernetesVersions(running, wanted, progress string) string {
 	if progress == "" {
-		return Versions(runs, wanted)
+		return FormatVersions(running, wanted)
 	}
-	return Versions(runs, wanted) + " (" + progress + ")"
+	return FormatVersions(running, wanted) + " (" + progress + ")"
 }

@@ -9,34 +9,34 @@ import (
 	_ "time/tzdata" // images of containers may have no time zones
 )
 
-// Window is a time of the week in which a cluster may be worked on, by the clock on the wall: "Sat 02:00-06:00".
+// Window is a weekly recurring period in wall-clock time, such as the maintenance window "Sat 02:00-06:00".
 type Window struct {
 	Days     []time.Weekday
-	From, To time.Duration // since midnight; a To that is not later is on the next day
+	From, To time.Duration // since midnight; if To <= From, To is on the next day
 }
 
 var (
-	windowText = regexp.MustCompile(`^(\S+) +(\d{1,2}):(\d{2}) *- *(\d{1,2}):(\d{2})$`)
-	weekdays   = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
+	windowPattern = regexp.MustCompile(`^(\S+) +(\d{1,2}):(\d{2}) *- *(\d{1,2}):(\d{2})$`)
+	weekdays      = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 )
 
 const day = 24 * time.Hour
 
-// ParseWindow reads "Sat 02:00-06:00", "Mon-Fri 22:00-04:00" or "daily 01:00-05:00".
+// ParseWindow parses "Sat 02:00-06:00", "Mon-Fri 22:00-04:00" or "daily 01:00-05:00".
 func ParseWindow(text string) (w Window, err error) {
 	wrong := func(why string) (Window, error) {
 		return Window{}, Errorf(Invalid, "maintenance window %q: %s", text, why).WithHint("write days and times: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00")
 	}
-	m := windowText.FindStringSubmatch(strings.TrimSpace(text))
+	m := windowPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
 		return wrong("it is none")
 	}
-	if w.Days = daysOf(strings.ToLower(m[1])); w.Days == nil {
+	if w.Days = parseWeekdays(strings.ToLower(m[1])); w.Days == nil {
 		return wrong("there is no day " + m[1])
 	}
 	var clock [4]int
 	for i := range clock {
-		clock[i], _ = strconv.Atoi(m[i+2]) // digits
+		clock[i], _ = strconv.Atoi(m[i+2]) // the pattern matches only digits
 	}
 	if clock[0] > 23 || clock[1] > 59 || clock[2] > 24 || clock[3] > 59 || clock[2] == 24 && clock[3] > 0 {
 		return wrong("there is no such time")
@@ -50,7 +50,7 @@ func ParseWindow(text string) (w Window, err error) {
 	return w, nil
 }
 
-func daysOf(text string) (all []time.Weekday) {
+func parseWeekdays(text string) (all []time.Weekday) {
 	if text == "daily" {
 		return []time.Weekday{0, 1, 2, 3, 4, 5, 6}
 	}
@@ -58,7 +58,7 @@ func daysOf(text string) (all []time.Weekday) {
 	if !span {
 		last = first
 	}
-	from, to := dayOf(first), dayOf(last)
+	from, to := weekdayIndex(first), weekdayIndex(last)
 	if from < 0 || to < 0 {
 		return nil
 	}
@@ -69,15 +69,16 @@ func daysOf(text string) (all []time.Weekday) {
 	}
 }
 
-func dayOf(text string) int {
+func weekdayIndex(text string) int {
 	return slices.IndexFunc(weekdays, func(d string) bool { return len(text) >= 3 && strings.HasPrefix(text, d) })
 }
 
-// Span is a window on one day.
+// Span is one occurrence of a Window.
 type Span struct{ From, To time.Time }
 
-// on is the window that begins on the day of a time, as its time zone has it; none if it begins on other days, or if the clocks skip it.
-func (w Window) on(t time.Time) (s Span, is bool) {
+// spanOn returns the occurrence that begins on t's day, in t's time zone. ok is false if the window does not include that day,
+// or a clock change skips it.
+func (w Window) spanOn(t time.Time) (s Span, ok bool) {
 	if !slices.Contains(w.Days, t.Weekday()) {
 		return s, false
 	}
@@ -85,16 +86,16 @@ func (w Window) on(t time.Time) (s Span, is bool) {
 	if to <= w.From {
 		to += day
 	}
-	s = Span{wall(t, w.From), wall(t, to)}
+	s = Span{wallClockTime(t, w.From), wallClockTime(t, to)}
 	return s, s.To.After(s.From)
 }
 
-// wall is when the clock on the wall shows so much since midnight, on the day of t or after it. Where the clocks skip that time, it is as much later as
-// they skip; where they show it twice, it is the first one.
-func wall(t time.Time, since time.Duration) time.Time {
-	t = time.Date(t.Year(), t.Month(), t.Day()+int(since/day), 0, 0, 0, 0, t.Location())
-	since %= day
-	plain := t.Add(since)
+// wallClockTime returns the instant at which the wall clock shows sinceMidnight on t's day; 24 hours or more mean a later day. A
+// time that a clock change skips moves forward by the gap. For a repeated time, it returns the first.
+func wallClockTime(t time.Time, sinceMidnight time.Duration) time.Time {
+	t = time.Date(t.Year(), t.Month(), t.Day()+int(sinceMidnight/day), 0, 0, 0, 0, t.Location())
+	sinceMidnight %= day
+	plain := t.Add(sinceMidnight)
 	_, before := t.Zone()
 	_, after := plain.Zone()
 	moved := plain.Add(time.Duration(before-after) * time.Second)
@@ -104,10 +105,10 @@ func wall(t time.Time, since time.Duration) time.Time {
 	return moved
 }
 
-// Freeze are days on which nothing is done: "2026-12-24" or "2026-12-20..2027-01-06".
+// Freeze is a range of days without maintenance: "2026-12-24" or "2026-12-20..2027-01-06".
 type Freeze struct{ From, To string }
 
-// ParseFreeze reads one day, or the first and the last of several.
+// ParseFreeze parses a single day or an inclusive range of days.
 func ParseFreeze(text string) (f Freeze, err error) {
 	first, last, several := strings.Cut(strings.TrimSpace(text), "..")
 	if !several {
@@ -124,13 +125,13 @@ func ParseFreeze(text string) (f Freeze, err error) {
 	return Freeze{first, last}, nil
 }
 
-// Has says whether a day is one of them, as the time zone of t has it.
-func (f Freeze) Has(t time.Time) bool {
+// Contains reports whether t's day, in t's time zone, is frozen.
+func (f Freeze) Contains(t time.Time) bool {
 	on := t.Format(time.DateOnly)
 	return f.From <= on && on <= f.To
 }
 
-// When says a time for people: "Saturday, 26 December, 02:00".
-func When(t time.Time) string {
+// FormatDayAndTime formats t as "Saturday, 26 December, 02:00".
+func FormatDayAndTime(t time.Time) string {
 	return t.Format("Monday, 2 January, 15:04")
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // String names an image for people.
-func (w wanted) String() string { return fleet.ShownURL(w.source) }
+func (w wanted) String() string { return fleet.RedactURL(w.source) }
 
 // sourceError says why a source gave no more. What is our disk's fault stays so.
 func (d *download) sourceError(ctx context.Context, err error) error {

@@ -454,7 +454,7 @@ func TestNobodyIsToldAPasswordOfASource(t *testing.T) {
 		t.Error(w.String())
 	}
 	c := start(t, t.TempDir())
-	if shown := fleet.ShownURL(c.Cache.URL(w.source, "")); !strings.HasSuffix(shown, "/base64/.../a.raw.zst") {
+	if shown := fleet.RedactURL(c.Cache.URL(w.source, "")); !strings.HasSuffix(shown, "/base64/.../a.raw.zst") {
 		t.Errorf("our address for it is shown as %s", shown)
 	}
 	err := c.Prepare(t.Context(), "http://me:pass@127.0.0.1:1/a.raw.zst?sig=key", "")

@@ -150,19 +150,19 @@ func (c *Client) InstallerImage(id, version, platform string) string {
 func (c *Client) CheckImage(ctx context.Context, imageURL string) (int64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, imageURL, nil)
 	if err != nil {
-		return 0, fleet.Errorf(fleet.Invalid, "image %s cannot be asked for", fleet.ShownURL(imageURL)) // err has the whole address
+		return 0, fleet.Errorf(fleet.Invalid, "image %s cannot be asked for", fleet.RedactURL(imageURL)) // err has the whole address
 	}
 	resp, err := c.http.Do(req)
 	if e, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
 		err = e.Err
 	}
 	if err != nil {
-		return 0, c.explain(ctx, err, "look for image %s", fleet.ShownURL(imageURL))
+		return 0, c.explain(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		err = &client.HTTPError{Code: resp.StatusCode, Message: http.StatusText(resp.StatusCode)}
-		return 0, c.explain(ctx, err, "look for image %s", fleet.ShownURL(imageURL))
+		return 0, c.explain(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
 	}
 	return resp.ContentLength, nil
 }
@@ -196,7 +196,7 @@ func (c *Client) explain(ctx context.Context, err error, format string, args ...
 
 	code := fleet.CodeImage
 	if kind == fleet.Unavailable {
-		code = fleet.CodeImageSilent
+		code = fleet.CodeImageUnreachable
 	}
 	return &fleet.Error{Kind: kind, Text: doing, Hint: hint, Err: err, Cause: fleet.Cause{Code: code}}
 }

@@ -19,7 +19,7 @@ func (c *Client) Report(ctx context.Context, what fleet.Customization, version s
 	}
 	can := quirks.New(version)
 	if what.MachineConfig != "" && !can.SupportsEmbeddedConfig() {
-		r.Missing = append(r.Missing, fleet.Missing{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"})
+		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"})
 	}
 
 	if len(what.Extensions) > 0 {
@@ -36,7 +36,7 @@ func (c *Client) Report(ctx context.Context, what fleet.Customization, version s
 		return r, nil
 	}
 	if !can.SupportsOverlay() {
-		r.Missing = append(r.Missing, fleet.Missing{Kind: "overlay", Name: what.Overlay.Name, Text: "Talos takes overlays since v1.7"})
+		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: what.Overlay.Name, Text: "Talos takes overlays since v1.7"})
 		return r, nil
 	}
 
@@ -50,7 +50,7 @@ func (c *Client) Report(ctx context.Context, what fleet.Customization, version s
 	}
 
 	if !slices.Contains(names, what.Overlay.Name) {
-		r.Missing = append(r.Missing, fleet.Missing{Kind: "overlay", Name: what.Overlay.Name, Nearest: fleet.Nearest(what.Overlay.Name, names)})
+		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: what.Overlay.Name, Nearest: fleet.SimilarWords(what.Overlay.Name, names)})
 	}
 	return r, nil
 }
@@ -64,10 +64,10 @@ func findExtension(r *fleet.SchematicReport, name string, offered []Extension) {
 	case has(name):
 		return
 	case has(now):
-		r.Renamed = append(r.Renamed, fleet.Renamed{From: name, To: now})
+		r.Renamed = append(r.Renamed, fleet.RenamedExtension{From: name, To: now})
 		return
 	}
-	m := fleet.Missing{Kind: "extension", Name: name}
+	m := fleet.MissingItem{Kind: "extension", Name: name}
 	for before, after := range renamed() {
 		if after == name && has(before) {
 			m.Text, m.Nearest = "this version has it by its old name", []string{before}
@@ -89,7 +89,7 @@ func nearest(name string, offered []Extension) []string {
 		names = append(names, short(e.Name))
 	}
 	var all []string
-	for _, n := range fleet.Nearest(short(name), names) {
+	for _, n := range fleet.SimilarWords(short(name), names) {
 		all = append(all, full[n])
 	}
 	if exact := full[short(name)]; exact != "" && exact != name { // of another registry folder
@@ -139,7 +139,7 @@ func Refusal(doing string, r fleet.SchematicReport) error {
 	}
 	err := fleet.Errorf(fleet.Invalid, "%s: the image factory has for Talos %s no %s", doing, r.TalosVersion, strings.Join(texts, ", "))
 	if len(hints) == 0 {
-		return err.WithHint("what it has: %s", fleet.Do("schematic extensions", "", "--talos-version", r.TalosVersion))
+		return err.WithHint("what it has: %s", fleet.Command("schematic extensions", "", "--talos-version", r.TalosVersion))
 	}
 	return err.WithHint("%s", strings.Join(hints, "; "))
 }

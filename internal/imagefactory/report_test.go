@@ -14,14 +14,14 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 	c, _ := start(t, factory.Options{})
 	with := func(names ...string) fleet.Customization { return fleet.Customization{Extensions: names} }
 	board := func(name string) fleet.Customization { return fleet.Customization{Overlay: fleet.Overlay{Name: name}} }
-	extension := func(name, text string, nearest ...string) []fleet.Missing {
-		return []fleet.Missing{{Kind: "extension", Name: name, Text: text, Nearest: nearest}}
+	extension := func(name, text string, nearest ...string) []fleet.MissingItem {
+		return []fleet.MissingItem{{Kind: "extension", Name: name, Text: text, Nearest: nearest}}
 	}
 	for _, x := range []struct {
 		why, version string
 		what         fleet.Customization
-		missing      []fleet.Missing
-		renamed      []fleet.Renamed
+		missing      []fleet.MissingItem
+		renamed      []fleet.RenamedExtension
 	}{
 		{"nothing is needed", "v1.14.1", fleet.Customization{KernelArgs: []string{"a"}}, nil, nil},
 		{"all is there", "v1.14.1", with("siderolabs/drbd", "siderolabs/zfs"), nil, nil},
@@ -29,12 +29,12 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 		{"misspelt", "v1.14.1", with("siderolabs/gvisr"), extension("siderolabs/gvisr", "", "siderolabs/gvisor"), nil},
 		{"of another folder", "v1.14.1", with("me/zfs"), extension("me/zfs", "", "siderolabs/zfs"), nil},
 		{"not yet", "v1.13.9", with("siderolabs/hyperv-guest-agent"), extension("siderolabs/hyperv-guest-agent", "", "siderolabs/qemu-guest-agent", "siderolabs/xen-guest-agent"), nil},
-		{"by its old name", "v1.14.1", with("siderolabs/i915-ucode"), nil, []fleet.Renamed{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}},
+		{"by its old name", "v1.14.1", with("siderolabs/i915-ucode"), nil, []fleet.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}},
 		{"by its new name", "v1.8.4", with("siderolabs/i915"), extension("siderolabs/i915", "this version has it by its old name", "siderolabs/i915-ucode"), nil},
 		{"a board", "v1.14.1", board("rpi_generic"), nil, nil},
-		{"a board misspelt", "v1.14.1", board("rpi-generic"), []fleet.Missing{{Kind: "overlay", Name: "rpi-generic", Nearest: []string{"rpi_generic"}}}, nil},
-		{"a board before overlays", "v1.6.8", board("rpi_generic"), []fleet.Missing{{Kind: "overlay", Name: "rpi_generic", Text: "Talos takes overlays since v1.7"}}, nil},
-		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []fleet.Missing{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"}}, nil},
+		{"a board misspelt", "v1.14.1", board("rpi-generic"), []fleet.MissingItem{{Kind: "overlay", Name: "rpi-generic", Nearest: []string{"rpi_generic"}}}, nil},
+		{"a board before overlays", "v1.6.8", board("rpi_generic"), []fleet.MissingItem{{Kind: "overlay", Name: "rpi_generic", Text: "Talos takes overlays since v1.7"}}, nil},
+		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []fleet.MissingItem{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"}}, nil},
 	} {
 		got, err := c.Report(t.Context(), x.what, x.version)
 		if err != nil {

@@ -213,7 +213,7 @@ func unreadable(err error) error {
 		"systemExtensions", "officialExtensions", "bootloader", "secureboot", "includeWellKnownCertificates", "enrollKeys", "diskImage", "sectorSize",
 	}
 	e := fleet.Errorf(fleet.Invalid, "schematic: %s: there is no field %s here", found[1], found[2])
-	if near := fleet.Nearest(found[2], known); len(near) > 0 {
+	if near := fleet.SimilarWords(found[2], known); len(near) > 0 {
 		return e.WithHint("write %s", strings.Join(near, " or "))
 	}
 	return e.WithHint(seeAlso)

@@ -16,7 +16,7 @@ func KubernetesAuthorities(cluster *fleet.Cluster) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(pemOf(believed(t.kubernetes, t.kubernetesToo)), []byte(cluster.Former)), nil
+	return slices.Concat(pemOf(believed(t.kubernetes, t.kubernetesToo)), []byte(cluster.FormerCAs)), nil
 }
 
 // Authority is a certificate authority of a cluster.

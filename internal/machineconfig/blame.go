@@ -78,19 +78,19 @@ func (k *making) invalid(ctx context.Context, inHurry bool, problems []problem) 
 		most = len(problems)
 	}
 	var text []string
-	var places []fleet.Place
+	var places []fleet.PatchLocation
 	hint := ""
 	for _, p := range problems[:min(most, len(problems))] {
 		err, _ := k.blame(ctx, p)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		text, places, hint = append(text, err.Error()), append(places, err.Places...), cmp.Or(hint, err.Hint)
+		text, places, hint = append(text, err.Error()), append(places, err.Locations...), cmp.Or(hint, err.Hint)
 	}
 	if n := len(problems) - most; n > 0 {
 		text = append(text, fmt.Sprintf("and %d more", n))
 	}
-	return k.error(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", k.orHalf(hint)).At(places...))
+	return k.error(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", k.orHalf(hint)).WithLocations(places...))
 }
 
 // orHalf adds what to do when a search was given up.
@@ -125,7 +125,7 @@ func (k *making) blame(ctx context.Context, p problem) (*fleet.Error, Patch) {
 			path = "" // it is said already
 		}
 		found := at(node, path, "%s", p.text)
-		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", advice).At(k.places(s, found)...), s.user.Patch
+		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", advice).WithLocations(k.places(s, found)...), s.user.Patch
 	}
 
 	return fleet.Errorf(fleet.Invalid, "machine config for Talos %s: %s", k.in.TalosVersion, p.text).
@@ -187,21 +187,21 @@ func (k *making) error(s step, cause error) error {
 	if s.name != "" {
 		text += s.name + ": "
 	}
-	return k.withoutSecrets(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).At(k.places(s, cause)...))
+	return k.withoutSecrets(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).WithLocations(k.places(s, cause)...))
 }
 
 // places are those of an error about the step's patch; all of the patch if it names no line.
-func (k *making) places(s step, cause error) []fleet.Place {
-	places := slices.Clone(fleet.PlacesOf(cause))
+func (k *making) places(s step, cause error) []fleet.PatchLocation {
+	places := slices.Clone(fleet.LocationsOf(cause))
 	from, known := k.in.From[s.name]
 	if !known {
 		return places
 	}
 	if len(places) == 0 {
-		places = []fleet.Place{{Why: cause.Error()}}
+		places = []fleet.PatchLocation{{Reason: cause.Error()}}
 	}
 	for i, p := range places {
-		places[i] = p.At(from.Layer, from.Patch)
+		places[i] = p.InPatch(from.Layer, from.Patch)
 	}
 	return places
 }

@@ -146,7 +146,7 @@ func (in *Input) key(secrets Key) Key {
 	if in.Ahead.Version != "" {
 		write(h, "ahead")
 		write(h, in.Ahead.Version)
-		write(h, strings.Join(in.Ahead.Parts, " "))
+		write(h, strings.Join(in.Ahead.Components, " "))
 	}
 
 	if len(in.Accepts) > 0 {

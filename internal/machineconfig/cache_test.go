@@ -36,7 +36,7 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 			case "Patches":
 				in.Patches = []Patch{{"a", "c"}}
 			case "Ahead":
-				in.Ahead = fleet.Ahead{Version: "x", Parts: []string{"y"}}
+				in.Ahead = fleet.KubernetesUpgrade{Version: "x", Components: []string{"y"}}
 			default:
 				v.SetBytes([]byte("x"))
 			}

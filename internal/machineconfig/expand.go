@@ -55,7 +55,7 @@ func (v Variables) hint(name string) string {
 		return "it is an expression of Terraform: save what Terraform makes of the template (templatefile), not the template; or " + escape
 	}
 	names := slices.Sorted(maps.Keys(v))
-	if near := fleet.Nearest(name, names); len(near) > 0 {
+	if near := fleet.SimilarWords(name, names); len(near) > 0 {
 		return "did you mean ${" + strings.Join(near, "} or ${") + "}? " + escape
 	}
 	return "the variables are ${" + strings.Join(names, "}, ${") + "}; " + escape
@@ -83,5 +83,5 @@ func wrongAt(text string, offset int, why string) *fleet.Error {
 	before := text[:offset]
 	line := strings.Count(before, "\n") + 1
 	column := utf8.RuneCountInString(before[strings.LastIndex(before, "\n")+1:]) + 1
-	return fleet.ErrorAt(fleet.Place{Line: line, Column: column, Why: why})
+	return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: column, Reason: why})
 }

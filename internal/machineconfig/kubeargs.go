@@ -151,7 +151,7 @@ func (p *kubeProgram) explainFlag(name string) (why, instead string) {
 	if own[name] != nil {
 		return why, instead
 	}
-	for _, other := range fleet.KubernetesParts() {
+	for _, other := range fleet.KubernetesComponents() {
 		if kubeNames()[other].has(name, p.minor) {
 			return "it belongs to another program", instead + ", or move it to the extraArgs of " + other
 		}

@@ -144,7 +144,7 @@ func (t nameTable) explain(name string, of product, minor int) (why, instead str
 	if bare := strings.TrimLeft(name, "-"); bare != name && t.has(bare, minor) {
 		return "Talos adds the dashes itself", "write " + bare
 	}
-	if near := fleet.Nearest(name, t.names(minor)); len(near) > 0 {
+	if near := fleet.SimilarWords(name, t.names(minor)); len(near) > 0 {
 		return of.name + " does not know it", "write " + strings.Join(near, " or ")
 	}
 	return of.name + " does not know it", "leave it out"

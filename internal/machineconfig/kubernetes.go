@@ -95,9 +95,9 @@ func OldestFor(talos, kubernetes string) string {
 
 // CheckWayBack refuses an older minor once an upgrade has started to move the API servers to a newer one.
 func CheckWayBack(c fleet.Cluster, version string) error {
-	if begun := c.KubernetesAhead.Version; Later(begun, version) {
+	if begun := c.KubernetesUpgrade.Version; Later(begun, version) {
 		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, begun).
-			WithHint("go on: %s", fleet.Do("cluster kubernetes", c.Name))
+			WithHint("go on: %s", fleet.Command("cluster kubernetes", c.Name))
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func TestPartsOfKubernetesGoAhead(t *testing.T) {
 	for _, form := range []string{"v1.14.1", "v1.12.0"} {
 		in := Input{
 			Server: "a", ClusterName: "prod", Endpoint: "https://203.0.113.1:6443", Secrets: secrets, TalosVersion: "v1.14.1", Form: form, KubernetesVersion: "v1.36.3",
-			Role: fleet.ControlPlane, Ahead: fleet.Ahead{Version: "v1.37.0", Parts: []string{fleet.APIServer, fleet.Proxy}}, InstallImage: InstallImage("v1.14.1"),
+			Role: fleet.ControlPlane, Ahead: fleet.KubernetesUpgrade{Version: "v1.37.0", Components: []string{fleet.APIServer, fleet.Proxy}}, InstallImage: InstallImage("v1.14.1"),
 		}
 		text, err := Render(in)
 		if err != nil {

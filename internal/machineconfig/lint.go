@@ -235,8 +235,8 @@ func lintWhole(text []byte, talos string) (found []schema.Finding) {
 // findingOf is an error about a patch as a finding.
 func findingOf(err error) schema.Finding {
 	f := schema.Finding{Line: 1, Column: 1, Severity: schema.Error, Problem: schema.WrongValue, Message: err.Error(), Instead: fleet.HintOf(err)}
-	if places := fleet.PlacesOf(err); len(places) > 0 && places[0].Line > 0 {
-		f.Line, f.Column, f.Path, f.Message = places[0].Line, max(places[0].Column, 1), places[0].Path, places[0].Why
+	if places := fleet.LocationsOf(err); len(places) > 0 && places[0].Line > 0 {
+		f.Line, f.Column, f.Path, f.Message = places[0].Line, max(places[0].Column, 1), places[0].Path, places[0].Reason
 	}
 	if path, rest, found := strings.Cut(f.Message, ": "); f.Path == "" && found && !strings.ContainsAny(path, " /") { // the library begins with the field
 		f.Path, f.Message = path, rest

@@ -18,15 +18,15 @@ import (
 type Input struct {
 	Server            string // its name, for errors
 	ClusterName       string
-	Endpoint          string      // https://host:port
-	Issuer            string      // of the tokens of service accounts; "" is Endpoint. Talos before 1.14 knows no other
-	Secrets           []byte      // secrets bundle, YAML
-	Accepts           []byte      // see fleet.Cluster
-	TalosVersion      string      // v1.14.1; that takes the config: everything is checked for it
-	Form              string      // Talos version that decides which documents are generated; "" is TalosVersion. An upgraded cluster keeps its own
-	KubernetesVersion string      // v1.36.3
-	Ahead             fleet.Ahead // parts of Kubernetes with a later version
-	NextKubernetes    string      // the arguments must also suit this later version; it changes nothing in the config
+	Endpoint          string                  // https://host:port
+	Issuer            string                  // of the tokens of service accounts; "" is Endpoint. Talos before 1.14 knows no other
+	Secrets           []byte                  // secrets bundle, YAML
+	Accepts           []byte                  // see fleet.Cluster
+	TalosVersion      string                  // v1.14.1; that takes the config: everything is checked for it
+	Form              string                  // Talos version that decides which documents are generated; "" is TalosVersion. An upgraded cluster keeps its own
+	KubernetesVersion string                  // v1.36.3
+	Ahead             fleet.KubernetesUpgrade // parts of Kubernetes with a later version
+	NextKubernetes    string                  // the arguments must also suit this later version; it changes nothing in the config
 	Role              fleet.Role
 	InstallImage      string // installer image, kept for upgrades
 	InstallDisk       string // see fleet.Assignment; "" where the disk has no identity
@@ -36,8 +36,8 @@ type Input struct {
 	FixedName      bool // patches may not give the node another name than the variable hostname has
 	Unchecked      bool // the config is made even if a node would refuse it or die of it
 	KubeSpan       bool
-	Patches        []Patch                // in order; later ones win
-	From           map[string]fleet.Place // of the patches by their names: which patch of which layer each is; may lack some
+	Patches        []Patch                        // in order; later ones win
+	From           map[string]fleet.PatchLocation // of the patches by their names: which patch of which layer each is; may lack some
 	Variables      Variables
 }
 

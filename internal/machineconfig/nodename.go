@@ -57,7 +57,7 @@ func (in *Input) nameProblems(c config.Provider) []problem {
 const losesNode = ": the manager knows the node by another name, and would lose it"
 
 func (in *Input) otherName(name string) problem {
-	rename := fleet.Do("server assign", in.Server, "--hostname", fleet.NodeName(name))
+	rename := fleet.Command("server assign", in.Server, "--hostname", fleet.NodeName(name))
 	return problem{
 		fmt.Sprintf("the node would be called %q%s", name, losesNode),
 		"leave the name out, or write ${hostname}. A server gets another node name before it is installed: " + rename.Command,

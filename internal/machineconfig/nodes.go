@@ -179,7 +179,7 @@ func fileProblem(f *v1alpha1.MachineFile, made map[string]bool, talos string) (w
 	case f.FileOp == "":
 		return "it has no op", "write op: create"
 	case !slices.Contains(ops, f.FileOp):
-		if near := fleet.Nearest(strings.ToLower(f.FileOp), ops); len(near) > 0 {
+		if near := fleet.SimilarWords(strings.ToLower(f.FileOp), ops); len(near) > 0 {
 			return fmt.Sprintf("there is no op %q", f.FileOp), "write op: " + near[0]
 		}
 		return fmt.Sprintf("there is no op %q", f.FileOp), "write op: create, append or overwrite"

@@ -166,5 +166,5 @@ func (f *filled) apply(d *documents) (err error) {
 
 // at is an error at a node of a patch.
 func at(n *yaml.Node, path, format string, args ...any) *fleet.Error {
-	return fleet.ErrorAt(fleet.Place{Line: n.Line, Column: n.Column, Path: path, Why: fmt.Sprintf(format, args...)})
+	return fleet.ErrorAt(fleet.PatchLocation{Line: n.Line, Column: n.Column, Path: path, Reason: fmt.Sprintf(format, args...)})
 }

@@ -82,7 +82,7 @@ func loadAll(patches []Patch) ([]configpatcher.Patch, error) {
 			if strings.Contains(p.Text, "${") {
 				hint = strings.TrimPrefix(hint+"; talosctl knows no variables, and nor does this command: config render fills them in", "; ")
 			}
-			return nil, fleet.Errorf(fleet.Invalid, "%s: %w", p.Name, err).WithHint("%s", hint).At(fleet.Place{Patch: p.Name, Why: err.Error()})
+			return nil, fleet.Errorf(fleet.Invalid, "%s: %w", p.Name, err).WithHint("%s", hint).WithLocations(fleet.PatchLocation{Patch: p.Name, Reason: err.Error()})
 		}
 		if texts[i] = p.Text; !strings.ContainsAny(p.Text, "\n ") {
 			texts[i] += "\n" // else it would be taken for the name of a file
@@ -119,5 +119,5 @@ func unapplied(cause error, patches []Patch, try func(first []configpatcher.Patc
 	if last.Name == "" {
 		return fleet.Errorf(fleet.Invalid, "%s", message).WithHint("%s", hint)
 	}
-	return fleet.Errorf(fleet.Invalid, "%s: %s", last.Name, message).WithHint("%s", hint).At(fleet.Place{Patch: last.Name, Why: message})
+	return fleet.Errorf(fleet.Invalid, "%s: %s", last.Name, message).WithHint("%s", hint).WithLocations(fleet.PatchLocation{Patch: last.Name, Reason: message})
 }

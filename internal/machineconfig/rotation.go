@@ -66,12 +66,12 @@ func Issue(cluster *fleet.Cluster) error {
 		return err
 	}
 	if t.talosToo != nil {
-		cluster.Former += string(pemOf(t.talos.Crt))
+		cluster.FormerCAs += string(pemOf(t.talos.Crt))
 	}
 	if t.kubernetesToo != nil {
-		cluster.Former += string(pemOf(t.kubernetes.Crt))
+		cluster.FormerCAs += string(pemOf(t.kubernetes.Crt))
 	}
-	cluster.Secrets, cluster.Accepts = cluster.Accepts, cluster.Secrets
+	cluster.Secrets, cluster.AcceptedSecrets = cluster.AcceptedSecrets, cluster.Secrets
 	return nil
 }
 
@@ -144,7 +144,7 @@ func encode(all [][]byte) (out []*x509.PEMEncodedCertificate) {
 
 // setAccepted has a config that is made accept both authorities of a cluster while they are exchanged.
 func (in *Input) setAccepted(d *documents) error {
-	t, err := trustOf(&fleet.Cluster{Secrets: in.Secrets, Accepts: in.Accepts})
+	t, err := trustOf(&fleet.Cluster{Secrets: in.Secrets, AcceptedSecrets: in.Accepts})
 	if err != nil {
 		return err
 	}

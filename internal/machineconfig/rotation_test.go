@@ -26,8 +26,8 @@ func TestNodesGoFromOneAuthorityToTheNext(t *testing.T) {
 			if _, same, err := WithAuthorities(running, &c); err != nil || !same {
 				t.Errorf("%s %s: nothing is exchanged yet: %v, %v", talos, role, same, err)
 			}
-			begin := func() (err error) { c.Accepts, err = NewAuthorities(&c, both, time.Now()); return err }
-			for what, change := range []func() error{begin, func() error { return Issue(&c) }, func() error { c.Accepts = nil; return nil }} {
+			begin := func() (err error) { c.AcceptedSecrets, err = NewAuthorities(&c, both, time.Now()); return err }
+			for what, change := range []func() error{begin, func() error { return Issue(&c) }, func() error { c.AcceptedSecrets = nil; return nil }} {
 				if err := change(); err != nil {
 					t.Fatal(err)
 				}
@@ -42,7 +42,7 @@ func TestNodesGoFromOneAuthorityToTheNext(t *testing.T) {
 				if _, same, err := WithAuthorities(out, &c); err != nil || !same {
 					t.Errorf("%s %s: change %d, once more: %v, %v", talos, role, what, same, err)
 				}
-				in.Secrets, in.Accepts = c.Secrets, c.Accepts
+				in.Secrets, in.Accepts = c.Secrets, c.AcceptedSecrets
 				anew, err := Render(in)
 				if err != nil {
 					t.Fatal(err)

@@ -127,7 +127,7 @@ func parseDocuments(text string) (docs []*yaml.Node, err error) {
 			return docs, nil
 		case err != nil:
 			if line := schema.LeftOut(text); line > 0 {
-				return nil, fleet.ErrorAt(fleet.Place{Line: line, Column: 1, Why: "no YAML: ... stands for what a guide leaves out"}).WithHint("remove line %d", line)
+				return nil, fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).WithHint("remove line %d", line)
 			}
 			return nil, syntaxError(text, err)
 		}
@@ -149,9 +149,9 @@ func syntaxError(text string, err error) error {
 		}
 		return fleet.Errorf(fleet.Invalid, "no YAML: %s", why).WithHint("it must be plain text in UTF-8")
 	}
-	where := fleet.Place{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Why: "no YAML: " + e.Message}
+	where := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "no YAML: " + e.Message}
 	if message, instead := schema.Template(text, e.Mark.Line); message != "" {
-		where.Why = "no YAML: " + message
+		where.Reason = "no YAML: " + message
 		return fleet.ErrorAt(where).WithHint("%s", instead)
 	}
 	return fleet.ErrorAt(where).
@@ -289,11 +289,11 @@ func (f *filling) all() error {
 		return first
 	}
 	further := ", and further on ${" + strings.Join(more, "}, ${") + "}"
-	places := slices.Clone(fleet.PlacesOf(first))
+	places := slices.Clone(fleet.LocationsOf(first))
 	for i := range places {
-		places[i].Why += further
+		places[i].Reason += further
 	}
-	return fleet.Errorf(fleet.Invalid, "%w%s", first, further).WithHint("%s", fleet.AdviceOf(first)).At(places...)
+	return fleet.Errorf(fleet.Invalid, "%w%s", first, further).WithHint("%s", fleet.AdviceOf(first)).WithLocations(places...)
 }
 
 func (f *filling) wrong(p place, why string) {

@@ -26,11 +26,11 @@ func trustOf(cluster *fleet.Cluster) (t trust, err error) {
 		return t, err
 	}
 	t.talos, t.kubernetes = bundle.Certs.OS, bundle.Certs.K8s
-	t.former = certificates([]byte(cluster.Former))
-	if len(cluster.Accepts) == 0 {
+	t.former = certificates([]byte(cluster.FormerCAs))
+	if len(cluster.AcceptedSecrets) == 0 {
 		return t, nil
 	}
-	other, err := loadBundle(cluster.Accepts)
+	other, err := loadBundle(cluster.AcceptedSecrets)
 	if err != nil {
 		return t, err
 	}

@@ -102,7 +102,7 @@ func errorOf(f schema.Finding, cause error) *fleet.Error {
 	if strings.Contains(f.Message, path) {
 		path = "" // it is said already
 	}
-	return fleet.ErrorAt(fleet.Place{Line: f.Line, Column: f.Column, Path: path, Why: f.Message}).WithHint("%s", cmp.Or(f.Instead, fleet.HintOf(cause), insteadOf[f.Problem], noAdvice))
+	return fleet.ErrorAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path, Reason: f.Message}).WithHint("%s", cmp.Or(f.Instead, fleet.HintOf(cause), insteadOf[f.Problem], noAdvice))
 }
 
 // insteadOf is for findings that do not know better.
@@ -128,7 +128,7 @@ func (k *making) withoutSecrets(e *fleet.Error) *fleet.Error {
 		return e
 	}
 	secrets := secretsIn(bundle)
-	hidden := fleet.Hiding(e, func(text string) string { return without(text, secrets) })
+	hidden := fleet.RedactError(e, func(text string) string { return without(text, secrets) })
 	return &hidden
 }
 

@@ -51,7 +51,7 @@ func builtIn(name string) bool {
 	return slices.ContainsFunc(BuiltInVariables(), func(v VariableInfo) bool { return v.Name == name })
 }
 
-var variableName = regexp.MustCompile(`^` + fleet.VariableName + `$`)
+var variableName = regexp.MustCompile(`^` + fleet.VariableNamePattern + `$`)
 
 // CheckVariables refuses own variables whose name cannot be one, or is taken.
 func CheckVariables(own map[string]string) error {

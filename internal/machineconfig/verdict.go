@@ -31,7 +31,7 @@ type Node struct {
 func NodeOf(s *fleet.Server) Node {
 	return Node{
 		Runs: s.IsNode(), Provider: s.Provider, Address: s.Address(), IPv4: s.IPv4, IPv6: s.IPv6, PrivateIP: s.Assignment.PrivateIP,
-		Disks: s.Today().Disks, Observed: s.Observed,
+		Disks: s.CurrentFacts().Disks, Observed: s.Observed,
 	}
 }
 
@@ -175,7 +175,7 @@ func (m *maker) patchWarnings(in *Input) (all []Finding) {
 	for _, p := range in.Patches {
 		for _, f := range k.read(p.Text).warnings {
 			found := errorOf(f, nil)
-			err := fleet.Errorf(fleet.Invalid, "%s: %s", p.Name, found).WithHint("%s", found.Hint).At(k.places(step{name: p.Name}, found)...)
+			err := fleet.Errorf(fleet.Invalid, "%s: %s", p.Name, found).WithHint("%s", found.Hint).WithLocations(k.places(step{name: p.Name}, found)...)
 			all = append(all, Finding{err, f.Message})
 		}
 	}

@@ -26,7 +26,7 @@ type storage struct {
 
 func (n *Node) storage(installDisk string) storage {
 	s := storage{disks: n.Disks}
-	isSystem := func(d fleet.Disk) bool { return d.Called(installDisk) }
+	isSystem := func(d fleet.Disk) bool { return d.MatchesID(installDisk) }
 	if n.Runs && n.Observed != nil && len(n.Observed.Disks) > 0 {
 		s = storage{disks: n.Observed.Disks, seen: true}
 		isSystem = func(d fleet.Disk) bool {
@@ -90,7 +90,7 @@ func (s storage) faults(volumes []volume, talos string) []fault {
 	var common []fault
 	first := true
 	for _, d := range s.disks {
-		if d.SizeBytes < fleet.MinDisk {
+		if d.SizeBytes < fleet.MinDiskBytes {
 			continue
 		}
 		found := s.layout(talos, d.Name, false).place(volumes)

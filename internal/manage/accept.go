@@ -51,7 +51,7 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches
 	out.Server = s
 	if !s.IsNode() || !s.Assignment.Assigned() || s.Assignment.Draft {
 		return out, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
-			WithHint("if it runs already, take it over: %s", fleet.Do("server adopt", s.Name))
+			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Name))
 	}
 
 	k := accepting{m: m, node: askedNode{Server: s}}
@@ -215,7 +215,7 @@ func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
 	}
 	contents := now.Clone()
 	for i := range l.patches {
-		l.patches[i].Name = contents.FreeName(l.patches[i].Name)
+		l.patches[i].Name = contents.UniquePatchName(l.patches[i].Name)
 		contents.Patches = append(contents.Patches, l.patches[i])
 	}
 	shown := fleet.Contents{Patches: slices.Clone(l.patches)}
@@ -224,7 +224,7 @@ func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
 		return err
 	}
 	if hidden[0] {
-		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", k.node.Name).WithHint("write the patch yourself: %s", fleet.Do("patch add", "server/"+k.node.Name))
+		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", k.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+k.node.Name))
 	}
 
 	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.at, Contents: contents}}, NextInstall: true}
@@ -236,7 +236,7 @@ func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
 		for _, s := range left {
 			if holds(k.taken, s) || !holds(before[i], s) {
 				return fleet.Errorf(fleet.Refused, "with a patch in %s, %s would still run something else: %s", l.LayerRef, nodes[i].Name, s.Text).
-					WithHint("write the patch yourself: %s", fleet.Do("patch add", "server/"+k.node.Name))
+					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+k.node.Name))
 			}
 		}
 	}
@@ -247,7 +247,7 @@ func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
 // alike refuses a layer of several nodes that do not all run what is to be accepted. It gives what each runs otherwise than its settings say.
 func (k *accepting) alike(ctx context.Context, l *AcceptedLayer, nodes []askedNode) ([][]takeover.Setting, error) {
 	refused := func(format string, a ...any) error {
-		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Do("server accept", k.node.Name, "--layer=server"))
+		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", k.node.Name, "--layer=server"))
 	}
 	if l.Scope != fleet.ScopeServer && len(nodes) < 2 {
 		return nil, refused("%s has no other node that runs the same", l.LayerRef)

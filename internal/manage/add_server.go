@@ -38,7 +38,7 @@ func newServer(n client.NewServer) (s fleet.Server, at netip.AddrPort, err error
 	if err := fleet.CheckName("server", n.Name); err != nil {
 		return s, at, err
 	}
-	if at, err = fleet.ParseAddress(n.Address); err != nil {
+	if at, err = fleet.ParseSSHAddress(n.Address); err != nil {
 		return s, at, err
 	}
 	s = fleet.Server{Provider: fleet.Manual, Power: fleet.PowerUnknown, State: fleet.Known}
@@ -66,7 +66,7 @@ func (m *Manager) mayAdd(ctx context.Context, s fleet.Server, at netip.AddrPort)
 			return fleet.Errorf(fleet.Conflict, "there is a server %s already, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
 		case has(other, at):
 			return fleet.Errorf(fleet.Conflict, "server %s has the address %s already", other.Name, at.Addr()).
-				WithHint("look at it: %s", fleet.Do("server show", other.Name))
+				WithHint("look at it: %s", fleet.Command("server show", other.Name))
 		}
 	}
 	return nil
@@ -122,12 +122,12 @@ func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, ch
 	}
 	if s.Provider != fleet.Manual {
 		return s, fleet.Errorf(fleet.Invalid, "server %s is at %s, which knows its address", s.Name, s.Provider).
-			WithHint("read it again: %s", fleet.Do("server sync", ""))
+			WithHint("read it again: %s", fleet.Command("server sync", ""))
 	}
 
 	is := s
 	if change.Address != nil {
-		at, err := fleet.ParseAddress(*change.Address)
+		at, err := fleet.ParseSSHAddress(*change.Address)
 		if err != nil {
 			return s, err
 		}
@@ -161,11 +161,11 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 	}
 	if s.IsNode() {
 		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and runs as its node", s.Name).
-			WithHint("have it leave the cluster first, which deletes what is on it: %s", fleet.Do("server leave", s.Name))
+			WithHint("have it leave the cluster first, which deletes what is on it: %s", fleet.Command("server leave", s.Name))
 	}
 	if s.Assignment.Assigned() {
 		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster", s.Name).
-			WithHint("take it out of its cluster first: %s", fleet.TakeOut(s.Name))
+			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Name))
 	}
 	if err := m.Store.RemoveServer(ctx, s.ID); err != nil {
 		return err

@@ -106,7 +106,7 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 	if err != nil {
 		return s, err
 	}
-	ran := before.Unadopted() && to.ClusterID != before.Assignment.ClusterID
+	ran := before.IsUnadopted() && to.ClusterID != before.Assignment.ClusterID
 	if !to.Assigned() && s.State != fleet.Known || ran {
 		left := ""
 		if before.IsNode() || ran {
@@ -115,7 +115,7 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 		if err := e.SetStateWhy(ctx, s.ID, s.State, fleet.Known, left); err != nil {
 			return s, err
 		}
-		s.State, s.StateWhy = fleet.Known, left
+		s.State, s.StateReason = fleet.Known, left
 	}
 	return s, e.Audit(ctx, actor, "server.assign", "server", s.ID, describe(before, s))
 }
@@ -127,12 +127,12 @@ func (m *Manager) mayAssign(ctx context.Context, s fleet.Server, leaves bool) er
 		return err
 	case len(busy) > 0:
 		return fleet.Errorf(fleet.Conflict, "server %s is being installed", s.Name).
-			WithHint("wait for it, or stop it first: %s", fleet.Do("operation cancel", busy[0].ID))
+			WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
 	case leaves:
 		return nil
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
-			WithHint("take it out of its cluster first: %s", fleet.TakeOut(s.Name))
+			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Name))
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (m *Manager) mayLeave(ctx context.Context, s fleet.Server, to fleet.Assignm
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is a control plane of cluster %s: etcd counts it as a member until it leaves", s.Name, c.Name).
-		WithHint("have it leave, which deletes what is on it: %s. If the server is lost: %s. To forget only the record: %s", fleet.Do("server leave", s.Name), fleet.Do("server leave", s.Name, "--lost"), fleet.TakeOut(s.Name, "--force"))
+		WithHint("have it leave, which deletes what is on it: %s. If the server is lost: %s. To forget only the record: %s", fleet.Command("server leave", s.Name), fleet.Command("server leave", s.Name, "--lost"), fleet.UnassignCommand(s.Name, "--force"))
 }
 
 // describe says what an assignment is, and what it leaves undone.
@@ -188,7 +188,7 @@ func assignment(now *store.Records, s fleet.Server, c client.AssignmentChange) (
 		a.InstallDisk = fleet.TalosWWID(a.InstallDisk) // as lsblk prints it
 	}
 	if c.InstallDisk != nil {
-		a.InstallDisk = s.Facts.DiskID(a.InstallDisk)
+		a.InstallDisk = s.Facts.ResolveDiskID(a.InstallDisk)
 	}
 
 	if err := references(now, &a, c); err != nil {
@@ -292,9 +292,9 @@ func checkInstallDisk(s fleet.Server, id string) error {
 	}
 	if bootName.MatchString(id) {
 		return fleet.Errorf(fleet.Invalid, "server %s: disk %q is a name that changes between boots", s.Name, id).
-			WithHint("name it by its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Do("server show", s.Name))
+			WithHint("name it by its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Command("server show", s.Name))
 	}
-	if strings.HasPrefix(id, fleet.RulePrefix) {
+	if strings.HasPrefix(id, fleet.DiskRulePrefix) {
 		return checkDiskRule(s, id)
 	}
 	if s.Facts.At.IsZero() {
@@ -304,7 +304,7 @@ func checkInstallDisk(s fleet.Server, id string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "server %s had no disk %s on %s", s.Name, id, s.Facts.At.UTC().Format(time.DateOnly)).
-		WithHint("`%s` lists its disks; if you replaced one since: %s", fleet.Do("server show", s.Name), fleet.Do("server rescue", s.Name))
+		WithHint("`%s` lists its disks; if you replaced one since: %s", fleet.Command("server show", s.Name), fleet.Command("server rescue", s.Name))
 }
 
 // checkDiskRule refuses a rule that is none, and one that chooses no disk, or several, of those that are known.
@@ -314,7 +314,7 @@ func checkDiskRule(s fleet.Server, rule string) error {
 		return err
 	}
 	if _, err = r.Choose(s.Name, s.Facts.Disks); err != nil {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; if you replaced a disk since: %s", fleet.AdviceOf(err), fleet.Do("server rescue", s.Name))
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; if you replaced a disk since: %s", fleet.AdviceOf(err), fleet.Command("server rescue", s.Name))
 	}
 	return nil
 }

@@ -26,14 +26,14 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 	if err != nil {
 		return p, err
 	}
-	p.ClusterID, p.To, p.Recipient = c.ID, strings.TrimSuffix(strings.TrimSpace(p.To), "/"), strings.TrimSpace(p.Recipient)
-	if p.Secret == "" && p.KeyID == was.KeyID && p.To == was.To { // nobody is shown the secret, so nobody sends it back
+	p.ClusterID, p.Destination, p.Recipient = c.ID, strings.TrimSuffix(strings.TrimSpace(p.Destination), "/"), strings.TrimSpace(p.Recipient)
+	if p.Secret == "" && p.KeyID == was.KeyID && p.Destination == was.Destination { // nobody is shown the secret, so nobody sends it back
 		p.Secret = was.Secret
 	}
 	if err := p.Validate(); err != nil {
 		return p, err
 	}
-	if p.To == "" {
+	if p.Destination == "" {
 		return p, m.savePlan(ctx, actor, c, fleet.BackupPlan{ClusterID: c.ID}, "no backups of "+c.Name)
 	}
 	if _, err := backup.ParseRecipient(p.Recipient); err != nil {
@@ -43,19 +43,19 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 		return p, err
 	}
 	when := "when somebody says so"
-	if p.Every > 0 {
-		when = "every " + fleet.InWords(p.Every)
+	if p.Interval > 0 {
+		when = "every " + fleet.FormatDuration(p.Interval)
 	}
-	return p, m.savePlan(ctx, actor, c, p, fmt.Sprintf("backups of %s go to %s, %s", c.Name, p.To, when))
+	return p, m.savePlan(ctx, actor, c, p, fmt.Sprintf("backups of %s go to %s, %s", c.Name, p.Destination, when))
 }
 
 // BackupWarning says what a person has to see to, "" for nothing. With Postgres, several managers may run, and none knows whether the others have the
 // folder of a plan.
 func (m *Manager) BackupWarning(p fleet.BackupPlan) string {
-	if _, _, _, _, storage := p.Storage(); storage || p.To == "" || m.Store.SQLite() != nil {
+	if _, _, _, _, storage := p.ParseS3(); storage || p.Destination == "" || m.Store.SQLite() != nil {
 		return ""
 	}
-	return "if several managers run, each has to have the folder " + p.To + " from one shared volume; if they share none, use a storage that speaks S3"
+	return "if several managers run, each has to have the folder " + p.Destination + " from one shared volume; if they share none, use a storage that speaks S3"
 }
 
 func (m *Manager) savePlan(ctx context.Context, actor string, c fleet.Cluster, p fleet.BackupPlan, text string) error {
@@ -128,7 +128,7 @@ func (m *Manager) backupOf(ctx context.Context, ref, id string) (c fleet.Cluster
 			return c, b, nil
 		}
 	}
-	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, id).WithHint("see which there are: %s", fleet.Do("cluster backup list", c.Name))
+	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, id).WithHint("see which there are: %s", fleet.Command("cluster backup list", c.Name))
 }
 
 // NoteDrill writes down what came of a drill with a backup. It ran where the key of the backup is, which is not here.
@@ -137,12 +137,12 @@ func (m *Manager) NoteDrill(ctx context.Context, actor, ref, id string, d fleet.
 	if err != nil {
 		return d, err
 	}
-	if !slices.Contains(fleet.DrillResults(), d.Result) || d.Result != fleet.DrillPassed && d.Why == "" {
+	if !slices.Contains(fleet.DrillResults(), d.Result) || d.Result != fleet.DrillPassed && d.Reason == "" {
 		return d, fleet.Errorf(fleet.Invalid, "%q is no result of a drill, or it does not say why", d.Result)
 	}
-	d.ID, d.ClusterID, d.At, d.Backup, d.Name, d.Actor = fleet.NewID(), c.ID, m.Now(), b.ID, b.Name, actor
+	d.ID, d.ClusterID, d.At, d.BackupID, d.Name, d.Actor = fleet.NewID(), c.ID, m.Now(), b.ID, b.Name, actor
 	if err := m.Store.AddDrill(ctx, d); err != nil {
 		return d, err
 	}
-	return d, m.Store.Audit(ctx, actor, "backup.drill", "cluster", c.ID, fmt.Sprintf("drill with %s: %s", b.Name, d.Says()))
+	return d, m.Store.Audit(ctx, actor, "backup.drill", "cluster", c.ID, fmt.Sprintf("drill with %s: %s", b.Name, d.Summary()))
 }

@@ -26,7 +26,7 @@ func TestSeveralManagersNeedOneFolderForBackups(t *testing.T) {
 		{"all reach a storage", several, "https://fsn1.your-objectstorage.com/backups", false},
 		{"there are no backups", several, "", false},
 	} {
-		if got := tc.by.BackupWarning(fleet.BackupPlan{To: tc.to}); strings.Contains(got, "from one shared volume") != tc.warns {
+		if got := tc.by.BackupWarning(fleet.BackupPlan{Destination: tc.to}); strings.Contains(got, "from one shared volume") != tc.warns {
 			t.Errorf("%s: it says %q", tc.why, got)
 		}
 	}
@@ -35,7 +35,7 @@ func TestSeveralManagersNeedOneFolderForBackups(t *testing.T) {
 func TestAFolderOfTheManagerThatCannotBeUsedIsNoFaultOfThePlace(t *testing.T) {
 	l := newLab(t)
 	l.Cluster(t, "prod")
-	plan := fleet.BackupPlan{To: t.TempDir(), Recipient: "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"}
+	plan := fleet.BackupPlan{Destination: t.TempDir(), Recipient: "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"}
 	own := t.TempDir() + "/gone"
 	t.Setenv("TMPDIR", own)
 	_, err := l.SetBackupPlan(t.Context(), "test", "prod", plan)

@@ -33,7 +33,7 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 			if err := e.UpdateCluster(ctx, c); err != nil {
 				return err
 			}
-			if err := t.WriteReformed(ctx, e, actor, "machine configs in the form of Talos "+c.Form()); err != nil {
+			if err := t.WriteReformed(ctx, e, actor, "machine configs in the form of Talos "+c.ConfigFormVersion()); err != nil {
 				return err
 			}
 			return e.Audit(ctx, actor, "cluster.update", "cluster", c.ID, c.Name+": "+what)
@@ -116,7 +116,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 	if c.WantedKubernetes == c.KubernetesVersion {
 		c.WantedKubernetes = ""
 	}
-	c.KubernetesAhead = c.WantedAhead()
+	c.KubernetesUpgrade = c.WantedKubernetesUpgrade()
 	if c.ConfigForm == c.TalosVersion {
 		c.ConfigForm = ""
 	}
@@ -139,7 +139,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 
 	if change.VSwitch != nil {
 		if _, known := now.VSwitches[*change.VSwitch]; !known && *change.VSwitch != "" {
-			return c, fleet.Errorf(fleet.NotFound, "no vSwitch %q", *change.VSwitch).WithHint("`%s` shows all", fleet.Do("vswitch list", ""))
+			return c, fleet.Errorf(fleet.NotFound, "no vSwitch %q", *change.VSwitch).WithHint("`%s` shows all", fleet.Command("vswitch list", ""))
 		}
 		c.VSwitchID = *change.VSwitch
 	}
@@ -148,7 +148,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 
 // mayWantKubernetes refuses another target while an upgrade of Kubernetes is half done. Within a minor, the version that runs gives the upgrade up.
 func mayWantKubernetes(c fleet.Cluster, version string) error {
-	begun := c.KubernetesAhead.Version
+	begun := c.KubernetesUpgrade.Version
 	if begun == "" || version == begun || version == c.NextKubernetes() {
 		return nil
 	}
@@ -159,7 +159,7 @@ func mayWantKubernetes(c fleet.Cluster, version string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "Kubernetes of %s is %s: only an upgrade can give it another target", c.Name, c.KubernetesProgress(nil)).
-		WithHint("%s", fleet.Do("cluster kubernetes", c.Name, "--to="+version))
+		WithHint("%s", fleet.Command("cluster kubernetes", c.Name, "--to="+version))
 }
 
 // mayChangeVersions refuses a cluster that has begun and does not run yet, and one that is getting a new node: the image of a node and its

@@ -28,7 +28,7 @@ func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle 
 		}
 		if why != "" {
 			return nil, fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, why).
-				WithHint("its machines already use its secrets. Create another cluster with yours: %s", fleet.Do("cluster create", fleet.Any, "--endpoint", "https://HOST:6443", "--secrets", "@secrets.yaml"))
+				WithHint("its machines already use its secrets. Create another cluster with yours: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--endpoint", "https://HOST:6443", "--secrets", "@secrets.yaml"))
 		}
 		if err := machineconfig.CheckSecrets(bundle, c.TalosVersion); err != nil {
 			return nil, err

@@ -23,5 +23,5 @@ func (m *Manager) OpenDisks(ctx context.Context, actor, ref string, lasts time.D
 	if err := m.Store.OpenDisksOf(ctx, s.ID, until); err != nil {
 		return until, err
 	}
-	return until, m.Store.Audit(ctx, actor, "disk.window", "server", s.ID, "encrypted disks of "+s.Name+" may be opened from any address for "+fleet.InWords(lasts))
+	return until, m.Store.Audit(ctx, actor, "disk.window", "server", s.ID, "encrypted disks of "+s.Name+" may be opened from any address for "+fleet.FormatDuration(lasts))
 }

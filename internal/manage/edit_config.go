@@ -40,7 +40,7 @@ func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e client.Co
 		return nil, err
 	}
 	for i := range made {
-		if made[i].Text, err = takeover.WithComments(made[i].Text, e.To, layer.Text(made[i].Name)); err != nil {
+		if made[i].Text, err = takeover.WithComments(made[i].Text, e.To, layer.PatchText(made[i].Name)); err != nil {
 			return nil, err
 		}
 	}
@@ -57,7 +57,7 @@ func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e client.Co
 // written is the config that somebody wants, with its secrets.
 func (m *Manager) written(ctx context.Context, s fleet.Server, e client.ConfigEdit) ([]byte, error) {
 	if strings.TrimSpace(e.To) == "" {
-		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Do("machine-config show", s.Name))
+		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Command("machine-config show", s.Name))
 	}
 	if err := machineconfig.CheckText([]byte(e.To)); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (m *Manager) written(ctx context.Context, s fleet.Server, e client.ConfigEd
 		return nil, err
 	}
 	if strings.TrimSpace(e.From) != strings.TrimSpace(string(shown)) {
-		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Do("machine-config show", s.Name))
+		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Name))
 	}
 	return patches.Restore([]byte(e.To), shown, made.YAML)
 }
@@ -91,7 +91,7 @@ func (m *Manager) edited(ctx context.Context, s fleet.Server, own patches.LayerR
 	}
 	for _, c := range changes {
 		if c.Kept != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.Kept).WithHint("take this change back. Secrets and other patches: %s", fleet.Do("patch add", "server/"+s.Name, "NAME", "@FILE"))
+			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.Kept).WithHint("take this change back. Secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Name, "NAME", "@FILE"))
 		}
 	}
 

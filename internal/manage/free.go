@@ -21,9 +21,9 @@ func Free(ctx context.Context, layers *patches.Layers, actor, id string, lost ti
 		if err != nil {
 			return nil, err
 		}
-		loss, left := fleet.Loss{}, ""
+		loss, left := fleet.LostRecord{}, ""
 		if !lost.IsZero() {
-			loss = s.GiveUp(lost)
+			loss = s.NewLostRecord(lost)
 			left = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
 		}
 		was := t.Records().Layer(fleet.ScopeServer, s.ID)

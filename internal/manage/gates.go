@@ -17,7 +17,7 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 		return g, err
 	}
 	g.ClusterID = c.ID
-	if err := g.Complete(); err != nil {
+	if err := g.Normalize(); err != nil {
 		return g, err
 	}
 	if g.Check == fleet.GateObject {
@@ -31,7 +31,7 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 	if err := m.Store.SetGate(ctx, g); err != nil {
 		return g, err
 	}
-	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, fmt.Sprintf("roll-outs of %s wait until %s", c.Name, g.Says()))
+	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, fmt.Sprintf("roll-outs of %s wait until %s", c.Name, g.Description()))
 }
 
 // RemoveGate has roll-outs go on without a gate.

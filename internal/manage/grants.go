@@ -89,7 +89,7 @@ func (m *Manager) noteGrant(ctx context.Context, actor string, c fleet.Cluster, 
 	if err != nil {
 		return err
 	}
-	g := fleet.Grant{ID: fleet.NewID(), ClusterID: c.ID, Until: all[0].Until, Opens: n.Opens, For: cmp.Or(n.For, actor), By: actor, As: n.As, Certificate: all[0].Certificate}
+	g := fleet.Grant{ID: fleet.NewID(), ClusterID: c.ID, ExpiresAt: all[0].Until, API: n.Opens, Holder: cmp.Or(n.For, actor), IssuedBy: actor, Roles: n.As, Certificate: all[0].Certificate}
 	if err := m.Store.AddGrant(ctx, g); err != nil {
 		return err
 	}

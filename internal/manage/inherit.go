@@ -72,7 +72,7 @@ func Succeed(ctx context.Context, layers *patches.Layers, actor, id string, h He
 		}
 		if s.IsNode() && s.Assignment != h.Assignment {
 			return nil, fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
-				Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("see what it is: %s", fleet.Do("server show", s.Name))
+				WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("see what it is: %s", fleet.Command("server show", s.Name))
 		}
 		done := &patches.Checked{Doing: "assign server " + s.Name, Write: func(*store.Edit) error { return nil }}
 		if s.IsNode() { // it was assigned so, and runs since
@@ -110,29 +110,29 @@ func pair(ctx context.Context, records *store.Store, want Inheritance) (was, is 
 
 // mayInherit refuses a server that is in use, or that cannot be what the other one was.
 func mayInherit(was, is fleet.Server, c fleet.Cluster, want Inheritance) error {
-	a, other := is.Assignment, fleet.Advise("choose another server: %s", fleet.Do("server list", "", "--unassigned"))
+	a, other := is.Assignment, fleet.Advicef("choose another server: %s", fleet.Command("server list", "", "--unassigned"))
 	switch {
 	case was.ID == is.ID:
 		return fleet.Errorf(fleet.Invalid, "server %s cannot take its own place", is.Name).WithHint("%s", other)
 	case is.IsNode():
-		return fleet.Errorf(fleet.Refused, "server %s runs as a node of a cluster", is.Name).Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", other)
-	case is.Unadopted() && !is.WasNode():
+		return fleet.Errorf(fleet.Refused, "server %s runs as a node of a cluster", is.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", other)
+	case is.IsUnadopted() && !is.WasNode():
 		return fleet.Errorf(fleet.Refused, "server %s runs Talos already, as a node that was not installed here", is.Name).
-			Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it over: %s. Or %s", fleet.Do("server adopt", is.Name), other)
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it over: %s. Or %s", fleet.Command("server adopt", is.Name), other)
 	case !is.MissingAt.IsZero():
-		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", is.Name).Because(fleet.Cause{Code: fleet.CodeGone}).WithHint("%s", other)
+		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", is.Name).WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("%s", other)
 	case a.Assigned() && a.ClusterID != c.ID:
 		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster", is.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("take it out of that first: %s. Or %s", fleet.TakeOut(is.Name), other)
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("take it out of that first: %s. Or %s", fleet.UnassignCommand(is.Name), other)
 	case a.Assigned() && a.Role != was.Assignment.Role:
 		return fleet.Errorf(fleet.Refused, "server %s is assigned as a %s, and %s is a %s", is.Name, a.Role, was.Name, was.Assignment.Role).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("assign it anew: %s", fleet.Do("server assign", is.Name, "--role", string(was.Assignment.Role)))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("assign it anew: %s", fleet.Command("server assign", is.Name, "--role", string(was.Assignment.Role)))
 	case is.Architecture != was.Architecture:
 		return fleet.Errorf(fleet.Refused, "server %s has %s processors, and %s has %s: pods may not run there", is.Name, is.Architecture, was.Name, was.Architecture).
-			WithHint("%s. If they run on both, add it to the cluster as one more node: %s", other, fleet.Do("server assign", is.Name, "--cluster", c.Name, "--role", string(was.Assignment.Role)))
+			WithHint("%s. If they run on both, add it to the cluster as one more node: %s", other, fleet.Command("server assign", is.Name, "--cluster", c.Name, "--role", string(was.Assignment.Role)))
 	case c.VSwitchID != "" && is.Provider == fleet.HetznerRobot && is.VSwitchID != c.VSwitchID && was.VSwitchID == c.VSwitchID:
 		return fleet.Errorf(fleet.Refused, "server %s is not in the vSwitch of cluster %s", is.Name, c.Name).
-			Because(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("move it there first: %s", fleet.Do("server vswitch", is.Name, c.VSwitchID))
+			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("move it there first: %s", fleet.Command("server vswitch", is.Name, c.VSwitchID))
 	case want.Address && was.Assignment.PrivateIP == "":
 		return fleet.Errorf(fleet.Invalid, "server %s has no private address that could be kept", was.Name).WithHint("leave that out")
 	}
@@ -160,12 +160,12 @@ func (h *Heir) inherit(was, is fleet.Server, c fleet.Cluster, members []fleet.Se
 		a.PrivateIP = free.PrivateIP
 	}
 
-	if a.InstallDisk == "" && strings.HasPrefix(old.InstallDisk, fleet.RulePrefix) && checkInstallDisk(is, old.InstallDisk) == nil {
+	if a.InstallDisk == "" && strings.HasPrefix(old.InstallDisk, fleet.DiskRulePrefix) && checkInstallDisk(is, old.InstallDisk) == nil {
 		a.InstallDisk = old.InstallDisk
 	}
 	if a.EphemeralDisk == "" && old.EphemeralDisk != "" {
 		h.leave("%s keeps the data of its pods on a disk of its own. %s keeps it on the disk of Talos, unless you choose another one first: %s",
-			was.Name, is.Name, fleet.Do("server assign", is.Name, "--cluster", c.Name, "--role", string(old.Role), "--ephemeral-disk", "wwid:ID"))
+			was.Name, is.Name, fleet.Command("server assign", is.Name, "--cluster", c.Name, "--role", string(old.Role), "--ephemeral-disk", "wwid:ID"))
 	}
 	h.Assignment = a
 }
@@ -190,7 +190,7 @@ func (h *Heir) inheritLayer(now *store.Records, was, is fleet.Server, want Inher
 	}
 
 	for _, p := range old.Patches {
-		if h.Own.Patch(p.Name) < 0 && !stays("patch "+p.Name, p.Text) {
+		if h.Own.PatchIndex(p.Name) < 0 && !stays("patch "+p.Name, p.Text) {
 			h.Own.Patches = append(h.Own.Patches, p)
 		}
 	}
@@ -224,7 +224,7 @@ func marksOf(s fleet.Server, want Inheritance) []string {
 	if !want.Address {
 		all = append(all, s.Assignment.PrivateIP)
 	}
-	return slices.DeleteFunc(all, func(mark string) bool { return len(mark) < 4 || strings.HasPrefix(mark, fleet.RulePrefix) })
+	return slices.DeleteFunc(all, func(mark string) bool { return len(mark) < 4 || strings.HasPrefix(mark, fleet.DiskRulePrefix) })
 }
 
 // names says whether a text has a word in it, and not only as a part of a longer one.

@@ -33,7 +33,7 @@ func TestAServerTakesThePlaceOfAnotherOne(t *testing.T) {
 	if a.ClusterID != was.Assignment.ClusterID || a.Role != fleet.Worker || a.Hostname != "" || a.PrivateIP != "10.0.1.8" || a.InstallDisk != rule {
 		t.Errorf("it becomes %+v", a)
 	}
-	if h.Own.Patch("swap") < 0 || h.Own.Patch("address") >= 0 || len(h.Own.Variables) != 1 {
+	if h.Own.PatchIndex("swap") < 0 || h.Own.PatchIndex("address") >= 0 || len(h.Own.Variables) != 1 {
 		t.Errorf("it gets %+v", h.Own)
 	}
 	if left := strings.Join(h.Left, "; "); !strings.Contains(left, "patch address of worker-1 names "+was.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Left) != 2 {
@@ -52,7 +52,7 @@ func TestAServerTakesThePlaceOfAnotherOne(t *testing.T) {
 	ok(l.Assign(ctx, "test", "spare-2", client.AssignmentChange{Cluster: &cluster, Role: new(string(role)), Hostname: &hostname}))(t)
 	ok(l.SetLayer(ctx, "test", onServer("spare-2"), own, patches.Save{}))(t)
 	h = ok(manage.Inherit(ctx, l.Layers, manage.Inheritance{Old: "worker-1", New: "spare-2", Address: true}))(t)
-	if h.Assignment.Hostname != "w9" || h.Assignment.PrivateIP != ip || !strings.Contains(h.Own.Text("swap"), "9") {
+	if h.Assignment.Hostname != "w9" || h.Assignment.PrivateIP != ip || !strings.Contains(h.Own.PatchText("swap"), "9") {
 		t.Errorf("one that was assigned becomes %+v with %+v", h.Assignment, h.Own)
 	}
 	h = ok(manage.Inherit(ctx, l.Layers, manage.Inheritance{Old: "worker-1", New: "spare-2", Name: true}))(t)

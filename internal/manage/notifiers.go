@@ -36,7 +36,7 @@ func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change 
 		}
 	}
 	if change.Quiet != nil {
-		n.Quiet = *change.Quiet
+		n.QuietHours = *change.Quiet
 	}
 	if change.UrgentOnly != nil {
 		n.UrgentOnly = *change.UrgentOnly

@@ -35,12 +35,12 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 		if err != nil {
 			return p, err
 		}
-		p.ClusterID, p.Revision, p.Course = c.ID, was.Revision, fleet.Course{}
+		p.ClusterID, p.Revision, p.Progress = c.ID, was.Revision, fleet.PolicyProgress{}
 		if saved, err = m.Store.SavePolicy(ctx, p); err != nil {
 			return p, err
 		}
 	}
-	return p, m.Store.Audit(ctx, actor, "policy.set", "cluster", c.ID, "policy of "+c.Name+": "+p.Says())
+	return p, m.Store.Audit(ctx, actor, "policy.set", "cluster", c.ID, "policy of "+c.Name+": "+p.Summary())
 }
 
 // PolicySettings returns the settings from which SetPolicy makes p.

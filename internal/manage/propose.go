@@ -56,7 +56,7 @@ func Propose(c fleet.Cluster, members, servers []fleet.Server) []Proposal {
 // freeHostname makes a DNS label of a name, that no other node has.
 func freeHostname(taken map[string]bool, server string) string {
 	name := ""
-	for _, name = range fleet.NodeNames(server) {
+	for _, name = range fleet.NodeNameCandidates(server) {
 		if !taken[name] {
 			return name
 		}

@@ -181,7 +181,7 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 		ok(l.AddRule(t.Context(), "test", r))(t)
 	}
 	worker := ok(l.Store.Server(t.Context(), "worker-1"))(t)
-	labels, taints := fleet.LabelsFor(&worker, nil, ok(l.Store.Rules(t.Context(), c.ID))(t))
+	labels, taints := fleet.LabelsAndTaintsFor(&worker, nil, ok(l.Store.Rules(t.Context(), c.ID))(t))
 	if diff := cmp.Diff(map[string]string{"role": "worker", "size": "l"}, labels); diff != "" || len(taints) != 1 {
 		t.Errorf("labels %s, taints %v", diff, taints)
 	}

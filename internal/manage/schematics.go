@@ -91,7 +91,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 func (m *Manager) mayChangeSchematic(ctx context.Context, was fleet.Schematic, read, based, to string) error {
 	if id := m.factoryID(was.YAML); was.YAML != read || based != "" && based != id {
 		return fleet.Errorf(fleet.Conflict, "schematic %s was changed meanwhile; now it is %.12s", was.Name, id).
-			WithHint("look at it again: %s", fleet.Do("schematic show", was.Name))
+			WithHint("look at it again: %s", fleet.Command("schematic show", was.Name))
 	}
 	if m.factoryID(to) == m.factoryID(was.YAML) {
 		return nil
@@ -107,7 +107,7 @@ func (m *Manager) mayChangeSchematic(ctx context.Context, was fleet.Schematic, r
 	for _, o := range busy {
 		if i := slices.IndexFunc(users, func(u schematicUser) bool { return slices.Contains(u.servers, o.ServerID) }); i >= 0 {
 			return fleet.Errorf(fleet.Conflict, "schematic %s: a server of %s is being installed with it", was.Name, users[i].name).
-				WithHint("wait for it, or stop it first: %s", fleet.Do("operation cancel", o.ID))
+				WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", o.ID))
 		}
 	}
 	return nil
@@ -158,7 +158,7 @@ func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit Sch
 		if err != nil {
 			return "", err
 		}
-		what = what.With(m.complete(ctx, *edit.Parts, versions[0]))
+		what = what.Merge(m.complete(ctx, *edit.Parts, versions[0]))
 		if text, err = imagefactory.Write(what); err != nil {
 			return "", err
 		}

@@ -120,8 +120,8 @@ func TestWhatAVersionLacksIsSaid(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "storage", Parts: extensions("drbd", "siderolabs/i915-ucode")}))(t)
-	renamed := []fleet.Renamed{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}
-	missing := []fleet.Missing{{Kind: "extension", Name: "siderolabs/drbd"}}
+	renamed := []fleet.RenamedExtension{{From: "siderolabs/i915-ucode", To: "siderolabs/i915"}}
+	missing := []fleet.MissingItem{{Kind: "extension", Name: "siderolabs/drbd"}}
 	for _, c := range []struct {
 		why, version string
 		want         []fleet.SchematicReport

@@ -72,14 +72,14 @@ func TestAServerWhoseNameNoNodeCanHaveGetsOneThatWorks(t *testing.T) {
 		t.Errorf("the plan says %+v", p)
 	}
 	s := ok(l.Assign(t.Context(), "test", "DB1.example.com", change))(t)
-	if s.Hostname() != "db1" || !strings.Contains(s.NodeNameNote(), "finds a server by the name of its node") {
-		t.Errorf("its node is %s, with the note %q", s.Hostname(), s.NodeNameNote())
+	if s.Hostname() != "db1" || !strings.Contains(s.NodeNameWarning(), "finds a server by the name of its node") {
+		t.Errorf("its node is %s, with the note %q", s.Hostname(), s.NodeNameWarning())
 	}
-	if s = ok(l.RenameServer(t.Context(), "test", "DB1.example.com", "db1"))(t); s.Hostname() != "db1" || s.NodeNameNote() != "" {
-		t.Errorf("renamed, its node is %s, with the note %q", s.Hostname(), s.NodeNameNote())
+	if s = ok(l.RenameServer(t.Context(), "test", "DB1.example.com", "db1"))(t); s.Hostname() != "db1" || s.NodeNameWarning() != "" {
+		t.Errorf("renamed, its node is %s, with the note %q", s.Hostname(), s.NodeNameWarning())
 	}
-	if s = ok(l.Store.Server(t.Context(), "worker-1"))(t); s.NodeNameNote() != "" {
-		t.Errorf("the note of worker-1 is %q", s.NodeNameNote())
+	if s = ok(l.Store.Server(t.Context(), "worker-1"))(t); s.NodeNameWarning() != "" {
+		t.Errorf("the note of worker-1 is %q", s.NodeNameWarning())
 	}
 }
 

@@ -15,20 +15,20 @@ import (
 type Standing struct {
 	servers  map[string]*fleet.Operation
 	clusters map[string][]fleet.Operation
-	troubles map[string][]fleet.Trouble
+	troubles map[string][]fleet.Fault
 	cordons  map[string]time.Time // since when, by server
 }
 
 // StandingOf reads them. There are few: of a server that is well there is none.
 func StandingOf(ctx context.Context, s *store.Store) (Standing, error) {
-	out := Standing{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Trouble{}, map[string]time.Time{}}
+	out := Standing{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Fault{}, map[string]time.Time{}}
 	troubles, err := s.Troubles(ctx, "", time.Time{})
 	if err != nil {
 		return out, err
 	}
 	for _, t := range troubles {
 		out.troubles[t.ClusterID] = append(out.troubles[t.ClusterID], t)
-		if t.Check == fleet.TroubleCordon {
+		if t.Check == fleet.FaultCordon {
 			out.cordons[t.ServerID] = t.Since
 		}
 	}
@@ -49,7 +49,7 @@ func (s Standing) Latest(serverID string) *fleet.Operation { return s.servers[se
 // Busy says whether an operation has the server.
 func (s Standing) Busy(serverID string) bool {
 	op := s.servers[serverID]
-	return op != nil && !op.State.Final()
+	return op != nil && !op.State.IsFinal()
 }
 
 // Server says how a server does.
@@ -77,7 +77,7 @@ func (s Standing) Cluster(c fleet.Cluster, nodes []fleet.Server) condition.Clust
 }
 
 // Troubles are what is not well with a cluster now, the urgent first.
-func (s Standing) Troubles(clusterID string) []fleet.Trouble { return s.troubles[clusterID] }
+func (s Standing) Troubles(clusterID string) []fleet.Fault { return s.troubles[clusterID] }
 
 // Urgent says whether something urgent is wrong with a cluster now.
 func (s Standing) Urgent(clusterID string) bool {

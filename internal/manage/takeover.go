@@ -123,7 +123,7 @@ func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit
 	for _, scope := range []fleet.Scope{fleet.ScopeCluster, fleet.ScopeRole} {
 		owner, role := c.ID, fleet.Role("")
 		if scope == fleet.ScopeRole {
-			owner, role = fleet.RoleOwner(c.ID, fleet.ControlPlane), fleet.ControlPlane
+			owner, role = fleet.RoleOwnerID(c.ID, fleet.ControlPlane), fleet.ControlPlane
 		}
 		patches, err := takeable(byScope[scope], role, &in)
 		if err != nil {

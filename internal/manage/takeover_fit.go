@@ -135,7 +135,7 @@ func (w *whole) share(found [][]takeover.Setting, widest fleet.Scope) (layers []
 			case fleet.ScopeCluster:
 				l = takenLayer{ref: patches.LayerRef{Scope: scope, Owner: c.ID}, what: "cluster " + c.Name}
 			case fleet.ScopeRole:
-				l = takenLayer{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwner(c.ID, role)}, what: patches.RoleLayer(role, c.Name)}
+				l = takenLayer{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, what: patches.RoleLayer(role, c.Name)}
 			}
 			for _, setting := range found[i] {
 				if setting.Kept == "" && w.belongs(found, &setting, role, widest, workers) == scope {
@@ -228,7 +228,7 @@ func (w *whole) add(ref patches.LayerRef, settings []takeover.Setting) error {
 	}
 	contents := w.layers[i].Contents.Clone()
 	for _, p := range made {
-		p.Name = contents.FreeName(p.Name)
+		p.Name = contents.UniquePatchName(p.Name)
 		contents.Patches = append(contents.Patches, p)
 	}
 	w.layers[i].Contents = contents

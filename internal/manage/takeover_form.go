@@ -13,7 +13,7 @@ import (
 func plainInput(c *fleet.Cluster) machineconfig.Input {
 	return machineconfig.Input{
 		Server: "a control plane", ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets,
-		TalosVersion: c.TalosVersion, Form: c.Form(), KubernetesVersion: c.KubernetesVersion, Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(c.TalosVersion),
+		TalosVersion: c.TalosVersion, Form: c.ConfigFormVersion(), KubernetesVersion: c.KubernetesVersion, Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(c.TalosVersion),
 	}
 }
 
@@ -62,17 +62,17 @@ func (w *whole) readForms() error {
 		if err != nil {
 			return err
 		}
-		earliest := w.Cluster.Form()
+		earliest := w.Cluster.ConfigFormVersion()
 		for i, form := range forms {
 			w.Servers[i].ConfigForm = ""
-			if machineconfig.Later(form, w.Cluster.Form()) {
+			if machineconfig.Later(form, w.Cluster.ConfigFormVersion()) {
 				w.Servers[i].ConfigForm = form
 			}
 			if machineconfig.Later(earliest, form) {
 				earliest = form
 			}
 		}
-		if earliest == w.Cluster.Form() {
+		if earliest == w.Cluster.ConfigFormVersion() {
 			return nil
 		}
 		w.Cluster.ConfigForm = earliest

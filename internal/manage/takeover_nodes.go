@@ -122,7 +122,7 @@ func (m *Manager) takeForms(ctx context.Context, c fleet.Cluster, nodes []Runnin
 	}
 	nodes = slices.Clone(nodes)
 	for i, form := range forms {
-		if !machineconfig.Later(form, c.Form()) {
+		if !machineconfig.Later(form, c.ConfigFormVersion()) {
 			form = ""
 		}
 		s := &nodes[i].Server
@@ -226,7 +226,7 @@ func (m *Manager) addTaken(ctx context.Context, actor string, l takenLayer) erro
 	}
 	_, err = m.EditLayer(ctx, actor, l.ref, patches.Save{Why: "taken over from nodes that run", NextInstall: true}, func(c *fleet.Contents) error {
 		for _, p := range taken {
-			p.Name = c.FreeName(p.Name)
+			p.Name = c.UniquePatchName(p.Name)
 			c.Patches = append(slices.Clone(c.Patches), p)
 		}
 		return nil

@@ -267,7 +267,7 @@ func column(t *testing.T, db *sql.DB, query string) (all []string) {
 func sameAsTheyRun(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
 	t.Helper()
 	p, err := l.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: func(_ context.Context, s fleet.Server) ([]byte, error) {
-		return nodes[slices.IndexFunc(nodes, func(n manage.FoundNode) bool { return n.UUID == s.RanAs })].Config, nil
+		return nodes[slices.IndexFunc(nodes, func(n manage.FoundNode) bool { return n.UUID == s.LastNodeUUID })].Config, nil
 	}})
 	if err != nil || len(p.Unchanged) != len(nodes) {
 		t.Errorf("a plan changes nodes: %+v, %v", p, err)

@@ -60,7 +60,7 @@ func (m *Manager) TakeOverWhole(ctx context.Context, actor string, n WholeCluste
 		}
 		if !n.Try && !n.Sure && len(w.Left) > 0 {
 			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", w.Cluster.Name, strings.Join(w.Left, "\n")).
-				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Do("cluster adopt", w.Cluster.Name, "--talosconfig", fleet.Any, "--yes"))
+				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", w.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes"))
 		}
 		return &patches.Checked{Doing: "take over cluster " + w.Cluster.Name, Write: func(e *store.Edit) error {
 			if err := w.write(ctx, e, actor); err != nil || !n.Try {
@@ -167,7 +167,7 @@ func (m *Manager) unknown(ctx context.Context, name string, bundle []byte) error
 		case err != nil:
 			return err
 		case same:
-			return fleet.Errorf(fleet.Conflict, "this cluster is here already, as %s", c.Name).WithHint("take over nodes that it has beside the known ones: %s", fleet.Do("cluster adopt", c.Name))
+			return fleet.Errorf(fleet.Conflict, "this cluster is here already, as %s", c.Name).WithHint("take over nodes that it has beside the known ones: %s", fleet.Command("cluster adopt", c.Name))
 		case c.Name == name:
 			return fleet.Errorf(fleet.Conflict, "there is another cluster %s already", name).WithHint("choose another name")
 		}
@@ -205,7 +205,7 @@ func (w *whole) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Ro
 			return err
 		}
 		s.Assignment = fleet.Assignment{ClusterID: w.Cluster.ID, Role: roleOf(n), Hostname: n.Hostname, InstallDisk: n.Disk, SchematicID: w.Servers[i].Assignment.SchematicID}
-		s.State, s.StateWhy, s.RanAs, s.TalosVersion, s.KubernetesVersion = fleet.Configured, "", n.UUID, n.Talos, cmp.Or(is.Kubernetes, w.Cluster.KubernetesVersion)
+		s.State, s.StateReason, s.LastNodeUUID, s.TalosVersion, s.KubernetesVersion = fleet.Configured, "", n.UUID, n.Talos, cmp.Or(is.Kubernetes, w.Cluster.KubernetesVersion)
 		w.Servers[i] = s
 	}
 	w.Cluster.BootstrapServerID, w.Cluster.BootstrappedAt = w.Servers[0].ID, w.m.Now()
@@ -216,7 +216,7 @@ func (w *whole) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Ro
 func free(s fleet.Server) error {
 	switch {
 	case s.Assignment.Assigned():
-		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster here", s.Name).WithHint("take it out of that first: %s", fleet.TakeOut(s.Name))
+		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster here", s.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Name))
 	case s.State != fleet.Known && s.State != fleet.Broken:
 		return fleet.Errorf(fleet.Conflict, "server %s is %s", s.Name, s.State).WithHint("wait for its operation, or cancel it")
 	}
@@ -267,7 +267,7 @@ func (w *whole) readAccount(ctx context.Context) error {
 func (w *whole) readRules(ctx context.Context) error {
 	rules, err := w.m.Store.Rules(ctx, w.Cluster.ID)
 	for _, s := range w.Servers {
-		labels, taints := fleet.LabelsFor(&s, nil, rules)
+		labels, taints := fleet.LabelsAndTaintsFor(&s, nil, rules)
 		if len(labels)+len(taints) == 0 {
 			continue
 		}

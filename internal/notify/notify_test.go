@@ -28,13 +28,13 @@ func some() Message {
 	full := "install failed: write the image: no space left <on device> & more"
 	return Message{
 		Begun: []fleet.Notice{
-			{About: "operation/1", Subject: "db-1", Text: full, Page: "/operations/1", Since: noon},
-			{About: "trouble/1", Subject: "prod", Text: "etcd: it has lost its quorum", Page: "/clusters/1/health", Urgent: true, Since: noon},
-			{About: "operation/2", Subject: "db-2", Text: full, Page: "/operations/2", Since: noon},
-			{About: "operation/3", Subject: "db-3", Text: full, Page: "/operations/3", Since: noon},
-			{About: "operation/4", Subject: "db-4", Text: full, Page: "/operations/4", Since: noon},
+			{Key: "operation/1", Subject: "db-1", Text: full, Page: "/operations/1", Since: noon},
+			{Key: "trouble/1", Subject: "prod", Text: "etcd: it has lost its quorum", Page: "/clusters/1/health", Urgent: true, Since: noon},
+			{Key: "operation/2", Subject: "db-2", Text: full, Page: "/operations/2", Since: noon},
+			{Key: "operation/3", Subject: "db-3", Text: full, Page: "/operations/3", Since: noon},
+			{Key: "operation/4", Subject: "db-4", Text: full, Page: "/operations/4", Since: noon},
 		},
-		Over: []fleet.Notice{{About: "trouble/2", Subject: "test", Text: "node w-1: it is not Ready", Since: noon.Add(-time.Hour), Until: noon}},
+		Over: []fleet.Notice{{Key: "trouble/2", Subject: "test", Text: "node w-1: it is not Ready", Since: noon.Add(-time.Hour), Until: noon}},
 	}
 }
 
@@ -65,7 +65,7 @@ func outage(until time.Time) (all []fleet.Notice) {
 		node := fmt.Sprint("w-", i+1)
 		for _, why := range []string{"Kubernetes says it is not Ready: cni plugin not initialized", fmt.Sprintf("dial tcp 10.0.0.%d:50000: no answer in time", i+1)} {
 			all = append(all, fleet.Notice{
-				Subject: "prod", Node: node, Text: fleet.OfNode(node) + why, Page: "/clusters/1/health", Urgent: true,
+				Subject: "prod", Node: node, Text: fleet.NodePrefix(node) + why, Page: "/clusters/1/health", Urgent: true,
 				Since: noon.Add(time.Duration(i) * time.Second), Until: until,
 			})
 		}
@@ -112,7 +112,7 @@ func TestAMessageIsCutToWhatItsReceiverTakes(t *testing.T) {
 	} {
 		var m Message
 		for i := range of.number {
-			m.Begun = append(m.Begun, fleet.Notice{About: fmt.Sprint(i), Subject: fmt.Sprint("cluster-", i), Text: fmt.Sprint(i, ": ", of.text), Since: noon})
+			m.Begun = append(m.Begun, fleet.Notice{Key: fmt.Sprint(i), Subject: fmt.Sprint("cluster-", i), Text: fmt.Sprint(i, ": ", of.text), Since: noon})
 		}
 		for _, kind := range []fleet.NotifierKind{fleet.Slack, fleet.Ntfy} {
 			if err := sender.Send(t.Context(), fleet.Notifier{Name: "ops", Kind: kind, Address: s.URL + "/x"}, m); err != nil {

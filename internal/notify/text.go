@@ -29,7 +29,7 @@ func groups(all []fleet.Notice) (out []group) {
 	for _, n := range all {
 		one := group{Notice: n, alike: n.Text, who: []string{n.Subject}}
 		if n.Node != "" {
-			one.Text, one.who = strings.TrimPrefix(n.Text, fleet.OfNode(n.Node)), []string{n.Node}
+			one.Text, one.who = strings.TrimPrefix(n.Text, fleet.NodePrefix(n.Node)), []string{n.Node}
 			one.alike = fmt.Sprint(n.Subject, n.Urgent, particular.ReplaceAllString(one.Text, "0"))
 		}
 		i := slices.IndexFunc(out, func(g group) bool { return g.alike == one.alike })
@@ -134,7 +134,7 @@ func (m Message) lines() (out []string) {
 	for _, g := range groups(m.Over) {
 		lasted := ""
 		if d := g.Until.Sub(g.Since); d >= time.Minute {
-			lasted = ", after " + fleet.InWords(d.Round(time.Minute))
+			lasted = ", after " + fleet.FormatDuration(d.Round(time.Minute))
 		}
 		out = append(out, "Over"+lasted+": "+g.String())
 	}
@@ -207,7 +207,7 @@ func (m Message) document(base string) any {
 	items := []item{}
 	add := func(state string, all []fleet.Notice) {
 		for _, n := range all {
-			i := item{ID: n.About, State: state, Subject: n.Subject, Text: n.Text, Urgent: n.Urgent, Since: n.Since}
+			i := item{ID: n.Key, State: state, Subject: n.Subject, Text: n.Text, Urgent: n.Urgent, Since: n.Since}
 			if base != "" {
 				i.URL = base + n.Page
 			}

@@ -32,13 +32,13 @@ func (o *Runner) Recognise(ctx context.Context, s fleet.Server) (heard bool, err
 		case err == nil && CheckSerial(s, n.Serial) != nil:
 			return false, nil // its address has moved to another server since the last sync
 		case err == nil:
-			why = fleet.RunsAs(n.Hostname)
+			why = fleet.UnadoptedReason(n.Hostname)
 		case !talos.Foreign(err):
 			return true, nil // it is busy with itself: it may be a node
 		}
 	}
 
-	if why == s.StateWhy || why == "" && !s.Unadopted() {
+	if why == s.StateReason || why == "" && !s.IsUnadopted() {
 		return true, nil
 	}
 	if err := o.Store.SetStateWhy(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {

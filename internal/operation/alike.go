@@ -72,7 +72,7 @@ func (o *Runner) StopsAmong(ctx context.Context, all []fleet.Operation) ([]Stop,
 		i, known := at[why]
 		if !known {
 			i, at[why] = len(stops), len(stops)
-			stops = append(stops, Stop{Shared: op.Question.Shared()})
+			stops = append(stops, Stop{Shared: op.Question.BulkAnswer()})
 		}
 		stops[i].Operations = append(stops[i].Operations, op)
 	}
@@ -97,7 +97,7 @@ func (o *Runner) Alike(ctx context.Context, id string) (Stop, error) {
 	if err != nil {
 		return Stop{}, err
 	}
-	alone := Stop{Operations: []fleet.Operation{op}, Shared: op.Question.Shared()}
+	alone := Stop{Operations: []fleet.Operation{op}, Shared: op.Question.BulkAnswer()}
 	if op.State != fleet.Asking && op.State != fleet.Failed {
 		return alone, nil
 	}
@@ -119,7 +119,7 @@ func reason(op fleet.Operation, names ...string) string {
 	alike := fmt.Sprint(op.Kind, op.State, op.Step)
 	switch q := op.Question; {
 	case op.State == fleet.Asking:
-		return fmt.Sprint(alike, q.Shared(), q.Choice(), q.All, len(q.Disks) > 0)
+		return fmt.Sprint(alike, q.BulkAnswer(), q.IsDiskChoice(), q.RequireAll, len(q.Disks) > 0)
 	case op.Cause.Code != "":
 		return fmt.Sprint(alike, op.Cause.Code)
 	}
@@ -170,7 +170,7 @@ func (o *Runner) each(ctx context.Context, ids []string, do func(id string) erro
 	}
 
 	if len(all) == 0 {
-		return nil, fleet.Errorf(fleet.Invalid, "name an operation").WithHint("see which there are: %s", fleet.Do("operation list", ""))
+		return nil, fleet.Errorf(fleet.Invalid, "name an operation").WithHint("see which there are: %s", fleet.Command("operation list", ""))
 	}
 	outcomes, places := make([]Outcome, len(all)), make(chan struct{}, atOnce)
 	var busy sync.WaitGroup
@@ -180,7 +180,7 @@ func (o *Runner) each(ctx context.Context, ids []string, do func(id string) erro
 			defer func() { <-places }()
 			err := do(id)
 			if fleet.KindOf(err) == fleet.Conflict {
-				if op, e := o.Store.Operation(ctx, id); e == nil && !op.State.Final() && op.State != fleet.Asking && done(op) {
+				if op, e := o.Store.Operation(ctx, id); e == nil && !op.State.IsFinal() && op.State != fleet.Asking && done(op) {
 					err = nil
 				}
 			}

@@ -29,15 +29,15 @@ func TestOperationsAreAlikeByWhatStoppedThem(t *testing.T) {
 		{"another cause", failed("reach the rescue system", "SSH of db (203.0.113.4:22): its host key is not the expected one"), []string{"db"}, false},
 		{"a name that is part of a word", failed("reach the rescue system", "waited 20 min for SSH of mongodb (203.0.113.4:22), db.example.com"), []string{"db", "db.example.com"}, false},
 		{"another kind", fleet.Operation{Kind: verb.Rescue.Kind, State: fleet.Failed, Step: "reach the rescue system", Error: "waited 20 min for SSH of db (203.0.113.4:22), db.example.com"}, []string{"db", "db.example.com"}, false},
-		{"one with a cause", caused("reach the rescue system", fleet.CodeRescueSilent, "it did not come after 2 resets"), nil, false},
+		{"one with a cause", caused("reach the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets"), nil, false},
 	} {
 		if got := reason(tc.op, tc.names...); (got == first) != tc.alike {
 			t.Errorf("%s: %q and %q", tc.why, got, first)
 		}
 	}
 
-	one := reason(caused("reach the rescue system", fleet.CodeRescueSilent, "waited 20 min"))
-	if one != reason(caused("reach the rescue system", fleet.CodeRescueSilent, "it did not come after 2 resets")) || one == reason(caused("reach the rescue system", fleet.CodeHostKey, "waited 20 min")) {
+	one := reason(caused("reach the rescue system", fleet.CodeRescueUnreachable, "waited 20 min"))
+	if one != reason(caused("reach the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets")) || one == reason(caused("reach the rescue system", fleet.CodeHostKey, "waited 20 min")) {
 		t.Error("what has a cause is not told apart by it")
 	}
 }

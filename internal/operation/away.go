@@ -57,8 +57,8 @@ func (o *Runner) MayTakeAway(ctx context.Context, in Order, way fleet.Advice) er
 // QuorumLost refuses to take a control plane away. way is how to do it all the same.
 func QuorumLost(in Order, v etcd.Votes, way fleet.Advice) error {
 	return fleet.Errorf(fleet.Refused, "without %s, etcd of cluster %s has no quorum (%s): the Kubernetes API would not answer until it is back", in.Server.Name, in.Cluster.Name, v).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).
-		WithHint("look at the other control planes first: %s. To do it all the same: %s", fleet.Do("cluster health", in.Cluster.Name), way)
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).
+		WithHint("look at the other control planes first: %s. To do it all the same: %s", fleet.Command("cluster health", in.Cluster.Name), way)
 }
 
 // gone says that a control plane has no vote that could be taken away: etcd does not have it as a member, or it is down already. Where
@@ -147,7 +147,7 @@ func (o *Runner) unsettled(in Order, look etcd.Look, what string, counts func(et
 		return nil
 	}
 	return workflow.Wait("etcd of "+in.Cluster.Name+" "+what+": "+why, o.Paced(placeLook)).Within(o.Paced(othersPatient)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Do("cluster health", in.Cluster.Name))
+		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Command("cluster health", in.Cluster.Name))
 }
 
 // NoMember refuses to wipe a control plane that etcd of its running cluster counts as a member: etcd would wait for it

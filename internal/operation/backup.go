@@ -16,15 +16,15 @@ const backupAgain = 15 * time.Minute
 // KeepBackedUp begins a backup of a cluster if its plan has one due.
 func (o *Runner) KeepBackedUp(ctx context.Context, c fleet.Cluster) error {
 	p, err := o.Store.BackupPlan(ctx, c.ID)
-	if err != nil || p.Every == 0 || p.To == "" || c.BootstrappedAt.IsZero() {
+	if err != nil || p.Interval == 0 || p.Destination == "" || c.BootstrappedAt.IsZero() {
 		return err
 	}
 	last, err := o.lastBackup(ctx, c)
-	if err != nil || fleet.Ago(o.Now(), last) < p.Every {
+	if err != nil || fleet.Elapsed(o.Now(), last) < p.Interval {
 		return err
 	}
 	tried, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Backup.Kind, Limit: 1})
-	if err != nil || len(tried) > 0 && (!tried[0].State.Final() || fleet.Ago(o.Now(), tried[0].CreatedAt) < min(p.Every, backupAgain)) {
+	if err != nil || len(tried) > 0 && (!tried[0].State.IsFinal() || fleet.Elapsed(o.Now(), tried[0].CreatedAt) < min(p.Interval, backupAgain)) {
 		return err
 	}
 	_, err = o.Start(ctx, fleet.PolicyActor, verb.Backup.Kind, c.ID, nil)
@@ -33,7 +33,7 @@ func (o *Runner) KeepBackedUp(ctx context.Context, c fleet.Cluster) error {
 
 func (o *Runner) lastBackup(ctx context.Context, c fleet.Cluster) (at time.Time, err error) {
 	all, err := o.Store.Backups(ctx, c.ID)
-	if all = fleet.NewestFirst(all, o.Now()); len(all) > 0 {
+	if all = fleet.FutureDatedLast(all, o.Now()); len(all) > 0 {
 		at = all[0].At
 	}
 	return at, err
@@ -44,31 +44,31 @@ const drilledEvery = 90 * 24 * time.Hour
 
 // backupTroubles say what is not well with the backups of a cluster: there is none that is as new as its plan wants it, or nobody knows whether one
 // brings the cluster back.
-func (o *Runner) backupTroubles(ctx context.Context, c fleet.Cluster) ([]fleet.Trouble, error) {
+func (o *Runner) backupTroubles(ctx context.Context, c fleet.Cluster) ([]fleet.Fault, error) {
 	p, err := o.Store.BackupPlan(ctx, c.ID)
-	if err != nil || p.Every == 0 {
+	if err != nil || p.Interval == 0 {
 		return nil, err
 	}
 	last, err := o.lastBackup(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	var all []fleet.Trouble
-	if fleet.Ago(o.Now(), last) >= 2*p.Every {
+	var all []fleet.Fault
+	if fleet.Elapsed(o.Now(), last) >= 2*p.Interval {
 		why := "there is no backup of it yet"
 		if !last.IsZero() {
-			why = fmt.Sprintf("its last backup is of %s, and there should be one every %s", last.UTC().Format("2006-01-02 15:04"), fleet.InWords(p.Every))
+			why = fmt.Sprintf("its last backup is of %s, and there should be one every %s", last.UTC().Format("2006-01-02 15:04"), fleet.FormatDuration(p.Interval))
 		}
-		all = append(all, fleet.Trouble{Check: fleet.TroubleBackup, Why: why, Hint: fleet.Advise("try it, and see what goes wrong: %s", fleet.Do(verb.Backup.Command(), c.Name, "--wait"))})
+		all = append(all, fleet.Fault{Check: fleet.FaultBackup, Reason: why, Hint: fleet.Advicef("try it, and see what goes wrong: %s", fleet.Command(verb.Backup.Command(), c.Name, "--wait"))})
 	}
 	if last.IsZero() {
 		return all, nil
 	}
 	drills, err := o.Store.Drills(ctx, c.ID)
 	if why := undrilled(c, drills, o.Now()); err == nil && why != "" {
-		all = append(all, fleet.Trouble{
-			Check: fleet.TroubleBackup + " drill", Why: why,
-			Hint: fleet.Advise("on a machine that has the key of the backups: %s", fleet.Do("cluster backup drill", c.Name, "--identity=backups.key")),
+		all = append(all, fleet.Fault{
+			Check: fleet.FaultBackup + " drill", Reason: why,
+			Hint: fleet.Advicef("on a machine that has the key of the backups: %s", fleet.Command("cluster backup drill", c.Name, "--identity=backups.key")),
 		})
 	}
 	return all, err
@@ -79,7 +79,7 @@ func undrilled(c fleet.Cluster, drills []fleet.Drill, now time.Time) string {
 	passed := c.BootstrappedAt
 	for _, d := range drills {
 		if d.Result == fleet.DrillFailed {
-			return fmt.Sprintf("the drill of %s with one of its backups has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Why)
+			return fmt.Sprintf("the drill of %s with one of its backups has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason)
 		}
 		if d.Result == fleet.DrillPassed {
 			passed = d.At
@@ -87,7 +87,7 @@ func undrilled(c fleet.Cluster, drills []fleet.Drill, now time.Time) string {
 		}
 	}
 	switch {
-	case fleet.Ago(now, passed) < drilledEvery:
+	case fleet.Elapsed(now, passed) < drilledEvery:
 		return ""
 	case passed.Equal(c.BootstrappedAt):
 		return "nobody has ever tried whether a backup brings it back"

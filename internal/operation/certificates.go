@@ -24,13 +24,13 @@ type served struct {
 
 func servedByNodes() []served {
 	look := func(_ string, n NodeLook) fleet.Advice {
-		return fleet.Advise("Talos renews it by itself, unless its clock is wrong or it cannot reach the control planes: %s", fleet.Shell("talosctl -n %s logs apid", n.Server.Address()))
+		return fleet.Advicef("Talos renews it by itself, unless its clock is wrong or it cannot reach the control planes: %s", fleet.ExternalCommand("talosctl -n %s logs apid", n.Server.Address()))
 	}
 	return []served{
 		{"50000", false, 6 * time.Hour, "Talos", look},
 		{APIPort, true, 30 * 24 * time.Hour, "the Kubernetes API", look},
 		{KubeletPort, false, 30 * 24 * time.Hour, "the kubelet", func(cluster string, _ NodeLook) fleet.Advice {
-			return fleet.Advise("Talos has it renewed at each boot: %s", fleet.Do("cluster reboot", cluster, "--ending"))
+			return fleet.Advicef("Talos has it renewed at each boot: %s", fleet.Command("cluster reboot", cluster, "--ending"))
 		}},
 	}
 }
@@ -64,8 +64,8 @@ func (o *Runner) certificate(ctx context.Context, s fleet.Server, port string) (
 }
 
 // certificatesEnd says which certificates of nodes end soon, and notes in the look which it could not see.
-func (o *Runner) certificatesEnd(ctx context.Context, look ClusterLook) (all []fleet.Trouble) {
-	found := make([][]fleet.Trouble, len(look.Nodes))
+func (o *Runner) certificatesEnd(ctx context.Context, look ClusterLook) (all []fleet.Fault) {
+	found := make([][]fleet.Fault, len(look.Nodes))
 	Each(len(look.Nodes), func(i int) {
 		n := &look.Nodes[i]
 		if n.Problem != "" { // it does not answer anyway
@@ -75,16 +75,16 @@ func (o *Runner) certificatesEnd(ctx context.Context, look ClusterLook) (all []f
 			if c.planes && n.Server.Assignment.Role != fleet.ControlPlane {
 				continue
 			}
-			check := fleet.TroubleCertificate + " " + c.what
+			check := fleet.FaultCertificate + " " + c.what
 			until, known := o.certificate(ctx, n.Server, c.port)
 			if !known {
 				n.untold = append(n.untold, check)
 			}
 			if left := until.Sub(o.Now()); known && left < c.soon {
-				found[i] = append(found[i], fleet.Trouble{
+				found[i] = append(found[i], fleet.Fault{
 					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.soon/4,
-					Why:  fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.what, until.UTC().Format("2006-01-02 15:04")),
-					Hint: c.help(look.Cluster, *n),
+					Reason: fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.what, until.UTC().Format("2006-01-02 15:04")),
+					Hint:   c.help(look.Cluster, *n),
 				})
 			}
 		}

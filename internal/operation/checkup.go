@@ -23,7 +23,7 @@ const (
 )
 
 // Checkup is what is not well with a cluster, and what will not be for long; and the look that found it, which knows what it could not find out.
-func (o *Runner) Checkup(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, look ClusterLook, err error) {
+func (o *Runner) Checkup(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, look ClusterLook, err error) {
 	if look, err = o.LookAtCluster(ctx, cluster.ID); err != nil {
 		return nil, look, err
 	}
@@ -53,13 +53,13 @@ func (o *Runner) Checkup(ctx context.Context, cluster fleet.Cluster) (all []flee
 }
 
 // Cautions are what does not stop anything yet.
-func (l ClusterLook) Cautions() (all []fleet.Trouble) {
+func (l ClusterLook) Cautions() (all []fleet.Fault) {
 	for _, n := range l.Nodes {
 		for _, f := range n.Fills {
-			all = append(all, fleet.Trouble{
-				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.TroubleDisk + " " + f.On, Urgent: f.Percent >= 95,
-				Why:  fmt.Sprintf("%s is %d %% full", f.On, f.Percent),
-				Hint: fleet.Advise("see what takes the room: %s", fleet.Shell("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.On)),
+			all = append(all, fleet.Fault{
+				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.FaultDisk + " " + f.On, Urgent: f.Percent >= 95,
+				Reason: fmt.Sprintf("%s is %d %% full", f.On, f.Percent),
+				Hint:   fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.On)),
 			})
 		}
 	}
@@ -75,36 +75,36 @@ func (l ClusterLook) Cautions() (all []fleet.Trouble) {
 	return all
 }
 
-func (l ClusterLook) memberCautions(m etcd.Member) (all []fleet.Trouble) {
+func (l ClusterLook) memberCautions(m etcd.Member) (all []fleet.Fault) {
 	add := func(what, why string, hint fleet.Advice) {
-		all = append(all, fleet.Trouble{ServerID: m.Server, Node: m.Name(), Check: fleet.TroubleDatabase + " " + what, Why: why, Hint: hint})
+		all = append(all, fleet.Fault{ServerID: m.Server, Node: m.Name(), Check: fleet.FaultDatabase + " " + what, Reason: why, Hint: hint})
 	}
 	if m.Size >= etcdFills {
 		add("size", fmt.Sprintf("the database of its etcd has %.1f GB. At 2.1 GB it takes no writes any more, unless its config says otherwise", float64(m.Size)/1e9),
-			fleet.Advise("make room: %s", fleet.Do("etcd defragment", l.Cluster)))
+			fleet.Advicef("make room: %s", fleet.Command("etcd defragment", l.Cluster)))
 	}
 	if m.Lags() {
-		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advise("if that stays so, its disk or network is slow: %s", fleet.Do("etcd status", l.Cluster)))
+		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advicef("if that stays so, its disk or network is slow: %s", fleet.Command("etcd status", l.Cluster)))
 	}
 	for _, kind := range m.Alarms {
-		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advise("see what that means: %s", fleet.Do("etcd alarms", l.Cluster)))
+		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advicef("see what that means: %s", fleet.Command("etcd alarms", l.Cluster)))
 		all[len(all)-1].Urgent = true
 	}
 	return all
 }
 
 // authorityEnds says which certificate authorities of a cluster end soon. Talos renews what they sign by itself, but not them.
-func authorityEnds(cluster fleet.Cluster, now time.Time) (all []fleet.Trouble, err error) {
+func authorityEnds(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, err error) {
 	authorities, err := machineconfig.Authorities(&cluster)
 	if err != nil {
 		return nil, err
 	}
 	for _, a := range authorities {
 		if left := a.Ends.Sub(now); left < endsSoon {
-			all = append(all, fleet.Trouble{
-				Check: fleet.TroubleCertificate + " " + a.Of, Urgent: left < endsNow,
-				Why:  fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", a.Of, a.Ends.UTC().Format(time.DateOnly)),
-				Hint: renewing(cluster, a.Of),
+			all = append(all, fleet.Fault{
+				Check: fleet.FaultCertificate + " " + a.Of, Urgent: left < endsNow,
+				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", a.Of, a.Ends.UTC().Format(time.DateOnly)),
+				Hint:   renewing(cluster, a.Of),
 			})
 		}
 	}
@@ -115,7 +115,7 @@ func authorityEnds(cluster fleet.Cluster, now time.Time) (all []fleet.Trouble, e
 func renewing(cluster fleet.Cluster, of string) fleet.Advice {
 	switch of {
 	case "Talos", "Kubernetes":
-		return fleet.Advise("exchange it, which takes minutes and reboots no node: %s", fleet.Do("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(of)))
+		return fleet.Advicef("exchange it, which takes minutes and reboots no node: %s", fleet.Command("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(of)))
 	}
-	return fleet.Advise("move to a new cluster before that day: Talos %s cannot exchange this one while the cluster runs", cluster.TalosVersion)
+	return fleet.Advicef("move to a new cluster before that day: Talos %s cannot exchange this one while the cluster runs", cluster.TalosVersion)
 }

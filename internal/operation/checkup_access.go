@@ -11,21 +11,23 @@ import (
 )
 
 // accessEnds says whose access to a cluster ends soon, and whether its authorities are half exchanged.
-func (o *Runner) accessEnds(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, err error) {
+func (o *Runner) accessEnds(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
 	grants, err := o.Store.Grants(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
 	}
 	for i, g := range grants { // the newest first
-		later := slices.ContainsFunc(grants[:i], func(o fleet.Grant) bool { return o.For == g.For && o.Opens == g.Opens && slices.Equal(o.As, g.As) })
-		left, soon := g.Until.Sub(o.Now()), min(fleet.GrantEndsSoon, g.Until.Sub(g.At)/4)
-		if later || left <= 0 || left > soon || g.Until.Sub(g.At) < shortAccess {
+		later := slices.ContainsFunc(grants[:i], func(o fleet.Grant) bool {
+			return o.Holder == g.Holder && o.API == g.API && slices.Equal(o.Roles, g.Roles)
+		})
+		left, soon := g.ExpiresAt.Sub(o.Now()), min(fleet.GrantRenewalWindow, g.ExpiresAt.Sub(g.At)/4)
+		if later || left <= 0 || left > soon || g.ExpiresAt.Sub(g.At) < shortAccess {
 			continue
 		}
-		all = append(all, fleet.Trouble{
-			Check: fmt.Sprintf("%s %s of %s as %s", fleet.TroubleAccess, g.Opens, g.For, strings.Join(g.As, ", ")),
-			Why:   fmt.Sprintf("the %sconfig of %s ends on %s", map[fleet.API]string{fleet.TalosAPI: "talos", fleet.KubernetesAPI: "kube"}[g.Opens], g.For, g.Until.UTC().Format(time.DateOnly)),
-			Hint:  fleet.Advise("put a new certificate into the file that %s has: %s", g.For, fleet.Do("cluster access", "renew", cluster.Name, "FILE")),
+		all = append(all, fleet.Fault{
+			Check:  fmt.Sprintf("%s %s of %s as %s", fleet.FaultAccess, g.API, g.Holder, strings.Join(g.Roles, ", ")),
+			Reason: fmt.Sprintf("the %sconfig of %s ends on %s", map[fleet.API]string{fleet.TalosAPI: "talos", fleet.KubernetesAPI: "kube"}[g.API], g.Holder, g.ExpiresAt.UTC().Format(time.DateOnly)),
+			Hint:   fleet.Advicef("put a new certificate into the file that %s has: %s", g.Holder, fleet.Command("cluster access", "renew", cluster.Name, "FILE")),
 		})
 	}
 

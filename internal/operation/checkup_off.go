@@ -14,7 +14,7 @@ import (
 const noticed = 10 * time.Minute
 
 // calm takes the urgency from what is so because somebody has switched servers off here, and has not switched them on again. It gives those.
-func (o *Runner) calm(ctx context.Context, look ClusterLook, all []fleet.Trouble) (off map[string]bool, err error) {
+func (o *Runner) calm(ctx context.Context, look ClusterLook, all []fleet.Fault) (off map[string]bool, err error) {
 	silent := map[string]fleet.Server{}
 	for _, n := range look.Nodes {
 		if n.Problem != "" && !look.lives(n.Server.Hostname()) {
@@ -35,7 +35,7 @@ func (o *Runner) calm(ctx context.Context, look ClusterLook, all []fleet.Trouble
 		}
 	}
 	for i := range all {
-		all[i].Urgent = all[i].Urgent && !all[i].OnlyOf(func(id string) bool { return off[id] })
+		all[i].Urgent = all[i].Urgent && !all[i].CausedOnlyBy(func(id string) bool { return off[id] })
 	}
 	return off, nil
 }

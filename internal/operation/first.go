@@ -71,6 +71,6 @@ func (o *Runner) checkFirst(ctx context.Context, run *workflow.Run, in Order, fi
 		name = s.Name
 	}
 	return fleet.Errorf(fleet.Refused, "%s has not got the config: it changes the network, and %s, which went first, has not proven that", in.Server.Name, name).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{name}}).
-		WithHint("see what became of the first: %s. When that is mended: %s", fleet.Do("operation show", first.ID), Again(run))
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{name}}).
+		WithHint("see what became of the first: %s. When that is mended: %s", fleet.Command("operation show", first.ID), Again(run))
 }

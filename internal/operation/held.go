@@ -36,7 +36,7 @@ func (o *Runner) awaitRelease(ctx context.Context, run *workflow.Run) error {
 	if err != nil || parent.Step == ReleaseStep {
 		return err
 	}
-	if parent.State.Final() {
+	if parent.State.IsFinal() {
 		return workflow.Wait("replacement "+parent.ID+", which has stopped, to be tried again", o.Paced(WakeLook))
 	}
 	return workflow.Wait("the old server to leave the cluster", o.Paced(holdLook))

@@ -33,7 +33,7 @@ func (o *Runner) Inside(ctx context.Context, s fleet.Server, parts ...talos.Part
 func (o *Runner) nodeOf(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	if !s.IsNode() {
 		return nil, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Do("server show", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Name))
 	}
 	return o.OwnNode(ctx, s)
 }
@@ -72,7 +72,7 @@ func (o *Runner) ChangeService(ctx context.Context, actor string, s fleet.Server
 	}
 	i := slices.IndexFunc(in.Services, func(x talos.ServiceInside) bool { return x.ID == id })
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), id).WithHint("see which it has: %s", fleet.Do("node services", s.Name))
+		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), id).WithHint("see which it has: %s", fleet.Command("node services", s.Name))
 	}
 	if can := in.Services[i].Can; !slices.Contains(can, what) {
 		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", what, id).WithHint("%s", instead(s, can))
@@ -85,9 +85,9 @@ func (o *Runner) ChangeService(ctx context.Context, actor string, s fleet.Server
 
 func instead(s fleet.Server, can []string) fleet.Advice {
 	if len(can) > 0 {
-		return fleet.Advise("it can be done: %s", strings.Join(can, ", "))
+		return fleet.Advicef("it can be done: %s", strings.Join(can, ", "))
 	}
-	return fleet.Advise("Talos restarts it by itself if it fails. To have all begin anew: %s", fleet.Do("server reboot", s.Name))
+	return fleet.Advicef("Talos restarts it by itself if it fails. To have all begin anew: %s", fleet.Command("server reboot", s.Name))
 }
 
 // Files that have no secrets. /proc has a folder for each process, by which one comes to all others.
@@ -101,7 +101,7 @@ func (o *Runner) NodeFile(ctx context.Context, s fleet.Server, name string) ([]b
 	name = path.Clean("/" + strings.TrimSpace(name))
 	if closedFiles.MatchString(name) || !slices.ContainsFunc(openFolders, func(f string) bool { return strings.HasPrefix(name, f) }) {
 		return nil, fleet.Errorf(fleet.Refused, "%s may have secrets", name).
-			WithHint("files below %s can be read. For others, use your own access: %s", strings.Join(openFolders, ", "), fleet.Shell("talosctl -n %s read %s", s.Address(), name))
+			WithHint("files below %s can be read. For others, use your own access: %s", strings.Join(openFolders, ", "), fleet.ExternalCommand("talosctl -n %s read %s", s.Address(), name))
 	}
 	ctx, cancel := context.WithTimeout(ctx, insideTime)
 	defer cancel()
@@ -133,7 +133,7 @@ func (o *Runner) NodeLines(ctx context.Context, s fleet.Server, source string, l
 	err = node.Lines(ctx, source, last, follow, g)
 	if talos.Answered(err) {
 		return fleet.Errorf(fleet.NotFound, "node %s has no log of %q", s.Hostname(), source).
-			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Do("node services", s.Name), fleet.Do("node containers", s.Name))
+			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Name), fleet.Command("node containers", s.Name))
 	}
 	return err
 }

@@ -55,7 +55,7 @@ func (o *Runner) Kubeconfig(ctx context.Context, clusterRef string) ([]byte, err
 		problems = append(problems, a.err)
 	}
 	return nil, fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s gives a kubeconfig: %w", cluster.Name, errors.Join(problems...)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent})
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable})
 }
 
 func (o *Runner) kubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
@@ -98,9 +98,9 @@ func (o *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 }
 
 func (o *Runner) keptKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
-	return o.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.Accepts))), o.Now(), func() ([]byte, error) {
+	return o.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), o.Now(), func() ([]byte, error) {
 		config, err := o.Kubeconfig(ctx, cluster.ID)
-		if fleet.CauseOf(err).Code != fleet.CodeTalosSilent || cluster.BootstrappedAt.IsZero() {
+		if fleet.CauseOf(err).Code != fleet.CodeTalosUnreachable || cluster.BootstrappedAt.IsZero() {
 			return config, err
 		}
 		// Kubernetes may answer all the same: a firewall can have closed the port of Talos only.
@@ -152,11 +152,11 @@ func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) str
 // servers of both versions answer.
 func (o *Runner) RunsKubernetes(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
-	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesAhead.Involves(version) { // an upgrade notes itself how far it is
+	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesUpgrade.Involves(version) { // an upgrade notes itself how far it is
 		return err
 	}
 	was := cluster.KubernetesVersion
-	if err := o.Store.SetKubernetes(ctx, cluster, version, unmet(cluster.WantedKubernetes, version), fleet.Ahead{}); err != nil {
+	if err := o.Store.SetKubernetes(ctx, cluster, version, unmet(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
 		return err
 	}
 	return o.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", our records had "+was)
@@ -174,7 +174,7 @@ func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error
 		return err
 	}
 
-	was, form := cluster, cluster.Form()
+	was, form := cluster, cluster.ConfigFormVersion()
 	cluster.TalosVersion, cluster.ConfigForm = version, ""
 	if machineconfig.Later(version, form) {
 		cluster.ConfigForm = form

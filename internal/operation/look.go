@@ -153,11 +153,11 @@ func (o *Runner) LookAtNode(ctx context.Context, cluster *fleet.Cluster, s fleet
 		if says, failed := node.Trouble(ctx); failed == nil { // older versions have no such words
 			l.Says = says
 		} else if ctx.Err() != nil {
-			l.untold = append(l.untold, fleet.TroubleSays)
+			l.untold = append(l.untold, fleet.FaultDiagnostic)
 		}
 		full, failed := node.Filled(ctx, mostFilled)
 		if l.Fills = full; failed != nil {
-			l.untold = append(l.untold, fleet.TroubleDisk)
+			l.untold = append(l.untold, fleet.FaultDisk)
 		}
 		if err != nil || s.Assignment.Role != fleet.ControlPlane || l.Etcd != "Running" || cluster.BootstrappedAt.IsZero() {
 			return err

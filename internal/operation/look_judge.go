@@ -50,8 +50,8 @@ func (l ClusterLook) KubeNodeOf(serverID string) *KubeNode {
 func (l ClusterLook) Problems() (all []string) {
 	for _, t := range l.Troubles() {
 		text := t.String()
-		if slices.Contains([]string{fleet.TroubleVote, fleet.TroubleReturned, fleet.TroubleAddress}, t.Check) {
-			text += ". " + fleet.Capital(t.Hint.Text)
+		if slices.Contains([]string{fleet.FaultVote, fleet.FaultReturned, fleet.FaultAddress}, t.Check) {
+			text += ". " + fleet.Capitalize(t.Hint.Text)
 		}
 		all = append(all, text)
 	}
@@ -59,26 +59,26 @@ func (l ClusterLook) Problems() (all []string) {
 }
 
 // Troubles are the problems, each with what helps.
-func (l ClusterLook) Troubles() []fleet.Trouble {
+func (l ClusterLook) Troubles() []fleet.Fault {
 	all := append(l.lostTroubles(), l.etcdTroubles()...)
 	if l.Kubernetes.Problem != "" {
-		t := l.trouble(fleet.TroubleAPI, l.Kubernetes.Problem, fleet.Advise("look at its control planes: %s", fleet.Do("etcd status", l.Cluster)))
+		t := l.trouble(fleet.FaultAPI, l.Kubernetes.Problem, fleet.Advicef("look at its control planes: %s", fleet.Command("etcd status", l.Cluster)))
 		if l.unwritable() { // else enough of them run, and should answer
-			t.Causes = l.missing()
+			t.CausedBy = l.missing()
 		}
 		all = append(all, t)
 	}
 	if l.Kubernetes.Endpoint != "" {
-		t := l.trouble(fleet.TroubleEndpoint, l.Kubernetes.Endpoint,
-			fleet.Advise("give it another one: %s", fleet.Do("cluster endpoint", l.Cluster, "https://HOST:6443")))
+		t := l.trouble(fleet.FaultEndpoint, l.Kubernetes.Endpoint,
+			fleet.Advicef("give it another one: %s", fleet.Command("cluster endpoint", l.Cluster, "https://HOST:6443")))
 		if l.Kubernetes.endsAt != "" {
-			t.Causes = []string{l.Kubernetes.endsAt}
+			t.CausedBy = []string{l.Kubernetes.endsAt}
 		}
 		all = append(all, t)
 	}
 	if l.shutOut() {
-		t := l.trouble(fleet.TroubleTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
-			fleet.Advise("see whether a firewall keeps the manager away from it, and ask the nodes again: %s", fleet.Do("cluster health", l.Cluster)))
+		t := l.trouble(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
+			fleet.Advicef("see whether a firewall keeps the manager away from it, and ask the nodes again: %s", fleet.Command("cluster health", l.Cluster)))
 		t.Urgent = false
 		all = append(all, t)
 	}
@@ -88,7 +88,7 @@ func (l ClusterLook) Troubles() []fleet.Trouble {
 	}
 	for _, n := range l.Kubernetes.Nodes {
 		if !n.Ready {
-			t := l.trouble(fleet.TroubleNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advise("see what it says itself: %s", fleet.Do("cluster health", l.Cluster)))
+			t := l.trouble(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", l.Cluster)))
 			t.Node, t.ServerID = n.Name, n.Server
 			all = append(all, t)
 		}
@@ -116,48 +116,48 @@ func (l ClusterLook) planes() (all []NodeLook) {
 	return all
 }
 
-func (l ClusterLook) trouble(check, why string, hint fleet.Advice) fleet.Trouble {
-	return fleet.Trouble{Check: check, Why: why, Hint: hint, Urgent: true}
+func (l ClusterLook) trouble(check, why string, hint fleet.Advice) fleet.Fault {
+	return fleet.Fault{Check: check, Reason: why, Hint: hint, Urgent: true}
 }
 
 // nodeTroubles are what a node says of itself.
-func (l ClusterLook) nodeTroubles(n NodeLook) (all []fleet.Trouble) {
+func (l ClusterLook) nodeTroubles(n NodeLook) (all []fleet.Fault) {
 	add := func(check, why string, hint fleet.Advice) {
 		t := l.trouble(check, why, hint)
 		t.Node, t.ServerID = n.Server.Hostname(), n.Server.ID
 		all = append(all, t)
 	}
 	name, ask := n.Server.Name, func(what string) fleet.Advice {
-		return fleet.Advise("ask the node: %s", fleet.Shell("talosctl -n %s %s", n.Server.Address(), what))
+		return fleet.Advicef("ask the node: %s", fleet.ExternalCommand("talosctl -n %s %s", n.Server.Address(), what))
 	}
 
 	switch {
 	case n.Problem == "" || n.Unasked || l.unreached(n) && l.shutOut(): // it is well, nobody knows, or it is said of all
 	case n.Server.IsLost():
-		add(fleet.TroubleTalos, "it was given up as lost", fleet.Advise("give it a successor: %s. Without one: %s",
-			fleet.Do("server replace", name, "--with="+fleet.Any, "--lost"), fleet.Do("server leave", name, "--lost")))
+		add(fleet.FaultTalos, "it was given up as lost", fleet.Advicef("give it a successor: %s. Without one: %s",
+			fleet.Command("server replace", name, "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", name, "--lost")))
 	case l.unreached(n):
-		add(fleet.TroubleTalos, n.Problem,
-			fleet.Advise("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Do("server show", name)))
+		add(fleet.FaultTalos, n.Problem,
+			fleet.Advicef("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Command("server show", name)))
 		all[0].Urgent = false
 	case len(l.Nodes) > 1 && l.Kubernetes.Problem != "" && !slices.ContainsFunc(l.Nodes, func(n NodeLook) bool { return n.Problem == "" }): // all of it may be well
-		add(fleet.TroubleTalos, n.Problem, fleet.Advise("nothing of its cluster answers: see whether a firewall keeps the manager away from it, before you reboot a server: %s", fleet.Do("server show", name)))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall keeps the manager away from it, before you reboot a server: %s", fleet.Command("server show", name)))
 	case n.Server.Provider == fleet.Manual:
-		add(fleet.TroubleTalos, n.Problem, fleet.Advise("look at the server's screen: %s", fleet.Do("server show", name)))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen: %s", fleet.Command("server show", name)))
 	default:
-		add(fleet.TroubleTalos, n.Problem, fleet.Advise("look at the server's screen, and reboot it by force: %s", fleet.Do("server reboot", name, "--hard")))
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", name, "--hard")))
 	}
 	if len(all) > 0 && n.Server.Assignment.Role == fleet.Worker && l.unheard() { // control planes give workers the certificates with which they answer
-		all[0].Causes = l.missing()
+		all[0].CausedBy = l.missing()
 	}
 	if n.Joining && !l.young(n) {
-		add(fleet.TroubleVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advise("have it join anew: %s", fleet.Do("server renew-etcd", name)))
+		add(fleet.FaultVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advicef("have it join anew: %s", fleet.Command("server renew-etcd", name)))
 	}
 	for _, service := range n.Ailing {
 		id, _, _ := strings.Cut(service, ":")
-		add(fleet.TroubleService+" "+id, "service "+service, ask("logs "+id))
+		add(fleet.FaultService+" "+id, "service "+service, ask("logs "+id))
 		if id == "etcd" && l.unwritable() { // it waits for the others
-			all[len(all)-1].Causes = l.missing()
+			all[len(all)-1].CausedBy = l.missing()
 		}
 	}
 	says := n.Says
@@ -165,11 +165,11 @@ func (l ClusterLook) nodeTroubles(n NodeLook) (all []fleet.Trouble) {
 		says = slices.DeleteFunc(slices.Clone(says), func(text string) bool { return strings.Contains(text, "etcd") })
 	}
 	if len(n.Ailing) == 0 && len(says) > 0 {
-		add(fleet.TroubleSays, strings.Join(says, "; "), ask("dmesg"))
+		add(fleet.FaultDiagnostic, strings.Join(says, "; "), ask("dmesg"))
 	}
 	if l.KubeNodeOf(n.Server.ID) == nil && l.Kubernetes.Problem == "" {
-		add(fleet.TroubleNode, "Kubernetes has no node of its name", // also after a restore of etcd: a kubelet registers only when it starts
-			fleet.Advise("have its kubelet register again: %s. If that does not help, %s", fleet.Do("node service", name, "restart", "kubelet"), ask("logs kubelet")))
+		add(fleet.FaultNode, "Kubernetes has no node of its name", // also after a restore of etcd: a kubelet registers only when it starts
+			fleet.Advicef("have its kubelet register again: %s. If that does not help, %s", fleet.Command("node service", name, "restart", "kubelet"), ask("logs kubelet")))
 	}
 	return all
 }
@@ -189,7 +189,7 @@ func (l ClusterLook) Notes() (all []string) {
 	}
 	for _, n := range l.Kubernetes.Nodes {
 		if n.Cordoned && n.HeldBy != "" {
-			all = append(all, fmt.Sprintf("%s takes no new pods while an operation works on it (%s)", n.Name, fleet.Do("operation show", n.HeldBy)))
+			all = append(all, fmt.Sprintf("%s takes no new pods while an operation works on it (%s)", n.Name, fleet.Command("operation show", n.HeldBy)))
 		} else if n.Cordoned {
 			all = append(all, n.Name+" takes no new pods: it is cordoned ("+l.uncordon(n).Command+")")
 		}
@@ -198,20 +198,20 @@ func (l ClusterLook) Notes() (all []string) {
 }
 
 // uncordon is how a node takes pods again.
-func (l ClusterLook) uncordon(n KubeNode) fleet.Way {
+func (l ClusterLook) uncordon(n KubeNode) fleet.Remedy {
 	if i := slices.IndexFunc(l.Nodes, func(own NodeLook) bool { return own.Server.ID == n.Server }); i >= 0 {
-		return fleet.Do("server uncordon", l.Nodes[i].Server.Name)
+		return fleet.Command("server uncordon", l.Nodes[i].Server.Name)
 	}
-	return fleet.Shell("kubectl uncordon %s", n.Name)
+	return fleet.ExternalCommand("kubectl uncordon %s", n.Name)
 }
 
-func (l ClusterLook) etcdTroubles() []fleet.Trouble {
-	one := func(why string, hint fleet.Advice) []fleet.Trouble {
-		t := l.trouble(fleet.TroubleEtcd, why, hint)
-		t.Causes = l.missing()
-		return []fleet.Trouble{t}
+func (l ClusterLook) etcdTroubles() []fleet.Fault {
+	one := func(why string, hint fleet.Advice) []fleet.Fault {
+		t := l.trouble(fleet.FaultEtcd, why, hint)
+		t.CausedBy = l.missing()
+		return []fleet.Fault{t}
 	}
-	look := fleet.Advise("see which member has what: %s", fleet.Do("etcd status", l.Cluster))
+	look := fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", l.Cluster))
 	switch h := l.Etcd(); {
 	case h.Voters == 0 && (len(l.Nodes) == 0 || l.shutOut()):
 		return nil // nothing runs yet, or we do not reach it, as other troubles say
@@ -221,7 +221,7 @@ func (l ClusterLook) etcdTroubles() []fleet.Trouble {
 		return one("control planes list different members, it may be split; restore none of them before you know why", look)
 	case h.Running < h.Quorum:
 		return one(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
-			fleet.Advise("bring one back that is missing. If none comes back: %s", fleet.Do("cluster recover", l.Cluster)))
+			fleet.Advicef("bring one back that is missing. If none comes back: %s", fleet.Command("cluster recover", l.Cluster)))
 	case h.Running < h.Voters:
 		return one(fmt.Sprintf("%d of %d members run", h.Running, h.Voters), look)
 	}

@@ -132,7 +132,7 @@ func TestWhatIsWorthKnowingOfAHealthyClusterIsNoProblem(t *testing.T) {
 	now := time.Now()
 	look := func(installed time.Duration) operation.ClusterLook {
 		joins := operation.NodeLook{
-			Server: fleet.Server{ID: "b", Name: "b", Installed: fleet.Installed{At: now.Add(-installed)}}, Talos: "v1.14.1", Joining: true,
+			Server: fleet.Server{ID: "b", Name: "b", Installed: fleet.InstallRecord{At: now.Add(-installed)}}, Talos: "v1.14.1", Joining: true,
 			Says: []string{"services: etcd not healthy"},
 		}
 		return operation.ClusterLook{
@@ -176,16 +176,16 @@ func TestATroubleOfTheClusterNamesTheServersThatExplainIt(t *testing.T) {
 		why, check, causes string
 		look               operation.ClusterLook
 	}{
-		{"one of three is missing", fleet.TroubleEtcd, "c", look("", "Running", "Running", "")},
-		{"two of three are", fleet.TroubleEtcd, "b c", look("no answer", "Running", "", "")},
-		{"Kubernetes is silent without them", fleet.TroubleAPI, "b c", look("no answer", "Running", "", "")},
-		{"the only one is", fleet.TroubleEtcd, "a", look("no answer", "")},
-		{"Kubernetes is silent without its only control plane", fleet.TroubleAPI, "a", look("no answer", "")},
-		{"Kubernetes is silent, and has three", fleet.TroubleAPI, "", look("no answer", "Running", "Running", "")},
+		{"one of three is missing", fleet.FaultEtcd, "c", look("", "Running", "Running", "")},
+		{"two of three are", fleet.FaultEtcd, "b c", look("no answer", "Running", "", "")},
+		{"Kubernetes is silent without them", fleet.FaultAPI, "b c", look("no answer", "Running", "", "")},
+		{"the only one is", fleet.FaultEtcd, "a", look("no answer", "")},
+		{"Kubernetes is silent without its only control plane", fleet.FaultAPI, "a", look("no answer", "")},
+		{"Kubernetes is silent, and has three", fleet.FaultAPI, "", look("no answer", "Running", "Running", "")},
 	} {
 		all := tc.look.Troubles()
-		i := slices.IndexFunc(all, func(t fleet.Trouble) bool { return t.Check == tc.check })
-		if i < 0 || strings.Join(all[i].Of(), " ") != tc.causes {
+		i := slices.IndexFunc(all, func(t fleet.Fault) bool { return t.Check == tc.check })
+		if i < 0 || strings.Join(all[i].SourceServerIDs(), " ") != tc.causes {
 			t.Errorf("%s: %+v", tc.why, all)
 		}
 	}

@@ -21,8 +21,8 @@ func (o *Runner) MayBootFromDisk(ctx context.Context, s fleet.Server) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and must not start from its disks: %s", s.Name, harm).
-		Because(fleet.Cause{Code: fleet.CodeLost}).
-		WithHint("to look at its disks: %s. To use it again: %s", fleet.Do("server rescue", s.Name), reuse(s))
+		WithCause(fleet.Cause{Code: fleet.CodeLost}).
+		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Name), reuse(s))
 }
 
 // HarmOfReturn says what a lost server does to its cluster when it runs; "" if nothing.
@@ -58,23 +58,23 @@ func (o *Runner) HarmOfReturn(ctx context.Context, s fleet.Server) (string, erro
 
 // reuse advises how a lost server becomes a node again.
 func reuse(s fleet.Server) fleet.Advice {
-	install := fleet.Do("server install", s.Name)
-	assign := fleet.Do("server assign", s.Name, "--cluster", fleet.Any)
+	install := fleet.Command("server install", s.Name)
+	assign := fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder)
 	switch {
 	case s.IsNode():
-		return fleet.Advise("%s, then %s, then %s", fleet.Do("server leave", s.Name, "--lost"), assign, install)
+		return fleet.Advicef("%s, then %s, then %s", fleet.Command("server leave", s.Name, "--lost"), assign, install)
 	case !s.Assignment.Assigned():
-		return fleet.Advise("%s, then %s", assign, install)
+		return fleet.Advicef("%s, then %s", assign, install)
 	}
-	return fleet.Advise("%s", install)
+	return fleet.Advicef("%s", install)
 }
 
 // switchOff advises how a server is stopped that must not run.
 func switchOff(s fleet.Server) fleet.Advice {
 	if s.Provider == fleet.Manual {
-		return fleet.Advise("switch it off yourself, and keep it off until its disks are wiped")
+		return fleet.Advicef("switch it off yourself, and keep it off until its disks are wiped")
 	}
-	return fleet.Advise("switch it off: %s", fleet.Do("server power", s.Name, "off"))
+	return fleet.Advicef("switch it off: %s", fleet.Command("server power", s.Name, "off"))
 }
 
 // LostServer is a server that a cluster has given up as lost.
@@ -125,7 +125,7 @@ func (o *Runner) answersAs(ctx context.Context, cluster fleet.Cluster, s fleet.S
 		is, _ = node.Identity(ctx) // a machine that does not say counts as the lost one
 		return nil
 	})
-	known := slices.DeleteFunc([]string{s.RanAs, s.NodeUUID()}, func(uuid string) bool { return uuid == "" })
+	known := slices.DeleteFunc([]string{s.LastNodeUUID, s.NodeUUID()}, func(uuid string) bool { return uuid == "" })
 	return err == nil && (is.UUID == "" || len(known) == 0 || slices.Contains(known, is.UUID))
 }
 
@@ -148,7 +148,7 @@ func (o *Runner) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner 
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and runs again: %s could join its old etcd", s.Name, joiner.Name).
-			Because(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOff(s.Server))
+			WithCause(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOff(s.Server))
 	}
 	return nil
 }

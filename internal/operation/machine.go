@@ -29,12 +29,12 @@ func CheckSerial(s fleet.Server, serial string) error {
 		return nil
 	case serial == "":
 		return fleet.Errorf(fleet.Refused, "the machine that answers at %s does not say its number, so it may not be Cloud server %s (%s)", s.Address(), s.Name, s.ProviderID).
-			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
 			WithHint("nothing was changed on it. Check whose address this is; if it is the server's, tell Hetzner that its SMBIOS serial number is empty")
 	}
 	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: its number is %s, not %s", s.Address(), s.Name, serial, s.ProviderID).
-		Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-		WithHint("nothing was changed on it. The address may have moved: %s, then try again", fleet.Do("server sync", ""))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+		WithHint("nothing was changed on it. The address may have moved: %s, then try again", fleet.Command("server sync", ""))
 }
 
 // verifyNode refuses a node that does not run on the server.
@@ -42,7 +42,7 @@ func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, is talos.Identi
 	if s.Provider == fleet.HetznerCloud {
 		return CheckSerial(s, is.Serial)
 	}
-	uuid := cmp.Or(s.NodeUUID(), s.RanAs)
+	uuid := cmp.Or(s.NodeUUID(), s.LastNodeUUID)
 	if uuid == "" || strings.EqualFold(uuid, is.UUID) {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, is talos.Identi
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "another node answers at %s: %s with UUID %s, and not %s with UUID %s", s.Address(), is.Hostname, is.UUID, s.Hostname(), uuid).
-		Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check whose address this is")
+		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check whose address this is")
 }
 
 // AnotherMachine refuses a machine that is not the server by what is known of that, and says what differs.
@@ -78,8 +78,8 @@ func AnotherMachine(s fleet.Server, is fleet.Facts) error {
 		return CheckSerial(s, is.Serial)
 	}
 	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: %s", s.Address(), s.Name, strings.Join(differs, "; ")).
-		Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-		WithHint("it got nothing. Check whose address this is. If the server was repaired, read its hardware again: %s", fleet.Do("server rescue", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+		WithHint("it got nothing. Check whose address this is. If the server was repaired, read its hardware again: %s", fleet.Command("server rescue", s.Name))
 }
 
 // lacking lists the MAC addresses that a machine should have and has not. Those that nobody assigned (the second bit of

@@ -31,7 +31,7 @@ func (o *Runner) Becomes(ctx context.Context, s fleet.Server, state fleet.State)
 // wakeBootstrap has the bootstrap of a cluster look at once: a control plane has come up.
 func (o *Runner) wakeBootstrap(ctx context.Context, clusterID string) error {
 	all, err := o.LastBootstrap(ctx, clusterID)
-	if err != nil || len(all) == 0 || all[0].State.Final() {
+	if err != nil || len(all) == 0 || all[0].State.IsFinal() {
 		return err
 	}
 	return o.Engine.Wake(ctx, all[0].ID)
@@ -44,7 +44,7 @@ func (o *Runner) LastBootstrap(ctx context.Context, clusterID string) ([]fleet.O
 
 // RanAs remembers by which UUID a server's Talos runs: what it encrypts by nodeID opens with that one only.
 func (o *Runner) RanAs(ctx context.Context, s fleet.Server, uuid string) error {
-	if uuid = strings.ToLower(uuid); uuid == "" || uuid == s.RanAs {
+	if uuid = strings.ToLower(uuid); uuid == "" || uuid == s.LastNodeUUID {
 		return nil
 	}
 	return o.Store.SetRanAs(ctx, s.ID, uuid)
@@ -83,12 +83,12 @@ func (o *Runner) ReadyOrWait(ctx context.Context, run *workflow.Run, s fleet.Ser
 	}
 	hint, code := "", fleet.CodeNotReady
 	if err != nil {
-		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPISilent
+		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPIUnreachable
 	}
 	if why != "" {
 		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+o.itsOwnWords(ctx, s), o.Paced(KubeLook)).Within(o.Paced(KubeGiveUp)).
 			Because(fleet.Cause{Code: code}).
-			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.Shell("talosctl -n %s health", s.Address()), Again(run))
+			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), Again(run))
 	}
 	return nil
 }

@@ -129,7 +129,7 @@ func (o *Runner) Server(ctx context.Context, run *workflow.Run) (fleet.Server, p
 
 // Node opens the Talos API of a configured server. Calls that delete, write or stop something are refused if another machine answers.
 func (o *Runner) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
-	config, err := o.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.Accepts))), o.Now(), func() ([]byte, error) {
+	config, err := o.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), o.Now(), func() ([]byte, error) {
 		return machineconfig.Talosconfig(cluster, []string{s.Address()})
 	})
 	if err != nil {

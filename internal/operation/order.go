@@ -133,10 +133,10 @@ func (o *Runner) askFirst(ask func(context.Context, Order) (fleet.Question, erro
 			run.Log(ctx, "agreed to beforehand: %s", q.Text)
 			return nil
 		}
-		if answer, ok := run.Answer(); ok && q.Check(answer) == nil {
+		if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
 			return nil
 		}
-		q.Text += " To go on, answer " + q.Accepted()
+		q.Text += " To go on, answer " + q.ExampleAnswer()
 		return workflow.Ask(q)
 	}}
 }

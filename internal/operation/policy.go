@@ -43,8 +43,8 @@ type known struct {
 
 // PolicyOutlook says what the policy of a cluster does next.
 func (o *Runner) PolicyOutlook(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
-	if p.Channel == fleet.NoChannel || p.Channel == fleet.Pinned {
-		return Outlook{Says: fleet.Sentence(p.Says())}, nil
+	if p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
+		return Outlook{Says: fleet.AsSentence(p.Summary())}, nil
 	}
 	if err := o.findBegun(ctx, &p); err != nil {
 		return Outlook{}, err
@@ -64,26 +64,26 @@ func (o *Runner) outlookOf(ctx context.Context, c fleet.Cluster, p fleet.Policy)
 // findBegun finds the last roll-out of a policy where nobody has written it down: the program may have died right after it began it, or a person has changed
 // the policy in that moment. Else it would begin another one, though somebody has stopped the first.
 func (o *Runner) findBegun(ctx context.Context, p *fleet.Policy) error {
-	at := &p.Course
-	if at.Tried.IsZero() || at.All != "" {
+	at := &p.Progress
+	if at.LastAttempt.IsZero() || at.FullOperation != "" {
 		return nil
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: p.ClusterID, Kind: verb.UpgradeCluster.Kind, Limit: 10})
 	i := slices.IndexFunc(all, func(op fleet.Operation) bool { return op.Actor == fleet.PolicyActor })
-	if i < 0 || all[i].ID == at.Canary || all[i].CreatedAt.Before(at.Tried) {
+	if i < 0 || all[i].ID == at.CanaryOperation || all[i].CreatedAt.Before(at.LastAttempt) {
 		return err
 	}
-	if p.Canary != "" && at.Canary == "" {
-		at.Canary = all[i].ID
+	if p.Canary != "" && at.CanaryOperation == "" {
+		at.CanaryOperation = all[i].ID
 	} else {
-		at.All = all[i].ID
+		at.FullOperation = all[i].ID
 	}
 	return err
 }
 
 func (o *Runner) known(ctx context.Context, c fleet.Cluster, p fleet.Policy) (k known, err error) {
 	upTo := machineconfig.NewestTalos()
-	if p.Channel == fleet.Patches {
+	if p.Channel == fleet.PatchChannel {
 		upTo = c.TalosVersion
 	}
 	if k.newest, err = o.NewestTalos(ctx, c, upTo, runsItsKubernetes(c)); err != nil {
@@ -93,7 +93,7 @@ func (o *Runner) known(ctx context.Context, c fleet.Cluster, p fleet.Policy) (k 
 	if k.active, err = o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
 		return k, err
 	}
-	if id := cmp.Or(p.Course.All, p.Course.Canary); id != "" {
+	if id := cmp.Or(p.Progress.FullOperation, p.Progress.CanaryOperation); id != "" {
 		if k.last, err = o.Store.Operation(ctx, id); err != nil && fleet.KindOf(err) != fleet.NotFound {
 			return k, err
 		}
@@ -130,7 +130,7 @@ func (o *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, 
 func outlook(c fleet.Cluster, p fleet.Policy, k known, now time.Time) (l Outlook) {
 	switch k.last.State {
 	case fleet.Failed, fleet.Cancelled:
-		l.Stopped, l.Operation, l.Says = true, k.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To go on: %s", p.Course.Talos, k.last.State, fleet.Do("operation retry", k.last.ID))
+		l.Stopped, l.Operation, l.Says = true, k.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To go on: %s", p.Progress.Talos, k.last.State, fleet.Command("operation retry", k.last.ID))
 		return l
 	case fleet.Asking:
 		l.Stopped, l.Operation, l.Says = true, k.last.ID, fmt.Sprintf("Waits for your answer: %s", k.last.Question.Title)
@@ -149,7 +149,7 @@ func outlook(c fleet.Cluster, p fleet.Policy, k known, now time.Time) (l Outlook
 		return l
 	}
 
-	if p.Course.Talos == k.newest && p.Course.All != "" {
+	if p.Progress.Talos == k.newest && p.Progress.FullOperation != "" {
 		l.Says = fmt.Sprintf("Done: the nodes that answered run Talos %s.", k.newest)
 		return l
 	}
@@ -164,25 +164,25 @@ func outlook(c fleet.Cluster, p fleet.Policy, k known, now time.Time) (l Outlook
 		ready = later(now, k.ran.Add(p.Soak))
 	}
 	if p.Canary != "" {
-		if l.first = p.Course.Talos != k.newest || p.Course.Canary == ""; l.first {
+		if l.first = p.Progress.Talos != k.newest || p.Progress.CanaryOperation == ""; l.first {
 			on = p.Canary
 		} else {
 			ready = later(ready, k.last.FinishedAt.Add(p.Soak))
 		}
 	}
-	window, found := p.Window(ready)
+	window, found := p.NextWindow(ready)
 	if !found {
 		l.Says = "Waits for a maintenance window, and there is none within a year."
 		return l
 	}
 	l.At = later(window.From, ready)
-	l.due = !ready.After(now) && (window.Open(now) || p.Approve) && now.Sub(p.Course.Tried) >= tryAgain
-	l.Says = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.When(l.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, k.newest, on)
+	l.due = !ready.After(now) && (window.Contains(now) || p.Approve) && now.Sub(p.Progress.LastAttempt) >= tryAgain
+	l.Says = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.FormatDayAndTime(l.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, k.newest, on)
 	if l.first && p.Soak > 0 {
-		l.Says += fmt.Sprintf(" The others follow after %s.", fleet.InWords(p.Soak))
+		l.Says += fmt.Sprintf(" The others follow after %s.", fleet.FormatDuration(p.Soak))
 	}
-	if p.Course.Problem != "" {
-		l.Stopped, l.Says = true, "It could not begin: "+p.Course.Problem+". Next try: "+l.Says
+	if p.Progress.Problem != "" {
+		l.Stopped, l.Says = true, "It could not begin: "+p.Progress.Problem+". Next try: "+l.Says
 	}
 	return l
 }
@@ -197,7 +197,7 @@ func later(a, b time.Time) time.Time {
 // KeepCurrent has the policy of a cluster do what is due.
 func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 	p, err := o.Store.Policy(ctx, c.ID)
-	if err != nil || p.Channel == fleet.NoChannel || p.Channel == fleet.Pinned {
+	if err != nil || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
 		return err
 	}
 	if err := o.findBegun(ctx, &p); err != nil {
@@ -207,8 +207,8 @@ func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 	if err != nil {
 		return err
 	}
-	if next.Stopped && next.Operation != "" && p.Course.Told != next.Says { // it is said once
-		p.Course.Told = next.Says
+	if next.Stopped && next.Operation != "" && p.Progress.Notified != next.Says { // it is said once
+		p.Progress.Notified = next.Says
 		if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved {
 			return err
 		}
@@ -218,10 +218,10 @@ func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 		return nil
 	}
 
-	if p.Course.Talos != next.Talos {
-		p.Course = fleet.Course{Talos: next.Talos}
+	if p.Progress.Talos != next.Talos {
+		p.Progress = fleet.PolicyProgress{Talos: next.Talos}
 	}
-	p.Course.Tried, p.Course.Problem = o.Now(), ""
+	p.Progress.LastAttempt, p.Progress.Problem = o.Now(), ""
 	if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica begins
 		return err
 	}
@@ -237,14 +237,14 @@ func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 	op, err := o.Start(ctx, fleet.PolicyActor, verb.UpgradeCluster.Kind, c.ID, options)
 	switch {
 	case err != nil:
-		p.Course.Problem = err.Error()
+		p.Progress.Problem = err.Error()
 		if err := o.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {
 			return err
 		}
 	case next.first:
-		p.Course.Canary = op.ID
+		p.Progress.CanaryOperation = op.ID
 	default:
-		p.Course.All = op.ID
+		p.Progress.FullOperation = op.ID
 	}
 	_, err = o.Store.SavePolicy(ctx, p)
 	return err

@@ -81,7 +81,7 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
-		setPolicy(t, l, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
+		setPolicy(t, l, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
 		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 becomes v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
 			t.Errorf("on Monday, it says %q", got)
 		}
@@ -133,7 +133,7 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 		a.InstallersSucceed = true
 		a.StartEngine(t, workflow.Options{})
 		a.AddWebsiteGate(t).Status.Store(502)
-		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.Minors, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"})
+		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"})
 		all := runPolicy(t, a.Lab)
 		if len(all) != 1 {
 			t.Fatalf("%d roll-outs", len(all))
@@ -162,10 +162,10 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 		}
 		a.Wait(t, all[0].ID, time.Hour)
 		p, err := a.Store.Policy(t.Context(), a.Cluster.ID)
-		if err != nil || p.Course.All != all[0].ID {
-			t.Fatalf("the policy knows of %+v, %v", p.Course, err)
+		if err != nil || p.Progress.FullOperation != all[0].ID {
+			t.Fatalf("the policy knows of %+v, %v", p.Progress, err)
 		}
-		p.Course.All, p.Course.Tried = "", all[0].CreatedAt // as if the program had died before it wrote that down; the store has a clock of its own here
+		p.Progress.FullOperation, p.Progress.LastAttempt = "", all[0].CreatedAt // as if the program had died before it wrote that down; the store has a clock of its own here
 		if saved, err := a.Store.SavePolicy(t.Context(), p); err != nil || !saved {
 			t.Fatal(saved, err)
 		}
@@ -186,7 +186,7 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 		}
 		a.InstallersSucceed = true
 		engine := a.StartEngine(t, workflow.Options{})
-		setPolicy(t, a.Lab, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Approve: true})
+		setPolicy(t, a.Lab, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Approve: true})
 		all := runPolicy(t, a.Lab)
 		if len(all) != 1 {
 			t.Fatalf("on Monday, %d roll-outs", len(all))
@@ -222,7 +222,7 @@ func TestAPolicyWaitsForTheClusterThatGoesFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.Patches, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
+		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
 		if got := nextPolicyAction(t, a.Lab); got != "Waits until cluster stage runs Talos v1.14.1." || len(runPolicy(t, a.Lab)) > 0 {
 			t.Errorf("it says %q, and has begun %d roll-outs", got, len(runPolicy(t, a.Lab)))
 		}

@@ -14,7 +14,7 @@ import (
 // An earlier release noted restarts in the log only: each is found there, and what it took from the budget.
 func TestRestartsOfAnEarlierReleaseAreFoundInItsLog(t *testing.T) {
 	at := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	late := fmt.Sprintf("%s did not come within %s of the %s: %s ordered%s%s", "the rescue system", fleet.InWords(10*time.Minute), provider.HardReset, provider.PowerCycle, Cost(fleet.HetznerRobot, provider.PowerCycle), "; somebody has to restart it")
+	late := fmt.Sprintf("%s did not come within %s of the %s: %s ordered%s%s", "the rescue system", fleet.FormatDuration(10*time.Minute), provider.HardReset, provider.PowerCycle, Cost(fleet.HetznerRobot, provider.PowerCycle), "; somebody has to restart it")
 	var lines []fleet.LogLine
 	for _, text := range []string{
 		"rescue system armed for the next boot",

@@ -88,7 +88,7 @@ func SameCluster(op fleet.Operation, s fleet.Server) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than when operation %s was ordered", s.Name, op.ID).
-		Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Do(verb.Of(op.Kind).Command(), s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Command(verb.Of(op.Kind).Command(), s.Name))
 }
 
 // Begun reports whether an operation has reached a step.

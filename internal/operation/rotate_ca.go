@@ -10,7 +10,7 @@ import (
 )
 
 // halfExchanged says whether a cluster was left between two authorities.
-func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fleet.Trouble, error) {
+func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fleet.Fault, error) {
 	half, _, err := machineconfig.Exchanged(&cluster)
 	if err != nil || len(half) == 0 {
 		return nil, err
@@ -19,17 +19,17 @@ func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fl
 	if err != nil || len(active) > 0 {
 		return nil, err
 	}
-	return []fleet.Trouble{{
-		Check: fleet.TroubleAccess + " authorities", Why: "its certificate authorities are half exchanged: nodes believe the old and the new ones",
-		Hint: fleet.Advise("finish it: %s", FinishExchange(cluster, half)),
+	return []fleet.Fault{{
+		Check: fleet.FaultAccess + " authorities", Reason: "its certificate authorities are half exchanged: nodes believe the old and the new ones",
+		Hint: fleet.Advicef("finish it: %s", FinishExchange(cluster, half)),
 	}}, nil
 }
 
 // FinishExchange ends an exchange of authorities that was stopped half-way.
-func FinishExchange(cluster fleet.Cluster, half []fleet.API) fleet.Way {
+func FinishExchange(cluster fleet.Cluster, half []fleet.API) fleet.Remedy {
 	options := verb.RotateCAOptions{}
 	if len(half) == 1 {
 		options.API = string(half[0])
 	}
-	return fleet.Do(verb.RotateCA.Command(), cluster.Name, verb.RotateCA.Flags(options)...)
+	return fleet.Command(verb.RotateCA.Command(), cluster.Name, verb.RotateCA.Flags(options)...)
 }

@@ -37,11 +37,11 @@ func (o *Runner) CompareConfig(ctx context.Context, s fleet.Server, made patches
 	if s, err = o.Store.Server(ctx, s.ID); err != nil { // an operation may have given it a config meanwhile
 		return err
 	}
-	waits, err := n.waiting(s.AtReboot, o.Now())
+	waits, err := n.waiting(s.PendingReboot, o.Now())
 	if err != nil {
 		return err
 	}
-	return o.Store.SetAtReboot(ctx, s.ID, s.AtReboot, waits)
+	return o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, waits)
 }
 
 // nodeConfigs are the machine configs of a node, secrets included: the one that it runs, and the one that it boots with.
@@ -68,17 +68,17 @@ func (n *nodeConfigs) read(ctx context.Context, node *talos.Node) (err error) {
 }
 
 // waiting is what waits for the next boot of the node. What it runs, but does not follow, only the operation knows that gave it the config.
-func (n nodeConfigs) waiting(known fleet.AtReboot, now time.Time) (fleet.AtReboot, error) {
+func (n nodeConfigs) waiting(known fleet.PendingReboot, now time.Time) (fleet.PendingReboot, error) {
 	later, err := patches.Between(n.runs, n.boots)
-	switch same := known.Boot == n.boot; {
+	switch same := known.BootID == n.boot; {
 	case err != nil:
 		return known, err
 	case len(later) == 0 && (!same || known.Staged):
-		return fleet.AtReboot{}, nil
+		return fleet.PendingReboot{}, nil
 	case len(later) == 0 || same && known.Staged:
 		return known, nil
 	}
-	return fleet.AtReboot{Settings: later, Staged: true, Boot: n.boot, Since: now.UTC()}, nil
+	return fleet.PendingReboot{Settings: later, Staged: true, BootID: n.boot, Since: now.UTC()}, nil
 }
 
 // MachineConfigs reads the machine configs of a node, secrets included: the one that it runs, and the one that it boots with.
@@ -116,7 +116,7 @@ func (o *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, err
 		if !s.IsNode() { // it is about to be taken over
 			return nil, refused.WithHint(wait+"talosctl -n %s reboot", s.Address())
 		}
-		return nil, refused.WithHint(wait+"%s", fleet.Do("server reboot", s.Name))
+		return nil, refused.WithHint(wait+"%s", fleet.Command("server reboot", s.Name))
 	}
 	return n.runs, nil
 }

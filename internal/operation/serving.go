@@ -71,7 +71,7 @@ func addressesOf(s fleet.Server) (all []netip.Addr) {
 }
 
 // unapproved says which kubelets ask for a certificate that we do not approve, and whether the requests could be read. If not, that is said elsewhere.
-func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []fleet.Trouble, read bool, err error) {
+func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, read bool, err error) {
 	k, err := o.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, false, nil
@@ -96,10 +96,10 @@ func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []f
 			continue
 		}
 		said[r.Node] = true
-		all = append(all, fleet.Trouble{
+		all = append(all, fleet.Fault{
 			ServerID: s.ID, Node: r.Node, Check: unapprovedCheck,
-			Why:  "nobody has approved the certificate that its kubelet wants, and logs of its pods may fail: the request " + why,
-			Hint: fleet.Advise("if that is right: %s", fleet.Shell("kubectl certificate approve %s", r.Name)),
+			Reason: "nobody has approved the certificate that its kubelet wants, and logs of its pods may fail: the request " + why,
+			Hint:   fleet.Advicef("if that is right: %s", fleet.ExternalCommand("kubectl certificate approve %s", r.Name)),
 		})
 	}
 	return all, true, nil

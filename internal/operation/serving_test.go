@@ -40,8 +40,8 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			return slices.ContainsFunc(all, func(f fleet.Trouble) bool {
-				return f.Node == "worker-1" && strings.Contains(f.Why, "no server that runs as a node") && strings.Contains(f.Hint.String(), "kubectl certificate approve")
+			return slices.ContainsFunc(all, func(f fleet.Fault) bool {
+				return f.Node == "worker-1" && strings.Contains(f.Reason, "no server that runs as a node") && strings.Contains(f.Hint.String(), "kubectl certificate approve")
 			})
 		}
 

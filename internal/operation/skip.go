@@ -67,7 +67,7 @@ func (o *Runner) mayGoOn(ctx context.Context, op fleet.Operation) error {
 		}
 		if !verb.Of(later.Kind).Aside {
 			return fleet.Errorf(fleet.Refused, "something else was done to server %s after operation %s: %s", s.Name, op.ID, later.Kind).
-				WithHint("%s", fleet.Do("operation show", later.ID))
+				WithHint("%s", fleet.Command("operation show", later.ID))
 		}
 	}
 

@@ -86,7 +86,7 @@ func (o *Runner) takeOnly(ctx context.Context, run *workflow.Run, place, taken s
 	}
 
 	if last != nil && last.ID != run.ID() {
-		if !last.State.Final() { // it may not be about to end: an exchange of authorities waits for people
+		if !last.State.IsFinal() { // it may not be about to end: an exchange of authorities waits for people
 			return workflow.Wait(fmt.Sprintf("%s: operation %s (%s) has its place", taken, last.ID, verb.Of(last.Kind).Noun), o.Paced(placeLook))
 		}
 		if err := after(*last); err != nil {

@@ -8,14 +8,14 @@ import (
 // Ways on that many hints have.
 
 // Again takes the operation up again.
-func Again(run *workflow.Run) fleet.Way { return fleet.Do("operation retry", run.ID()) }
+func Again(run *workflow.Run) fleet.Remedy { return fleet.Command("operation retry", run.ID()) }
 
 // TakeOut takes a server out of its cluster.
-func TakeOut(s fleet.Server) fleet.Way { return fleet.TakeOut(s.Name) }
+func TakeOut(s fleet.Server) fleet.Remedy { return fleet.UnassignCommand(s.Name) }
 
 // LogsOf are what a service of a node has written.
-func LogsOf(s fleet.Server, service string) fleet.Way {
-	return fleet.Shell("talosctl -n %s logs %s", s.Address(), service)
+func LogsOf(s fleet.Server, service string) fleet.Remedy {
+	return fleet.ExternalCommand("talosctl -n %s logs %s", s.Address(), service)
 }
 
 // Ending describes how an operation ended, such as "cancelled" or "failed: no route to host".

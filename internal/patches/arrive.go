@@ -45,7 +45,7 @@ func (t *Trial) Arrive(ctx context.Context, a Arrival, running [][]byte) ([][]by
 
 func (a *Arrival) hide(n *snapshot, err error) error {
 	secrets := n.known()
-	secrets.Bundle(a.Cluster.Secrets, a.Cluster.Accepts)
+	secrets.Bundle(a.Cluster.Secrets, a.Cluster.AcceptedSecrets)
 	for _, l := range a.Layers {
 		secrets.Contents(l.Contents)
 	}

@@ -45,7 +45,7 @@ func (t *Trial) assign(ctx context.Context, c ServerChange) (of target, own flee
 	}
 
 	was := own.Clone()
-	own.SetText(fleet.PatchOwn, *c.Patch)
+	own.SetPatchText(fleet.PatchOwn, *c.Patch)
 	t.before.unhide(&own, was)
 	of.cluster, of.role = t.before.Clusters[c.Is.Assignment.ClusterID], c.Is.Assignment.Role
 	if c.Modernise {
@@ -90,7 +90,7 @@ func (ls *Layers) tryAssigned(ctx context.Context, c ServerChange) func(how Save
 		}
 		c.Modernise = how.Modernise
 		own, err := ls.try(now, "").Assign(ctx, c)
-		if i := own.Patch(fleet.PatchOwn); err == nil && i >= 0 && own.Patches[i].Text == *c.Patch {
+		if i := own.PatchIndex(fleet.PatchOwn); err == nil && i >= 0 && own.Patches[i].Text == *c.Patch {
 			return errNothingOld
 		}
 		return err

@@ -68,7 +68,7 @@ func carry(old fleet.Contents, by map[string][]store.LayerRevision, save store.L
 			origins[i] = save.LayerRevision
 		}
 		if before := predecessor(old, save.Contents, p); before != "" {
-			for _, s := range steps(linesOf(old.Text(before)), lines) {
+			for _, s := range steps(linesOf(old.PatchText(before)), lines) {
 				if s.a >= 0 && s.b >= 0 {
 					origins[s.b] = by[before][s.a]
 				}
@@ -82,13 +82,13 @@ func carry(old fleet.Contents, by map[string][]store.LayerRevision, save store.L
 // predecessor is what a patch was called before: its name, or of those that are gone now the one that has most lines in
 // common with it, half of them at least. "" if it is new.
 func predecessor(old, now fleet.Contents, p fleet.Patch) (name string) {
-	if old.Patch(p.Name) >= 0 {
+	if old.PatchIndex(p.Name) >= 0 {
 		return p.Name
 	}
 	lines := linesOf(p.Text)
 	most := 0
 	for _, o := range old.Patches {
-		if now.Patch(o.Name) >= 0 {
+		if now.PatchIndex(o.Name) >= 0 {
 			continue
 		}
 		common, before := 0, linesOf(o.Text)

@@ -20,11 +20,11 @@ type Breaks struct {
 
 // BrokenGroup are servers that break for the same reason.
 type BrokenGroup struct {
-	Servers []string      // names
-	Reason  string        // names patch, line and field
-	Hint    string        // what to write instead; may be empty
-	Ways    []fleet.Way   // on, as Hint has them
-	Places  []fleet.Place // that Reason names
+	Servers []string              // names
+	Reason  string                // names patch, line and field
+	Hint    string                // what to write instead; may be empty
+	Ways    []fleet.Remedy        // on, as Hint has them
+	Places  []fleet.PatchLocation // that Reason names
 
 	runs bool // the nodes run, and would not survive it
 }
@@ -38,7 +38,7 @@ func (b *Breaks) Servers() (n int) {
 }
 
 // places are those that the text names.
-func (b *Breaks) places() (all []fleet.Place) {
+func (b *Breaks) places() (all []fleet.PatchLocation) {
 	for _, g := range b.Groups[:min(reasonsShown, len(b.Groups))] {
 		all = append(all, g.Places...)
 	}
@@ -69,7 +69,7 @@ func (b *Breaks) Error() string {
 			break
 		}
 		out.WriteString([]string{": ", "; "}[min(i, 1)])
-		out.WriteString(fleet.Some(g.Servers, namesShown) + ": " + g.Reason)
+		out.WriteString(fleet.JoinTruncated(g.Servers, namesShown) + ": " + g.Reason)
 	}
 	return out.String()
 }
@@ -88,7 +88,7 @@ func group(t *Trial, broken []tried, errs []error) []BrokenGroup {
 			c, _ := t.after.cluster(s.is.Assignment.ClusterID)
 			err := t.hide(c, cause)
 			advice := fleet.AdviceOf(err)
-			groups = append(groups, BrokenGroup{Reason: reasonOf(s, err), Hint: advice.Text, Ways: advice.Ways, Places: fleet.PlacesOf(err), runs: errors.Is(err, errNodeRuns)})
+			groups = append(groups, BrokenGroup{Reason: reasonOf(s, err), Hint: advice.Text, Ways: advice.Remedies, Places: fleet.LocationsOf(err), runs: errors.Is(err, errNodeRuns)})
 		}
 		groups[k].Servers = append(groups[k].Servers, s.is.Name)
 	}
@@ -103,7 +103,7 @@ func group(t *Trial, broken []tried, errs []error) []BrokenGroup {
 }
 
 // ofEach are places of one server as those of several: a patch of a server is another one on each.
-func ofEach(places []fleet.Place) []fleet.Place {
+func ofEach(places []fleet.PatchLocation) []fleet.PatchLocation {
 	all := slices.Clone(places)
 	for i := range all {
 		if all[i].Layer.Scope == fleet.ScopeServer {
@@ -126,7 +126,7 @@ func breaks(t *Trial, broken []tried, errs []error) error {
 		return orDraft(t.hide(c, errs[0]))
 	}
 	b := &Breaks{What: t.what, Of: len(t.servers), Groups: group(t, broken, errs)}
-	err := fleet.Errorf(fleet.Invalid, "%w", b).WithHint("%s", fleet.Advice{Text: b.Groups[0].Hint, Ways: b.Groups[0].Ways}).At(b.places()...)
+	err := fleet.Errorf(fleet.Invalid, "%w", b).WithHint("%s", fleet.Advice{Text: b.Groups[0].Hint, Remedies: b.Groups[0].Ways}).WithLocations(b.places()...)
 	if t.final {
 		return err
 	}

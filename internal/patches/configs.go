@@ -23,7 +23,7 @@ func (ls *Layers) SaveConfigAs(ctx context.Context, actor string, c fleet.Config
 	save := func(now *snapshot, how Save) (*Checked, error) {
 		old, known := now.Configs[c.ID]
 		if !known && verb == "config.update" {
-			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Do("config list", ""))
+			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
 		how.Base = wholeBase(how.Base, old.Layer())
 		c := c
@@ -113,7 +113,7 @@ func (ls *Layers) DeleteConfig(ctx context.Context, actor, ref string) error {
 		}
 		if len(users) > 0 {
 			return nil, fleet.Errorf(fleet.Refused, "config %s is used by %d servers, %s among them", of.name, len(users), users[0].Name).
-				WithHint("give them another one first: %s", fleet.Do("server assign", users[0].Name, "--config", fleet.Any))
+				WithHint("give them another one first: %s", fleet.Command("server assign", users[0].Name, "--config", fleet.NamePlaceholder))
 		}
 		return &Checked{Doing: "delete config " + of.name, Write: func(e *store.Edit) error {
 			if err := e.RemoveConfig(ctx, of.id); err != nil {

@@ -24,7 +24,7 @@ func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
 	}
 	l.Cluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &c.Name}))(t)
-	c.SetText(fleet.PatchWorker, "machine:\n  network:\n    hostname: ${nobody}\n")
+	c.SetPatchText(fleet.PatchWorker, "machine:\n  network:\n    hostname: ${nobody}\n")
 	_, err = l.SaveConfig(t.Context(), "test", c)
 	refused(t, "a variable nobody knows", err, fleet.Invalid, "nobody", "")
 	refused(t, "it is in use", l.DeleteConfig(t.Context(), "test", "base"), fleet.Refused, "worker-1", "--config NAME")
@@ -34,7 +34,7 @@ func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
 
 // all is a patch for all servers.
 func all(text string) (c fleet.Contents) {
-	c.SetText(fleet.PatchAll, text)
+	c.SetPatchText(fleet.PatchAll, text)
 	return c
 }
 

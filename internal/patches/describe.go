@@ -12,7 +12,7 @@ import (
 func changesOf(old, c fleet.Contents) string {
 	var all []string
 	for _, p := range c.Patches {
-		i := old.Patch(p.Name)
+		i := old.PatchIndex(p.Name)
 		if i < 0 {
 			all = append(all, "patch "+p.Name+" added")
 			continue
@@ -23,7 +23,7 @@ func changesOf(old, c fleet.Contents) string {
 	}
 
 	for _, p := range old.Patches {
-		if c.Patch(p.Name) < 0 {
+		if c.PatchIndex(p.Name) < 0 {
 			all = append(all, "patch "+p.Name+" removed")
 		}
 	}
@@ -88,7 +88,7 @@ func patchChange(old, p fleet.Patch) string {
 func moved(old, c fleet.Contents) bool {
 	names := func(of, other fleet.Contents) (all []string) {
 		for _, p := range of.Patches {
-			if other.Patch(p.Name) >= 0 {
+			if other.PatchIndex(p.Name) >= 0 {
 				all = append(all, p.Name)
 			}
 		}

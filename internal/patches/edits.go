@@ -13,7 +13,7 @@ type Edit = func(*fleet.Contents) error
 // Adding adds a patch, before the one at a place (0 is the first), or at the end (-1).
 func Adding(p fleet.Patch, place int) Edit {
 	return func(c *fleet.Contents) error {
-		if c.Patch(p.Name) >= 0 {
+		if c.PatchIndex(p.Name) >= 0 {
 			return fleet.Errorf(fleet.Conflict, "there is a patch %q already", p.Name).WithHint("choose another name, or change that one")
 		}
 		at := place
@@ -68,7 +68,7 @@ func Unsetting(ref LayerRef, name string) Edit {
 
 func onPatch(ref LayerRef, name string, edit func(c *fleet.Contents, i int)) Edit {
 	return func(c *fleet.Contents) error {
-		i := c.Patch(name)
+		i := c.PatchIndex(name)
 		if i < 0 {
 			return noPatch(ref, name, c)
 		}
@@ -86,7 +86,7 @@ func noPatch(ref LayerRef, name string, c *fleet.Contents) error {
 	for i, p := range c.Patches {
 		names[i] = p.Name
 	}
-	return e.WithHint("it has %s", fleet.Some(names, namesShown))
+	return e.WithHint("it has %s", fleet.JoinTruncated(names, namesShown))
 }
 
 // Edited is what a layer would hold after a change: of what is in effect, or of its draft if it has one. Nothing is

@@ -94,7 +94,7 @@ func (n *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server
 
 func explainedPatches(l named, s fleet.Server, idle []string) (all []ExplainedPatch) {
 	for _, p := range l.contents.Patches {
-		if p.For(&s) {
+		if p.AppliesTo(&s) {
 			name := patchName(l.ref, p.Name)
 			all = append(all, ExplainedPatch{Name: name, Layer: l.ref, Patch: p.Name, Idle: slices.Contains(idle, name)})
 		}

@@ -55,13 +55,13 @@ func (n *snapshot) known() *redact.Secrets { return redact.With(n.secrets) }
 
 // shared adds what the servers of a cluster have in common.
 func (n *snapshot) shared(k *redact.Secrets, c fleet.Cluster) {
-	k.Bundle(c.Secrets, c.Accepts)
+	k.Bundle(c.Secrets, c.AcceptedSecrets)
 	if c.ID == "" {
 		return
 	}
 	k.Contents(n.contents(fleet.ScopeCluster, c.ID))
 	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-		k.Contents(n.contents(fleet.ScopeRole, fleet.RoleOwner(c.ID, role)))
+		k.Contents(n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role)))
 	}
 	if c.ConfigID != "" {
 		k.Contents(n.contents(fleet.ScopeConfig, c.ConfigID))

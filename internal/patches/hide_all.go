@@ -14,7 +14,7 @@ func (r *Renderer) Hider(ctx context.Context) (func(text []byte) []byte, error) 
 	}
 	k := now.known()
 	for _, c := range now.Clusters {
-		k.Bundle(c.Secrets, c.Accepts)
+		k.Bundle(c.Secrets, c.AcceptedSecrets)
 	}
 	for _, c := range now.allContents() {
 		k.Contents(c)

@@ -16,7 +16,7 @@ func (r *Renderer) WithKubernetes(ctx context.Context, s fleet.Server, version s
 	if err != nil {
 		return nil, err
 	}
-	made.Input.KubernetesVersion, made.Input.Ahead = version, fleet.Ahead{}
+	made.Input.KubernetesVersion, made.Input.Ahead = version, fleet.KubernetesUpgrade{}
 	return r.render(ctx, made.Input)
 }
 
@@ -34,7 +34,7 @@ func (ls *Layers) CheckKubernetes(ctx context.Context, c fleet.Cluster, servers 
 		return err
 	}
 	return ls.try(now, "").hide(c, fleet.Errorf(fleet.Refused, "cluster %s cannot run Kubernetes %s with its patches: %w", c.Name, version, refusal).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).At(refusal.Places...).
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithLocations(refusal.Locations...).
 		WithHint("%s; when all patches are corrected, apply them before the upgrade", refusal.Hint))
 }
 
@@ -49,8 +49,8 @@ func (t *Trial) checkWantedKubernetes(ctx context.Context) error {
 		}
 		before := t.before.obstaclesToWanted(ctx, t.by.Renderer, *s.was)
 		found[i].err = before.err
-		found[i].places = slices.DeleteFunc(found[i].places, func(p fleet.Place) bool {
-			return slices.ContainsFunc(before.places, func(old fleet.Place) bool { return old.Why == p.Why })
+		found[i].places = slices.DeleteFunc(found[i].places, func(p fleet.PatchLocation) bool {
+			return slices.ContainsFunc(before.places, func(old fleet.PatchLocation) bool { return old.Reason == p.Reason })
 		})
 	})
 	refusal, err := describeObstacles(found)
@@ -60,7 +60,7 @@ func (t *Trial) checkWantedKubernetes(ctx context.Context) error {
 
 	version := found[slices.IndexFunc(found, func(o obstacles) bool { return len(o.places) > 0 })].version
 	err = t.hideAll(fleet.Errorf(fleet.Invalid, "%s would stop the upgrade to Kubernetes %s: %w", t.what, version, refusal).
-		At(refusal.Places...).WithHint("%s", refusal.Hint))
+		WithLocations(refusal.Locations...).WithHint("%s", refusal.Hint))
 	if t.final {
 		return err
 	}
@@ -70,7 +70,7 @@ func (t *Trial) checkWantedKubernetes(ctx context.Context) error {
 // obstacles are the lines of a server's patches that its Kubernetes takes and a later one does not.
 type obstacles struct {
 	server, version string
-	places          []fleet.Place
+	places          []fleet.PatchLocation
 	hint            string // for the first place
 	err             error  // they could not be looked for
 }
@@ -94,7 +94,7 @@ func (n *snapshot) obstaclesTo(ctx context.Context, r *Renderer, s fleet.Server,
 	if _, err = n.render(ctx, r, made.Input); err == nil {
 		made.Input.NextKubernetes = version
 		_, err = n.render(ctx, r, made.Input)
-		found.places, found.hint = slices.Clone(fleet.PlacesOf(err)), fleet.HintOf(err)
+		found.places, found.hint = slices.Clone(fleet.LocationsOf(err)), fleet.HintOf(err)
 	}
 	if fleet.KindOf(err) != fleet.Invalid {
 		found.err = err
@@ -104,8 +104,8 @@ func (n *snapshot) obstaclesTo(ctx context.Context, r *Renderer, s fleet.Server,
 
 // describeObstacles names each obstacle once, with the servers that have it. The refusal is nil if there is none.
 func describeObstacles(found []obstacles) (refusal *fleet.Error, err error) {
-	var places []fleet.Place
-	servers, hint := map[fleet.Place][]string{}, ""
+	var places []fleet.PatchLocation
+	servers, hint := map[fleet.PatchLocation][]string{}, ""
 	for _, o := range found {
 		if o.err != nil {
 			return nil, o.err
@@ -124,7 +124,7 @@ func describeObstacles(found []obstacles) (refusal *fleet.Error, err error) {
 	var text []string
 	for _, p := range places {
 		slices.SortFunc(servers[p], fleet.CompareNames)
-		text = append(text, fleet.Some(servers[p], namesShown)+": "+p.String()+": "+p.Message())
+		text = append(text, fleet.JoinTruncated(servers[p], namesShown)+": "+p.String()+": "+p.Message())
 	}
-	return fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", hint).At(places...), nil
+	return fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", hint).WithLocations(places...), nil
 }

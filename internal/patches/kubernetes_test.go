@@ -39,7 +39,7 @@ func TestAnUpgradeOfKubernetesNamesEachObstacleWithItsServers(t *testing.T) {
 
 	must(t, l.CheckKubernetes(t.Context(), c, servers, "v1.36.4"))
 	err := l.CheckKubernetes(t.Context(), c, servers, "v1.37.0")
-	if fleet.KindOf(err) != fleet.Refused || len(fleet.PlacesOf(err)) != 6 {
+	if fleet.KindOf(err) != fleet.Refused || len(fleet.LocationsOf(err)) != 6 {
 		t.Fatalf("got %v, want a refusal with six places", err)
 	}
 	for _, want := range []string{
@@ -65,7 +65,7 @@ func TestAPatchIsJudgedForTheKubernetesThatRunsAndTheWantedOne(t *testing.T) {
 	refused(t, "the version lacks the flags", err, fleet.Invalid, "would stop the upgrade to Kubernetes v1.37.0", "leave it out")
 
 	// Earlier releases let a cluster want it.
-	must(t, l.Store.SetKubernetes(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.Ahead{}))
+	must(t, l.Store.SetKubernetes(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.KubernetesUpgrade{}))
 	must(t, save("containerd: a"))
 	refused(t, "another removed flag", save("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: Kubernetes v1.37 has removed it", "as a draft")
 	refused(t, "a gate of the wanted version", save("feature-gates: CompositePodGroup=false"), fleet.Invalid, "only comes with Kubernetes v1.37", "add it after the upgrade")

@@ -83,7 +83,7 @@ func diffPatches(hidden *diff.Redactor, a, b fleet.Contents) []PatchDiff {
 	var out []PatchDiff
 	reordered := moved(a, b)
 	for i, p := range b.Patches {
-		j := a.Patch(p.Name)
+		j := a.PatchIndex(p.Name)
 		if j < 0 {
 			out = append(out, PatchDiff{Name: p.Name, Op: diff.Added, To: standing(i, p), Lines: diffLines(hidden, "", p.Text)})
 			continue
@@ -102,7 +102,7 @@ func diffPatches(hidden *diff.Redactor, a, b fleet.Contents) []PatchDiff {
 	}
 
 	for j, p := range a.Patches {
-		if b.Patch(p.Name) < 0 {
+		if b.PatchIndex(p.Name) < 0 {
 			out = append(out, PatchDiff{Name: p.Name, Op: diff.Removed, From: standing(j, p), Lines: diffLines(hidden, p.Text, "")})
 		}
 	}
@@ -147,7 +147,7 @@ func (n *snapshot) layerRedactor(of target, all ...fleet.Contents) *diff.Redacto
 	k := n.known()
 	for id, c := range n.Clusters {
 		if of.cluster.ID == "" || of.cluster.ID == id {
-			k.Bundle(c.Secrets, c.Accepts)
+			k.Bundle(c.Secrets, c.AcceptedSecrets)
 		}
 	}
 	for _, c := range all {

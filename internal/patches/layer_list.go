@@ -80,7 +80,7 @@ func (n *snapshot) useOf(servers []fleet.Server) map[layerKey]int {
 			continue
 		}
 		use[layerKey{fleet.ScopeCluster, c.ID}]++
-		use[layerKey{fleet.ScopeRole, fleet.RoleOwner(c.ID, s.Assignment.Role)}]++
+		use[layerKey{fleet.ScopeRole, fleet.RoleOwnerID(c.ID, s.Assignment.Role)}]++
 		use[layerKey{fleet.ScopeServer, s.ID}]++
 		if id := cmp.Or(s.Assignment.ConfigID, c.ConfigID); id != "" {
 			use[layerKey{fleet.ScopeConfig, id}]++
@@ -99,7 +99,7 @@ func (n *snapshot) targets(servers []fleet.Server) []target {
 		of := target{scope: fleet.ScopeCluster, owner: c.ID, id: c.ID, name: c.Name, what: "cluster " + c.Name, cluster: c}
 		all = append(all, of)
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			of.scope, of.owner, of.role, of.what = fleet.ScopeRole, fleet.RoleOwner(c.ID, role), role, RoleLayer(role, c.Name)
+			of.scope, of.owner, of.role, of.what = fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role), role, RoleLayer(role, c.Name)
 			all = append(all, of)
 		}
 	}

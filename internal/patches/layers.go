@@ -66,7 +66,7 @@ func (ls *Layers) find(ctx context.Context, n *snapshot, ref LayerRef) (target, 
 	if ref.Scope == fleet.ScopeConfig {
 		c, err := n.FindConfig(ref.Owner)
 		if err == nil && c.ID == "" {
-			err = fleet.Errorf(fleet.Invalid, "no config is named").WithHint("`%s` shows all", fleet.Do("config list", ""))
+			err = fleet.Errorf(fleet.Invalid, "no config is named").WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
 		return configTarget(c), err
 	}
@@ -82,7 +82,7 @@ func (ls *Layers) find(ctx context.Context, n *snapshot, ref LayerRef) (target, 
 	case ref.Role != fleet.ControlPlane && ref.Role != fleet.Worker:
 		return of, fleet.Errorf(fleet.Invalid, "unknown role %q", ref.Role).WithHint("use %s or %s", fleet.ControlPlane, fleet.Worker)
 	}
-	of.role, of.owner, of.what = ref.Role, fleet.RoleOwner(c.ID, ref.Role), RoleLayer(ref.Role, c.Name)
+	of.role, of.owner, of.what = ref.Role, fleet.RoleOwnerID(c.ID, ref.Role), RoleLayer(ref.Role, c.Name)
 
 	return of, nil
 }

@@ -277,7 +277,7 @@ func TestANewConfigMayBeADraft(t *testing.T) {
 	}
 	ok(l.UpdatePatch(ctx, "ada", onConfig("base"), "all", func(p *fleet.Patch) { p.Text = sysctl("vm.a", "1") }, patches.Save{Draft: true}))(t)
 	ok(l.Publish(ctx, "ada", onConfig("base"), patches.Save{}))(t)
-	if c = ok(l.Store.Config(ctx, "base"))(t); c.Text("all") == "" || c.Draft != "" {
+	if c = ok(l.Store.Config(ctx, "base"))(t); c.PatchText("all") == "" || c.Draft != "" {
 		t.Errorf("config %+v", c)
 	}
 }

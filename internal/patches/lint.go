@@ -68,10 +68,10 @@ func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string)
 	upgraded := l.Cluster
 	upgraded.TalosVersion, upgraded.WantedTalos = talosVersion, ""
 	if !l.Cluster.BootstrappedAt.IsZero() {
-		upgraded.ConfigForm = l.Cluster.Form() // which an upgrade keeps
+		upgraded.ConfigForm = l.Cluster.ConfigFormVersion() // which an upgrade keeps
 	}
-	if machineconfig.Later(l.To, upgraded.Form()) {
-		l.Form = upgraded.Form()
+	if machineconfig.Later(l.To, upgraded.ConfigFormVersion()) {
+		l.Form = upgraded.ConfigFormVersion()
 	}
 	t.setCluster(upgraded)
 
@@ -105,7 +105,7 @@ func (t *Trial) effective() []*effective {
 		}
 		for _, of := range t.before.targetsOf(&made, *s.is) {
 			for _, p := range t.after.contents(of.scope, of.owner).Patches {
-				if !p.For(s.is) {
+				if !p.AppliesTo(s.is) {
 					continue
 				}
 				key := string(of.scope) + " " + of.owner + " " + p.Name
@@ -130,7 +130,7 @@ func (n *snapshot) targetsOf(made *Made, s fleet.Server) []target {
 	c, role := made.Cluster, s.Assignment.Role
 	all := []target{
 		{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name},
-		{scope: fleet.ScopeRole, owner: fleet.RoleOwner(c.ID, role), name: c.Name, role: role},
+		{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role},
 	}
 	if made.Config.ID != "" {
 		all = append(all, target{scope: fleet.ScopeConfig, owner: made.Config.ID, name: made.Config.Name})

@@ -39,7 +39,7 @@ func (ls *Layers) Rewrite(ctx context.Context, ref LayerRef, patch, version stri
 		return out, err
 	}
 
-	i := base.Patch(patch)
+	i := base.PatchIndex(patch)
 	if i < 0 {
 		return out, noPatch(ref, patch, &base)
 	}
@@ -77,7 +77,7 @@ func rewrite(now *snapshot, of *target, p fleet.Patch, servers []fleet.Server, v
 	o := modernise.Options{Role: patchRole(of, p), All: all}
 	for i := range servers {
 		s := &servers[i]
-		if made, err := now.compose(*s); err == nil && p.For(s) {
+		if made, err := now.compose(*s); err == nil && p.AppliesTo(s) {
 			o.Variables = filled(made.Input.Variables)
 			break
 		}
@@ -100,7 +100,7 @@ func (ls *Layers) versionOf(ctx context.Context, now *snapshot, of target, versi
 		return version, nil
 	}
 	if of.cluster.ID != "" {
-		return of.cluster.Form(), nil
+		return of.cluster.ConfigFormVersion(), nil
 	}
 	users, err := ls.usersOf(ctx, now, of)
 	if err != nil {
@@ -109,11 +109,11 @@ func (ls *Layers) versionOf(ctx context.Context, now *snapshot, of target, versi
 	clusters := map[string]string{} // version by name
 	for _, s := range users {
 		c, _ := now.cluster(s.Assignment.ClusterID)
-		clusters[c.Name] = c.Form()
+		clusters[c.Name] = c.ConfigFormVersion()
 	}
 	for _, c := range now.Clusters {
 		if of.scope == fleet.ScopeConfig && c.ConfigID == of.id {
-			clusters[c.Name] = c.Form()
+			clusters[c.Name] = c.ConfigFormVersion()
 		}
 	}
 	return oneVersion(of.what, clusters, ls.Renderer.NewestTalos(ctx))
@@ -162,7 +162,7 @@ func replaced(c *fleet.Contents, i int, scope fleet.Scope, made *modernise.Resul
 
 	name := old.Name
 	if len(names) > 0 {
-		name = c.FreeName(old.Name + "-control-plane")
+		name = c.UniquePatchName(old.Name + "-control-plane")
 	}
 	add(name, made.ControlPlane, fleet.ControlPlane)
 	return names
@@ -201,7 +201,7 @@ func (n *snapshot) schematicsOf(servers []fleet.Server, p fleet.Patch) (names []
 	for i := range servers {
 		s := &servers[i]
 		made, err := n.compose(*s)
-		if err != nil || !p.For(s) || slices.Contains(names, made.Schematic.Name) {
+		if err != nil || !p.AppliesTo(s) || slices.Contains(names, made.Schematic.Name) {
 			continue
 		}
 		names = append(names, made.Schematic.Name)

@@ -88,7 +88,7 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 	if len(out.Plan.Groups)+len(out.Plan.Broken) == 0 || strings.Contains(strings.Join(groups(out.Plan), ""), "open-sesame") {
 		t.Errorf("its plan: %+v", out.Plan)
 	}
-	if layer, _, _ := l.Layer(ctx, onConfig("base")); layer.Text("registry") != registry {
+	if layer, _, _ := l.Layer(ctx, onConfig("base")); layer.PatchText("registry") != registry {
 		t.Error("a dry run was saved")
 	}
 	// What is written for a later version would break the servers now: it is kept as a draft.
@@ -105,13 +105,13 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 		t.Errorf("kernel arguments: %+v", out)
 	}
 	_, draft, _ := l.Layer(ctx, onConfig("base"))
-	if draft.Patch("kernel") >= 0 || !strings.Contains(draft.Text("registry"), "password: open-sesame-1") || draft.Patches[0].Architecture != fleet.AMD64 {
+	if draft.PatchIndex("kernel") >= 0 || !strings.Contains(draft.PatchText("registry"), "password: open-sesame-1") || draft.Patches[0].Architecture != fleet.AMD64 {
 		t.Errorf("the draft is %+v", draft)
 	}
 	// What only control planes take becomes a patch of its own.
 	out = ok(l.Modernise(ctx, "test", onConfig("base"), "api", manage.Modernising{TalosVersion: "v1.14.1", All: true}, patches.Save{Draft: true}))(t)
 	_, draft, _ = l.Layer(ctx, onConfig("base"))
-	if !slices.Equal(out.Patches, []string{"api", "api-control-plane"}) || draft.Patches[draft.Patch("api-control-plane")].Role != fleet.ControlPlane || draft.Patches[draft.Patch("api")].Role != "" {
+	if !slices.Equal(out.Patches, []string{"api", "api-control-plane"}) || draft.Patches[draft.PatchIndex("api-control-plane")].Role != fleet.ControlPlane || draft.Patches[draft.PatchIndex("api")].Role != "" {
 		t.Errorf("split: %v, %+v", out.Patches, draft.Patches)
 	}
 	_, err = l.Modernise(ctx, "test", onConfig("base"), "nope", manage.Modernising{}, patches.Save{})
@@ -132,7 +132,7 @@ func TestAModernisedPatchThatMeansSomethingElseIsRefused(t *testing.T) {
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "network", Text: network})
 	_, err := l.Modernise(ctx, "test", onCluster("prod"), "network", manage.Modernising{All: true}, patches.Save{})
 	refused(t, "cards that no document names ask for no address", err, fleet.Refused, "network.defaultDHCP: true -> false", "draft")
-	if layer, _, _ := l.Layer(ctx, onCluster("prod")); layer.Text("network") != network || layer.Draft != "" {
+	if layer, _, _ := l.Layer(ctx, onCluster("prod")); layer.PatchText("network") != network || layer.Draft != "" {
 		t.Errorf("it was saved: %+v", layer)
 	}
 
@@ -164,7 +164,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	use.DryRun = false
 	out = ok(l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.Save{Why: "new registry"}))(t)
 	layer, _, _ := l.Layer(ctx, onConfig("base"))
-	if !out.Saved || !strings.Contains(layer.Text("registry-auth"), "open-sesame-1") || !strings.Contains(l.YAML(t, "worker-1"), "open-sesame-1") {
+	if !out.Saved || !strings.Contains(layer.PatchText("registry-auth"), "open-sesame-1") || !strings.Contains(l.YAML(t, "worker-1"), "open-sesame-1") {
 		t.Fatalf("used: %+v", layer)
 	}
 	// Again: replaced in its place; by another name: beside it.

@@ -30,7 +30,7 @@ func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	if made := ok(l.Renderer.MachineConfigUnchecked(ctx, s))(t); !strings.Contains(string(made.YAML), "hostname: db-3") {
 		t.Error("a backup lacks the patch")
 	}
-	if layer, _, err := l.Layer(ctx, onServer("worker-1")); err != nil || layer.Text("name") != stored.Text("name") {
+	if layer, _, err := l.Layer(ctx, onServer("worker-1")); err != nil || layer.PatchText("name") != stored.PatchText("name") {
 		t.Errorf("its layer: %+v, %v", layer, err)
 	}
 	ok(l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "swap", Text: sysctl("vm.swappiness", "1")}, -1, patches.Save{}))(t)

@@ -35,7 +35,7 @@ func (ls *Layers) NotOn(ctx context.Context, ref LayerRef) ([]fleet.Server, erro
 	}
 	for i, made := range ls.Renderer.renderAll(ctx, now, pointers(nodes)) {
 		s := nodes[i]
-		if s.Differs > 0 || s.Runs != "" && made.err == nil && made.Hash() != s.Runs {
+		if s.DriftedFields > 0 || s.ConfigHash != "" && made.err == nil && made.Hash() != s.ConfigHash {
 			late = append(late, s)
 		}
 	}

@@ -104,7 +104,7 @@ func (n *snapshot) eachLayer(servers []fleet.Server, f func(target, fleet.Conten
 	for _, c := range n.Clusters {
 		all = append(all, target{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name, cluster: c})
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			all = append(all, target{scope: fleet.ScopeRole, owner: fleet.RoleOwner(c.ID, role), name: c.Name, role: role, cluster: c})
+			all = append(all, target{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role, cluster: c})
 		}
 	}
 	for _, c := range n.Configs {
@@ -132,15 +132,15 @@ func (n *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
 		}
 	}
 	for _, c := range n.Clusters {
-		add(fleet.ScopeCluster, c.ID, c.Form())
-		add(fleet.ScopeRole, fleet.RoleOwner(c.ID, fleet.ControlPlane), c.Form())
-		add(fleet.ScopeRole, fleet.RoleOwner(c.ID, fleet.Worker), c.Form())
-		add(fleet.ScopeConfig, c.ConfigID, c.Form())
+		add(fleet.ScopeCluster, c.ID, c.ConfigFormVersion())
+		add(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.ControlPlane), c.ConfigFormVersion())
+		add(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.Worker), c.ConfigFormVersion())
+		add(fleet.ScopeConfig, c.ConfigID, c.ConfigFormVersion())
 	}
 	for _, s := range servers {
 		if c, there := n.Clusters[s.Assignment.ClusterID]; there {
-			add(fleet.ScopeConfig, s.Assignment.ConfigID, c.Form())
-			add(fleet.ScopeServer, s.ID, c.Form())
+			add(fleet.ScopeConfig, s.Assignment.ConfigID, c.ConfigFormVersion())
+			add(fleet.ScopeServer, s.ID, c.ConfigFormVersion())
 		}
 	}
 	return oldest

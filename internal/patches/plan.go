@@ -236,7 +236,7 @@ func (t *Trial) compareAll(ctx context.Context, running Running) []compared {
 		out[i] = t.compare(ctx, s, asked[s.was.ID])
 		out[i].server = PlanServer{ID: s.was.ID, Name: s.was.Name, Node: s.was.IsNode()}
 		if s.is.Assignment != s.was.Assignment {
-			out[i].server.Note = s.is.NodeNameNote()
+			out[i].server.Note = s.is.NodeNameWarning()
 		}
 	})
 	return out

@@ -127,15 +127,15 @@ func (ls *Layers) TalosVersions(ctx context.Context, ref LayerRef) ([]string, er
 func (n *snapshot) versionsOf(of target, users []fleet.Server) []string {
 	used := map[string]bool{}
 	if of.cluster.ID != "" {
-		used[of.cluster.Form()] = true
+		used[of.cluster.ConfigFormVersion()] = true
 	}
 	for _, s := range users {
-		used[n.Clusters[s.Assignment.ClusterID].Form()] = true
+		used[n.Clusters[s.Assignment.ClusterID].ConfigFormVersion()] = true
 	}
 
 	for _, c := range n.Clusters {
 		if of.scope == fleet.ScopeConfig && c.ConfigID == of.id {
-			used[c.Form()] = true
+			used[c.ConfigFormVersion()] = true
 		}
 	}
 

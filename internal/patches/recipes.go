@@ -98,7 +98,7 @@ func (out *RecipeUsed) put(c *fleet.Contents, of *target, r recipe.Recipe, patch
 		}
 		name := named(made.Name)
 		p := fleet.Patch{Name: name, Text: made.Text, Role: made.Role}
-		if i := c.Patch(name); i < 0 {
+		if i := c.PatchIndex(name); i < 0 {
 			c.Patches = append(c.Patches, p)
 		} else if recipeOf(c.Patches[i].Text) != r.Name {
 			return fleet.Errorf(fleet.Conflict, "%s has a patch %q already, which is not of the recipe %s", of.what, name, r.Name).

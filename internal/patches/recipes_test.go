@@ -21,7 +21,7 @@ func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 		t.Helper()
 		used := ok(l.UseRecipe(ctx, ref, patches.RecipeUse{Recipe: name, Parameters: with}, patches.Save{}))(t)
 		saved := ok(l.SavePrepared(ctx, "test", used.Prepared, patches.Save{}))(t)
-		return saved.Patches[saved.Patch(name)], used.Notes
+		return saved.Patches[saved.PatchIndex(name)], used.Notes
 	}
 	sysctls := func(value string) recipe.Params {
 		return recipe.Params{"sysctls": map[string]any{"vm.max_map_count": value}}

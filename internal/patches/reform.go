@@ -20,7 +20,7 @@ import (
 func (t *Trial) changeCluster(ctx context.Context, c fleet.Cluster) error {
 	t.setCluster(c)
 	was := t.before.Clusters[c.ID]
-	if was.TalosVersion != c.TalosVersion || !machineconfig.Later(c.Form(), was.Form()) {
+	if was.TalosVersion != c.TalosVersion || !machineconfig.Later(c.ConfigFormVersion(), was.ConfigFormVersion()) {
 		return nil
 	}
 	layers, err := t.layersIn(ctx, c)
@@ -68,16 +68,16 @@ func (t *Trial) reform(ctx context.Context, of target, c fleet.Cluster) error {
 		return err
 	}
 	layer := t.before.Layer(of.scope, of.owner)
-	r := t.rewriteLayer(of, layer.Contents, servers, c.Form())
+	r := t.rewriteLayer(of, layer.Contents, servers, c.ConfigFormVersion())
 
 	if len(r.kept) > 0 && layer.Draft != "" && layer.DraftBase == layer.Revision {
 		draft, err := t.by.Store.Contents(ctx, layer.Draft)
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(r.kept, func(k keptPatch) bool { return draft.Text(k.patch.Name) != k.patch.Text }); i >= 0 {
+		if i := slices.IndexFunc(r.kept, func(k keptPatch) bool { return draft.PatchText(k.patch.Name) != k.patch.Text }); i >= 0 {
 			drafted := r.kept[i].patch
-			r = t.rewriteLayer(of, draft, servers, c.Form())
+			r = t.rewriteLayer(of, draft, servers, c.ConfigFormVersion())
 			r.changed, r.verb = append(r.changed, drafted), store.VerbPublish
 		}
 	}
@@ -131,7 +131,7 @@ func (t *Trial) rewriteLayer(of target, contents fleet.Contents, servers []fleet
 func (t *Trial) explainKept(err error) error {
 	for _, r := range t.reformed {
 		for _, k := range r.kept {
-			if slices.ContainsFunc(fleet.PlacesOf(err), func(p fleet.Place) bool { return p.Layer == r.of.ref() && p.Patch == k.patch.Name }) {
+			if slices.ContainsFunc(fleet.LocationsOf(err), func(p fleet.PatchLocation) bool { return p.Layer == r.of.ref() && p.Patch == k.patch.Name }) {
 				return cmp.Or(k.refusal(r.of.ref(), r.form), err)
 			}
 		}
@@ -141,10 +141,10 @@ func (t *Trial) explainKept(err error) error {
 
 // refusal says why the patch was not rewritten, and how to go on; nil if the rewriting knows no reason.
 func (k keptPatch) refusal(layer LayerRef, form string) error {
-	var places []fleet.Place
+	var places []fleet.PatchLocation
 	var reasons []string
 	add := func(line int, path, why string) {
-		p := fleet.Place{Layer: layer, Patch: k.patch.Name, Line: line, Path: path, Why: why}
+		p := fleet.PatchLocation{Layer: layer, Patch: k.patch.Name, Line: line, Path: path, Reason: why}
 		places, reasons = append(places, p), append(reasons, p.String()+": "+p.Message())
 	}
 	for _, n := range k.made.Notes {
@@ -160,7 +160,7 @@ func (k keptPatch) refusal(layer LayerRef, form string) error {
 		return nil
 	}
 
-	err := fleet.Errorf(fleet.Invalid, "%s", strings.Join(reasons, "; ")).At(places...)
+	err := fleet.Errorf(fleet.Invalid, "%s", strings.Join(reasons, "; ")).WithLocations(places...)
 	if !k.made.Changed || k.made.Proof.Verdict == modernise.Refused {
 		return err.WithHint("write the patch in the new form and save it as a draft: talos-manager patch update %s %s @FILE --draft; "+
 			"then change the form again, which publishes the draft", layer.Name(), k.patch.Name)
@@ -177,8 +177,8 @@ func proven(made *modernise.Result) bool {
 // keepsForm refuses a new form for a patch that another cluster needs in the old one.
 func (t *Trial) keepsForm(of target, p fleet.Patch, servers []fleet.Server, c fleet.Cluster) error {
 	for _, s := range servers {
-		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && machineconfig.Later(c.Form(), other.Form()) {
-			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s needs it in the form of Talos %s, and %s in that of %s", of.what, p.Name, other.Name, other.Form(), c.Name, c.Form()).
+		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && machineconfig.Later(c.ConfigFormVersion(), other.ConfigFormVersion()) {
+			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s needs it in the form of Talos %s, and %s in that of %s", of.what, p.Name, other.Name, other.ConfigFormVersion(), c.Name, c.ConfigFormVersion()).
 				WithHint("give the servers of one of them a config of their own first")
 		}
 	}

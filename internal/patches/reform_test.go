@@ -31,7 +31,7 @@ func (l *lab) upgraded(t *testing.T, cluster, talos string) {
 	t.Helper()
 	was := ok(l.Store.Cluster(t.Context(), cluster))(t)
 	is := was
-	is.TalosVersion, is.ConfigForm = talos, was.Form()
+	is.TalosVersion, is.ConfigForm = talos, was.ConfigFormVersion()
 	must(t, l.Store.ChangeCluster(t.Context(), was, is))
 	must(t, l.Store.SetVersions(t.Context(), ok(l.Store.Server(t.Context(), cluster))(t).ID, talos, "v1.36.1"))
 }
@@ -65,13 +65,13 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	ok(l.UpdateCluster(ctx, "ada", "prod", form))(t)
 	layer, _, err := l.Layer(ctx, onCluster("prod"))
 	must(t, err)
-	if !strings.Contains(layer.Text("kubelet"), "kind: KubeletConfig") || layer.Text("other") != sysctl("vm.a", "1") {
+	if !strings.Contains(layer.PatchText("kubelet"), "kind: KubeletConfig") || layer.PatchText("other") != sysctl("vm.a", "1") {
 		t.Errorf("the patches are %+v", layer.Patches)
 	}
 	if said := l.Said(t, "cluster.patches.save"); !strings.Contains(said, "ada: role worker of prod, revision") || !strings.Contains(said, "in the form of Talos v1.14.1") {
 		t.Error(said)
 	}
-	if all, _, err := l.Layer(ctx, workers); err != nil || !strings.Contains(all.Text("kubelet"), "kind: KubeletConfig") {
+	if all, _, err := l.Layer(ctx, workers); err != nil || !strings.Contains(all.PatchText("kubelet"), "kind: KubeletConfig") {
 		t.Errorf("the patches of workers, which the cluster does not have, are %+v, %v", all.Patches, err)
 	}
 	if made := l.YAML(t, "prod"); !strings.Contains(made, "kind: KubeletConfig") || !strings.Contains(made, `v: "3"`) {

@@ -218,7 +218,7 @@ func (n *snapshot) allContents() (all []fleet.Contents) {
 func (n *snapshot) compose(s fleet.Server) (made Made, err error) {
 	if !s.Assignment.Assigned() {
 		return made, fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithHint("%s", fleet.Do("server assign", s.Name, "--cluster", fleet.Any, "--role", string(fleet.GuessRole(s.Name))))
+			WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	}
 	var ok bool
 	if made.Cluster, ok = n.cluster(s.Assignment.ClusterID); !ok {
@@ -264,12 +264,12 @@ func gone(s fleet.Server, what, id string) error {
 func (n *snapshot) fill(made *Made, s fleet.Server) error {
 	c := made.Cluster
 	in := machineconfig.Input{
-		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, Accepts: c.Accepts,
-		TalosVersion: talosOf(c, &s), Form: formOf(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesAhead, Role: s.Assignment.Role,
+		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, Accepts: c.AcceptedSecrets,
+		TalosVersion: talosOf(c, &s), Form: formOf(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
 		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		InstallsItself: s.Installed.Boot == fleet.BootKexec,
 		InstallImage:   made.Config.InstallImage, KubeSpan: made.Config.KubeSpan,
-		From: map[string]fleet.Place{},
+		From: map[string]fleet.PatchLocation{},
 	}
 
 	// What a running cluster runs wins: a node of another version could not join it, or would break it.
@@ -279,9 +279,9 @@ func (n *snapshot) fill(made *Made, s fleet.Server) error {
 	own := []map[string]string{n.defaults}
 	for _, l := range n.layersOf(made, s) {
 		for _, p := range l.contents.Patches {
-			if p.For(&s) {
+			if p.AppliesTo(&s) {
 				name := patchName(l.ref, p.Name)
-				in.Patches, in.From[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.Place{Layer: l.ref, Patch: p.Name}
+				in.Patches, in.From[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.PatchLocation{Layer: l.ref, Patch: p.Name}
 			}
 		}
 		own = append(own, l.contents.Variables)
@@ -316,10 +316,10 @@ func talosOf(c fleet.Cluster, s *fleet.Server) string {
 // formOf is the Talos version in whose form the machine config of a server is written. A node may have a later one than its cluster, until the
 // cluster has it, too.
 func formOf(c fleet.Cluster, s *fleet.Server) string {
-	if s.IsNode() && machineconfig.Later(s.ConfigForm, c.Form()) {
+	if s.IsNode() && machineconfig.Later(s.ConfigForm, c.ConfigFormVersion()) {
 		return s.ConfigForm
 	}
-	return c.Form()
+	return c.ConfigFormVersion()
 }
 
 // patchName is what errors, plans and blame call a patch.
@@ -336,7 +336,7 @@ func (n *snapshot) layersOf(made *Made, s fleet.Server) []named {
 	c, role := made.Cluster, s.Assignment.Role
 	all := []named{
 		{LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, n.contents(fleet.ScopeCluster, c.ID)},
-		{LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, n.contents(fleet.ScopeRole, fleet.RoleOwner(c.ID, role))},
+		{LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role))},
 	}
 	if made.Config.ID != "" {
 		all = append(all, named{LayerRef{Scope: fleet.ScopeConfig, Owner: made.Config.Name}, made.Config.Contents})

@@ -62,8 +62,8 @@ func (t *Trial) refuses(ctx context.Context, s fleet.Server) error {
 
 // renew rewrites the patch that is to blame for a refusal. If there is none, or no other form of it, that is the refusal.
 func (t *Trial) renew(ctx context.Context, to string, refusal error) (r Renewal, err error) {
-	places := fleet.PlacesOf(refusal)
-	i := slices.IndexFunc(places, func(p fleet.Place) bool { return p.Patch != "" && p.Layer.Owner != "" })
+	places := fleet.LocationsOf(refusal)
+	i := slices.IndexFunc(places, func(p fleet.PatchLocation) bool { return p.Patch != "" && p.Layer.Owner != "" })
 	if i < 0 {
 		return r, t.hideAll(refusal)
 	}
@@ -73,7 +73,7 @@ func (t *Trial) renew(ctx context.Context, to string, refusal error) (r Renewal,
 		return r, err
 	}
 	c := t.after.contents(of.scope, of.owner).Clone()
-	r.was = c.Text(r.Patch)
+	r.was = c.PatchText(r.Patch)
 	text, changes, err := modernise.Upgraded(r.was, to)
 	if err != nil || len(changes) == 0 {
 		return r, t.hideAll(refusal)
@@ -89,7 +89,7 @@ func (t *Trial) renew(ctx context.Context, to string, refusal error) (r Renewal,
 
 // put takes the renewal over, unless that is done, or somebody has changed the patch.
 func (r *Renewal) put(c *fleet.Contents) {
-	i := c.Patch(r.Patch)
+	i := c.PatchIndex(r.Patch)
 	switch {
 	case i < 0 || c.Patches[i].Text != r.was:
 	case blank(r.is):

@@ -59,7 +59,7 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 		back.Patches = append(back.Patches, fleet.Patch{Name: "another", Text: sysctl("vm.z", "1")})
 		saved := ok(l.SetLayer(ctx, "test", layer, back, patches.Save{Draft: true, Base: contents.Draft}))(t)
 		_, draft, _ = l.Layer(ctx, layer)
-		if draft.Text("p") != c.text || draft.Patch("another") != 1 || fmt.Sprint(draft.Variables) != fmt.Sprint(whole.Variables) {
+		if draft.PatchText("p") != c.text || draft.PatchIndex("another") != 1 || fmt.Sprint(draft.Variables) != fmt.Sprint(whole.Variables) {
 			t.Errorf("%s: handed back it is %+v", c.why, draft)
 		}
 		if strings.Contains(shown.Patches[0].Text, "[secret]") {
@@ -109,10 +109,10 @@ func TestAnAssignmentKeepsTheSecretsOfAPatchAsShown(t *testing.T) {
 	must(t, err)
 	shown := layer.Clone()
 	ok(l.Hide(ctx, &shown))(t)
-	text := shown.Text(fleet.PatchOwn)
+	text := shown.PatchText(fleet.PatchOwn)
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text, Hostname: ptr("db-1")}))(t)
-	if layer, _, _ = l.Layer(ctx, onServer("worker-1")); layer.Text(fleet.PatchOwn) != own || !strings.Contains(text, "[secret] # mine") {
-		t.Errorf("shown as %q, kept as %q", text, layer.Text(fleet.PatchOwn))
+	if layer, _, _ = l.Layer(ctx, onServer("worker-1")); layer.PatchText(fleet.PatchOwn) != own || !strings.Contains(text, "[secret] # mine") {
+		t.Errorf("shown as %q, kept as %q", text, layer.PatchText(fleet.PatchOwn))
 	}
 	text = strings.Replace(text, "username: u", "username: v", 1)
 	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text})

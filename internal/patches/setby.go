@@ -23,11 +23,11 @@ func sayWho(d *diff.Diff, e machineconfig.Explained) {
 			set, taken := whoIn(e.Values, doc, c.Path), whoIn(e.Removed, doc, c.Path)
 			switch {
 			case c.Op == diff.Removed && len(taken) > 0:
-				c.By = "taken away by " + fleet.Some(taken, namesShown)
+				c.By = "taken away by " + fleet.JoinTruncated(taken, namesShown)
 			case c.Op == diff.Removed || len(set) == 0:
 				c.By = OnlyOnNode
 			default:
-				c.By = "set by " + fleet.Some(set, namesShown)
+				c.By = "set by " + fleet.JoinTruncated(set, namesShown)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ func (n *snapshot) unhide(c *fleet.Contents, was ...fleet.Contents) {
 		n.hide(&shown)
 		for i := range c.Patches {
 			p := &c.Patches[i]
-			if j := shown.Patch(p.Name); j >= 0 && shown.Patches[j].Text == p.Text {
+			if j := shown.PatchIndex(p.Name); j >= 0 && shown.Patches[j].Text == p.Text {
 				p.Text = old.Patches[j].Text
 			}
 		}
@@ -51,7 +51,7 @@ func (n *snapshot) unhide(c *fleet.Contents, was ...fleet.Contents) {
 func readPatches(c *fleet.Contents, was ...fleet.Contents) {
 	copied := false
 	for i, p := range c.Patches {
-		if slices.ContainsFunc(was, func(old fleet.Contents) bool { return old.Text(p.Name) == p.Text }) {
+		if slices.ContainsFunc(was, func(old fleet.Contents) bool { return old.PatchText(p.Name) == p.Text }) {
 			continue
 		}
 		text := string(incoming.Config([]byte(p.Text)))
@@ -91,7 +91,7 @@ func (ls *Layers) Show(ctx context.Context, actor string, ref LayerRef, secrets 
 func (n *snapshot) bundleRedactor() *diff.Redactor {
 	k := n.known()
 	for _, c := range n.Clusters {
-		k.Bundle(c.Secrets, c.Accepts)
+		k.Bundle(c.Secrets, c.AcceptedSecrets)
 	}
 	return k.Redactor()
 }

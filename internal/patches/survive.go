@@ -88,5 +88,5 @@ var errNodeRuns = errors.New("the node runs")
 func deadly(s fleet.Server, why string) error {
 	return fleet.Errorf(fleet.Invalid, "server %s: %w: %s", s.Name, errNodeRuns, why).
 		WithHint("save it without giving it to the nodes (--next-install). "+
-			"Then have their disks follow it, one node after the other, if it is of STATE or EPHEMERAL: %s", fleet.Do("cluster encrypt", fleet.Any))
+			"Then have their disks follow it, one node after the other, if it is of STATE or EPHEMERAL: %s", fleet.Command("cluster encrypt", fleet.NamePlaceholder))
 }

@@ -54,7 +54,7 @@ func (ls *Layers) rewriteSome(ctx context.Context, now *snapshot, of *target, ba
 	readPatches(c, base)
 	for i := 0; i < len(c.Patches); i++ {
 		p := c.Patches[i]
-		if at := base.Patch(p.Name); at >= 0 && base.Patches[at].Text == p.Text {
+		if at := base.PatchIndex(p.Name); at >= 0 && base.Patches[at].Text == p.Text {
 			continue
 		}
 		made, err := rewrite(now, of, p, servers, version, false)
@@ -107,7 +107,7 @@ func (ls *Layers) wayOn(ctx context.Context, refusal error, how Save, try func(h
 		return refusal
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", refusal).
-		WithHint("the Talos that it is used with wants another form of it, which means the same").WithWay(WayModernise)
+		WithHint("the Talos that it is used with wants another form of it, which means the same").WithSuggestedField(WayModernise)
 }
 
 // WayForNodes says of a refusal for nodes that run that the change can be saved for their next install.
@@ -115,7 +115,7 @@ func WayForNodes(refusal error) error {
 	if refusal == nil || !forWhatRuns(refusal) {
 		return refusal
 	}
-	return fleet.Errorf(fleet.KindOf(refusal), "%w", refusal).WithHint("%s", fleet.AdviceOf(refusal)).WithWay(WayNextInstall)
+	return fleet.Errorf(fleet.KindOf(refusal), "%w", refusal).WithHint("%s", fleet.AdviceOf(refusal)).WithSuggestedField(WayNextInstall)
 }
 
 // forWhatRuns says whether a save was refused for nodes that run.

@@ -246,7 +246,7 @@ func (t *Trial) brokenBefore(ctx context.Context, s tried, now error) (bool, err
 	case len(t.layers) == 0:
 		return false, nil
 	}
-	return !slices.ContainsFunc(fleet.PlacesOf(now), func(p fleet.Place) bool {
+	return !slices.ContainsFunc(fleet.LocationsOf(now), func(p fleet.PatchLocation) bool {
 		return slices.ContainsFunc(t.layers, func(of target) bool { return of.ref() == p.Layer })
 	}), nil
 }
@@ -292,7 +292,7 @@ func (t *Trial) clustersOf(of *target) []fleet.Cluster {
 		return []fleet.Cluster{c}
 	}
 	used := map[string]fleet.Cluster{}
-	add := func(c fleet.Cluster) { used[c.NextTalos()+" "+c.Form()+" "+c.KubernetesVersion] = c }
+	add := func(c fleet.Cluster) { used[c.NextTalos()+" "+c.ConfigFormVersion()+" "+c.KubernetesVersion] = c }
 	for _, id := range slices.Sorted(maps.Keys(t.after.Clusters)) {
 		if c, _ := t.after.cluster(id); c.ConfigID == of.id {
 			add(c)
@@ -348,7 +348,7 @@ func (t *Trial) examples(of target, c fleet.Contents) []fleet.Server {
 	}
 
 	for _, p := range c.Patches {
-		if !p.Off && !slices.ContainsFunc(used, func(s *fleet.Server) bool { return p.For(s) }) {
+		if !p.Off && !slices.ContainsFunc(used, func(s *fleet.Server) bool { return p.AppliesTo(s) }) {
 			s := of.example(p)
 			out, used = append(out, s), append(used, &s)
 		}

@@ -62,6 +62,6 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	}
 	now := ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")}))(t)
 	if now.ConfigForm != "" || !strings.Contains(l.YAML(t, "worker-1"), "kind: KubeletConfig") {
-		t.Errorf("the form of %s is wanted, the configs have another", now.Form())
+		t.Errorf("the form of %s is wanted, the configs have another", now.ConfigFormVersion())
 	}
 }

@@ -33,7 +33,7 @@ func Shown(made Made) ([]byte, error) {
 // Putting has a patch say this text, and adds it at the end if there is none of its name.
 func Putting(name, text string) Edit {
 	return func(c *fleet.Contents) error {
-		if i := c.Patch(name); i >= 0 {
+		if i := c.PatchIndex(name); i >= 0 {
 			c.Patches[i].Text, c.Patches[i].Off = text, false
 			return nil
 		}

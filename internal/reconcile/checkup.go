@@ -27,7 +27,7 @@ type checkup struct {
 	next     time.Time // when the next one is due
 	earliest time.Time // when one may follow if something has changed
 	// worse are the troubles that were urgent for the first time then.
-	worse []fleet.Trouble
+	worse []fleet.Fault
 }
 
 // CheckUp looks at each cluster that runs as "cluster health" does, and writes down what began and what is over. It changes nothing else.
@@ -84,11 +84,11 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	}
 
 	wasWorse := r.lastCheckup(c.ID).worse
-	var fresh, changed, worse []fleet.Trouble
+	var fresh, changed, worse []fleet.Fault
 	soon := false
 	for _, t := range found {
 		expected := explained(t, standing, look)
-		i := slices.IndexFunc(open, t.Same)
+		i := slices.IndexFunc(open, t.SameAs)
 		if i < 0 {
 			t.Since, t.Stage = begun, firstStage(t, expected)
 			fresh, soon = append(fresh, t), true
@@ -96,26 +96,26 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 		}
 
 		was := open[i]
-		if expected && was.Stage == fleet.Confirmed { // it stays as people know it: the node may only reboot
+		if expected && was.Stage == fleet.StageConfirmed { // it stays as people know it: the node may only reboot
 			continue
 		}
-		if t.Urgent && !was.Urgent && was.Stage == fleet.Confirmed && !slices.ContainsFunc(wasWorse, t.Same) { // a server that was off may just start
+		if t.Urgent && !was.Urgent && was.Stage == fleet.StageConfirmed && !slices.ContainsFunc(wasWorse, t.SameAs) { // a server that was off may just start
 			worse = append(worse, t)
 			t.Urgent = false
 		}
 		t.ID, t.Stage = was.ID, nextStage(was, expected, begun)
-		if t.Why != was.Why || t.Urgent != was.Urgent || t.Hint.Text != was.Hint.Text || t.Stage != was.Stage {
+		if t.Reason != was.Reason || t.Urgent != was.Urgent || t.Hint.Text != was.Hint.Text || t.Stage != was.Stage {
 			changed = append(changed, t)
 		}
-		soon = soon || t.Urgent || t.Stage != fleet.Confirmed
+		soon = soon || t.Urgent || t.Stage != fleet.StageConfirmed
 	}
 
 	var over []string
 	for _, t := range open {
-		if t.Check == fleet.TroubleCordon && t.Since.After(begun) { // a drain has noted it since the look began
+		if t.Check == fleet.FaultCordon && t.Since.After(begun) { // a drain has noted it since the look began
 			continue
 		}
-		if !slices.ContainsFunc(found, t.Same) && (look.Tells(t) || t.Stage == fleet.Expected) {
+		if !slices.ContainsFunc(found, t.SameAs) && (look.Tells(t) || t.Stage == fleet.StageExpected) {
 			over = append(over, t.ID)
 		}
 	}
@@ -123,7 +123,7 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	return r.Store.NoteTroubles(ctx, c.ID, fresh, changed, over)
 }
 
-func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon bool, worse []fleet.Trouble) {
+func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon bool, worse []fleet.Fault) {
 	cost := time.Duration(nodes) * checkupPerNode
 	last := checkup{next: at.Add(max(checkupEvery, cost)), earliest: at.Add(cost), worse: worse}
 	if soon {
@@ -140,33 +140,33 @@ func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon
 
 // explained reports whether a trouble comes only from servers that operations work on, or that are off on purpose beside those.
 // An operation that asks may do so all night, and explains nothing urgent meanwhile.
-func explained(t fleet.Trouble, standing manage.Standing, look operation.ClusterLook) bool {
+func explained(t fleet.Fault, standing manage.Standing, look operation.ClusterLook) bool {
 	busy := func(serverID string) bool {
 		return standing.Busy(serverID) && (!t.Urgent || standing.Latest(serverID).State != fleet.Asking)
 	}
-	return slices.ContainsFunc(t.Of(), busy) && t.OnlyOf(func(serverID string) bool { return busy(serverID) || look.SwitchedOff(serverID) })
+	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || look.SwitchedOff(serverID) })
 }
 
 // firstStage returns the stage at which a trouble begins.
-func firstStage(t fleet.Trouble, expected bool) fleet.TroubleStage {
+func firstStage(t fleet.Fault, expected bool) fleet.FaultStage {
 	switch {
 	case expected:
-		return fleet.Expected
-	case t.Check == fleet.TroubleReturned: // it is no restart, and does not pass by itself
-		return fleet.Confirmed
+		return fleet.StageExpected
+	case t.Check == fleet.FaultReturned: // it is no restart, and does not pass by itself
+		return fleet.StageConfirmed
 	}
-	return fleet.Seen
+	return fleet.StageSeen
 }
 
 // nextStage returns the stage of a trouble that is found again. While an operation explains it, nobody is told: the operation
 // says so itself if it gives up.
-func nextStage(t fleet.Trouble, expected bool, now time.Time) fleet.TroubleStage {
+func nextStage(t fleet.Fault, expected bool, now time.Time) fleet.FaultStage {
 	lasted := now.Sub(t.Since)
 	switch {
-	case t.Stage == fleet.Expected && (!expected || lasted >= restartTime):
-		return fleet.Seen
-	case t.Stage == fleet.Seen && !expected && lasted >= checkupEvery:
-		return fleet.Confirmed
+	case t.Stage == fleet.StageExpected && (!expected || lasted >= restartTime):
+		return fleet.StageSeen
+	case t.Stage == fleet.StageSeen && !expected && lasted >= checkupEvery:
+		return fleet.StageConfirmed
 	}
 	return t.Stage
 }

@@ -17,10 +17,10 @@ import (
 )
 
 // checkups gives a look at a cluster a minute after the last, and what was not well within the hour.
-func (l *lab) checkups(t *testing.T, c fleet.Cluster) func() []fleet.Trouble {
+func (l *lab) checkups(t *testing.T, c fleet.Cluster) func() []fleet.Fault {
 	now := l.Now()
 	l.Now = func() time.Time { return now }
-	return func() []fleet.Trouble {
+	return func() []fleet.Fault {
 		t.Helper()
 		time.Sleep(5 * time.Second) // of which the nodes make minutes
 		now = now.Add(time.Minute)
@@ -50,14 +50,14 @@ func TestTroublesAreRememberedFromTheirBeginningToTheirEnd(t *testing.T) {
 			t.Errorf("seen once, it is history, and nobody is told: %+v", all)
 		}
 		all := look()
-		if len(all) != 1 || all[0].String() != "node worker-1: /var is 91 % full" || all[0].Urgent || !all[0].Since.Equal(began.Truncate(time.Microsecond)) || len(all[0].Hint.Ways) != 1 {
+		if len(all) != 1 || all[0].String() != "node worker-1: /var is 91 % full" || all[0].Urgent || !all[0].Since.Equal(began.Truncate(time.Microsecond)) || len(all[0].Hint.Remedies) != 1 {
 			t.Fatalf("a disk that fills: %+v, it began %s", all, began)
 		}
 		worker.Fault(func(f *world.Faults) { f.DiskUsed = 97 })
-		if all := look(); len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Why, "97 %") {
+		if all := look(); len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") {
 			t.Errorf("seen once, it wakes nobody: %+v", all)
 		}
-		if all := look(); len(all) != 1 || !all[0].Urgent || !strings.Contains(all[0].Why, "97 %") || !all[0].Since.Equal(began.Truncate(time.Microsecond)) {
+		if all := look(); len(all) != 1 || !all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") || !all[0].Since.Equal(began.Truncate(time.Microsecond)) {
 			t.Errorf("it is worse now: %+v", all)
 		}
 
@@ -75,7 +75,7 @@ func TestTroublesAreRememberedFromTheirBeginningToTheirEnd(t *testing.T) {
 }
 
 // confirmed are the troubles that people are told of.
-func (l *lab) confirmed(t *testing.T) []fleet.Trouble {
+func (l *lab) confirmed(t *testing.T) []fleet.Fault {
 	t.Helper()
 	all, err := l.Store.Troubles(t.Context(), "", time.Time{})
 	must(t, err)
@@ -132,8 +132,8 @@ func TestTheHintOfATroubleIsRenewed(t *testing.T) {
 		look()
 		was := look()[0]
 		old := was
-		old.Hint = fleet.Advise("what held before")
-		must(t, l.Store.NoteTroubles(t.Context(), c.ID, nil, []fleet.Trouble{old}, nil))
+		old.Hint = fleet.Advicef("what held before")
+		must(t, l.Store.NoteTroubles(t.Context(), c.ID, nil, []fleet.Fault{old}, nil))
 		if is := look()[0]; is.Hint.Text != was.Hint.Text {
 			t.Errorf("the hint is %q", is.Hint)
 		}
@@ -153,7 +153,7 @@ func TestDeadServersAreNotReadyWithoutAQuorum(t *testing.T) {
 		}
 		for name, want := range map[string]fleet.State{"control-plane-1": fleet.Ready, "control-plane-2": fleet.Unhealthy, "control-plane-3": fleet.Unhealthy, "worker-1": fleet.Ready} {
 			if s := l.server(t, name); s.State != want {
-				t.Errorf("%s is %s: %s", name, s.State, s.StateWhy)
+				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
 			}
 		}
 	})
@@ -184,14 +184,14 @@ func TestALostControlPlaneThatReturnsIsNamedFirst(t *testing.T) {
 		look()
 		look()
 		all := l.confirmed(t)
-		if len(all) < 2 || all[0].Check != fleet.TroubleReturned || all[0].Hint.Ways[0].Command != "talos-manager server power control-plane-2 off" {
+		if len(all) < 2 || all[0].Check != fleet.FaultReturned || all[0].Hint.Remedies[0].Command != "talos-manager server power control-plane-2 off" {
 			t.Fatalf("its troubles are %+v", all)
 		}
 
 		does("server.renew-etcd", "control-plane-2", `{"yes": true, "pods": "stop"}`)
 		must(t, l.LookAtNodes(t.Context()))
 		look()
-		if s, all := l.server(t, "control-plane-2"), l.confirmed(t); s.IsLost() || all[0].Check == fleet.TroubleReturned {
+		if s, all := l.server(t, "control-plane-2"), l.confirmed(t); s.IsLost() || all[0].Check == fleet.FaultReturned {
 			t.Errorf("after it has joined anew: %+v, %+v", s.Lost, all)
 		}
 	})
@@ -236,12 +236,12 @@ func TestTroublesOfServersThatAreOff(t *testing.T) {
 		ends()
 		look()
 		all := look()
-		if urgent := slices.ContainsFunc(all, func(t fleet.Trouble) bool { return t.Urgent }); len(all) == 0 || urgent {
+		if urgent := slices.ContainsFunc(all, func(t fleet.Fault) bool { return t.Urgent }); len(all) == 0 || urgent {
 			t.Errorf("it was switched off on purpose: %+v", all)
 		}
 		l.begins(t, "server.power", "control-plane-1", `{"state":"on"}`)
 		for range 2 {
-			if now := look(); !slices.EqualFunc(now, all, func(a, b fleet.Trouble) bool { return a.ID == b.ID && a.Urgent == b.Urgent }) {
+			if now := look(); !slices.EqualFunc(now, all, func(a, b fleet.Fault) bool { return a.ID == b.ID && a.Urgent == b.Urgent }) {
 				t.Errorf("while it is switched on: %+v", now)
 			}
 		}
@@ -252,7 +252,7 @@ func TestTroublesOfServersThatAreOff(t *testing.T) {
 		look()
 		worker.PowerCut()
 		look()
-		if !slices.ContainsFunc(look(), func(t fleet.Trouble) bool { return t.Check == "disk /var" && t.Until.IsZero() }) {
+		if !slices.ContainsFunc(look(), func(t fleet.Fault) bool { return t.Check == "disk /var" && t.Until.IsZero() }) {
 			t.Error("its disk is not full any more since its power was cut")
 		}
 	})
@@ -284,7 +284,7 @@ func TestAClusterThatIsOffOnPurposeWakesNobody(t *testing.T) {
 			ends()
 			calm(name + " is off")
 		}
-		if all := look(); !slices.ContainsFunc(all, func(t fleet.Trouble) bool { return t.Check == fleet.TroubleAPI }) {
+		if all := look(); !slices.ContainsFunc(all, func(t fleet.Fault) bool { return t.Check == fleet.FaultAPI }) {
 			t.Errorf("the list does not say that Kubernetes is silent: %+v", all)
 		}
 		l.begins(t, "server.power", planes[0], `{"state":"on"}`)
@@ -304,12 +304,12 @@ func TestWhoHasRunSinceItsShutdownIsMissed(t *testing.T) {
 		time.Sleep(11 * time.Minute)
 		l.orders(t, "server.reboot", "worker-1", "{}")(fleet.Asking)
 		l.machine(t, "worker-1").PowerCut()
-		var all []fleet.Trouble
+		var all []fleet.Fault
 		for range maxRounds {
 			must(t, l.LookAtNodes(t.Context()))
 			all = look()
 		}
-		if !slices.ContainsFunc(all, func(t fleet.Trouble) bool { return t.Urgent && t.Node == "worker-1" }) {
+		if !slices.ContainsFunc(all, func(t fleet.Fault) bool { return t.Urgent && t.Node == "worker-1" }) {
 			t.Errorf("nobody is told of worker-1: %+v", all)
 		}
 	})
@@ -324,7 +324,7 @@ func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
 		must(t, l.LookAtNodes(t.Context()))
 		l.shut.Store(true)
 		l.cut.Store(true)
-		var all []fleet.Trouble
+		var all []fleet.Fault
 		for range maxRounds {
 			_ = l.LookAtNodes(t.Context()) // it says that Kubernetes is silent
 			all = look()
@@ -332,7 +332,7 @@ func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
 		if h := l.health(t); h.API.OK || !h.Etcd.OK || h.Talos.OK || len(h.Members) != 3 {
 			t.Errorf("its health: %+v", h)
 		}
-		if !slices.ContainsFunc(all, func(t fleet.Trouble) bool { return t.Check == fleet.TroubleAPI && t.Urgent }) {
+		if !slices.ContainsFunc(all, func(t fleet.Fault) bool { return t.Check == fleet.FaultAPI && t.Urgent }) {
 			t.Errorf("nobody is told that Kubernetes does not answer: %+v", all)
 		}
 		etcd, err := l.app.Operations.Etcd.Status(t.Context(), c.ID)
@@ -340,7 +340,7 @@ func TestAManagerThatIsCutOffDoesNotSayThatEtcdIsLost(t *testing.T) {
 			t.Errorf("of etcd it is said %q, %v", said, err)
 		}
 		for _, one := range all {
-			if strings.Contains(one.Why, "quorum") || slices.ContainsFunc(one.Hint.Ways, func(w fleet.Way) bool {
+			if strings.Contains(one.Reason, "quorum") || slices.ContainsFunc(one.Hint.Remedies, func(w fleet.Remedy) bool {
 				return strings.Contains(w.Command, "recover") || strings.Contains(w.Command, "--hard")
 			}) {
 				t.Errorf("nobody can know that %s: %+v", one, one.Hint)
@@ -357,16 +357,16 @@ func TestAClusterIsWellThatIsOnlyClosedToUs(t *testing.T) {
 		look := l.checkups(t, c)
 		must(t, l.LookAtNodes(t.Context()))
 		l.shut.Store(true)
-		var all []fleet.Trouble
+		var all []fleet.Fault
 		for range maxRounds {
 			must(t, l.LookAtNodes(t.Context()))
 			all = look()
 		}
-		if len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Why, "port 50000") {
+		if len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Reason, "port 50000") {
 			t.Errorf("its troubles are %+v", all)
 		}
 		h := l.health(t)
-		if running, voters := h.Votes(); !h.API.OK || !h.Etcd.OK || h.Talos.OK || running != 3 || voters != 3 {
+		if running, voters := h.CountVoters(); !h.API.OK || !h.Etcd.OK || h.Talos.OK || running != 3 || voters != 3 {
 			t.Errorf("its health: %+v", h)
 		}
 		if said := l.said(t, "server.unhealthy"); len(said) > 0 {
@@ -409,10 +409,10 @@ func TestManyDeadNodesSayNothingOfTheOthers(t *testing.T) {
 		}
 		silent := 0
 		for _, trouble := range look.Troubles() {
-			if trouble.Check == fleet.TroubleEtcd || trouble.Check == fleet.TroubleTalos && unasked[trouble.ServerID] {
+			if trouble.Check == fleet.FaultEtcd || trouble.Check == fleet.FaultTalos && unasked[trouble.ServerID] {
 				t.Errorf("nobody can say that %s", trouble)
 			}
-			if trouble.Check == fleet.TroubleTalos {
+			if trouble.Check == fleet.FaultTalos {
 				silent++
 			}
 		}
@@ -420,8 +420,8 @@ func TestManyDeadNodesSayNothingOfTheOthers(t *testing.T) {
 			t.Errorf("%d of 150 dead nodes are silent", silent)
 		}
 		one := look.Nodes[slices.IndexFunc(look.Nodes, func(n operation.NodeLook) bool { return n.Unasked })]
-		for _, check := range []string{fleet.TroubleTalos, "disk /var"} {
-			if look.Tells(fleet.Trouble{ServerID: one.Server.ID, Node: one.Server.Hostname(), Check: check}) {
+		for _, check := range []string{fleet.FaultTalos, "disk /var"} {
+			if look.Tells(fleet.Fault{ServerID: one.Server.ID, Node: one.Server.Hostname(), Check: check}) {
 				t.Errorf("%s: nobody can say that its trouble %q is over", one.Server.Name, check)
 			}
 		}

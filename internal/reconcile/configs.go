@@ -66,7 +66,7 @@ func (r *Reconciler) compareDue(s fleet.Server, made patches.Made) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.compared[s.ID]
-	soon := s.AtReboot.Any() && now.Sub(last.at) >= waitingEvery // it may have rebooted
+	soon := s.PendingReboot.Any() && now.Sub(last.at) >= waitingEvery // it may have rebooted
 	if known && last.with == with && !soon && now.Before(last.due) && last.due.Sub(now) <= 2*comparedEvery {
 		return false
 	}

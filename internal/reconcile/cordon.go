@@ -21,7 +21,7 @@ func (r *Reconciler) uncordon(ctx context.Context, c fleet.Cluster, k *kube.Clus
 			continue
 		}
 		op, err := r.Store.Operation(ctx, n.HeldBy)
-		if err == nil && (!op.State.Final() || n.Ready && r.Now().Sub(op.FinishedAt) < r.Operations.Paced(believed)) {
+		if err == nil && (!op.State.IsFinal() || n.Ready && r.Now().Sub(op.FinishedAt) < r.Operations.Paced(believed)) {
 			continue
 		}
 		if err == nil || fleet.KindOf(err) == fleet.NotFound {

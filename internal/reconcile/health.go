@@ -61,11 +61,11 @@ func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, members etcd.L
 	if api == nil {
 		endpoint = r.Operations.EndpointProblem(ctx, c)
 	}
-	look := func(what string, was fleet.Finding, why string) fleet.Finding {
+	look := func(what string, was fleet.HealthStatus, why string) fleet.HealthStatus {
 		if silent := r.answers(c.ID, what, why == ""); why != "" && !silent {
 			return was // it may only restart
 		}
-		return was.Now(why, now)
+		return was.WithResult(why, now)
 	}
 	h.API = look(apiOf, h.API, said(api))
 	if api == nil {

@@ -14,7 +14,7 @@ func (r *Reconciler) label(ctx context.Context, k *kube.Cluster, s fleet.Server,
 	if err != nil {
 		return err
 	}
-	labels, taints := fleet.LabelsFor(&s, n.Own(), rules)
+	labels, taints := fleet.LabelsAndTaintsFor(&s, n.Own(), rules)
 	taken, err := r.takeOver(ctx, k, s, n, labels, taints)
 	if err != nil || !taken && n.Follows(labels, taints) {
 		return err
@@ -29,7 +29,7 @@ func (r *Reconciler) takeOver(ctx context.Context, k *kube.Cluster, s fleet.Serv
 	if len(labels)+len(taints) == 0 {
 		return false, nil
 	}
-	state := fmt.Sprint(s.Runs, s.Differs, n.BootID, n.Taints, labels, taints)
+	state := fmt.Sprint(s.ConfigHash, s.DriftedFields, n.BootID, n.Taints, labels, taints)
 	if last, _ := r.takenOver.Load(s.ID); last == state {
 		return false, nil
 	}

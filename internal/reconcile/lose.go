@@ -47,7 +47,7 @@ func (r *Reconciler) lose(ctx context.Context, lost []loss) error {
 		}
 		var err error
 		l.fell, err = r.set(ctx, l.Server, fleet.Unhealthy, l.says())
-		l.State, l.StateWhy = fleet.Unhealthy, l.says()
+		l.State, l.StateReason = fleet.Unhealthy, l.says()
 		problems = append(problems, err)
 	}
 	problems = append(problems, r.askPowers(ctx, lost))

@@ -66,8 +66,8 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 		l.machine(t, "worker-2").PowerCut()
 		look("two are dead")
 		for _, name := range []string{"worker-1", "worker-2"} {
-			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateWhy, "its Talos does not answer") {
-				t.Errorf("%s is %s: %s", name, s.State, s.StateWhy)
+			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateReason, "its Talos does not answer") {
+				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
 			}
 		}
 		l.machine(t, "control-plane-1").PowerCut()
@@ -130,8 +130,8 @@ func TestAServerThatIsOnAgainIsNotCalledSwitchedOff(t *testing.T) {
 		looks := func(why string, power fleet.Power, off bool) {
 			t.Helper()
 			must(t, l.LookAtNodes(t.Context()))
-			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy || s.Power != power || strings.Contains(s.StateWhy, "switched off") != off {
-				t.Errorf("%s: it is %s, %s: %s", why, s.State, s.Power, s.StateWhy)
+			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy || s.Power != power || strings.Contains(s.StateReason, "switched off") != off {
+				t.Errorf("%s: it is %s, %s: %s", why, s.State, s.Power, s.StateReason)
 			}
 		}
 		worker.PowerCut()

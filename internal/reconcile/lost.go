@@ -15,7 +15,7 @@ func (r *Reconciler) clearLosses(ctx context.Context, c fleet.Cluster, servers [
 	for _, s := range servers {
 		elsewhere := s.Lost.ClusterID != c.ID || s.Assignment.Role == fleet.Worker
 		if s.IsLost() && (members.Confirms(s) || elsewhere && s.State == fleet.Ready) {
-			problems = append(problems, r.Store.SetLost(ctx, s.ID, fleet.Loss{}))
+			problems = append(problems, r.Store.SetLost(ctx, s.ID, fleet.LostRecord{}))
 		}
 	}
 	return errors.Join(problems...)

@@ -198,7 +198,7 @@ func (r *Reconciler) becomes(ctx context.Context, s fleet.Server, state fleet.St
 
 // set is becomes without the event; it says whether there is to be one.
 func (r *Reconciler) set(ctx context.Context, s fleet.Server, state fleet.State, why string) (changed bool, err error) {
-	if s.State == state && s.StateWhy == why {
+	if s.State == state && s.StateReason == why {
 		return false, nil
 	}
 	err = r.Store.SetStateWhy(ctx, s.ID, s.State, state, why)

@@ -49,19 +49,19 @@ func (r *Reconciler) notices(ctx context.Context) ([]fleet.Notice, error) {
 		return nil, err
 	}
 	is := func(all []fleet.Notice, about string) int {
-		return slices.IndexFunc(all, func(n fleet.Notice) bool { return n.About == about })
+		return slices.IndexFunc(all, func(n fleet.Notice) bool { return n.Key == about })
 	}
 	var fresh []fleet.Notice
 	var over []string
 	for _, n := range now {
-		if i := is(known, n.About); i >= 0 {
+		if i := is(known, n.Key); i >= 0 {
 			k := known[i]
-			n.First = n.First && (!k.Until.IsZero() || k.First && n.Since.Equal(k.Since))
-			if n.First && !k.Until.IsZero() {
+			n.Unconfirmed = n.Unconfirmed && (!k.Until.IsZero() || k.Unconfirmed && n.Since.Equal(k.Since))
+			if n.Unconfirmed && !k.Until.IsZero() {
 				fresh = append(fresh, n)
 				continue
 			}
-			if n.Grade == k.Grade && (k.Until.IsZero() || r.Now().Sub(k.Until) < settle) {
+			if n.Severity == k.Severity && (k.Until.IsZero() || r.Now().Sub(k.Until) < settle) {
 				n.Since = k.Since
 			}
 			if n == k {
@@ -71,8 +71,8 @@ func (r *Reconciler) notices(ctx context.Context) ([]fleet.Notice, error) {
 		fresh = append(fresh, n)
 	}
 	for _, k := range known {
-		if k.Until.IsZero() && is(now, k.About) < 0 {
-			over = append(over, k.About)
+		if k.Until.IsZero() && is(now, k.Key) < 0 {
+			over = append(over, k.Key)
 		}
 	}
 	if len(fresh)+len(over) == 0 {
@@ -95,13 +95,13 @@ func (r *Reconciler) tell(ctx context.Context, n fleet.Notifier, notices []fleet
 		before[t.About] = t
 	}
 	now := r.Now()
-	quiet := n.QuietAt(now)
+	quiet := n.IsQuietAt(now)
 	var begun, over []fleet.Notice
 	for _, notice := range notices {
-		was := before[notice.About]
-		again := !was.Over.IsZero() && now.Sub(was.Sent) > tellAgain || notice.Grade > was.Grade
+		was := before[notice.Key]
+		again := !was.Over.IsZero() && now.Sub(was.Sent) > tellAgain || notice.Severity > was.Grade
 		switch {
-		case notice.First && notice.Until.IsZero(), quiet && !notice.Urgent:
+		case notice.Unconfirmed && notice.Until.IsZero(), quiet && !notice.Urgent:
 		case notice.Until.IsZero() && (was.Sent.IsZero() || again) && (notice.Urgent || !n.UrgentOnly):
 			begun = append(begun, notice)
 		case !notice.Until.IsZero() && now.Sub(notice.Until) >= settle && !was.Sent.IsZero() && was.Over.IsZero():
@@ -138,17 +138,17 @@ func (r *Reconciler) needs(ctx context.Context) (all []fleet.Notice, err error) 
 	}
 	for _, t := range troubles {
 		all = append(all, fleet.Notice{
-			About: strings.Join([]string{"trouble", t.ClusterID, t.ServerID, t.Node, t.Check}, "/"), Subject: clusters[t.ClusterID], Node: t.Node, Text: t.String(),
-			Page: "/clusters/" + t.ClusterID + "/health", Urgent: t.Urgent, Grade: t.Grade(), Since: t.Since,
+			Key: strings.Join([]string{"trouble", t.ClusterID, t.ServerID, t.Node, t.Check}, "/"), Subject: clusters[t.ClusterID], Node: t.Node, Text: t.String(),
+			Page: "/clusters/" + t.ClusterID + "/health", Urgent: t.Urgent, Severity: t.Severity(), Since: t.Since,
 		})
 	}
 	accounts, err := r.Store.Accounts(ctx)
 	for _, a := range accounts {
 		if a.Problem != "" {
-			all = append(all, fleet.Notice{About: "account/" + a.ID, Subject: "account " + a.Name, Text: a.Problem, Page: "/accounts", First: true, Since: a.CheckedAt})
+			all = append(all, fleet.Notice{Key: "account/" + a.ID, Subject: "account " + a.Name, Text: a.Problem, Page: "/accounts", Unconfirmed: true, Since: a.CheckedAt})
 		}
 	}
-	slices.SortFunc(all, func(a, b fleet.Notice) int { return strings.Compare(a.About, b.About) })
+	slices.SortFunc(all, func(a, b fleet.Notice) int { return strings.Compare(a.Key, b.Key) })
 	return all, err
 }
 
@@ -171,11 +171,11 @@ func (r *Reconciler) stops(ctx context.Context, clusters map[string]string) (all
 			if subject == "" {
 				subject = clusters[op.ClusterID]
 			}
-			n := fleet.Notice{About: "operation/" + op.ID + "/" + op.Step, Subject: subject, Text: text, Page: "/operations/" + op.ID, Since: op.UpdatedAt}
+			n := fleet.Notice{Key: "operation/" + op.ID + "/" + op.Step, Subject: subject, Text: text, Page: "/operations/" + op.ID, Since: op.UpdatedAt}
 			if op.FinishedAt.IsZero() {
-				n.Grade = op.UpdatedAt.UnixMicro() // what is asked after an answer is another question
+				n.Severity = op.UpdatedAt.UnixMicro() // what is asked after an answer is another question
 			} else {
-				n.About += op.FinishedAt.UTC().Format("/20060102T150405") // a failure after a retry is another one
+				n.Key += op.FinishedAt.UTC().Format("/20060102T150405") // a failure after a retry is another one
 			}
 			all = append(all, n)
 		}

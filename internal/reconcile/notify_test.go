@@ -63,7 +63,7 @@ func newPeople(t *testing.T, who ...fleet.Notifier) *people {
 // begin notes a trouble, end that it is over.
 func (p *people) begin(check string, urgent bool) {
 	p.t.Helper()
-	must(p.t, p.Store.NoteTroubles(p.t.Context(), p.cluster.ID, []fleet.Trouble{{Check: check, Why: check, Urgent: urgent, Since: time.Now()}}, nil, nil))
+	must(p.t, p.Store.NoteTroubles(p.t.Context(), p.cluster.ID, []fleet.Fault{{Check: check, Reason: check, Urgent: urgent, Since: time.Now()}}, nil, nil))
 }
 
 func (p *people) end(check string) {
@@ -75,15 +75,15 @@ func (p *people) end(check string) {
 func (p *people) change(check, why string, urgent bool) {
 	p.t.Helper()
 	t := p.trouble(check)
-	t.Why, t.Urgent = why, urgent
-	must(p.t, p.Store.NoteTroubles(p.t.Context(), p.cluster.ID, nil, []fleet.Trouble{t}, nil))
+	t.Reason, t.Urgent = why, urgent
+	must(p.t, p.Store.NoteTroubles(p.t.Context(), p.cluster.ID, nil, []fleet.Fault{t}, nil))
 }
 
-func (p *people) trouble(check string) fleet.Trouble {
+func (p *people) trouble(check string) fleet.Fault {
 	p.t.Helper()
 	all, err := p.Store.Troubles(p.t.Context(), p.cluster.ID, time.Time{})
 	must(p.t, err)
-	i := slices.IndexFunc(all, func(t fleet.Trouble) bool { return t.Check == check })
+	i := slices.IndexFunc(all, func(t fleet.Fault) bool { return t.Check == check })
 	if i < 0 {
 		p.t.Fatalf("there is no trouble %q", check)
 	}
@@ -117,7 +117,7 @@ func (p *people) wants(why string, d time.Duration, want ...string) {
 
 func TestPeopleAreToldOnceAndWhenItIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPeople(t, fleet.Notifier{Name: "all"}, fleet.Notifier{Name: "asleep", Quiet: []string{"daily 00:00-24:00"}})
+		p := newPeople(t, fleet.Notifier{Name: "all"}, fleet.Notifier{Name: "asleep", QuietHours: []string{"daily 00:00-24:00"}})
 		p.wants("nothing is wrong", time.Minute)
 		p.begin("disk", false)
 		p.begin("quorum", true)
@@ -175,14 +175,14 @@ func TestALostQuorumIsWorseThanALostMember(t *testing.T) {
 		}
 		return all
 	}
-	grade := func(n int) int64 { return operation.ClusterLook{Members: running(n)}.Troubles()[0].Grade() }
+	grade := func(n int) int64 { return operation.ClusterLook{Members: running(n)}.Troubles()[0].Severity() }
 	if grade(2) != 1 || grade(1) != 2 {
 		t.Errorf("with two members it is %d, with one %d", grade(2), grade(1))
 	}
-	untried := fleet.Trouble{Why: "nobody has ever tried whether a backup brings it back"}
-	failed := fleet.Trouble{Why: "the drill of 2027-01-31 12:00 with one of its backups has failed: x"}
-	if untried.Grade() != 0 || failed.Grade() != 1 {
-		t.Errorf("without a drill it is %d, after one that failed %d", untried.Grade(), failed.Grade())
+	untried := fleet.Fault{Reason: "nobody has ever tried whether a backup brings it back"}
+	failed := fleet.Fault{Reason: "the drill of 2027-01-31 12:00 with one of its backups has failed: x"}
+	if untried.Severity() != 0 || failed.Severity() != 1 {
+		t.Errorf("without a drill it is %d, after one that failed %d", untried.Severity(), failed.Severity())
 	}
 }
 
@@ -200,7 +200,7 @@ func TestEveryQuestionIsTold(t *testing.T) {
 
 func TestWhoWasToldOfSomethingIsToldThatItIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPeople(t, fleet.Notifier{Name: "urgent", UrgentOnly: true}, fleet.Notifier{Name: "weekdays", Quiet: []string{"Sat-Sun 00:00-24:00"}})
+		p := newPeople(t, fleet.Notifier{Name: "urgent", UrgentOnly: true}, fleet.Notifier{Name: "weekdays", QuietHours: []string{"Sat-Sun 00:00-24:00"}})
 		time.Sleep(time.Until(time.Date(2000, 1, 7, 23, 0, 0, 0, time.UTC))) // a Friday
 		p.begin("disk", true)
 		p.wants("it is urgent", 30*time.Minute, "urgent: +disk", "weekdays: +disk")
@@ -227,8 +227,8 @@ func TestWhoWasToldOfSomethingIsToldThatItIsOver(t *testing.T) {
 func TestATroubleOfANodeNamesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPeople(t, fleet.Notifier{Name: "all"})
-		full := fleet.Trouble{Node: "w-1", Check: "disk /var", Why: "/var is 86 % full", Since: time.Now()}
-		must(t, p.Store.NoteTroubles(t.Context(), p.cluster.ID, []fleet.Trouble{full}, nil, nil))
+		full := fleet.Fault{Node: "w-1", Check: "disk /var", Reason: "/var is 86 % full", Since: time.Now()}
+		must(t, p.Store.NoteTroubles(t.Context(), p.cluster.ID, []fleet.Fault{full}, nil, nil))
 		p.wants("its disk fills", time.Minute, "all: +node w-1: /var is 86 % full (w-1)")
 	})
 }
@@ -339,7 +339,7 @@ func TestAnAccountIsToldOfOnceItFailsAgain(t *testing.T) {
 // One failed listing in quiet hours hides neither the end of what was told before, nor what begins later.
 func TestAFailedListingHidesNoEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPeople(t, fleet.Notifier{Name: "day", Quiet: []string{"daily 22:00-07:00"}})
+		p := newPeople(t, fleet.Notifier{Name: "day", QuietHours: []string{"daily 22:00-07:00"}})
 		a, err := p.Store.CreateAccount(t.Context(), fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password})
 		must(t, err)
 		lists := func(problem string) {

@@ -190,8 +190,8 @@ func (l *lab) workerFailsAndComesBack(t *testing.T) {
 				t.Errorf("it is switched off, and its power %s", s.Power)
 			}
 			must(t, l.LookAtNodes(t.Context()))
-			if s := l.server(t, "worker-1"); !strings.HasPrefix(s.StateWhy, "it is switched off (") {
-				t.Errorf("after another look it is unhealthy because %q", s.StateWhy)
+			if s := l.server(t, "worker-1"); !strings.HasPrefix(s.StateReason, "it is switched off (") {
+				t.Errorf("after another look it is unhealthy because %q", s.StateReason)
 			}
 			m.PowerOn()
 		}
@@ -237,8 +237,8 @@ func (l *lab) upgradedByHand(t *testing.T, c fleet.Cluster) {
 	if c, err = l.Store.Cluster(t.Context(), c.ID); err != nil || c.KubernetesVersion != runs {
 		t.Errorf("it runs %s, our records say %s, %v", runs, c.KubernetesVersion, err)
 	}
-	if c.TalosVersion != talos || c.WantedTalos != "" || c.Form() != "v1.13.9" {
-		t.Errorf("its nodes run Talos %s, our records say %s, %q wanted, in the form of %s", talos, c.TalosVersion, c.WantedTalos, c.Form())
+	if c.TalosVersion != talos || c.WantedTalos != "" || c.ConfigFormVersion() != "v1.13.9" {
+		t.Errorf("its nodes run Talos %s, our records say %s, %q wanted, in the form of %s", talos, c.TalosVersion, c.WantedTalos, c.ConfigFormVersion())
 	}
 	if s := l.server(t, "control-plane-1"); s.TalosVersion != talos || s.KubernetesVersion != runs {
 		t.Errorf("its control plane runs Talos %s, Kubernetes %s", s.TalosVersion, s.KubernetesVersion)
@@ -279,8 +279,8 @@ func (l *lab) apiFalls(t *testing.T) {
 		t.Errorf("a cluster without power: %+v", h)
 	}
 
-	if s := l.server(t, "control-plane-1"); !strings.Contains(s.StateWhy, "API of prod") || s.StateSince.Sub(h.API.Since).Abs() > 5*time.Second {
-		t.Errorf("its control plane is unhealthy since %s: %s; the API is silent since %s", s.StateSince, s.StateWhy, h.API.Since)
+	if s := l.server(t, "control-plane-1"); !strings.Contains(s.StateReason, "API of prod") || s.StateSince.Sub(h.API.Since).Abs() > 5*time.Second {
+		t.Errorf("its control plane is unhealthy since %s: %s; the API is silent since %s", s.StateSince, s.StateReason, h.API.Since)
 	}
 }
 
@@ -315,24 +315,24 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 			t.Errorf("the events say %q", said)
 		}
 		h := l.health(t)
-		if running, voters := h.Votes(); !h.API.OK || !h.Etcd.OK || running != 2 || voters != 3 || h.Leader() == "" || h.Leader() == "control-plane-1" {
+		if running, voters := h.CountVoters(); !h.API.OK || !h.Etcd.OK || running != 2 || voters != 3 || h.Leader() == "" || h.Leader() == "control-plane-1" {
 			t.Errorf("with two of three control planes: %+v", h)
 		}
 		// A control plane that was taken out of the cluster here is a member of its etcd all the same.
 		left, err := l.app.Manager.Assign(t.Context(), "test", "control-plane-3", client.AssignmentChange{Cluster: new(string), Force: true})
-		if err != nil || left.State != fleet.Known || !strings.Contains(left.StateWhy, "Talos still runs on it") {
+		if err != nil || left.State != fleet.Known || !strings.Contains(left.StateReason, "Talos still runs on it") {
 			t.Errorf("it left as %+v, %v", left, err)
 		}
 		must(t, l.LookAtNodes(t.Context()))
 		again := l.health(t)
-		if running, voters := again.Votes(); !again.Etcd.OK || running != 2 || voters != 3 {
+		if running, voters := again.CountVoters(); !again.Etcd.OK || running != 2 || voters != 3 {
 			t.Errorf("after one left the records: %+v", again)
 		}
 		look, err := l.app.Operations.LookAtCluster(t.Context(), "prod")
 		if etcd := look.Etcd(); err != nil || etcd.Running != 2 || etcd.Voters != 3 {
 			t.Errorf("a look says %+v, %v", etcd, err)
 		}
-		if h.Endpoint.OK || !strings.Contains(h.Endpoint.Why, "talos-manager cluster endpoint prod") {
+		if h.Endpoint.OK || !strings.Contains(h.Endpoint.Reason, "talos-manager cluster endpoint prod") {
 			t.Errorf("the endpoint is a server without power: %+v", h.Endpoint)
 		}
 	})

@@ -68,7 +68,7 @@ func (r *Reconciler) SyncDue(ctx context.Context) error {
 		if a.Problem != "" {
 			last = a.CheckedAt
 		}
-		return fleet.Ago(r.Now(), last) < r.SyncEvery*9/10
+		return fleet.Elapsed(r.Now(), last) < r.SyncEvery*9/10
 	}))
 }
 
@@ -186,7 +186,7 @@ func (r *Reconciler) notAnothers(ctx context.Context, a fleet.Account, l provide
 				return err
 			}
 			return fleet.Errorf(fleet.Conflict, "account %s lists server %s, which is account %s's: nothing was changed", a.Name, s.Name, owner.Name).
-				WithHint("if both are the same login or project, remove one: %s; if the server was moved, sync %s first", fleet.Do("account remove", a.Name), owner.Name)
+				WithHint("if both are the same login or project, remove one: %s; if the server was moved, sync %s first", fleet.Command("account remove", a.Name), owner.Name)
 		}
 	}
 	return nil

@@ -71,8 +71,8 @@ func (k *Secrets) secret(value string) {
 // variable is one in a patch, or what stands for a plain ${. While the patch is read, a word stands in its place: YAML would take its braces for
 // a map.
 var (
-	variable = regexp.MustCompile(`\$\$\{|\$\{(` + fleet.VariableName + `)\}`)
-	stand    = regexp.MustCompile(`VARIABLE-(` + fleet.VariableName + `)-END`)
+	variable = regexp.MustCompile(`\$\$\{|\$\{(` + fleet.VariableNamePattern + `)\}`)
+	stand    = regexp.MustCompile(`VARIABLE-(` + fleet.VariableNamePattern + `)-END`)
 )
 
 // nothing is what may be around a variable in a secret, and is none itself.

@@ -91,7 +91,7 @@ func CheckShown(ref fleet.LayerRef, c *fleet.Contents) error {
 	for _, p := range c.Patches {
 		for i, line := range strings.Split(p.Text, "\n") {
 			if stands(line) {
-				return shownError(fleet.ErrorAt(fleet.Place{Layer: ref, Patch: p.Name, Line: i + 1, Why: "a secret was taken out here"}))
+				return shownError(fleet.ErrorAt(fleet.PatchLocation{Layer: ref, Patch: p.Name, Line: i + 1, Reason: "a secret was taken out here"}))
 			}
 		}
 	}

@@ -158,10 +158,10 @@ func seen(t *testing.T, f fleet.Facts) {
 	}
 
 	esp := bySerial(t, f, "DEBIAN").Partitions
-	if len(esp) != 1 || !esp[0].EFI() || !slices.Contains(esp[0].Loaders, "EFI/debian") || !slices.Contains(esp[0].Loaders, "EFI/BOOT") {
+	if len(esp) != 1 || !esp[0].IsEFI() || !slices.Contains(esp[0].Loaders, "EFI/debian") || !slices.Contains(esp[0].Loaders, "EFI/BOOT") {
 		t.Errorf("the EFI system partition is %+v", esp)
 	}
-	if d := bySerial(t, f, "BLANK"); !d.Blank() || len(d.Signatures) > 0 {
+	if d := bySerial(t, f, "BLANK"); !d.IsBlank() || len(d.Signatures) > 0 {
 		t.Errorf("the blank disk holds %v, %v", d.Contents, d.Signatures)
 	}
 

@@ -70,7 +70,7 @@ func parseStorage(f *fleet.Facts, sections map[string]string) error {
 			continue // loop0 holds the rescue system; partitions come under their disk
 		}
 		d := st.disk(b, size)
-		if d.Silent = slices.Contains(silent, b.Name); d.Silent {
+		if d.Unresponsive = slices.Contains(silent, b.Name); d.Unresponsive {
 			d.Contents = append(d.Contents, "it does not answer")
 		}
 		f.Disks = append(f.Disks, d)
@@ -133,9 +133,9 @@ func (st *storage) partition(b block) fleet.Partition {
 		p.Loaders, p.Unreadable = looked["loader"], len(looked["unreadable"]) > 0
 	}
 	if found := st.system[b.Name]; found["system"] != "" {
-		p.System = &fleet.System{Name: plain(found["system"]), Used: found["used"]}
+		p.System = &fleet.InstalledOS{Name: plain(found["system"]), SignOfUse: found["used"]}
 		if found["untouched"] != "yes" {
-			p.System.Used = cmp.Or(p.System.Used, "it could not be looked at in full")
+			p.System.SignOfUse = cmp.Or(p.System.SignOfUse, "it could not be looked at in full")
 		}
 	}
 	return p
@@ -193,11 +193,11 @@ func (st *storage) contents(b block) []string {
 }
 
 // earlierTalos looks for the partitions that only Talos makes: META and STATE.
-func (st *storage) earlierTalos(d fleet.Disk) *fleet.EarlierTalos {
-	var t fleet.EarlierTalos
+func (st *storage) earlierTalos(d fleet.Disk) *fleet.ExistingTalos {
+	var t fleet.ExistingTalos
 	is := false
 	for _, p := range d.Partitions {
-		if !p.OfTalos() {
+		if !p.HasTalosLabel() {
 			continue
 		}
 		t.Partitions = append(t.Partitions, p.Label)
@@ -205,7 +205,7 @@ func (st *storage) earlierTalos(d fleet.Disk) *fleet.EarlierTalos {
 		if found := st.talos[p.Name]; found != nil && p.Label == "STATE" {
 			t.Encrypted, t.Unreadable = found["encrypted"] == "yes", found["unreadable"] == "yes"
 			t.Cluster, t.ClusterID, t.Endpoint, t.Hostname = plain(found["cluster"]), plain(found["id"]), plain(found["endpoint"]), plain(found["hostname"])
-			t.Nameless = found["config"] == "yes" && t.Cluster == "" && t.ClusterID == ""
+			t.NoClusterName = found["config"] == "yes" && t.Cluster == "" && t.ClusterID == ""
 		}
 	}
 	if !is {

@@ -91,14 +91,14 @@ func TestDisksAreToldWithoutUdev(t *testing.T) {
 		t.Errorf("names: %q %q, %q", a.WWID, a.Serial, b.Serial)
 	}
 	want := fleet.Partition{
-		Number: 1, Name: "sda1", Label: "EFI System Partition", Type: fleet.TypeEFI, UUID: "c6d2ce00-0001-4002-8003-000000000004", SizeBytes: 104857600, FSType: "vfat", FSLabel: "EFI", FSUUID: "7B77-95E7",
+		Number: 1, Name: "sda1", Label: "EFI System Partition", Type: fleet.PartitionTypeEFI, UUID: "c6d2ce00-0001-4002-8003-000000000004", SizeBytes: 104857600, FSType: "vfat", FSLabel: "EFI", FSUUID: "7B77-95E7",
 	}
 	got := a.Partitions[0]
 	if strings.Join(got.Loaders, " ") != "EFI/BOOT EFI/debian" {
 		t.Errorf("loaders %v", got.Loaders)
 	}
 
-	if got.Loaders = nil; got.Label != want.Label || got.Type != want.Type || got.UUID != want.UUID || got.FSType != want.FSType || !got.EFI() {
+	if got.Loaders = nil; got.Label != want.Label || got.Type != want.Type || got.UUID != want.UUID || got.FSType != want.FSType || !got.IsEFI() {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if kind := a.Partitions[2].FSType; kind != "ext4+zfs_member" {
@@ -108,7 +108,7 @@ func TestDisksAreToldWithoutUdev(t *testing.T) {
 	if len(f.Arrays) != 2 || f.Arrays[1].Kind != "zfs" || f.Arrays[0].Name != "vg0" || f.Arrays[0].Missing != 1 || f.Arrays[0].Members[0] != "sda2" {
 		t.Errorf("arrays %+v", f.Arrays)
 	}
-	if b.Blank() || b.Signatures[0] != "xfs" {
+	if b.IsBlank() || b.Signatures[0] != "xfs" {
 		t.Errorf("a file system without a partition table: %+v", b)
 	}
 }

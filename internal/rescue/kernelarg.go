@@ -82,7 +82,7 @@ func kernelArgument(image Image, argument, out string) (a KernelArgument, err er
 				a.Codeless = uefi
 			case !ours:
 				return a, fleet.Errorf(fleet.Refused, "the image's %s has a kernel argument of its own, %s, which cannot be changed", name, sealed).
-					Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("make the image without talos.config, or with exactly %s", argument)
+					WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("make the image without talos.config, or with exactly %s", argument)
 			}
 			unified, places = true, append(places, name+" itself")
 		}
@@ -90,7 +90,7 @@ func kernelArgument(image Image, argument, out string) (a KernelArgument, err er
 
 	if boots := grub || uefi && unified; !boots {
 		return a, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot by %s: it has %s", image.Disk.ID(), image.Firmware, orNothing(places)).
-			Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("use an image for this firmware, such as the factory's metal image")
+			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("use an image for this firmware, such as the factory's metal image")
 	}
 	a.Where = strings.Join(places, " and ")
 	return a, nil

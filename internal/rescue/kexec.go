@@ -114,27 +114,27 @@ func (k Kernel) Unable(st WriteStatus) bool { return st.Exit == exitKexec || st.
 
 // Err says why loading ended without success, nil if it was one or goes on.
 func (k Kernel) Err(st WriteStatus) error {
-	last := strings.NewReplacer(k.URL, fleet.ShownURL(k.URL), k.Initramfs, fleet.ShownURL(k.Initramfs)).Replace(st.Log[strings.LastIndex(st.Log, "\n")+1:])
+	last := strings.NewReplacer(k.URL, fleet.RedactURL(k.URL), k.Initramfs, fleet.RedactURL(k.Initramfs)).Replace(st.Log[strings.LastIndex(st.Log, "\n")+1:])
 	switch {
 	case st.Exit == 0 || st.Running:
 		return nil
 	case st.Exit < 0:
-		return fleet.Errorf(fleet.Unavailable, "loading %s was killed while %s", fleet.ShownURL(k.URL), st.Phase).
-			Because(fleet.Cause{Code: fleet.CodeRescueLost}).
+		return fleet.Errorf(fleet.Unavailable, "loading %s was killed while %s", fleet.RedactURL(k.URL), st.Phase).
+			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).
 			WithHint("somebody stopped it in the rescue system, or its memory ran out: dmesg there says which; retry the operation")
 	case last == "":
-		last = fmt.Sprintf("loading %s stopped while %s: exit status %d", fleet.ShownURL(k.URL), st.Phase, st.Exit)
+		last = fmt.Sprintf("loading %s stopped while %s: exit status %d", fleet.RedactURL(k.URL), st.Phase, st.Exit)
 	}
 	switch st.Exit {
 	case exitKexec, exitMemory:
-		return fleet.Errorf(fleet.Refused, "%s", last).Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: --boot image")
+		return fleet.Errorf(fleet.Refused, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: --boot image")
 	case exitNoImage:
-		return fleet.Errorf(fleet.Unavailable, "%s", last).Because(fleet.Cause{Code: fleet.CodeImageSilent}).WithHint("check that the server can reach it; then retry the operation")
+		return fleet.Errorf(fleet.Unavailable, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).WithHint("check that the server can reach it; then retry the operation")
 	}
 	if known, ok := failures[st.Exit]; ok {
-		return fleet.Errorf(known.kind, "%s", last).Because(fleet.Cause{Code: known.code, Disks: []fleet.Disk{k.Disk}}).WithHint("%s", known.hint)
+		return fleet.Errorf(known.kind, "%s", last).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{k.Disk}}).WithHint("%s", known.hint)
 	}
-	return fleet.Errorf(fleet.Refused, "%s", last).Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the log is in %s/log in the rescue system; retry the operation", dir)
+	return fleet.Errorf(fleet.Refused, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the log is in %s/log in the rescue system; retry the operation", dir)
 }
 
 // StartKernel starts the kernel that was loaded for a token, a moment from now: the connection ends first.
@@ -143,7 +143,7 @@ func (s *Session) StartKernel(ctx context.Context, token string) error {
 	exit := &ExitError{}
 	if errors.As(err, &exit) && exit.Code == exitKexec {
 		return fleet.Errorf(fleet.Refused, "server %s has no kernel of this operation in memory", s.server).
-			Because(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("it was booted since: retry the operation")
+			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("it was booted since: retry the operation")
 	}
 	return err
 }

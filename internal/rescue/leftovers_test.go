@@ -105,7 +105,7 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 	}
 
 	for _, p := range other.Partitions { // as a look leaves it that breaks off with its connection
-		if p.EFI() {
+		if p.IsEFI() {
 			r.shell(t, "mkdir -p /tmp/look && mount -o ro /dev/"+p.Name+" /tmp/look")
 		}
 	}

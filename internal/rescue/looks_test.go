@@ -29,7 +29,7 @@ func TestLooksDoNotDisturbEachOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	system, old := want.Disks[0].Partitions[0].System, want.Disks[1].Talos
-	if system == nil || system.Name != "Debian GNU/Linux 12" || system.Used != "" || old == nil || old.Cluster != "old" {
+	if system == nil || system.Name != "Debian GNU/Linux 12" || system.SignOfUse != "" || old == nil || old.Cluster != "old" {
 		t.Fatalf("it found %+v and %+v", system, old)
 	}
 

@@ -113,7 +113,7 @@ func (s *Session) checkMeta(ctx context.Context, d fleet.Disk, p partition, valu
 	for key, want := range values {
 		if got[key] != want {
 			return got, fleet.Errorf(fleet.Unavailable, "META of disk %s: value %#x reads back wrong", d.ID(), key).
-				Because(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
+				WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
 				WithHint("the disk may be failing: smartctl in the rescue system says more")
 		}
 	}

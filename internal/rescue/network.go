@@ -50,7 +50,7 @@ func StaticNetwork(server string, facts fleet.Facts, atHetzner bool) (Network, e
 	nic, ok := mainNIC(facts)
 	if !ok {
 		return Network{}, fleet.Errorf(fleet.Refused, "server %s: no interface of its rescue system has a public address to make static", server).
-			Because(fleet.Cause{Code: fleet.CodeNetwork}).
+			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).
 			WithHint("install it without a static network, if something there answers DHCP")
 	}
 

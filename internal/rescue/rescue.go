@@ -62,7 +62,7 @@ func (s *Session) isRescue(sections map[string]string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s: what answers calls itself %q and is not Hetzner's rescue system", s.server, sections["hostname"]).
-		Because(fleet.Cause{Code: fleet.CodeNoRescue}).
+		WithCause(fleet.Cause{Code: fleet.CodeNoRescue}).
 		WithHint("the boot order may prefer the disk over the network, or the activation lapsed; order the operation again")
 }
 

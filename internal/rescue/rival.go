@@ -56,11 +56,11 @@ func (s *Session) Release(ctx context.Context, d fleet.Disk) ([]string, error) {
 	exit := &ExitError{}
 	if errors.As(err, &exit) && exit.Code == exitHeld {
 		return nil, fleet.Errorf(fleet.Refused, "%w: nothing was written", err).
-			Because(fleet.Cause{Code: fleet.CodeDiskHeld}).
+			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
 			WithHint("log in to the rescue system, stop what is on the disk (lsblk shows it), then retry the operation")
 	}
 	if errors.As(err, &exit) && exit.Code == exitNoDisk {
-		return nil, fleet.Errorf(fleet.Refused, "%w", err).Because(fleet.Cause{Code: fleet.CodeNoDisk}).WithHint("disk names change between boots: retry the operation")
+		return nil, fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeNoDisk}).WithHint("disk names change between boots: retry the operation")
 	}
 	return slices.Collect(linesOf(out)), err
 }

@@ -62,7 +62,7 @@ func (s *Session) start(ctx context.Context, script, token string, args ...strin
 	exit := &ExitError{}
 	if errors.As(err, &exit) && exit.Code == exitBusy {
 		return fleet.Errorf(fleet.Conflict, "server %s: another operation writes its disk", s.server).
-			Because(fleet.Cause{Code: fleet.CodeDiskHeld}).
+			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
 			WithHint("wait until it ends. A new install boots the rescue system again, which stops it")
 	}
 	return s.full(err)
@@ -87,7 +87,7 @@ func (s *Session) full(err error) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "the rescue system of server %s has no memory left for files in %s: %w", s.server, dir, err).
-		Because(fleet.Cause{Code: fleet.CodeTools}).
+		WithCause(fleet.Cause{Code: fleet.CodeTools}).
 		WithHint("free memory there (df -h %s), or retry the operation: it boots the rescue system again", dir)
 }
 
@@ -99,8 +99,8 @@ func formatOf(url string) (string, error) {
 			return format, nil
 		}
 	}
-	return "", fleet.Errorf(fleet.Invalid, "image %s is of an unknown form", fleet.ShownURL(url)).
-		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("use a .raw, .raw.zst, .raw.xz or .raw.gz file")
+	return "", fleet.Errorf(fleet.Invalid, "image %s is of an unknown form", fleet.RedactURL(url)).
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("use a .raw, .raw.zst, .raw.xz or .raw.gz file")
 }
 
 // WriteStatus is how a write stands.
@@ -243,7 +243,7 @@ func (s *Session) CallOff(ctx context.Context, token string) (untouched bool, er
 // Err says why a write that ended was no success, nil if it was or goes on. A write that neither runs nor ended
 // was killed.
 func (st WriteStatus) Err(w Write) error {
-	last := strings.ReplaceAll(st.Log[strings.LastIndex(st.Log, "\n")+1:], w.URL, fleet.ShownURL(w.URL))
+	last := strings.ReplaceAll(st.Log[strings.LastIndex(st.Log, "\n")+1:], w.URL, fleet.RedactURL(w.URL))
 	switch {
 	case st.Exit == 0 || st.Running:
 		return nil
@@ -251,15 +251,15 @@ func (st WriteStatus) Err(w Write) error {
 		last = fmt.Sprintf("exit status %d", st.Exit)
 	}
 	if known, ok := failures[st.Exit]; ok {
-		return fleet.Errorf(known.kind, "%s", last).Because(fleet.Cause{Code: known.code, Disks: []fleet.Disk{w.Disk}}).WithHint("%s", known.hint)
+		return fleet.Errorf(known.kind, "%s", last).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{w.Disk}}).WithHint("%s", known.hint)
 	}
 	if st.Exit > 0 {
 		return fleet.Errorf(fleet.Refused, "write to disk %s stopped while %s: %s", w.Disk.ID(), st.Phase, last).
-			Because(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{w.Disk}}).
+			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{w.Disk}}).
 			WithHint("if the disk failed, ask Hetzner to exchange it (serial number %s); else retry the operation", w.Disk.Serial)
 	}
 	return fleet.Errorf(fleet.Unavailable, "write to disk %s was killed while %s", w.Disk.ID(), st.Phase).
-		Because(fleet.Cause{Code: fleet.CodeRescueLost}).
+		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).
 		WithHint("somebody stopped it in the rescue system, or its memory ran out: dmesg there says which; retry the operation")
 }
 
@@ -270,7 +270,7 @@ var failures = map[int]struct {
 	hint string
 }{
 	exitChecksum: {fleet.Refused, fleet.CodeChecksum, "check the checksum that was given, or whether the file was replaced; then retry the operation"},
-	exitNoImage:  {fleet.Unavailable, fleet.CodeImageSilent, "check the image's address, and that the server can reach it; then retry the operation"},
+	exitNoImage:  {fleet.Unavailable, fleet.CodeImageUnreachable, "check the image's address, and that the server can reach it; then retry the operation"},
 	exitNoDisk:   {fleet.Refused, fleet.CodeNoDisk, "disk names change between boots, and disks that fail disappear (dmesg in the rescue system says it): retry the operation"},
 	exitHeld:     {fleet.Refused, fleet.CodeDiskHeld, "log in to the rescue system, stop what is on the disk (lsblk shows it), then retry the operation"},
 	exitSmall:    {fleet.Refused, fleet.CodeImage, "assign a larger disk, or use another image"},

@@ -25,7 +25,7 @@ type ServerBrief struct {
 	Looked              bool   // it told what it has
 	Differs             int    // fields of the machine config that its node runs, from the settings
 	DiffersSince        time.Time
-	AtReboot            fleet.AtReboot // settings that its node does not follow before its next boot
+	AtReboot            fleet.PendingReboot // settings that its node does not follow before its next boot
 	Cores               int
 	MemoryBytes         int64
 	DiskBytes           int64 // of all its disks
@@ -35,7 +35,7 @@ type ServerBrief struct {
 func (b ServerBrief) Server() fleet.Server {
 	return fleet.Server{
 		ID: b.ID, AccountID: b.AccountID, Name: b.Name, Provider: b.Provider, Product: b.Product, Location: b.Location, Cancelled: b.Cancelled, MissingAt: b.MissingAt,
-		State: b.State, StateSince: b.StateSince, StateWhy: b.StateWhy,
+		State: b.State, StateSince: b.StateSince, StateReason: b.StateWhy,
 		Assignment: fleet.Assignment{ClusterID: b.ClusterID, Role: b.Role, Hostname: b.Hostname, Draft: b.Draft},
 	}
 }

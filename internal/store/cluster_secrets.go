@@ -23,12 +23,12 @@ func (e *Edit) ReplaceSecrets(ctx context.Context, clusterID string, secrets []b
 func (s *Store) SetAuthorities(ctx context.Context, was, c fleet.Cluster) error {
 	return s.write(ctx, "write the authorities of cluster "+c.Name, func(t *tx) error {
 		var accepts []byte
-		if len(c.Accepts) > 0 {
-			accepts = s.seal(c.Accepts, "clusters", "accepts", c.ID)
+		if len(c.AcceptedSecrets) > 0 {
+			accepts = s.seal(c.AcceptedSecrets, "clusters", "accepts", c.ID)
 		}
 		n, err := affected(t.ExecContext(ctx, `
 			UPDATE clusters SET secrets = $2, accepts = $3, former = $4 WHERE id = $1 AND former = $5 AND (accepts IS NOT NULL) = $6`,
-			c.ID, s.seal(c.Secrets, "clusters", "secrets", c.ID), accepts, c.Former, was.Former, len(was.Accepts) > 0))
+			c.ID, s.seal(c.Secrets, "clusters", "secrets", c.ID), accepts, c.FormerCAs, was.FormerCAs, len(was.AcceptedSecrets) > 0))
 		t.changed("clusters", c.ID)
 		if err == nil && n == 0 {
 			return fleet.Errorf(fleet.Conflict, "the certificate authorities of cluster %s were just changed by somebody else", c.Name).WithHint("look at it again")

@@ -46,8 +46,8 @@ func (s *Store) clusterColumns(c *fleet.Cluster) columns {
 	return append(s.clusterInsertColumns(c), columns{
 		aheadColumn(c),
 		{"health", document{&c.Health}},
-		s.secretColumn("clusters", "accepts", &c.ID, &c.Accepts),
-		{"former", &c.Former},
+		s.secretColumn("clusters", "accepts", &c.ID, &c.AcceptedSecrets),
+		{"former", &c.FormerCAs},
 	}...)
 }
 
@@ -134,7 +134,7 @@ func (s *Store) RemoveCluster(ctx context.Context, id string) error {
 		if _, err := t.ExecContext(ctx, `DELETE FROM rules WHERE cluster_id = $1`, id); err != nil {
 			return err
 		}
-		for owner, scope := range map[string]fleet.Scope{id: fleet.ScopeCluster, fleet.RoleOwner(id, fleet.ControlPlane): fleet.ScopeRole, fleet.RoleOwner(id, fleet.Worker): fleet.ScopeRole} {
+		for owner, scope := range map[string]fleet.Scope{id: fleet.ScopeCluster, fleet.RoleOwnerID(id, fleet.ControlPlane): fleet.ScopeRole, fleet.RoleOwnerID(id, fleet.Worker): fleet.ScopeRole} {
 			if err := removeLayers(ctx, t, scope, owner); err != nil {
 				return err
 			}

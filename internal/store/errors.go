@@ -146,7 +146,7 @@ var namesOf = map[string]string{
 func (s *Store) nearest(ctx context.Context, err error, what, ref string) error {
 	if query := namesOf[what]; query != "" && fleet.KindOf(err) == fleet.NotFound {
 		names, failed := list(ctx, s.reader, scanName, query)
-		if near := fleet.Nearest(ref, names); failed == nil && len(near) > 0 {
+		if near := fleet.SimilarWords(ref, names); failed == nil && len(near) > 0 {
 			return fleet.Errorf(fleet.NotFound, "%w", err).WithHint("did you mean %s?", strings.Join(near, " or "))
 		}
 	}

@@ -104,7 +104,7 @@ func (s *Store) EtcdSnapshot(ctx context.Context, id string) (fleet.EtcdSnapshot
 }
 
 func noSnapshot(id string) error {
-	return fleet.Errorf(fleet.NotFound, "there is no snapshot %s of etcd: one is kept for %s", id, fleet.InWords(snapshotsKept))
+	return fleet.Errorf(fleet.NotFound, "there is no snapshot %s of etcd: one is kept for %s", id, fleet.FormatDuration(snapshotsKept))
 }
 
 func snapshotColumns(e *fleet.EtcdSnapshot) columns {
@@ -114,7 +114,7 @@ func snapshotColumns(e *fleet.EtcdSnapshot) columns {
 		{"source", &e.Source},
 		{"revision", &e.Revision},
 		{"size", &e.Size},
-		{"hashed", intBool{&e.Hashed}},
+		{"hashed", intBool{&e.HasChecksum}},
 		{"made_at", moment{&e.MadeAt}},
 	}
 }

@@ -25,13 +25,13 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 		data := make([]byte, 2<<20+17)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 
-		kept := must(s.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "cp-1", Revision: 7, Hashed: true}, iotest.HalfReader(bytes.NewReader(data))))(t)
+		kept := must(s.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "cp-1", Revision: 7, HasChecksum: true}, iotest.HalfReader(bytes.NewReader(data))))(t)
 		cut := io.MultiReader(bytes.NewReader(data[:2<<20]), iotest.ErrReader(errors.New("cut off")))
 		if _, err := s.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, cut); err == nil {
 			t.Error("a snapshot that was cut off was kept")
 		}
 		all := must(s.EtcdSnapshots(t.Context(), c.ID))(t)
-		if len(all) != 1 || all[0] != kept || kept.Size != int64(len(data)) || kept.Revision != 7 || !kept.Hashed {
+		if len(all) != 1 || all[0] != kept || kept.Size != int64(len(data)) || kept.Revision != 7 || !kept.HasChecksum {
 			t.Fatalf("there are %+v, kept was %+v", all, kept)
 		}
 

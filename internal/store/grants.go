@@ -15,7 +15,7 @@ const grantColumns = `id, cluster_id, what, at, until`
 
 func scanGrant(r row) (g fleet.Grant, err error) {
 	var id, cluster string
-	err = r.Scan(&id, &cluster, document{&g}, moment{&g.At}, moment{&g.Until})
+	err = r.Scan(&id, &cluster, document{&g}, moment{&g.At}, moment{&g.ExpiresAt})
 	g.ID, g.ClusterID = id, cluster
 	return g, err
 }
@@ -33,7 +33,7 @@ func (s *Store) AddGrant(ctx context.Context, g fleet.Grant) error {
 			return err
 		}
 		_, err := t.ExecContext(ctx, `INSERT INTO grants (`+grantColumns+`) VALUES ($1, $2, $3, $4, $5)`,
-			g.ID, g.ClusterID, encode(g), micros(s.now()), micros(g.Until))
+			g.ID, g.ClusterID, encode(g), micros(s.now()), micros(g.ExpiresAt))
 		t.changed("clusters", g.ClusterID)
 		return err
 	})
@@ -52,7 +52,7 @@ func (s *Store) EndGrants(ctx context.Context, clusterID string, opens []fleet.A
 			return err
 		}
 		for _, g := range all {
-			if !slices.Contains(opens, g.Opens) {
+			if !slices.Contains(opens, g.API) {
 				continue
 			}
 			if _, err := t.ExecContext(ctx, `UPDATE grants SET until = $2 WHERE id = $1`, g.ID, micros(s.now())); err != nil {

@@ -122,7 +122,7 @@ func TestAConfigMadeBeforeAChangeIsNotHandedOver(t *testing.T) {
 				must(0, s.UpdateSchematic(ctx, fleet.Schematic{ID: schematic.ID, Name: "plain", YAML: "a: b"}))(t)
 			}, true},
 			{"patches of its cluster", layer(fleet.ScopeCluster, c.ID), true},
-			{"patches of a role", layer(fleet.ScopeRole, fleet.RoleOwner(c.ID, fleet.Worker)), true},
+			{"patches of a role", layer(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.Worker)), true},
 			{"patches of a config", layer(fleet.ScopeConfig, config.ID), true},
 			{"patches of its own", layer(fleet.ScopeServer, id), true},
 			{"its state", func() { must(0, s.SetState(ctx, id, fleet.Known, fleet.Installing))(t) }, false},

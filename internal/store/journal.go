@@ -47,10 +47,10 @@ func (s *Store) busy(ctx context.Context, op fleet.Operation, err error) error {
 			WithHint("try again")
 	case op.ServerID != "":
 		return fleet.Errorf(fleet.Conflict, "server %s is busy with %s (operation %s, %s)", called(ctx, s.writer, "servers", op.ServerID), other.Kind, other.ID, other.State).
-			WithHint("wait for it, or cancel it: %s", fleet.Do("operation cancel", other.ID))
+			WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", other.ID))
 	}
 	return fleet.Errorf(fleet.Conflict, "cluster %s is busy with %s (operation %s, %s)", called(ctx, s.writer, "clusters", op.ClusterID), other.Kind, other.ID, other.State).
-		WithHint("wait for it, or cancel it: %s", fleet.Do("operation cancel", other.ID))
+		WithHint("wait for it, or cancel it: %s", fleet.Command("operation cancel", other.ID))
 }
 
 // called is the name of a server or cluster, as people know it; its id if it has none any more.

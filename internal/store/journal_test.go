@@ -51,8 +51,8 @@ func mustWrite(t testing.TB, s *store.Store, c workflow.Claim, change workflow.C
 func ptr[T any](v T) *T { return &v }
 
 func TestOperationIsKeptWhole(t *testing.T) {
-	sure := fleet.Question{Text: "sure?", Title: "sure", Answers: []string{"S1", "S2"}, All: true, Disks: []fleet.AskedDisk{{Name: "S1", Disk: fleet.Disk{Serial: "S1"}, Lost: true, Becomes: []string{"gpt"}}}}
-	why := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Ways: []fleet.Way{fleet.Do("server assign", "db-1", "--disk", "WWID")}}
+	sure := fleet.Question{Text: "sure?", Title: "sure", Answers: []string{"S1", "S2"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", Disk: fleet.Disk{Serial: "S1"}, LosesData: true, Effects: []string{"gpt"}}}}
+	why := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Remedies: []fleet.Remedy{fleet.Command("server assign", "db-1", "--disk", "WWID")}}
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		op := operation("s1", "", "server.install")
 		op.ParentID, op.Steps = "p1", []fleet.OperationStep{{Name: "b", State: fleet.Pending}, {Name: "a", State: fleet.Pending}}

@@ -9,7 +9,7 @@ import (
 
 // SetKubernetes notes which Kubernetes a cluster has, which is wanted, and which parts are ahead. fleet.Conflict when somebody else has noted
 // or wanted another version since was was read.
-func (s *Store) SetKubernetes(ctx context.Context, was fleet.Cluster, version, wanted string, ahead fleet.Ahead) error {
+func (s *Store) SetKubernetes(ctx context.Context, was fleet.Cluster, version, wanted string, ahead fleet.KubernetesUpgrade) error {
 	return s.write(ctx, "note the Kubernetes of cluster "+was.Name, func(t *tx) error {
 		n, err := affected(t.ExecContext(ctx, `
 			UPDATE clusters SET kubernetes_version = $3, wanted_kubernetes = $4, kubernetes_ahead = $5
@@ -26,7 +26,7 @@ func (s *Store) SetKubernetes(ctx context.Context, was fleet.Cluster, version, w
 	})
 }
 
-func encodeAhead(a fleet.Ahead) string {
+func encodeAhead(a fleet.KubernetesUpgrade) string {
 	if a.Version == "" {
 		return ""
 	}
@@ -39,9 +39,9 @@ func aheadColumn(c *fleet.Cluster) column { return column{"kubernetes_ahead", ah
 type aheadAdapter struct{ c *fleet.Cluster }
 
 func (a aheadAdapter) Scan(v any) error {
-	err := document{&a.c.KubernetesAhead}.Scan(v)
-	a.c.KubernetesAhead = a.c.WantedAhead() // earlier releases left parts ahead when an upgrade was given up
+	err := document{&a.c.KubernetesUpgrade}.Scan(v)
+	a.c.KubernetesUpgrade = a.c.WantedKubernetesUpgrade() // earlier releases left parts ahead when an upgrade was given up
 	return err
 }
 
-func (a aheadAdapter) Value() (driver.Value, error) { return encodeAhead(a.c.KubernetesAhead), nil }
+func (a aheadAdapter) Value() (driver.Value, error) { return encodeAhead(a.c.KubernetesUpgrade), nil }

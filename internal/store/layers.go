@@ -43,9 +43,9 @@ func decodeContents(body []byte) (fleet.Contents, error) {
 		InstallImage: read.InstallImage, KubernetesVersion: read.KubernetesVersion, KubeSpan: read.KubeSpan,
 		Patches: read.Patches, Variables: read.Variables,
 	}
-	c.SetText(fleet.PatchControlPlane, first(read.PatchControlPlane, c.Text(fleet.PatchControlPlane)))
-	c.SetText(fleet.PatchWorker, first(read.PatchWorker, c.Text(fleet.PatchWorker)))
-	c.SetText(fleet.PatchAll, first(read.PatchAll, c.Text(fleet.PatchAll)))
+	c.SetPatchText(fleet.PatchControlPlane, first(read.PatchControlPlane, c.PatchText(fleet.PatchControlPlane)))
+	c.SetPatchText(fleet.PatchWorker, first(read.PatchWorker, c.PatchText(fleet.PatchWorker)))
+	c.SetPatchText(fleet.PatchAll, first(read.PatchAll, c.PatchText(fleet.PatchAll)))
 	return c, nil
 }
 
@@ -299,7 +299,7 @@ func (s *Store) moveServerPatches(ctx context.Context, t *tx) error {
 	e := &Edit{s: s, t: t}
 	for _, p := range all {
 		var c fleet.Contents
-		c.SetText(fleet.PatchOwn, p.text)
+		c.SetPatchText(fleet.PatchOwn, p.text)
 		_, err := e.Layer(ctx, LayerEdit{Scope: fleet.ScopeServer, OwnerID: p.id, Contents: c, Verb: VerbSave, Actor: "talos-manager", Why: "its patch moved here"})
 		if err != nil {
 			return err

@@ -64,7 +64,7 @@ func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
 			t.Errorf("a new draft: %+v", again)
 		}
 		done := must(edit(t, s, store.VerbPublish, two.Revision, "three"))(t)
-		if done.Draft != "" || done.Revision != again.Draft || done.Text("all") != "three" {
+		if done.Draft != "" || done.Revision != again.Draft || done.PatchText("all") != "three" {
 			t.Errorf("published: %+v", done)
 		}
 		must(edit(t, s, store.VerbDraft, "", "four"))(t)
@@ -74,7 +74,7 @@ func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
 		var got []string
 		history := must(s.LayerHistory(ctx, fleet.ScopeCluster, "c"))(t)
 		for _, r := range history {
-			got = append(got, r.Verb+" "+r.Contents.Text("all")+" "+r.Actor+" "+r.Why)
+			got = append(got, r.Verb+" "+r.Contents.PatchText("all")+" "+r.Actor+" "+r.Why)
 		}
 		wanted := []string{"draft one ada why one", "save two ada why two", "draft three ada why three", "publish three ada why three", "draft four ada why four", "discard four ada why "}
 		if diff := cmp.Diff(wanted, got); diff != "" {
@@ -133,7 +133,7 @@ func TestRecordsAreReadAsTheyAre(t *testing.T) {
 		c := mustCluster(t, s, "prod")
 		config := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: patched("one")}, "ada"))(t)
 		first := must(s.Records(ctx, nil))(t)
-		if first.Clusters[c.ID].Name != "prod" || first.Configs[config.ID].Text("all") != "one" || first.Configs[config.ID].Revision != config.Revision {
+		if first.Clusters[c.ID].Name != "prod" || first.Configs[config.ID].PatchText("all") != "one" || first.Configs[config.ID].Revision != config.Revision {
 			t.Errorf("records %+v", first)
 		}
 		for i := range 30 { // more than are read one by one
@@ -144,14 +144,14 @@ func TestRecordsAreReadAsTheyAre(t *testing.T) {
 		}
 		must(edit(t, s, store.VerbDraft, "", "draft"))(t)
 		second := must(s.Records(ctx, first))(t)
-		if l := second.Layer(fleet.ScopeServer, "c"); l.Text("all") != "c" {
+		if l := second.Layer(fleet.ScopeServer, "c"); l.PatchText("all") != "c" {
 			t.Errorf("layer %+v", l)
 		}
 		if n := len(second.Layers("")); n != 32 || len(second.Layers(fleet.ScopeServer)) != 30 {
 			t.Errorf("%d layers", n)
 		}
 		draft, ok := second.ContentsOf(second.Layer(fleet.ScopeCluster, "c").Draft)
-		if !ok || draft.Text("all") != "draft" {
+		if !ok || draft.PatchText("all") != "draft" {
 			t.Errorf("draft %+v", draft)
 		}
 		if len(first.Layers("")) != 1 {
@@ -169,7 +169,7 @@ func TestLayersGoWithTheirOwner(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := mustCluster(t, s, "prod")
-		owners := map[string]fleet.Scope{c.ID: fleet.ScopeCluster, fleet.RoleOwner(c.ID, fleet.Worker): fleet.ScopeRole, fleet.RoleOwner(c.ID, fleet.ControlPlane): fleet.ScopeRole}
+		owners := map[string]fleet.Scope{c.ID: fleet.ScopeCluster, fleet.RoleOwnerID(c.ID, fleet.Worker): fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.ControlPlane): fleet.ScopeRole}
 		for owner, scope := range owners {
 			mustEdit(t, s, func(e *store.Edit) error {
 				_, err := e.Layer(ctx, store.LayerEdit{Scope: scope, OwnerID: owner, Verb: store.VerbSave, Contents: patched("x")})
@@ -219,13 +219,13 @@ func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 		if diff := cmp.Diff(fleet.Contents{KubeSpan: true, Patches: three}, config.Contents); diff != "" || config.Revision != "r1" {
 			t.Errorf("%s: config at %s (-want +got):\n%s", s.Adapter(), config.Revision, diff)
 		}
-		if old := must(s.Contents(t.Context(), "r2"))(t); old.Text("all") != "a: 2" {
+		if old := must(s.Contents(t.Context(), "r2"))(t); old.PatchText("all") != "a: 2" {
 			t.Errorf("old revision %+v", old)
 		}
 		if all := must(s.LayerRevisions(t.Context(), fleet.ScopeConfig, "cfg"))(t); len(all) != 2 || all[0].Actor != "bob" || all[1].Revision != "r2" {
 			t.Errorf("revisions %+v", all)
 		}
-		if own := must(s.Layer(t.Context(), fleet.ScopeServer, "s"))(t); own.Text(fleet.PatchOwn) != "d: 4" || own.Revision == "" {
+		if own := must(s.Layer(t.Context(), fleet.ScopeServer, "s"))(t); own.PatchText(fleet.PatchOwn) != "d: 4" || own.Revision == "" {
 			t.Errorf("the server's layer is %+v", own)
 		}
 		if server := must(s.Server(t.Context(), "db-1"))(t); server.Assignment.ConfigID != "cfg" || server.Assignment.Draft {

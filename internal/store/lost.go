@@ -6,7 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func lossColumns(l *fleet.Loss) columns {
+func lossColumns(l *fleet.LostRecord) columns {
 	return columns{
 		{"lost_at", moment{&l.At}},
 		{"lost_cluster_id", &l.ClusterID},
@@ -16,16 +16,16 @@ func lossColumns(l *fleet.Loss) columns {
 }
 
 // SetLost records that a server was given up as lost. The zero value takes that back.
-func (s *Store) SetLost(ctx context.Context, id string, loss fleet.Loss) error {
+func (s *Store) SetLost(ctx context.Context, id string, loss fleet.LostRecord) error {
 	return s.write(ctx, "note the loss of server "+id, func(t *tx) error { return setLost(ctx, t, id, loss) })
 }
 
 // SetLost is Store.SetLost as a part of an edit.
-func (e *Edit) SetLost(ctx context.Context, id string, loss fleet.Loss) error {
+func (e *Edit) SetLost(ctx context.Context, id string, loss fleet.LostRecord) error {
 	return setLost(ctx, e.t, id, loss)
 }
 
-func setLost(ctx context.Context, t *tx, id string, loss fleet.Loss) error {
+func setLost(ctx context.Context, t *tx, id string, loss fleet.LostRecord) error {
 	n, err := t.update(ctx, "servers", id, lossColumns(&loss))
 	t.told("servers", id)
 	return one(n, err, "server", id)

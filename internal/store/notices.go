@@ -19,7 +19,7 @@ const (
 func scanNotice(r row) (n fleet.Notice, err error) {
 	var about string
 	err = r.Scan(&about, document{&n}, moment{&n.Since}, moment{&n.Until})
-	n.About = about
+	n.Key = about
 	return n, err
 }
 
@@ -34,7 +34,7 @@ func (s *Store) NoteNotices(ctx context.Context, now []fleet.Notice, over []stri
 	return s.write(ctx, "note what needs a person", func(t *tx) error {
 		for _, n := range now {
 			if _, err := t.ExecContext(ctx, `INSERT INTO notices (about, what, since, until) VALUES ($1, $2, $3, 0)
-				ON CONFLICT (about) DO UPDATE SET what = excluded.what, since = excluded.since, until = 0`, n.About, encode(n), micros(n.Since)); err != nil {
+				ON CONFLICT (about) DO UPDATE SET what = excluded.what, since = excluded.since, until = 0`, n.Key, encode(n), micros(n.Since)); err != nil {
 				return err
 			}
 		}
@@ -80,9 +80,9 @@ func (s *Store) ClaimTelling(ctx context.Context, notifierID string, notices []f
 	err = s.write(ctx, "take up to tell what needs a person", func(t *tx) error {
 		ours = nil
 		for _, notice := range notices {
-			args := []any{notifierID, notice.About, micros(s.now()), micros(s.now().Add(-tellingTakes))}
+			args := []any{notifierID, notice.Key, micros(s.now()), micros(s.now().Add(-tellingTakes))}
 			if !over {
-				args = append(args, notice.Grade)
+				args = append(args, notice.Severity)
 			}
 			n, err := affected(t.ExecContext(ctx, statement, args...))
 			if err != nil {
@@ -105,9 +105,9 @@ func (s *Store) ToldNow(ctx context.Context, notifierID string, notices []fleet.
 	}
 	return s.write(ctx, "note what was told", func(t *tx) error {
 		for _, notice := range notices {
-			args := []any{notifierID, notice.About, micros(s.now())}
+			args := []any{notifierID, notice.Key, micros(s.now())}
 			if !over {
-				args = append(args, notice.Grade)
+				args = append(args, notice.Severity)
 			}
 			if _, err := t.ExecContext(ctx, statement, args...); err != nil {
 				return err

@@ -14,7 +14,7 @@ import (
 func TestOneReplicaTells(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		people := must(s.CreateNotifier(t.Context(), fleet.Notifier{Name: "people", Kind: fleet.Slack, Address: "https://chat.example.com/x"}))(t)
-		disk := fleet.Notice{About: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second)}
+		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second)}
 		tell := func(why string, over bool, want int) {
 			t.Helper()
 			for _, times := range []int{want, 0} {
@@ -40,11 +40,11 @@ func TestOneReplicaTells(t *testing.T) {
 		}
 		tell("it is new", false, 1)
 		tell("it is known", false, 0)
-		disk.Grade = 1
+		disk.Severity = 1
 		tell("it is worse", false, 1)
-		disk.Grade = 0
+		disk.Severity = 0
 		tell("it is better", false, 0)
-		note(nil, disk.About)
+		note(nil, disk.Key)
 		tell("it is over", true, 1)
 		tell("it is still over", true, 0)
 	})

@@ -40,12 +40,12 @@ type notifierAdapter struct{ n *fleet.Notifier }
 func (a notifierAdapter) Scan(v any) error {
 	var rest notifierRest
 	err := document{&rest}.Scan(v)
-	a.n.Kind, a.n.Quiet, a.n.TimeZone, a.n.UrgentOnly = rest.Kind, rest.Quiet, rest.TimeZone, rest.UrgentOnly
+	a.n.Kind, a.n.QuietHours, a.n.TimeZone, a.n.UrgentOnly = rest.Kind, rest.Quiet, rest.TimeZone, rest.UrgentOnly
 	return err
 }
 
 func (a notifierAdapter) Value() (driver.Value, error) {
-	return encode(notifierRest{Kind: a.n.Kind, Quiet: a.n.Quiet, TimeZone: a.n.TimeZone, UrgentOnly: a.n.UrgentOnly}), nil
+	return encode(notifierRest{Kind: a.n.Kind, Quiet: a.n.QuietHours, TimeZone: a.n.TimeZone, UrgentOnly: a.n.UrgentOnly}), nil
 }
 
 // CreateNotifier writes a new one. fleet.Conflict when the name is taken.

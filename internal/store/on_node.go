@@ -21,8 +21,8 @@ func (s *Store) SetDiffers(ctx context.Context, id string, fields int, made stri
 }
 
 // SetAtReboot notes which settings a node does not follow before its next boot, unless somebody else has noted others since was was read.
-func (s *Store) SetAtReboot(ctx context.Context, id string, was, is fleet.AtReboot) error {
-	text := func(w fleet.AtReboot) string {
+func (s *Store) SetAtReboot(ctx context.Context, id string, was, is fleet.PendingReboot) error {
+	text := func(w fleet.PendingReboot) string {
 		if !w.Any() {
 			return ""
 		}

@@ -65,7 +65,7 @@ var ordering = sync.OnceValues(func() (*sqlite.Driver, error) {
 		NArgs: 1, Deterministic: true, VolatileArgs: true, // the key is a new string
 		Scalar: func(_ *sqlite.FunctionContext, args []driver.Value) (driver.Value, error) {
 			name, _ := args[0].(string)
-			return fleet.OrderKey(name), nil
+			return fleet.SortKey(name), nil
 		},
 	})
 })

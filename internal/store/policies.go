@@ -9,9 +9,9 @@ import (
 func scanPolicy(r row) (p fleet.Policy, err error) {
 	var cluster string
 	var revision int64
-	var course fleet.Course
+	var course fleet.PolicyProgress
 	err = r.Scan(&cluster, document{&p}, document{&course}, &revision)
-	p.ClusterID, p.Revision, p.Course = cluster, revision, course
+	p.ClusterID, p.Revision, p.Progress = cluster, revision, course
 	return p, err
 }
 
@@ -29,7 +29,7 @@ func (s *Store) SavePolicy(ctx context.Context, p fleet.Policy) (saved bool, err
 	err = s.write(ctx, "write the policy of cluster "+p.ClusterID, func(t *tx) error {
 		n, err := affected(t.ExecContext(ctx, `INSERT INTO policies (cluster_id, policy, course, revision) VALUES ($1, $2, $3, $4)
 			ON CONFLICT (cluster_id) DO UPDATE SET policy = excluded.policy, course = excluded.course, revision = excluded.revision WHERE policies.revision = $5`,
-			p.ClusterID, encode(p), encode(p.Course), p.Revision+1, p.Revision))
+			p.ClusterID, encode(p), encode(p.Progress), p.Revision+1, p.Revision))
 		if saved = n > 0; saved {
 			t.changed("policies", p.ClusterID)
 		}

@@ -54,4 +54,4 @@ func taken(err error, what, name string) error {
 func scanName(r row) (name string, err error) { return name, r.Scan(&name) }
 
 // some names at most five, and how many more there are.
-func some(names []string) string { return fleet.Some(names, 5) }
+func some(names []string) string { return fleet.JoinTruncated(names, 5) }

@@ -207,7 +207,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 			t.Errorf("config (-want +got):\n%s", diff)
 		}
 		change := first
-		change.SetText(fleet.PatchAll, "a: 2")
+		change.SetPatchText(fleet.PatchAll, "a: 2")
 		second := must(s.UpdateConfig(ctx, change, "bob"))(t)
 		if second.Revision == first.Revision || len(second.Revision) != 64 {
 			t.Errorf("revision %s after %s", second.Revision, first.Revision)
@@ -216,7 +216,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 		want(t, err, fleet.Conflict, "meanwhile")
 		same := must(s.UpdateConfig(ctx, second, "carol"))(t)
 		back := second
-		back.SetText(fleet.PatchAll, "a: 1")
+		back.SetPatchText(fleet.PatchAll, "a: 1")
 		back = must(s.UpdateConfig(ctx, back, "dan"))(t)
 		if same.Revision != second.Revision || back.Revision != first.Revision {
 			t.Error("equal contents have different revisions")
@@ -229,7 +229,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 			t.Errorf("who saved (-want +got):\n%s", diff)
 		}
 		must(0, s.RemoveConfig(ctx, first.ID))(t)
-		if old := must(s.Contents(ctx, second.Revision))(t); old.Text("all") != "a: 2" || old.Text("worker") != "c: 3" || !old.KubeSpan {
+		if old := must(s.Contents(ctx, second.Revision))(t); old.PatchText("all") != "a: 2" || old.PatchText("worker") != "c: 3" || !old.KubeSpan {
 			t.Errorf("the second revision reads %+v", old)
 		}
 		if n := len(must(s.LayerRevisions(ctx, fleet.ScopeConfig, first.ID))(t)); n != 3 {

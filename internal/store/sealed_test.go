@@ -52,7 +52,7 @@ func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *stor
 		claim := mustClaim(t, s, op.ID, "r", noon)
 		mustWrite(t, s, claim, workflow.Change{Release: true})
 		return []string{
-			account.Token, account.User, account.Password, string(cluster.Secrets), config.Text("all"), server.Text("all"),
+			account.Token, account.User, account.Password, string(cluster.Secrets), config.PatchText("all"), server.PatchText("all"),
 			string(sshKey.Private), string(claim.Input), string(claim.Values["code"]), must(s.EnsureSecret(ctx, "password", "another"))(t),
 			string(must(s.KeptForm(ctx, form))(t)), string(must(s.Volumes(ctx))(t)[v.ID]),
 		}

@@ -50,15 +50,15 @@ func serverColumns(v *fleet.Server) columns {
 		{"uuid_override", &v.UUIDOverride},
 		{"installed", document{&v.Installed}},
 		{"host_key", &v.HostKey},
-		{"ran_as", &v.RanAs},
+		{"ran_as", &v.LastNodeUUID},
 		{"talos_version", &v.TalosVersion},
 		{"kubernetes_version", &v.KubernetesVersion},
-		{"runs", &v.Runs},
+		{"runs", &v.ConfigHash},
 		{stateSince, moment{&v.StateSince}},
-		{stateWhy, &v.StateWhy},
-		{ifNode("differs", "0"), &v.Differs},
-		{ifNode("differs_since", "0"), moment{&v.DiffersSince}},
-		{ifNode("waits", "''"), document{&v.AtReboot}},
+		{stateWhy, &v.StateReason},
+		{ifNode("differs", "0"), &v.DriftedFields},
+		{ifNode("differs_since", "0"), moment{&v.DriftedSince}},
+		{ifNode("waits", "''"), document{&v.PendingReboot}},
 		{ifNode("config_form", "''"), &v.ConfigForm},
 		{ifNode("observed", "''"), document{&v.Observed}},
 	})
@@ -133,7 +133,7 @@ type ServerFilter struct {
 	IDs            []string
 	Role           fleet.Role
 	Location       string
-	Problem        fleet.Problem
+	Problem        fleet.ServerProblem
 	Power          fleet.Power
 	States         []fleet.State
 	Search         string // part of name, hostname, address, product, location or provider id, in any case
@@ -164,7 +164,7 @@ func (o ServerFilter) filter() filter {
 	if o.Unassigned {
 		f.and("cluster_id IS NULL")
 	}
-	if !o.IncludeMissing && !o.Problem.OfMissing() {
+	if !o.IncludeMissing && !o.Problem.IncludesMissing() {
 		f.and("missing_at = 0")
 	}
 
@@ -182,7 +182,7 @@ func (o ServerFilter) filter() filter {
 const goesBy = `(CASE WHEN uuid_override = '' THEN uuid ELSE uuid_override END)`
 
 // havingProblem is the condition of servers with a problem; one that nobody knows has no server.
-func havingProblem(p fleet.Problem) string {
+func havingProblem(p fleet.ServerProblem) string {
 	switch p {
 	case fleet.ProblemUUID: // an override is never a bad one; but two may have the same
 		return `((uuid_override = '' AND uuid_bad) OR ` + goesBy + ` IN (
@@ -259,14 +259,14 @@ func (s *Store) SetVersions(ctx context.Context, id, talos, kubernetes string) e
 }
 
 // SetInstalled notes what an install wrote on a server.
-func (s *Store) SetInstalled(ctx context.Context, id string, what fleet.Installed) error {
+func (s *Store) SetInstalled(ctx context.Context, id string, what fleet.InstallRecord) error {
 	return s.write(ctx, "note what was installed on server "+id, func(t *tx) error {
 		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL, observed = '' WHERE id = $1`, id, encode(what)))
 		t.changed("servers", id) // the config of a server that installs itself says where to
 		if err := one(n, err, "server", id); err != nil {
 			return err
 		}
-		return setLost(ctx, t, id, fleet.Loss{}) // the old system is gone
+		return setLost(ctx, t, id, fleet.LostRecord{}) // the old system is gone
 	})
 }
 
@@ -302,7 +302,7 @@ func (s *Store) setState(ctx context.Context, t *tx, id string, from, to fleet.S
 	}
 	t.told("servers", id)
 	if from == fleet.Installing && to == fleet.Configured { // also where Talos has installed itself
-		return setLost(ctx, t, id, fleet.Loss{})
+		return setLost(ctx, t, id, fleet.LostRecord{})
 	}
 	return nil
 }

@@ -186,8 +186,8 @@ func TestSinceWhenAServerIsInItsState(t *testing.T) {
 		since := func(why string) time.Time {
 			t.Helper()
 			got := must(s.Server(ctx, v.ID))(t)
-			if got.StateWhy != why {
-				t.Errorf("%s because %q, want %q", got.State, got.StateWhy, why)
+			if got.StateReason != why {
+				t.Errorf("%s because %q, want %q", got.State, got.StateReason, why)
 			}
 			return got.StateSince
 		}

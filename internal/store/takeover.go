@@ -11,7 +11,7 @@ import (
 // in which form its machine config is written.
 func (e *Edit) RunsAs(ctx context.Context, v fleet.Server) error {
 	n, err := e.t.update(ctx, "servers", v.ID, columns{
-		{"ran_as", strings.ToLower(v.RanAs)},
+		{"ran_as", strings.ToLower(v.LastNodeUUID)},
 		{"talos_version", v.TalosVersion},
 		{"kubernetes_version", v.KubernetesVersion},
 		{"config_form", v.ConfigForm},

@@ -11,16 +11,16 @@ import (
 const troublesKept = 90 * 24 * time.Hour
 
 // troubleStatus lists the columns that change while a trouble lasts.
-func troubleStatus(t *fleet.Trouble) columns {
+func troubleStatus(t *fleet.Fault) columns {
 	return columns{
-		{"why", &t.Why},
+		{"why", &t.Reason},
 		{"urgent", &t.Urgent},
 		{"hint", document{&t.Hint}},
 		{"stage", &t.Stage},
 	}
 }
 
-func troubleColumns(t *fleet.Trouble) columns {
+func troubleColumns(t *fleet.Fault) columns {
 	return append(troubleStatus(t), columns{
 		{"id", &t.ID},
 		{"cluster_id", &t.ClusterID},
@@ -34,30 +34,30 @@ func troubleColumns(t *fleet.Trouble) columns {
 
 // Troubles lists the confirmed troubles that a cluster has now; "" is every cluster. With a time it lists the history since then
 // instead: also what is over, and what was only seen. Open troubles come first, the worst before the others.
-func (s *Store) Troubles(ctx context.Context, clusterID string, since time.Time) ([]fleet.Trouble, error) {
+func (s *Store) Troubles(ctx context.Context, clusterID string, since time.Time) ([]fleet.Fault, error) {
 	f := filter{}
 	if clusterID != "" {
 		f.and("cluster_id = $?", clusterID)
 	}
 	if since.IsZero() {
-		f.and("until = 0 AND stage = $?", fleet.Confirmed)
+		f.and("until = 0 AND stage = $?", fleet.StageConfirmed)
 	} else {
 		f.and("(until = 0 OR until >= $?)", micros(since))
-		f.and("stage <> $?", fleet.Expected)
+		f.and("stage <> $?", fleet.StageExpected)
 	}
 	all, err := selectAll(ctx, s.reader, troubleColumns, `troubles`+f.where()+`
-		ORDER BY until <> 0, CASE WHEN until <> 0 THEN 2 WHEN look = '`+fleet.TroubleReturned+`' THEN 0 WHEN urgent THEN 1 ELSE 2 END, since DESC, id`, f.args...)
+		ORDER BY until <> 0, CASE WHEN until <> 0 THEN 2 WHEN look = '`+fleet.FaultReturned+`' THEN 0 WHEN urgent THEN 1 ELSE 2 END, since DESC, id`, f.args...)
 	return all, s.explain("list troubles of cluster "+clusterID, err)
 }
 
 // OpenTroubles lists the troubles of a cluster that have not ended, at whatever stage.
-func (s *Store) OpenTroubles(ctx context.Context, clusterID string) ([]fleet.Trouble, error) {
+func (s *Store) OpenTroubles(ctx context.Context, clusterID string) ([]fleet.Fault, error) {
 	all, err := selectAll(ctx, s.reader, troubleColumns, `troubles WHERE cluster_id = $1 AND until = 0`, clusterID)
 	return all, s.explain("list troubles of cluster "+clusterID, err)
 }
 
 // NoteTroubles writes down what has begun, what has changed, and the ids of what is over. An expected trouble that is over is deleted.
-func (s *Store) NoteTroubles(ctx context.Context, clusterID string, begun, changed []fleet.Trouble, over []string) error {
+func (s *Store) NoteTroubles(ctx context.Context, clusterID string, begun, changed []fleet.Fault, over []string) error {
 	if len(begun)+len(changed)+len(over) == 0 {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (s *Store) NoteTroubles(ctx context.Context, clusterID string, begun, chang
 			}
 		}
 		t.changed("clusters", clusterID)
-		_, err := t.ExecContext(ctx, `DELETE FROM troubles WHERE until <> 0 AND (until < $1 OR stage = $2)`, micros(s.now().Add(-troublesKept)), fleet.Expected)
+		_, err := t.ExecContext(ctx, `DELETE FROM troubles WHERE until <> 0 AND (until < $1 OR stage = $2)`, micros(s.now().Add(-troublesKept)), fleet.StageExpected)
 		return err
 	})
 }

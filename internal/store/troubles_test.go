@@ -14,23 +14,23 @@ func TestATroubleIsNotedOnce(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		c := must(s.CreateCluster(t.Context(), fleet.Cluster{Name: "prod", Endpoint: "https://192.0.2.1:6443"}))(t)
 		begun := time.Now().Add(-time.Hour)
-		full := fleet.Trouble{Node: "worker-1", Check: "disk /var", Why: "/var is 91 % full", Since: begun, Hint: fleet.Advise("see: %s", fleet.Do("server show", "worker-1"))}
-		note := func(begun []fleet.Trouble, over ...string) []fleet.Trouble {
+		full := fleet.Fault{Node: "worker-1", Check: "disk /var", Reason: "/var is 91 % full", Since: begun, Hint: fleet.Advicef("see: %s", fleet.Command("server show", "worker-1"))}
+		note := func(begun []fleet.Fault, over ...string) []fleet.Fault {
 			t.Helper()
 			if err := s.NoteTroubles(t.Context(), c.ID, begun, nil, over); err != nil {
 				t.Fatal(err)
 			}
 			return must(s.Troubles(t.Context(), c.ID, time.Now().Add(-time.Minute)))(t)
 		}
-		note([]fleet.Trouble{full})
-		all := note([]fleet.Trouble{full})
-		if len(all) != 1 || !all[0].Until.IsZero() || len(all[0].Hint.Ways) != 1 || !all[0].Same(fleet.Trouble{ClusterID: c.ID, Node: "worker-1", Check: "disk /var"}) {
+		note([]fleet.Fault{full})
+		all := note([]fleet.Fault{full})
+		if len(all) != 1 || !all[0].Until.IsZero() || len(all[0].Hint.Remedies) != 1 || !all[0].SameAs(fleet.Fault{ClusterID: c.ID, Node: "worker-1", Check: "disk /var"}) {
 			t.Fatalf("noted are %+v", all)
 		}
 		if all = note(nil, all[0].ID); len(all) != 1 || all[0].Until.IsZero() {
 			t.Errorf("over: %+v", all)
 		}
-		if all = note([]fleet.Trouble{full}); len(all) != 2 || !all[0].Until.IsZero() {
+		if all = note([]fleet.Fault{full}); len(all) != 2 || !all[0].Until.IsZero() {
 			t.Errorf("it comes back: %+v", all)
 		}
 		if now := must(s.Troubles(t.Context(), c.ID, time.Time{}))(t); len(now) != 1 {

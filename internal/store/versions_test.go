@@ -25,8 +25,8 @@ func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
 		}
 		is := func(c fleet.Cluster, talos, next, form string) {
 			t.Helper()
-			if c.TalosVersion != talos || c.NextTalos() != next || c.Form() != form {
-				t.Errorf("cluster %s runs %s, wants %s, has the form of %s", c.Name, c.TalosVersion, c.NextTalos(), c.Form())
+			if c.TalosVersion != talos || c.NextTalos() != next || c.ConfigFormVersion() != form {
+				t.Errorf("cluster %s runs %s, wants %s, has the form of %s", c.Name, c.TalosVersion, c.NextTalos(), c.ConfigFormVersion())
 			}
 		}
 

@@ -14,7 +14,7 @@ func TestVolumesAreKnownUntilTheyChange(t *testing.T) {
 		id, ctx := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0].ID, t.Context()
 		for why, forget := range map[string]func() error{
 			"they are about to change": func() error { return s.SetVolumes(ctx, id, nil) },
-			"an install":               func() error { return s.SetInstalled(ctx, id, fleet.Installed{}) },
+			"an install":               func() error { return s.SetInstalled(ctx, id, fleet.InstallRecord{}) },
 		} {
 			must(0, s.SetVolumes(ctx, id, []byte("machine: {}\n")))(t)
 			if all := must(s.Volumes(ctx))(t); string(all[id]) != "machine: {}\n" {

@@ -154,7 +154,7 @@ func TestAMachineInMaintenanceModeTellsWhatItIs(t *testing.T) {
 		t.Errorf("disk %+v", d)
 	}
 
-	if d.Blank() || !strings.Contains(strings.Join(d.Contents, ", "), "META") {
+	if d.IsBlank() || !strings.Contains(strings.Join(d.Contents, ", "), "META") {
 		t.Errorf("on it are %v", d.Contents)
 	}
 }

@@ -150,16 +150,16 @@ func (r *records) backups(ctx context.Context, c fleet.Cluster, set gauge) error
 	if err != nil {
 		return err
 	}
-	if made = fleet.NewestFirst(made, time.Now()); len(made) > 0 {
+	if made = fleet.FutureDatedLast(made, time.Now()); len(made) > 0 {
 		set(backups, float64(made[0].At.Unix()), c.Name)
 	}
 	plan, err := r.Store.BackupPlan(ctx, c.ID)
-	if err != nil || plan.Every == 0 || c.BootstrappedAt.IsZero() {
+	if err != nil || plan.Interval == 0 || c.BootstrappedAt.IsZero() {
 		return err
 	}
 	due := c.BootstrappedAt
 	if len(made) > 0 {
-		due = made[0].At.Add(plan.Every)
+		due = made[0].At.Add(plan.Interval)
 	}
 	set(backupDue, float64(due.Unix()), c.Name)
 	return nil

@@ -30,8 +30,8 @@ func (c *Case) ofInstalled(system fleet.Disk) (v Verdict) {
 	s.Assignment.InstallDisk = cmp.Or(s.Assignment.InstallDisk, system.ID())
 	if named, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks); err != nil || named.Name != system.Name {
 		v.Refusals = []error{fleet.Errorf(fleet.Refused, "Talos in maintenance mode on server %s is installed on disk %s, and would stay there: it does not install itself on another one", s.Name, name).
-			Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{system}}).
-			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Do("server assign", s.Name, "--disk", system.ID()), c.again())}
+			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{system}}).
+			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Name, "--disk", system.ID()), c.again())}
 		return v
 	}
 	if _, err := InstallDisk(s); err != nil {

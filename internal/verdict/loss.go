@@ -29,7 +29,7 @@ func losses(f fleet.Facts, chosen fleet.Disk, rivals []Rival, allowed func(fleet
 		all[i].Lines = append(all[i].Lines, line)
 	}
 
-	if !chosen.Blank() && !allowed(chosen) {
+	if !chosen.IsBlank() && !allowed(chosen) {
 		for _, line := range onIt(f, chosen) {
 			add(chosen, line)
 		}

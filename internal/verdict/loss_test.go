@@ -65,7 +65,7 @@ func TestEveryDiskThatLosesSomethingIsNamed(t *testing.T) {
 
 // A disk that neither WWID nor serial number names is hidden from no question.
 func TestARivalOnADiskWithoutANameIsAskedFor(t *testing.T) {
-	esp := []fleet.Partition{{Number: 1, Name: "vdb1", Type: fleet.TypeEFI, UUID: "u-esp", FSType: "vfat", Loaders: []string{"EFI/debian"}}}
+	esp := []fleet.Partition{{Number: 1, Name: "vdb1", Type: fleet.PartitionTypeEFI, UUID: "u-esp", FSType: "vfat", Loaders: []string{"EFI/debian"}}}
 	f := fleet.Facts{Firmware: "uefi", Disks: []fleet.Disk{
 		{Name: "vda", Serial: "A", SizeBytes: 40e9},
 		{Name: "vdb", SizeBytes: 40e9, Partitions: esp, Contents: []string{"vdb1 vfat"}},
@@ -77,50 +77,50 @@ func TestARivalOnADiskWithoutANameIsAskedFor(t *testing.T) {
 }
 
 func TestOursIsOnlyWhatWeWroteAndNothingBesides(t *testing.T) {
-	was := fleet.Installed{Disk: "eui.1", Serial: "A", ClusterID: "c-1", Cluster: "prod"}
+	was := fleet.InstallRecord{Disk: "eui.1", Serial: "A", ClusterID: "c-1", Cluster: "prod"}
 	for _, tc := range []struct {
 		why    string
-		change func(*fleet.Facts, *fleet.Disk, *fleet.Installed)
+		change func(*fleet.Facts, *fleet.Disk, *fleet.InstallRecord)
 		text   string // "": it is ours
 	}{
-		{"as we left it", func(*fleet.Facts, *fleet.Disk, *fleet.Installed) {}, ""},
-		{"an image that never ran", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
-			d.Talos = &fleet.EarlierTalos{Partitions: []string{"META"}}
+		{"as we left it", func(*fleet.Facts, *fleet.Disk, *fleet.InstallRecord) {}, ""},
+		{"an image that never ran", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
+			d.Talos = &fleet.ExistingTalos{Partitions: []string{"META"}}
 		}, ""},
-		{"Talos' cache of images", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
+		{"Talos' cache of images", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
 			d.Partitions = append(d.Partitions, fleet.Partition{Number: 7, Label: "IMAGECACHE", SizeBytes: 1e9, FSType: "ext4"})
 		}, ""},
-		{"STATE is encrypted, as Talos does it", func(f *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
-			d.Talos = &fleet.EarlierTalos{Encrypted: true}
+		{"STATE is encrypted, as Talos does it", func(f *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
+			d.Talos = &fleet.ExistingTalos{Encrypted: true}
 			f.Arrays = []fleet.Array{{Kind: "luks", Members: []string{"nvme0n1p5"}}}
 		}, ""},
-		{"never installed by us", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.Installed) { *was = fleet.Installed{} }, "our install did not write it"},
-		{"another disk was", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.Installed) { was.Disk = "eui.2" }, "our install did not write it"},
-		{"a disk that only calls itself so", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) { d.Serial = "Z" }, "our install did not write it"},
-		{"somebody put something else there", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) { d.Talos = nil }, "no Talos"},
-		{"a Talos of somebody else", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) { d.Talos.Cluster = "stage" }, "of cluster stage"},
-		{"a cluster of the same name", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) { d.Talos.ClusterID = "x" }, "another cluster that is called prod"},
-		{"a worker", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) { d.Talos.Cluster = "" }, ""},
-		{"a worker of another cluster", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
-			d.Talos = &fleet.EarlierTalos{ClusterID: "x"}
+		{"never installed by us", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.InstallRecord) { *was = fleet.InstallRecord{} }, "our install did not write it"},
+		{"another disk was", func(_ *fleet.Facts, _ *fleet.Disk, was *fleet.InstallRecord) { was.Disk = "eui.2" }, "our install did not write it"},
+		{"a disk that only calls itself so", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Serial = "Z" }, "our install did not write it"},
+		{"somebody put something else there", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos = nil }, "no Talos"},
+		{"a Talos of somebody else", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.Cluster = "stage" }, "of cluster stage"},
+		{"a cluster of the same name", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.ClusterID = "x" }, "another cluster that is called prod"},
+		{"a worker", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) { d.Talos.Cluster = "" }, ""},
+		{"a worker of another cluster", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
+			d.Talos = &fleet.ExistingTalos{ClusterID: "x"}
 		}, "not certainly prod"},
-		{"STATE is damaged", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
-			d.Talos = &fleet.EarlierTalos{Unreadable: true}
+		{"STATE is damaged", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
+			d.Talos = &fleet.ExistingTalos{Unreadable: true}
 		}, "cannot be read"},
-		{"a config that names no cluster", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
-			d.Talos = &fleet.EarlierTalos{Nameless: true}
+		{"a config that names no cluster", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
+			d.Talos = &fleet.ExistingTalos{NoClusterName: true}
 		}, "names no cluster"},
-		{"a user's volume", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.Installed) {
+		{"a user's volume", func(_ *fleet.Facts, d *fleet.Disk, _ *fleet.InstallRecord) {
 			d.Partitions = append(d.Partitions, fleet.Partition{Number: 7, Label: "u-data", SizeBytes: 100e9, FSType: "xfs"})
 		}, "u-data 100 GB xfs on it is none of Talos"},
-		{"an array in one of the partitions", func(f *fleet.Facts, _ *fleet.Disk, _ *fleet.Installed) {
+		{"an array in one of the partitions", func(f *fleet.Facts, _ *fleet.Disk, _ *fleet.InstallRecord) {
 			f.Arrays = []fleet.Array{{Kind: "lvm", Name: "vg0", Members: []string{"nvme0n1p5"}}}
 		}, "LVM volume group vg0"},
 	} {
 		was := was
 		d := fleet.Disk{
 			Name: "nvme0n1", WWID: "eui.1", Serial: "A", Partitions: []fleet.Partition{{Number: 4, Name: "nvme0n1p4", Label: "META"}, {Number: 5, Name: "nvme0n1p5", Label: "STATE"}},
-			Talos: &fleet.EarlierTalos{Cluster: "prod", ClusterID: "id"},
+			Talos: &fleet.ExistingTalos{Cluster: "prod", ClusterID: "id"},
 		}
 		f := fleet.Facts{}
 		tc.change(&f, &d, &was)
@@ -131,7 +131,7 @@ func TestOursIsOnlyWhatWeWroteAndNothingBesides(t *testing.T) {
 		}
 	}
 
-	worker := fleet.Disk{Name: "sda", Talos: &fleet.EarlierTalos{ClusterID: "id"}}
+	worker := fleet.Disk{Name: "sda", Talos: &fleet.ExistingTalos{ClusterID: "id"}}
 	if only, why := OnlyTalos(fleet.Facts{}, worker, "prod", ""); only || !strings.Contains(why, "not certainly prod") {
 		t.Errorf("a worker of a cluster whose id nobody knows: %v, %s", only, why)
 	}

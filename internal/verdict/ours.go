@@ -9,11 +9,11 @@ import (
 // Recognise says whether what is on a disk is the Talos that we wrote there, and nothing else; if not, why not. clusterID
 // is what Talos itself calls that cluster, "" if it is not known any more. A disk without a name of its own is known by what
 // was written to it: the cluster's id.
-func Recognise(f fleet.Facts, d fleet.Disk, was fleet.Installed, clusterID string) (ours bool, why string) {
+func Recognise(f fleet.Facts, d fleet.Disk, was fleet.InstallRecord, clusterID string) (ours bool, why string) {
 	switch {
-	case was.At.IsZero() && was.Disk == "", was.Disk != "" && !d.Called(was.Disk), was.Serial != "" && d.Serial != was.Serial:
+	case was.At.IsZero() && was.Disk == "", was.Disk != "" && !d.MatchesID(was.Disk), was.Serial != "" && d.Serial != was.Serial:
 		return false, "our install did not write it"
-	case was.Disk == "" && !f.Wrote(was, d):
+	case was.Disk == "" && !f.IsInstalledDisk(was, d):
 		return false, "our install did not write it"
 	case was.Disk == "" && (d.Talos == nil || clusterID == "" || d.Talos.ClusterID != clusterID):
 		return false, "it has neither a WWID nor a serial number, and no Talos that is certainly of cluster " + was.Cluster
@@ -28,7 +28,7 @@ func OnlyTalos(f fleet.Facts, d fleet.Disk, cluster, clusterID string) (only boo
 		return false, "there is no Talos on it any more"
 	case d.Talos.Unreadable:
 		return false, "the STATE of its Talos cannot be read"
-	case d.Talos.Nameless:
+	case d.Talos.NoClusterName:
 		return false, "its Talos has a config that names no cluster: its owner is not known"
 	case d.Talos.Cluster != "" && d.Talos.Cluster != cluster:
 		return false, fmt.Sprintf("its Talos is of cluster %s, and we installed it for %s", d.Talos.Cluster, cluster)
@@ -39,7 +39,7 @@ func OnlyTalos(f fleet.Facts, d fleet.Disk, cluster, clusterID string) (only boo
 	}
 
 	for _, p := range d.Partitions {
-		if !p.OfTalos() {
+		if !p.HasTalosLabel() {
 			return false, fmt.Sprintf("partition %s on it is none of Talos' own", partitionText(p))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 // it.
 func provided(f fleet.Facts, d fleet.Disk) string {
 	s := system(f, d)
-	if s == nil || s.Used != "" || f.Image == "" {
+	if s == nil || s.SignOfUse != "" || f.Image == "" {
 		return ""
 	}
 	return s.Name
@@ -28,11 +28,11 @@ func touched(f fleet.Facts, d fleet.Disk) string {
 	if s == nil {
 		return ""
 	}
-	return fmt.Sprintf("disk %s has %s, but %s", AnswerName(d), s.Name, cmp.Or(s.Used, "its provider does not say that this is an image of its own"))
+	return fmt.Sprintf("disk %s has %s, but %s", AnswerName(d), s.Name, cmp.Or(s.SignOfUse, "its provider does not say that this is an image of its own"))
 }
 
 // system is what stands on a disk that has no more than one of the provider's images puts there.
-func system(f fleet.Facts, d fleet.Disk) (found *fleet.System) {
+func system(f fleet.Facts, d fleet.Disk) (found *fleet.InstalledOS) {
 	if d.Talos != nil || len(f.ArraysOn(d)) > 0 {
 		return nil
 	}
@@ -40,7 +40,7 @@ func system(f fleet.Facts, d fleet.Disk) (found *fleet.System) {
 		switch {
 		case p.System != nil && p.System.Name != "" && found == nil:
 			found = p.System
-		case p.EFI(), p.Type == fleet.TypeBIOS && p.FSType == "":
+		case p.IsEFI(), p.Type == fleet.PartitionTypeBIOS && p.FSType == "":
 		default:
 			return nil
 		}

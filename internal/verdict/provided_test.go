@@ -10,9 +10,9 @@ import (
 // delivered is a Cloud server as it was ordered.
 func delivered() fleet.Facts {
 	return fleet.Facts{Image: "debian-12", Disks: []fleet.Disk{{Name: "sda", SizeBytes: 40e9, Contents: []string{"sda1 ext4", "sda15 vfat"}, Partitions: []fleet.Partition{
-		{Number: 1, Name: "sda1", FSType: "ext4", SizeBytes: 39e9, System: &fleet.System{Name: "Debian GNU/Linux 12"}},
-		{Number: 14, Name: "sda14", Type: fleet.TypeBIOS, SizeBytes: 1e6},
-		{Number: 15, Name: "sda15", Type: fleet.TypeEFI, FSType: "vfat", SizeBytes: 256e6},
+		{Number: 1, Name: "sda1", FSType: "ext4", SizeBytes: 39e9, System: &fleet.InstalledOS{Name: "Debian GNU/Linux 12"}},
+		{Number: 14, Name: "sda14", Type: fleet.PartitionTypeBIOS, SizeBytes: 1e6},
+		{Number: 15, Name: "sda15", Type: fleet.PartitionTypeEFI, FSType: "vfat", SizeBytes: 256e6},
 	}}}}
 }
 
@@ -24,7 +24,7 @@ func TestOnlyAnUntouchedImageOfTheProviderGoesUnasked(t *testing.T) {
 		asks   bool
 	}{
 		{"as it was ordered", func(*fleet.Facts, *fleet.Disk) {}, "", false},
-		{"somebody worked with it", func(_ *fleet.Facts, d *fleet.Disk) { d.Partitions[0].System.Used = "somebody has logged in to it" }, "somebody has logged in", true},
+		{"somebody worked with it", func(_ *fleet.Facts, d *fleet.Disk) { d.Partitions[0].System.SignOfUse = "somebody has logged in to it" }, "somebody has logged in", true},
 		{"somebody's snapshot, or a provider that does not say", func(f *fleet.Facts, _ *fleet.Disk) { f.Image = "" }, "does not say", true},
 		{"a partition more", func(_ *fleet.Facts, d *fleet.Disk) {
 			d.Partitions = append(d.Partitions, fleet.Partition{Number: 16, Name: "sda16", FSType: "ext4"})
@@ -34,7 +34,7 @@ func TestOnlyAnUntouchedImageOfTheProviderGoesUnasked(t *testing.T) {
 		}, "", true},
 		{"something where GRUB has its code", func(_ *fleet.Facts, d *fleet.Disk) { d.Partitions[1].FSType = "swap" }, "", true},
 		{"a second system", func(_ *fleet.Facts, d *fleet.Disk) {
-			d.Partitions[2] = fleet.Partition{Number: 2, Name: "sda2", FSType: "ext4", System: &fleet.System{Name: "Ubuntu"}}
+			d.Partitions[2] = fleet.Partition{Number: 2, Name: "sda2", FSType: "ext4", System: &fleet.InstalledOS{Name: "Ubuntu"}}
 		}, "", true},
 		{"a volume group", func(f *fleet.Facts, _ *fleet.Disk) {
 			f.Arrays = []fleet.Array{{Kind: "lvm", Name: "vg0", Members: []string{"sda1"}}}

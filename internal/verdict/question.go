@@ -20,19 +20,19 @@ func overwriteQuestion(s fleet.Server, disk fleet.Disk, losses []Loss) fleet.Que
 
 // diskListQuestion lists what becomes of some disks, and wants all their names. overwritten names the disk that loses everything, if any.
 func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []Loss) fleet.Question {
-	q := fleet.Question{Title: title, All: true}
+	q := fleet.Question{Title: title, RequireAll: true}
 	var b strings.Builder
 	b.WriteString(q.Title + ":\n")
 	for _, l := range losses {
-		asked := fleet.AskedDisk{Name: l.Name, Disk: diskCalled(f, l.Name), Lost: l.Name == overwritten, Becomes: l.Lines}
+		asked := fleet.QuestionDisk{Name: l.Name, Disk: diskCalled(f, l.Name), LosesData: l.Name == overwritten, Effects: l.Lines}
 		q.Disks, q.Answers = append(q.Disks, asked), append(q.Answers, l.Name)
 		lost := ""
-		if asked.Lost {
+		if asked.LosesData {
 			lost = " is not blank, everything on it will be lost"
 		}
 		fmt.Fprintf(&b, "disk %s%s: %s.\n", l.Name, lost, strings.Join(l.Lines, "; "))
 	}
-	q.Text = b.String() + "To go on, answer with " + q.Accepted()
+	q.Text = b.String() + "To go on, answer with " + q.ExampleAnswer()
 	return q
 }
 
@@ -48,24 +48,24 @@ func diskCalled(f fleet.Facts, name string) fleet.Disk {
 // diskQuestion asks on which disk to install, where the records name none, or none that is there; ok is false if there is none
 // to choose. A person who chooses a disk has seen what is lost with it.
 func diskQuestion(s fleet.Server, why error) (q fleet.Question, ok bool) {
-	q.Title = fmt.Sprintf("On which disk is Talos to be installed? %s", fleet.Sentence(why.Error()))
+	q.Title = fmt.Sprintf("On which disk is Talos to be installed? %s", fleet.AsSentence(why.Error()))
 	var b strings.Builder
 	b.WriteString(q.Title + "\n")
 	for _, d := range choosable(s) {
 		name := AnswerName(d)
-		asked := fleet.AskedDisk{Name: name, Disk: d, Lost: !d.Blank()}
+		asked := fleet.QuestionDisk{Name: name, Disk: d, LosesData: !d.IsBlank()}
 		for _, l := range losses(s.Facts, d, nil, never) {
 			for _, line := range l.Lines {
 				if l.Name != name {
 					line = "on disk " + l.Name + ": " + line
 				}
-				asked.Becomes = append(asked.Becomes, line)
+				asked.Effects = append(asked.Effects, line)
 			}
 		}
 		q.Disks, q.Answers = append(q.Disks, asked), append(q.Answers, name)
 		holds := "it is blank"
-		if asked.Lost {
-			holds = "all of this is lost: " + strings.Join(asked.Becomes, "; ")
+		if asked.LosesData {
+			holds = "all of this is lost: " + strings.Join(asked.Effects, "; ")
 		}
 		fmt.Fprintf(&b, "%s: %s.\n", fleet.DescribeDisks([]fleet.Disk{d}), holds)
 	}
@@ -78,9 +78,9 @@ func diskQuestion(s fleet.Server, why error) (q fleet.Question, ok bool) {
 func choosable(s fleet.Server) (all []fleet.Disk) {
 	for _, d := range s.Facts.Disks {
 		twins := slices.ContainsFunc(s.Facts.Disks, func(other fleet.Disk) bool {
-			return other.Name != d.Name && (other.Called(d.ID()) || AnswerName(other) == AnswerName(d))
+			return other.Name != d.Name && (other.MatchesID(d.ID()) || AnswerName(other) == AnswerName(d))
 		})
-		if d.SizeBytes >= fleet.MinDisk && d.ID() != "" && !twins && (d.WWID == "" || d.WWID != s.Assignment.EphemeralWWID()) {
+		if d.SizeBytes >= fleet.MinDiskBytes && d.ID() != "" && !twins && (d.WWID == "" || d.WWID != s.Assignment.EphemeralWWID()) {
 			all = append(all, d)
 		}
 	}

@@ -30,18 +30,18 @@ func TestAQuestionAboutDisksTellsWhatBecomesOfEach(t *testing.T) {
 		t.Fatalf("%d disks in %q", len(q.Disks), q.Text)
 	}
 	own, other := q.Disks[0], q.Disks[1]
-	if own.Name != "S64G NX0T" || own.Disk.Name != "nvme0n1" || !own.Lost || len(own.Becomes) != 2 {
+	if own.Name != "S64G NX0T" || own.Disk.Name != "nvme0n1" || !own.LosesData || len(own.Effects) != 2 {
 		t.Errorf("the disk itself is %+v", own)
 	}
-	if want := []string{"RAID array md0 raid1 loses a member: it is degraded"}; other.Name != "eui.02" || other.Lost || cmp.Diff(want, other.Becomes) != "" {
+	if want := []string{"RAID array md0 raid1 loses a member: it is degraded"}; other.Name != "eui.02" || other.LosesData || cmp.Diff(want, other.Effects) != "" {
 		t.Errorf("the other disk is %+v", other)
 	}
-	if got, want := q.Accepted(), "S64G NX0T eui.02"; got != want {
+	if got, want := q.ExampleAnswer(), "S64G NX0T eui.02"; got != want {
 		t.Errorf("the answer is %q, want %q", got, want)
 	}
 	for answer, want := range map[string]bool{"eui.02, S64G NX0T": true, "S64G NX0T eui.02": true, "S64G NX0T": false, "yes": false, "": false, "S64G NX0T eui.02 eui.03": false} {
-		if (q.Check(answer) == nil) != want {
-			t.Errorf("answer %q: %v", answer, q.Check(answer))
+		if (q.CheckAnswer(answer) == nil) != want {
+			t.Errorf("answer %q: %v", answer, q.CheckAnswer(answer))
 		}
 	}
 }
@@ -55,10 +55,10 @@ func TestAChoiceOfDisksOffersThoseThatCanBeInstalledOn(t *testing.T) {
 	)
 	s := fleet.Server{Name: "db-1", Facts: f, Assignment: fleet.Assignment{EphemeralDisk: "wwid:naa.9"}}
 	q, ok := diskQuestion(s, fleet.Errorf(fleet.Refused, "none was chosen"))
-	if want := []string{"S64G NX0T", "eui.02"}; !ok || cmp.Diff(want, q.Answers) != "" || !q.Choice() {
+	if want := []string{"S64G NX0T", "eui.02"}; !ok || cmp.Diff(want, q.Answers) != "" || !q.IsDiskChoice() {
 		t.Errorf("offered are %v", q.Answers)
 	}
-	if q.Check("eui.02") != nil || q.Check("S64G NX0T eui.02") == nil {
+	if q.CheckAnswer("eui.02") != nil || q.CheckAnswer("S64G NX0T eui.02") == nil {
 		t.Error("one disk is to be chosen, and not both")
 	}
 	if _, ok := diskQuestion(fleet.Server{}, fleet.Errorf(fleet.Refused, "no disk")); ok {

@@ -25,12 +25,12 @@ func (c *Case) refusals(d fleet.Disk) []error {
 
 // silent refuses a disk that fails.
 func (c *Case) silent(d fleet.Disk) error {
-	if !d.Silent {
+	if !d.Unresponsive {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", AnswerName(d), c.Server.Name).
-		Because(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
-		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Do("server assign", c.Server.Name, "--disk", "WWID"))
+		WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
+		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", c.Server.Name, "--disk", "WWID"))
 }
 
 // missingTools refuses, before anything is done, an install that would stop half way for want of a program. Facts of
@@ -66,8 +66,8 @@ func (c *Case) missingTools(d fleet.Disk) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", c.Server.Name, strings.Join(missing, ", "), c.undone(": nothing was done")).
-		Because(fleet.Cause{Code: fleet.CodeTools}).
-		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Do("server ssh", c.Server.Name), strings.Join(packages(missing), " "), c.again())
+		WithCause(fleet.Cause{Code: fleet.CodeTools}).
+		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", c.Server.Name), strings.Join(packages(missing), " "), c.again())
 }
 
 // undone is that of an install that stops: who only asks what one would do knows that nothing is done.
@@ -82,11 +82,11 @@ func (c *Case) undone(words string) string {
 func (c *Case) again() fleet.Advice {
 	switch {
 	case c.Again != "":
-		return fleet.Advise("%s", c.Again)
+		return fleet.Advicef("%s", c.Again)
 	case c.Server.Provider == fleet.Manual:
-		return fleet.Advise("check it first: %s", fleet.Do("server probe", c.Server.Name))
+		return fleet.Advicef("check it first: %s", fleet.Command("server probe", c.Server.Name))
 	}
-	return fleet.Advise("check it first: %s", fleet.Do("server rescue", c.Server.Name))
+	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", c.Server.Name))
 }
 
 // otherSectors refuses a disk with other sectors than an image was made for: its partition table would not be found where
@@ -96,9 +96,9 @@ func (c *Case) otherSectors(d fleet.Disk) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), c.Server.Name, d.SectorBytes, c.Image.Sector, c.undone(". Nothing was done")).
-		Because(fleet.Cause{Code: fleet.CodeImage, Disks: []fleet.Disk{d}}).
+		WithCause(fleet.Cause{Code: fleet.CodeImage, Disks: []fleet.Disk{d}}).
 		WithHint("use a schematic for such disks (%s), or let Talos install itself: %s",
-			fleet.Do("schematic create", fleet.Any, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Do("server install", c.Server.Name, "--boot", "kexec"))
+			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", c.Server.Name, "--boot", "kexec"))
 }
 
 // packages are those of Debian that have the programs.

@@ -48,7 +48,7 @@ func Rivals(f fleet.Facts, chosen fleet.Disk, keep string) []Rival {
 			r := Rival{Disk: d.ID(), Serial: cmp.Or(d.Serial, d.ID(), d.Name), Part: p.UUID}
 			where := fmt.Sprintf("partition %d of disk %s", p.Number, cmp.Or(d.ID(), d.Name))
 			switch {
-			case f.Firmware == "uefi" && p.EFI() && (len(p.Loaders) > 0 || p.Unreadable && p.FSType != ""):
+			case f.Firmware == "uefi" && p.IsEFI() && (len(p.Loaders) > 0 || p.Unreadable && p.FSType != ""):
 				r.Unreadable = p.Unreadable
 				r.Text = fmt.Sprintf("boot loaders on %s (%s)", where, cmp.Or(strings.Join(p.Loaders, ", "), "which cannot be read"))
 			case d.Talos != nil && slices.Contains(rivalLabels, p.Label) && (keep == "" || d.WWID != keep || p.Label == "META" || p.Label == "STATE"):

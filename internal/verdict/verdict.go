@@ -93,7 +93,7 @@ func Of(c Case) (v Verdict) {
 
 // Foresee decides the case of an install that is not begun: by what is known today, which the install will read anew.
 func Foresee(c Case) Verdict {
-	c.Server.Facts = c.Server.Today()
+	c.Server.Facts = c.Server.CurrentFacts()
 	for _, d := range c.Server.Facts.Disks {
 		if d.Talos != nil && len(d.Partitions) == 0 { // what was written, see fleet.Server.Today
 			d.Talos.ClusterID = c.LastID
@@ -108,8 +108,8 @@ func InstallDisk(s fleet.Server) (fleet.Disk, error) {
 	d, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
 	if keep := s.Assignment.EphemeralWWID(); err == nil && keep != "" && d.WWID == keep {
 		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "disk %s of server %s is the one to install on, and is meant for EPHEMERAL, too (wwid:%s)", AnswerName(d), s.Name, keep).
-			Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{d}}).
-			WithHint("install on another disk, or leave EPHEMERAL on the install disk: %s", fleet.Do("server assign", s.Name, "--ephemeral-disk", "''"))
+			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{d}}).
+			WithHint("install on another disk, or leave EPHEMERAL on the install disk: %s", fleet.Command("server assign", s.Name, "--ephemeral-disk", "''"))
 	}
 	return d, err
 }
@@ -122,7 +122,7 @@ func (c *Case) may(d fleet.Disk) (may bool, why string) {
 		return true, ""
 	case c.Written != nil && d.ID() == c.Written.ID() && d.SizeBytes == c.Written.SizeBytes:
 		only, why := OnlyTalos(f, d, c.Cluster, c.OwnID) // somebody may have used it since
-		if !only && !d.Blank() {
+		if !only && !d.IsBlank() {
 			return false, fmt.Sprintf("disk %s was written by an earlier attempt, but %s", AnswerName(d), why)
 		}
 		return only, ""
@@ -130,7 +130,7 @@ func (c *Case) may(d fleet.Disk) (may bool, why string) {
 		return false, touched(f, d)
 	}
 	ours, why := Recognise(f, d, c.Server.Installed, c.LastID)
-	if !ours && !d.Blank() {
+	if !ours && !d.IsBlank() {
 		return false, fmt.Sprintf("disk %s is not taken for ours: %s", AnswerName(d), why)
 	}
 	return ours, ""
@@ -148,7 +148,7 @@ func (v *Verdict) sentence(policy fleet.DiskPolicy) string {
 		text = fmt.Sprintf("only %s is on it, as its provider put it there: it is overwritten without a question", v.Provided)
 	case len(v.Losses) > 0:
 		text = fmt.Sprintf("the policy %s allows this: it is overwritten without a question", policy)
-	case v.Disk.Earlier:
+	case v.Disk.Stale:
 		text = "the disk was blank before the last install, which did not write to it: nothing is lost unless it was used since"
 	}
 	if len(v.Notes) > 0 {

@@ -34,10 +34,10 @@ func TestBackupsArePlannedOnAPage(t *testing.T) {
 		t.Errorf("saved is %+v, %v", saved, err)
 	}
 
-	b := fleet.Backup{ID: fleet.NewID(), ClusterID: c.ID, At: time.Now(), Name: "prod-1.tar.age", To: dir}
+	b := fleet.Backup{ID: fleet.NewID(), ClusterID: c.ID, At: time.Now(), Name: "prod-1.tar.age", Destination: dir}
 	must(t, l.store.AddBackup(t.Context(), b))
 	l.get(t, at, http.StatusOK).has(t, "No drill has passed yet")
-	for _, d := range []fleet.Drill{{Result: fleet.DrillPassed, Nodes: 3, Namespaces: 12, Secrets: 45}, {Result: fleet.DrillFailed, Why: "its keys do not fit"}} {
+	for _, d := range []fleet.Drill{{Result: fleet.DrillPassed, Nodes: 3, Namespaces: 12, Secrets: 45}, {Result: fleet.DrillFailed, Reason: "its keys do not fit"}} {
 		_, err := l.app.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, d)
 		must(t, err)
 	}

@@ -75,19 +75,19 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 	_, err = l.app.Manager.SetPolicy(ctx, "test", c.ID, policy)
 	must(t, err)
 	must(t, l.store.SetBackupPlan(ctx, fleet.BackupPlan{
-		ClusterID: c.ID, To: "https://fsn1.your-objectstorage.com/backups-of-clusters/prod", KeyID: "F2Q9", Recipient: "age14rx5zcyu476a3dqakeqyt0s9mnwpuzcnmtz6wvxvgqke0c6qyyds6z8358",
-		Every: 6 * time.Hour, KeepFor: 90 * 24 * time.Hour,
+		ClusterID: c.ID, Destination: "https://fsn1.your-objectstorage.com/backups-of-clusters/prod", KeyID: "F2Q9", Recipient: "age14rx5zcyu476a3dqakeqyt0s9mnwpuzcnmtz6wvxvgqke0c6qyyds6z8358",
+		Interval: 6 * time.Hour, KeepFor: 90 * 24 * time.Hour,
 	}))
 	for i := range 7 {
 		at := time.Now().Add(-time.Duration(i) * 6 * time.Hour)
 		must(t, l.store.AddBackup(ctx, fleet.Backup{
-			ID: fleet.NewID(), ClusterID: c.ID, At: at, Name: "big-" + at.UTC().Format("20060102T150405Z") + ".tar.age", To: "https://fsn1.your-objectstorage.com/backups-of-clusters/prod",
+			ID: fleet.NewID(), ClusterID: c.ID, At: at, Name: "big-" + at.UTC().Format("20060102T150405Z") + ".tar.age", Destination: "https://fsn1.your-objectstorage.com/backups-of-clusters/prod",
 			Source: "control-plane-2", Revision: int64(9_812_345 - i*1000), Size: 84_213_991,
 		}))
 	}
 	for i, d := range []fleet.Drill{
 		{Result: fleet.DrillPassed, Nodes: 19, Namespaces: 42, Secrets: 317},
-		{Result: fleet.DrillFailed, Why: "the secrets in the snapshot do not open with the keys in the backup"},
+		{Result: fleet.DrillFailed, Reason: "the secrets in the snapshot do not open with the keys in the backup"},
 	} {
 		d.ID, d.ClusterID, d.At = fleet.NewID(), c.ID, time.Now().Add(time.Duration(i-30)*24*time.Hour)
 		d.Name, d.Actor = "big-"+d.At.UTC().Format("20060102T150405Z")+"-rfbog.tar.age", "maria"
@@ -101,11 +101,11 @@ func (l *lab) troubles(t testing.TB, c fleet.Cluster) {
 	t.Helper()
 	s := l.serverNamed(t, "big-3")
 	ago := func(d time.Duration) time.Time { return time.Now().Add(-d) }
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Trouble{
-		{Check: "etcd", Why: "2 of 3 members run", Urgent: true, Since: ago(0), Hint: fleet.Advise("see which member has what: %s", fleet.Do("etcd status", "big"))},
-		{ServerID: s.ID, Node: s.Hostname(), Check: "talos", Why: "Talos does not answer", Urgent: true, Since: ago(3 * time.Hour), Hint: fleet.Advise("look at the server's screen, and reboot it by force: %s", fleet.Do("server reboot", s.Name, "--hard"))},
-		{ServerID: s.ID, Node: s.Hostname(), Check: "disk /var", Why: "/var is 91 % full", Since: ago(50 * time.Hour), Hint: fleet.Advise("see what takes the room: %s", fleet.Shell("talosctl -n %s usage -d 2 /var", s.Address()))},
-		{Check: "kubernetes", Why: "it did not answer", Urgent: true, Since: ago(30 * time.Hour)},
+	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{
+		{Check: "etcd", Reason: "2 of 3 members run", Urgent: true, Since: ago(0), Hint: fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", "big"))},
+		{ServerID: s.ID, Node: s.Hostname(), Check: "talos", Reason: "Talos does not answer", Urgent: true, Since: ago(3 * time.Hour), Hint: fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", s.Name, "--hard"))},
+		{ServerID: s.ID, Node: s.Hostname(), Check: "disk /var", Reason: "/var is 91 % full", Since: ago(50 * time.Hour), Hint: fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 /var", s.Address()))},
+		{Check: "kubernetes", Reason: "it did not answer", Urgent: true, Since: ago(30 * time.Hour)},
 	}, nil, nil))
 	all, err := l.store.Troubles(t.Context(), c.ID, time.Time{})
 	must(t, err)

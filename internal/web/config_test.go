@@ -32,8 +32,8 @@ func TestAPatchIsSavedAfterALookAtWhatItChanges(t *testing.T) {
 	l.read(t, r, err, http.StatusPreconditionFailed).has(t, "Talos on fabric-worker-1 does not say what it runs")
 	p = l.submit(t, p, at+"/save", nil, http.StatusOK)
 	p.has(t, "Saved: Add patch sysctls", "sysctls", "all servers")
-	if c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent); err != nil || c.Text("sysctls") != sysctls {
-		t.Errorf("saved as %q, %v", c.Text("sysctls"), err)
+	if c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent); err != nil || c.PatchText("sysctls") != sysctls {
+		t.Errorf("saved as %q, %v", c.PatchText("sysctls"), err)
 	}
 	l.get(t, at+"/history", http.StatusOK).has(t, "elasticsearch", "In use", "admin")
 	l.get(t, at+"/blame", http.StatusOK).has(t, "vm.max_map_count", "elasticsearch")
@@ -170,7 +170,7 @@ func TestSecretsOfPatchesStayHiddenUnlessAskedFor(t *testing.T) {
 	plan.hasNot(t, "s3cr3t-of-mirror")
 	l.submit(t, plan, at+"/save", nil, http.StatusOK)
 	c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent)
-	if err != nil || c.Text("environment") != mirror || c.Patches[0].Role != fleet.Worker {
+	if err != nil || c.PatchText("environment") != mirror || c.Patches[0].Role != fleet.Worker {
 		t.Fatalf("%+v, %v", c, err)
 	}
 

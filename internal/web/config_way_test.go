@@ -21,8 +21,8 @@ func TestAPatchForAnotherTalosIsSavedByAButton(t *testing.T) {
 	p = l.submit(t, p, at+"/plan", url.Values{"modernise": {"true"}}, http.StatusOK)
 	p.has(t, "The machine configs of 3 servers change", "machine.sysctls")
 	l.submit(t, p, at+"/save", nil, http.StatusOK).has(t, "Saved: Add patch swap")
-	if c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent); err != nil || !strings.Contains(c.Text("swap"), "sysctls:") {
-		t.Errorf("saved as %q, %v", c.Text("swap"), err)
+	if c, _, err := l.app.Manager.Revision(t.Context(), f.layer(), patches.RevisionCurrent); err != nil || !strings.Contains(c.PatchText("swap"), "sysctls:") {
+		t.Errorf("saved as %q, %v", c.PatchText("swap"), err)
 	}
 	server := "/servers/" + f.servers[0].ID
 	p = l.submit(t, l.get(t, server, http.StatusOK), server+"/assign", url.Values{"patch": other["text"]}, http.StatusUnprocessableEntity)

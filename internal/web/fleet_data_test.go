@@ -26,7 +26,7 @@ func (l *lab) halfInstalled(t testing.TB, size int) fleet.Cluster {
 	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: "prod", Endpoint: "https://api.prod.example.com:6443"})
 	must(t, err)
 	must(t, l.store.MarkBootstrapped(ctx, c.ID, time.Now().Add(-time.Hour)))
-	good := fleet.Finding{OK: true, Since: time.Now().Add(-time.Hour)}
+	good := fleet.HealthStatus{OK: true, Since: time.Now().Add(-time.Hour)}
 	h := fleet.ClusterHealth{API: good, Endpoint: good, Etcd: good}
 	places := []string{"FSN1-DC8", "FSN1-DC14", "NBG1-DC3", "HEL1-DC2"}
 	all := make([]fleet.Server, size+6)

@@ -31,12 +31,12 @@ func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	at := "/modernise?" + url.Values{"layer": {"config/base"}, "patch": {"search"}, "version": {"v1.14.1"}, "all": {"true"}}.Encode()
 	p = l.get(t, at, http.StatusOK)
 	p.has(t, "Patch search of config base", "Proven equal", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch modernise config/base search --talos-version v1.14.1 --all")
-	if l.layerOf(t, ref).Text("search") != old {
+	if l.layerOf(t, ref).PatchText("search") != old {
 		t.Fatal("looking has changed the patch")
 	}
 	p = l.submit(t, p, "/modernise/patch", url.Values{"why": {"1.14"}}, http.StatusOK)
 	p.has(t, "Patch search of config base is updated for Talos v1.14.1")
-	if text := l.layerOf(t, ref).Text("search"); !strings.Contains(text, "kind: SysctlConfig") || !strings.Contains(text, "# tuned for search") {
+	if text := l.layerOf(t, ref).PatchText("search"); !strings.Contains(text, "kind: SysctlConfig") || !strings.Contains(text, "# tuned for search") {
 		t.Errorf("the patch is\n%s", text)
 	}
 	l.get(t, "/modernise", http.StatusOK).has(t, "No patch is out of date")

@@ -16,7 +16,7 @@ func (l *lab) notifierData(t testing.TB) []string {
 	for _, n := range []fleet.Notifier{
 		{Name: "ops", Kind: fleet.Slack, Address: "https://hooks.slack.com/services/T0/B0/secret"},
 		{Name: "a-name-that-is-as-long-as-a-name-can-be-" + strings.Repeat("x", 20), Kind: fleet.Email, Address: strings.Repeat("somebody@a-long-name.example.com, ", 5) + "b@example.com"},
-		{Name: "phone", Kind: fleet.Ntfy, Address: "https://ntfy.sh/topic", Quiet: []string{"daily 22:00-07:00"}, TimeZone: "Europe/Berlin"},
+		{Name: "phone", Kind: fleet.Ntfy, Address: "https://ntfy.sh/topic", QuietHours: []string{"daily 22:00-07:00"}, TimeZone: "Europe/Berlin"},
 	} {
 		n, err := l.store.CreateNotifier(t.Context(), n)
 		must(t, err)

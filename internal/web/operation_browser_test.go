@@ -134,8 +134,8 @@ func TestAQuestionAboutDisksIsAnsweredInTheBrowser(t *testing.T) {
 	b := l.tab(t, webtest.Options{Phone: true}, "/operations/"+id)
 	b.Says("Choose the disk")
 	q := diskQuestion()
-	q.Disks[0].Disk.Talos = &fleet.EarlierTalos{Cluster: "stage", Hostname: "cp-1", Endpoint: "https://198.51.100.9:6443"}
-	q.Disks[0].Becomes = append([]string{q.Disks[0].Disk.Talos.String()}, q.Disks[0].Becomes...)
+	q.Disks[0].Disk.Talos = &fleet.ExistingTalos{Cluster: "stage", Hostname: "cp-1", Endpoint: "https://198.51.100.9:6443"}
+	q.Disks[0].Effects = append([]string{q.Disks[0].Disk.Talos.String()}, q.Disks[0].Effects...)
 	l.change(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
 	b.Says("Disk nvme0n1 holds Talos of node cp-1 in cluster stage", "S64GNX0T123", "512 GB", "All of it is lost", "RAID array md1 raid1 loses a member: it is degraded")
 	inSight(b, "Go on, and lose what is listed")

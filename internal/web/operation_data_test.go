@@ -20,10 +20,10 @@ func diskQuestion() *fleet.Question {
 	second.Name, second.Serial = "nvme1n1", "S64GNX0T456"
 	return &fleet.Question{
 		Text: "Installing changes what this program did not write", Title: "Installing server web-2 on disk nvme0n1 changes what this program did not write",
-		Answers: []string{first.Serial, second.Serial}, All: true,
-		Disks: []fleet.AskedDisk{
-			{Name: first.Serial, Disk: first, Lost: true, Becomes: []string{"partition 1 boot 512 MB ext4", "partition 2 511 GB linux_raid_member", "RAID array md1 raid1"}},
-			{Name: second.Serial, Disk: second, Becomes: []string{"RAID array md1 raid1 loses a member: it is degraded"}},
+		Answers: []string{first.Serial, second.Serial}, RequireAll: true,
+		Disks: []fleet.QuestionDisk{
+			{Name: first.Serial, Disk: first, LosesData: true, Effects: []string{"partition 1 boot 512 MB ext4", "partition 2 511 GB linux_raid_member", "RAID array md1 raid1"}},
+			{Name: second.Serial, Disk: second, Effects: []string{"RAID array md1 raid1 loses a member: it is degraded"}},
 		},
 	}
 }
@@ -31,9 +31,9 @@ func diskQuestion() *fleet.Question {
 // whichDisk asks on which of three disks to install.
 func whichDisk() *fleet.Question {
 	q := diskQuestion()
-	q.Text, q.Title, q.All = "On which disk?", "On which disk is Talos to be installed? Server web-7 has 3 disks and none was chosen.", false
-	q.Disks[1].Lost = true
-	q.Disks = append(q.Disks, fleet.AskedDisk{Name: "Z1", Disk: fleet.Disk{Name: "sda", Serial: "Z1", Model: "ST4000NM0245", SizeBytes: 4e12}})
+	q.Text, q.Title, q.RequireAll = "On which disk?", "On which disk is Talos to be installed? Server web-7 has 3 disks and none was chosen.", false
+	q.Disks[1].LosesData = true
+	q.Disks = append(q.Disks, fleet.QuestionDisk{Name: "Z1", Disk: fleet.Disk{Name: "sda", Serial: "Z1", Model: "ST4000NM0245", SizeBytes: 4e12}})
 	q.Answers = append(q.Answers, "Z1")
 	return q
 }

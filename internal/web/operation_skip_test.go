@@ -50,7 +50,7 @@ func TestAStepIsSkipped(t *testing.T) {
 	l.submit(t, stale, action, nil, http.StatusConflict).has(t, "is being skipped already")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
-	if st := op.Standing(); st.State != fleet.Skipped || op.State != fleet.Pending {
+	if st := op.CurrentStep(); st.State != fleet.Skipped || op.State != fleet.Pending {
 		t.Errorf("it is %s at %+v", op.State, st)
 	}
 

@@ -41,7 +41,7 @@ func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, wor
 	}
 
 	l.list(t, account, all...)
-	h := fleet.ClusterHealth{API: fleet.Finding{OK: true, Since: time.Now()}, Endpoint: fleet.Finding{OK: true, Since: time.Now()}, Etcd: fleet.Finding{OK: true, Since: time.Now()}}
+	h := fleet.ClusterHealth{API: fleet.HealthStatus{OK: true, Since: time.Now()}, Endpoint: fleet.HealthStatus{OK: true, Since: time.Now()}, Etcd: fleet.HealthStatus{OK: true, Since: time.Now()}}
 	nodes := make([]fleet.Server, 0, planes+workers)
 	for i, v := range all[first:] {
 		s := l.serverNamed(t, v.Name)
@@ -88,8 +88,8 @@ func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
 	l.loses(t, nodes...)
 	since := time.Now()
 	h := dead.Health
-	h.API = h.API.Now("the Kubernetes API does not answer", since)
-	h.Etcd = h.Etcd.Now("no control plane says how it does", since)
+	h.API = h.API.WithResult("the Kubernetes API does not answer", since)
+	h.Etcd = h.Etcd.WithResult("no control plane says how it does", since)
 	for i := range h.Members {
 		h.Members[i].Running, h.Members[i].Leader = false, false
 	}
@@ -133,14 +133,14 @@ func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
 	l := newLab(t)
 	robot, _ := l.accounts(t)
 	c, nodes := l.runs(t, robot, "prod", 3, 4)
-	trouble := func(node int, check, why string, urgent bool) fleet.Trouble {
-		return fleet.Trouble{ServerID: nodes[node].ID, Node: nodes[node].Name, Check: check, Why: why, Urgent: urgent, Since: time.Now()}
+	trouble := func(node int, check, why string, urgent bool) fleet.Fault {
+		return fleet.Fault{ServerID: nodes[node].ID, Node: nodes[node].Name, Check: check, Reason: why, Urgent: urgent, Since: time.Now()}
 	}
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Trouble{trouble(4, "disk /var", "/var is 86 % full", false)}, nil, nil))
+	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{trouble(4, "disk /var", "/var is 86 % full", false)}, nil, nil))
 	l.get(t, "/", http.StatusOK).has(t, "prod Talos v1.14.1 Healthy", "Trouble", "Node prod-w-5: /var is 86 % full")
 	l.get(t, "/clusters/prod", http.StatusOK).hasNot(t, "What is wrong")
 
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Trouble{trouble(3, "service kubelet", "service kubelet: Failed", true)}, nil, nil))
+	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{trouble(3, "service kubelet", "service kubelet: Failed", true)}, nil, nil))
 	p := l.get(t, "/", http.StatusOK)
 	p.has(t, "prod Talos v1.14.1 Degraded", "Urgent", "Node prod-w-4: service kubelet: Failed, and 1 more")
 	p.hasNot(t, "Nothing: no questions, no failures", "Healthy")
@@ -157,7 +157,7 @@ func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
 	}
 
 	l.loses(t, nodes[3])
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Trouble{trouble(3, fleet.TroubleNode, "Kubernetes says it is not Ready", true)}, nil, nil))
+	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{trouble(3, fleet.FaultNode, "Kubernetes says it is not Ready", true)}, nil, nil))
 	l.get(t, "/", http.StatusOK).hasNot(t, "Kubernetes says it is not Ready") // it has a line of its own
 }
 

@@ -27,7 +27,7 @@ func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	must(t, l.store.SetKubernetes(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.Ahead{Version: "v1.36.1", Parts: []string{fleet.APIServer}}))
+	must(t, l.store.SetKubernetes(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.KubernetesUpgrade{Version: "v1.36.1", Components: []string{fleet.APIServer}}))
 	for _, at := range []string{"/clusters", "/clusters/" + f.cluster.ID} {
 		l.get(t, at, http.StatusOK).has(t, "v1.36.0, v1.36.1 wanted (half-way to v1.36.1)")
 	}

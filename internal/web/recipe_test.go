@@ -60,7 +60,7 @@ func TestARecipeIsLookedAtBeforeItIsApplied(t *testing.T) {
 	}
 	p = l.submit(t, p, to, url.Values{"do": {"apply"}}, http.StatusOK)
 	p.has(t, "Recipe kubespan: workers of prod has kubespan now")
-	if text := l.layerOf(t, workers).Text("kubespan"); !strings.Contains(text, "mtu: 1380") {
+	if text := l.layerOf(t, workers).PatchText("kubespan"); !strings.Contains(text, "mtu: 1380") {
 		t.Errorf("the patch is\n%s", text)
 	}
 	l.get(t, "/recipes", http.StatusOK).has(t, "In use: workers of prod")
@@ -168,7 +168,7 @@ func TestRecipesSchematicsAndRulesByClicks(t *testing.T) {
 	b.Axe()
 	b.Press("Add it to cluster prod")
 	b.Says("Recipe registry-auth: cluster prod has registry-auth now")
-	if text := l.layerOf(t, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}).Text("registry-auth"); !strings.Contains(text, "open-sesame-4711") {
+	if text := l.layerOf(t, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}).PatchText("registry-auth"); !strings.Contains(text, "open-sesame-4711") {
 		t.Errorf("the patch is\n%s", text)
 	}
 

@@ -91,8 +91,8 @@ func TestGoingBackDoesNotHideWhatOthersSaved(t *testing.T) {
 	must(t, err)
 	plan := l.submit(t, l.get(t, at+"/edit?patch=swap", http.StatusOK), at+"/plan", nil, http.StatusOK)
 	l.submit(t, plan, at+"/save", nil, http.StatusConflict)
-	if now, err := l.store.Config(t.Context(), c.ID); err != nil || now.Text("swap") != swap("3") {
-		t.Errorf("what ada saved is %q, %v", now.Text("swap"), err)
+	if now, err := l.store.Config(t.Context(), c.ID); err != nil || now.PatchText("swap") != swap("3") {
+		t.Errorf("what ada saved is %q, %v", now.PatchText("swap"), err)
 	}
 }
 

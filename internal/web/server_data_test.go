@@ -30,7 +30,7 @@ func usedFacts() fleet.Facts {
 			Name: name, WWID: wwid, Serial: serial, Model: "SAMSUNG MZVL2512HCJQ-00B00", SizeBytes: 512e9, SectorBytes: 512, Transport: "nvme",
 			Signatures: []string{"gpt"}, Contents: []string{"vfat on " + name + "p1", "linux_raid_member on " + name + "p2, " + name + "p3"},
 			Partitions: []fleet.Partition{
-				{Number: 1, Name: name + "p1", Label: "EFI", Type: fleet.TypeEFI, UUID: uuid + "-01", SizeBytes: 268e6, FSType: "vfat", Loaders: []string{"EFI/BOOT", "EFI/debian"}},
+				{Number: 1, Name: name + "p1", Label: "EFI", Type: fleet.PartitionTypeEFI, UUID: uuid + "-01", SizeBytes: 268e6, FSType: "vfat", Loaders: []string{"EFI/BOOT", "EFI/debian"}},
 				{Number: 2, Name: name + "p2", UUID: uuid + "-02", SizeBytes: 4e9, FSType: "linux_raid_member"},
 				{Number: 3, Name: name + "p3", UUID: uuid + "-03", SizeBytes: 400e9, FSType: "linux_raid_member"},
 			},
@@ -42,9 +42,9 @@ func usedFacts() fleet.Facts {
 		{
 			Name: "sda", WWID: "naa.5000c500a1b2c3d4", Serial: "ZA1B2C3D", Model: "ST4000NM024B", SizeBytes: 4e12, Rotational: true, Transport: "sata", BootCode: true,
 			Contents: []string{"vfat on sda1", "xfs on sda4"},
-			Talos:    &fleet.EarlierTalos{Partitions: []string{"EFI", "META", "STATE", "EPHEMERAL"}, Cluster: "elsewhere", Endpoint: "https://10.9.8.7:6443", Hostname: "node-of-somebody"},
+			Talos:    &fleet.ExistingTalos{Partitions: []string{"EFI", "META", "STATE", "EPHEMERAL"}, Cluster: "elsewhere", Endpoint: "https://10.9.8.7:6443", Hostname: "node-of-somebody"},
 			Partitions: []fleet.Partition{
-				{Number: 1, Name: "sda1", Label: "EFI", Type: fleet.TypeEFI, UUID: "cccc-01", SizeBytes: 2e9, FSType: "vfat", Loaders: []string{"EFI/BOOT"}},
+				{Number: 1, Name: "sda1", Label: "EFI", Type: fleet.PartitionTypeEFI, UUID: "cccc-01", SizeBytes: 2e9, FSType: "vfat", Loaders: []string{"EFI/BOOT"}},
 				{Number: 2, Name: "sda2", Label: "META", UUID: "cccc-02", SizeBytes: 1e6},
 				{Number: 3, Name: "sda3", Label: "STATE", UUID: "cccc-03", SizeBytes: 100e6, FSType: "xfs"},
 				{Number: 4, Name: "sda4", Label: "EPHEMERAL", UUID: "cccc-04", SizeBytes: 3997e9, FSType: "xfs"},
@@ -149,7 +149,7 @@ func (l *lab) serverData(t testing.TB) []string {
 
 	must(t, l.store.SetRanAs(ctx, used.ID, "4c4c4544-0051-3610-8052-b4c04f4a9999"))
 	must(t, l.store.SetState(ctx, node.ID, fleet.Known, fleet.Unhealthy))
-	must(t, l.store.SetInstalled(ctx, node.ID, fleet.Installed{Disk: "eui.0000000000000044", Serial: "S123", ClusterID: cluster.ID, Cluster: "tabs", At: time.Now().Add(-time.Hour)}))
+	must(t, l.store.SetInstalled(ctx, node.ID, fleet.InstallRecord{Disk: "eui.0000000000000044", Serial: "S123", ClusterID: cluster.ID, Cluster: "tabs", At: time.Now().Add(-time.Hour)}))
 	l.patched(t, "tabs", "tab-node-1")
 	for _, text := range []string{"disk: disk naa.01 (WDC WD40, 4000 GB, serial number WD1) was exchanged for naa.02 (WDC WD40, 4000 GB, serial number WD2)", "memory: its memory was 128 GB and is 64 GB now"} {
 		_, err := l.store.AddEvent(ctx, fleet.Event{Actor: "admin", Verb: "server.changed", Subject: "server", TargetID: used.ID, Text: text})

@@ -99,8 +99,8 @@ func TestAUUIDThatWillNotDoIsMailedOrOverridden(t *testing.T) {
 	used := l.serverNamed(t, "used-1")
 	page = "/servers/" + used.ID
 	p = l.get(t, page, http.StatusOK)
-	if got := fieldsOf(p.form(t, page+"/recover-uuid")).Get("uuid"); got != used.RanAs {
-		t.Errorf("the UUID %q is offered, it ran as %s", got, used.RanAs)
+	if got := fieldsOf(p.form(t, page+"/recover-uuid")).Get("uuid"); got != used.LastNodeUUID {
+		t.Errorf("the UUID %q is offered, it ran as %s", got, used.LastNodeUUID)
 	}
 	l.submit(t, p, page+"/recover-uuid", nil, http.StatusOK).has(t, "Giving Talos its UUID back", "Give Talos its UUID back runs on this server")
 	if op := l.operationsOf(t, "used-1"); len(op) != 1 || op[0].Kind != "server.recover-uuid" {

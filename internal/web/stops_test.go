@@ -31,7 +31,7 @@ func (l *lab) stoppedAlike(t testing.TB) (failed, asking []string) {
 		id := l.installAt(t, name, cluster, begun, 5)
 		q := whichDisk()
 		q.Disks, q.Answers = q.Disks[:2], q.Answers[:2]
-		q.Disks[1].Disk.Partitions, q.Disks[1].Disk.Contents, q.Disks[1].Becomes, q.Disks[1].Lost = nil, nil, nil, false
+		q.Disks[1].Disk.Partitions, q.Disks[1].Disk.Contents, q.Disks[1].Effects, q.Disks[1].LosesData = nil, nil, nil, false
 		l.change(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
 		asking = append(asking, id)
 	}
@@ -91,7 +91,7 @@ func TestWhatStoppedAlikeIsHelpedByOneButton(t *testing.T) {
 	b.Press("Retry all 5")
 	b.Says("Tried again: 4 servers; 1 server refused: server web-4 belongs to another cluster")
 	for i, id := range failed {
-		if op, err := l.store.Operation(t.Context(), id); err != nil || op.State.Final() != (i == 4) {
+		if op, err := l.store.Operation(t.Context(), id); err != nil || op.State.IsFinal() != (i == 4) {
 			t.Errorf("install %d is %s, %v", i, op.State, err)
 		}
 	}

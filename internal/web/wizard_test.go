@@ -32,7 +32,7 @@ func diskFacts(name string) fleet.Facts {
 	f.Serial = name
 	f.Disks[0].Serial, f.Disks[1].Serial = "DATA-"+name, "BLANK-"+name
 	f.Disks[0].Partitions = []fleet.Partition{
-		{Number: 1, Name: "nvme0n1p1", Label: "boot", Type: fleet.TypeEFI, FSType: "vfat", SizeBytes: 1e9},
+		{Number: 1, Name: "nvme0n1p1", Label: "boot", Type: fleet.PartitionTypeEFI, FSType: "vfat", SizeBytes: 1e9},
 		{Number: 2, Name: "nvme0n1p2", Label: "accounts", FSType: "ext4", SizeBytes: 400e9},
 	}
 	return f
@@ -340,7 +340,7 @@ func TestInstallsAreAnsweredSideBySide(t *testing.T) {
 
 	l.submit(t, p, "/operations/"+ids[2]+"/retry", nil, http.StatusPreconditionFailed).has(t, "Server server-3 is a node of its cluster already", "server-1")
 	l.submit(t, p, "/operations/"+ids[3]+"/retry", nil, http.StatusOK).has(t, "Tried again at")
-	if op, err := l.store.Operation(t.Context(), ids[3]); err != nil || op.State.Final() {
+	if op, err := l.store.Operation(t.Context(), ids[3]); err != nil || op.State.IsFinal() {
 		t.Errorf("it is %s, %v", op.State, err)
 	}
 	l.get(t, "/installs?operation=nobody", http.StatusNotFound)

@@ -50,7 +50,7 @@ func mission(tr *trace) []workflow.Kind {
 				if len(children) != 1 || children[0].ID != id {
 					tr.add("not one child")
 				}
-				if !children[0].State.Final() {
+				if !children[0].State.IsFinal() {
 					return workflow.Wait("its child", 50*time.Millisecond)
 				}
 				return nil

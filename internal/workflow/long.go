@@ -37,7 +37,7 @@ func (r *Run) callLong(ctx context.Context, s Step) error {
 	case errors.Is(context.Cause(stepCtx), errLeaseLost):
 		return errLeaseLost
 	case timed.Err() != nil:
-		return fmt.Errorf("not done within %s: %w", fleet.InWords(limit), err)
+		return fmt.Errorf("not done within %s: %w", fleet.FormatDuration(limit), err)
 	}
 	return err
 }

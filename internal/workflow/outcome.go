@@ -46,7 +46,7 @@ func (p *Pause) Meanwhile(text string) *Pause {
 // WithHint says what a person can do when the wait took too long, as fleet.Error has it.
 func (p *Pause) WithHint(format string, args ...any) *Pause {
 	c := *p
-	c.advice = fleet.Advise(format, args...)
+	c.advice = fleet.Advicef(format, args...)
 	return &c
 }
 
@@ -219,7 +219,7 @@ func (p *Pause) outcome(m memo, now time.Time, interval func(requested, unchange
 		m.Limited = now
 	}
 	if p.within > 0 && now.Sub(m.Limited) >= p.within {
-		return failed(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.InWords(p.within), p.what).WithHint("%s", p.advice).Because(p.cause))
+		return failed(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.within), p.what).WithHint("%s", p.advice).WithCause(p.cause))
 	}
 	if m.Same.IsZero() {
 		m.Same = now

@@ -144,11 +144,11 @@ func TestWhatStaysTheSameIsLookedAtMoreRarely(t *testing.T) {
 func TestTheTextOfAWaitThatTookTooLong(t *testing.T) {
 	now := time.Now()
 	out := policy{}.decide(Wait("rescue system to answer SSH", time.Second).Within(10*time.Minute).
-		Meanwhile("To end it, cancel this").Because(fleet.Cause{Code: fleet.CodeRescueSilent}).WithHint("look, then %s", fleet.Do("operation retry", "o1")), memo{Limited: now.Add(-time.Hour)}, now)
+		Meanwhile("To end it, cancel this").Because(fleet.Cause{Code: fleet.CodeRescueUnreachable}).WithHint("look, then %s", fleet.Command("operation retry", "o1")), memo{Limited: now.Add(-time.Hour)}, now)
 	if got, want := out.err.Error(), "waited 10 min for rescue system to answer SSH"; got != want || out.hint != "look, then talos-manager operation retry o1" {
 		t.Errorf("got %q (%s), want %q", got, out.hint, want)
 	}
-	if c := out.cause; c.Code != fleet.CodeRescueSilent || len(c.Ways) != 1 || c.Ways[0].About != "o1" {
+	if c := out.cause; c.Code != fleet.CodeRescueUnreachable || len(c.Remedies) != 1 || c.Remedies[0].Target != "o1" {
 		t.Errorf("its cause is %+v", c)
 	}
 }

@@ -31,7 +31,7 @@ func TestChildrenAreStartedOnceAndWakeTheirParent(t *testing.T) {
 					return err
 				}
 				for _, c := range children {
-					if !c.State.Final() {
+					if !c.State.IsFinal() {
 						return workflow.Wait("its children", time.Hour)
 					}
 				}

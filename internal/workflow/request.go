@@ -64,7 +64,7 @@ func (e *Engine) Cancel(ctx context.Context, id, actor string) error {
 	stop := e.stopper(id)
 	var after fleet.Operation
 	err := e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
-		if op.State.Final() {
+		if op.State.IsFinal() {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
 		}
 		if op.WaitingFor == cleaning {
@@ -82,7 +82,7 @@ func (e *Engine) Cancel(ctx context.Context, id, actor string) error {
 	if stop != nil {
 		stop(ErrFenced)
 	}
-	if after.State.Final() {
+	if after.State.IsFinal() {
 		e.ended(context.WithoutCancel(ctx), after)
 		return nil
 	}
@@ -100,7 +100,7 @@ func (e *Engine) cancelling(op fleet.Operation, actor string) Change {
 		Values: map[string][]byte{memoKey: nil},
 	}
 	for _, st := range op.Steps {
-		if st.Name == op.Step && !st.State.Final() {
+		if st.Name == op.Step && !st.State.IsFinal() {
 			st.State, st.FinishedAt = fleet.Cancelled, now
 			c.Steps = []fleet.OperationStep{st}
 		}
@@ -172,7 +172,7 @@ func (e *Engine) Answer(ctx context.Context, id, answer, actor string) error {
 		if op.State != fleet.Asking {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s asks nothing: it is %s", id, op.State)
 		}
-		meant, err := op.Question.Means(answer)
+		meant, err := op.Question.ResolveAnswer(answer)
 		if err != nil {
 			return Change{}, err
 		}

@@ -214,7 +214,7 @@ func (r *Run) CancelChildren(ctx context.Context) error {
 		return err
 	}
 	for _, c := range children {
-		if c.State.Final() {
+		if c.State.IsFinal() {
 			continue
 		}
 		if err := r.e.Cancel(ctx, c.ID, r.op.Actor); err != nil && fleet.KindOf(err) != fleet.Conflict {

@@ -17,14 +17,14 @@ type Skipping struct {
 // Skippable says what it means to leave out the step that an operation stands at, or why that cannot be asked for: its
 // kind has to allow it, and the step has to be in trouble. It wants the operation with its steps.
 func (e *Engine) Skippable(op fleet.Operation) (Skipping, error) {
-	st := op.Standing()
+	st := op.CurrentStep()
 	skip, may := e.kinds[op.Kind].Skips[op.Step]
 	switch {
 	case op.Step == "":
 		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s has not begun: there is nothing to skip", op.ID)
 	case op.State == fleet.Cancelled:
 		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s is cancelled: there is nothing to skip", op.ID).
-			WithHint("%s", fleet.Do("operation retry", op.ID))
+			WithHint("%s", fleet.Command("operation retry", op.ID))
 	case op.State == fleet.Succeeded:
 		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", op.ID, op.State)
 	case op.WaitingFor == cleaning:
@@ -32,12 +32,12 @@ func (e *Engine) Skippable(op fleet.Operation) (Skipping, error) {
 			WithHint("look again once it is over")
 	case !may:
 		return Skipping{}, fleet.Errorf(fleet.Refused, "step %q cannot be skipped: it keeps something safe, or what follows needs it", op.Step).
-			WithHint("repair what it waits for, or cancel the operation: %s", fleet.Do("operation cancel", op.ID))
+			WithHint("repair what it waits for, or cancel the operation: %s", fleet.Command("operation cancel", op.ID))
 	case st.State == fleet.Skipped:
 		return Skipping{}, fleet.Errorf(fleet.Conflict, "step %q is being skipped already", op.Step)
 	case op.State == fleet.Asking:
 		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s asks a question", op.ID).
-			WithHint("answer it: %s", fleet.Do("operation approve", op.ID))
+			WithHint("answer it: %s", fleet.Command("operation approve", op.ID))
 	case op.State != fleet.Failed && op.WaitingFor == "" && op.Error == "" && st.Attempts <= 1:
 		return Skipping{}, fleet.Errorf(fleet.Conflict, "step %q has only begun", op.Step).
 			WithHint("it can be skipped once it waits, or failed")
@@ -55,7 +55,7 @@ func (e *Engine) SkipStep(ctx context.Context, id, step, actor string) error {
 		over := op.State == fleet.Succeeded || op.State == fleet.Cancelled
 		if !over && op.Step != "" && op.Step != step {
 			err = fleet.Errorf(fleet.Conflict, "operation %s does not stand at step %q, but at %q", id, step, op.Step).
-				WithHint("%s", fleet.Do("operation show", id))
+				WithHint("%s", fleet.Command("operation show", id))
 		}
 		if err != nil {
 			return Change{}, err
@@ -76,7 +76,7 @@ func (e *Engine) SkipStep(ctx context.Context, id, step, actor string) error {
 // enters the next one; it begins when a step that runs has stopped, see letGo.
 func (e *Engine) skipping(op fleet.Operation, skip Skipping, actor string) Change {
 	now := e.now()
-	st := op.Standing()
+	st := op.CurrentStep()
 	st.State, st.Error, st.FinishedAt = fleet.Skipped, "", now
 	if st.StartedAt.IsZero() {
 		st.StartedAt = now

@@ -137,7 +137,7 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 			t.Fatal(err)
 		}
 		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, func(op fleet.Operation) bool { return op.WaitingFor == "the harbour" })
-		if st := op.Standing(); st.State != fleet.Skipped {
+		if st := op.CurrentStep(); st.State != fleet.Skipped {
 			t.Errorf("the step is %s", st.State)
 		}
 		if err := e.Cancel(t.Context(), id, "anna"); err != nil {
@@ -261,7 +261,7 @@ func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
 			if err != nil || after.State != before.State && !looks || !slices.Equal(after.Steps, before.Steps) {
 				t.Errorf("%s: was %+v, is %+v, %v", c.why, before, after, err)
 			}
-			if !after.State.Final() && after.WaitingFor != "its clean-up" {
+			if !after.State.IsFinal() && after.WaitingFor != "its clean-up" {
 				if err := e.Cancel(t.Context(), id, "anna"); err != nil {
 					t.Fatal(err)
 				}

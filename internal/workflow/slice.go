@@ -43,7 +43,7 @@ func (e *Engine) slice(ctx context.Context, stop context.CancelCauseFunc, id str
 	defer r.keep(ctx)()
 	v := r.advance(ctx, began)
 	switch op := r.Operation(); {
-	case op.State.Final():
+	case op.State.IsFinal():
 		e.ended(context.WithoutCancel(ctx), op)
 	case op.State == fleet.Asking:
 		e.tellParent(context.WithoutCancel(ctx), op)
@@ -135,7 +135,7 @@ func (r *Run) plan() (steps []Step, at int, err error) {
 	kind, ok := r.e.kinds[r.op.Kind]
 	if !ok { // a newer replica may know it
 		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version knows no operation %s", r.op.Kind).
-			Because(fleet.Cause{Code: fleet.CodeOldManager}).WithHint("update the manager on all replicas, then retry the operation"))
+			WithCause(fleet.Cause{Code: fleet.CodeOldManager}).WithHint("update the manager on all replicas, then retry the operation"))
 	}
 
 	err = r.protect("list the steps", func() error {
@@ -162,7 +162,7 @@ func (r *Run) plan() (steps []Step, at int, err error) {
 	at = slices.IndexFunc(steps, func(s Step) bool { return s.Name == r.op.Step })
 	if at < 0 {
 		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version of operation %s has no step %q", r.op.Kind, r.op.Step).
-			Because(fleet.Cause{Code: fleet.CodeOldManager}).
+			WithCause(fleet.Cause{Code: fleet.CodeOldManager}).
 			WithHint("update the manager on all replicas, then retry the operation, or start another one"))
 	}
 	return steps, at, nil
@@ -225,7 +225,7 @@ func (r *Run) call(ctx context.Context, name string, do func(context.Context, *R
 	defer cancel()
 	err := r.protect(name, func() error { return do(stepCtx, r) })
 	if err != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) && stepCtx.Err() != nil {
-		return fmt.Errorf("not done within %s: %w", fleet.InWords(limit), err)
+		return fmt.Errorf("not done within %s: %w", fleet.FormatDuration(limit), err)
 	}
 	return err
 }
@@ -240,7 +240,7 @@ func (r *Run) protect(name string, do func() error) (err error) {
 		r.e.o.Log.Error("panic in an operation", "operation", r.op.ID, "kind", r.op.Kind, "step", name,
 			"panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		err = Permanent(fleet.Errorf(fleet.Internal, "a bug of the manager in %q", name).
-			Because(fleet.Cause{Code: fleet.CodeBug}).WithHint("its log has the details; please report it"))
+			WithCause(fleet.Cause{Code: fleet.CodeBug}).WithHint("its log has the details; please report it"))
 	}()
 	return do()
 }

@@ -98,7 +98,7 @@ func TestAnOperationThatNobodyKnowsEnds(t *testing.T) {
 				}
 			}
 			time.Sleep(14 * time.Minute)
-			if op, err := l.journal.Operation(t.Context(), id); err != nil || op.State.Final() {
+			if op, err := l.journal.Operation(t.Context(), id); err != nil || op.State.IsFinal() {
 				t.Errorf("it is %s too soon, %v", op.State, err)
 			}
 			if op := workflowtest.Await(t, l.journal, id, 2*time.Minute, workflowtest.Final); op.State != want {

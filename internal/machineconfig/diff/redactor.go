@@ -203,7 +203,7 @@ func within(secret string) []string {
 }
 
 // reference is a variable of a patch: its value is the secret.
-var reference = regexp.MustCompile(`^\$\{` + fleet.VariableName + `\}$`)
+var reference = regexp.MustCompile(`^\$\{` + fleet.VariableNamePattern + `\}$`)
 
 var anyLabel = regexp.MustCompile(`\[secret(?:-[0-9a-f]+)?\]`)
 
@@ -257,7 +257,7 @@ func (r *Redactor) Error(err error) error {
 	if text == err.Error() && hint == fleet.HintOf(err) {
 		return err
 	}
-	return &redacted{fleet.Hiding(err, r.String), err}
+	return &redacted{fleet.RedactError(err, r.String), err}
 }
 
 // redacted is an error without its secrets. Its cause holds them, so it is never handed out.

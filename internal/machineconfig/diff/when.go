@@ -69,7 +69,7 @@ func (v *Verdict) When(rebooted bool) string {
 		{"Only for Kubernetes objects that do not exist yet", v.Of(NewObjects)},
 	} {
 		if len(group.names) > 0 {
-			all = append(all, group.what+": "+fleet.Some(group.names, mostNamed)+".")
+			all = append(all, group.what+": "+fleet.JoinTruncated(group.names, mostNamed)+".")
 		}
 	}
 	return strings.Join(all, " ")

@@ -131,7 +131,7 @@ func known(raw []byte, secrets bool) error {
 
 	for i, line := range strings.Split(text, "\n") {
 		if !utf8.ValidString(line) {
-			return fleet.Errorf(fleet.Invalid, "line %d has a letter that is not in UTF-8", i+1).At(fleet.Place{Line: i + 1, Column: 1, Why: "a letter that is not in UTF-8"}).
+			return fleet.Errorf(fleet.Invalid, "line %d has a letter that is not in UTF-8", i+1).WithLocations(fleet.PatchLocation{Line: i + 1, Column: 1, Reason: "a letter that is not in UTF-8"}).
 				WithHint("save it as UTF-8 in your editor, or: iconv -f WINDOWS-1252 -t UTF-8 FILE")
 		}
 	}
@@ -154,7 +154,7 @@ func known(raw []byte, secrets bool) error {
 	}
 	if made, _ := bundle(docs[0]); !secrets && (made != nil || has(docs[0], "certs", "secrets")) {
 		return fleet.Errorf(fleet.Invalid, "it is a secrets bundle, and no machine config or patch").
-			WithHint("%s makes machine configs of it", fleet.Do("config generate", fleet.Any, "ENDPOINT", "--with-secrets", "FILE"))
+			WithHint("%s makes machine configs of it", fleet.Command("config generate", fleet.NamePlaceholder, "ENDPOINT", "--with-secrets", "FILE"))
 	}
 
 	for _, k := range documented {
@@ -271,6 +271,6 @@ func curly(docs []*yaml.Node) error {
 	if at == nil {
 		return nil
 	}
-	return fleet.ErrorAt(fleet.Place{Line: at.Line, Column: at.Column, Why: "a word processor made the quotation marks round: YAML takes them for a part of the value"}).
+	return fleet.ErrorAt(fleet.PatchLocation{Line: at.Line, Column: at.Column, Reason: "a word processor made the quotation marks round: YAML takes them for a part of the value"}).
 		WithHint(`write " instead`)
 }

@@ -226,7 +226,7 @@ func nearest(word string, names []string) string {
 	if i := slices.IndexFunc(names, func(name string) bool { return squash(name) == squash(word) }); i >= 0 {
 		return names[i]
 	}
-	if near := fleet.Nearest(word, names); len(near) > 0 {
+	if near := fleet.SimilarWords(word, names); len(near) > 0 {
 		return near[0]
 	}
 	return ""

@@ -136,7 +136,7 @@ func (r Recipe) unknown(params Params) []Problem {
 			continue
 		}
 		write := "it has no parameters"
-		if near := fleet.Nearest(name, names); len(near) > 0 {
+		if near := fleet.SimilarWords(name, names); len(near) > 0 {
 			write = "did you mean " + strings.Join(near, " or ") + "?"
 		} else if len(names) > 0 {
 			write = "the parameters are " + strings.Join(names, ", ")

@@ -57,13 +57,13 @@ func mayAdopt(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithHint("%s, with a cluster that has the secrets of the one it runs in", fleet.Do("server assign", s.Name, "--cluster", fleet.Any))
+			WithHint("%s, with a cluster that has the secrets of the one it runs in", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
 	case s.IsNode():
 		return fleet.Errorf(fleet.Conflict, "server %s is a node of its cluster already", s.Name).WithHint("there is nothing to take over")
 	case s.State == fleet.Installing:
 		return fleet.Errorf(fleet.Conflict, "server %s is being installed", s.Name).WithHint("wait, or cancel its operation")
 	case s.Address() == "":
-		return fleet.Errorf(fleet.Refused, "server %s has no address", s.Name).WithHint("order one for it at Hetzner, then %s", fleet.Do("server sync", ""))
+		return fleet.Errorf(fleet.Refused, "server %s has no address", s.Name).WithHint("order one for it at Hetzner, then %s", fleet.Command("server sync", ""))
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (o *Operations) isNodeOf(ctx context.Context, cluster *fleet.Cluster, s fle
 	n, err := o.AskNode(ctx, cluster, s)
 	if err != nil {
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
-			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Do("server install", s.Name))
+			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Name))
 	}
 	return n, isAs(s, n)
 }
@@ -89,10 +89,10 @@ func isAs(s fleet.Server, n operation.RunningNode) error {
 			WithHint("check at Hetzner whose address this is")
 	case n.Role != s.Assignment.Role:
 		return fleet.Errorf(fleet.Refused, "server %s runs as %s and is assigned to be %s", s.Name, n.Role, s.Assignment.Role).
-			WithHint("%s", fleet.Do("server assign", s.Name, "--role", string(n.Role)))
+			WithHint("%s", fleet.Command("server assign", s.Name, "--role", string(n.Role)))
 	case s.Assignment.Hostname != "" && n.Hostname != s.Hostname(): // a name that nobody chose gives way to the node's
 		return fleet.Errorf(fleet.Refused, "server %s runs as node %s and is assigned to be %s", s.Name, n.Hostname, s.Hostname()).
-			WithHint("%s", fleet.Do("server assign", s.Name, "--hostname", n.Hostname))
+			WithHint("%s", fleet.Command("server assign", s.Name, "--hostname", n.Hostname))
 	}
 	return checkOneName(n.Hostname, n.KubernetesName)
 }
@@ -104,7 +104,7 @@ func checkOneName(hostname, inKubernetes string) error {
 	}
 	return fleet.Errorf(fleet.Refused, "node %s is called %s in Kubernetes: the manager would not find it there, and could not move its pods", hostname, inKubernetes).
 		WithHint("drain the node, and take registerWithFQDN and the kubelet's hostname-override out of its machine config; write its hostname in lower case. "+
-			"If it joins under a new name then, delete the old one: %s", fleet.Shell("kubectl delete node %s", inKubernetes))
+			"If it joins under a new name then, delete the old one: %s", fleet.ExternalCommand("kubectl delete node %s", inKubernetes))
 }
 
 // adoptEtcd notes that a cluster runs when its control plane has an etcd with data: it is never bootstrapped then.

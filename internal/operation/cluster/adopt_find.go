@@ -251,7 +251,7 @@ func (f *finder) server(r readNode, address string) (fleet.Server, error) {
 	}
 
 	s := fleet.Server{Provider: fleet.Manual, Architecture: r.Server.Architecture}
-	port, err := fleet.ParseAddress(address)
+	port, err := fleet.ParseSSHAddress(address)
 	if err == nil {
 		s.SetAddress(port)
 	}

@@ -121,12 +121,12 @@ func (o *Operations) askWhetherRuns(ctx context.Context, cluster fleet.Cluster, 
 	}
 	if door := o.Door(ctx, s); !door.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
-			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Do("server adopt", s.Name, "--cluster", cluster.Name))
+			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Command("server adopt", s.Name, "--cluster", cluster.Name))
 		return n
 	}
 	if n.RunningNode, n.Err = o.AskNode(ctx, &cluster, s); n.Err != nil {
 		if talos.Foreign(n.Err) {
-			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("bring the secrets of its cluster along: %s", fleet.Do("cluster create", fleet.Any, "--secrets", "@controlplane.yaml"))
+			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("bring the secrets of its cluster along: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
 		}
 		return n
 	}

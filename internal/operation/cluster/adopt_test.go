@@ -121,8 +121,8 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 		if err := l.Reconciler.LookForNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if s, err := l.Store.Server(t.Context(), "metal-1"); err != nil || !s.Unadopted() {
-			t.Errorf("it is not found: %q, %v", s.StateWhy, err)
+		if s, err := l.Store.Server(t.Context(), "metal-1"); err != nil || !s.IsUnadopted() {
+			t.Errorf("it is not found: %q, %v", s.StateReason, err)
 		}
 		for name, order := range map[string]func() error{
 			"install": func() error {

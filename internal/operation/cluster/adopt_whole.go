@@ -69,7 +69,7 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 	}
 	for _, s := range taken.Servers {
 		n := AdoptedNode{Server: s, Added: !known[s.ID]}
-		n.Talos, n.Role, n.Hostname, n.UUID = s.TalosVersion, s.Assignment.Role, s.Hostname(), s.RanAs
+		n.Talos, n.Role, n.Hostname, n.UUID = s.TalosVersion, s.Assignment.Role, s.Hostname(), s.LastNodeUUID
 		if !options.Try {
 			n.Server = o.settle(ctx, s, f.facts)
 		}
@@ -80,7 +80,7 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 
 // settle notes what else is known of a server that was taken over. What fails here is found out later.
 func (o *Operations) settle(ctx context.Context, s fleet.Server, facts []fleet.Facts) fleet.Server {
-	i := slices.IndexFunc(facts, func(f fleet.Facts) bool { return f.UUID == s.RanAs })
+	i := slices.IndexFunc(facts, func(f fleet.Facts) bool { return f.UUID == s.LastNodeUUID })
 	if s.Facts.At.IsZero() && i >= 0 {
 		if err := o.Store.SetFacts(ctx, s.ID, facts[i]); err != nil {
 			o.Log.Warn("facts of a server that was taken over are not noted", "server", s.ID, "error", err)

@@ -49,16 +49,16 @@ func (o *Operations) mayBackup(ctx context.Context, in operation.Order) error {
 	if err != nil {
 		return err
 	}
-	if p.To == "" {
+	if p.Destination == "" {
 		return fleet.Errorf(fleet.Refused, "nobody has said where backups of cluster %s go", in.Cluster.Name).
-			WithHint("say it: %s", fleet.Do("cluster backup plan", in.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
+			WithHint("say it: %s", fleet.Command("cluster backup plan", in.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
 	}
 	if in.Cluster.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", in.Cluster.Name).WithHint("back it up when it does")
 	}
 	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: verb.Backup.Kind, Active: true})
 	if err == nil && len(active) > 0 {
-		return fleet.Errorf(fleet.Conflict, "a backup of cluster %s is being made", in.Cluster.Name).WithHint("follow it: %s", fleet.Do("operation logs", active[0].ID, "--follow"))
+		return fleet.Errorf(fleet.Conflict, "a backup of cluster %s is being made", in.Cluster.Name).WithHint("follow it: %s", fleet.Command("operation logs", active[0].ID, "--follow"))
 	}
 	return err
 }
@@ -77,7 +77,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	b := fleet.Backup{ID: run.ID(), ClusterID: in.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), To: p.To}
+	b := fleet.Backup{ID: run.ID(), ClusterID: in.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), Destination: p.Destination}
 	if _, err := run.Get(backupKey, &b.At); err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	if err := place.Put(ctx, b.Name, sealed.file, b.Size); err != nil {
 		return err
 	}
-	run.Log(ctx, "%s is in %s: revision %d of etcd, as %s had it, %s", b.Name, p.To, b.Revision, b.Source, megabytes(b.Size))
+	run.Log(ctx, "%s is in %s: revision %d of etcd, as %s had it, %s", b.Name, p.Destination, b.Revision, b.Source, megabytes(b.Size))
 	return o.Store.AddBackup(ctx, b)
 }
 
@@ -143,7 +143,7 @@ func (o *Operations) snapshotOf(ctx context.Context, run *workflow.Run, c fleet.
 		run.Warn(ctx, "%s gives no snapshot of etcd: %s", m.Name(), talos.ErrorText(err))
 	}
 	return nil, snapshot.Facts{}, fleet.Errorf(fleet.Unavailable, "nobody gives a snapshot of etcd of cluster %s: %s", c.Name, why).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Do("etcd status", c.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", c.Name))
 }
 
 func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.Member) (_ *scratch, facts snapshot.Facts, err error) {

@@ -40,7 +40,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 		if _, err := back("test"); err == nil || !strings.Contains(fleet.HintOf(err), "cluster backup plan prod") {
 			t.Errorf("without a place it says %v; %s", err, fleet.HintOf(err))
 		}
-		plan := fleet.BackupPlan{To: dir, Recipient: who.Recipient().String(), Every: 6 * time.Hour, Keep: 2}
+		plan := fleet.BackupPlan{Destination: dir, Recipient: who.Recipient().String(), Interval: 6 * time.Hour, Keep: 2}
 		if _, err := l.Manager.SetBackupPlan(t.Context(), "test", "prod", plan); err != nil {
 			t.Fatalf("%v; %s", err, fleet.HintOf(err))
 		}
@@ -155,7 +155,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	t.Helper()
 	note := func(result fleet.DrillResult, why string) {
 		t.Helper()
-		if _, err := l.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: result, Why: why}); err != nil {
+		if _, err := l.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: result, Reason: why}); err != nil {
 			t.Fatal(err)
 		}
 		l.ClockOffset.Add(int64(time.Minute))
@@ -168,7 +168,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	wantWarning(t, l, c, "has failed: its keys do not fit")
 	note(fleet.DrillPassed, "")
 	all, _, err := l.Ops.Checkup(t.Context(), c)
-	if err != nil || slices.ContainsFunc(all, func(f fleet.Trouble) bool { return strings.Contains(f.Check, "drill") }) {
+	if err != nil || slices.ContainsFunc(all, func(f fleet.Fault) bool { return strings.Contains(f.Check, "drill") }) {
 		t.Errorf("after one that has passed: %+v, %v", all, err)
 	}
 	if _, err := l.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: "fine"}); fleet.KindOf(err) != fleet.Invalid {
@@ -190,7 +190,7 @@ func TestAFullFolderOfTheManagerIsNoFaultOfEtcd(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "backups")
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "control-plane-2")
-		if _, err := l.Manager.SetBackupPlan(t.Context(), "test", "prod", fleet.BackupPlan{To: dir, Recipient: who.Recipient().String()}); err != nil {
+		if _, err := l.Manager.SetBackupPlan(t.Context(), "test", "prod", fleet.BackupPlan{Destination: dir, Recipient: who.Recipient().String()}); err != nil {
 			t.Fatal(err)
 		}
 		t.Setenv("TMPDIR", small)

@@ -23,7 +23,7 @@ func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (f
 	}
 	if !cluster.BootstrappedAt.IsZero() {
 		return fleet.Operation{}, fleet.Errorf(fleet.Refused, "cluster %s was bootstrapped on %s; a second bootstrap would split its etcd", cluster.Name, cluster.BootstrappedAt.Format(time.DateTime)).
-			WithHint("a control plane that was wiped joins by itself. If etcd has lost its quorum for good: %s", fleet.Do("cluster recover", cluster.Name))
+			WithHint("a control plane that was wiped joins by itself. If etcd has lost its quorum for good: %s", fleet.Command("cluster recover", cluster.Name))
 	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Bootstrap.Kind, ClusterID: cluster.ID, Actor: actor})
 	if err != nil {
@@ -99,7 +99,7 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 		again = o.Paced(operation.WakeLook) // the first one wakes it
 	}
 	return workflow.Wait("the first control plane of "+cluster.Name+" to come up", again).Within(bootstrapGiveUp).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Do("server install", fleet.Any), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.Again(run))
 }
 
 func (o *Operations) claim(ctx context.Context, cluster fleet.Cluster, lost, serverID string) (string, error) {
@@ -161,7 +161,7 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error
 
 	if s.Assignment.ClusterID != cluster.ID {
 		return fleet.Errorf(fleet.Refused, "server %s was chosen to bootstrap cluster %s, and taken out of it", s.Name, cluster.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("choose another: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("choose another: %s", operation.Again(run))
 	}
 	running, err := o.runsAlready(ctx, run, cluster, s)
 	if err != nil {
@@ -300,7 +300,7 @@ func (o *Operations) waitForPlane(run *workflow.Run, err error, what string, s f
 		return err
 	}
 	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Servers: []string{s.Name}, Address: s.Address()}).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
 		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, operation.TakeOut(s), operation.Again(run))
 }
 
@@ -345,8 +345,8 @@ func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
 	})
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
 		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeAPISilent, Address: cluster.Endpoint}).
-			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Do("cluster health", cluster.Name), operation.Again(run))
+			Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
+			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.Again(run))
 	}
 
 	if err != nil {

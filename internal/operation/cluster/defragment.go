@@ -58,7 +58,7 @@ func (o *Operations) fragmented(ctx context.Context, in operation.Order) ([]etcd
 	if all = append(all, leader...); len(all) == 0 {
 		flags := append(verb.Defragment.Flags(in.Options), "--always")
 		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s: more than half of the database is in use, so this would free little", in.Cluster.Name).
-			WithHint("to do it all the same: %s", fleet.Do("etcd defragment", in.Cluster.Name, flags...))
+			WithHint("to do it all the same: %s", fleet.Command("etcd defragment", in.Cluster.Name, flags...))
 	}
 	return all, nil
 }
@@ -113,11 +113,11 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 		}
 		if why := e.Unhealthy(); why != "" {
 			return workflow.Wait("etcd of "+in.Cluster.Name+" to be well: "+why, o.Paced(defragmentLook)).Within(o.Paced(2*defragmentTime)).
-				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Do("etcd status", in.Cluster.Name), operation.Again(run))
+				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.Again(run))
 		}
 		if len(d.Left) == 0 {
 			if e.Alarmed {
-				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Why, fleet.Do("etcd alarms", in.Cluster.Name, "--disarm"))
+				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Why, fleet.Command("etcd alarms", in.Cluster.Name, "--disarm"))
 			}
 			return nil
 		}
@@ -160,7 +160,7 @@ func (o *Operations) defragment(ctx context.Context, run *workflow.Run, e etcd.S
 	case o.Now().Before(d.Told.Add(o.Paced(defragmentTime))):
 		return busy
 	default:
-		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.InWords(defragmentTime))
+		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.FormatDuration(defragmentTime))
 	}
 	return nil
 }

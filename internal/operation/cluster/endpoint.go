@@ -89,7 +89,7 @@ func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) 
 	}
 
 	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Do("cluster health", cluster.Name), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.Again(run))
 }
 
 func (o *Operations) newEndpoint(ctx context.Context, run *workflow.Run) (cluster fleet.Cluster, options EndpointOptions, err error) {
@@ -122,8 +122,8 @@ func settled(ctx context.Context, node *talos.Node, s fleet.Server) ([]byte, err
 	}
 	if !bytes.Equal(running, persistent) {
 		return nil, fleet.Errorf(fleet.Refused, "node %s has a machine config that waits for its restart, or tries one", s.Hostname()).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Do("server reboot", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Command("server reboot", s.Name))
 	}
 	return running, nil
 }
@@ -135,7 +135,7 @@ func (o *Operations) writeEndpoint(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	issuer := cmp.Or(cluster.Issuer, cluster.Endpoint) // control planes that are being installed may have it already
-	if machineconfig.Later("v1.14.0", cluster.Form()) {
+	if machineconfig.Later("v1.14.0", cluster.ConfigFormVersion()) {
 		issuer = "" // it is the endpoint, always
 	}
 	if _, err := run.Get(issuerKey, &issuer); err != nil {
@@ -188,8 +188,8 @@ func (o *Operations) tellControlPlanes(ctx context.Context, run *workflow.Run) e
 			return err
 		} else if why != "" {
 			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
-				Because(fleet.Cause{Code: fleet.CodeAPISilent, Servers: []string{s.Name}}).
-				WithHint("look at the node: %s. Then: %s", fleet.Do("cluster health", cluster.Name), operation.Again(run))
+				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
+				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.Again(run))
 		}
 	}
 
@@ -305,8 +305,8 @@ func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error 
 	}
 	if err != nil {
 		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeEndpointSilent, Address: cluster.Endpoint}).
-			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.Again(run), fleet.Do("cluster endpoint", cluster.Name, "https://HOST:6443"))
+			Because(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
+			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.Again(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
 	}
 	run.Log(ctx, "Kubernetes %s answers at %s", version, cluster.Endpoint)
 	return nil

@@ -67,13 +67,13 @@ func (o *Operations) askEndpoint(ctx context.Context, cluster fleet.Cluster, opt
 	q = fleet.Question{Title: fmt.Sprintf("Change the endpoint of %s from %s to %s?", cluster.Name, cluster.Endpoint, options.Endpoint), Answers: []string{cluster.Name}}
 	q.Text = q.Title + " No node reboots."
 	if len(planes) > 0 {
-		q.Text += fmt.Sprintf(" The API servers restart one after the other: %s.", fleet.Some(planes, 5))
+		q.Text += fmt.Sprintf(" The API servers restart one after the other: %s.", fleet.JoinTruncated(planes, 5))
 	}
 	if losesTokens {
 		q.Text += " Pods cannot use the Kubernetes API until you restart them."
 	}
 	if len(silent) > 0 {
-		q.Text += fmt.Sprintf(" These do not answer, and keep the endpoint that they have: %s.", fleet.Some(silent, 5))
+		q.Text += fmt.Sprintf(" These do not answer, and keep the endpoint that they have: %s.", fleet.JoinTruncated(silent, 5))
 	}
 	return q, nil
 }
@@ -113,7 +113,7 @@ func checkIssuer(cluster fleet.Cluster, running []byte, options EndpointOptions)
 		return issuer, err
 	}
 	return "", fleet.Errorf(fleet.Refused, "cluster %s: its control planes issue tokens for pods in the name of the endpoint. With another endpoint, pods cannot use Kubernetes until they restart", cluster.Name).
-		Because(fleet.Cause{Code: fleet.CodeTokens}).
+		WithCause(fleet.Cause{Code: fleet.CodeTokens}).
 		WithHint("to accept that: %s, then restart all pods. Or keep the endpoint, and let its name or address lead to the new place",
-			fleet.Do("cluster endpoint", cluster.Name, options.Endpoint, "--invalidate-tokens"))
+			fleet.Command("cluster endpoint", cluster.Name, options.Endpoint, "--invalidate-tokens"))
 }

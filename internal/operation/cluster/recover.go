@@ -217,7 +217,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 		return err
 	}
 	err = o.at(ctx, cluster, w.server, func(ctx context.Context, node *talos.Node) error {
-		return node.RecoverEtcd(ctx, o.Store.OpenEtcdSnapshot(ctx, snapshot), snapshot.Hashed)
+		return node.RecoverEtcd(ctx, o.Store.OpenEtcdSnapshot(ctx, snapshot), snapshot.HasChecksum)
 	})
 	if fleet.KindOf(err) == fleet.Conflict {
 		return nil
@@ -259,7 +259,7 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 	}
 	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverLook)).Within(o.Paced(joinTime)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd}).
-		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Do("etcd status", cluster.Name), fleet.Do("server renew-etcd", fleet.Any), operation.Again(run))
+		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.Again(run))
 }
 
 // awaitNodes waits for the control planes, and says what is left for a person to do.
@@ -313,14 +313,14 @@ func (o *Operations) sayLost(ctx context.Context, run *workflow.Run, cluster fle
 		s, err := o.Store.Server(ctx, name)
 		if err == nil && s.Assignment.ClusterID == cluster.ID {
 			if _, silent := o.BootID(ctx, s); silent == nil {
-				run.Warn(ctx, "%s was said to be lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Do("server renew-etcd", name))
+				run.Warn(ctx, "%s was said to be lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Command("server renew-etcd", name))
 				continue
 			}
 		}
 		switch {
 		case err == nil && s.Assignment.ClusterID == cluster.ID:
 			run.Warn(ctx, "%s is lost. Another server takes its place: %s. Without another one: %s", name,
-				fleet.Do("server replace", name, "--with="+fleet.Any, "--lost"), fleet.Do("server leave", name, "--lost"))
+				fleet.Command("server replace", name, "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", name, "--lost"))
 		case err == nil || fleet.KindOf(err) == fleet.NotFound:
 			run.Warn(ctx, "%s is lost, and no server of cluster %s here. Delete its node: kubectl delete node %s", name, cluster.Name, name)
 		default:

@@ -34,7 +34,7 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 	})
 	for i, err := range failed {
 		if err != nil {
-			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.Reason(err)), fleet.Do("server reboot", workers[i].Name))
+			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.Reason(err)), fleet.Command("server reboot", workers[i].Name))
 		}
 	}
 	return ctx.Err()
@@ -65,7 +65,7 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 		run.Log(ctx, "the pods of kube-system restart")
 	}
 	run.Warn(ctx, "programs in other namespaces that watch Kubernetes, such as a CNI, ingress controllers and operators, may miss changes until you restart them: %s",
-		fleet.Shell("kubectl rollout restart deployment,daemonset,statefulset -n NAMESPACE"))
+		fleet.ExternalCommand("kubectl rollout restart deployment,daemonset,statefulset -n NAMESPACE"))
 	return ctx.Err()
 }
 

@@ -102,7 +102,7 @@ func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
 		time.Sleep(l.Ops.Paced(5 * time.Minute))
 
 		look, err := l.Ops.LookAtCluster(t.Context(), "prod")
-		if err != nil || !slices.ContainsFunc(look.Troubles(), func(x fleet.Trouble) bool {
+		if err != nil || !slices.ContainsFunc(look.Troubles(), func(x fleet.Fault) bool {
 			return strings.Contains(x.Hint.Text, "node service worker-1 restart kubelet. If that does not help, ask the node: talosctl")
 		}) {
 			t.Fatalf("health says %+v, %v", look.Troubles(), err)

@@ -13,7 +13,7 @@ func (o *Operations) lastCordons(ctx context.Context, clusterID string) (map[str
 	history, err := o.Store.Troubles(ctx, clusterID, time.Unix(1, 0))
 	cordons := map[string]bool{}
 	for _, t := range history {
-		if t.Check == fleet.TroubleCordon {
+		if t.Check == fleet.FaultCordon {
 			cordons[t.Node] = cordons[t.Node] || t.Until.IsZero()
 		}
 	}

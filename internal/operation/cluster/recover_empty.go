@@ -104,7 +104,7 @@ func (o *Operations) emptyAll(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	return workflow.Wait(strings.Join(waits, ", ")+" to come back without data of etcd", o.Paced(recoverLook)).Within(o.Paced(emptyTime)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Servers: waits}).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: waits}).
 		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.Snapshot, waits[0], operation.Again(run))
 }
 

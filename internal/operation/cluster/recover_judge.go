@@ -50,7 +50,7 @@ func (o *Operations) judge(ctx context.Context, in operation.Order, kept string)
 		if wanted.ID != "" {
 			options.RollBack = true
 			err = err.WithHint("it says how it does: %s. To go back to the snapshot all the same, and lose what etcd has now: %s",
-				fleet.Do("etcd status", r.Cluster.Name), fleet.Do(verb.Recover.Command(), r.Cluster.Name, verb.Recover.Flags(options)...))
+				fleet.Command("etcd status", r.Cluster.Name), fleet.Command(verb.Recover.Command(), r.Cluster.Name, verb.Recover.Flags(options)...))
 		}
 		return r, err
 	}
@@ -65,17 +65,17 @@ func (o *Operations) judge(ctx context.Context, in operation.Order, kept string)
 
 // nothingLeft refuses to recover from nothing, and says which snapshot there is.
 func (o *Operations) nothingLeft(ctx context.Context, in operation.Order) error {
-	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has data of etcd", in.Cluster.Name).Because(fleet.Cause{Code: fleet.CodeEtcd})
+	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has data of etcd", in.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	kept, err := o.Store.EtcdSnapshots(ctx, in.Cluster.ID)
 	if err != nil {
 		return err
 	}
 	if len(kept) == 0 {
-		return refused.WithHint("bring back one that has: %s", fleet.Do("cluster health", in.Cluster.Name))
+		return refused.WithHint("bring back one that has: %s", fleet.Command("cluster health", in.Cluster.Name))
 	}
 	options := in.Options.(verb.RecoverOptions)
 	options.Snapshot = kept[0].ID
-	return refused.WithHint("the manager keeps a snapshot of %s: %s", kept[0].MadeAt.Format(time.DateTime), fleet.Do(verb.Recover.Command(), in.Cluster.Name, verb.Recover.Flags(options)...))
+	return refused.WithHint("the manager keeps a snapshot of %s: %s", kept[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), in.Cluster.Name, verb.Recover.Flags(options)...))
 }
 
 // snapshotIn is the one that somebody wants a cluster recovered from, none if nobody chose one.
@@ -139,15 +139,15 @@ func (r ruins) refuseWell() *fleet.Error {
 	needed := voters/2 + 1
 
 	refused := func(text string, args ...any) *fleet.Error {
-		return fleet.Errorf(fleet.Refused, "etcd of cluster %s %s", name, fmt.Sprintf(text, args...)).Because(fleet.Cause{Code: fleet.CodeEtcd})
+		return fleet.Errorf(fleet.Refused, "etcd of cluster %s %s", name, fmt.Sprintf(text, args...)).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	}
 	_, leads := r.Leader()
 	switch {
 	case leads || r.Why == "" || r.Alarmed:
-		return refused("has its quorum: there is nothing to recover").WithHint("it says how it does: %s", fleet.Do("etcd status", name))
+		return refused("has its quorum: there is nothing to recover").WithHint("it says how it does: %s", fleet.Command("etcd status", name))
 	case running >= needed:
 		return refused("has no leader, but %d of %d members run and %d are needed: they choose one as soon as they reach each other", running, voters, needed).
-			WithHint("look at the network between the control planes, and again in a minute: %s", fleet.Do("etcd status", name))
+			WithHint("look at the network between the control planes, and again in a minute: %s", fleet.Command("etcd status", name))
 	}
 	return nil
 }
@@ -183,8 +183,8 @@ func (o *Operations) stillRuined(ctx context.Context, run *workflow.Run, begun b
 	name := lost[i]
 	options.Lost = strings.Join(slices.DeleteFunc(lost, back), ",")
 	return fleet.Errorf(fleet.Refused, "%s was said to be lost, and answers again: its data of etcd may be the newest", name).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
-		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Do(verb.Recover.Command(), in.Cluster.Name, verb.Recover.Flags(options)...))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
+		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), in.Cluster.Name, verb.Recover.Flags(options)...))
 }
 
 // lost refuses while a control plane is silent that nobody has named as lost, and where one is named that answers.
@@ -194,7 +194,7 @@ func (r ruins) lost(in operation.Order) error {
 	for _, name := range named {
 		if _, silent := r.silent[name]; !silent {
 			return fleet.Errorf(fleet.Invalid, "%s is no control plane of cluster %s that is lost: it answers, or there is none of this name", name, in.Cluster.Name).
-				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look who answers: %s", fleet.Do("cluster health", in.Cluster.Name))
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look who answers: %s", fleet.Command("cluster health", in.Cluster.Name))
 		}
 	}
 
@@ -213,17 +213,17 @@ func (r ruins) lost(in operation.Order) error {
 	options.Lost = all
 	v := verb.Of(in.Kind)
 	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", left[0], in.Cluster.Name, r.silent[left[0]]).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: left}).
-		WithHint("bring it back first: %s. Only if nothing can: %s", r.switchOn(left[0]), fleet.Do(v.Command(), in.Cluster.Name, v.Flags(options)...))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: left}).
+		WithHint("bring it back first: %s. Only if nothing can: %s", r.switchOn(left[0]), fleet.Command(v.Command(), in.Cluster.Name, v.Flags(options)...))
 }
 
 // switchOn says how a control plane gets its power back.
 func (r ruins) switchOn(name string) fleet.Advice {
 	rented := slices.ContainsFunc(r.Servers, func(s fleet.Server) bool { return s.Name == name && s.Provider != fleet.Manual })
 	if !rented {
-		return fleet.Advise("switch it on")
+		return fleet.Advicef("switch it on")
 	}
-	return fleet.Advise("%s", fleet.Do("server power", name, "on"))
+	return fleet.Advicef("%s", fleet.Command("server power", name, "on"))
 }
 
 // nobodyElse refuses while another operation is at work on the cluster or one of its control planes: it may be waiting for the quorum, and would
@@ -239,7 +239,7 @@ func (o *Operations) nobodyElse(ctx context.Context, r ruins) error {
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", r.Cluster.Name, verb.Of(op.Kind).Noun).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not go on in the middle: %s", fleet.Do("operation cancel", op.ID))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not go on in the middle: %s", fleet.Command("operation cancel", op.ID))
 	}
 	return nil
 }

@@ -22,13 +22,13 @@ func (o *Operations) giveUp(ctx context.Context, run *workflow.Run, r ruins, nam
 		}
 		if len(busy) > 0 { // somebody may be switching it on
 			return fleet.Errorf(fleet.Refused, "%s was said to be lost, and another operation works on it: %s", s.Name, verb.Of(busy[0].Kind).Noun).
-				Because(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
-				WithHint("nothing is deleted yet. See whether it comes back: %s. If not, cancel that, then: %s", fleet.Do("operation show", busy[0].ID), operation.Again(run))
+				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
+				WithHint("nothing is deleted yet. See whether it comes back: %s. If not, cancel that, then: %s", fleet.Command("operation show", busy[0].ID), operation.Again(run))
 		}
 	}
 
 	for _, s := range lost {
-		if err := o.Store.SetLost(ctx, s.ID, s.GiveUp(o.Now())); err != nil {
+		if err := o.Store.SetLost(ctx, s.ID, s.NewLostRecord(o.Now())); err != nil {
 			return err
 		}
 		run.Log(ctx, "%s is given up as lost", s.Name)
@@ -42,7 +42,7 @@ func (o *Operations) clearLoss(ctx context.Context, emptied []fleet.Server) erro
 		if !s.IsLost() {
 			continue
 		}
-		if err := o.Store.SetLost(ctx, s.ID, fleet.Loss{}); err != nil {
+		if err := o.Store.SetLost(ctx, s.ID, fleet.LostRecord{}); err != nil {
 			return err
 		}
 	}

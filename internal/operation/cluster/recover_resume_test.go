@@ -49,7 +49,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		a.WithNode(t, last.Name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
 		a.Sleep(time.Minute)
 		a.WithNode(t, last.Name, func(n *talos.Node) error {
-			return n.RecoverEtcd(t.Context(), a.Store.OpenEtcdSnapshot(t.Context(), kept[0]), kept[0].Hashed)
+			return n.RecoverEtcd(t.Context(), a.Store.OpenEtcdSnapshot(t.Context(), kept[0]), kept[0].HasChecksum)
 		})
 		a.Sleep(time.Minute)
 

@@ -132,7 +132,7 @@ func (a *lostScenario) restorePower(t *testing.T, name string) {
 		t.Fatal(err)
 	}
 	all := look.Troubles()
-	if len(all) == 0 || !strings.Contains(all[0].Why, "was given up as lost, and runs again") || !strings.HasSuffix(all[0].Hint.Ways[0].Command, " off") {
+	if len(all) == 0 || !strings.Contains(all[0].Reason, "was given up as lost, and runs again") || !strings.HasSuffix(all[0].Hint.Remedies[0].Command, " off") {
 		a.Violation("%s runs again, and the look says %q", name, all)
 	}
 	busy, err := a.Store.Operations(t.Context(), store.OperationFilter{ServerID: a.ServerID(t, name), Active: true})

@@ -95,19 +95,19 @@ func goOnWithout(ctx context.Context, run *workflow.Run, unread []word) error {
 	if len(unread) == 0 {
 		return nil
 	}
-	q := fleet.Question{All: true}
+	q := fleet.Question{RequireAll: true}
 	var why []string
 	for _, w := range unread {
 		q.Answers = append(q.Answers, w.server.Name)
 		why = append(why, w.server.Name+": "+talos.ErrorText(w.err))
 	}
 	names := strings.Join(q.Answers, ", ")
-	if answer, ok := run.Answer(); ok && q.Check(answer) == nil {
+	if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
 		run.Warn(ctx, "the data of etcd on %s is given up", names)
 		return nil
 	}
 	q.Title = fmt.Sprintf("Go on without the data of etcd on %s?", names)
-	q.Text = fmt.Sprintf("%s It cannot be read (%s), may be the newest, and is deleted next. To go on with what the others have, answer %s", q.Title, strings.Join(why, "; "), q.Accepted())
+	q.Text = fmt.Sprintf("%s It cannot be read (%s), may be the newest, and is deleted next. To go on with what the others have, answer %s", q.Title, strings.Join(why, "; "), q.ExampleAnswer())
 	return workflow.Ask(q)
 }
 
@@ -120,7 +120,7 @@ func (o *Operations) newestData(ctx context.Context, run *workflow.Run, cluster 
 	words := o.askAll(ctx, &cluster, planes)
 	wait := func(w word) error { // its data is deleted later, too, and may be the newest
 		return workflow.Wait(w.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverLook)).Within(o.Paced(planeGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Servers: []string{w.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.Again(run))
+			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{w.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.Again(run))
 	}
 	for _, w := range words {
 		if w.err != nil {
@@ -305,6 +305,6 @@ func (s *scratch) look() (facts snapshot.Facts, err error) {
 		return facts, err
 	}
 	facts, err = snapshot.Look(s.file, info.Size())
-	s.Size, s.Revision, s.Hashed = info.Size(), facts.Revision, facts.Hashed
+	s.Size, s.Revision, s.HasChecksum = info.Size(), facts.Revision, facts.Hashed
 	return facts, err
 }

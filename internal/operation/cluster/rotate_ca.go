@@ -61,7 +61,7 @@ func (o *Operations) mayRotate(ctx context.Context, in operation.Order) error {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("when it does, it can get other authorities")
 	}
 	if machineconfig.Later("v1.7.0", c.TalosVersion) {
-		return fleet.Errorf(fleet.Refused, "Talos %s cannot believe two authorities at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Do("cluster upgrade", c.Name))
+		return fleet.Errorf(fleet.Refused, "Talos %s cannot believe two authorities at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
 	}
 	half, _, err := machineconfig.Exchanged(&c)
 	if err != nil {
@@ -89,7 +89,7 @@ func (o *Operations) retryRotation(ctx context.Context, op fleet.Operation, _ fl
 		}
 		if slices.ContainsFunc(later.Steps, func(s fleet.OperationStep) bool { return s.Name == makeStep && s.State != fleet.Pending }) {
 			return "", nil, fleet.Errorf(fleet.Refused, "a later exchange of authorities has taken its place: operation %s", later.ID).
-				WithHint("if that one has stopped, go on with it: %s", fleet.Do("operation retry", later.ID))
+				WithHint("if that one has stopped, go on with it: %s", fleet.Command("operation retry", later.ID))
 		}
 	}
 	return "", nil, nil
@@ -103,8 +103,8 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 	}
 	for _, s := range servers {
 		if s.State == fleet.Installing {
-			return fleet.Errorf(fleet.Refused, "%s is being installed: it would get the old authority", s.Name).Because(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
-				WithHint("let it end first: %s", fleet.Do("cluster health", c.Name))
+			return fleet.Errorf(fleet.Refused, "%s is being installed: it would get the old authority", s.Name).WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
+				WithHint("let it end first: %s", fleet.Command("cluster health", c.Name))
 		}
 	}
 	s, way, err := o.halfNode(ctx, servers)
@@ -113,7 +113,7 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 	}
 	if s.ID != "" {
 		return fleet.Errorf(fleet.Refused, "%s runs as a node, though its install has stopped: it would be locked out", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("have the install end first: %s", way)
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("have the install end first: %s", way)
 	}
 	nodes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return !s.IsNode() })
 	away := make([]error, len(nodes))
@@ -122,7 +122,7 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 		if fleet.KindOf(err) == fleet.Unavailable {
 			s := nodes[i]
 			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
-				Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address(), Servers: []string{s.Name}}).
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
 				WithHint("bring it back, or take it out of the cluster: %s", operation.TakeOut(s))
 		}
 		if err != nil {
@@ -133,7 +133,7 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 }
 
 // halfNode finds a server that works as a node though its install was stopped, and how that is finished. Nobody else counts it as one.
-func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fleet.Server, finish fleet.Way, err error) {
+func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fleet.Server, finish fleet.Remedy, err error) {
 	stopped := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.State != fleet.Broken })
 	answers := make([]bool, len(stopped))
 	operation.Each(len(stopped), func(i int) {
@@ -147,9 +147,9 @@ func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fl
 	s = stopped[i]
 	installs, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Limit: 1})
 	if err != nil || len(installs) == 0 {
-		return s, fleet.Do("server install", s.Name), err
+		return s, fleet.Command("server install", s.Name), err
 	}
-	return s, fleet.Do("operation retry", installs[0].ID), nil
+	return s, fleet.Command("operation retry", installs[0].ID), nil
 }
 
 func (o *Operations) askRotate(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
@@ -164,7 +164,7 @@ func (o *Operations) askRotate(ctx context.Context, in operation.Order) (q fleet
 	}
 	files := 0
 	for _, g := range grants {
-		if slices.Contains(options.Of(), g.Opens) && g.Until.After(o.Now()) {
+		if slices.Contains(options.Of(), g.API) && g.ExpiresAt.After(o.Now()) {
 			files++
 		}
 	}
@@ -191,7 +191,7 @@ func newFiles(in operation.Order) string {
 		if api == fleet.KubernetesAPI {
 			command = "cluster kubeconfig"
 		}
-		commands = append(commands, fleet.Do(command, in.Cluster.Name, "--merge").Command)
+		commands = append(commands, fleet.Command(command, in.Cluster.Name, "--merge").Command)
 	}
 	return strings.Join(commands, ", ")
 }
@@ -214,11 +214,11 @@ func (o *Operations) makeAuthorities(ctx context.Context, run *workflow.Run) err
 		return err
 	}
 	was := in.Cluster
-	if len(was.Accepts) > 0 {
+	if len(was.AcceptedSecrets) > 0 {
 		run.Log(ctx, "it goes on with the authorities that were made for it before")
 		return nil
 	}
-	if in.Cluster.Accepts, err = machineconfig.NewAuthorities(&was, in.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
+	if in.Cluster.AcceptedSecrets, err = machineconfig.NewAuthorities(&was, in.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
 		return err
 	}
 	return o.Store.SetAuthorities(ctx, was, in.Cluster)
@@ -249,7 +249,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 		return err
 	} else if !knows {
 		return o.await(run, "Kubernetes to tell pods of the new authority", publishTime).Because(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("look at the controller managers: %s. Then: %s", fleet.Do("cluster health", in.Cluster.Name), operation.Again(run))
+			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.Again(run))
 	}
 	var since time.Time
 	if _, err := run.Get(restartKey, &since); err != nil {
@@ -270,8 +270,8 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if len(left) > 0 {
-		return o.await(run, "pods to restart: "+fleet.Some(left, 5), podsTime).Because(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.Shell("kubectl get pods -A"), operation.Again(run))
+		return o.await(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podsTime).Because(fleet.Cause{Code: fleet.CodePods}).
+			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.Again(run))
 	}
 	if len(byHand) > 0 {
 		run.Warn(ctx, "these restart only when their pods are deleted, and may lose the Kubernetes API until then: %s", strings.Join(byHand, ", "))
@@ -319,8 +319,8 @@ func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
 	if err := o.forgetOnWorkers(ctx, run, in); err != nil {
 		return err
 	}
-	if len(was.Accepts) > 0 {
-		in.Cluster.Accepts = nil
+	if len(was.AcceptedSecrets) > 0 {
+		in.Cluster.AcceptedSecrets = nil
 		if err := o.Store.SetAuthorities(ctx, was, in.Cluster); err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func (o *Operations) forgetOnWorkers(ctx context.Context, run *workflow.Run, in 
 		return err
 	}
 	after := in.Cluster
-	after.Accepts = nil
+	after.AcceptedSecrets = nil
 	workers, err := o.updateWorkers(ctx, run, after)
 	if err != nil {
 		return err
@@ -137,8 +137,8 @@ func (o *Operations) updateWorkers(ctx context.Context, run *workflow.Run, c fle
 // awaitNode waits for a node for as long as a person may take to bring it back: without it, the exchange does not go on.
 func (o *Operations) awaitNode(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
 	return o.await(run, s.Name+" to work with the authorities: "+why, rotatePatience).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address(), Servers: []string{s.Name}}).
-		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Do("cluster health", c.Name), operation.TakeOut(s), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
+		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.TakeOut(s), operation.Again(run))
 }
 
 // await waits for something in an exchange, and says how a control plane is rebooted meanwhile. The exchange restarts their API servers, so none may be
@@ -182,12 +182,12 @@ func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s f
 func (o *Operations) provesAuthorities(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
 	_, issues, err := machineconfig.Exchanged(&c)
 	switch {
-	case err != nil || len(c.Accepts) == 0:
+	case err != nil || len(c.AcceptedSecrets) == 0:
 		return err
 	case issues:
-		c.Accepts = nil // its certificate is of the new one
+		c.AcceptedSecrets = nil // its certificate is of the new one
 	default:
-		c.Secrets, c.Accepts = c.Accepts, c.Secrets // ours is
+		c.Secrets, c.AcceptedSecrets = c.AcceptedSecrets, c.Secrets // ours is
 	}
 	node, err := o.Node(ctx, &c, s)
 	if err != nil {
@@ -286,7 +286,7 @@ func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fle
 	for _, s := range nodes {
 		silent = append(silent, s.Name)
 	}
-	what := "the kubelets of " + fleet.Some(silent, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // one is asked: there may be hundreds
+	what := "the kubelets of " + fleet.JoinTruncated(silent, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // one is asked: there may be hundreds
 	return o.await(run, what, rotatePatience).
-		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: silent}).WithHint("look at them: %s. Then: %s", fleet.Do("cluster health", c.Name), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: silent}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.Again(run))
 }

@@ -29,7 +29,7 @@ func TestAnExchangeOfAuthoritiesShutsNoKubeletOut(t *testing.T) {
 			e.disturb(t)
 			e.watch(t, time.Duration(e.rand.IntN(30))*time.Second, nil)
 		}
-		e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.State.Final() })
+		e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.State.IsFinal() })
 		e.WaitSuccess(t, e.id)
 	})
 }

@@ -74,7 +74,7 @@ func waitForNode(t *testing.T, l *operationtest.Lab, name string) {
 func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text string) {
 	t.Helper()
 	all, _, err := l.Ops.Checkup(t.Context(), c)
-	if !slices.ContainsFunc(all, func(x fleet.Trouble) bool { return strings.Contains(x.Why, text) }) {
+	if !slices.ContainsFunc(all, func(x fleet.Fault) bool { return strings.Contains(x.Reason, text) }) {
 		t.Errorf("health does not say %q: %v, %v", text, all, err)
 	}
 }
@@ -112,7 +112,7 @@ func TestAClusterGetsOtherAuthorities(t *testing.T) {
 			}
 		}
 		after, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || len(after.Accepts) > 0 || string(after.Secrets) == string(before.Secrets) {
+		if err != nil || len(after.AcceptedSecrets) > 0 || string(after.Secrets) == string(before.Secrets) {
 			t.Errorf("the record has the old secrets, or two: %v", err)
 		}
 		if same, err := machineconfig.SameCluster(before.Secrets, after.Secrets); err != nil || !same {
@@ -176,7 +176,7 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		half, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || len(half.Accepts) == 0 {
+		if err != nil || len(half.AcceptedSecrets) == 0 {
 			t.Fatalf("the new authorities are not kept: %v", err)
 		}
 		wantWarning(t, l, half, "half exchanged")
@@ -192,7 +192,7 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.RotateCA, "prod", `{"yes": true}`).ID)
 		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later exchange of authorities has taken its place", "operation retry")
 		whole, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || string(whole.Secrets) != string(half.Accepts) {
+		if err != nil || string(whole.Secrets) != string(half.AcceptedSecrets) {
 			t.Errorf("it has made others once more: %v", err)
 		}
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "worker-1"); ofTalos == nil || ofKubernetes == nil {

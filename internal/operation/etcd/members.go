@@ -23,8 +23,8 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 	planes = slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID })
 	if len(planes) == 0 {
 		return fleet.Errorf(fleet.Refused, "cluster %s has no other control plane than %s: its etcd would be lost", cluster.Name, s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-			WithHint("if it is lost already, create a new cluster: %s. A cluster is bootstrapped only once", fleet.Do("cluster create", fleet.Any))
+			WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
+			WithHint("if it is lost already, create a new cluster: %s. A cluster is bootstrapped only once", fleet.Command("cluster create", fleet.NamePlaceholder))
 	}
 
 	var silent []string
@@ -43,18 +43,18 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 	}
 
 	return fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s says whether its etcd counts %s as a member", cluster.Name, s.Name).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: silent}).
-		WithHint("repair one of its control planes first: %s", fleet.Do("cluster health", cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: silent}).
+		WithHint("repair one of its control planes first: %s", fleet.Command("cluster health", cluster.Name))
 }
 
 // stillMember refuses to wipe a member of etcd, and says how it leaves: one that runs does so by itself.
 func (c *Client) stillMember(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, id uint64) error {
-	leave := fleet.Advise("remove the member first: %s", fleet.Do("etcd remove", cluster.Name, strconv.FormatUint(id, 16)))
+	leave := fleet.Advicef("remove the member first: %s", fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(id, 16)))
 	if service, err := c.Service(ctx, &cluster, s); err == nil && service.State == "Running" {
-		leave = fleet.Advise("it runs, so have it leave first: %s", fleet.Shell("talosctl -n %s reset --graceful --reboot", s.Address()))
+		leave = fleet.Advicef("it runs, so have it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing its quorum", cluster.Name, s.Hostname(), id).
-		Because(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", leave)
+		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", leave)
 }
 
 func (c *Client) members(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.Member, err error) {
@@ -102,7 +102,7 @@ func (c *Client) TakeOutMember(ctx context.Context, cluster *fleet.Cluster, look
 	i := slices.IndexFunc(look.Members, func(m Member) bool { return m.Leader && m.ID != id })
 	if i < 0 {
 		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader to take a member out", cluster.Name).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Do("etcd status", cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", cluster.Name))
 	}
 	err := c.AtMember(ctx, cluster, look.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // else somebody was faster

@@ -28,7 +28,7 @@ func (c *Client) Status(ctx context.Context, clusterRef string) (Status, error) 
 		return Status{}, err
 	}
 	if cluster.BootstrappedAt.IsZero() {
-		return Status{}, fleet.Errorf(fleet.Refused, "cluster %s has no etcd yet", cluster.Name).WithHint("start it: %s", fleet.Do("cluster bootstrap", cluster.Name))
+		return Status{}, fleet.Errorf(fleet.Refused, "cluster %s has no etcd yet", cluster.Name).WithHint("start it: %s", fleet.Command("cluster bootstrap", cluster.Name))
 	}
 	planes, err := c.Candidates(ctx, cluster)
 	if err != nil {
@@ -58,23 +58,23 @@ func (st Status) Removable(m Member) bool {
 func (st Status) Problems() (all []string) {
 	switch h := st.Health; {
 	case h.Voters == 0, st.Unheard && h.Running == 0:
-		return []string{fmt.Sprintf("no control plane says how etcd does. Look at them: %s. If they are lost for good: %s", fleet.Do("cluster health", st.Cluster.Name), fleet.Do("cluster recover", st.Cluster.Name))}
+		return []string{fmt.Sprintf("no control plane says how etcd does. Look at them: %s. If they are lost for good: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
 	case slices.ContainsFunc(st.Servers, st.Apart):
 		s := st.Servers[slices.IndexFunc(st.Servers, st.Apart)]
-		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Do("server renew-etcd", s.Name)))
+		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Command("server renew-etcd", s.Name)))
 	case h.Split:
 		all = append(all, "control planes list different members: etcd may be split. Change nothing before you know why")
 	case h.Running < h.Quorum:
-		all = append(all, fmt.Sprintf("there is no quorum: %d of %d members run, %d are needed. Bring back one that is missing: %s. If none comes back: %s", h.Running, h.Voters, h.Quorum, fleet.Do("cluster health", st.Cluster.Name), fleet.Do("cluster recover", st.Cluster.Name)))
+		all = append(all, fmt.Sprintf("there is no quorum: %d of %d members run, %d are needed. Bring back one that is missing: %s. If none comes back: %s", h.Running, h.Voters, h.Quorum, fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name)))
 	}
 
 	for _, m := range st.Members {
 		server := slices.IndexFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.Server })
 		switch {
 		case m.Learner && server >= 0 && !StillJoins(st.Servers[server], st.At):
-			all = append(all, fmt.Sprintf("%s has no vote. If it joined more than a minute ago, it is stuck and no other can join: %s", m.Name(), fleet.Do("server renew-etcd", st.Servers[server].Name)))
+			all = append(all, fmt.Sprintf("%s has no vote. If it joined more than a minute ago, it is stuck and no other can join: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Name)))
 		case !m.Running && st.Removable(m):
-			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), because(m), fleet.Do("etcd remove", st.Cluster.Name, m.Name())))
+			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), because(m), fleet.Command("etcd remove", st.Cluster.Name, m.Name())))
 		case !m.Running && !m.Learner:
 			all = append(all, m.Name()+" does not run"+because(m))
 		}
@@ -101,7 +101,7 @@ func (st Status) alarm(m Member, kind string) string {
 		return fmt.Sprintf("%s has the alarm %s: its data is damaged", m.Name(), kind)
 	}
 	return fmt.Sprintf("%s has the alarm NOSPACE: its database was full, and etcd takes no writes. Make room: %s. Then: %s",
-		m.Name(), fleet.Do("etcd defragment", st.Cluster.Name), fleet.Do("etcd alarms", st.Cluster.Name, "--disarm"))
+		m.Name(), fleet.Command("etcd defragment", st.Cluster.Name), fleet.Command("etcd alarms", st.Cluster.Name, "--disarm"))
 }
 
 // Notes says what a person may want to know of members that are well.
@@ -130,7 +130,7 @@ func (st Status) Find(name string) (Member, error) {
 		}
 	}
 
-	list := fleet.Do("etcd members", st.Cluster.Name)
+	list := fleet.Command("etcd members", st.Cluster.Name)
 	switch {
 	case name == "" || len(found) == 0:
 		return Member{}, fleet.Errorf(fleet.NotFound, "etcd of cluster %s has no member %q", st.Cluster.Name, name).WithHint("%s lists them", list)
@@ -152,7 +152,7 @@ func (st Status) Unhealthy() string {
 // Refuse says that something is not done to etcd as it is.
 func (st Status) Refuse(what, why string) error {
 	return fleet.Errorf(fleet.Refused, "%s of cluster %s: %s", what, st.Cluster.Name, why).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Do("etcd status", st.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", st.Cluster.Name))
 }
 
 // ForfeitLeadership has another member lead etcd, and says how etcd does then. name is who gives it up, if it
@@ -247,10 +247,10 @@ func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name strin
 func (st Status) leaves(m Member) fleet.Advice {
 	for _, s := range st.Servers {
 		if s.ID == m.Server && s.IsNode() {
-			return fleet.Advise("have its server leave the cluster: %s", fleet.Do("server leave", s.Name))
+			return fleet.Advicef("have its server leave the cluster: %s", fleet.Command("server leave", s.Name))
 		}
 	}
-	return fleet.Advise("a control plane that is to go for good leaves etcd by itself: %s", fleet.Shell("talosctl -n %s reset --graceful", m.Address))
+	return fleet.Advicef("a control plane that is to go for good leaves etcd by itself: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))
 }
 
 // mayRemove refuses to remove a member that lives, or without which etcd has no quorum.
@@ -267,7 +267,7 @@ func (c *Client) mayRemove(ctx context.Context, st Status, m Member) error {
 		return st.Refuse(what, "without a quorum etcd changes no member: "+st.Why)
 	case m.Running:
 		return fleet.Errorf(fleet.Refused, "member %s of etcd of cluster %s runs: only a dead one is removed", m.Name(), st.Cluster.Name).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 			WithHint("%s", st.leaves(m))
 	case st.Health.Running < voters/2+1:
 		return st.Refuse(what, fmt.Sprintf("without it there is no quorum: %d of %d members would run, %d are needed", st.Health.Running, voters, voters/2+1))

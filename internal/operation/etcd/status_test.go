@@ -147,7 +147,7 @@ func checkRenewStuckLearner(t *testing.T, l *operationtest.Lab) {
 	m.PowerOn()
 	op := startRenew(t, l)
 	for n := 0; !strings.Contains(op.WaitingFor, "vote"); n++ {
-		if time.Sleep(100 * time.Millisecond); n > 600 || op.State.Final() {
+		if time.Sleep(100 * time.Millisecond); n > 600 || op.State.IsFinal() {
 			l.Dump(t, op)
 			t.Fatalf("it is %s, and waits for %q", op.State, op.WaitingFor)
 		}

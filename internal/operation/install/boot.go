@@ -94,6 +94,6 @@ func (o *Operations) seeBoot(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootLook)).Within(o.Paced(diskBoot)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).
-		WithHint("perhaps none of its disks holds a system, or it answers nobody: look at its screen. Back into the rescue system: %s", fleet.Do("server rescue", s.Name))
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+		WithHint("perhaps none of its disks holds a system, or it answers nobody: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Name))
 }

@@ -72,7 +72,7 @@ func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) erro
 	arm, err := o.Store.ArmOf(ctx, s.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return fleet.Errorf(fleet.Refused, "server %s may not fetch its config any more", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeConfigUnasked}).WithHint("give it a new one-time code: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched}).WithHint("give it a new one-time code: %s", operation.Again(run))
 	}
 
 	if err != nil {
@@ -89,7 +89,7 @@ func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) erro
 		}
 	}
 
-	hint := fleet.Advise("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.Again(run))
+	hint := fleet.Advicef("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.Again(run))
 	what, within := "the machine to fetch its config", o.Paced(talosAsks)
 	if arm.Refusal != "" {
 		what += " (last refused: " + arm.Refusal + "; it asks again, ever more rarely, or at once if it is restarted)"
@@ -103,5 +103,5 @@ func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) erro
 		what += follows
 		within = o.since(run, last, configGiveUp)
 	}
-	return workflow.Wait(what, o.Paced(configLook)).Within(within).Because(fleet.Cause{Code: fleet.CodeConfigUnasked, Address: o.URL}).WithHint("%s", hint)
+	return workflow.Wait(what, o.Paced(configLook)).Within(within).Because(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
 }

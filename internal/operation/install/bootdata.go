@@ -110,7 +110,7 @@ func (o *Operations) bootValuesFor(ctx context.Context, s fleet.Server, options 
 	}
 	if machineconfig.Later("v1.9.0", c.NextTalos()) { // it does not know a link by its enx… name
 		return nil, fleet.Errorf(fleet.Refused, "Talos %s of cluster %s cannot take a static network for server %s from META: Talos before v1.9 does not find the network card by its MAC address", c.NextTalos(), c.Name, s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos, or have a DHCP server answer the machine")
+			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos, or have a DHCP server answer the machine")
 	}
 	n, err := o.staticNetwork(ctx, s)
 	if err != nil {
@@ -150,9 +150,9 @@ func (o *Operations) privateNetwork(ctx context.Context, s fleet.Server) (rescue
 	private, netErr := netip.ParsePrefix(c.PrivateNetwork)
 	if c.VSwitchID == "" || ipErr != nil || netErr != nil {
 		return rescue.Network{}, fleet.Errorf(fleet.Refused, "server %s has no public address, and cluster %s no vSwitch with a private network to reach it by", s.Name, c.Name).
-			Because(fleet.Cause{Code: fleet.CodeNetwork}).
+			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).
 			WithHint("give the cluster its vSwitch and private network (%s), and the server a private IP (%s)",
-				fleet.Do("cluster update", c.Name, "--vswitch", fleet.Any, "--private-network", "CIDR"), fleet.Do("server assign", s.Name, "--private-ip", "ADDRESS"))
+				fleet.Command("cluster update", c.Name, "--vswitch", fleet.NamePlaceholder, "--private-network", "CIDR"), fleet.Command("server assign", s.Name, "--private-ip", "ADDRESS"))
 	}
 
 	v, err := o.Store.VSwitch(ctx, c.VSwitchID)

@@ -183,7 +183,7 @@ func (o *Operations) rouse(ctx context.Context, run *workflow.Run, s fleet.Serve
 
 	r.l, r.missed = l, false
 	follows = r.follows(o.due(s, r))
-	why := fmt.Sprintf("%s did not come within %s of the %s", r.what, fleet.InWords(o.world(o.Now().Sub(before.At))), before.Kind)
+	why := fmt.Sprintf("%s did not come within %s of the %s", r.what, fleet.FormatDuration(o.world(o.Now().Sub(before.At))), before.Kind)
 	run.Warn(ctx, "%s: %s ordered%s%s", why, kind, operation.Cost(s.Provider, kind), follows)
 	return follows, o.Restarted(run, s.Provider, kind, why)
 }
@@ -230,7 +230,7 @@ func gaveUp(s fleet.Server, r rouse) error {
 		tried = append(tried, fmt.Sprintf("%s at %s", d.Kind, d.At.Format(time.TimeOnly)))
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s of %s did not answer after %s: %s", r.what, s.Name, howOften(len(tried)), strings.Join(tried, ", ")).
-		Because(fleet.Cause{Code: r.code, Address: s.Address()}).WithHint("%s", r.hint)
+		WithCause(fleet.Cause{Code: r.code, Address: s.Address()}).WithHint("%s", r.hint)
 }
 
 func howOften(n int) string {
@@ -272,7 +272,7 @@ func (o *Operations) talosNotYet(ctx context.Context, run *workflow.Run, s fleet
 	}
 
 	follows, err = o.rouse(ctx, run, s, driver, rouse{
-		what: "Talos", code: fleet.CodeTalosSilent, hint: hint, least: talosPatience, l: l, limited: true,
+		what: "Talos", code: fleet.CodeTalosUnreachable, hint: hint, least: talosPatience, l: l, limited: true,
 		press: func(ctx context.Context, l orders) error {
 			if err := run.Set(ctx, talosOrdersKey, l); err != nil {
 				return err

@@ -36,7 +36,7 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 
 	v, policy, err := o.judge(ctx, run, s, p)
-	if err == nil && v.Question.Choice() {
+	if err == nil && v.Question.IsDiskChoice() {
 		if s, err = o.askForDisk(ctx, run, s, v.Question); err == nil {
 			v, policy, err = o.judge(ctx, run, s, p)
 		}
@@ -117,7 +117,7 @@ func (o *Operations) caseOf(ctx context.Context, s fleet.Server, options Options
 // next question may be about that disk.
 func (o *Operations) askForDisk(ctx context.Context, run *workflow.Run, s fleet.Server, question fleet.Question) (fleet.Server, error) {
 	answer, answered := run.Answer()
-	if !answered || question.Check(answer) != nil {
+	if !answered || question.CheckAnswer(answer) != nil {
 		return s, workflow.Ask(question)
 	}
 	i := slices.IndexFunc(question.Answers, func(name string) bool { return strings.EqualFold(name, strings.TrimSpace(answer)) })
@@ -145,7 +145,7 @@ func warnOfBootCode(ctx context.Context, run *workflow.Run, f fleet.Facts, chose
 func (o *Operations) pinDisk(ctx context.Context, run *workflow.Run, s fleet.Server, disk fleet.Disk) error {
 	a := s.Assignment
 	a.Hostname = s.Hostname()
-	if rule := a.InstallDisk; rule == "" || strings.HasPrefix(rule, fleet.RulePrefix) {
+	if rule := a.InstallDisk; rule == "" || strings.HasPrefix(rule, fleet.DiskRulePrefix) {
 		a.InstallDisk = disk.ID()
 		if rule != "" {
 			run.Log(ctx, "%s chose it; from now on the server's install disk is %s", rule, cmp.Or(disk.ID(), "its only disk"))
@@ -177,7 +177,7 @@ func mayOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict, pol
 	if p.Agreed == v.Question.Text { // in an earlier attempt
 		return nil
 	}
-	if answer, ok := run.Answer(); ok && fleet.NamesExactly(answer, verdict.Names(v.Asked)) {
+	if answer, ok := run.Answer(); ok && fleet.ListsExactly(answer, verdict.Names(v.Asked)) {
 		run.Log(ctx, "agreed: %s", v.Question.Text)
 		p.Agreed = v.Question.Text
 		return nil

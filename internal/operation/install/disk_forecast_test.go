@@ -27,7 +27,7 @@ func mirroredDisks() fleet.Facts {
 		At: time.Now(), Firmware: "uefi",
 		Disks: []fleet.Disk{half("nvme0n1", "eui.01", "S1"), half("nvme1n1", "eui.02", "S2"), {
 			Name: "sda", WWID: "naa.03", Serial: "S3", Model: "Y", SizeBytes: 4e12, Contents: []string{"vfat on sda1"},
-			Partitions: []fleet.Partition{{Number: 1, Name: "sda1", Type: fleet.TypeEFI, UUID: "aa", SizeBytes: 1e9, FSType: "vfat", Loaders: []string{"EFI/BOOT"}}},
+			Partitions: []fleet.Partition{{Number: 1, Name: "sda1", Type: fleet.PartitionTypeEFI, UUID: "aa", SizeBytes: 1e9, FSType: "vfat", Loaders: []string{"EFI/BOOT"}}},
 		}},
 		Arrays: []fleet.Array{{Kind: "md", Name: "md0", Level: "raid1", Active: true, Members: []string{"nvme0n1p1", "nvme1n1p1"}}},
 	}

@@ -97,7 +97,7 @@ func TestOneOfTwoDisksIsChosenByAnAnswer(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
-		if op.State != fleet.Asking || !op.Question.Choice() || len(op.Question.Disks) != len(disks) {
+		if op.State != fleet.Asking || !op.Question.IsDiskChoice() || len(op.Question.Disks) != len(disks) {
 			t.Fatalf("it is %s: %s%+v", op.State, op.Error, op.Question)
 		}
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, "yes"); fleet.KindOf(err) != fleet.Invalid {
@@ -200,7 +200,7 @@ func TestWhatWeInstalledBeforeIsOverwrittenWhereThePolicySaysSo(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if err := l.Store.SetInstalled(t.Context(), s.ID, fleet.Installed{Disk: d.WWN, Serial: d.Serial, ClusterID: c.ID, Cluster: c.Name, At: time.Now()}); err != nil {
+				if err := l.Store.SetInstalled(t.Context(), s.ID, fleet.InstallRecord{Disk: d.WWN, Serial: d.Serial, ClusterID: c.ID, Cluster: c.Name, At: time.Now()}); err != nil {
 					t.Fatal(err)
 				}
 				l.StartEngine(t, workflow.Options{})

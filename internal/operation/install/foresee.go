@@ -85,7 +85,7 @@ func (o *Operations) foresee(ctx context.Context, s fleet.Server, options Option
 
 	if len(busy) > 0 {
 		refused(fleet.Errorf(fleet.Conflict, "server %s has operation %s (%s), which is %s", s.Name, busy[0].ID, busy[0].Kind, busy[0].State).
-			WithHint("wait for it, or stop it first: %s", fleet.Do("operation cancel", busy[0].ID)))
+			WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID)))
 	}
 	switch {
 	case s.Facts.At.IsZero() && maintenance:

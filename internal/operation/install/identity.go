@@ -42,7 +42,7 @@ func (o *Operations) identify(ctx context.Context, run *workflow.Run, s fleet.Se
 
 	if b.Maintenance != "" {
 		return fleet.Errorf(fleet.Refused, "%w", why).
-			Because(fleet.Cause{Code: fleet.CodeUUID}).
+			WithCause(fleet.Cause{Code: fleet.CodeUUID}).
 			WithHint("a Talos in maintenance mode lets nobody write its META: boot the server's rescue system and install from there, or boot an image whose schematic has key 0xf in `customization.meta`")
 	}
 
@@ -71,9 +71,9 @@ func (o *Operations) uniqueUUID(ctx context.Context, s fleet.Server) error {
 	for _, other := range same {
 		if other.ID != s.ID && other.MissingAt.IsZero() {
 			return fleet.Errorf(fleet.Refused, "servers %s and %s have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, other.Name, s.NodeUUID()).
-				Because(fleet.Cause{Code: fleet.CodeUUID, Servers: []string{other.Name}}).
+				WithCause(fleet.Cause{Code: fleet.CodeUUID, Servers: []string{other.Name}}).
 				WithHint("if %s has a new mainboard: %s reads its UUID again. Else ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
-					other.Name, fleet.Do("server rescue", other.Name), s.Name, fleet.Do("server install", s.Name, "--override-uuid"))
+					other.Name, fleet.Command("server rescue", other.Name), s.Name, fleet.Command("server install", s.Name, "--override-uuid"))
 		}
 	}
 	return nil
@@ -90,8 +90,8 @@ func newUUID() string {
 
 // tellBoard says what an exchanged board means for disks that Talos encrypted.
 func (o *Operations) tellBoard(ctx context.Context, run *workflow.Run, s fleet.Server, facts fleet.Facts) {
-	if s.RanAs == "" || s.UUIDOverride != "" || facts.UUID == s.RanAs {
+	if s.LastNodeUUID == "" || s.UUIDOverride != "" || facts.UUID == s.LastNodeUUID {
 		return
 	}
-	run.Warn(ctx, "Talos ran here by UUID %s, and the board's is %s now. Disks that it encrypted by nodeID open with the old one only: talos-manager server recover-uuid %s has META give it back to Talos", s.RanAs, facts.UUID, s.Name)
+	run.Warn(ctx, "Talos ran here by UUID %s, and the board's is %s now. Disks that it encrypted by nodeID open with the old one only: talos-manager server recover-uuid %s has META give it back to Talos", s.LastNodeUUID, facts.UUID, s.Name)
 }

@@ -84,7 +84,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 	if p.Image, err = o.handOut(ctx, from, options.ImageSHA256, via); err != nil {
 		return err
 	}
-	if from = fleet.ShownURL(from); via {
+	if from = fleet.RedactURL(from); via {
 		from += ", which the machine gets from us"
 	}
 	run.Log(ctx, "Talos %s from %s", cmp.Or(p.PlainVersion, p.TalosVersion), from)
@@ -96,7 +96,7 @@ func (o *Operations) viaManager(options Options) (bool, error) {
 	able := o.ImageCache != nil && o.URL != ""
 	if options.ViaManager && !able {
 		return false, fleet.Errorf(fleet.Invalid, "machines cannot get images from this program: HOST is not set").
-			Because(fleet.Cause{Code: fleet.CodeUnreachable}).WithHint("set HOST to the address under which servers reach it, or install without --via-manager")
+			WithCause(fleet.Cause{Code: fleet.CodeManagerUnreachable}).WithHint("set HOST to the address under which servers reach it, or install without --via-manager")
 	}
 	return able && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push), nil
 }
@@ -118,8 +118,8 @@ func (o *Operations) checkImage(ctx context.Context, image string) error {
 // imageWait makes a wait of a source that takes its time: a factory that builds an image first takes a minute or two.
 func (o *Operations) imageWait(ctx context.Context, image string, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return workflow.Wait("the image factory to have "+fleet.ShownURL(image), 2*time.Second).Within(10 * time.Minute).
-			Because(fleet.Cause{Code: fleet.CodeImageSilent})
+		return workflow.Wait("the image factory to have "+fleet.RedactURL(image), 2*time.Second).Within(10 * time.Minute).
+			Because(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	return err
 }

@@ -58,16 +58,16 @@ func checkImageVersion(s fleet.Server, c fleet.Cluster, image, wanted string) er
 		return nil
 	}
 	variable := imageVariable(s)
-	hint := fleet.Advise("set %s to an image of %s, or unset it to use the image factory, and restart the manager", variable, wanted)
+	hint := fleet.Advicef("set %s to an image of %s, or unset it to use the image factory, and restart the manager", variable, wanted)
 	if c.BootstrappedAt.IsZero() && machineconfig.CheckTalos(image) == nil {
 		flags := []string{"--talos-version", image}
 		if machineconfig.CheckVersions(image, c.KubernetesVersion) != nil {
 			flags = append(flags, "--kubernetes-version", machineconfig.KubernetesOf(image))
 		}
-		hint = fleet.Advise("%s. Or give the cluster the version of the image: %s", hint, fleet.Do("cluster update", c.Name, flags...))
+		hint = fleet.Advicef("%s. Or give the cluster the version of the image: %s", hint, fleet.Command("cluster update", c.Name, flags...))
 	}
 	return fleet.Errorf(fleet.Refused, "%s names an image of Talos %s, but server %s is to run %s in cluster %s", variable, image, s.Name, wanted, c.Name).
-		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("%s", hint)
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("%s", hint)
 }
 
 func imageVariable(s fleet.Server) string {
@@ -83,6 +83,6 @@ func checkInstaller(s fleet.Server, made patches.Made) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "config %s names an installer of Talos %s, but server %s is to run %s in cluster %s", made.Config.Name, tag, s.Name, wanted, made.Cluster.Name).
-		Because(fleet.Cause{Code: fleet.CodeImage}).
-		WithHint("name an installer of %s: %s", wanted, fleet.Do("config update", made.Config.Name, "--install-image", "IMAGE"))
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).
+		WithHint("name an installer of %s: %s", wanted, fleet.Command("config update", made.Config.Name, "--install-image", "IMAGE"))
 }

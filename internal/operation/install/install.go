@@ -98,21 +98,21 @@ func (o *Operations) installable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Do("server assign", s.Name, "--cluster", fleet.Any, "--role", string(fleet.GuessRole(s.Name))))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	case s.Assignment.Draft:
 		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Do("server assign", s.Name, "--cluster", fleet.Any))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Do("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster already; an install would wipe it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Do("server reset", s.Name), operation.TakeOut(s))
-	case s.Unadopted() && !s.WasNode():
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), operation.TakeOut(s))
+	case s.IsUnadopted() && !s.WasNode():
 		return runsAlready(s)
 	case s.Address() == "":
 		return fleet.Errorf(fleet.Refused, "server %s has no address", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("order one for it at Hetzner, then %s", fleet.Do("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("order one for it at Hetzner, then %s", fleet.Command("server sync", ""))
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 		intact  bool // the disk is as it was
 	}{
 		{
-			why: "the rescue system never comes", code: fleet.CodeRescueSilent, step: "reach the rescue system", text: "did not answer after", hint: "network must be first", intact: true,
+			why: "the rescue system never comes", code: fleet.CodeRescueUnreachable, step: "reach the rescue system", text: "did not answer after", hint: "network must be first", intact: true,
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.Fault(func(f *world.Faults) { f.RescueNeverComes = true })
 			},
@@ -76,7 +76,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 			},
 		},
 		{
-			why: "the image does not boot", code: fleet.CodeTalosSilent, step: "hand over the config", text: "did not answer after", hint: "Look at its screen",
+			why: "the image does not boot", code: fleet.CodeTalosUnreachable, step: "hand over the config", text: "did not answer after", hint: "Look at its screen",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
 				m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
 			},
@@ -104,7 +104,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 				if op.Cause.Code != tc.code {
 					t.Errorf("its cause is %q, want %q", op.Cause.Code, tc.code)
 				}
-				for _, w := range op.Cause.Ways {
+				for _, w := range op.Cause.Remedies {
 					if !strings.Contains(op.Hint, w.Command) {
 						t.Errorf("its hint does not say %q: %s", w.Command, op.Hint)
 					}
@@ -213,7 +213,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-			if op, err = l.Store.Operation(t.Context(), op.ID); err != nil || op.State.Final() || time.Now().After(deadline) {
+			if op, err = l.Store.Operation(t.Context(), op.ID); err != nil || op.State.IsFinal() || time.Now().After(deadline) {
 				break
 			}
 		}

@@ -86,7 +86,7 @@ var installEvents = []struct {
 		if err != nil || len(last) == 0 || last[0].State == fleet.Succeeded {
 			return err
 		}
-		if !last[0].State.Final() {
+		if !last[0].State.IsFinal() {
 			if err := l.Ops.Cancel(t.Context(), actor, last[0].ID); err != nil {
 				return err
 			}

@@ -51,13 +51,13 @@ func (o *Operations) mayKexec(s fleet.Server) error {
 	switch f := s.Facts; {
 	case o.Images[s.Architecture] != "":
 		return fleet.Errorf(fleet.Invalid, "server %s: %s names an image; kexec needs the image factory's kernel", s.Name, imageVariable(s)).
-			Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Do("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
 	case f.SecureBoot:
 		return fleet.Errorf(fleet.Refused, "server %s has Secure Boot on: its rescue system starts no other kernel", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Do("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
 	case f.MemoryBytes > 0 && f.MemoryBytes < minKexecMemory:
 		return fleet.Errorf(fleet.Refused, "server %s has less than 2 GB of memory: Talos cannot install itself from there", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Do("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s flee
 	version, arch := made.Input.TalosVersion, string(s.Architecture)
 	p.TalosVersion, p.Image, p.Plain, p.Sector = version, "", false, 0
 	p.Kernel, p.Initramfs = o.Factory.KernelURL(id, version, arch), o.Factory.InitramfsURL(id, version, arch)
-	run.Log(ctx, "Talos %s from %s and %s, by kexec", version, fleet.ShownURL(p.Kernel), fleet.ShownURL(p.Initramfs))
+	run.Log(ctx, "Talos %s from %s and %s, by kexec", version, fleet.RedactURL(p.Kernel), fleet.RedactURL(p.Initramfs))
 	options, err := installOptions(run)
 	if err != nil {
 		return err
@@ -193,7 +193,7 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 	if status.Phase != "loaded" || status.Exit != 0 {
 		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writeLook)).Within(o.Paced(writeGiveUp)).
 			Because(fleet.Cause{Code: fleet.CodeKernel}).
-			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Do("server ssh", s.Name))
+			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 	}
 	run.Log(ctx, "Talos' kernel is loaded; disk %s is wiped, Talos will install itself there", p.Disk.ID())
 
@@ -209,7 +209,7 @@ func kernelOf(run *workflow.Run, p plan) rescue.Kernel {
 func (o *Operations) startLoading(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, p plan, k rescue.Kernel) error {
 	if p.Disk.ID() == "" {
 		return fleet.Errorf(fleet.Refused, "the disk of server %s has neither a WWID nor a serial number: its config cannot say where Talos is to install itself", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Do("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
 	}
 	facts, err := session.Facts(ctx)
 	if err != nil {
@@ -253,7 +253,7 @@ func (o *Operations) loadFailed(ctx context.Context, run *workflow.Run, options 
 	if never && options.Boot == fleet.BootAuto {
 		p.NoKexec = true
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).
-			Because(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.Again(run))
 	}
 	return o.writeFailed(ctx, run, p, status.Untouched(), never, err)
 }

@@ -37,7 +37,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	// A question may have stood for days. The writer of an earlier attempt may still be at work.
 	if what := verdict.Differs(p.Disk, disk); what != "" && !p.Writing {
 		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, what).
-			Because(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.Again(run))
 	}
 
 	stopped, err := session.Release(ctx, disk)
@@ -71,7 +71,7 @@ func (o *Operations) inRescue(ctx context.Context, run *workflow.Run, s fleet.Se
 func (o *Operations) chosen(run *workflow.Run, s fleet.Server, p plan, facts fleet.Facts) (fleet.Disk, error) {
 	if s.Facts.UUID != facts.UUID {
 		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the machine that answers at %s has UUID %s, server %s has %s", s.Address(), facts.UUID, s.Name, s.Facts.UUID).
-			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner whose address this is; then boot the rescue system again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner whose address this is; then boot the rescue system again: %s", operation.Again(run))
 	}
 	for _, d := range facts.Disks {
 		if d.Name == p.Disk.Name && d.ID() == p.Disk.ID() && d.SizeBytes == p.Disk.SizeBytes {
@@ -79,7 +79,7 @@ func (o *Operations) chosen(run *workflow.Run, s fleet.Server, p plan, facts fle
 		}
 	}
 	return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the disk that was chosen, %s, is not at /dev/%s any more", p.Disk.ID(), p.Disk.Name).
-		Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("choose it again: %s", operation.Again(run))
+		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("choose it again: %s", operation.Again(run))
 }
 
 // clearBoot hides what would win the boot, and puts the firmware's boot order right.
@@ -144,7 +144,7 @@ func (o *Operations) noteInstalled(ctx context.Context, s fleet.Server, disk fle
 	if err != nil {
 		return err
 	}
-	return o.Store.SetInstalled(ctx, s.ID, fleet.Installed{Disk: disk.ID(), Serial: disk.Serial, ClusterID: c.ID, Cluster: c.Name, At: o.Now(), Boot: boot})
+	return o.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: c.ID, Cluster: c.Name, At: o.Now(), Boot: boot})
 }
 
 // tellChanges says what of a machine is not as it was when it was last asked.
@@ -163,10 +163,10 @@ func (o *Operations) tellChanges(ctx context.Context, run *workflow.Run, s fleet
 }
 
 // noteChanges keeps for good what of a machine is not as it was when it was last asked.
-func (o *Operations) noteChanges(ctx context.Context, actor string, s fleet.Server, facts fleet.Facts) ([]fleet.Change, error) {
+func (o *Operations) noteChanges(ctx context.Context, actor string, s fleet.Server, facts fleet.Facts) ([]fleet.HardwareChange, error) {
 	changes := fleet.CompareFacts(s.Facts, facts)
 	for _, c := range changes {
-		if err := o.Audit(ctx, actor, "server.changed", "server", s.ID, c.What+": "+c.Text); err != nil {
+		if err := o.Audit(ctx, actor, "server.changed", "server", s.ID, c.Component+": "+c.Text); err != nil {
 			return changes, err
 		}
 	}

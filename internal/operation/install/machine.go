@@ -47,7 +47,7 @@ func (o *Operations) refreshAddresses(ctx context.Context, run *workflow.Run, s 
 	}
 	if moved.Address() == "" {
 		return s, fleet.Errorf(fleet.Refused, "server %s has no address any more", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("assign it a Primary IP at Hetzner, then %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("assign it a Primary IP at Hetzner, then %s", operation.Again(run))
 	}
 	if moved.Address() != s.Address() {
 		run.Warn(ctx, "the address of %s is %s now, not %s", s.Name, moved.Address(), s.Address())

@@ -39,13 +39,13 @@ func (o *Operations) waitControlPlane(ctx context.Context, run *workflow.Run) er
 
 	what := "a control plane of " + cluster.Name + " to be installed: nobody has ordered its bootstrap"
 	switch {
-	case len(all) > 0 && all[0].State.Final():
+	case len(all) > 0 && all[0].State.IsFinal():
 		what = "the bootstrap of " + cluster.Name + ", which has " + string(all[0].State) + ": talos-manager operation retry " + all[0].ID
 	case len(all) > 0:
 		what = "the bootstrap of " + cluster.Name + ", operation " + all[0].ID
 	}
 	return workflow.Wait(what, o.Paced(operation.KubeLook)).Within(clusterGiveUp).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Do("server install", fleet.Any), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.Again(run))
 }
 
 const (
@@ -87,9 +87,9 @@ func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 
-	hint, code := fleet.Advise("it fetched its config, but port 50000 does not answer: %v", err), fleet.CodeTalosSilent
+	hint, code := fleet.Advicef("it fetched its config, but port 50000 does not answer: %v", err), fleet.CodeTalosUnreachable
 	if arm, err := o.Store.ArmOf(ctx, s.ID); err == nil && arm.Useless() {
-		hint = fleet.Advise("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", p.TalosVersion, operation.Again(run))
+		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", p.TalosVersion, operation.Again(run))
 		code = fleet.CodeConfigRefused
 	}
 	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodeLook)).Within(o.Paced(nodeGiveUp)).
@@ -175,7 +175,7 @@ func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talo
 	}
 	if id.UUID != s.NodeUUID() {
 		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, server %s has %s: another machine answers", s.Address(), id.UUID, s.Name, s.NodeUUID()).
-			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("check at Hetzner whose address this is; then install again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("check at Hetzner whose address this is; then install again: %s", operation.Again(run))
 	}
 	run.Log(ctx, "Talos %s runs, hostname %s", version.Tag, id.Hostname)
 	if s.TalosVersion != version.Tag {
@@ -213,7 +213,7 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		return o.Becomes(ctx, s, state)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // as nobody waited for it
 		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.KubeLook)).Within(o.Paced(operation.KubeGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Do("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
+			Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err
 }
@@ -233,7 +233,7 @@ func (o *Operations) mark(ctx context.Context, run *workflow.Run, s fleet.Server
 	if err != nil {
 		return err
 	}
-	labels, taints := fleet.LabelsFor(&s, n.Own(), rules)
+	labels, taints := fleet.LabelsAndTaintsFor(&s, n.Own(), rules)
 	if err := k.Follow(ctx, n.Name, labels, taints); err != nil {
 		return err
 	}

@@ -71,7 +71,7 @@ func (o *Operations) DiskOutlooks(ctx context.Context, s fleet.Server, options O
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range s.Today().Disks {
+	for _, d := range s.CurrentFacts().Disks {
 		l := DiskOutlook{Disk: d}
 		for _, c := range cases {
 			c.Server.Assignment.InstallDisk, c.Image = d.ID(), image

@@ -27,11 +27,11 @@ func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
 		ours := []fleet.Partition{{Number: 1, Name: "nvme1n1p1", Label: "EPHEMERAL", FSType: "xfs", SizeBytes: 1 << 30}}
 		s.Facts = fleet.Facts{At: time.Now(), Firmware: "uefi", Disks: []fleet.Disk{
 			{Name: "nvme0n1", WWID: "eui.1", Serial: "DATA", SizeBytes: 2 << 40, Contents: []string{"ext4"}, Partitions: []fleet.Partition{data}},
-			{Name: "nvme1n1", WWID: "eui.2", Serial: "OURS", SizeBytes: 2 << 40, Contents: []string{"Talos"}, Partitions: ours, Talos: &fleet.EarlierTalos{Partitions: []string{"EPHEMERAL"}, Cluster: c.Name}},
+			{Name: "nvme1n1", WWID: "eui.2", Serial: "OURS", SizeBytes: 2 << 40, Contents: []string{"Talos"}, Partitions: ours, Talos: &fleet.ExistingTalos{Partitions: []string{"EPHEMERAL"}, Cluster: c.Name}},
 			{Name: "sda", WWID: "naa.3", Serial: "BLANK", SizeBytes: 2 << 40},
 			{Name: "sdb", WWID: "naa.4", Serial: "SMALL", SizeBytes: 1 << 30},
 		}}
-		s.Installed = fleet.Installed{Disk: "eui.2", Serial: "OURS", ClusterID: c.ID, Cluster: c.Name, At: time.Now()}
+		s.Installed = fleet.InstallRecord{Disk: "eui.2", Serial: "OURS", ClusterID: c.ID, Cluster: c.Name, At: time.Now()}
 		all, err := l.Ops.DiskOutlooks(t.Context(), s, install.Options{})
 		if err != nil || len(all) != 4 {
 			t.Fatalf("%+v, %v", all, err)

@@ -56,12 +56,12 @@ type PlannedInstall struct {
 // Problem is what stands in the way of an install, and what to do about it.
 type Problem struct {
 	Text, Hint string
-	Ways       []fleet.Way // on, as Hint has them
+	Ways       []fleet.Remedy // on, as Hint has them
 }
 
 func problemFrom(err error) Problem {
 	advice := fleet.AdviceOf(err)
-	return Problem{Text: err.Error(), Hint: advice.Text, Ways: advice.Ways}
+	return Problem{Text: err.Error(), Hint: advice.Text, Ways: advice.Remedies}
 }
 
 // PlannedPhase is a stretch of an install. First it waits, then it works.

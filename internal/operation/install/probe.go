@@ -31,15 +31,15 @@ type Probed struct {
 	HostKey string // SHA-256 fingerprint of the SSH host key that answered, "" if none
 	// Certificate is the fingerprint of the Talos certificate that answered, "" if none.
 	Certificate string
-	Facts       fleet.Facts // what it said of itself; zero if it was not asked
-	Text        string      // one sentence for people
-	Hint        string      // what to do next
-	Ways        []fleet.Way // on, as Hint has them
+	Facts       fleet.Facts    // what it said of itself; zero if it was not asked
+	Text        string         // one sentence for people
+	Hint        string         // what to do next
+	Ways        []fleet.Remedy // on, as Hint has them
 }
 
 // advised is p with what to do next.
 func (p Probed) advised(a fleet.Advice) Probed {
-	p.Hint, p.Ways = a.Text, a.Ways
+	p.Hint, p.Ways = a.Text, a.Remedies
 	return p
 }
 
@@ -53,25 +53,25 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (Probed, erro
 	}
 	if s.Provider != fleet.Manual {
 		return Probed{}, fleet.Errorf(fleet.Invalid, "server %s was not added by hand: %s says where its rescue system is", s.Name, s.Provider).
-			WithHint("%s boots it and asks the machine what it is", fleet.Do("server rescue", s.Name))
+			WithHint("%s boots it and asks the machine what it is", fleet.Command("server rescue", s.Name))
 	}
 	p, err := o.look(ctx, s, true)
 	if err != nil || p.Facts.At.IsZero() {
 		return p, err
 	}
-	again := fleet.Advise("%s", fleet.Do("server install", s.Name))
+	again := fleet.Advicef("%s", fleet.Command("server install", s.Name))
 	if s.IsNode() {
-		again = fleet.Advise("%s, then assign it to its cluster again, and %s", operation.TakeOut(s), again)
+		again = fleet.Advicef("%s, then assign it to its cluster again, and %s", operation.TakeOut(s), again)
 	}
 
 	if was, is := s.Facts.UUID, p.Facts.UUID; was != "" && is != was && is != s.NodeUUID() {
 		p.Text += fmt.Sprintf("; it is another machine than before: that was %s %s with UUID %s, this is %s %s with UUID %s",
 			s.Facts.Manufacturer, s.Facts.Product, was, p.Facts.Manufacturer, p.Facts.Product, is)
-		return p.advised(fleet.Advise("look whose address it is. If it took the other's place: %s asks, and goes on with it", again)), nil
+		return p.advised(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and goes on with it", again)), nil
 	}
 	if s.IsNode() {
 		p.Text += fmt.Sprintf("; %s was a node of its cluster, and does not run as one now", s.Name)
-		return p.advised(fleet.Advise("if it does not come back by itself, install it again: %s", again)), nil
+		return p.advised(fleet.Advicef("if it does not come back by itself, install it again: %s", again)), nil
 	}
 
 	if _, err := o.noteChanges(ctx, actor, s, p.Facts); err != nil {
@@ -101,7 +101,7 @@ func (o *Operations) lookSSH(ctx context.Context, s fleet.Server) Probed {
 		return Probed{Found: FoundStranger, Text: err.Error()}.advised(fleet.AdviceOf(err))
 	case fleet.KindOf(err) == fleet.Unauthorized:
 		return Probed{Found: FoundStranger, Text: "SSH at " + s.Address() + " does not let us in as root"}.advised(
-			fleet.Advise("boot the server's rescue system and put the program's public key into /root/.ssh/authorized_keys there: %s prints it", fleet.Do("ssh-key show", "")))
+			fleet.Advicef("boot the server's rescue system and put the program's public key into /root/.ssh/authorized_keys there: %s prints it", fleet.Command("ssh-key show", "")))
 	case err != nil:
 		return Probed{Found: FoundNothing, Text: err.Error()}.advised(fleet.AdviceOf(err))
 	}
@@ -126,7 +126,7 @@ func (o *Operations) lookSSH(ctx context.Context, s fleet.Server) Probed {
 // lookTalos says what answers at the port of Talos' API.
 func (o *Operations) lookTalos(ctx context.Context, s fleet.Server, facts bool) Probed {
 	nothing := Probed{Found: FoundNothing, Text: "neither SSH nor Talos answers at " + s.Address()}.advised(
-		fleet.Advise("boot the server's rescue system with the program's public key in it (%s prints it), or a Talos image without a config", fleet.Do("ssh-key show", "")))
+		fleet.Advicef("boot the server's rescue system with the program's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
 	door := o.Door(ctx, s)
 	switch {
 	case door.Configured:
@@ -183,10 +183,10 @@ func (o *Operations) lookNode(ctx context.Context, s fleet.Server) Probed {
 		}
 		p := Probed{Found: FoundTalos, Text: fmt.Sprintf("node %s of cluster %s answers at %s, with Talos %s", s.Name, c.Name, s.Address(), version.Tag)}
 		if c.ID == s.Assignment.ClusterID {
-			return p.advised(fleet.Advise("%s says how it is", fleet.Do("cluster health", c.Name)))
+			return p.advised(fleet.Advicef("%s says how it is", fleet.Command("cluster health", c.Name)))
 		}
 		p.Text = fmt.Sprintf("a node of cluster %s answers at %s, with Talos %s, though the server is not assigned to it", c.Name, s.Address(), version.Tag)
-		return p.advised(fleet.Advise("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Do("server assign", s.Name, "--cluster", c.Name)))
+		return p.advised(fleet.Advicef("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Command("server assign", s.Name, "--cluster", c.Name)))
 	}
 
 	return stranger

@@ -71,8 +71,8 @@ func (o *Operations) mayDeliver(way fleet.Delivery) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "machines cannot reach this program: HOST is not set").
-		Because(fleet.Cause{Code: fleet.CodeUnreachable}).
-		WithHint("set HOST to the address under which servers reach /config, as https://talos-manager.example.com. Or have the config pushed to them: %s", fleet.Do("server install", fleet.Any, "--delivery", "push"))
+		WithCause(fleet.Cause{Code: fleet.CodeManagerUnreachable}).
+		WithHint("set HOST to the address under which servers reach /config, as https://talos-manager.example.com. Or have the config pushed to them: %s", fleet.Command("server install", fleet.NamePlaceholder, "--delivery", "push"))
 }
 
 // pushData writes what the first boot of a machine reads that waits for its config in maintenance mode: no code, and no
@@ -122,13 +122,13 @@ func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.
 		return o.wasSent(ctx, run, s, p, "it has left maintenance mode")
 	case door.Configured:
 		return fleet.Errorf(fleet.Refused, "the machine at %s has a config already, and not from this install", s.Address()).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos, Address: s.Address()}).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos, Address: s.Address()}).
 			WithHint("an older Talos may have booted from another disk, or another machine answers there: look at the server's screen, and wipe its other disks. Then: %s", operation.Again(run))
 	case door.Shut != nil:
 		return o.notInMaintenance(ctx, run, s, driver, p)
 	case p.Pin != "" && p.Pin != door.Pin:
 		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s, pinned was %s: it has booted once more, or another machine answers", s.Address(), door.Pin, p.Pin).
-			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("it got nothing. To check it again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("it got nothing. To check it again: %s", operation.Again(run))
 	case p.Pin == "":
 		if p.Seen.IsZero() {
 			p.Seen = o.Now()
@@ -157,8 +157,8 @@ func (o *Operations) notInMaintenance(ctx context.Context, run *workflow.Run, s 
 	if !p.Sending.IsZero() {
 		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushLook))
 	}
-	hint := fleet.Advise("is port 50000 of %s open to us? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.Again(run))
-	silent := fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}
+	hint := fleet.Advicef("is port 50000 of %s open to us? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.Again(run))
+	silent := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Pin != "" { // it was there
 		return workflow.Wait(what, o.Paced(pushLook)).Within(o.since(run, p.Seen, configGiveUp)).Because(silent).WithHint("%s", hint)
@@ -204,8 +204,8 @@ func (o *Operations) recognise(ctx context.Context, run *workflow.Run, s fleet.S
 
 func otherTalos(s fleet.Server, runs, installed string) error {
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, installed was %s", s.Name, runs, installed).
-		Because(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Do("server rescue", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
+		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Name))
 }
 
 // ask has the pinned machine say what it runs and what it is.
@@ -281,7 +281,7 @@ func (o *Operations) send(ctx context.Context, run *workflow.Run, s fleet.Server
 		return failed
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
-		return e.Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.Again(run))
+		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.Again(run))
 	}
 	return err
 }
@@ -325,7 +325,7 @@ func (o *Operations) readMaintenance(ctx context.Context, run *workflow.Run, s f
 	}
 
 	facts = withOld(facts, s)
-	run.Log(ctx, "Talos %s in maintenance mode: %s %s, %d cores, %d GB memory, UUID %s, disks %s", version.Tag, facts.Manufacturer, facts.Product, facts.Cores, fleet.GiB(facts.MemoryBytes), facts.UUID, fleet.DescribeDisks(facts.Disks))
+	run.Log(ctx, "Talos %s in maintenance mode: %s %s, %d cores, %d GB memory, UUID %s, disks %s", version.Tag, facts.Manufacturer, facts.Product, facts.Cores, fleet.RoundToGiB(facts.MemoryBytes), facts.UUID, fleet.DescribeDisks(facts.Disks))
 	return o.Store.SetFacts(ctx, s.ID, facts)
 }
 

@@ -52,8 +52,8 @@ func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 				t.Errorf("%s boots with %q, META %v, %v", name, boot.Cmdline, boot.Meta, err)
 			}
 			s, err := l.Store.Server(t.Context(), name)
-			if err != nil || s.State != fleet.Ready || s.RanAs != strings.ToLower(m.UUID) {
-				t.Errorf("%s is %s, ran as %q, %v", name, s.State, s.RanAs, err)
+			if err != nil || s.State != fleet.Ready || s.LastNodeUUID != strings.ToLower(m.UUID) {
+				t.Errorf("%s is %s, ran as %q, %v", name, s.State, s.LastNodeUUID, err)
 			}
 		}
 	})

@@ -37,9 +37,9 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 func mayRescue(s fleet.Server) error {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster; the rescue system would stop it without warning", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.TakeOut(s))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.TakeOut(s))
 	}
-	if s.Unadopted() && !s.WasNode() {
+	if s.IsUnadopted() && !s.WasNode() {
 		return runsAlready(s)
 	}
 	return nil
@@ -396,8 +396,8 @@ func (o *Operations) rescueNotYet(ctx context.Context, run *workflow.Run, s flee
 		b.Orders.Done = []order{{provider.HardReset, b.Ordered}}
 	}
 	next, err := o.rouse(ctx, run, s, driver, rouse{
-		what: "the rescue system", code: fleet.CodeRescueSilent, l: b.Orders, missed: b.missed || b.Lost,
-		hint: fleet.Advise("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.Again(run)),
+		what: "the rescue system", code: fleet.CodeRescueUnreachable, l: b.Orders, missed: b.missed || b.Lost,
+		hint: fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.Again(run)),
 		press: func(ctx context.Context, l orders) error {
 			if err := o.restart(ctx, run, s, driver, b, l); err != nil {
 				return err
@@ -414,7 +414,7 @@ func (o *Operations) rescueNotYet(ctx context.Context, run *workflow.Run, s flee
 	if b.Orders.ByHand {
 		pause = workflow.Wait(what+next, o.Paced(handLook)).Within(o.Paced(handPatience)).
 			Because(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
-			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Do("ssh-key show", ""), s.RescueAddress(), operation.Again(run))
+			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.Again(run))
 	}
 	return pause
 }
@@ -434,7 +434,7 @@ func (o *Operations) session(ctx context.Context, run *workflow.Run, s fleet.Ser
 	}
 	if len(b.Pins) == 0 {
 		return nil, fleet.Errorf(fleet.Refused, "server %s: no host key is pinned for its rescue system", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it again: %s", operation.Again(run))
 	}
 	return o.open(ctx, s, b.Pins)
 }

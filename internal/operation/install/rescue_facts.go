@@ -55,11 +55,11 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 	}
 	o.tellBoard(ctx, run, s, facts)
 	for _, d := range facts.Disks {
-		if d.Silent {
+		if d.Unresponsive {
 			run.Warn(ctx, "disk %s does not answer: ask Hetzner to exchange it (serial number %s)", fleet.DescribeDisks([]fleet.Disk{d}), d.Serial)
 		}
 	}
-	run.Log(ctx, "%s %s, %s, %d cores, %d GB memory, UUID %s", facts.Manufacturer, facts.Product, facts.Firmware, facts.Cores, fleet.GiB(facts.MemoryBytes), facts.UUID)
+	run.Log(ctx, "%s %s, %s, %d cores, %d GB memory, UUID %s", facts.Manufacturer, facts.Product, facts.Firmware, facts.Cores, fleet.RoundToGiB(facts.MemoryBytes), facts.UUID)
 	run.Log(ctx, "disks: %s", fleet.DescribeDisks(facts.Disks))
 	return o.Store.SetFacts(ctx, s.ID, facts)
 }
@@ -67,7 +67,7 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 // providedImage asks the provider which image it put on a server, if it matters: if a disk has a system that nobody has
 // worked with. Where it cannot say, a person is asked about the disk.
 func providedImage(ctx context.Context, s fleet.Server, driver provider.Driver, facts fleet.Facts) (string, error) {
-	unused := func(p fleet.Partition) bool { return p.System != nil && p.System.Used == "" }
+	unused := func(p fleet.Partition) bool { return p.System != nil && p.System.SignOfUse == "" }
 	if !slices.ContainsFunc(facts.Disks, func(d fleet.Disk) bool { return slices.ContainsFunc(d.Partitions, unused) }) {
 		return "", nil
 	}
@@ -88,7 +88,7 @@ func (o *Operations) undisturbed(ctx context.Context, session *rescue.Session, s
 	}
 	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writeLook)).Within(o.Paced(writeGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeDiskHeld}).
-		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Do("server ssh", s.Name))
+		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 }
 
 // lateNames is how long disks have to say what they are: some show their WWN only a while after the boot (seen by the

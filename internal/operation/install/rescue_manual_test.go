@@ -357,7 +357,7 @@ func TestAMachineInMaintenanceModeIsInstalledByPush(t *testing.T) {
 		}
 		d := s.Facts.Disks[0]
 		// A Talos that kexec started installed itself here once, and was reset since.
-		if err := l.Store.SetInstalled(t.Context(), s.ID, fleet.Installed{Disk: d.ID(), ClusterID: s.Assignment.ClusterID, At: time.Now().Add(-time.Hour), Boot: fleet.BootKexec}); err != nil {
+		if err := l.Store.SetInstalled(t.Context(), s.ID, fleet.InstallRecord{Disk: d.ID(), ClusterID: s.Assignment.ClusterID, At: time.Now().Add(-time.Hour), Boot: fleet.BootKexec}); err != nil {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})

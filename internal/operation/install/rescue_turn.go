@@ -33,11 +33,11 @@ func (o *Operations) rescued(ctx context.Context, s fleet.Server) (operation.Ord
 
 // shutDownFirst is how the loss of the quorum is accepted: of a server that is off, nothing is lost.
 func shutDownFirst(s fleet.Server) fleet.Advice {
-	off := fleet.Do("server shutdown", s.Name, "--pods=stop", "--lose-quorum")
+	off := fleet.Command("server shutdown", s.Name, "--pods=stop", "--lose-quorum")
 	if !s.IsNode() {
-		off = fleet.Do("server power", s.Name, "off", "--lose-quorum")
+		off = fleet.Command("server power", s.Name, "off", "--lose-quorum")
 	}
-	return fleet.Advise("%s; then boot its rescue system", off)
+	return fleet.Advicef("%s; then boot its rescue system", off)
 }
 
 // awaitTurn has a control plane that still votes wait until no other one is away. One that is to be wiped has no vote: the budget of

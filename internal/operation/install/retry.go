@@ -108,5 +108,5 @@ func (o *Operations) sameInstall(ctx context.Context, op fleet.Operation, s flee
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s was installed once more after operation %s", s.Name, op.ID).
-		WithHint("retry the later one: %s", fleet.Do("operation retry", newest[0].ID))
+		WithHint("retry the later one: %s", fleet.Command("operation retry", newest[0].ID))
 }

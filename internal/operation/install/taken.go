@@ -11,8 +11,8 @@ import (
 func (o *Operations) noLiveNode(ctx context.Context, s fleet.Server) error {
 	if s.State == fleet.Broken && o.RunsAsNode(ctx, s) {
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, though its install had stopped; another one would wipe it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("have it counted as a node: %s. To install it anew all the same, wipe it after that: %s", fleet.Do("server adopt", s.Name), fleet.Do("server reset", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+			WithHint("have it counted as a node: %s. To install it anew all the same, wipe it after that: %s", fleet.Command("server adopt", s.Name), fleet.Command("server reset", s.Name))
 	}
 	if s.WasNode() {
 		return nil
@@ -29,6 +29,6 @@ func (o *Operations) noLiveNode(ctx context.Context, s fleet.Server) error {
 
 func runsAlready(s fleet.Server) error {
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos already, as a node of its cluster that was not installed here", s.Name).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("take it over: %s. To install it anew all the same, take it out of its cluster after that", fleet.Do("server adopt", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+		WithHint("take it over: %s. To install it anew all the same, take it out of its cluster after that", fleet.Command("server adopt", s.Name))
 }

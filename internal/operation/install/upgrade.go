@@ -88,8 +88,8 @@ func checkUpgradable(s fleet.Server, made patches.Made, installed string) error 
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s has Talos %s on its disk, which cannot join cluster %s and be upgraded to %s: %s", s.Name, installed, made.Cluster.Name, wanted, why).
-		Because(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("it got no config. Boot the server's rescue system with the program's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Do("ssh-key show", ""))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
+		WithHint("it got no config. Boot the server's rescue system with the program's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Command("ssh-key show", ""))
 }
 
 // upgradeInstalled upgrades the node unless it runs the planned version and schematic, and waits until it is back.
@@ -117,7 +117,7 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 		return o.awaitUpgraded(ctx, run, in, b)
 	case rebooted:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with schematic %q after its upgrade to %s: the new one was not installed, or did not start", s.Name, b.Tag, b.Schematic, p.Installer).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.LogsOf(s, "machined"), operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.LogsOf(s, "machined"), operation.Again(run))
 	case o.Now().Before(ended.Ordered.Add(o.Paced(upgradeStartTime))):
 		return o.upgradeNotYet(run, s)
 	}
@@ -180,7 +180,7 @@ func (o *Operations) orderOf(ctx context.Context, run *workflow.Run) (in operati
 
 func (o *Operations) upgradeNotYet(run *workflow.Run, s fleet.Server) error {
 	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodeLook)).Within(o.Paced(operation.KubeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.Again(run))
 }
 
 // awaitRebootTurn has a control plane wait until etcd can do without it. The only member does not wait. One of two waits for a
@@ -189,7 +189,7 @@ func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in 
 	name := in.Server.Name
 	answer, _ := run.Answer()
 	pair := false
-	way := fleet.Advise("%s", fleet.Do("server upgrade", name, "--lose-quorum"))
+	way := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
 	err := o.AwaitTurn(ctx, run, in, way, func(v etcd.Votes) bool {
 		whole := v.Why == "" && v.Own && v.Left == v.Voters-1
 		pair = whole && v.Voters == 2
@@ -245,7 +245,7 @@ func (o *Operations) orderUpgrade(ctx context.Context, run *workflow.Run, s flee
 	}
 	const force, cold = true, false // awaitRebootTurn has looked at etcd
 	if err := node.Upgrade(ctx, installer, force, cold); err != nil {
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).Because(fleet.Cause{Code: fleet.CodeImageSilent}).
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
 			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", b.Tag, installer, operation.Again(run))
 	}
 	run.Log(ctx, "Talos %s, which was on the disk, was told to upgrade itself to %s, and to restart", b.Tag, installer)

@@ -50,17 +50,17 @@ func mayRecover(s fleet.Server, uuid string) (string, error) {
 			WithHint("if it does not run: its health is looked at every minute, and once it is unhealthy this can be ordered")
 	}
 	if uuid == "" {
-		uuid = s.RanAs
+		uuid = s.LastNodeUUID
 	}
 	switch {
 	case uuid == "":
 		return "", fleet.Errorf(fleet.Invalid, "it is not known by which UUID Talos ran on server %s", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeUUID}).
-			WithHint("say it: %s. An earlier output of `talosctl get systeminformation` or of the Hetzner support has it", fleet.Do("server recover-uuid", s.Name, "--uuid", "UUID"))
+			WithCause(fleet.Cause{Code: fleet.CodeUUID}).
+			WithHint("say it: %s. An earlier output of `talosctl get systeminformation` or of the Hetzner support has it", fleet.Command("server recover-uuid", s.Name, "--uuid", "UUID"))
 	case !s.Assignment.Assigned():
 		return "", fleet.Errorf(fleet.Refused, "server %s belongs to no cluster: there is no node to give its UUID back", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).
-			WithHint("%s, with the cluster it ran in", fleet.Do("server assign", s.Name, "--cluster", fleet.Any))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).
+			WithHint("%s, with the cluster it ran in", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
 	}
 	return uuid, fleet.CheckUUID(s.Name, uuid)
 }
@@ -80,8 +80,8 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 
 	if s.IsNode() || s.State == fleet.Installing {
 		return s, fleet.Errorf(fleet.Refused, "server %s runs as a node with UUID %s: another one would make its encrypted disks unreadable", s.Name, s.NodeUUID()).
-			Because(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("take it out of its cluster and install it again; or, after a new mainboard: %s", fleet.Do("server recover-uuid", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+			WithHint("take it out of its cluster and install it again; or, after a new mainboard: %s", fleet.Command("server recover-uuid", s.Name))
 	}
 
 	s.UUIDOverride = uuid
@@ -135,16 +135,16 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 	switch len(found) {
 	case 0:
 		return fleet.Errorf(fleet.Refused, "no disk of server %s has a Talos on it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: s.Facts.Disks}).
-			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Do("server install", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: s.Facts.Disks}).
+			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Name))
 	case 1:
 		run.Log(ctx, "Talos is on disk %s", fleet.DescribeDisks(found))
 		return run.Set(ctx, planKey, plan{Disk: found[0], Firmware: s.Facts.Firmware})
 	}
 
 	return fleet.Errorf(fleet.Refused, "several disks of server %s have a Talos on them: %s", s.Name, fleet.DescribeDisks(found)).
-		Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
-		WithHint("take the other ones out, or wipe them in the rescue system (%s): talosctl cannot tell either which one boots", fleet.Do("server ssh", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
+		WithHint("take the other ones out, or wipe them in the rescue system (%s): talosctl cannot tell either which one boots", fleet.Command("server ssh", s.Name))
 }
 
 // writeUUID has META say the UUID, unless the board says it.
@@ -211,7 +211,7 @@ func (o *Operations) waitRecovered(ctx context.Context, run *workflow.Run) error
 	switch {
 	case err == nil && id.UUID != s.NodeUUID():
 		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, META was to give it %s", s.Address(), id.UUID, s.NodeUUID()).
-			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
 			WithHint("another disk may have booted, or another machine answers: look at the server's screen. Then: %s", operation.Again(run))
 	case err == nil:
 		run.Log(ctx, "node %s runs by UUID %s again", id.Hostname, id.UUID)
@@ -220,11 +220,11 @@ func (o *Operations) waitRecovered(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 
-	hint := fleet.Advise("look at the server's screen: it says whether its disks open. If they were encrypted by another UUID: %s", fleet.Do("server recover-uuid", s.Name, "--uuid", "UUID"))
+	hint := fleet.Advicef("look at the server's screen: it says whether its disks open. If they were encrypted by another UUID: %s", fleet.Command("server recover-uuid", s.Name, "--uuid", "UUID"))
 	follows, last, err := o.talosNotYet(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
 	return workflow.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+follows, o.Paced(nodeLook)).
-		Within(o.since(run, last, nodeGiveUp)).Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s", hint)
+		Within(o.since(run, last, nodeGiveUp)).Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
 }

@@ -58,8 +58,8 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 		l.WaitSuccess(t, plane.ID)
 		op = l.WaitSuccess(t, op.ID)
 		s := l.Server(t, "worker-1")
-		if s.UUIDOverride == "" || fleet.CheckUUID(s.Name, s.UUIDOverride) != nil || s.NodeUUID() != s.UUIDOverride || s.RanAs != s.UUIDOverride {
-			t.Fatalf("the override is %q, it ran as %q", s.UUIDOverride, s.RanAs)
+		if s.UUIDOverride == "" || fleet.CheckUUID(s.Name, s.UUIDOverride) != nil || s.NodeUUID() != s.UUIDOverride || s.LastNodeUUID != s.UUIDOverride {
+			t.Fatalf("the override is %q, it ran as %q", s.UUIDOverride, s.LastNodeUUID)
 		}
 		wantLogInOrder(t, l, op, "META gives it UUID "+s.UUIDOverride+" instead", "config handed over to UUID "+s.UUIDOverride)
 		if got := uuidFromMeta(t, m); got != s.UUIDOverride {
@@ -166,17 +166,17 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 			t.Fatal(err)
 		}
 		seen := l.WaitSuccess(t, l.StartRescue(t, "control-plane-1").ID)
-		wantLogInOrder(t, l, seen, "the mainboard was exchanged", "Talos ran here by UUID "+old.RanAs+", and the board's is "+board, "server recover-uuid control-plane-1")
+		wantLogInOrder(t, l, seen, "the mainboard was exchanged", "Talos ran here by UUID "+old.LastNodeUUID+", and the board's is "+board, "server recover-uuid control-plane-1")
 		written := m.Disks[0].Written()
 		op, err := l.Ops.RecoverUUID(t.Context(), "test", "control-plane-1", "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		op = l.WaitSuccess(t, op.ID)
-		wantLogInOrder(t, l, op, "Talos is on disk", "META gives Talos "+old.RanAs, "runs by UUID "+old.RanAs+" again", "is Ready")
+		wantLogInOrder(t, l, op, "Talos is on disk", "META gives Talos "+old.LastNodeUUID, "runs by UUID "+old.LastNodeUUID+" again", "is Ready")
 		s := l.Server(t, "control-plane-1")
-		if s.UUIDOverride != old.RanAs || s.RanAs != old.RanAs || s.Facts.UUID != board || s.State != fleet.Ready || uuidFromMeta(t, m) != old.RanAs {
-			t.Errorf("override %q, ran as %q, board %q, state %s, META %q", s.UUIDOverride, s.RanAs, s.Facts.UUID, s.State, uuidFromMeta(t, m))
+		if s.UUIDOverride != old.LastNodeUUID || s.LastNodeUUID != old.LastNodeUUID || s.Facts.UUID != board || s.State != fleet.Ready || uuidFromMeta(t, m) != old.LastNodeUUID {
+			t.Errorf("override %q, ran as %q, board %q, state %s, META %q", s.UUIDOverride, s.LastNodeUUID, s.Facts.UUID, s.State, uuidFromMeta(t, m))
 		}
 		if more := m.Disks[0].Written() - written; more > 8<<20 {
 			t.Errorf("%d bytes were written to its disk", more)

@@ -52,7 +52,7 @@ func (o *Operations) mayMove(ctx context.Context, s fleet.Server, vswitchID stri
 			WithHint("attach it to a Cloud network that is coupled with the vSwitch")
 	case v.AccountID != s.AccountID:
 		return fleet.Errorf(fleet.Invalid, "vSwitch %s is of another account than server %s", v.Name, s.Name).
-			WithHint("%s shows whose each is", fleet.Do("vswitch list", ""))
+			WithHint("%s shows whose each is", fleet.Command("vswitch list", ""))
 	}
 
 	if !s.Assignment.Assigned() || s.State == fleet.Known || s.State == fleet.Broken {
@@ -63,7 +63,7 @@ func (o *Operations) mayMove(ctx context.Context, s fleet.Server, vswitchID stri
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is a node of cluster %s, whose private network is another vSwitch", s.Name, c.Name).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.TakeOut(s))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.TakeOut(s))
 }
 
 func (o *Operations) vswitchWork() operation.Work {
@@ -212,7 +212,7 @@ func (o *Operations) othersTurn(ctx context.Context, run *workflow.Run, t turn) 
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}
-	return err == nil && !by.State.Final(), err
+	return err == nil && !by.State.IsFinal(), err
 }
 
 func (o *Operations) movesWith(t turn) error {

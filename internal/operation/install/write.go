@@ -57,7 +57,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 	if status.Phase != "written" || status.Exit != 0 {
 		return workflow.Wait("the image to be written ("+status.String()+")", o.Paced(writeLook)).Within(o.Paced(writeGiveUp)).
 			Because(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{p.Disk}}).
-			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Do("server ssh", s.Name))
+			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 	}
 	run.Log(ctx, "image of %d MB is on the disk and was read back; %d MB had to be written; SHA-256 of the file: %s", status.Size/1e6, status.Written/1e6, status.SHA256)
 	return o.noteInstalled(ctx, s, p.Disk, fleet.BootImage)
@@ -67,7 +67,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 // begun counts as no failure of the engine's, because the step waited in between. untouched: the disk has what it had.
 func (o *Operations) writeFailed(ctx context.Context, run *workflow.Run, p plan, untouched, final bool, err error) error {
 	if advice := fleet.AdviceOf(err); fleet.CauseOf(err).Code == fleet.CodeChecksum {
-		err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s; with another checksum: %s", advice, fleet.Do("operation retry", run.ID(), "--image-sha256", "SHA256"))
+		err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s; with another checksum: %s", advice, fleet.Command("operation retry", run.ID(), "--image-sha256", "SHA256"))
 	}
 	p.Failed++
 	if untouched {
@@ -103,6 +103,6 @@ func (o *Operations) startWrite(ctx context.Context, run *workflow.Run, session 
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "writing %s to %s", fleet.ShownURL(w.URL), fleet.DescribeDisks([]fleet.Disk{disk}))
+	run.Log(ctx, "writing %s to %s", fleet.RedactURL(w.URL), fleet.DescribeDisks([]fleet.Disk{disk}))
 	return session.StartWrite(ctx, w)
 }

@@ -99,7 +99,7 @@ func (o *Operations) compare(ctx context.Context, run *workflow.Run) error {
 		return o.notNow(in, err)
 	}
 	if l.Deadly != "" {
-		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", l.Deadly, fleet.Do("server encrypt", in.Server.Name))
+		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", l.Deadly, fleet.Command("server encrypt", in.Server.Name))
 	}
 	if l.nothing() {
 		run.Log(ctx, "%s", l.says(in))
@@ -195,7 +195,7 @@ func (o *Operations) sayGiven(ctx context.Context, run *workflow.Run, in operati
 	switch {
 	case in.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
 		run.Log(ctx, "%s After %s, the node takes back what it ran before. To keep it: %s. To take it back now: %s",
-			a.When, fleet.InWords(talos.TrialTime), fleet.Do("server keep", in.Server.Name), fleet.Do("server revert", in.Server.Name))
+			a.When, fleet.FormatDuration(talos.TrialTime), fleet.Command("server keep", in.Server.Name), fleet.Command("server revert", in.Server.Name))
 	case a.Reboots:
 		run.Log(ctx, "the node has the new config, and reboots with it")
 	case later:
@@ -213,7 +213,7 @@ func (o *Operations) takeUp(ctx context.Context, run *workflow.Run, s fleet.Serv
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, States: []fleet.OperationState{fleet.Failed}, Limit: 1})
 	for _, op := range all {
-		run.Log(ctx, "the %s of %s had stopped. To go on with it: %s", verb.Of(op.Kind).Noun, s.Name, fleet.Do("operation retry", op.ID))
+		run.Log(ctx, "the %s of %s had stopped. To go on with it: %s", verb.Of(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
 	}
 	return err
 }
@@ -240,7 +240,7 @@ func (o *Operations) notNow(in operation.Order, err error) error {
 		return err
 	}
 	return workflow.Wait("Talos on "+in.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(serviceLook)).Within(o.Paced(busyGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address()}).WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
 }
 
 func (o *Operations) rebootConfigured(ctx context.Context, run *workflow.Run) error {

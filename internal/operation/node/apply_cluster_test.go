@@ -96,7 +96,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 				l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.KubeletDies = c.what == "kubelet gone" })
 				l.SetPatch(t, "bad", c.patch)
 				op := l.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
-				for n := 0; n < 600 && !op.State.Final() && op.State != fleet.Asking; n++ {
+				for n := 0; n < 600 && !op.State.IsFinal() && op.State != fleet.Asking; n++ {
 					time.Sleep(l.Ops.Paced(5 * time.Second))
 					if err := l.Reconciler.LookAtNodes(t.Context()); err != nil { // which finds that the node is not well
 						t.Fatal(err)

@@ -52,7 +52,7 @@ func (l *outlook) networkNote() string {
 	case !l.changesNetwork():
 		return ""
 	case l.onProbation():
-		return risk + "So it is given on trial, one node first, and kept only if the manager can connect anew. Otherwise the node takes it back after " + fleet.InWords(talos.TrialTime) + "."
+		return risk + "So it is given on trial, one node first, and kept only if the manager can connect anew. Otherwise the node takes it back after " + fleet.FormatDuration(talos.TrialTime) + "."
 	case l.reboots:
 		return risk + "It cannot be given on trial, because it comes with a reboot." + first
 	case l.how == talos.NextBoot:
@@ -124,7 +124,7 @@ func (o *Operations) prove(ctx context.Context, run *workflow.Run, in operation.
 			return err
 		}
 		return workflow.Wait("Talos on "+in.Server.Name+" to answer a new connection, or to take the config back", o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
+			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
 			WithHint("the config was only tried, so a reboot ends it: %s", byForce(in.Server))
 	case err != nil:
 		return err
@@ -164,12 +164,12 @@ func (o *Operations) takenBack(ctx context.Context, run *workflow.Run, in operat
 	if err != nil {
 		return o.notNow(in, err)
 	}
-	what := fleet.Some(p.Changes, mostNames)
+	what := fleet.JoinTruncated(p.Changes, mostNames)
 	if len(p.Patches) > 0 {
-		what += " (set by " + fleet.Some(p.Patches, mostNames) + ")"
+		what += " (set by " + fleet.JoinTruncated(p.Patches, mostNames) + ")"
 	}
 	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new machine config, so it has taken it back and runs what it ran before. The config changes %s", in.Server.Name, what).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
 		WithHint("the node needs its address %s, a default route, and port 50000 open to the manager. Change the settings, then: %s", in.Server.Address(), operation.Again(run))
 }
 

@@ -99,8 +99,8 @@ func refusedByNode(s fleet.Server, err error) error {
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%w", err).Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
-		WithHint("look which patch sets that, and change it: %s", fleet.Do("machine-config explain", s.Name))
+	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		WithHint("look which patch sets that, and change it: %s", fleet.Command("machine-config explain", s.Name))
 }
 
 // decide says how a node gets the config, and whether it is rebooted then.
@@ -112,7 +112,7 @@ func (n stored) decide(s fleet.Server, mode string) (how talos.Taking, reboots b
 	switch {
 	case !n.settled && !n.runs && (!n.boots || mode == verb.ApplyTry):
 		return "", false, fleet.Errorf(fleet.Refused, "node %s has another machine config that waits for its next boot, or tries one", s.Hostname()).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node, so that it runs what it has: %s", rebootOf(s))
 	case n.runs && (n.boots && mode != verb.ApplyReboot || mode == verb.ApplyTry):
 		return "", false, nil
@@ -120,8 +120,8 @@ func (n stored) decide(s fleet.Server, mode string) (how talos.Taking, reboots b
 		return next, false, nil
 	case n.refusesNow && (mode == verb.ApplyNoReboot || mode == verb.ApplyTry):
 		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s takes this config only with a reboot", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Do("server apply", s.Name), fleet.Do("server apply", s.Name, "--mode=staged"))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Name), fleet.Command("server apply", s.Name, "--mode=staged"))
 	case mode == verb.ApplyTry:
 		return talos.OnTrial, false, nil
 	case mode == verb.ApplyNoReboot || !n.needsReboot && mode != verb.ApplyReboot:
@@ -133,7 +133,7 @@ func (n stored) decide(s fleet.Server, mode string) (how talos.Taking, reboots b
 // rebootOf is how a server is rebooted that runs Talos, a node or not yet one.
 func rebootOf(s fleet.Server) fleet.Advice {
 	if s.IsNode() {
-		return fleet.Advise("%s", fleet.Do("server reboot", s.Name))
+		return fleet.Advicef("%s", fleet.Command("server reboot", s.Name))
 	}
 	return byForce(s)
 }
@@ -171,7 +171,7 @@ func (l *outlook) says(in operation.Order) string {
 	case !l.runs:
 		return fmt.Sprintf("%s has the machine config of the settings, and runs it from its next reboot on: %s", in.Server.Name, rebootOf(in.Server))
 	case !l.boots:
-		return fmt.Sprintf("%s tries the machine config of the settings already. To keep it: %s", in.Server.Name, fleet.Do("server keep", in.Server.Name))
+		return fmt.Sprintf("%s tries the machine config of the settings already. To keep it: %s", in.Server.Name, fleet.Command("server keep", in.Server.Name))
 	}
 	return in.Server.Name + " runs the machine config of the settings already"
 }
@@ -182,10 +182,10 @@ func (o *Operations) mayApply(ctx context.Context, in operation.Order) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Do("server assign", s.Name, "--cluster", fleet.Any))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
 	case s.Assignment.Draft:
 		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Do("server assign", s.Name, "--cluster", in.Cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Name, "--cluster", in.Cluster.Name))
 	}
 
 	if err := o.maySavePatch(ctx, in); err != nil {
@@ -204,11 +204,11 @@ func (o *Operations) mayApply(ctx context.Context, in operation.Order) error {
 // silentNode says of a server that cannot be asked what it runs what to do.
 func silentNode(in operation.Order, err error) error {
 	e := fleet.Errorf(fleet.Refused, "Talos on %s does not say what it runs: %s", in.Server.Name, talos.ErrorText(err)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address()})
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address()})
 	if in.Server.IsNode() {
-		return e.WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))
+		return e.WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
 	}
-	return e.WithHint("if Talos is not installed there yet: %s", fleet.Do("server install", in.Server.Name))
+	return e.WithHint("if Talos is not installed there yet: %s", fleet.Command("server install", in.Server.Name))
 }
 
 // askApply says what changes, and what stops for it.
@@ -223,7 +223,7 @@ func (o *Operations) askApply(ctx context.Context, in operation.Order) (fleet.Qu
 
 	q := fleet.Question{Title: fmt.Sprintf("Give %s its new machine config?", in.Server.Name), Answers: []string{in.Server.Name}}
 	if l.how == talos.OnTrial {
-		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", in.Server.Name, fleet.InWords(talos.TrialTime))
+		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", in.Server.Name, fleet.FormatDuration(talos.TrialTime))
 	}
 	q.Text = q.Title + " " + l.when()
 	if l.Deadly != "" {

@@ -68,9 +68,9 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 	}
 	if _, silent := o.BootID(ctx, in.Server); silent != nil {
 		return workflow.Wait("Talos on "+in.Server.Name+" to answer with its new config: "+talos.ErrorText(silent), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
+			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
-				operation.TakeOut(in.Server), fleet.Do("server install", in.Server.Name))
+				operation.TakeOut(in.Server), fleet.Command("server install", in.Server.Name))
 	}
 	if a.Unwell {
 		run.Warn(ctx, "%s was not well before it got this config, so it is not waited for: see whether it recovers", in.Server.Name)
@@ -80,8 +80,8 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 	if in.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(a.Services, "kube-apiserver") {
 		if _, err := o.VersionAt(ctx, in.Cluster, "https://"+net.JoinHostPort(in.Server.Address(), operation.APIPort)); err != nil {
 			return workflow.Wait("the API server of "+in.Server.Name+" to be back: "+talos.ErrorText(err), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
-				Because(fleet.Cause{Code: fleet.CodeAPISilent, Servers: []string{in.Server.Name}}).
-				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Do("cluster health", in.Cluster.Name), operation.Again(run))
+				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{in.Server.Name}}).
+				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.Again(run))
 		}
 	}
 	if err := o.waitHeard(ctx, run, in, a); err != nil {
@@ -115,5 +115,5 @@ func (o *Operations) waitHeard(ctx context.Context, run *workflow.Run, in operat
 	what := "the kubelet of " + in.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailure(ctx, in.Server)
 	return workflow.Wait(what, o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{in.Server.Name}}).
-		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Do("node logs", in.Server.Name, "kubelet"), operation.Again(run))
+		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", in.Server.Name, "kubelet"), operation.Again(run))
 }

@@ -131,7 +131,7 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return layer.Text("swap")
+		return layer.PatchText("swap")
 	}
 	before := saved()
 	begin := func(kind, options string) error {
@@ -184,8 +184,8 @@ func wantDifferingFields(t *testing.T, l *operationtest.Lab, name string, fields
 	}
 	s, err := l.Store.Server(t.Context(), name)
 	found, listed := l.Store.Servers(t.Context(), store.ServerFilter{Problem: fleet.ProblemConfig})
-	if err != nil || listed != nil || s.Differs != fields || s.DiffersSince.IsZero() != (fields == 0) || len(found) != min(fields, 1) {
-		t.Errorf("%s differs in %d fields since %s, %d do: %v, %v", name, s.Differs, s.DiffersSince, len(found), err, listed)
+	if err != nil || listed != nil || s.DriftedFields != fields || s.DriftedSince.IsZero() != (fields == 0) || len(found) != min(fields, 1) {
+		t.Errorf("%s differs in %d fields since %s, %d do: %v, %v", name, s.DriftedFields, s.DriftedSince, len(found), err, listed)
 	}
 }
 
@@ -227,8 +227,8 @@ func wantPendingReboot(t *testing.T, l *operationtest.Lab, name, setting string)
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
 	found, listed := l.Store.Servers(t.Context(), store.ServerFilter{Problem: fleet.ProblemReboot})
-	if err != nil || listed != nil || s.AtReboot.Any() != (setting != "") || !strings.Contains(strings.Join(s.AtReboot.Settings, " "), setting) || (len(found) > 0) != (setting != "") {
-		t.Errorf("of %s, %+v waits for a reboot, not %q; %d have such: %v, %v", name, s.AtReboot, setting, len(found), err, listed)
+	if err != nil || listed != nil || s.PendingReboot.Any() != (setting != "") || !strings.Contains(strings.Join(s.PendingReboot.Settings, " "), setting) || (len(found) > 0) != (setting != "") {
+		t.Errorf("of %s, %+v waits for a reboot, not %q; %d have such: %v, %v", name, s.PendingReboot, setting, len(found), err, listed)
 	}
 }
 

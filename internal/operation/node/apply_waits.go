@@ -29,9 +29,9 @@ func (o *Operations) noteWaiting(ctx context.Context, run *workflow.Run, in oper
 		return o.notNow(in, err)
 	}
 
-	was := in.Server.AtReboot
-	waits := fleet.AtReboot{Boot: boot, Since: o.Now().UTC()}
-	if was.Boot == boot && !was.Staged {
+	was := in.Server.PendingReboot
+	waits := fleet.PendingReboot{BootID: boot, Since: o.Now().UTC()}
+	if was.BootID == boot && !was.Staged {
 		waits.Since, waits.Settings = was.Since, slices.Clone(was.Settings)
 	}
 	for _, name := range a.Later {

@@ -208,7 +208,7 @@ func (o *Operations) waitBooted(ctx context.Context, run *workflow.Run) error {
 	}
 	if err == nil && boot != a.Before {
 		run.Log(ctx, "Talos answers after a new boot")
-		if err := o.Store.SetAtReboot(ctx, s.ID, s.AtReboot, fleet.AtReboot{}); err != nil {
+		if err := o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, fleet.PendingReboot{}); err != nil {
 			return err
 		}
 		a.After = boot
@@ -219,7 +219,7 @@ func (o *Operations) waitBooted(ctx context.Context, run *workflow.Run) error {
 		what = "Talos on " + s.Name + " to stop what runs on it"
 	}
 	return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. %s", byForce(s))
 }
 
@@ -303,11 +303,11 @@ func (o *Operations) parting(ctx context.Context, in operation.Order) (string, e
 
 // lossAccepted is the command that orders the same, and accepts the loss of the quorum.
 func lossAccepted(in operation.Order) fleet.Advice {
-	return fleet.Advise("%s", ordered(in, "--lose-quorum"))
+	return fleet.Advicef("%s", ordered(in, "--lose-quorum"))
 }
 
 // ordered is the command that orders the same with one flag more.
-func ordered(in operation.Order, flag string) fleet.Way {
+func ordered(in operation.Order, flag string) fleet.Remedy {
 	v := verb.Of(in.Kind)
-	return fleet.Do(v.Command(), in.Server.Name, append(v.Flags(in.Options), flag)...)
+	return fleet.Command(v.Command(), in.Server.Name, append(v.Flags(in.Options), flag)...)
 }

@@ -15,16 +15,16 @@ func (o *Operations) noteCordon(ctx context.Context, in operation.Order, cordone
 	if err != nil {
 		return err
 	}
-	t := operation.CordonTrouble(in.Server.ID, in.Server.Hostname(), fleet.Do("server uncordon", in.Server.Name))
-	t.ClusterID, t.Since, t.Stage = in.Cluster.ID, o.Now(), fleet.Confirmed
+	t := operation.CordonTrouble(in.Server.ID, in.Server.Hostname(), fleet.Command("server uncordon", in.Server.Name))
+	t.ClusterID, t.Since, t.Stage = in.Cluster.ID, o.Now(), fleet.StageConfirmed
 
-	i := slices.IndexFunc(open, t.Same)
+	i := slices.IndexFunc(open, t.SameAs)
 	switch {
 	case cordoned && i < 0:
-		return o.Store.NoteTroubles(ctx, in.Cluster.ID, []fleet.Trouble{t}, nil, nil)
+		return o.Store.NoteTroubles(ctx, in.Cluster.ID, []fleet.Fault{t}, nil, nil)
 	case cordoned: // the checkup may have seen it, and not confirmed it yet
 		t.ID = open[i].ID
-		return o.Store.NoteTroubles(ctx, in.Cluster.ID, nil, []fleet.Trouble{t}, nil)
+		return o.Store.NoteTroubles(ctx, in.Cluster.ID, nil, []fleet.Fault{t}, nil)
 	case i >= 0:
 		return o.Store.NoteTroubles(ctx, in.Cluster.ID, nil, nil, []string{open[i].ID})
 	}

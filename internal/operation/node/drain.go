@@ -27,7 +27,7 @@ func mayEmpty(_ context.Context, in operation.Order) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", in.Server.Name).
-		Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Do("server show", in.Server.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", in.Server.Name))
 }
 
 func (o *Operations) askDrain(ctx context.Context, in operation.Order) (fleet.Question, error) {
@@ -63,7 +63,7 @@ func (o *Operations) leaveCordoned(ctx context.Context, run *workflow.Run) error
 			return err
 		}
 		reportStayed(ctx, run, stayed)
-		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", in.Server.Hostname(), fleet.Do("server uncordon", in.Server.Name))
+		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", in.Server.Hostname(), fleet.Command("server uncordon", in.Server.Name))
 		return o.noteCordon(ctx, in, true)
 	})
 }

@@ -120,7 +120,7 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 		return err
 	}
 	return workflow.Wait("the Kubernetes API to answer ("+talos.ErrorText(err)+")", o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
-		Because(fleet.Cause{Code: fleet.CodeAPISilent}).WithHint("look at the control planes: %s", fleet.Do("cluster health", clusterID))
+		Because(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s", fleet.Command("cluster health", clusterID))
 }
 
 // movePods asks the guests of a node to leave, and waits until those have gone that can.
@@ -163,7 +163,7 @@ func (o *Operations) waitVolumes(ctx context.Context, run *workflow.Run) error {
 		if o.Now().Sub(run.StepStarted()) < o.Paced(detachTime) {
 			return workflow.Wait("volumes to be detached: "+list, o.Paced(emptyLook))
 		}
-		run.Warn(ctx, "still attached to the node after %s: %s. Their pods may have to wait elsewhere until it is back", fleet.InWords(detachTime), list)
+		run.Warn(ctx, "still attached to the node after %s: %s. Their pods may have to wait elsewhere until it is back", fleet.FormatDuration(detachTime), list)
 		return nil
 	})
 }
@@ -200,7 +200,7 @@ func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation
 		switch strings.ToLower(strings.TrimSpace(answer)) {
 		case answerGiveUp:
 			return fleet.Errorf(fleet.Refused, "given up: %s cannot leave node %s", some(stuck), in.Server.Hostname()).
-				Because(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.Again(run))
+				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.Again(run))
 		case answerLeave:
 			d.stay(ctx, run, stuck)
 		default:
@@ -263,7 +263,7 @@ func questionOf(in operation.Order, stuck []kube.Guest) fleet.Question {
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf(
 		"Answer %s to look again for %s; %s to let them run until the node stops them; %s to end this here: then the node takes pods again.",
-		answerWait, fleet.InWords(patience), answerLeave, answerGiveUp)), " ")
+		answerWait, fleet.FormatDuration(patience), answerLeave, answerGiveUp)), " ")
 	return q
 }
 
@@ -290,7 +290,7 @@ func listed(all []kube.Guest, say func(kube.Guest) string) string {
 	for i, g := range all {
 		names[i] = say(g)
 	}
-	return fleet.Some(names, mostNamed)
+	return fleet.JoinTruncated(names, mostNamed)
 }
 
 // guests are the pods that would have to leave a node, as Kubernetes has them now.
@@ -312,7 +312,7 @@ func podsUnknown(in operation.Order, err error) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Unavailable, "the Kubernetes API does not say which pods have to move: %w", err).
-		Because(fleet.Cause{Code: fleet.CodeAPISilent}).WithHint("look at the control planes: %s. To move no pod: %s", fleet.Do("cluster health", in.Cluster.Name), ordered(in, "--pods=stop"))
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s. To move no pod: %s", fleet.Command("cluster health", in.Cluster.Name), ordered(in, "--pods=stop"))
 }
 
 // foretell says what becomes of the pods of a node, for the question before it is taken away.

@@ -95,7 +95,7 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error 
 // mayEncrypt refuses what a node would not come back from.
 func (o *Operations) mayEncrypt(ctx context.Context, in operation.Order) error {
 	if !in.Server.IsNode() {
-		return noNode(in, fleet.Advise("an install encrypts its disks as the settings say: %s", fleet.Do("server install", in.Server.Name)))
+		return noNode(in, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", in.Server.Name)))
 	}
 	l, err := o.lookInto(ctx, in)
 	switch kind := fleet.KindOf(err); {
@@ -158,7 +158,7 @@ func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
 	}
 	if why := l.failed(); why != "" {
 		return fleet.Errorf(fleet.Refused, "%s opens its disks, but has not all keys that its settings name: %s", in.Server.Name, why).
-			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Do("server reboot", in.Server.Name))
+			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", in.Server.Name))
 	}
 	for _, v := range l.volumes {
 		if slot := v.Slot; slot != nil {

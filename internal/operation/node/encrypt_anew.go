@@ -180,9 +180,9 @@ func (o *Operations) configureAgain(ctx context.Context, run *workflow.Run) erro
 		what += " (it got none: " + arm.Refusal + ")"
 	}
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootLook)).Within(o.Paced(wipeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. To wait on: %s. To install it again: %s, then %s",
-			operation.Again(run), fleet.Do("server reset", s.Name), fleet.Do("server install", s.Name))
+			operation.Again(run), fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 }
 
 const (

@@ -52,7 +52,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 		return l.Hide(err)
 	case same && l.keys() > 0:
 		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", in.Server.Hostname(), l.failed()).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("it opens them as before. Mend what Talos says, or choose another key, then %s", operation.Again(run))
 	case same && d.Settled:
 		return nil

@@ -51,7 +51,7 @@ func (o *Operations) lookInto(ctx context.Context, in operation.Order) (l insigh
 	}
 	if same, err := patches.Same(running, persistent); err != nil || !same {
 		return l, fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", in.Server.Hostname()).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Do("server reboot", in.Server.Name))
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", in.Server.Name))
 	}
 	l.has = running
 	if l.booted, err = node.KeepsConfig(ctx); err != nil {
@@ -131,7 +131,7 @@ func (l *insight) failed() string {
 func (l *insight) says() string {
 	var text []string
 	for _, group := range grouped(l.changes) {
-		text = append(text, fleet.Sentence(changeOf(group...)))
+		text = append(text, fleet.AsSentence(changeOf(group...)))
 	}
 	for _, v := range l.anew() {
 		if !slices.ContainsFunc(l.changes, func(c diff.Disk) bool { return c.Volume == v }) {
@@ -163,7 +163,7 @@ func (o *Operations) mayBecome(ctx context.Context, in operation.Order, l insigh
 		}
 		if strings.Contains(c.By, "tpm") && !l.tpm && (c.Why != "" || only("tpm")) { // all keys are made with a volume, or it is not made
 			return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be encrypted: its settings want a key of the kind tpm, and the server has no TPM", c.Volume, s.Hostname()).
-				Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Do("machine-config explain", s.Name))
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Command("machine-config explain", s.Name))
 		}
 	}
 
@@ -183,8 +183,8 @@ func (o *Operations) mayBecome(ctx context.Context, in operation.Order, l insigh
 		}
 		if len(others) == 0 {
 			return fleet.Errorf(fleet.Refused, "volume %s of %s has the only copy of etcd: without it, cluster %s and all its data are lost", talos.EtcdVolume(l.volumes), s.Name, in.Cluster.Name).
-				Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).
-				WithHint("add two control planes first: %s", fleet.Do("server assign", fleet.Any, "--cluster", in.Cluster.Name, "--role", string(fleet.ControlPlane)))
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).
+				WithHint("add two control planes first: %s", fleet.Command("server assign", fleet.NamePlaceholder, "--cluster", in.Cluster.Name, "--role", string(fleet.ControlPlane)))
 		}
 	}
 	return nil
@@ -198,9 +198,9 @@ func refuseOthersVolumes(s fleet.Server, anew []string, all []talos.Volume) erro
 	}
 	system, _ := chosenVolumes(s, nil, all)
 	return fleet.Errorf(fleet.Refused, "volume STATE of node %s cannot be made anew: it has the key of %s, whose data would be lost", s.Hostname(), strings.Join(others, ", ")).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 		WithHint("copy what you need from it, and delete both: %s. Then: %s",
-			fleet.Do("server reset", s.Name, "--volumes="+strings.Join(append(system, others...), ",")), fleet.Do("server install", s.Name))
+			fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(system, others...), ",")), fleet.Command("server install", s.Name))
 }
 
 // mayForget refuses to delete the machine config of a node that would get another one from elsewhere, or more than other disks with it.
@@ -208,8 +208,8 @@ func (o *Operations) mayForget(in operation.Order, l insight) error {
 	s := in.Server
 	if l.source != "" && !o.isOwnSource(l.source) {
 		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be made anew: its Talos would ask %s for its machine config, and not this program", stateful, s.Hostname(), l.source).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Do("server reset", s.Name), fleet.Do("server install", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 	}
 	rest, err := diff.Encrypted(l.has, l.Whole)
 	if err != nil {
@@ -217,7 +217,7 @@ func (o *Operations) mayForget(in operation.Order, l insight) error {
 	}
 	if same, err := patches.Same(rest, l.Whole); err != nil || !same {
 		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Do("server apply", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Name))
 	}
 	return nil
 }

@@ -106,7 +106,7 @@ func (o *Operations) otherPlane(ctx context.Context, run *workflow.Run, cluster 
 	}
 	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildLook)).
 		Within(o.Paced(patience)).Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-		WithHint("choose another endpoint: %s. Then: %s", fleet.Do("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.Again(run))
+		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.Again(run))
 }
 
 func hostOf(endpoint string) string {

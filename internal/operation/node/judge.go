@@ -28,13 +28,13 @@ func refusedConfig(why error) error {
 	if why == nil {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "%w", why).Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(why))
+	return fleet.Errorf(fleet.Refused, "%w", why).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(why))
 }
 
 // bootWarning says why a node that runs its settings may not work after a reboot; "" if nothing is known. Earlier releases saved and applied
 // configs that only fail then.
 func (o *Operations) bootWarning(ctx context.Context, s fleet.Server) string {
-	if s.Differs > 0 && !s.AtReboot.Staged {
+	if s.DriftedFields > 0 && !s.PendingReboot.Staged {
 		return ""
 	}
 	v, err := o.Renderer.Judge(ctx, s)

@@ -83,7 +83,7 @@ func (o *Operations) noteKubernetes(ctx context.Context, run *workflow.Run) erro
 	if next.WantedKubernetes = u.To; u.To == c.KubernetesVersion {
 		next.WantedKubernetes = ""
 	}
-	if err := o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedAhead()); err != nil {
+	if err := o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedKubernetesUpgrade()); err != nil {
 		return err
 	}
 	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" is to run Kubernetes "+u.To)
@@ -118,7 +118,7 @@ func (o *Operations) upgradePart(part string) func(context.Context, *workflow.Ru
 
 // beginPart has the machine configs name the new version of a part, and finds the nodes that it changes.
 func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operation.Order, u kubernetesUpgrade, part string) error {
-	parts := fleet.KubernetesParts()
+	parts := fleet.KubernetesComponents()
 	if err := o.awaitPlanes(ctx, run, in, u.To, parts[:slices.Index(parts, part)]); err != nil {
 		return err
 	}
@@ -131,10 +131,10 @@ func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operat
 		return err
 	}
 	if len(silent) > 0 && part != fleet.Kubelet {
-		return o.awaitNodes(in, "these nodes do not answer: "+fleet.Some(silent, mostNames))
+		return o.awaitNodes(in, "these nodes do not answer: "+fleet.JoinTruncated(silent, mostNames))
 	}
 	if len(silent) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Do(verb.ApplyCluster.Command(), in.Cluster.Name))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Command(verb.ApplyCluster.Command(), in.Cluster.Name))
 	}
 	r := rollout.State{Round: fleet.NewID(), Nodes: []rollout.Node{}}
 	for _, p := range due {
@@ -151,15 +151,15 @@ func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operat
 
 // notePart has the machine configs of a cluster name the new version of a part. The kubelets are last: then all parts have it.
 func (o *Operations) notePart(ctx context.Context, c fleet.Cluster, u kubernetesUpgrade, part string) error {
-	ahead := c.KubernetesAhead
+	ahead := c.KubernetesUpgrade
 	switch {
 	case part == fleet.Kubelet && (ahead.Version != "" || c.KubernetesVersion != u.To):
-		return o.Store.SetKubernetes(ctx, c, u.To, "", fleet.Ahead{})
+		return o.Store.SetKubernetes(ctx, c, u.To, "", fleet.KubernetesUpgrade{})
 	case c.KubernetesVersion == u.To, ahead.Version == u.To && ahead.Has(part):
 		return nil
 	}
-	ahead = ahead.Toward(u.To)
-	ahead.Parts = both(ahead.Parts, []string{part})
+	ahead = ahead.Retarget(u.To)
+	ahead.Components = both(ahead.Components, []string{part})
 	return o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, u.To, ahead)
 }
 
@@ -187,7 +187,7 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 		if why != "" {
 			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", planes[i].Name, why), o.Paced(serviceLook)).Within(o.Paced(partsGiveUp)).
 				Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{planes[i].Name}}).
-				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.Shell("talosctl -n %s containers -k", planes[i].Address()), operation.Again(run))
+				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", planes[i].Address()), operation.Again(run))
 		}
 	}
 	return ctx.Err()
@@ -202,7 +202,7 @@ func (o *Operations) configBehind(ctx context.Context, s fleet.Server, version s
 	images, err := machineconfig.KubernetesImages(config)
 	for _, part := range parts {
 		if has := machineconfig.ImageVersion(images[part]); images[part] != "" && has != version {
-			return fmt.Sprintf("its machine config has %s %s (%s)", part, has, fleet.Do("server apply", s.Name).Command), nil
+			return fmt.Sprintf("its machine config has %s %s (%s)", part, has, fleet.Command("server apply", s.Name).Command), nil
 		}
 	}
 	return "", err
@@ -248,7 +248,7 @@ func (o *Operations) checkKubernetesRuns(ctx context.Context, run *workflow.Run)
 		}
 	}
 	if len(old) > 0 {
-		run.Warn(ctx, "these nodes run another kubelet: %s. To give it to them: %s", strings.Join(old, ", "), fleet.Do(verb.ApplyCluster.Command(), in.Cluster.Name))
+		run.Warn(ctx, "these nodes run another kubelet: %s. To give it to them: %s", strings.Join(old, ", "), fleet.Command(verb.ApplyCluster.Command(), in.Cluster.Name))
 	}
 	run.Log(ctx, "%s runs Kubernetes %s", in.Cluster.Name, u.To)
 	return nil

@@ -32,7 +32,7 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 	c := in.Cluster
 	u.From = c.KubernetesVersion
 	asked := in.Options.(verb.KubernetesOptions).To
-	if u.To = cmp.Or(asked, c.NextKubernetes()); asked+c.WantedKubernetes+c.KubernetesAhead.Version == "" {
+	if u.To = cmp.Or(asked, c.NextKubernetes()); asked+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
 		if next := machineconfig.KubernetesOf(c.TalosVersion); machineconfig.Older(u.From, next) {
 			u.To = next
 		}
@@ -57,7 +57,7 @@ func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Orde
 		return err
 	}
 	if in.Cluster.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", in.Cluster.Name).WithHint("change the version that it begins with: %s", fleet.Do("cluster update", in.Cluster.Name, "--kubernetes-version="+u.To))
+		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", in.Cluster.Name).WithHint("change the version that it begins with: %s", fleet.Command("cluster update", in.Cluster.Name, "--kubernetes-version="+u.To))
 	}
 	if err := o.fitsKubernetes(ctx, in, u); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Orde
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "cluster %s is not ready for an upgrade: %s", in.Cluster.Name, why).
-		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
 }
 
 // fitsKubernetes refuses a version that a node, or a patch of the settings, does not go along with.
@@ -82,13 +82,13 @@ func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Order, u k
 	for _, s := range servers {
 		if s.TalosVersion != "" && machineconfig.CheckTalos(s.TalosVersion) == nil {
 			if err := machineconfig.CheckVersions(s.TalosVersion, u.To); err != nil {
-				return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).Because(fleet.Cause{Code: fleet.CodeOtherTalos}).
-					WithHint("upgrade Talos first: %s", fleet.Do(verb.UpgradeCluster.Command(), in.Cluster.Name))
+				return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
+					WithHint("upgrade Talos first: %s", fleet.Command(verb.UpgradeCluster.Command(), in.Cluster.Name))
 			}
 		}
 		if behind := len(machineconfig.Minors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > oldestKubelet {
 			return fleet.Errorf(fleet.Refused, "the kubelet of %s is %s, too old for API servers of %s", s.Name, s.KubernetesVersion, u.To).
-				WithHint("give it the machine config of the settings first: %s", fleet.Do(verb.GivesConfigs().Command(), s.Name))
+				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.GivesConfigs().Command(), s.Name))
 		}
 		if err := o.takesKubernetes(ctx, s, u.To); err != nil {
 			return err
@@ -101,18 +101,18 @@ func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Order, u k
 func (o *Operations) takesKubernetes(ctx context.Context, s fleet.Server, version string) error {
 	config, err := o.Renderer.WithKubernetes(ctx, s, version)
 	if err != nil {
-		return fleet.Errorf(fleet.Refused, "%s cannot run Kubernetes %s with its settings: %w", s.Name, version, err).Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		return fleet.Errorf(fleet.Refused, "%s cannot run Kubernetes %s with its settings: %w", s.Name, version, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("%s", fleet.AdviceOf(err))
 	}
 	images, err := machineconfig.KubernetesImages(config)
 	if err != nil {
 		return err
 	}
-	for _, part := range fleet.KubernetesParts() {
+	for _, part := range fleet.KubernetesComponents() {
 		if image := images[part]; image != "" && machineconfig.ImageVersion(image) != version {
 			return fleet.Errorf(fleet.Refused, "a patch of %s gives %s the image %s, whatever the cluster runs", s.Name, part, image).
-				Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
-				WithHint("write ${kubernetes_version} there instead of the version, or leave the image out. To see which patch it is: %s", fleet.Do("machine-config explain", s.Name))
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+				WithHint("write ${kubernetes_version} there instead of the version, or leave the image out. To see which patch it is: %s", fleet.Command("machine-config explain", s.Name))
 		}
 	}
 	return nil
@@ -125,11 +125,11 @@ func (o *Operations) unready(ctx context.Context, in operation.Order) (why strin
 	case err != nil:
 		return "", err
 	case len(silent) > 0:
-		return "these nodes do not answer: " + fleet.Some(silent, mostNames), nil
+		return "these nodes do not answer: " + fleet.JoinTruncated(silent, mostNames), nil
 	case len(others) > 0:
-		return "", fleet.Errorf(fleet.Refused, "these nodes do not run the machine config of the settings: %s. They would get more than a new Kubernetes", fleet.Some(others, mostNames)).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("give it to them first: %s", fleet.Do(verb.ApplyCluster.Command(), in.Cluster.Name))
+		return "", fleet.Errorf(fleet.Refused, "these nodes do not run the machine config of the settings: %s. They would get more than a new Kubernetes", fleet.JoinTruncated(others, mostNames)).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithHint("give it to them first: %s", fleet.Command(verb.ApplyCluster.Command(), in.Cluster.Name))
 	}
 
 	servers, err := o.rollouts.Servers(ctx, in)
@@ -203,5 +203,5 @@ func (o *Operations) checkKubernetes(ctx context.Context, run *workflow.Run) err
 
 func (o *Operations) awaitNodes(in operation.Order, why string) error {
 	return workflow.Wait(fmt.Sprintf("%s to be ready for the upgrade: %s", in.Cluster.Name, why), o.Paced(clusterLook)).Within(o.Paced(clusterPatient)).
-		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))
+		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
 }

@@ -48,7 +48,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		}))
 		switch {
 		case err != nil && fleet.KindOf(err) != fleet.Unavailable:
-			return fleet.Errorf(fleet.Refused, "%s cannot fetch the images of Kubernetes %s: %w", s.Name, u.To, err).Because(fleet.Cause{Code: fleet.CodeImage}).
+			return fleet.Errorf(fleet.Refused, "%s cannot fetch the images of Kubernetes %s: %w", s.Name, u.To, err).WithCause(fleet.Cause{Code: fleet.CodeImage}).
 				WithHint("nothing has changed yet. When the reason is gone: %s", operation.Again(run))
 		case err != nil:
 			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, talos.ErrorText(err)))
@@ -66,7 +66,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		run.Log(ctx, "all nodes have the images of Kubernetes %s", u.To)
 		return nil
 	}
-	return workflow.Wait(fleet.Some(missing, mostNames)+" to fetch the images", o.Paced(fetchLook)).Within(o.Paced(fetchGiveUp)).
+	return workflow.Wait(fleet.JoinTruncated(missing, mostNames)+" to fetch the images", o.Paced(fetchLook)).Within(o.Paced(fetchGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.Again(run))
 }
 
@@ -80,7 +80,7 @@ func (o *Operations) fetchOn(ctx context.Context, node *talos.Node, s fleet.Serv
 	if err != nil {
 		return err
 	}
-	for _, part := range fleet.KubernetesParts() {
+	for _, part := range fleet.KubernetesComponents() {
 		if image := images[part]; image != "" {
 			if err := node.PullKubernetes(ctx, image, part == fleet.Kubelet); err != nil {
 				return err

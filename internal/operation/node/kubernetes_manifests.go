@@ -200,7 +200,7 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 
 func changedTo(d kube.Drift) string {
 	if len(d.Is) == 0 {
-		return fmt.Sprintf("%s left out", fleet.Some(d.Was, mostNames))
+		return fmt.Sprintf("%s left out", fleet.JoinTruncated(d.Was, mostNames))
 	}
-	return fleet.Some(d.Is, mostNames)
+	return fleet.JoinTruncated(d.Is, mostNames)
 }

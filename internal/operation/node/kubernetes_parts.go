@@ -25,7 +25,7 @@ func partsBetween(running, wanted []byte) (parts []string, err error) {
 		return nil, err
 	}
 	is, err := machineconfig.KubernetesImages(wanted)
-	for _, part := range fleet.KubernetesParts() {
+	for _, part := range fleet.KubernetesComponents() {
 		if part != fleet.Proxy && is[part] != "" && is[part] != was[part] {
 			parts = append(parts, part)
 		}
@@ -82,5 +82,5 @@ func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operat
 	why += o.KubeletFailure(ctx, in.Server)
 	return workflow.Wait(in.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(serviceLook)).Within(o.Paced(partsGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{in.Server.Name}}).
-		WithHint("look at what runs there: %s. When it is well: %s", fleet.Shell("talosctl -n %s containers -k", in.Server.Address()), operation.Again(run))
+		WithHint("look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", in.Server.Address()), operation.Again(run))
 }

@@ -19,7 +19,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 	if err != nil {
 		return q, err
 	}
-	if u.From == u.To && in.Cluster.KubernetesAhead.Version == "" {
+	if u.From == u.To && in.Cluster.KubernetesUpgrade.Version == "" {
 		due, _, err := o.rollouts.Scan(ctx, in, o.kubernetesSeries())
 		if err != nil || len(due) == 0 {
 			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", in.Cluster.Name, u.To)}, err
@@ -34,8 +34,8 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 	q = fleet.Question{Title: kubernetesTitle(in.Cluster, u), Answers: []string{in.Cluster.Name}}
 	text := []string{
 		q.Title, "All nodes fetch the images first.",
-		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.Some(serverNames(planes), mostInOrder)),
-		fmt.Sprintf("Then the kubelets: %s.", fleet.Some(serverNames(servers), mostInOrder)),
+		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(serverNames(planes), mostInOrder)),
+		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(serverNames(servers), mostInOrder)),
 		"No node reboots, and pods stay where they are.",
 	}
 	if len(planes) == 1 {
@@ -67,7 +67,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 
 // kubernetesTitle asks whether to go to a version, forward or back.
 func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
-	if machineconfig.Older(u.To, u.From) || u.To == u.From && c.KubernetesAhead.Version != "" {
+	if machineconfig.Older(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
 		return fmt.Sprintf("Take Kubernetes of %s back to %s?", c.Name, u.To)
 	}
 	return fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", c.Name, u.From, u.To)
@@ -89,7 +89,7 @@ func (o *Operations) removedFor(ctx context.Context, in operation.Order, u kuber
 		names = append(names, user.String()+" by "+user.By)
 	}
 	return fmt.Sprintf("Kubernetes %s does not serve the version any more by which these are written: %s. They stay, but whoever writes them in the same way again is refused: change that first.",
-		u.To, fleet.Some(names, mostInOrder)), nil
+		u.To, fleet.JoinTruncated(names, mostInOrder)), nil
 }
 
 // leftFor names the objects that the machine configs have no more, and what becomes of them; "" if there are none.
@@ -113,10 +113,10 @@ func (o *Operations) leftFor(ctx context.Context, in operation.Order) (string, e
 	}
 	var text []string
 	if len(deleted) > 0 {
-		text = append(text, fmt.Sprintf("At the end these are deleted, which Talos has made and no machine config has any more: %s.", fleet.Some(deleted, mostInOrder)))
+		text = append(text, fmt.Sprintf("At the end these are deleted, which Talos has made and no machine config has any more: %s.", fleet.JoinTruncated(deleted, mostInOrder)))
 	}
 	if len(stay) > 0 {
-		text = append(text, fmt.Sprintf("No machine config has these any more, which Talos has made: %s. They stay as they are.", fleet.Some(stay, mostInOrder)))
+		text = append(text, fmt.Sprintf("No machine config has these any more, which Talos has made: %s. They stay as they are.", fleet.JoinTruncated(stay, mostInOrder)))
 	}
 	return strings.Join(text, " "), err
 }
@@ -124,7 +124,7 @@ func (o *Operations) leftFor(ctx context.Context, in operation.Order) (string, e
 // kubernetesTakes says how long it takes by what earlier config changes of the cluster took: each control plane has one for each part.
 func (o *Operations) kubernetesTakes(ctx context.Context, in operation.Order, planes, all []fleet.Server) string {
 	var due []rollout.Planned
-	for range fleet.KubernetesParts()[1:] {
+	for range fleet.KubernetesComponents()[1:] {
 		for _, s := range planes {
 			due = append(due, rollout.Planned{Order: operation.Order{Server: s}})
 		}

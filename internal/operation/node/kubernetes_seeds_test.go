@@ -50,7 +50,7 @@ func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 				time.Sleep(l.Sim.World.Real(time.Duration(luck.IntN(900)) * time.Second))
 				m.PowerOn()
 			case 1:
-				m.Fault(func(f *world.Faults) { f.PodImageGone = fleet.KubernetesParts()[luck.IntN(3)] })
+				m.Fault(func(f *world.Faults) { f.PodImageGone = fleet.KubernetesComponents()[luck.IntN(3)] })
 				time.Sleep(l.Sim.World.Real(time.Duration(luck.IntN(900)) * time.Second))
 				m.Fault(func(f *world.Faults) { f.PodImageGone = "" })
 			}

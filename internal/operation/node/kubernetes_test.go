@@ -111,8 +111,8 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 			t.Error(err)
 		}
 		c, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || c.KubernetesVersion != "v1.37.0" || c.WantedKubernetes != "" || c.KubernetesAhead.Version != "" {
-			t.Errorf("the cluster has %s, wants %q, ahead are %v; %v", c.KubernetesVersion, c.WantedKubernetes, c.KubernetesAhead, err)
+		if err != nil || c.KubernetesVersion != "v1.37.0" || c.WantedKubernetes != "" || c.KubernetesUpgrade.Version != "" {
+			t.Errorf("the cluster has %s, wants %q, ahead are %v; %v", c.KubernetesVersion, c.WantedKubernetes, c.KubernetesUpgrade, err)
 		}
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("the nodes differ in %s", d)

@@ -59,10 +59,10 @@ func (o *Operations) checkLegStillWanted(ctx context.Context, op fleet.Operation
 // checkTarget refuses a version that a cluster is not to run. The kubelets may finish with the recorded one while a later one is wanted.
 func checkTarget(c fleet.Cluster, version string) error {
 	next := c.NextKubernetes()
-	finishing := c.KubernetesVersion == version && c.KubernetesAhead.Version == "" && machineconfig.Older(version, next)
+	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && machineconfig.Older(version, next)
 	if next == version || finishing {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "Kubernetes %s is not wanted any more: %s is to run %s", version, c.Name, next).
-		WithHint("to have all nodes run that: %s", fleet.Do(verb.Kubernetes.Command(), c.Name, "--to="+next))
+		WithHint("to have all nodes run that: %s", fleet.Command(verb.Kubernetes.Command(), c.Name, "--to="+next))
 }

@@ -21,7 +21,7 @@ func TestAnUpgradeOfKubernetesThatWasGivenUpStaysAway(t *testing.T) {
 	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
 		a := operationtest.NewSettled(t, seed)
 		a.Start(t, verb.Kubernetes, "prod", `{"yes": true, "to": "`+nextPatch+`"}`)
-		for !a.ClusterRecord(t).KubernetesAhead.Has(fleet.APIServer) {
+		for !a.ClusterRecord(t).KubernetesUpgrade.Has(fleet.APIServer) {
 			time.Sleep(a.Ops.Paced(time.Second))
 		}
 		time.Sleep(a.Ops.Paced(time.Duration(a.Rand.IntN(90)) * time.Second))
@@ -108,7 +108,7 @@ func checkRenderedKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	c := a.ClusterRecord(t)
 	for _, image := range images {
 		if v := machineconfig.ImageVersion(image); v != c.KubernetesVersion && v != c.NextKubernetes() {
-			t.Errorf("the record says %s, and the settings have %s", fleet.Versions(c.KubernetesVersion, c.WantedKubernetes), image)
+			t.Errorf("the record says %s, and the settings have %s", fleet.FormatVersions(c.KubernetesVersion, c.WantedKubernetes), image)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func checkRunningKubernetes(t *testing.T, a *operationtest.SmallLab, version str
 		t.Error(err)
 	}
 	if c := a.ClusterRecord(t); c.KubernetesVersion != version || c.WantedKubernetes != "" {
-		t.Errorf("the record says %s", fleet.Versions(c.KubernetesVersion, c.WantedKubernetes))
+		t.Errorf("the record says %s", fleet.FormatVersions(c.KubernetesVersion, c.WantedKubernetes))
 	}
 	a.Mu.Lock()
 	defer a.Mu.Unlock()

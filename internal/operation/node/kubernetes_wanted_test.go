@@ -73,9 +73,9 @@ func TestTheWayBackWaitsForEveryControlPlane(t *testing.T) {
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
 			n.RunningConfig, n.BootConfig = ahead, ahead // as if it had been left out
-			return op.State.Final() || strings.Contains(op.WaitingFor, "its machine config has kube-apiserver v1.36.4")
+			return op.State.IsFinal() || strings.Contains(op.WaitingFor, "its machine config has kube-apiserver v1.36.4")
 		})
-		if says := a.ClusterRecord(t).KubernetesProgress(nil); op.State.Final() || says != "half-way back from v1.36.4" {
+		if says := a.ClusterRecord(t).KubernetesProgress(nil); op.State.IsFinal() || says != "half-way back from v1.36.4" {
 			t.Errorf("it is %s, and the record says %q", op.State, says)
 		}
 	})
@@ -87,7 +87,7 @@ func TestPartsThatWereLeftAheadAreTakenBackOrNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSettled(t, 1)
 		for _, tc := range []struct{ ahead, says string }{{nextPatch, "half-way back from v1.36.4"}, {"v1.37.0", "half-way to v1.37.0"}} {
-			if err := a.Store.SetKubernetes(t.Context(), a.Cluster, operationtest.SmallKubernetes, "", fleet.Ahead{Version: tc.ahead, Parts: []string{fleet.APIServer}}); err != nil {
+			if err := a.Store.SetKubernetes(t.Context(), a.Cluster, operationtest.SmallKubernetes, "", fleet.KubernetesUpgrade{Version: tc.ahead, Components: []string{fleet.APIServer}}); err != nil {
 				t.Fatal(err)
 			}
 			if says := a.ClusterRecord(t).KubernetesProgress(nil); says != tc.says {

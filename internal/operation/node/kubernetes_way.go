@@ -68,7 +68,7 @@ func wantedKubernetes(in operation.Order) string {
 	case "":
 		return ""
 	case verb.Newest:
-		has := cmp.Or(in.Cluster.KubernetesAhead.Version, in.Cluster.KubernetesVersion)
+		has := cmp.Or(in.Cluster.KubernetesUpgrade.Version, in.Cluster.KubernetesVersion)
 		if to := machineconfig.KubernetesOf(in.Cluster.NextTalos()); machineconfig.Older(has, to) {
 			return to
 		}
@@ -214,11 +214,11 @@ func (o *Operations) goLeg(ctx context.Context, run *workflow.Run, in operation.
 	case op.State == fleet.Succeeded:
 		run.Log(ctx, "%s runs Kubernetes %s", in.Cluster.Name, l.To)
 		return nil
-	case op.State.Final():
+	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", l.To, operation.Ending(op)).
-			WithHint("see what stopped it: %s. To go on: %s", fleet.Do("operation show", id), operation.Again(run))
+			WithHint("see what stopped it: %s. To go on: %s", fleet.Command("operation show", id), operation.Again(run))
 	case op.State == fleet.Asking:
-		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+l.To+": "+fleet.Do("operation approve", id).Command, o.Paced(operation.WakeLook))
+		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+l.To+": "+fleet.Command("operation approve", id).Command, o.Paced(operation.WakeLook))
 	}
 	return workflow.Wait("the upgrade to Kubernetes "+l.To, o.Paced(operation.WakeLook))
 }

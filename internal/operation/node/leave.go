@@ -55,10 +55,10 @@ func (o *Operations) freeAndMoveEndpoint(ctx context.Context, run *workflow.Run)
 func (o *Operations) mayLeave(ctx context.Context, in operation.Order) error {
 	s, lost := in.Server, isLost(in)
 	if !s.IsNode() {
-		return noNode(in, fleet.Advise("take it out of the records of its cluster: %s", fleet.TakeOut(s.Name)))
+		return noNode(in, fleet.Advicef("take it out of the records of its cluster: %s", fleet.UnassignCommand(s.Name)))
 	}
-	well := fleet.Advise("have it leave in good order: %s", fleet.Do("server leave", s.Name))
-	gone := fleet.Advise("If the server is lost for good: %s", fleet.Do("server leave", s.Name, "--lost"))
+	well := fleet.Advicef("have it leave in good order: %s", fleet.Command("server leave", s.Name))
+	gone := fleet.Advicef("If the server is lost for good: %s", fleet.Command("server leave", s.Name, "--lost"))
 	err := o.goesAsSaid(ctx, s, lost, well, gone)
 	if !lost {
 		err = o.mayWipe(ctx, in, err)
@@ -78,11 +78,11 @@ func isLost(in operation.Order) bool {
 // noNode says of a server that it has nothing to leave, or to lose. way is what is done to one that is assigned.
 func noNode(in operation.Order, way fleet.Advice) error {
 	s := in.Server
-	hint := fleet.Advise("see what it is: %s", fleet.Do("server show", s.Name))
+	hint := fleet.Advicef("see what it is: %s", fleet.Command("server show", s.Name))
 	if s.Assignment.Assigned() {
 		hint = way
 	}
-	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", hint)
+	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", hint)
 }
 
 // mayLeaveEtcd refuses to take a control plane away for good without which etcd ends, or has no quorum.
@@ -102,8 +102,8 @@ func (o *Operations) mayLeaveEtcd(ctx context.Context, in operation.Order) error
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot go on without %s: %s", in.Cluster.Name, in.Server.Name, v).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).
-		WithHint("bring back the other control planes first: %s", fleet.Do("etcd status", in.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).
+		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", in.Cluster.Name))
 }
 
 // otherPlanes are the control planes of its cluster that are nodes, but for the server itself.
@@ -115,9 +115,9 @@ func (o *Operations) otherPlanes(ctx context.Context, in operation.Order) ([]fle
 // lastPlane refuses to end a cluster, and says how one ends.
 func lastPlane(in operation.Order) error {
 	return fleet.Errorf(fleet.Refused, "server %s is the last control plane of cluster %s: without it, the cluster and all its data are lost", in.Server.Name, in.Cluster.Name).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("install another control plane first. If the cluster is to end: %s, then %s, then %s",
-			fleet.Do("server reset", in.Server.Name, "--lose-quorum"), fleet.TakeOut(in.Server.Name), fleet.Do("cluster delete", in.Cluster.Name))
+			fleet.Command("server reset", in.Server.Name, "--lose-quorum"), fleet.UnassignCommand(in.Server.Name), fleet.Command("cluster delete", in.Cluster.Name))
 }
 
 // askLeave says what is deleted, and what becomes of the cluster.

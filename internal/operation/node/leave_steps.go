@@ -65,7 +65,7 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 	}
 	if unwell {
 		return workflow.Wait("etcd of "+in.Cluster.Name+" to say who its members are: "+look.Why, o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Do("etcd status", in.Cluster.Name), operation.Again(run))
+			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.Again(run))
 	}
 
 	i := ownMember(look, in.Server)

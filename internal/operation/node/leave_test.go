@@ -139,8 +139,8 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
 	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "talos-manager server leave "+name+" --lost")
 	l.Leave(t, "test", name, lost)
-	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateWhy, "It was lost as a node") {
-		t.Errorf("nobody says what is still on it: %q, %v", s.StateWhy, err)
+	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateReason, "It was lost as a node") {
+		t.Errorf("nobody says what is still on it: %q, %v", s.StateReason, err)
 	}
 }
 

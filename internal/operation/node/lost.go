@@ -18,7 +18,7 @@ func (o *Operations) awaitLoss(ctx context.Context, in operation.Order) error {
 		return err
 	}
 	return workflow.Wait("Kubernetes and etcd to know that "+in.Server.Name+" is gone: "+why, o.Paced(emptyLook)).Within(o.Paced(patience)).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Do("cluster health", in.Cluster.Name))
+		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Command("cluster health", in.Cluster.Name))
 }
 
 // goesAsSaid refuses a server that answers though it is said to be lost, and one that does not though it is to leave by itself. well and lost are
@@ -27,10 +27,10 @@ func (o *Operations) goesAsSaid(ctx context.Context, s fleet.Server, isLost bool
 	_, silent := o.BootID(ctx, s)
 	switch {
 	case isLost && silent == nil:
-		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", well)
+		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", well)
 	case !isLost && silent != nil:
 		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, talos.ErrorText(silent)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s. %s", byForce(s), lost)
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s. %s", byForce(s), lost)
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func (o *Operations) stillLost(ctx context.Context, in operation.Order) error {
 	if !isLost(in) {
 		return nil
 	}
-	well := fleet.Advise("see how it does: %s. To have it leave in good order: %s", fleet.Do("cluster health", in.Cluster.Name), fleet.Do("server leave", in.Server.Name))
+	well := fleet.Advicef("see how it does: %s. To have it leave in good order: %s", fleet.Command("cluster health", in.Cluster.Name), fleet.Command("server leave", in.Server.Name))
 	return o.goesAsSaid(ctx, in.Server, true, well, fleet.Advice{})
 }
 
@@ -53,7 +53,7 @@ func unasked(s fleet.Server) string {
 		text += "If it comes back, it joins the cluster again."
 	}
 	if s.Provider != fleet.Manual {
-		text += fmt.Sprintf(" To be sure, switch it off first: %s.", fleet.Do("server power", s.Name, "off"))
+		text += fmt.Sprintf(" To be sure, switch it off first: %s.", fleet.Command("server power", s.Name, "off"))
 	}
 	return text
 }

@@ -31,10 +31,10 @@ func (o *Operations) checkName(ctx context.Context, in operation.Order) error {
 	}
 
 	return fleet.Errorf(fleet.Refused, "server %s runs as node %s, and the manager knows it as %s: its pods would stop without being moved", in.Server.Name, name, in.Server.Hostname()).
-		Because(fleet.Cause{Code: fleet.CodePods, Servers: []string{in.Server.Name}}).
+		WithCause(fleet.Cause{Code: fleet.CodePods, Servers: []string{in.Server.Name}}).
 		WithHint("move them yourself: %s. Remove the patch that names the node, if there is one, and give it its name back: %s. Then: %s",
-			fleet.Shell("kubectl drain %s --ignore-daemonsets --delete-emptydir-data", name),
-			fleet.Do("server apply", in.Server.Name, "--pods=stop"), fleet.Shell("kubectl delete node %s", name))
+			fleet.ExternalCommand("kubectl drain %s --ignore-daemonsets --delete-emptydir-data", name),
+			fleet.Command("server apply", in.Server.Name, "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
 }
 
 // checkNameIfUp is checkName that lets a node pass whose Talos does not answer: a dead node can be drained, too. Talos is asked again

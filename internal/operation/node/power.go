@@ -35,10 +35,10 @@ func (o *Operations) maySwitch(ctx context.Context, in operation.Order) error {
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Do("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
 	case s.Provider == fleet.Manual:
 		return fleet.Errorf(fleet.Refused, "server %s has no provider that could switch it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("press its button yourself")
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("press its button yourself")
 	}
 	if !options.StaysOff() {
 		if err := o.MayBootFromDisk(ctx, s); err != nil {
@@ -150,8 +150,8 @@ func (o *Operations) surelyOff(ctx context.Context, s fleet.Server) error {
 		return nil
 	}
 	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).
-		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Do("server power", s.Name, "cycle"))
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Command("server power", s.Name, "cycle"))
 }
 
 // wake switches a node on whose board tells nobody whether it is off. A hard reset wakes such boards, too, if they can be woken.

@@ -25,17 +25,17 @@ func (o *Operations) rebootWork() operation.Work {
 // mayReboot refuses what cannot reboot, and what would stop more than this server.
 func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
 	s, options := in.Server, in.Options.(verb.RebootOptions)
-	hard := fleet.Do("server reboot", s.Name, "--hard")
+	hard := fleet.Command("server reboot", s.Name, "--hard")
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Do("server sync", ""))
+			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
 	case options.Hard && s.Provider == fleet.Manual:
 		return fleet.Errorf(fleet.Refused, "server %s has no provider that could reboot it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	case !s.IsNode() && s.Provider == fleet.Manual:
 		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: nobody can be asked to reboot it", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	case !s.IsNode() && !options.Hard:
 		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: only its provider can reboot it", s.Name).WithHint("%s", hard)
 	}
@@ -58,18 +58,18 @@ func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
 // silentTalos says of a node that cannot be asked to reboot who can do that.
 func silentTalos(s fleet.Server, err error) error {
 	return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to reboot: %s", s.Name, talos.ErrorText(err)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s", byForce(s))
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", byForce(s))
 }
 
 // byForce is how a server is rebooted that does not answer.
 func byForce(s fleet.Server) fleet.Advice {
 	switch {
 	case s.IsLost():
-		return fleet.Advise("it was given up as lost, so leave it off")
+		return fleet.Advicef("it was given up as lost, so leave it off")
 	case s.Provider == fleet.Manual:
-		return fleet.Advise("reboot it yourself")
+		return fleet.Advicef("reboot it yourself")
 	}
-	return fleet.Advise("let its provider reboot it: %s", fleet.Do("server reboot", s.Name, "--hard"))
+	return fleet.Advicef("let its provider reboot it: %s", fleet.Command("server reboot", s.Name, "--hard"))
 }
 
 // askReboot says what stops with the server.
@@ -126,7 +126,7 @@ func (o *Operations) orderReboot(ctx context.Context, run *workflow.Run, s fleet
 	kind := operation.Force(offered)
 	if kind == "" {
 		return fleet.Errorf(fleet.Refused, "the provider of %s offers no reboot for it now", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	}
 	if err := driver.Reset(ctx, s.ProviderID, kind); err != nil {
 		return o.Busy(err, "server "+s.Name+" to be free")

@@ -33,8 +33,8 @@ func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.
 		return g, err
 	}
 	var waits []string
-	if in.Server.AtReboot.Any() {
-		waits = append(waits, in.Server.AtReboot.Text())
+	if in.Server.PendingReboot.Any() {
+		waits = append(waits, in.Server.PendingReboot.Summary())
 	}
 	if version != "" {
 		waits = append(waits, "Talos "+version)

@@ -29,7 +29,7 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, trouble := range all {
-				if trouble.Check == fleet.TroubleCertificate+" the kubelet" {
+				if trouble.Check == fleet.FaultCertificate+" the kubelet" {
 					nodes = append(nodes, trouble.Node)
 				}
 			}

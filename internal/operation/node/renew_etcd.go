@@ -30,7 +30,7 @@ func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Order) error
 	s := in.Server
 	if !operation.HasVote(in) {
 		return fleet.Errorf(fleet.Refused, "server %s is no control plane of a cluster that runs", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Do("server show", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Command("server show", s.Name))
 	}
 	if _, err := o.BootID(ctx, s); err != nil {
 		return silentTalos(s, err)
@@ -41,7 +41,7 @@ func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Order) error
 
 // stuckMember finds the members of etcd that a node has, to remove them: none if somebody has done that.
 func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look etcd.Look, err error) {
-	s, status := in.Server, fleet.Do("etcd status", in.Cluster.Name)
+	s, status := in.Server, fleet.Command("etcd status", in.Cluster.Name)
 	if err := o.MayJoinEtcd(ctx, in.Cluster, s); err != nil {
 		return look, err
 	}
@@ -56,7 +56,7 @@ func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look 
 	}
 	if why := look.Why; why != "" && !look.Alarmed {
 		return look, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot take %s in again: %s", in.Cluster.Name, s.Name, why).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", status)
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", status)
 	}
 
 	for _, m := range look.Members {

@@ -73,7 +73,7 @@ func (o *Operations) heir(ctx context.Context, in operation.Order) (manage.Heir,
 	want := inheritance(in)
 	if want.New == "" {
 		return manage.Heir{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", in.Server.Name).
-			WithHint("name one: %s. These are free: %s", ordered(in, "--with="+fleet.Any), fleet.Do("server list", "", "--unassigned"))
+			WithHint("name one: %s. These are free: %s", ordered(in, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
 	h, err := manage.Inherit(ctx, o.layers, want)
 	if err != nil {
@@ -92,7 +92,7 @@ func (o *Operations) mayTakeIn(ctx context.Context, s fleet.Server) error {
 	}
 	if len(busy) > 0 {
 		return fleet.Errorf(fleet.Conflict, "another operation has server %s", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Do("operation cancel", busy[0].ID))
+			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
 	}
 	all := o.Works()
 	if i := slices.IndexFunc(all, func(w operation.Work) bool { return w.Kind == verb.Install.Kind }); i >= 0 {
@@ -106,12 +106,12 @@ func (o *Operations) asOrdered(ctx context.Context, in operation.Order) error {
 	s, options := in.Server, in.Options.(verb.ReplaceOptions)
 	well := options
 	well.Lost = false
-	inOrder := fleet.Advise("replace it in good order: %s", fleet.Do(verb.Replace.Command(), s.Name, verb.Replace.Flags(well)...))
-	gone := fleet.Advise("If the server is lost for good: %s", ordered(in, "--lost"))
+	inOrder := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.Flags(well)...))
+	gone := fleet.Advicef("If the server is lost for good: %s", ordered(in, "--lost"))
 	if err := o.goesAsSaid(ctx, s, options.Lost, inOrder, gone); err != nil {
 		if !options.Lost && o.isWiped(ctx, in) { // it has no vote and cannot take a new endpoint, so it has to go first
 			return fleet.Errorf(fleet.Refused, "server %s is wiped already: its Talos has no machine config any more", s.Name).
-				Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("replace it as a lost one: %s", ordered(in, "--lost"))
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", ordered(in, "--lost"))
 		}
 		return err
 	}
@@ -128,7 +128,7 @@ func (o *Operations) mustBeOff(ctx context.Context, s fleet.Server) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is on: if it comes back, two nodes have one name or address", s.Name).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("switch it off first: %s", fleet.Do("server power", s.Name, "off"))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("switch it off first: %s", fleet.Command("server power", s.Name, "off"))
 }
 
 // mayJoinEtcd refuses to add a control plane while another one is not well: one more member needs one more vote.
@@ -141,7 +141,7 @@ func (o *Operations) mayJoinEtcd(ctx context.Context, in operation.Order) error 
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not well: %s", in.Cluster.Name, v).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back the other control planes first: %s", fleet.Do("etcd status", in.Cluster.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", in.Cluster.Name))
 }
 
 // replaceAgain goes on where it stopped: with the install of the new server, or with the old one as if that left by itself.

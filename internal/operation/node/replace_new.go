@@ -141,7 +141,7 @@ func (o *Operations) awaitInstall(ctx context.Context, run *workflow.Run, next s
 	}
 	if next.Asked != op.ID+op.Question.Title {
 		next.Asked = op.ID + op.Question.Title
-		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, op.Question.Text, fleet.Do("operation approve", op.ID))
+		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
 		if err := run.Set(ctx, successionKey, next); err != nil {
 			return err
 		}
@@ -159,8 +159,8 @@ func (o *Operations) takesPlace(ctx context.Context, run *workflow.Run, s fleet.
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s, which was to take the place, is not in cluster %s any more", s.Name, c.Name).
-		Because(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).
-		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Do("server assign", s.Name, "--cluster", c.Name), fleet.Do("server install", s.Name), operation.Again(run))
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).
+		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Name, "--cluster", c.Name), fleet.Command("server install", s.Name), operation.Again(run))
 }
 
 // heirStands has the old node stay until the new one has its place, or is ready to take it, also where a person has let days go by.
@@ -209,8 +209,8 @@ func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New
 		}
 		return o.Store.Operation(ctx, id)
 	}
-	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.Of(op.Kind).Noun, name, operation.Ending(op)).Because(op.Cause).
-		WithHint("see what stopped it: %s. Then go on: %s", fleet.Do("operation show", op.ID), operation.Again(run))
+	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.Of(op.Kind).Noun, name, operation.Ending(op)).WithCause(op.Cause).
+		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.Again(run))
 }
 
 // labelNew gives the new node the labels and taints that people gave the old one. What it has from its machine config stays.

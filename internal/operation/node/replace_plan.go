@@ -42,7 +42,7 @@ func (o *Operations) askReplace(ctx context.Context, in operation.Order) (fleet.
 	if moves := endpointMoves(in); moves != "" {
 		text = append(text, strings.TrimSpace(moves))
 	}
-	if note := next.NodeNameNote(); note != "" {
+	if note := next.NodeNameWarning(); note != "" {
 		text = append(text, "Note: "+note+".")
 	}
 	for _, left := range heir.Left {

@@ -49,8 +49,8 @@ func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error
 			return err
 		}
 		return fleet.Errorf(fleet.Refused, "server %s has joined as node %s meanwhile, and cannot take another name or address", s.Name, s.Hostname()).
-			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).
-			WithHint("keep it as it is, and have the old server leave: %s", fleet.Do("server leave", old.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).
+			WithHint("keep it as it is, and have the old server leave: %s", fleet.Command("server leave", old.Name))
 	}
 
 	op, err := o.installPart(ctx, run, next, s)

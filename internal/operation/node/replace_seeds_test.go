@@ -62,7 +62,7 @@ func (a *replaceScenario) run(t *testing.T) {
 
 // retryIfStopped tries an operation again if it has stopped.
 func (a *replaceScenario) retryIfStopped(t *testing.T, id string) {
-	if op, err := a.Store.Operation(t.Context(), id); err == nil && op.State.Final() {
+	if op, err := a.Store.Operation(t.Context(), id); err == nil && op.State.IsFinal() {
 		a.Record("retry at %q: %v", op.Step, a.Ops.Retry(t.Context(), "test", id))
 	}
 }

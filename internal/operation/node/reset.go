@@ -37,12 +37,12 @@ func (o *Operations) resetWork() operation.Work {
 func (o *Operations) mayReset(ctx context.Context, in operation.Order) error {
 	s, options := in.Server, in.Options.(verb.ResetOptions)
 	if !s.IsNode() {
-		return noNode(in, fleet.Advise("an install deletes what is on it: %s", fleet.Do("server install", s.Name)))
+		return noNode(in, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Name)))
 	}
 	_, silent := o.BootID(ctx, s)
 	if silent != nil {
 		silent = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(silent)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("%s", byForce(s))
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", byForce(s))
 	}
 	if err := o.mayWipe(ctx, in, silent); err != nil {
 		return err
@@ -72,11 +72,11 @@ func (o *Operations) mayWipe(ctx context.Context, in operation.Order, silent err
 		return silent
 	case blank != blankItself:
 		return fleet.Errorf(fleet.Refused, "a Talos without a machine config answers at %s, and is not known to be server %s", s.Address(), s.Name).
-			Because(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Do("server leave", s.Name, "--lost"))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
+			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Command("server leave", s.Name, "--lost"))
 	case choosesVolumes(in):
 		return fleet.Errorf(fleet.Refused, "Talos on %s has no machine config any more, and deletes nothing in maintenance mode", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Do("server leave", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Command("server leave", s.Name))
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (o *Operations) noteWiped(ctx context.Context, run *workflow.Run) error {
 		return workflow.Wait("the record of "+s.Name+" to be left alone", o.Paced(bootLook))
 	}
 	if err == nil {
-		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Do("server install", s.Name), fleet.TakeOut(s.Name))
+		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Name), fleet.UnassignCommand(s.Name))
 	}
 	return err
 }
@@ -165,7 +165,7 @@ func (o *Operations) notOvertaken(ctx context.Context, op fleet.Operation, s fle
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.Of(other.Kind).Noun, other.ID).
-			WithHint("if it is still to be wiped, order that anew: %s", fleet.Do("server reset", s.Name))
+			WithHint("if it is still to be wiped, order that anew: %s", fleet.Command("server reset", s.Name))
 	}
 	return nil
 }

@@ -74,7 +74,7 @@ func chosenVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string
 // chosenDisks finds disks by what they are, and gives their names of this boot.
 func chosenDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []string, err error) {
 	for _, id := range named {
-		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.Called(id) })
+		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.MatchesID(id) })
 		if len(found) == 0 {
 			var has []string
 			for _, d := range all {
@@ -84,8 +84,8 @@ func chosenDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []stri
 		}
 		if len(found) > 1 {
 			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: nobody can tell which one is meant", s.Name, len(found), id).
-				Because(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
-				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Do("server rescue", s.Name))
+				WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
+				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Command("server rescue", s.Name))
 		}
 		paths = append(paths, "/dev/"+found[0].Name)
 	}
@@ -113,11 +113,11 @@ func (p wipePlan) check(in operation.Order) error {
 		return nil
 	}
 	refused := fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be opened without STATE: its key is there", locked[0], s.Hostname())
-	reset := fleet.Do("server reset", s.Name, "--volumes="+strings.Join(append(deleted, locked...), ","))
+	reset := fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(deleted, locked...), ","))
 	if in.Kind == verb.Reset.Kind {
 		return refused.WithHint("copy what you need from it, and delete both: %s", reset)
 	}
-	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.TakeOut(s.Name))
+	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.UnassignCommand(s.Name))
 }
 
 // lockedOut returns the volumes that stay, but can never be opened again, when others are deleted.

@@ -246,7 +246,7 @@ func (o *Operations) awaitOff(ctx context.Context, run *workflow.Run, s fleet.Se
 		run.Log(ctx, "%s is wiped: it is off", s.Name)
 	default:
 		run.Log(ctx, "%s is silent, and nobody can tell from here whether it is off. After a failed reset it would be back within %s. If you see that it is off, you need not wait: %s",
-			s.Name, fleet.InWords(longestBoot), fleet.Do("operation skip", run.ID(), "--step", strconv.Quote(waitQuiet)))
+			s.Name, fleet.FormatDuration(longestBoot), fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(waitQuiet)))
 	}
 	return nil
 }
@@ -264,9 +264,9 @@ func (o *Operations) waitQuiet(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 	if o.Now().Sub(run.StepStarted()) < o.Paced(longestBoot) {
-		return workflow.Wait(s.Name+" to stay off for "+fleet.InWords(longestBoot)+": after a failed reset it would boot again", o.Paced(bootLook))
+		return workflow.Wait(s.Name+" to stay off for "+fleet.FormatDuration(longestBoot)+": after a failed reset it would boot again", o.Paced(bootLook))
 	}
-	run.Log(ctx, "%s is wiped: nothing has answered for %s", s.Name, fleet.InWords(longestBoot))
+	run.Log(ctx, "%s is wiped: nothing has answered for %s", s.Name, fleet.FormatDuration(longestBoot))
 	return nil
 }
 
@@ -278,13 +278,13 @@ const (
 
 func (o *Operations) notWipedYet(run *workflow.Run, s fleet.Server, what string, again time.Duration) error {
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(again)).Within(o.Paced(wipeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.Again(run))
 }
 
 // unwiped returns the error for a server that rebooted with its data intact.
 func unwiped(s fleet.Server, how string, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, how).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.Shell("talosctl -n %s dmesg", s.Address()), operation.Again(run))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.Again(run))
 }

@@ -71,7 +71,7 @@ func (o *Operations) awaitAskingElsewhere(ctx context.Context, run *workflow.Run
 		before.Refusals = was + 1
 	}
 
-	what := "to show that it is wiped: then it asks " + before.Source + " for a machine config, and is up without an API for " + fleet.InWords(enoughRefusals*refusalLook)
+	what := "to show that it is wiped: then it asks " + before.Source + " for a machine config, and is up without an API for " + fleet.FormatDuration(enoughRefusals*refusalLook)
 	if before.Refusals >= enoughRefusals {
 		doubt := o.doubtAsking(ctx, in)
 		if doubt == "" {
@@ -125,6 +125,6 @@ func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
 // configuredAgain returns the error for a wiped server that got a machine config from another source.
 func configuredAgain(s fleet.Server, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s was wiped, and is a node again: its Talos got a machine config from its user data, or from the tool that installed it", s.Name).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.Again(run), fleet.Do("server reset", s.Name, "--whole-disk"), fleet.TakeOut(s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.Again(run), fleet.Command("server reset", s.Name, "--whole-disk"), fleet.UnassignCommand(s.Name))
 }

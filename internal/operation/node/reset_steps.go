@@ -69,5 +69,5 @@ func (o *Operations) partsWithEtcd(ctx context.Context, in operation.Order, ends
 	}
 	return false, workflow.Wait(fmt.Sprintf("etcd of %s to be well without %s: %s", in.Cluster.Name, in.Server.Name, v), o.Paced(emptyLook)).Within(o.Paced(patience)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).
-		WithHint("bring back the other control planes first: %s", fleet.Do("etcd status", in.Cluster.Name))
+		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", in.Cluster.Name))
 }

@@ -107,10 +107,10 @@ func (i *installer) leavesWhole(s fleet.Server, b talos.Booted) error {
 		return nil
 	case i.Boot == b.Boot:
 		return fleet.Errorf(fleet.Refused, "the installer of Talos %s has not ended well on %s, as far as anybody knows: a rollback may boot what it has half written", i.Version, s.Name).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Do("server reboot", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Name))
 	case i.Begun.After(s.Installed.At):
 		return fleet.Errorf(fleet.Refused, "the last installer on %s did not end well, as far as anybody knows: the Talos beside the one that runs may be half written", s.Name).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", laterTalos(s))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", laterTalos(s))
 	}
 	return nil
 }
@@ -131,12 +131,12 @@ func (o *Operations) readsConfig(ctx context.Context, s fleet.Server, w wayBack)
 	}
 	if err := runsKubernetes(w.To, boots); err != nil {
 		return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, and Kubernetes never goes back: %w", s.Name, w.To, err).
-			Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", laterTalos(s))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", laterTalos(s))
 	}
 	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, which does not take its machine config: %s", s.Name, w.To, why).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 		WithHint("see which patch sets that, and take it out: %s. Then give the node its config: %s",
-			fleet.Do("machine-config explain", s.Name), fleet.Do("server apply", s.Name))
+			fleet.Command("machine-config explain", s.Name), fleet.Command("server apply", s.Name))
 }
 
 // runsKubernetes says why a Talos refuses the Kubernetes that a machine config names, nil if it does not. No change of a patch helps then.
@@ -145,7 +145,7 @@ func runsKubernetes(talos string, config []byte) error {
 	if err != nil {
 		return err
 	}
-	for _, part := range fleet.KubernetesParts() {
+	for _, part := range fleet.KubernetesComponents() {
 		version := machineconfig.ImageVersion(images[part])
 		if version == "" {
 			continue
@@ -159,7 +159,7 @@ func runsKubernetes(talos string, config []byte) error {
 
 // laterTalos is what helps where no Talos before does.
 func laterTalos(s fleet.Server) fleet.Advice {
-	return fleet.Advise("if %s has a fault, a later release may be without: %s", s.TalosVersion, fleet.Do("server upgrade", s.Name))
+	return fleet.Advicef("if %s has a fault, a later release may be without: %s", s.TalosVersion, fleet.Command("server upgrade", s.Name))
 }
 
 // fallsOn refuses a machine config for a node that goes back to the Talos before by itself if something fails, as it does until it was Ready once, where
@@ -177,12 +177,12 @@ func (o *Operations) fallsOn(ctx context.Context, in operation.Order, runs strin
 	if b, err := o.Booted(ctx, s); err != nil || !b.OnTrial {
 		return err
 	}
-	way := fleet.Advise("have the node be well first: %s", fleet.Do("cluster health", in.Cluster.Name))
+	way := fleet.Advicef("have the node be well first: %s", fleet.Command("cluster health", in.Cluster.Name))
 	if runsKubernetes(to, config) == nil {
-		way = fleet.Advise("%s. Or take that out, and give it the rest: %s", way, fleet.Do("machine-config explain", s.Name))
+		way = fleet.Advicef("%s. Or take that out, and give it the rest: %s", way, fleet.Command("machine-config explain", s.Name))
 	}
 	return fleet.Errorf(fleet.Refused, "%s goes back to Talos %s if something fails before it is Ready, and that does not take this machine config: %s", s.Name, to, why).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", way)
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", way)
 }
 
 // readsEtcd refuses to have a control plane go back to a Talos whose etcd cannot read what is on its disk. Once all members run another minor of
@@ -194,7 +194,7 @@ func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBac
 	s := in.Server
 	if w.To == "" {
 		return fleet.Errorf(fleet.Refused, "nobody knows which Talos %s ran before %s, and whether its etcd reads the data of today", s.Name, w.From).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("if you know: %s", fleet.Shell("talosctl -n %s rollback", s.Address()))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("if you know: %s", fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}
 	var status talos.EtcdStatus
 	_, err := o.withNode(s, func(ctx context.Context, node *talos.Node) (string, error) {
@@ -205,7 +205,7 @@ func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBac
 	})(ctx)
 	if err != nil {
 		return fleet.Errorf(fleet.Refused, "etcd of %s does not say in which form its data is: %s", s.Name, talos.ErrorText(err)).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Do("etcd status", in.Cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", in.Cluster.Name))
 	}
 	reads := machineconfig.EtcdOf(w.To)
 	if !machineconfig.Older(reads+".0", status.Storage) {
@@ -213,7 +213,7 @@ func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBac
 	}
 	minor, _, _ := strings.Cut(strings.TrimPrefix(status.Storage, "3."), ".")
 	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s does not read the data, which is in the form of 3.%s", s.Name, w.To, reads, minor).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.Shell("talosctl -n %s etcd downgrade enable %s", s.Address(), reads))
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), reads))
 }
 
 func (o *Operations) mayRollBack(ctx context.Context, in operation.Order) error {
@@ -285,7 +285,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 // onlyTalos says that there is nothing to go back to. Only an upgrade leaves another Talos on the disk; an install writes one.
 func onlyTalos(s fleet.Server, err error) error {
 	return fleet.Errorf(fleet.Refused, "%s has no other Talos on its disk than %s, which goes on: one stays there only after an upgrade (%w)", s.Name, s.TalosVersion, err).
-		Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", laterTalos(s))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", laterTalos(s))
 }
 
 func (o *Operations) checkRollback(ctx context.Context, run *workflow.Run) error {
@@ -303,7 +303,7 @@ func (o *Operations) checkRollback(ctx context.Context, run *workflow.Run) error
 	}
 	if w.To != "" && b.Tag != w.To {
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", in.Server.Name, b.Tag, w.To).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("look why: %s", operation.LogsOf(in.Server, "machined"))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("look why: %s", operation.LogsOf(in.Server, "machined"))
 	}
 	run.Log(ctx, "it runs Talos %s", b.Tag)
 	if w.From != b.Tag {

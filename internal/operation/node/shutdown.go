@@ -35,7 +35,7 @@ func (o *Operations) mayShutDown(ctx context.Context, in operation.Order) error 
 	}
 	if _, err := o.BootID(ctx, in.Server); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", in.Server.Name, talos.ErrorText(err)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: in.Server.Address()}).WithHint("look at the node: %s", fleet.Do("cluster health", in.Cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address()}).WithHint("look at the node: %s", fleet.Command("cluster health", in.Cluster.Name))
 	}
 	if in.Options.(verb.ShutdownOptions).LoseQuorum {
 		return nil
@@ -67,7 +67,7 @@ func (o *Operations) wayOn(ctx context.Context, s fleet.Server) string {
 	if !can {
 		return "It stays off until somebody presses its button: no program can switch it on."
 	}
-	text := fmt.Sprintf("It stays off until you switch it on: %s.", fleet.Do("server power", s.Name, "on"))
+	text := fmt.Sprintf("It stays off until you switch it on: %s.", fleet.Command("server power", s.Name, "on"))
 	if told == fleet.PowerUnknown {
 		text += " Its board does not tell whether it is off, and not every such board starts by that: else somebody has to press its button."
 	}
@@ -98,7 +98,7 @@ func (o *Operations) waitOff(ctx context.Context, run *workflow.Run) error {
 	}
 	wait := func(what string) error {
 		return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Address: s.Address()}).WithHint("look at the server's screen")
+			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")
 	}
 	if _, silent := o.BootID(ctx, s); silent == nil {
 		return wait("Talos on " + s.Name + " to stop what runs on it")
@@ -124,7 +124,7 @@ func (o *Operations) waitOff(ctx context.Context, run *workflow.Run) error {
 	if o.Now().Sub(silentSince) < o.Paced(unmountTime) {
 		return wait("Talos on " + s.Name + " to unmount its disks")
 	}
-	run.Log(ctx, "%s has not answered for %s, and is taken to be off: nothing reports its power", s.Name, fleet.InWords(unmountTime))
+	run.Log(ctx, "%s has not answered for %s, and is taken to be off: nothing reports its power", s.Name, fleet.FormatDuration(unmountTime))
 	return nil
 }
 

@@ -31,11 +31,11 @@ func patchOf(in operation.Order) (t tried, err error) {
 	}
 	if options.Mode != verb.ApplyTry {
 		return t, fleet.Errorf(fleet.Invalid, "a patch that is not saved can only be tried").
-			WithHint("try it: --mode=try; or save it first: %s", fleet.Do("patch add", "server/"+in.Server.Name, "NAME", "@FILE"))
+			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+in.Server.Name, "NAME", "@FILE"))
 	}
 	t = tried{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: in.Server.ID}, Name: options.As, Text: options.Patch}
 	if options.Layer != "" {
-		t.Layer, err = fleet.LayerNamed(options.Layer)
+		t.Layer, err = fleet.ParseLayerRef(options.Layer)
 	}
 	return t, err
 }
@@ -85,8 +85,8 @@ func (o *Operations) mayEndTrial(ctx context.Context, in operation.Order) error 
 	if err != nil || trying {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", in.Server.Name, fleet.InWords(talos.TrialTime)).
-		WithHint("begin one: %s", fleet.Do("server apply", in.Server.Name, "--mode=try"))
+	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", in.Server.Name, fleet.FormatDuration(talos.TrialTime)).
+		WithHint("begin one: %s", fleet.Command("server apply", in.Server.Name, "--mode=try"))
 }
 
 // endTrial gives a node one of the two configs that it has, for good.
@@ -112,7 +112,7 @@ func (o *Operations) endTrial(ctx context.Context, run *workflow.Run, which func
 		return err
 	}
 	if same {
-		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", in.Server.Name, fleet.Do("server apply", in.Server.Name))
+		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", in.Server.Name, fleet.Command("server apply", in.Server.Name))
 		return o.EndTrial(ctx, in.Server.ID)
 	}
 	if err := node.Give(bounded, which(running, before), talos.AtOnce); err != nil {

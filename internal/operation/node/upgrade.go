@@ -174,9 +174,9 @@ func (o *Operations) leaveUpgrade(ctx context.Context, run *workflow.Run) error 
 	switch {
 	case err != nil || boot != i.Boot:
 	case !i.over():
-		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", i.Version, s.Name, fleet.Do("server reboot", s.Name))
+		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", i.Version, s.Name, fleet.Command("server reboot", s.Name))
 	default:
-		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", i.Version, s.Name, fleet.Do("server reboot", s.Name))
+		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", i.Version, s.Name, fleet.Command("server reboot", s.Name))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (o *Operations) waitUpgraded(ctx context.Context, run *workflow.Run) error 
 	}
 	s := in.Server
 	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and nothing takes it back. Install it anew: %s, then %s, then %s",
-		byForce(s), operation.Again(run), fleet.Do("server leave", s.Name, "--lost"), fleet.Do("server assign", s.Name, "--cluster", in.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Do("server install", s.Name))
+		byForce(s), operation.Again(run), fleet.Command("server leave", s.Name, "--lost"), fleet.Command("server assign", s.Name, "--cluster", in.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Name))
 }
 
 // checkUpgrade looks whether a node that has rebooted runs what was installed. One on which the new Talos failed has gone back by itself, and is
@@ -49,14 +49,14 @@ func (o *Operations) checkUpgrade(ctx context.Context, run *workflow.Run) error 
 	switch {
 	case b.Tag == u.From && u.From != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new one was not installed, or did not start, and the node went back by itself", in.Server.Name, b.Tag).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
 			WithHint("look why: %s. Then try again: %s", operation.LogsOf(in.Server, "machined"), operation.Again(run))
 	case b.Tag != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", in.Server.Name, b.Tag, u.To).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Do("server upgrade", in.Server.Name, "--to", u.To))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", in.Server.Name, "--to", u.To))
 	case u.Schematic != "" && b.Schematic != u.Schematic:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but with another schematic than was installed: its extensions are %s", in.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Do("server upgrade", in.Server.Name, "--to", u.To))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", in.Server.Name, "--to", u.To))
 	}
 	run.Log(ctx, "it runs Talos %s", b.Tag)
 	if lost := without(u.Extensions, append(slices.Clone(b.Extensions), u.Loses...)); len(lost) > 0 {
@@ -102,5 +102,5 @@ func (o *Operations) waitKept(ctx context.Context, run *workflow.Run) error {
 	}
 	what := "Talos on " + in.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailure(ctx, in.Server)
 	return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(keptGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Do("cluster health", in.Cluster.Name))
+		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Command("cluster health", in.Cluster.Name))
 }

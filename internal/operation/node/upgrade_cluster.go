@@ -102,7 +102,7 @@ func (o *Operations) talosFor(ctx context.Context, in operation.Order) (string, 
 	}
 	newest, err := o.NewestTalos(ctx, c, machineconfig.NewestTalos(), fitsOnTheWay(in))
 	if err != nil {
-		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Do(verb.UpgradeCluster.Command(), c.Name, "--talos", machineconfig.NewestTalos()))
+		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command(verb.UpgradeCluster.Command(), c.Name, "--talos", machineconfig.NewestTalos()))
 	}
 	return cmp.Or(newest, c.TalosVersion), nil
 }

@@ -35,10 +35,10 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	name, over, err := o.pullInstaller(ctx, run, in, u)
 	switch {
 	case err != nil:
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).Because(fleet.Cause{Code: fleet.CodeImageSilent}).
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
 			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.Again(run))
 	case !over:
-		return workflow.Wait(in.Server.Name+" to fetch the installer", o.Paced(installLook)).Within(o.Paced(installGiveUp)).Because(fleet.Cause{Code: fleet.CodeImageSilent})
+		return workflow.Wait(in.Server.Name+" to fetch the installer", o.Paced(installLook)).Within(o.Paced(installGiveUp)).Because(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	run.Log(ctx, "the node has the installer")
 	if u.Fetched = true; !u.Whole { // Talos' own way fetches it once more, by the name that people know
@@ -80,7 +80,7 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 		return o.beginInstaller(ctx, run, in, u, boot)
 	case i.Image != u.Image:
 		return fleet.Errorf(fleet.Refused, "Talos %s is installed on %s already, and runs from its next reboot on", i.Version, in.Server.Name).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Do("server reboot", in.Server.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", in.Server.Name))
 	case !i.over():
 		return o.awaitInstaller(ctx, run, in, i)
 	}
@@ -94,11 +94,11 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 		}
 		return o.awaitsReboot(ctx, in.Server, u.To, boot)
 	}
-	failed := fleet.Errorf(fleet.Refused, "Talos %s was not installed on %s: %s", u.To, in.Server.Name, i.Problem).Because(fleet.Cause{Code: fleet.CodeImage})
+	failed := fleet.Errorf(fleet.Refused, "Talos %s was not installed on %s: %s", u.To, in.Server.Name, i.Problem).WithCause(fleet.Cause{Code: fleet.CodeImage})
 	if i.Untouched {
 		return failed.WithHint("nothing has changed on its disk. When the reason is gone: %s", operation.Again(run))
 	}
-	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Do("server reboot", in.Server.Name), operation.Again(run))
+	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", in.Server.Name), operation.Again(run))
 }
 
 // beginInstaller writes down that one begins before it does: it works on if this program ends. Talos deletes images that nothing has used for an hour,
@@ -146,7 +146,7 @@ func (o *Operations) awaitInstaller(ctx context.Context, run *workflow.Run, in o
 		return o.awaitsReboot(ctx, in.Server, i.Version, i.Boot)
 	}
 	return workflow.Wait("the installer of Talos "+i.Version+why, o.Paced(installLook)).Within(o.Paced(installGiveUp)).
-		WithHint("reboot the node before you try again: %s", fleet.Do("server reboot", in.Server.Name))
+		WithHint("reboot the node before you try again: %s", fleet.Command("server reboot", in.Server.Name))
 }
 
 // installs says whether an installer works on a node.
@@ -176,9 +176,9 @@ func (o *Operations) awaitWritten(ctx context.Context, s fleet.Server, boot stri
 
 // awaitsReboot notes that a node runs another Talos from its next reboot on, whoever reboots it.
 func (o *Operations) awaitsReboot(ctx context.Context, s fleet.Server, version, boot string) error {
-	was := s.AtReboot
-	waits := fleet.AtReboot{Boot: boot, Since: o.Now().UTC(), Staged: was.Staged}
-	if was.Boot == boot {
+	was := s.PendingReboot
+	waits := fleet.PendingReboot{BootID: boot, Since: o.Now().UTC(), Staged: was.Staged}
+	if was.BootID == boot {
 		waits.Settings, waits.Since = was.Settings, was.Since
 	}
 	if name := "Talos " + version; !slices.Contains(waits.Settings, name) {
@@ -274,7 +274,7 @@ func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in ope
 		if err := run.Set(ctx, awayKey, a); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When the reason is gone: %s", operation.Again(run))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When the reason is gone: %s", operation.Again(run))
 	case !over:
 		return workflow.Wait("Talos to begin with its upgrade", o.Paced(installLook)).Within(o.Paced(installGiveUp))
 	}

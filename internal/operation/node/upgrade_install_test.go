@@ -162,8 +162,10 @@ func TestNobodyRebootsWhileAnInstallerWrites(t *testing.T) {
 		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.Final), "the installer of Talos v1.14.1 works on: nobody can stop it")
 
 		reboot := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "stop"}`)
-		waits := a.WaitUntil(t, reboot.ID, time.Hour, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "installer") || op.State.Final() })
-		if !works() || waits.State.Final() {
+		waits := a.WaitUntil(t, reboot.ID, time.Hour, func(op fleet.Operation) bool {
+			return strings.Contains(op.WaitingFor, "installer") || op.State.IsFinal()
+		})
+		if !works() || waits.State.IsFinal() {
 			t.Errorf("the reboot %s while the installer works %v", waits.State, works())
 		}
 		a.WaitSuccess(t, reboot.ID)

@@ -107,11 +107,11 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 // refusedRunning says that a node has to run another machine config before it is upgraded: one that waits on its disk does not help.
 func refusedRunning(s fleet.Server, version, why string) error {
 	return fleet.Errorf(fleet.Refused, "the installer of Talos %s does not take the machine config that %s runs: %s", version, s.Name, why).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Do("server apply", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Name))
 }
 
 // refusedOnNode says that the machine config on a node is older than that of the settings, and what a later Talos has against it.
 func refusedOnNode(s fleet.Server, version, why string) error {
 	return fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config that is on %s: %s", version, s.Name, why).
-		Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Do("server apply", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Name))
 }

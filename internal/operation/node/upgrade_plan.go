@@ -109,7 +109,7 @@ func (o *Operations) mayInstall(ctx context.Context, s fleet.Server, u *upgrade)
 		state = "may be installed on %s: the installer has failed"
 	}
 	return fleet.Errorf(fleet.Refused, "Talos %s "+state, i.Version, s.Name).
-		Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Do("server reboot", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", s.Name))
 }
 
 // chooseVersion finds the Talos to install: the one that was asked for, or on the way to the one that the cluster is to run, or the newest.
@@ -133,7 +133,7 @@ func (o *Operations) chooseVersion(ctx context.Context, in operation.Order, u *u
 
 	releases, err := o.Factory.Releases(ctx, u.From, machineconfig.NewestTalos())
 	if err != nil && to == "" {
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Do("server upgrade", in.Server.Name, "--to", machineconfig.NewestTalos()))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command("server upgrade", in.Server.Name, "--to", machineconfig.NewestTalos()))
 	}
 	next, err := machineconfig.NextUpgrade(u.From, to, releases)
 	switch {
@@ -141,10 +141,10 @@ func (o *Operations) chooseVersion(ctx context.Context, in operation.Order, u *u
 		return err
 	case machineconfig.Older(next, u.From):
 		return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, which is newer than %s", in.Server.Name, u.From, next).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Do("server rollback", in.Server.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", in.Server.Name))
 	case asked != "" && next != asked:
 		return fleet.Errorf(fleet.Refused, "Talos %s on %s cannot be upgraded to %s at once: Talos is upgraded minor by minor", u.From, in.Server.Name, asked).
-			Because(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Do("server upgrade", in.Server.Name, "--to", next))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Command("server upgrade", in.Server.Name, "--to", next))
 	case to != "" && next != to:
 		u.Wanted = to
 	}
@@ -193,7 +193,7 @@ func (o *Operations) chooseImage(ctx context.Context, in operation.Order, b *tal
 		name, tag := named(own)
 		if tag == "" {
 			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", made.Config.Name, own).
-				WithHint("name the one to install: %s", fleet.Do("server upgrade", s.Name, "--to", u.To, "--image", "IMAGE"))
+				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Name, "--to", u.To, "--image", "IMAGE"))
 		}
 		u.Image, u.Done = name+":"+u.To, true
 		return nil
@@ -258,9 +258,9 @@ func (o *Operations) customizationOf(ctx context.Context, in operation.Order, b 
 		return c, true, nil
 	}
 	return c, false, fleet.Errorf(fleet.Refused, "nobody knows what is in the image that %s runs (%s): the upgrade could lose its extensions", in.Server.Name, why).
-		Because(fleet.Cause{Code: fleet.CodeImage}).
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).
 		WithHint("give it a schematic with them: %s. Or name the installer: %s",
-			fleet.Do("server assign", in.Server.Name, "--schematic", fleet.Any), fleet.Do("server upgrade", in.Server.Name, "--image", "IMAGE"))
+			fleet.Command("server assign", in.Server.Name, "--schematic", fleet.NamePlaceholder), fleet.Command("server upgrade", in.Server.Name, "--image", "IMAGE"))
 }
 
 // without are those of a list that are not in another one.
@@ -274,27 +274,27 @@ func (o *Operations) takesConfig(ctx context.Context, in operation.Order, u *upg
 	s := in.Server
 	runs := cmp.Or(s.KubernetesVersion, in.Cluster.KubernetesVersion)
 	if err := machineconfig.CheckVersions(u.To, runs); err != nil {
-		refused := fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).Because(fleet.Cause{Code: fleet.CodeOtherTalos})
+		refused := fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos})
 		if machineconfig.OldestFor(u.To, runs) == "" {
 			return refused.WithHint("choose another version of Talos. %s", fleet.AdviceOf(err))
 		}
-		return refused.WithHint("have Kubernetes come along: %s", fleet.Do(verb.UpgradeCluster.Command(), in.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
+		return refused.WithHint("have Kubernetes come along: %s", fleet.Command(verb.UpgradeCluster.Command(), in.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
 	}
 
 	modernise := in.Options.(verb.UpgradeOptions).Modernise
 	s.TalosVersion = u.To
 	v, err := o.Renderer.Judge(ctx, s)
-	if v.Refusal != nil && (s.Differs == 0 || s.AtReboot.Staged) { // else it boots with another config
+	if v.Refusal != nil && (s.DriftedFields == 0 || s.PendingReboot.Staged) { // else it boots with another config
 		return refusedConfig(v.Refusal)
 	}
 	u.warnings = v.Warnings
 	if err != nil {
 		all, impossible := o.layers.Renew(ctx, in.Server, u.To)
-		refused := fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config of %s: %w", u.To, s.Name, err).Because(fleet.Cause{Code: fleet.CodeConfigRefused})
+		refused := fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config of %s: %w", u.To, s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused})
 		switch {
 		case impossible != nil && modernise:
 			return fleet.Errorf(fleet.Refused, "the patches of %s cannot be brought up to date for Talos %s: %w", s.Name, u.To, impossible).
-				Because(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(impossible))
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(impossible))
 		case impossible != nil:
 			return refused.WithHint("%s", fleet.AdviceOf(err))
 		case !modernise:

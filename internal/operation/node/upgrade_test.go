@@ -48,8 +48,8 @@ func TestTalosIsUpgraded(t *testing.T) {
 		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || !strings.HasPrefix(c.Form(), "v1.12") {
-			t.Errorf("the cluster runs %s in the form of %s, %v", c.TalosVersion, c.Form(), err)
+		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || !strings.HasPrefix(c.ConfigFormVersion(), "v1.12") {
+			t.Errorf("the cluster runs %s in the form of %s, %v", c.TalosVersion, c.ConfigFormVersion(), err)
 		}
 	})
 }

@@ -66,7 +66,7 @@ func wantedIdentity(s fleet.Server, before beforeReset) (uuid string, macs []str
 	for _, card := range s.Facts.NICs {
 		macs = append(macs, strings.ToLower(card.MAC))
 	}
-	return cmp.Or(s.NodeUUID(), s.RanAs), macs
+	return cmp.Or(s.NodeUUID(), s.LastNodeUUID), macs
 }
 
 func knownIdentity(s fleet.Server, before beforeReset) bool {

@@ -188,7 +188,7 @@ func (l *Lab) AddFormerNode(t *testing.T, n int, name, version string) *world.Ma
 	m.PowerOn()
 	Eventually(t, name+" to tell its facts", func() error {
 		p, err := l.Ops.Probe(ctx, "test", name)
-		if err == nil && (len(p.Facts.Disks) == 0 || p.Facts.Disks[0].Blank()) {
+		if err == nil && (len(p.Facts.Disks) == 0 || p.Facts.Disks[0].IsBlank()) {
 			err = fmt.Errorf("it says %q", p.Text)
 		}
 		return err

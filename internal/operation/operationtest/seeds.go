@@ -116,7 +116,7 @@ func (a *SmallLab) ActiveOperations(t testing.TB) []fleet.Operation {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(all, func(op fleet.Operation) bool { return op.State.Final() })
+	return slices.DeleteFunc(all, func(op fleet.Operation) bool { return op.State.IsFinal() })
 }
 
 // Supervise restarts a crashed manager and acts as an operator: it answers questions if answers is set, and cancels and retries at
@@ -144,7 +144,7 @@ func (a *SmallLab) Supervise(t testing.TB, answers bool) {
 			}
 			a.Record("%s: answer %s: %v", op.ID, answer, a.Ops.Approve(t.Context(), "test", op.ID, answer))
 		case a.Healed:
-		case !op.State.Final() && a.Rand.IntN(12) == 0:
+		case !op.State.IsFinal() && a.Rand.IntN(12) == 0:
 			a.Record("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
 		case (op.State == fleet.Failed || op.State == fleet.Cancelled) && a.Rand.IntN(8) == 0:
 			a.Record("%s: retry at %q: %v", op.ID, op.Step, a.Ops.Retry(t.Context(), "test", op.ID))
@@ -168,9 +168,9 @@ func (a *SmallLab) IsCordonExplained(t testing.TB, n *SmallNode) bool {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	says := func(op fleet.Operation) bool {
-		drains := op.Kind == verb.Drain.Kind && (op.State == fleet.Succeeded || !op.State.Final())
+		drains := op.Kind == verb.Drain.Kind && (op.State == fleet.Succeeded || !op.State.IsFinal())
 		leaves := time.Since(op.FinishedAt) < a.Ops.Paced(2*time.Minute) // it may be on its way
-		return drains || op.ID == holder && (!op.State.Final() || leaves || a.lastOutage.After(op.CreatedAt))
+		return drains || op.ID == holder && (!op.State.IsFinal() || leaves || a.lastOutage.After(op.CreatedAt))
 	}
 	return !n.Cordoned || n.cordonedBy != holder || slices.ContainsFunc(all, says)
 }
@@ -222,7 +222,7 @@ func (a *SmallLab) CheckRecords(t testing.TB) {
 	}
 	for _, s := range all {
 		n := a.Node(s.Name)
-		if s.Assignment.Assigned() || strings.Contains(s.StateWhy, "lost as a node") {
+		if s.Assignment.Assigned() || strings.Contains(s.StateReason, "lost as a node") {
 			continue
 		}
 		switch {

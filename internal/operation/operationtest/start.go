@@ -96,7 +96,7 @@ func (l *Lab) Leave(t *testing.T, actor, name, options string) fleet.Operation {
 func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, old string) {
 	t.Helper()
 	var err error
-	for n := 0; !op.State.Final(); n++ {
+	for n := 0; !op.State.IsFinal(); n++ {
 		if n%10 == 0 {
 			if h := l.EtcdStatus(t).Health; h.Running < h.Quorum {
 				l.Dump(t, op)
@@ -129,7 +129,7 @@ func (l *Lab) approveSuccessorDisk(t *testing.T, op fleet.Operation) {
 		t.Fatal(err)
 	}
 	for _, install := range all {
-		if err := l.Ops.Approve(t.Context(), "test", install.ID, install.Question.Accepted()); err != nil {
+		if err := l.Ops.Approve(t.Context(), "test", install.ID, install.Question.ExampleAnswer()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -166,7 +166,7 @@ func (l *Lab) RunToStep(t *testing.T, kind, name, options, step string) fleet.Op
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
-	l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == step || op.State.Final() })
+	l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == step || op.State.IsFinal() })
 	return op
 }
 

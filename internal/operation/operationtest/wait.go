@@ -57,7 +57,7 @@ func awaitWrite(changes <-chan store.Change, id string) {
 // Wait waits until an operation has ended or asks a question.
 func (l *Lab) Wait(t testing.TB, id string, within time.Duration) fleet.Operation {
 	t.Helper()
-	return l.WaitUntil(t, id, within, func(op fleet.Operation) bool { return op.State.Final() || op.State == fleet.Asking })
+	return l.WaitUntil(t, id, within, func(op fleet.Operation) bool { return op.State.IsFinal() || op.State == fleet.Asking })
 }
 
 // WaitForReason waits until an operation waits for a reason that contains text.

@@ -31,7 +31,7 @@ func (l *Lab) AddWebsiteGate(t *testing.T) *Website {
 	site := &http.Server{Handler: s, ReadHeaderTimeout: time.Minute}
 	go func() { _ = site.Serve(listener) }()
 	t.Cleanup(func() { _ = site.Close() })
-	for _, g := range []fleet.Gate{{Name: "nodes"}, {Name: "pods"}, {Name: "etcd"}, {Name: "shop", URL: "http://198.51.100.80/health", For: time.Minute, Within: 3 * time.Minute}} {
+	for _, g := range []fleet.Gate{{Name: "nodes"}, {Name: "pods"}, {Name: "etcd"}, {Name: "shop", URL: "http://198.51.100.80/health", StableFor: time.Minute, Timeout: 3 * time.Minute}} {
 		if _, err := l.Manager.SetGate(t.Context(), "test", "prod", g); err != nil {
 			t.Fatal(err)
 		}

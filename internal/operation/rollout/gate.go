@@ -118,7 +118,7 @@ func nodesReady(ctx context.Context, k *kube.Cluster) (bool, string, error) {
 		}
 	}
 	if len(not) > 0 {
-		return false, "not Ready: " + fleet.Some(not, mostSeen), nil
+		return false, "not Ready: " + fleet.JoinTruncated(not, mostSeen), nil
 	}
 	return true, fmt.Sprintf("%d nodes, all Ready", len(all)), nil
 }
@@ -131,9 +131,9 @@ func podsReady(ctx context.Context, k *kube.Cluster, before int) (bool, string, 
 	case len(not) == 0:
 		return true, "all pods are ready", nil
 	case before < 0:
-		return true, fmt.Sprintf("%d not ready: %s", len(not), fleet.Some(not, mostSeen)), nil
+		return true, fmt.Sprintf("%d not ready: %s", len(not), fleet.JoinTruncated(not, mostSeen)), nil
 	}
-	return len(not) <= before, fmt.Sprintf("%d not ready, %d before: %s", len(not), before, fleet.Some(not, mostSeen)), nil
+	return len(not) <= before, fmt.Sprintf("%d not ready, %d before: %s", len(not), before, fleet.JoinTruncated(not, mostSeen)), nil
 }
 
 // holds says whether an expression is true of all objects that a gate means. Where there are none, nothing is well.
@@ -158,9 +158,9 @@ func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, er
 	case len(all) == 0:
 		return false, "there is no such object", nil
 	case why != "":
-		return false, fmt.Sprintf("%s: %s", fleet.Some(not, mostSeen), why), nil
+		return false, fmt.Sprintf("%s: %s", fleet.JoinTruncated(not, mostSeen), why), nil
 	case len(not) > 0:
-		return false, "not true of " + fleet.Some(not, mostSeen), nil
+		return false, "not true of " + fleet.JoinTruncated(not, mostSeen), nil
 	case len(all) == 1:
 		return true, "true of " + nameOf(all[0]), nil
 	}

@@ -114,7 +114,7 @@ func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
 		}
 		for _, address := range []string{"127.0.0.1", "10.1.2.3", "[::ffff:10.1.2.3]", "[fe80::1]", "[fd00::1]", "100.64.0.1", "[64:ff9b::a01:203]", "0.0.0.0"} {
 			g := fleet.Gate{Name: "inside", URL: "http://" + address + "/"}
-			if err := g.Complete(); err != nil {
+			if err := g.Normalize(); err != nil {
 				t.Fatal(err)
 			}
 			seen := rollout.New(a.Ops.Runner).LookAtGates(t.Context(), a.Cluster, []fleet.Gate{g}, -1)
@@ -128,7 +128,7 @@ func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
 
 		s.Status.Store(http.StatusFound)
 		g := fleet.Gate{Name: "moved", URL: "http://198.51.100.80/", Status: http.StatusOK}
-		if err := g.Complete(); err != nil {
+		if err := g.Normalize(); err != nil {
 			t.Fatal(err)
 		}
 		if seen := rollout.New(a.Ops.Runner).LookAtGates(t.Context(), a.Cluster, []fleet.Gate{g}, -1); seen[0].Yes || !strings.HasPrefix(seen[0].Saw, "302") || dialled.Load() != 1 {

@@ -61,7 +61,7 @@ func (w *walk) pass(ctx context.Context, away []int) (open bool, err error) {
 		return true, w.save(ctx)
 	}
 	for _, s := range shut {
-		if !s.Yes && w.c.ops.Now().Sub(g.Began) >= w.c.ops.Paced(s.Gate.Within) {
+		if !s.Yes && w.c.ops.Now().Sub(g.Began) >= w.c.ops.Paced(s.Gate.Timeout) {
 			return false, w.decideGate(ctx, s)
 		}
 	}
@@ -87,8 +87,8 @@ func (c *Controller) stillShut(g *Gated, seen []Seen, now time.Time) (shut []See
 			since = now
 			g.Yes[s.Gate.Name] = now
 		}
-		if now.Sub(since) < c.ops.Paced(s.Gate.For) {
-			s.Saw = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.InWords(s.Gate.For), s.Saw)
+		if now.Sub(since) < c.ops.Paced(s.Gate.StableFor) {
+			s.Saw = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.FormatDuration(s.Gate.StableFor), s.Saw)
 			young = append(young, s)
 		}
 	}
@@ -131,15 +131,15 @@ func (w *walk) decideGate(ctx context.Context, s Seen) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", s.Gate.Name, s.Saw).
-		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Do("gate test", w.in.Cluster.Name), operation.Again(w.run))
+		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", w.in.Cluster.Name), operation.Again(w.run))
 }
 
 func (w *walk) gateQuestion(s Seen) fleet.Question {
 	q := fleet.Question{Title: fmt.Sprintf("How to go on, while gate %s says no?", s.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
-	text := []string{q.Title, fmt.Sprintf("It wants that %s.", s.Gate.Says()), fleet.Sentence("It saw: " + s.Saw)}
+	text := []string{q.Title, fmt.Sprintf("It wants that %s.", s.Gate.Description()), fleet.AsSentence("It saw: " + s.Saw)}
 	if left := w.r.In(TurnWaits); len(left) > 0 {
-		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.Some(w.r.Names(left), mostNames)))
+		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(w.r.Names(left), mostNames)))
 	}
-	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.InWords(s.Gate.Within), answerSkip, answerStop)), " ")
+	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.FormatDuration(s.Gate.Timeout), answerSkip, answerStop)), " ")
 	return q
 }

@@ -43,7 +43,7 @@ type Planned struct {
 
 func (p *Planned) silent() bool {
 	kind := fleet.KindOf(p.err)
-	return p.err != nil && (kind == fleet.Unavailable || kind == fleet.Forbidden || fleet.CauseOf(p.err).Code == fleet.CodeTalosSilent)
+	return p.err != nil && (kind == fleet.Unavailable || kind == fleet.Forbidden || fleet.CauseOf(p.err).Code == fleet.CodeTalosUnreachable)
 }
 
 // Servers are the nodes that a roll-out is about: workers by location, then control planes.
@@ -61,22 +61,22 @@ func (c *Controller) Servers(ctx context.Context, in operation.Order) ([]fleet.S
 	if !ok || among.Chosen() == "" {
 		return servers, nil
 	}
-	choice, err := fleet.ParseChoice(among.Chosen())
+	choice, err := fleet.ParseNodeSelector(among.Chosen())
 	if err != nil {
 		return nil, err
 	}
-	if unknown := choice.Unknown(servers); len(unknown) > 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "cluster %s has no node %s", in.Cluster.Name, strings.Join(unknown, ", ")).WithHint("see its nodes: %s", fleet.Do("cluster show", in.Cluster.Name))
+	if unknown := choice.UnknownNames(servers); len(unknown) > 0 {
+		return nil, fleet.Errorf(fleet.NotFound, "cluster %s has no node %s", in.Cluster.Name, strings.Join(unknown, ", ")).WithHint("see its nodes: %s", fleet.Command("cluster show", in.Cluster.Name))
 	}
 	labels := map[string]map[string]string{}
-	if choice.ByLabel() {
+	if choice.UsesLabels() {
 		if labels, err = c.labelsOf(ctx, in.Cluster); err != nil {
 			return nil, err
 		}
 	}
-	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !choice.Has(&s, labels[s.Hostname()]) })
+	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !choice.Matches(&s, labels[s.Hostname()]) })
 	if len(servers) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", in.Cluster.Name, among.Chosen()).WithHint("see its nodes: %s", fleet.Do("cluster show", in.Cluster.Name))
+		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", in.Cluster.Name, among.Chosen()).WithHint("see its nodes: %s", fleet.Command("cluster show", in.Cluster.Name))
 	}
 	return servers, nil
 }
@@ -138,14 +138,14 @@ func (c *Controller) Scan(ctx context.Context, in operation.Order, sr Series) (d
 		case p.silent():
 			silent = append(silent, p.Order.Server.Name)
 		case p.err != nil:
-			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Order.Server.Name, p.err).Because(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
+			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Order.Server.Name, p.err).WithCause(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
 		case !p.Nothing:
 			due = append(due, p)
 		}
 	}
 	if len(silent) == len(all) && len(all) > 0 {
 		return nil, nil, fleet.Errorf(fleet.Refused, "no node of cluster %s says what it runs", in.Cluster.Name).
-			Because(fleet.Cause{Code: fleet.CodeTalosSilent, Servers: silent}).WithHint("look at the nodes: %s", fleet.Do("cluster health", in.Cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: silent}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
 	}
 	return due, silent, ctx.Err()
 }
@@ -164,8 +164,8 @@ func (c *Controller) Check(ctx context.Context, in operation.Order, sr Series) e
 			continue
 		}
 		v := verb.Of(in.Kind)
-		way := fleet.Do(v.Command(), in.Cluster.Name, append(v.Flags(in.Options), "--lose-quorum")...)
-		if err := c.ops.MayTakeAway(ctx, p.Order, fleet.Advise("%s", way)); err != nil {
+		way := fleet.Command(v.Command(), in.Cluster.Name, append(v.Flags(in.Options), "--lose-quorum")...)
+		if err := c.ops.MayTakeAway(ctx, p.Order, fleet.Advicef("%s", way)); err != nil {
 			return err
 		}
 	}
@@ -181,7 +181,7 @@ func (c *Controller) Plan(ctx context.Context, in operation.Order, sr Series, do
 	}
 	unheard := ""
 	if len(silent) > 0 {
-		unheard = " Left out, because they do not answer: " + fleet.Some(silent, mostNames) + "."
+		unheard = " Left out, because they do not answer: " + fleet.JoinTruncated(silent, mostNames) + "."
 	}
 	if len(due) == 0 {
 		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", in.Cluster.Name, sr.UpToDate, unheard)}, nil
@@ -195,10 +195,10 @@ func (c *Controller) Plan(ctx context.Context, in operation.Order, sr Series, do
 	text := []string{q.Title}
 	groups := alike(due)
 	for _, same := range groups {
-		text = append(text, fmt.Sprintf("%s: %s", fleet.Some(same.names, mostNames), same.what))
+		text = append(text, fmt.Sprintf("%s: %s", fleet.JoinTruncated(same.names, mostNames), same.what))
 	}
 	if len(groups) > 1 {
-		text = append(text, "In this order: "+fleet.Some(Names(due), mostInOrder)+".")
+		text = append(text, "In this order: "+fleet.JoinTruncated(Names(due), mostInOrder)+".")
 	}
 	if takes := c.Estimate(ctx, in, sr, due); takes != "" {
 		text = append(text, takes)
@@ -274,7 +274,7 @@ func (c *Controller) Estimate(ctx context.Context, in operation.Order, sr Series
 		return ""
 	}
 	turns := (workers+most-1)/most + len(due) - workers
-	return fmt.Sprintf("Earlier ones took %s each: this takes about %s.", fleet.InWords(usual), fleet.InWords(time.Duration(turns)*usual))
+	return fmt.Sprintf("Earlier ones took %s each: this takes about %s.", fleet.FormatDuration(usual), fleet.FormatDuration(time.Duration(turns)*usual))
 }
 
 // chooseNodes decides which nodes a roll-out is about, and in which order.
@@ -288,7 +288,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Seri
 		return err
 	}
 	if len(silent) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Do(verb.Of(in.Kind).Command(), in.Cluster.Name))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Command(verb.Of(in.Kind).Command(), in.Cluster.Name))
 	}
 	r := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range due {
@@ -307,7 +307,7 @@ const stagedNetworkNote = "A change of the network waits for this reboot, and ca
 
 // bootsWithOtherNetwork reports whether a change of the network is staged on a node. In doubt it is.
 func (c *Controller) bootsWithOtherNetwork(ctx context.Context, s fleet.Server) bool {
-	if !s.AtReboot.Staged {
+	if !s.PendingReboot.Staged {
 		return false
 	}
 	runs, boots, err := c.ops.MachineConfigs(ctx, s)

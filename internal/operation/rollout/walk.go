@@ -94,7 +94,7 @@ func (w *walk) wait(away []int) error {
 				return workflow.Wait("an answer to the question of "+w.r.Nodes[i].Name, again)
 			}
 		}
-		return workflow.Wait(fleet.Some(w.r.Names(away), mostNames)+" to be done", again)
+		return workflow.Wait(fleet.JoinTruncated(w.r.Names(away), mostNames)+" to be done", again)
 	case w.wish.Paused != "":
 		return workflow.Wait("somebody to resume it: "+w.wish.Paused+" has paused it", w.c.ops.Paced(pausedLook))
 	}
@@ -121,7 +121,7 @@ func (w *walk) follow(ctx context.Context) error {
 			n.Turn, n.Why = TurnFailed, fmt.Sprintf("its %s %s", w.Each.Noun, operation.Ending(op))
 		case fleet.Asking:
 			if !was.Asked {
-				w.run.Warn(ctx, "%s asks: %s To answer: %s", n.Name, op.Question.Text, fleet.Do("operation approve", op.ID))
+				w.run.Warn(ctx, "%s asks: %s To answer: %s", n.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
 			}
 		}
 		if *n != was {
@@ -268,17 +268,17 @@ func (w *walk) decide(ctx context.Context, n *Node) error {
 		return w.leave(ctx, n, n.Why)
 	}
 	return fleet.Errorf(fleet.Refused, "ended at %s: %s", n.Name, n.Why).
-		WithHint("see what stopped it: %s. To go on with the nodes that are left: %s", fleet.Do("operation show", n.Operation), operation.Again(w.run))
+		WithHint("see what stopped it: %s. To go on with the nodes that are left: %s", fleet.Command("operation show", n.Operation), operation.Again(w.run))
 }
 
 func (w *walk) question(ctx context.Context, n *Node) fleet.Question {
 	q := fleet.Question{Title: fmt.Sprintf("How to go on after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
-	text := []string{q.Title, fleet.Sentence(n.Why)}
+	text := []string{q.Title, fleet.AsSentence(n.Why)}
 	if op, err := w.c.ops.Store.Operation(ctx, n.Operation); err == nil && op.Hint != "" {
-		text = append(text, fleet.Sentence(op.Hint))
+		text = append(text, fleet.AsSentence(op.Hint))
 	}
 	if left := w.r.In(TurnWaits); len(left) > 0 {
-		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.Some(w.r.Names(left), mostNames)))
+		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(w.r.Names(left), mostNames)))
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to try %s again; %s to go on with the others; %s to end this here.", answerRetry, n.Name, answerSkip, answerStop)), " ")
 	return q
@@ -287,7 +287,7 @@ func (w *walk) question(ctx context.Context, n *Node) fleet.Question {
 // stop ends a roll-out that somebody wanted to end after the nodes that were away.
 func (w *walk) stop(ctx context.Context) error {
 	left := w.r.Names(w.r.In(TurnWaits))
-	w.run.Log(ctx, "these were not begun with: %s", fleet.Some(left, mostNames))
+	w.run.Log(ctx, "these were not begun with: %s", fleet.JoinTruncated(left, mostNames))
 	if err := w.save(ctx); err != nil { // with the log: whoever is cancelled writes nothing more
 		return err
 	}

@@ -18,8 +18,8 @@ func (w *walk) mayWork(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	now := w.c.ops.Now()
-	window, found := p.Window(now)
-	if !found || p.Channel == fleet.NoChannel || p.Channel == fleet.Pinned {
+	window, found := p.NextWindow(now)
+	if !found || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
 		w.against, w.again = "somebody to resume it: the policy is off", w.c.ops.Paced(pausedLook)
 		return false, nil
 	}
@@ -27,17 +27,17 @@ func (w *walk) mayWork(ctx context.Context) (bool, error) {
 		n.From, n.Nodes = window.From, 0
 	}
 	why := ""
-	if window.Open(now) {
+	if window.Contains(now) {
 		if p.Nodes == 0 || w.r.Night.Nodes < p.Nodes {
 			return true, nil
 		}
 		why = ": this one has had " + CountNodes(w.r.Night.Nodes)
-		if window, found = p.Window(window.To); !found {
+		if window, found = p.NextWindow(window.To); !found {
 			w.against, w.again = "somebody to resume it: there is no other maintenance window", w.c.ops.Paced(pausedLook)
 			return false, nil
 		}
 	}
-	w.against = "the maintenance window on " + fleet.When(window.From) + why
+	w.against = "the maintenance window on " + fleet.FormatDayAndTime(window.From) + why
 	w.again = min(max(window.From.Sub(now), time.Second), w.c.ops.Paced(pausedLook))
 	return false, nil
 }

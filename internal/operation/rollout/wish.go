@@ -72,7 +72,7 @@ func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) 
 		i := slices.IndexFunc(r.Nodes, func(n Node) bool { return strings.EqualFold(n.Name, node) || n.Server == node })
 		switch {
 		case i < 0:
-			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Do("operation show", id))
+			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Command("operation show", id))
 		case r.Nodes[i].Turn != TurnWaits:
 			return fleet.Errorf(fleet.Conflict, "%s is %s already", node, r.Nodes[i].Turn)
 		}
@@ -92,8 +92,8 @@ func (c *Controller) wish(ctx context.Context, actor, id, does, did string, chan
 	}
 	switch {
 	case !verb.Of(op.Kind).IsRollout():
-		return fleet.Errorf(fleet.Refused, "operation %s is no roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Do("operation cancel", id))
-	case op.State.Final():
+		return fleet.Errorf(fleet.Refused, "operation %s is no roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
+	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
 	}
 	r, err := c.State(ctx, id)

@@ -131,7 +131,7 @@ func (e *shutError) Error() string {
 // Unwrap makes it an outage.
 func (e *shutError) Unwrap() []error {
 	return []error{fleet.Errorf(fleet.Unavailable, "robot blocks this address").
-		WithHint("wait: it continues by itself at %s; `%s` tries now", e.until.Format("15:04:05"), fleet.Do("account check", "")), e.err}
+		WithHint("wait: it continues by itself at %s; `%s` tries now", e.until.Format("15:04:05"), fleet.Command("account check", "")), e.err}
 }
 
 // RetryAt is when the next call is of use.

@@ -178,7 +178,7 @@ func (v *visit) suspect(err error) error {
 	}
 	over := recent[len(recent)-1].Add(blockFor)
 	suspected := fleet.Errorf(kind, "robot may have blocked this address after %d failed logins: %w", len(recent), err).
-		WithHint("wait until %s, then `%s`", over.Format("15:04:05"), fleet.Do("account check", ""))
+		WithHint("wait until %s, then `%s`", over.Format("15:04:05"), fleet.Command("account check", ""))
 	if _, known := errors.AsType[*shutError](err); known || len(recent) < blockAfter {
 		return suspected
 	}
@@ -209,14 +209,14 @@ func (g *login) refusal(what string) error {
 			WithHint("Robot seems to have blocked this address for ten minutes, after failed logins of other accounts. It continues after %s", over), until}
 	}
 	return fleet.Errorf(fleet.Unauthorized, "robot: the login of webservice user %s %s", g.user, what).
-		Because(fleet.Cause{Code: fleet.CodeCredentials}).
+		WithCause(fleet.Cause{Code: fleet.CodeCredentials}).
 		WithHint("give the account the right webservice user and password (https://robot.hetzner.com/preferences/index); "+
 			"three failed logins block this address for ten minutes, so the manager does not try these again. If they are "+
-			"right, `%s` tries them after %s", fleet.Do("account check", ""), over)
+			"right, `%s` tries them after %s", fleet.Command("account check", ""), over)
 }
 
 func denied(user, resource string) error {
 	return fleet.Errorf(fleet.Forbidden, "robot: webservice user %s may not use /%s", user, resource).
-		Because(fleet.Cause{Code: fleet.CodeCredentials}).
-		WithHint("give the user this right at https://robot.hetzner.com/preferences/index, then `%s`", fleet.Do("account check", ""))
+		WithCause(fleet.Cause{Code: fleet.CodeCredentials}).
+		WithHint("give the user this right at https://robot.hetzner.com/preferences/index, then `%s`", fleet.Command("account check", ""))
 }

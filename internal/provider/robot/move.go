@@ -53,7 +53,7 @@ func (d *Driver) look(ctx context.Context, servers []int64, want int64) (m moves
 	}
 	if want != 0 && !slices.ContainsFunc(all, func(v VSwitch) bool { return v.ID == want }) {
 		return m, fleet.Errorf(fleet.NotFound, "the account has no vSwitch %d", want).
-			WithHint("`%s` reads the vSwitches again", fleet.Do("server sync", ""))
+			WithHint("`%s` reads the vSwitches again", fleet.Command("server sync", ""))
 	}
 
 	slices.SortStableFunc(all, func(a, b VSwitch) int { return cmp.Compare(a.rank(want), b.rank(want)) })

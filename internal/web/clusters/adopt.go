@@ -25,7 +25,7 @@ func (s *Site) AdoptPage(r *http.Request) (page.View, error) {
 	}
 	d := adoptData{Row: b.Row, Done: page.SentFrom(r.Context()).Adopted}
 	for _, v := range b.Nodes {
-		if v.Unadopted() {
+		if v.IsUnadopted() {
 			d.Found = append(d.Found, v)
 		}
 	}

@@ -80,12 +80,12 @@ func roles() (all []page.Option) {
 
 // endOf says when access ends, and whether that is near.
 func endOf(g fleet.Grant) string {
-	day, left := g.Until.UTC().Format(time.DateOnly), time.Until(g.Until)
+	day, left := g.ExpiresAt.UTC().Format(time.DateOnly), time.Until(g.ExpiresAt)
 	switch {
 	case left < 0:
 		return "ended on " + day
-	case left < fleet.GrantEndsSoon:
-		return "ends on " + day + ", in " + fleet.InWords(left.Truncate(time.Hour)+time.Hour)
+	case left < fleet.GrantRenewalWindow:
+		return "ends on " + day + ", in " + fleet.FormatDuration(left.Truncate(time.Hour)+time.Hour)
 	}
 	return "until " + day
 }

@@ -44,14 +44,14 @@ func (d backupsData) failed() *fleet.Drill {
 
 // says is the plan in a sentence.
 func (d backupsData) says() string {
-	if d.Plan.To == "" {
+	if d.Plan.Destination == "" {
 		return "There are none. If the cluster loses its etcd, all that Kubernetes knows is lost."
 	}
 	when := "when you say so"
-	if d.Plan.Every > 0 {
-		when = "every " + fleet.InWords(d.Plan.Every)
+	if d.Plan.Interval > 0 {
+		when = "every " + fleet.FormatDuration(d.Plan.Interval)
 	}
-	return fmt.Sprintf("One is made %s, and goes to %s.", when, d.Plan.To)
+	return fmt.Sprintf("One is made %s, and goes to %s.", when, d.Plan.Destination)
 }
 
 // hoursOf writes a duration for a form, in hours; daysOf in days.
@@ -66,7 +66,7 @@ func daysOf(d time.Duration) string {
 // SetBackupPlan says where backups of a cluster go.
 func (s *Site) SetBackupPlan(w http.ResponseWriter, r *http.Request) error {
 	typed := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	p := fleet.BackupPlan{To: typed("to"), Region: typed("region"), KeyID: typed("key"), Secret: typed("secret"), Recipient: typed("recipient")}
+	p := fleet.BackupPlan{Destination: typed("to"), Region: typed("region"), KeyID: typed("key"), Secret: typed("secret"), Recipient: typed("recipient")}
 	number := func(name string, unit time.Duration) (time.Duration, error) {
 		text := typed(name)
 		if text == "" {
@@ -79,7 +79,7 @@ func (s *Site) SetBackupPlan(w http.ResponseWriter, r *http.Request) error {
 		return time.Duration(n * float64(unit)), nil
 	}
 	var err error
-	if p.Every, err = number("every", time.Hour); err != nil {
+	if p.Interval, err = number("every", time.Hour); err != nil {
 		return s.Again(w, r, s.ClusterSettings, err)
 	}
 	if p.KeepFor, err = number("days", 24*time.Hour); err != nil {

@@ -228,9 +228,9 @@ func backupsCard(d backupsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var12 string
-			templ_7745c5c3_Var12, templ_7745c5c3_Err = templ.JoinStringErrs(failed.Why)
+			templ_7745c5c3_Var12, templ_7745c5c3_Err = templ.JoinStringErrs(failed.Reason)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_backups.templ`, Line: 44, Col: 77}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_backups.templ`, Line: 44, Col: 80}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var12))
 			if templ_7745c5c3_Err != nil {
@@ -330,7 +330,7 @@ func backupsCard(d backupsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if d.Plan.To != "" {
+		if d.Plan.Destination != "" {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 28, "<p class=\"hint\">To try whether the newest one does, on a machine that has the key: <code>talos-manager cluster backup drill ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -378,7 +378,7 @@ func backupsCard(d backupsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "backups", Name: "to", Label: "Place", Value: d.Plan.To, Placeholder: "https://fsn1.your-objectstorage.com/BUCKET", Hint: "A bucket of a storage that speaks S3, or a folder of the manager’s machine, as /var/lib/talos-manager/backups. Empty: no backups."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "backups", Name: "to", Label: "Place", Value: d.Plan.Destination, Placeholder: "https://fsn1.your-objectstorage.com/BUCKET", Hint: "A bucket of a storage that speaks S3, or a folder of the manager’s machine, as /var/lib/talos-manager/backups. Empty: no backups."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -398,7 +398,7 @@ func backupsCard(d backupsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "backups", Name: "every", Label: "Hours between two", Value: hoursOf(d.Plan.Every), Placeholder: "6", Hint: "Empty: only when you say so."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "backups", Name: "every", Label: "Hours between two", Value: hoursOf(d.Plan.Interval), Placeholder: "6", Hint: "Empty: only when you say so."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

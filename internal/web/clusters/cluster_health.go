@@ -34,7 +34,7 @@ type healthData struct {
 
 // troubleRow is something that is wrong, with what changed just before it began.
 type troubleRow struct {
-	fleet.Trouble
+	fleet.Fault
 	Before []happened
 }
 
@@ -77,7 +77,7 @@ func (s *Site) ClusterHealth(r *http.Request) (page.View, error) {
 		} else {
 			d.Happened = append(d.Happened, happened{At: t.Until, Text: said(t), Tone: page.Ok})
 		}
-		row := troubleRow{Trouble: t}
+		row := troubleRow{Fault: t}
 		d.Happened = append(d.Happened, happened{At: t.Since, Text: said(t), Tone: row.tone()})
 	}
 	d.More = max(0, len(d.Troubles)-mostTroubles)
@@ -152,8 +152,8 @@ func (s *Site) doneTo(ctx context.Context, b clusterBase, since time.Time) (out 
 func operationLine(o progress.OperationRow) string { return o.Title() + ": " + o.Status.Word }
 
 // said is a trouble as a sentence begins; etcd is always written like this.
-func said(t fleet.Trouble) string {
-	if t.Node == "" && t.Check == fleet.TroubleEtcd {
+func said(t fleet.Fault) string {
+	if t.Node == "" && t.Check == fleet.FaultEtcd {
 		return t.String()
 	}
 	return page.Upper(t.String())

@@ -28,7 +28,7 @@ type nodeRow struct {
 	ID, Name, Hostname string
 	Role               fleet.Role
 	Recorded           page.Status // what our records say
-	Installed          fleet.Installed
+	Installed          fleet.InstallRecord
 	Asked              bool // of the following, whether its Talos and Kubernetes were
 	Talos              string
 	Says               page.Status // what its Talos says

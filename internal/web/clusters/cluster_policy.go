@@ -41,7 +41,7 @@ func (s *Site) SetPolicy(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.Again(w, r, s.ClusterRollouts, err)
 	}
-	return s.Done(w, r, "/clusters/"+p.ClusterID+"/rollouts", "Saved the policy: "+p.Says())
+	return s.Done(w, r, "/clusters/"+p.ClusterID+"/rollouts", "Saved the policy: "+p.Summary())
 }
 
 // readPolicy reads the policy form. Unlike REST, the form accepts a soak time of zero.
@@ -56,9 +56,9 @@ func readPolicy(r *http.Request) (client.Policy, error) {
 func channelOptions() []page.Option {
 	return []page.Option{
 		{Value: "", Name: "Off"},
-		{Value: string(fleet.Patches), Name: "Patch releases"},
-		{Value: string(fleet.Minors), Name: "Patch and minor releases"},
-		{Value: string(fleet.Pinned), Name: "Pinned: it stays at its version"},
+		{Value: string(fleet.PatchChannel), Name: "Patch releases"},
+		{Value: string(fleet.MinorChannel), Name: "Patch and minor releases"},
+		{Value: string(fleet.PinnedChannel), Name: "Pinned: it stays at its version"},
 	}
 }
 

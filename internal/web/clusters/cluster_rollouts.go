@@ -55,7 +55,7 @@ func (s *Site) ClusterRollouts(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	for _, g := range gates {
-		d.Gates = append(d.Gates, gateRow{Name: g.Name, Says: g.Says(), For: fleet.InWords(g.For), Within: fleet.InWords(g.Within)})
+		d.Gates = append(d.Gates, gateRow{Name: g.Name, Says: g.Description(), For: fleet.FormatDuration(g.StableFor), Within: fleet.FormatDuration(g.Timeout)})
 	}
 	if err := s.policyOf(ctx, b.Cluster, &d); err != nil {
 		return page.View{}, err
@@ -108,14 +108,14 @@ func (s *Site) SetGate(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if lasts := typed("for"); lasts != "" {
-		if g.For, err = time.ParseDuration(lasts); err != nil {
+		if g.StableFor, err = time.ParseDuration(lasts); err != nil {
 			return s.Again(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no duration", lasts).WithHint("write it as 30s or 2m"))
 		}
 	}
 	if g, err = s.Manager.SetGate(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), g); err != nil {
 		return s.Again(w, r, s.ClusterRollouts, err)
 	}
-	return s.Done(w, r, "/clusters/"+g.ClusterID+"/rollouts", "Roll-outs wait until "+g.Says())
+	return s.Done(w, r, "/clusters/"+g.ClusterID+"/rollouts", "Roll-outs wait until "+g.Description())
 }
 
 // RemoveGate has roll-outs go on without a gate.

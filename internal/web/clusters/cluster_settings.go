@@ -109,7 +109,7 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
 		{ID: "cluster-network", Key: page.KeyOf([]any{d.Recorded, d.VSwitches}), Piece: networkCard(d)},
 		{ID: "cluster-endpoint", Key: page.KeyOf([]any{d.Recorded, d.Note}), Piece: endpointCard(d)},
-		{ID: "cluster-backups", Key: page.KeyOf([]any{d.Backups.Plan.To, d.Backups.Plan.Every, d.Backups.Made, d.Backups.Drills}), Piece: backupsCard(d.Backups)},
+		{ID: "cluster-backups", Key: page.KeyOf([]any{d.Backups.Plan.Destination, d.Backups.Plan.Interval, d.Backups.Made, d.Backups.Drills}), Piece: backupsCard(d.Backups)},
 		{ID: "cluster-snapshots", Key: page.KeyOf(d.Snapshots), Piece: snapshotsCard(d)},
 		{ID: "cluster-members", Key: page.KeyOf([]any{d.Members, d.Named}), Piece: membersCard(d)},
 		{ID: "cluster-defaults", Key: page.KeyOf([]any{d.Recorded, d.Configs}), Piece: defaultsCard(d)},

@@ -107,7 +107,7 @@ func (c configChange) fill(p *fleet.Patch) {
 	p.Name, p.Role, p.Architecture = c.value("name"), fleet.Role(c.value("role")), fleet.Architecture(c.value("architecture"))
 	p.Provider, p.Off = fleet.Provider(c.value("provider")), c.value("off") == "true"
 	text := c.text("text")
-	if i := c.shown.Patch(c.patch); c.do == "patch" && i >= 0 && c.shown.Patches[i].Text == text {
+	if i := c.shown.PatchIndex(c.patch); c.do == "patch" && i >= 0 && c.shown.Patches[i].Text == text {
 		return
 	}
 	p.Text = text

@@ -54,7 +54,7 @@ func (s *Site) ConfigEdit(r *http.Request) (page.View, error) {
 // editedPatch finds the patch that is edited.
 func (s *Site) editedPatch(ctx context.Context, d *configEditData, name string) error {
 	c := d.contents(d.OfDraft)
-	i := c.Patch(name)
+	i := c.PatchIndex(name)
 	if i < 0 {
 		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.what(), name).WithHint("it may have been renamed or removed; its page lists those that there are")
 	}
@@ -63,9 +63,9 @@ func (s *Site) editedPatch(ctx context.Context, d *configEditData, name string) 
 	if err != nil {
 		return err
 	}
-	secret := whole.Text(name) != d.Patch.Text
+	secret := whole.PatchText(name) != d.Patch.Text
 	if page.SentFrom(ctx).Secrets {
-		d.Patch.Text, d.Shown = whole.Text(name), secret
+		d.Patch.Text, d.Shown = whole.PatchText(name), secret
 		return nil
 	}
 	d.Hidden = secret

@@ -282,7 +282,7 @@ func (s *Site) refusals(ctx context.Context, c configChange) ([]problem, error) 
 	if broken, several := errors.AsType[*patches.Breaks](err); several {
 		return problemsOf(broken.Groups, schema.Error, edited), nil
 	}
-	return []problem{problemOf(err.Error(), fleet.HintOf(err), "", fleet.PlacesOf(err), edited)}, nil
+	return []problem{problemOf(err.Error(), fleet.HintOf(err), "", fleet.LocationsOf(err), edited)}, nil
 }
 
 func problemsOf(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []problem) {
@@ -295,7 +295,7 @@ func problemsOf(groups []patches.BrokenGroup, severity schema.Severity, edited p
 }
 
 // problemOf is a refusal in the place that it is about.
-func problemOf(text, hint, servers string, places []fleet.Place, edited page.EditedPatch) problem {
+func problemOf(text, hint, servers string, places []fleet.PatchLocation, edited page.EditedPatch) problem {
 	p := problem{Severity: string(schema.Error), Message: page.Upper(text), Instead: hint, Servers: servers}
 	if len(places) == 0 || places[0].Line == 0 {
 		return p

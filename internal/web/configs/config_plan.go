@@ -71,7 +71,7 @@ func (s *Site) ConfigPlan(r *http.Request) (page.View, error) {
 
 	if c.do == "add" || c.do == "patch" {
 		name := c.value("name")
-		alone, err := s.Manager.Edited(ctx, c.ref, false, patches.Putting(name, contents.Text(name)))
+		alone, err := s.Manager.Edited(ctx, c.ref, false, patches.Putting(name, contents.PatchText(name)))
 		d.Tryable = err == nil && !c.draft && reflect.DeepEqual(alone, contents)
 	}
 
@@ -122,7 +122,7 @@ func (s *Site) TryConfig(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	name := c.value("name")
-	if err := s.TryPatch(r, v.ID, h.cli(), name, contents.Text(name)); err != nil {
+	if err := s.TryPatch(r, v.ID, h.cli(), name, contents.PatchText(name)); err != nil {
 		return s.Again(w, r, s.pageOf(c.do), err)
 	}
 	return s.Begun(w, r, "/servers/"+v.ID, v.Name+" tries patch "+name)
@@ -245,7 +245,7 @@ func (h configHead) layerPatch(by string) string {
 		return ""
 	}
 	name = strings.TrimSuffix(name, `"`)
-	if h.Layer.Patch(name) < 0 {
+	if h.Layer.PatchIndex(name) < 0 {
 		return ""
 	}
 	return name

@@ -126,7 +126,7 @@ func (d *moderniseData) address() string {
 
 // commands are what does the same for the patch of a layer.
 func (d *moderniseData) commands() []page.Command {
-	l, err := fleet.LayerNamed(d.Layer)
+	l, err := fleet.ParseLayerRef(d.Layer)
 	if err != nil {
 		return nil
 	}
@@ -196,7 +196,7 @@ func (p oldPatch) to() string {
 
 // rewriting tries the patch of a layer.
 func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, error) {
-	ref, err := fleet.LayerNamed(d.Layer)
+	ref, err := fleet.ParseLayerRef(d.Layer)
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +212,7 @@ func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, err
 	if _, err := s.Manager.Hide(ctx, &shown); err != nil {
 		return nil, err
 	}
-	out := rewritten(shown.Text(d.Patch), made.TalosVersion, &made.Result)
+	out := rewritten(shown.PatchText(d.Patch), made.TalosVersion, &made.Result)
 	out.In, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.SayLayer(ref), &made.Plan, made.Patches, made.Schematics, store.BaseOf(l)
 	return out, nil
 }
@@ -253,7 +253,7 @@ func (s *Site) moderniseText(r *http.Request, d moderniseData) (page.View, error
 // ModernisePatch puts the new form of a patch in the place of the old one.
 func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 	ctx, value := r.Context(), func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	ref, err := fleet.LayerNamed(value("layer"))
+	ref, err := fleet.ParseLayerRef(value("layer"))
 	if err != nil {
 		return err
 	}

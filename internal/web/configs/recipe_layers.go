@@ -45,7 +45,7 @@ func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, 
 	for _, o := range out {
 		known = known || o.Value == chosen
 	}
-	if l, err := fleet.LayerNamed(chosen); err == nil && !known {
+	if l, err := fleet.ParseLayerRef(chosen); err == nil && !known {
 		out = append(out, page.Option{Value: chosen, Name: page.Upper(records.SayLayer(l))})
 	}
 	return append(out, page.Option{Value: ofServer, Name: "One server, by its name…"}), nil

@@ -133,7 +133,7 @@ func (s *Site) askedOf(r *http.Request, v recipe.Recipe) (a asked, err error) {
 	if layer == "" {
 		return a, nil
 	}
-	ref, err := fleet.LayerNamed(layer)
+	ref, err := fleet.ParseLayerRef(layer)
 	if err == nil {
 		a.layer = &ref
 	}

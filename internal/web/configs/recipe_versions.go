@@ -18,7 +18,7 @@ func (s *Site) talosVersions(ctx context.Context, first ...page.Option) ([]page.
 	}
 	used := map[string][]string{}
 	for _, c := range clusters {
-		used[c.Form()] = append(used[c.Form()], c.Name)
+		used[c.ConfigFormVersion()] = append(used[c.ConfigFormVersion()], c.Name)
 	}
 
 	versions := talosMinors()

@@ -160,9 +160,9 @@ func (s *Site) ruleRows(ctx context.Context, servers []fleet.Server) ([]ruleRow,
 
 // serversOf are the servers that a rule is for.
 func serversOf(v fleet.Rule, servers []fleet.Server) (out ruleServers) {
-	out.ByLabel = v.ByLabel()
+	out.ByLabel = v.UsesLabels()
 	for i := range servers {
-		if v.For(&servers[i], nil) {
+		if v.AppliesTo(&servers[i], nil) {
 			out.Names = append(out.Names, servers[i].Name)
 			if !servers[i].Assignment.Assigned() {
 				out.Loose++

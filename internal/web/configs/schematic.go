@@ -216,7 +216,7 @@ func reportStatus(r fleet.SchematicReport) page.Status {
 }
 
 // missingWords are what there is to say of a thing that a version lacks.
-func missingWords(m fleet.Missing) string {
+func missingWords(m fleet.MissingItem) string {
 	text := ""
 	if m.Text != "" {
 		text = ": " + m.Text

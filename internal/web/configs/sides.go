@@ -89,10 +89,10 @@ func changedPatches(before, after fleet.Contents, renamed, name string) (all []p
 		if was == name {
 			was = renamed
 		}
-		add(p.Name, before.Text(was), p.Text)
+		add(p.Name, before.PatchText(was), p.Text)
 	}
 	for _, p := range before.Patches {
-		if after.Patch(p.Name) < 0 && p.Name != renamed {
+		if after.PatchIndex(p.Name) < 0 && p.Name != renamed {
 			add(p.Name, p.Text, "")
 		}
 	}

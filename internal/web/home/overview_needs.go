@@ -79,7 +79,7 @@ func (s *Site) needs(r *http.Request, d *overviewData, briefs []store.ServerBrie
 	return nil
 }
 
-func problemAddress(p fleet.Problem) string {
+func problemAddress(p fleet.ServerProblem) string {
 	return records.ServerFilter{Problem: string(p)}.Address()
 }
 
@@ -180,8 +180,8 @@ func troubleNeeds(d *overviewData) (out []need) {
 }
 
 // tellsOf says whether a trouble is only that a node is lost, which has a line already.
-func (c clusterCapacity) tellsOf(t fleet.Trouble) bool {
-	return (t.Check == fleet.TroubleNode || t.Check == fleet.TroubleTalos) && slices.ContainsFunc(c.Lost, func(n lostNode) bool { return n.ID == t.ServerID })
+func (c clusterCapacity) tellsOf(t fleet.Fault) bool {
+	return (t.Check == fleet.FaultNode || t.Check == fleet.FaultTalos) && slices.ContainsFunc(c.Lost, func(n lostNode) bool { return n.ID == t.ServerID })
 }
 
 // lostNames names the first of several nodes, and says what is wrong with all of them, if that is the same.
@@ -243,7 +243,7 @@ func differingNeeds(briefs []store.ServerBrief) (out []need) {
 func waitingNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
 		if v.AtReboot.Any() {
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.AtReboot.Text()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.AtReboot.Since})
+			out = append(out, need{page.Status{Tone: page.Attention, Word: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.AtReboot.Summary()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.AtReboot.Since})
 		}
 	}
 	return out

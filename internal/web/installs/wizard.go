@@ -168,7 +168,7 @@ func cannotInstall(v fleet.Server, op *fleet.Operation) leftOut {
 		out.Why, out.OperationID = page.KindTitle(op.Kind)+" has it now", op.ID
 	case v.IsNode():
 		out.Why = "It runs as a node; take it out of its cluster first"
-	case v.Unadopted() && !v.WasNode():
+	case v.IsUnadopted() && !v.WasNode():
 		out.Why = "It runs as a node of its cluster already; take it over"
 	case !v.MissingAt.IsZero():
 		out.Why = "Its account does not list it any more"

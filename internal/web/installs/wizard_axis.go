@@ -95,7 +95,7 @@ func saving(s install.ShorterPlan) string {
 
 // budgetText says what a plan takes from a budget.
 func budgetText(p install.Plan, b install.PlannedBudget) string {
-	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, page.Count(b.Needed, "call"), b.Limit.Calls, fleet.InWords(b.Limit.Window), b.Used)
+	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, page.Count(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
 	if back := b.Back.Sub(p.At); b.Used > 0 && back > 0 {
 		text += ", all back in " + page.Span(back)
 	}

@@ -46,7 +46,7 @@ func (d wizardDisksData) unknown() []string {
 func (d diskRow) chosen(ctx context.Context) string {
 	standing := d.Server.Assignment.InstallDisk
 	switch {
-	case strings.HasPrefix(standing, fleet.RulePrefix):
+	case strings.HasPrefix(standing, fleet.DiskRulePrefix):
 		standing = records.ByRule
 	case standing == "" && !d.Single:
 		standing = d.best()
@@ -56,7 +56,7 @@ func (d diskRow) chosen(ctx context.Context) string {
 
 // best is the disk that is proposed where several will do: none, if they are alike.
 func (d diskRow) best() string {
-	disk, err := fleet.ChooseDisk(d.Server.Name, fleet.RulePrefix+"smallest", d.Server.Facts.Disks)
+	disk, err := fleet.ChooseDisk(d.Server.Name, fleet.DiskRulePrefix+"smallest", d.Server.Facts.Disks)
 	if err != nil {
 		return ""
 	}
@@ -65,7 +65,7 @@ func (d diskRow) best() string {
 
 // rule is what the field for a rule shows.
 func (d diskRow) rule() string {
-	if strings.HasPrefix(d.Server.Assignment.InstallDisk, fleet.RulePrefix) {
+	if strings.HasPrefix(d.Server.Assignment.InstallDisk, fleet.DiskRulePrefix) {
 		return d.Server.Assignment.InstallDisk
 	}
 	return ""
@@ -203,7 +203,7 @@ func verdict(l install.DiskOutlook, p fleet.DiskPolicy) consequence {
 		return consequence{page.Attention, "Asks", "Talos is installed on it already, with the data of an earlier node. It asks before the node starts with that."}
 	case c.Installed:
 		return consequence{page.Ok, "Nothing is lost", "Talos is installed on it already. The node is upgraded if its version or schematic differs."}
-	case len(c.Losses) == 0 && l.Disk.Earlier:
+	case len(c.Losses) == 0 && l.Disk.Stale:
 		return consequence{page.Ok, "Nothing is lost", "The disk was blank before the last install, which wrote another one."}
 	case len(c.Losses) == 0:
 		return consequence{page.Ok, "Nothing is lost", "The disk is blank."}
@@ -213,7 +213,7 @@ func verdict(l install.DiskOutlook, p fleet.DiskPolicy) consequence {
 		return consequence{page.Attention, "Asks", "It stops and asks before it touches " + asked + ": " + strings.Join(c.Notes, "; ") + "."}
 	case len(c.Asks) > 0:
 		return consequence{page.Attention, "Asks", "It stops and asks before it touches " + asked + "."}
-	case l.Disk.Blank():
+	case l.Disk.IsBlank():
 		return consequence{page.Attention, "Hides", "The disk is blank. What would be booted from " + strings.Join(others, " and ") + " is hidden; nothing of it is lost."}
 	case p == fleet.WipeOurs:
 		return consequence{page.Broken, "Overwrites", "An install of ours wrote " + own + ": it is overwritten without a question." + also}

@@ -771,7 +771,7 @@ func diskOption(d diskRow, l install.DiskOutlook) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if l.Disk.ID() == "" || l.Disk.SizeBytes < fleet.MinDisk {
+		if l.Disk.ID() == "" || l.Disk.SizeBytes < fleet.MinDiskBytes {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 50, " disabled")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

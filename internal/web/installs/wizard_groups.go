@@ -60,7 +60,7 @@ func disksOf(v fleet.Server) []string {
 // diskGroupOf is the same for servers that are alike.
 func diskGroupOf(v fleet.Server) string {
 	chosen := v.Assignment.InstallDisk
-	if chosen != "" && !strings.HasPrefix(chosen, fleet.RulePrefix) {
+	if chosen != "" && !strings.HasPrefix(chosen, fleet.DiskRulePrefix) {
 		chosen = "one"
 	}
 	return page.KeyOf([]any{disksOf(v), chosen})
@@ -69,7 +69,7 @@ func diskGroupOf(v fleet.Server) string {
 // goes says where Talos goes.
 func (d diskRow) goes() string {
 	switch wanted := d.Server.Assignment.InstallDisk; {
-	case strings.HasPrefix(wanted, fleet.RulePrefix):
+	case strings.HasPrefix(wanted, fleet.DiskRulePrefix):
 		return "The disk that the rule picks"
 	case wanted != "":
 		return "The disk that was chosen for each"

@@ -173,7 +173,7 @@ func cardPhases(op fleet.Operation) []cardPhase {
 	}
 	for i, name := range install.Phases() {
 		all[i] = cardPhaseOf(name, steps[i])
-		all[i].Now = !op.State.Final() && all[i].Status.Tone != page.Ok && slices.ContainsFunc(steps[i], func(s fleet.OperationStep) bool { return s.Name == op.Step })
+		all[i].Now = !op.State.IsFinal() && all[i].Status.Tone != page.Ok && slices.ContainsFunc(steps[i], func(s fleet.OperationStep) bool { return s.Name == op.Step })
 	}
 	return all
 }

@@ -224,7 +224,7 @@ func (s *Site) foreseen(ctx context.Context, v fleet.Server, policy fleet.DiskPo
 	f.consequence, f.Lines = verdict(all[i], policy), onDisk(all[i])
 	f.Disk = page.Joined(page.DiskSize(disk.SizeBytes), disk.Model, "serial "+cmp.Or(disk.Serial, "unknown"))
 	c := all[i].Outcome(policy)
-	f.Unasked = !c.Installed && len(c.Losses) > len(c.Asks) && !all[i].Disk.Blank() && (c.Provided == "" || policy == fleet.WipeAll)
+	f.Unasked = !c.Installed && len(c.Losses) > len(c.Asks) && !all[i].Disk.IsBlank() && (c.Provided == "" || policy == fleet.WipeAll)
 	return f, nil
 }
 

@@ -1613,9 +1613,9 @@ func preview(p install.Preview) templ.Component {
 						return templ_7745c5c3_Err
 					}
 					var templ_7745c5c3_Var75 string
-					templ_7745c5c3_Var75, templ_7745c5c3_Err = templ.JoinStringErrs(page.ByForm.String(fleet.ShownURL(address)))
+					templ_7745c5c3_Var75, templ_7745c5c3_Err = templ.JoinStringErrs(page.ByForm.String(fleet.RedactURL(address)))
 					if templ_7745c5c3_Err != nil {
-						return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 330, Col: 75}
+						return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_plan.templ`, Line: 330, Col: 76}
 					}
 					_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var75))
 					if templ_7745c5c3_Err != nil {
@@ -1760,7 +1760,7 @@ func shownLine(p install.Preview, script install.PreviewScript) string {
 	args := make([]string, len(script.Args))
 	for i, a := range script.Args {
 		if args[i] = a; a != "" && (a == p.Image || a == p.Kernel || a == p.Initramfs) {
-			args[i] = fleet.ShownURL(a)
+			args[i] = fleet.RedactURL(a)
 		}
 	}
 	script.Args = args

@@ -130,7 +130,7 @@ func operationCommands(op fleet.Operation, skippable bool, alike []progress.Stop
 	can := actionsOf(op)
 
 	if op.State == fleet.Asking {
-		answer := op.Question.Accepted()
+		answer := op.Question.ExampleAnswer()
 		if answer == "" {
 			answer = "ANSWER"
 		}

@@ -20,9 +20,9 @@ type operationActionsData struct {
 }
 
 func actionsOf(op fleet.Operation) operationActionsData {
-	cancelling := !op.State.Final() && op.Standing().State == fleet.Cancelled
+	cancelling := !op.State.IsFinal() && op.CurrentStep().State == fleet.Cancelled
 	return operationActionsData{
-		Cancel: !op.State.Final() && !cancelling, Cancelling: cancelling, Retry: op.State == fleet.Failed || op.State == fleet.Cancelled,
+		Cancel: !op.State.IsFinal() && !cancelling, Cancelling: cancelling, Retry: op.State == fleet.Failed || op.State == fleet.Cancelled,
 	}
 }
 

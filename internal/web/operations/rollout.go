@@ -56,7 +56,7 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 		steps[c.ID] = c
 	}
 
-	d = rolloutData{ID: op.ID, Paused: wish.Paused, Stops: wish.Stops, Over: op.State.Final()}
+	d = rolloutData{ID: op.ID, Paused: wish.Paused, Stops: wish.Stops, Over: op.State.IsFinal()}
 	if op.Actor == fleet.PolicyActor && wish.Paused+wish.Stops+wish.Free == "" && op.State == fleet.Waiting && !slices.ContainsFunc(r.Nodes, func(n rollout.Node) bool { return n.Turn == rollout.TurnIsOn }) {
 		d.Window = op.WaitingFor
 	}

@@ -686,7 +686,7 @@ func Coded(text string) templ.Component {
 }
 
 // withPlaces is text in which lines of patches that it names are links to them.
-func withPlaces(text string, places []fleet.Place) templ.Component {
+func withPlaces(text string, places []fleet.PatchLocation) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

@@ -68,7 +68,7 @@ func wholeDisk(f fleet.Facts, d fleet.Disk) Segment {
 		s.Kind, s.Label = memberPart, MemberOf(on)
 	case d.Talos != nil:
 		s.Kind, s.Label = talosPart, d.Talos.String()
-	case d.Blank():
+	case d.IsBlank():
 		s.Kind, s.Label = freePart, strings.ToLower(Contents(d))
 	}
 	return s
@@ -82,7 +82,7 @@ func segmentOf(f fleet.Facts, d fleet.Disk, p fleet.Partition) Segment {
 		s.Kind = talosPart
 	case len(on) > 0:
 		s.Kind, s.Label = memberPart, MemberOf(on)
-	case p.EFI() || len(p.Loaders) > 0:
+	case p.IsEFI() || len(p.Loaders) > 0:
 		s.Kind = bootPart
 	case strings.HasSuffix(p.FSType, "_member") || strings.HasPrefix(p.FSType, "crypto_"):
 		s.Kind = memberPart
@@ -165,7 +165,7 @@ func DiskKind(d fleet.Disk) string {
 
 func Contents(d fleet.Disk) string {
 	switch {
-	case len(d.Contents) == 0 && d.Earlier:
+	case len(d.Contents) == 0 && d.Stale:
 		return "Blank before the last install"
 	case len(d.Contents) == 0:
 		return "Blank"

@@ -12,11 +12,11 @@ var ourCommand = regexp.MustCompile("talos-manager (server|operation|cluster|acc
 
 // waysOfEarlierRelease reads ways on out of the hint of an operation that an earlier release has stopped: it stored them in this text
 // only. Everything else carries its ways as data.
-func waysOfEarlierRelease(hint string) (all []fleet.Way) {
+func waysOfEarlierRelease(hint string) (all []fleet.Remedy) {
 	for _, m := range ourCommand.FindAllStringSubmatch(hint, -1) {
-		w := fleet.Way{Do: m[1] + " " + m[2], About: strings.TrimRight(m[3], "."), Command: m[0]}
-		if w.About == strings.ToUpper(w.About) && !strings.ContainsAny(w.About, "0123456789") { // NAME
-			w.About = ""
+		w := fleet.Remedy{Action: m[1] + " " + m[2], Target: strings.TrimRight(m[3], "."), Command: m[0]}
+		if w.Target == strings.ToUpper(w.Target) && !strings.ContainsAny(w.Target, "0123456789") { // NAME
+			w.Target = ""
 		}
 		all = append(all, w)
 	}

@@ -67,7 +67,7 @@ func (f Field) describedBy(ctx context.Context) string {
 // longest part of it.
 func fieldOf(form url.Values, why error) string {
 	id := form.Get("form")
-	if id == "" || len(fleet.PlacesOf(why)) > 0 { // a place in a patch is shown by the editor
+	if id == "" || len(fleet.LocationsOf(why)) > 0 { // a place in a patch is shown by the editor
 		return ""
 	}
 	if errors.Is(why, errNotTyped) {

@@ -32,7 +32,7 @@ func Options[T any](first []Option, all []T, convert func(T) Option) []Option {
 }
 
 // Some names the first of many, and says how many more there are.
-func Some(names []string, most int) string { return fleet.Some(names, most) }
+func Some(names []string, most int) string { return fleet.JoinTruncated(names, most) }
 
 // Breakable is an address that may break after a colon, without a space that a copy of it would hold.
 func Breakable(address string) templ.Component {

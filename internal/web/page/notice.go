@@ -22,8 +22,8 @@ type Notice struct {
 	Field string `json:"Field,omitempty"` // id of the form's field that it is about; "" if it is about none, or nobody knows
 	Way   string `json:"Way,omitempty"`   // a field of the refused form with which it would work
 
-	Ways   []fleet.Way   `json:"Ways,omitempty"`   // on, as Hint has them
-	Places []fleet.Place `json:"Places,omitempty"` // in patches, that Text names
+	Ways   []fleet.Remedy        `json:"Ways,omitempty"`   // on, as Hint has them
+	Places []fleet.PatchLocation `json:"Places,omitempty"` // in patches, that Text names
 }
 
 // ByForm takes out of errors what looks like a secret, of this program or not: passwords in URLs, private keys.
@@ -32,7 +32,7 @@ var ByForm = &diff.Redactor{}
 func NoticeOf(err error) Notice {
 	err = ByForm.Error(err)
 	advice := fleet.AdviceOf(err)
-	return Notice{Tone: Broken, Text: Upper(err.Error()), Hint: advice.Text, Way: fleet.WayOf(err), Ways: advice.Ways, Places: fleet.PlacesOf(err)}
+	return Notice{Tone: Broken, Text: Upper(err.Error()), Hint: advice.Text, Way: fleet.SuggestedFieldOf(err), Ways: advice.Remedies, Places: fleet.LocationsOf(err)}
 }
 
 type (

@@ -9,7 +9,7 @@ import (
 )
 
 // PlaceHref leads to the line of a patch in the editor; "" where nobody knows whose patch it is.
-func PlaceHref(p fleet.Place) string {
+func PlaceHref(p fleet.PatchLocation) string {
 	if p.Layer.Owner == "" || p.Patch == "" {
 		return ""
 	}
@@ -27,7 +27,7 @@ type EditedPatch struct {
 }
 
 // Has says whether a place is in this patch. A patch of each of several servers has no owner.
-func (e EditedPatch) Has(p fleet.Place) bool {
+func (e EditedPatch) Has(p fleet.PatchLocation) bool {
 	return e.Name != "" && p.Patch == e.Name && (p.Layer == e.Layer || p.Layer.Owner == "" && p.Layer.Scope == e.Layer.Scope)
 }
 
@@ -42,14 +42,14 @@ func editedFrom(ctx context.Context) EditedPatch {
 type placedSpan struct{ Text, Href string }
 
 // spansOf cuts a text at the places that it names. Of the patch that is edited on this page, they are on this page.
-func spansOf(ctx context.Context, text string, places []fleet.Place) (all []placedSpan) {
+func spansOf(ctx context.Context, text string, places []fleet.PatchLocation) (all []placedSpan) {
 	edited := editedFrom(ctx)
 	for _, p := range places {
 		href := PlaceHref(p)
 		if edited.Has(p) && p.Line > 0 {
 			href = "#patch-line"
 		}
-		if from, to, named := p.Find(text); named && href != "" {
+		if from, to, named := p.FindIn(text); named && href != "" {
 			all = append(all, placedSpan{text[:from], ""}, placedSpan{text[from:to], href})
 			text = text[to:]
 		}

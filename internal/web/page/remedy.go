@@ -11,24 +11,24 @@ import (
 )
 
 // buttonOf is where a page does what a way on has a command for; an empty option where only a terminal can.
-func buttonOf(w fleet.Way) Option {
-	server, cluster := "/servers/"+w.About, "/clusters/"+w.About
-	if w.About == "" {
+func buttonOf(w fleet.Remedy) Option {
+	server, cluster := "/servers/"+w.Target, "/clusters/"+w.Target
+	if w.Target == "" {
 		server, cluster = "/servers", "/clusters"
 	}
-	name := cmp.Or(w.About, "a server")
-	switch w.Do {
+	name := cmp.Or(w.Target, "a server")
+	switch w.Action {
 	case "server install":
-		if w.About == "" {
+		if w.Target == "" {
 			return Option{"/install", "Install Talos…"}
 		}
-		return Option{"/install?" + url.Values{"server": {w.About}}.Encode(), "Install Talos on " + name + "…"}
+		return Option{"/install?" + url.Values{"server": {w.Target}}.Encode(), "Install Talos on " + name + "…"}
 	case "server adopt":
 		return Option{server + "#at-adopt", "Take over " + name + "…"}
 	case "cluster adopt":
 		return Option{cluster + "/adopt", "Take over its nodes…"}
 	case "server assign":
-		if w.TakesOut() {
+		if w.IsUnassign() {
 			return Option{server + "#at-release", "Take " + name + " out of its cluster…"}
 		}
 		return Option{server + "#at-assign", "Change the assignment of " + name + "…"}
@@ -61,9 +61,9 @@ func buttonOf(w fleet.Way) Option {
 	case "ssh-key show":
 		return Option{"/accounts#ssh-key", "Show the public key"}
 	case "operation skip":
-		return Option{"/operations/" + w.About + "#at-skip", "Skip this step…"}
+		return Option{"/operations/" + w.Target + "#at-skip", "Skip this step…"}
 	case "operation show", "operation retry", "operation cancel":
-		return Option{"/operations/" + w.About, "To that operation"}
+		return Option{"/operations/" + w.Target, "To that operation"}
 	case "operation list":
 		return Option{"/operations", "To the operations"}
 	}
@@ -72,7 +72,7 @@ func buttonOf(w fleet.Way) Option {
 }
 
 // ButtonsOf are the pages that ways on lead to, each once.
-func ButtonsOf(ways []fleet.Way) (all []Option) {
+func ButtonsOf(ways []fleet.Remedy) (all []Option) {
 	for _, w := range ways {
 		if o := buttonOf(w); o.Value != "" && !slices.Contains(all, o) {
 			all = append(all, o)
@@ -87,7 +87,7 @@ type HintPiece struct{ Words, Command string }
 // Advised is the hint of a stopped operation for a page: a command that has a button there is called as the button is.
 func Advised(op fleet.Operation) (all []HintPiece) {
 	rest := Upper(op.Hint)
-	for _, w := range op.Cause.Ways {
+	for _, w := range op.Cause.Remedies {
 		before, after, found := strings.Cut(rest, w.Command)
 		if !found {
 			continue
@@ -96,7 +96,7 @@ func Advised(op fleet.Operation) (all []HintPiece) {
 			before, after = before[:len(before)-1], after[1:]
 		}
 		piece := HintPiece{Words: Quoted(strings.TrimSuffix(buttonOf(w).Name, "…"))}
-		if w.Do == "operation retry" && w.About == op.ID {
+		if w.Action == "operation retry" && w.Target == op.ID {
 			piece.Words = Quoted("Retry")
 		} else if buttonOf(w).Value == "" {
 			piece = HintPiece{Command: w.Command}
@@ -107,25 +107,25 @@ func Advised(op fleet.Operation) (all []HintPiece) {
 }
 
 // WaysOf are the ways on from where an operation stopped, but to take it up again: that is the box's own button.
-func WaysOf(op fleet.Operation) []fleet.Way {
-	ways := op.Cause.Ways
+func WaysOf(op fleet.Operation) []fleet.Remedy {
+	ways := op.Cause.Remedies
 	if op.Cause.Empty() {
 		ways = waysOfEarlierRelease(op.Hint)
 	}
-	return slices.DeleteFunc(slices.Clone(ways), func(w fleet.Way) bool { return w.Do == "operation retry" && w.About == op.ID })
+	return slices.DeleteFunc(slices.Clone(ways), func(w fleet.Remedy) bool { return w.Action == "operation retry" && w.Target == op.ID })
 }
 
 // describedRemedy is the form for a command of such an operation, an empty option if it is none.
-func describedRemedy(w fleet.Way) Option {
+func describedRemedy(w fleet.Remedy) Option {
 	for _, v := range verb.All() {
-		if v.Command() != w.Do || v.ByHand || w.About == "" {
+		if v.Command() != w.Action || v.ByHand || w.Target == "" {
 			continue
 		}
-		page := "/servers/" + w.About
+		page := "/servers/" + w.Target
 		if v.On() == verb.Cluster {
-			page = "/clusters/" + w.About + "/settings"
+			page = "/clusters/" + w.Target + "/settings"
 		}
-		return Option{page + "#at-" + v.Name(), v.To(v.Title, w.About) + "…"}
+		return Option{page + "#at-" + v.Name(), v.To(v.Title, w.Target) + "…"}
 	}
 	return Option{}
 }

@@ -51,7 +51,7 @@ func (s *Site) running(ctx context.Context) (Running, error) {
 func RunningOf(counts map[fleet.OperationState]int) Running {
 	r := Running{Asking: counts[fleet.Asking]}
 	for state, n := range counts {
-		if !state.Final() {
+		if !state.IsFinal() {
 			r.Active += n
 		}
 	}

@@ -160,7 +160,7 @@ func Progress(op fleet.Operation) string {
 }
 
 // Upper begins a sentence; errors and steps are written in lower case.
-func Upper(s string) string { return fleet.Capital(s) }
+func Upper(s string) string { return fleet.Capitalize(s) }
 
 func Quoted(s string) string { return "“" + s + "”" }
 

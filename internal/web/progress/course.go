@@ -53,7 +53,7 @@ func (s *Site) InstallWave(ctx context.Context) ([]fleet.Operation, error) {
 func waveOf(all []fleet.Operation, now time.Time) []fleet.Operation {
 	var since time.Time // when the first of them began
 	for _, op := range all {
-		on := !op.State.Final() || now.Sub(op.FinishedAt) < lately
+		on := !op.State.IsFinal() || now.Sub(op.FinishedAt) < lately
 		if on || !since.IsZero() && !op.FinishedAt.Before(since) {
 			since = op.CreatedAt
 		}
@@ -68,7 +68,7 @@ func CourseState(op fleet.Operation) page.Share {
 		return page.Share{Tone: page.Ok, Word: "done"}
 	case op.State == fleet.Asking:
 		return page.Share{Tone: page.Attention, Word: "asking"}
-	case op.State.Final():
+	case op.State.IsFinal():
 		return page.Share{Tone: page.Broken, Word: "stopped"}
 	case RunData{Op: op}.looksLate(): // the account's budget is used up, as a rule
 		return page.Share{Word: "waiting for their turn"}
@@ -97,7 +97,7 @@ type installEnds struct {
 
 // timeLeft says how long installs will go on, roughly.
 func (s *Site) timeLeft(ctx context.Context, all []fleet.Operation) (string, error) {
-	if !slices.ContainsFunc(all, func(op fleet.Operation) bool { return !op.State.Final() && op.State != fleet.Asking }) {
+	if !slices.ContainsFunc(all, func(op fleet.Operation) bool { return !op.State.IsFinal() && op.State != fleet.Asking }) {
 		return "", nil
 	}
 	s.ends.mu.Lock()
@@ -113,7 +113,7 @@ func (s *Site) timeLeft(ctx context.Context, all []fleet.Operation) (string, err
 
 	var last time.Time
 	for _, op := range all {
-		if end := s.ends.ends[op.ServerID]; !op.State.Final() && end.After(last) {
+		if end := s.ends.ends[op.ServerID]; !op.State.IsFinal() && end.After(last) {
 			last = end
 		}
 	}

@@ -94,7 +94,7 @@ func questionAsked(op fleet.Operation, id string) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, disk := range disksAsked(op.Question) {
-				templ_7745c5c3_Err = askedDisk(disk, op.Question.Choice()).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = askedDisk(disk, op.Question.IsDiskChoice()).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -122,7 +122,7 @@ func questionAsked(op fleet.Operation, id string) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if op.Question.Choice() {
+		if op.Question.IsDiskChoice() {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<p class=\"row\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -349,7 +349,7 @@ func cancelAsked(op fleet.Operation) templ.Component {
 
 // askedDisk is a disk as a bar of what is on it, with what becomes of that, and the button that installs there if it is one to
 // choose.
-func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
+func askedDisk(disk fleet.QuestionDisk, choose bool) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -378,7 +378,7 @@ func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if len(disk.Becomes) == 0 {
+		if len(disk.Effects) == 0 {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 33, "<p>It is blank: nothing is lost.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -388,7 +388,7 @@ func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if disk.Lost {
+			if disk.LosesData {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "<span class=\"lost-all\">All of it is lost:</span> ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -399,7 +399,7 @@ func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var18 string
-			templ_7745c5c3_Var18, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(disk.Becomes[0]))
+			templ_7745c5c3_Var18, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(disk.Effects[0]))
 			if templ_7745c5c3_Err != nil {
 				return templ.Error{Err: templ_7745c5c3_Err, FileName: `progress/question.templ`, Line: 78, Col: 42}
 			}
@@ -411,13 +411,13 @@ func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if len(disk.Becomes) > 1 {
+			if len(disk.Effects) > 1 {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 38, "<span class=\"more-lost\">and ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var19 string
-				templ_7745c5c3_Var19, templ_7745c5c3_Err = templ.JoinStringErrs(strconv.Itoa(len(disk.Becomes) - 1))
+				templ_7745c5c3_Var19, templ_7745c5c3_Err = templ.JoinStringErrs(strconv.Itoa(len(disk.Effects) - 1))
 				if templ_7745c5c3_Err != nil {
 					return templ.Error{Err: templ_7745c5c3_Err, FileName: `progress/question.templ`, Line: 80, Col: 71}
 				}
@@ -434,7 +434,7 @@ func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			for _, line := range disk.Becomes {
+			for _, line := range disk.Effects {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 41, "<li>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -458,7 +458,7 @@ func askedDisk(disk fleet.AskedDisk, choose bool) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if choose && disk.Lost {
+		if choose && disk.LosesData {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "<button name=\"answer\" value=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -47,7 +47,7 @@ type rate struct {
 func (rs *rates) of(op fleet.Operation) rate {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if op.State.Final() || op.Done <= 0 {
+	if op.State.IsFinal() || op.Done <= 0 {
 		delete(rs.all, op.ID)
 		return rate{}
 	}
@@ -63,7 +63,7 @@ func (rs *rates) of(op fleet.Operation) rate {
 	if c.last().done != op.Done {
 		c.add(ratePoint{op.UpdatedAt, op.Done})
 	}
-	return c.rate(op.Standing())
+	return c.rate(op.CurrentStep())
 }
 
 // forget drops what nobody looked at for long, once there is much.

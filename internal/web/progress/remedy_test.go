@@ -12,8 +12,8 @@ import (
 // What a hint gives as a command, a person who looks at a page does by clicks. What only a terminal can is there to copy.
 func TestAHintCallsItsCommandsAsTheButtonsAre(t *testing.T) {
 	op := fleet.Operation{ID: "o1", State: fleet.Failed}
-	a := fleet.Advise("log in to it (%s); else `%s`, then %s", fleet.Do("server ssh", "db-1"), fleet.Do("server install", "db-2", "--override-uuid"), fleet.Do("operation retry", "o1"))
-	op.Hint, op.Cause.Ways = a.Text, a.Ways
+	a := fleet.Advicef("log in to it (%s); else `%s`, then %s", fleet.Command("server ssh", "db-1"), fleet.Command("server install", "db-2", "--override-uuid"), fleet.Command("operation retry", "o1"))
+	op.Hint, op.Cause.Remedies = a.Text, a.Remedies
 	want := []page.HintPiece{{Words: "Log in to it ("}, {Command: "talos-manager server ssh db-1"}, {Words: "); else "}, {Words: "“Install Talos on db-2”"}, {Words: ", then "}, {Words: "“Retry”"}, {}}
 	if diff := cmp.Diff(want, page.Advised(op)); diff != "" {
 		t.Errorf("the hint (-want +got):\n%s", diff)
@@ -22,7 +22,7 @@ func TestAHintCallsItsCommandsAsTheButtonsAre(t *testing.T) {
 		t.Errorf("the buttons (-want +got):\n%s", diff)
 	}
 	here := RunData{Op: op, Ways: WaysOn{Back: "/servers/s1", Server: "db-1"}}
-	here.Op.Cause.Ways = []fleet.Way{fleet.Do("server show", "db-1"), fleet.Do("server rescue", "db-1"), fleet.Do("server show", "db-2")}
+	here.Op.Cause.Remedies = []fleet.Remedy{fleet.Command("server show", "db-1"), fleet.Command("server rescue", "db-1"), fleet.Command("server show", "db-2")}
 	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1#at-rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, here.elsewhere()); diff != "" {
 		t.Errorf("on the page of its server (-want +got):\n%s", diff)
 	}

@@ -61,4 +61,4 @@ func (d RunData) elsewhere() []page.Option {
 }
 
 // Stop is the box of one operation.
-func (d RunData) Stop() StopData { return StopData{Run: d, Shared: d.Op.Question.Shared()} }
+func (d RunData) Stop() StopData { return StopData{Run: d, Shared: d.Op.Question.BulkAnswer()} }

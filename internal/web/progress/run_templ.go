@@ -192,7 +192,7 @@ func StepList(d RunData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if step.Name == d.Op.Step && !d.Op.State.Final() {
+			if step.Name == d.Op.Step && !d.Op.State.IsFinal() {
 				templ_7745c5c3_Err = StepNow(d).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

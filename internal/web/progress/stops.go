@@ -83,7 +83,7 @@ func (d StopData) headline() string {
 		return op.Cause.Code.String()
 	case op.State == fleet.Failed:
 		return "stopped at " + page.Quoted(op.Step)
-	case op.Question.Choice():
+	case op.Question.IsDiskChoice():
 		return "on which disk is Talos to be installed?"
 	case lost:
 		return "disk " + disk.Disk.Name + " holds " + disk.Disk.Talos.String()
@@ -110,20 +110,22 @@ func (d StopData) where() string {
 }
 
 // disksAsked are the disks of a question, those that lose nothing first where one is to be chosen.
-func disksAsked(q fleet.Question) []fleet.AskedDisk {
-	if !q.Choice() {
+func disksAsked(q fleet.Question) []fleet.QuestionDisk {
+	if !q.IsDiskChoice() {
 		return q.Disks
 	}
-	return slices.SortedStableFunc(slices.Values(q.Disks), func(a, b fleet.AskedDisk) int {
-		return cmp.Compare(len(a.Becomes), len(b.Becomes))
+	return slices.SortedStableFunc(slices.Values(q.Disks), func(a, b fleet.QuestionDisk) int {
+		return cmp.Compare(len(a.Effects), len(b.Effects))
 	})
 }
 
 // nodeOn is the disk that would be lost with a node of a known cluster on it.
-func nodeOn(q fleet.Question) (fleet.AskedDisk, bool) {
-	i := slices.IndexFunc(q.Disks, func(d fleet.AskedDisk) bool { return d.Lost && d.Disk.Talos != nil && d.Disk.Talos.Cluster != "" })
+func nodeOn(q fleet.Question) (fleet.QuestionDisk, bool) {
+	i := slices.IndexFunc(q.Disks, func(d fleet.QuestionDisk) bool {
+		return d.LosesData && d.Disk.Talos != nil && d.Disk.Talos.Cluster != ""
+	})
 	if i < 0 {
-		return fleet.AskedDisk{}, false
+		return fleet.QuestionDisk{}, false
 	}
 	return q.Disks[i], true
 }
@@ -138,7 +140,7 @@ func (d StopData) Title() string {
 		return servers + ": " + op.Cause.Code.String()
 	case op.State == fleet.Failed:
 		return page.KindTitle(op.Kind) + " stopped at " + page.Quoted(op.Step) + " on " + servers
-	case op.Question.Choice():
+	case op.Question.IsDiskChoice():
 		return servers + " ask on which disk to install"
 	case d.Shared == fleet.AnswerHide:
 		return servers + " ask whether leftovers on other disks may be hidden"
@@ -158,14 +160,14 @@ func (d StopData) Href() string {
 
 // fate is what the answer that several questions share does to one server.
 func fate(q fleet.Question) string {
-	switch q.Shared() {
+	switch q.BulkAnswer() {
 	case fleet.AnswerSmallest:
-		d := q.Smallest()
+		d := q.SmallestDisk()
 		return page.Joined(d.Disk.Name, page.DiskSize(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, nothing is lost"
 	case fleet.AnswerHide:
 		var all []string
 		for _, d := range q.Disks {
-			all = append(all, d.Disk.Name+": "+strings.Join(d.Becomes, "; "))
+			all = append(all, d.Disk.Name+": "+strings.Join(d.Effects, "; "))
 		}
 		return strings.Join(all, "; ")
 	}

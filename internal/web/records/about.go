@@ -71,8 +71,8 @@ func (a About) Looks() []Setting {
 	}
 	return []Setting{
 		listen, proxies,
-		{"Reads accounts every", fleet.InWords(a.SyncEvery), "SYNC_EVERY"},
-		{"Checks nodes every", fleet.InWords(a.LookEvery), "LOOK_EVERY"},
+		{"Reads accounts every", fleet.FormatDuration(a.SyncEvery), "SYNC_EVERY"},
+		{"Checks nodes every", fleet.FormatDuration(a.LookEvery), "LOOK_EVERY"},
 		{"Robot webservice", a.Robot, "ROBOT_URL"},
 		{"Cloud API", a.Cloud, "HCLOUD_ENDPOINT"},
 	}

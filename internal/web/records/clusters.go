@@ -40,11 +40,11 @@ func SuggestEndpoint(free []fleet.Server) string {
 }
 
 // TalosVersions is what runs, with what is wanted.
-func (r ClusterRow) TalosVersions() string { return fleet.Versions(r.Talos, r.WantedTalos) }
+func (r ClusterRow) TalosVersions() string { return fleet.FormatVersions(r.Talos, r.WantedTalos) }
 
 // KubernetesVersions is what runs, with what is wanted.
 func (r ClusterRow) KubernetesVersions() string {
-	return fleet.KubernetesVersions(r.Kubernetes, r.WantedKubernetes, r.KubernetesProgress)
+	return fleet.FormatKubernetesVersions(r.Kubernetes, r.WantedKubernetes, r.KubernetesProgress)
 }
 
 // Unwell says that there is more to know of what is wrong, whatever else is said of it first: that it grows, or that an install stopped.

@@ -105,31 +105,31 @@ func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error
 func InForm(v verb.Verb, err error) error {
 	advice := fleet.AdviceOf(err)
 	instead := fleet.Advice{Text: advice.Text}
-	for _, w := range advice.Ways {
+	for _, w := range advice.Remedies {
 		if fields := fieldsFor(v, w); fields != "" {
 			instead.Text = strings.Replace(instead.Text, w.Command, fields, 1)
 			continue
 		}
-		instead.Ways = append(instead.Ways, w)
+		instead.Remedies = append(instead.Remedies, w)
 	}
 
-	if len(instead.Ways) == len(advice.Ways) {
+	if len(instead.Remedies) == len(advice.Remedies) {
 		return err
 	}
 	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", instead)
 }
 
 // fieldsFor says which fields of the form do what a command does by its flags; "" if none does.
-func fieldsFor(v verb.Verb, w fleet.Way) string {
-	if w.Do != v.Command() {
+func fieldsFor(v verb.Verb, w fleet.Remedy) string {
+	if w.Action != v.Command() {
 		return ""
 	}
 	var ticks, choices []string
 	for _, o := range v.Told() {
-		for _, word := range w.Told {
+		for _, word := range w.Args {
 			switch flag, value, chosen := strings.Cut(word, "="); {
 			case flag != "--"+o.Flag():
-			case o.Server && value != fleet.Any: // it is chosen already
+			case o.Server && value != fleet.NamePlaceholder: // it is chosen already
 			case o.Server:
 				choices = append(choices, "choose one for "+page.Quoted(toldLabel(o)))
 			case chosen:
@@ -188,7 +188,7 @@ func DescribedCommands(verbs []verb.Verb, id, name string) (all []page.Command) 
 		}
 		for _, o := range v.Told() {
 			if o.Server {
-				command, options = command+" --"+o.Flag()+" "+fleet.Any, fmt.Sprintf("{%q: %q}", o.Name, fleet.Any)
+				command, options = command+" --"+o.Flag()+" "+fleet.NamePlaceholder, fmt.Sprintf("{%q: %q}", o.Name, fleet.NamePlaceholder)
 			}
 		}
 		all = append(all, page.Command{What: v.Title, CLI: command + " --wait", API: "POST /api/v1/" + string(v.On()) + "s/" + id + "/" + v.Path() + " " + options})

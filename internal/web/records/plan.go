@@ -153,5 +153,5 @@ func warningNotice(w patches.BrokenGroup) page.Notice {
 }
 
 func configWarningNotice(w error) page.Notice {
-	return page.Notice{Tone: page.Attention, Text: page.Upper(w.Error()), Hint: fleet.HintOf(w), Places: fleet.PlacesOf(w)}
+	return page.Notice{Tone: page.Attention, Text: page.Upper(w.Error()), Hint: fleet.HintOf(w), Places: fleet.LocationsOf(w)}
 }

@@ -35,7 +35,7 @@ func ServerFilterOf(q url.Values) ServerFilter {
 
 func (f ServerFilter) Store() store.ServerFilter {
 	o := store.ServerFilter{
-		Search: f.Search, AccountID: f.Account, Role: fleet.Role(f.Role), Location: f.Location, Problem: fleet.Problem(f.Problem), Sort: cmp.Or(f.Sort, "trouble"), IncludeMissing: f.Missing,
+		Search: f.Search, AccountID: f.Account, Role: fleet.Role(f.Role), Location: f.Location, Problem: fleet.ServerProblem(f.Problem), Sort: cmp.Or(f.Sort, "trouble"), IncludeMissing: f.Missing,
 	}
 	if f.Page > 0 {
 		o.Limit, o.Offset = page.PerPage, (f.Page-1)*page.PerPage

@@ -55,7 +55,7 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.Standin
 		if v.Hostname() != v.Name {
 			row.Hostname = v.Hostname()
 		}
-		if op := standing.Latest(v.ID); op != nil && (!op.State.Final() || op.State == fleet.Failed) {
+		if op := standing.Latest(v.ID); op != nil && (!op.State.IsFinal() || op.State == fleet.Failed) {
 			row.OperationID = op.ID
 		}
 		row.Cordoned = is.Code == condition.Ready && standing.Cordoned(v.ID)

@@ -158,7 +158,7 @@ func EtcdVital(h fleet.ClusterHealth) templ.Component {
 	})
 }
 
-func vitalSince(f fleet.Finding) templ.Component {
+func vitalSince(f fleet.HealthStatus) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -206,7 +206,7 @@ func vitalSince(f fleet.Finding) templ.Component {
 
 // etcdWord says how many members of etcd run.
 func etcdWord(h fleet.ClusterHealth) page.Status {
-	running, voters := h.Votes()
+	running, voters := h.CountVoters()
 	members := strconv.Itoa(running) + " of " + strconv.Itoa(voters) + " run"
 	switch {
 	case !h.Etcd.OK && h.Leader() != "":

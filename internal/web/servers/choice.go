@@ -19,7 +19,7 @@ const otherDisk = "other"
 func chosenDisk(ctx context.Context, d serverData) string {
 	standing := d.Server.Assignment.InstallDisk
 	switch {
-	case strings.HasPrefix(standing, fleet.RulePrefix):
+	case strings.HasPrefix(standing, fleet.DiskRulePrefix):
 		standing = records.ByRule
 	case !listedDisk(d):
 		standing = otherDisk
@@ -29,7 +29,7 @@ func chosenDisk(ctx context.Context, d serverData) string {
 
 // diskRule is the rule that the assignment form shows.
 func diskRule(ctx context.Context, d serverData) string {
-	rule, is := strings.CutPrefix(d.Server.Assignment.InstallDisk, fleet.RulePrefix)
+	rule, is := strings.CutPrefix(d.Server.Assignment.InstallDisk, fleet.DiskRulePrefix)
 	if !is {
 		rule = ""
 	}

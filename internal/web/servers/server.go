@@ -162,7 +162,7 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 	if d.Server, err = s.Store.Server(ctx, ref); err != nil {
 		return d, err
 	}
-	d.Server.SeenAt, d.Server.Facts = d.Server.SeenAt.UTC(), d.Server.Today()
+	d.Server.SeenAt, d.Server.Facts = d.Server.SeenAt.UTC(), d.Server.CurrentFacts()
 	own, err := s.Store.Layer(ctx, fleet.ScopeServer, d.Server.ID)
 	if err != nil {
 		return d, err
@@ -171,13 +171,13 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 	if _, err := s.Manager.Hide(ctx, &own.Contents); err != nil {
 		return d, err
 	}
-	d.Patch = own.Text(fleet.PatchOwn)
+	d.Patch = own.PatchText(fleet.PatchOwn)
 	if d.Server.IsNode() {
 		c, err := s.Store.Cluster(ctx, d.Server.Assignment.ClusterID)
 		if err != nil {
 			return d, err
 		}
-		d.Talos = fleet.Versions(c.TalosOn(&d.Server))
+		d.Talos = fleet.FormatVersions(c.NodeTalosVersions(&d.Server))
 	}
 	if err := s.latestOperation(ctx, &d); err != nil {
 		return d, err
@@ -255,7 +255,7 @@ func (s *Site) latestOperation(ctx context.Context, d *serverData) error {
 		return err
 	}
 	d.Latest = &latest
-	if !latest.State.Final() {
+	if !latest.State.IsFinal() {
 		d.Active = &latest
 	}
 	d.Ways, err = s.ops.WaysOn(ctx, latest, "/servers/"+d.Server.ID)
@@ -269,7 +269,7 @@ func serverPageParts(top serverTop, d serverData) []page.Part {
 		{ID: "server-tries", Key: page.KeyOf(d.Tries), Piece: serverTries(d)},
 		{ID: "server-facts", Key: page.KeyOf([]any{v, d.Account, d.Config, d.Row.Cluster, d.BadUUID, d.Changes, d.VSwitches}), Piece: serverFacts(d)},
 		{ID: "server-disks", Key: page.KeyOf([]any{v.Facts, v.Assignment, v.Installed, d.Forecast}), Piece: serverDisks(d)},
-		{ID: "server-actions", Key: page.KeyOf([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.RanAs, v.VSwitchID, v.ProviderID, v.HostKey, d.busy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Piece: serverActions(d)},
+		{ID: "server-actions", Key: page.KeyOf([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.busy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Piece: serverActions(d)},
 	}...)
 }
 

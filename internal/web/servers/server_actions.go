@@ -82,7 +82,7 @@ func assignmentOf(r *http.Request) (client.AssignmentChange, error) {
 	case otherDisk:
 		change.InstallDisk = new(value("otherDisk"))
 	case records.ByRule:
-		change.InstallDisk = new(fleet.RulePrefix + strings.TrimPrefix(value("diskRule"), fleet.RulePrefix))
+		change.InstallDisk = new(fleet.DiskRulePrefix + strings.TrimPrefix(value("diskRule"), fleet.DiskRulePrefix))
 	}
 	change.Patch = new(strings.ReplaceAll(r.PostFormValue("patch"), "\r\n", "\n")) // not trimmed: spaces count in YAML
 	return change, err
@@ -103,7 +103,7 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.Again(w, r, s.Server, err)
 	}
-	return s.Done(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+left.StateWhy, ". "))
+	return s.Done(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+left.StateReason, ". "))
 }
 
 // RenameServer names the server at its provider.

@@ -52,7 +52,7 @@ func serverCommands(d serverData) []page.Command {
 	}
 
 	if recoverable(s) {
-		uuid := cmp.Or(s.RanAs, "UUID")
+		uuid := cmp.Or(s.LastNodeUUID, "UUID")
 		all = append(all, page.Command{What: "Give Talos its UUID back", CLI: "server recover-uuid " + name + " --uuid " + uuid, API: serverCall("POST", "/recover-uuid", s, map[string]any{"uuid": uuid})})
 	}
 	if !d.Server.IsNode() {

@@ -238,7 +238,7 @@ func (s *Site) PatchServer(w http.ResponseWriter, r *http.Request) error {
 	}
 	return s.editOwn(w, r, said, func(ctx context.Context, actor string, ref patches.LayerRef) error {
 		_, err := s.Manager.EditLayer(ctx, actor, ref, how, func(c *fleet.Contents) error {
-			c.SetText(fleet.PatchOwn, text)
+			c.SetPatchText(fleet.PatchOwn, text)
 			return nil
 		})
 		return err

@@ -747,7 +747,7 @@ func ownCard(d serverConfigData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.AreaField(page.Field{Form: "own", Name: "patch", Label: "Patch", Value: d.Own.Text(fleet.PatchOwn), Hint: "YAML: strategic merge or RFC 6902. Leave it empty to remove the patch. It is applied last."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.AreaField(page.Field{Form: "own", Name: "patch", Label: "Patch", Value: d.Own.PatchText(fleet.PatchOwn), Hint: "YAML: strategic merge or RFC 6902. Leave it empty to remove the patch. It is applied last."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1113,7 +1113,7 @@ func blameTable(d serverConfigData, b patches.PatchBlame) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if i := d.Own.Patch(b.Patch); i >= 0 && d.Own.Patches[i].Off {
+		if i := d.Own.PatchIndex(b.Patch); i >= 0 && d.Own.Patches[i].Off {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 75, "<small>switched off</small>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -30,7 +30,7 @@ func diskViews(d serverData) []diskView {
 	for _, disk := range d.Server.Facts.Disks {
 		v := diskView{
 			Disk: disk, ID: "disk-" + disk.Name, Segments: page.SegmentsOf(d.Server.Facts, disk),
-			Chosen: d.Forecast.Disk.Name == disk.Name, Data: data != "" && disk.WWID == data, Ours: disk.Called(d.Server.Installed.Disk),
+			Chosen: d.Forecast.Disk.Name == disk.Name, Data: data != "" && disk.WWID == data, Ours: disk.MatchesID(d.Server.Installed.Disk),
 		}
 		for _, s := range v.Segments {
 			if !slices.Contains(v.Kinds, s.Kind) {
@@ -95,7 +95,7 @@ func partitionHolds(f fleet.Facts, p fleet.Partition) string {
 
 // partitionType is the type in words where it is one that matters.
 func partitionType(p fleet.Partition) string {
-	if p.EFI() {
+	if p.IsEFI() {
 		return "EFI system partition"
 	}
 	return p.Type

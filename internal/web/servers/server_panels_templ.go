@@ -112,7 +112,7 @@ func serverActions(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			if d.Server.Unadopted() {
+			if d.Server.IsUnadopted() {
 				templ_7745c5c3_Err = adoptPanel(d).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -138,7 +138,7 @@ func serverActions(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if d.Server.Assignment.Assigned() {
-				if !d.Server.Unadopted() || d.Server.WasNode() {
+				if !d.Server.IsUnadopted() || d.Server.WasNode() {
 					templ_7745c5c3_Err = installPanel(d).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
@@ -167,7 +167,7 @@ func serverActions(d serverData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if !d.Server.Unadopted() || d.Server.WasNode() {
+			if !d.Server.IsUnadopted() || d.Server.WasNode() {
 				templ_7745c5c3_Err = rescuePanel(d).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -1551,7 +1551,7 @@ func recoverPanel(s fleet.Server) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: "recover-uuid", Name: "uuid", Label: "UUID", Value: s.RanAs, Hint: "The UUID that Talos had before. See an earlier “talosctl get systeminformation”, or ask Hetzner’s support."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: "recover-uuid", Name: "uuid", Label: "UUID", Value: s.LastNodeUUID, Hint: "The UUID that Talos had before. See an earlier “talosctl get systeminformation”, or ask Hetzner’s support."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

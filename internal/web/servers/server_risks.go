@@ -174,7 +174,7 @@ func assignTitle(d serverData) string {
 // recoverable says whether there may be a Talos to give its UUID back.
 func recoverable(s fleet.Server) bool {
 	return s.Assignment.Assigned() && s.State != fleet.Ready && s.State != fleet.Configured && s.State != fleet.Installing &&
-		(s.RanAs != "" || !s.Installed.At.IsZero() || s.State == fleet.Unhealthy)
+		(s.LastNodeUUID != "" || !s.Installed.At.IsZero() || s.State == fleet.Unhealthy)
 }
 
 // removable says whether the server can be forgotten.

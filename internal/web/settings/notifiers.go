@@ -23,7 +23,7 @@ func (s *Site) Notifiers(r *http.Request) (page.View, error) {
 		Sheet: func() (page.Sheet, error) {
 			out := page.Sheet{Name: "notifiers", Columns: []string{"name", "kind", "address", "quiet", "time zone", "problem"}}
 			for _, n := range all {
-				out.Rows = append(out.Rows, []string{n.Name, string(n.Kind), n.Shown(), strings.Join(n.Quiet, ", "), n.TimeZone, n.Problem})
+				out.Rows = append(out.Rows, []string{n.Name, string(n.Kind), n.RedactedAddress(), strings.Join(n.QuietHours, ", "), n.TimeZone, n.Problem})
 			}
 			return out, nil
 		},
@@ -61,8 +61,8 @@ func quietText(n fleet.Notifier) string {
 	switch {
 	case n.UrgentOnly:
 		return "Only what is urgent"
-	case len(n.Quiet) > 0:
-		return "Everything; " + strings.Join(n.Quiet, ", ") + " (" + zone + ") only what is urgent"
+	case len(n.QuietHours) > 0:
+		return "Everything; " + strings.Join(n.QuietHours, ", ") + " (" + zone + ") only what is urgent"
 	}
 	return "Everything, at any time"
 }
@@ -84,7 +84,7 @@ func typed(r *http.Request) fleet.Notifier {
 	n := fleet.Notifier{Name: value("name"), Address: value("address"), TimeZone: value("zone"), UrgentOnly: value("urgent") == "true"}
 	for text := range strings.SplitSeq(value("quiet"), ",") {
 		if text = strings.TrimSpace(text); text != "" {
-			n.Quiet = append(n.Quiet, text)
+			n.QuietHours = append(n.QuietHours, text)
 		}
 	}
 	return n
@@ -93,7 +93,7 @@ func typed(r *http.Request) fleet.Notifier {
 // ChangeNotifier changes one. It keeps its address if none is typed.
 func (s *Site) ChangeNotifier(w http.ResponseWriter, r *http.Request) error {
 	n := typed(r)
-	change := client.NotifierUpdate{Name: &n.Name, Quiet: &n.Quiet, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
+	change := client.NotifierUpdate{Name: &n.Name, Quiet: &n.QuietHours, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
 	if n.Address != "" {
 		change.Address = &n.Address
 	}

@@ -117,7 +117,7 @@ func whenTold(form string, n fleet.Notifier) templ.Component {
 			templ_7745c5c3_Var3 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "quiet", Label: "Quiet hours", Value: strings.Join(n.Quiet, ", "), Placeholder: "daily 22:00-07:00", Hint: "Then only what is urgent is told, the rest after them."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TextField(page.Field{Form: form, Name: "quiet", Label: "Quiet hours", Value: strings.Join(n.QuietHours, ", "), Placeholder: "daily 22:00-07:00", Hint: "Then only what is urgent is told, the rest after them."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -394,9 +394,9 @@ func notifierList(all []fleet.Notifier) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var16 string
-				templ_7745c5c3_Var16, templ_7745c5c3_Err = templ.JoinStringErrs(n.Shown())
+				templ_7745c5c3_Var16, templ_7745c5c3_Err = templ.JoinStringErrs(n.RedactedAddress())
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/notifiers.templ`, Line: 75, Col: 36}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/notifiers.templ`, Line: 75, Col: 46}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var16))
 				if templ_7745c5c3_Err != nil {

@@ -68,7 +68,7 @@ func (j *Journal) CreateOperation(_ context.Context, op fleet.Operation, input [
 
 func (j *Journal) busy(op fleet.Operation) error {
 	for id, r := range j.records {
-		if id == op.ID || r.op.State.Final() {
+		if id == op.ID || r.op.State.IsFinal() {
 			continue
 		}
 		if op.ServerID != "" && r.op.ServerID == op.ServerID {
@@ -190,7 +190,7 @@ func (j *Journal) RequestOperation(_ context.Context, id string, change func(fle
 	}
 	after := r.copy()
 	c.ApplyTo(&after)
-	if !after.State.Final() {
+	if !after.State.IsFinal() {
 		if err := j.busy(after); err != nil {
 			return err
 		}

@@ -184,7 +184,7 @@ func attend(ctx context.Context, s Scenario, e *workflow.Engine, id string, died
 
 	for {
 		op, err := s.Journal.Operation(ctx, id)
-		if err == nil && op.State.Final() {
+		if err == nil && op.State.IsFinal() {
 			return
 		}
 		if err == nil && s.Person != nil {

@@ -52,7 +52,7 @@ func Await(t testing.TB, j workflow.Journal, id string, within time.Duration, wa
 }
 
 // Final is for Await: the operation is over.
-func Final(op fleet.Operation) bool { return op.State.Final() }
+func Final(op fleet.Operation) bool { return op.State.IsFinal() }
 
 // In is for Await: the operation is in this state.
 func In(s fleet.OperationState) func(fleet.Operation) bool {

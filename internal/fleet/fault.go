@@ -1,0 +1,105 @@
+package fleet
+
+import (
+	"regexp"
+	"slices"
+	"time"
+)
+
+// Values of Fault.Check: the health check that found the fault.
+const (
+	FaultReturned    = "returned" // a server that was given up as lost runs again
+	FaultAddress     = "address"  // Kubernetes has a node at the address of another server
+	FaultEtcd        = "etcd"
+	FaultAPI         = "kubernetes"
+	FaultEndpoint    = "endpoint"
+	FaultTalos       = "talos"   // a node does not answer
+	FaultVote        = "vote"    // a control plane has no vote in etcd
+	FaultService     = "service" // a Talos service, as in "service kubelet"
+	FaultDiagnostic  = "says"    // Talos itself reports a problem
+	FaultNode        = "node"    // Kubernetes reports a problem with a node
+	FaultDisk        = "disk"    // a file system is filling up
+	FaultCordon      = "cordon"
+	FaultDatabase    = "database" // etcd's size, alarms or lag
+	FaultCertificate = "certificate"
+	FaultBackup      = "backup"
+	FaultAccess      = "access" // a person's access, or the CAs that people log in with
+)
+
+// FaultStage is how far a fault has escalated. Stages are stored.
+type FaultStage string
+
+// The stages of a fault, in order. A fault may end at any of them.
+const (
+	// StageExpected marks a fault that an operation explains, such as a reboot. The fault is not shown, and is deleted when it ends.
+	StageExpected FaultStage = "expected"
+	// StageSeen marks a fault that is in the cluster's history but not yet notified, because the next check may find it gone.
+	StageSeen FaultStage = "seen"
+	// StageConfirmed marks a fault that needs a person.
+	StageConfirmed FaultStage = ""
+)
+
+// Fault is a problem of a cluster or one of its nodes, from when it was first seen until it ended.
+type Fault struct {
+	ID        string
+	ClusterID string
+	ServerID  string // "" for the whole cluster, or for a node without a server record
+	Node      string // node name; "" for the whole cluster
+	Check     string
+	Reason    string
+	Urgent    bool // it is failing now, not just about to
+	Hint      Advice
+	Stage     FaultStage
+	Since     time.Time
+	Until     time.Time // zero while it lasts
+	// CausedBy holds the IDs of other servers that together explain the fault, such as rebooting ones. It is not stored.
+	CausedBy []string
+}
+
+// SourceServerIDs returns the IDs of the servers that cause the fault: CausedBy, or else ServerID.
+func (f Fault) SourceServerIDs() []string {
+	if len(f.CausedBy) == 0 && f.ServerID != "" {
+		return []string{f.ServerID}
+	}
+	return f.CausedBy
+}
+
+// CausedOnlyBy reports whether the fault has source servers and all of them satisfy match.
+func (f Fault) CausedOnlyBy(match func(serverID string) bool) bool {
+	return len(f.SourceServerIDs()) > 0 && !slices.ContainsFunc(f.SourceServerIDs(), func(id string) bool { return !match(id) })
+}
+
+// String returns the subject and the reason, for display.
+func (f Fault) String() string {
+	switch {
+	case f.Node != "":
+		return NodePrefix(f.Node) + f.Reason
+	case f.Check == FaultEtcd:
+		return "etcd: " + f.Reason
+	case f.Check == FaultAPI:
+		return "Kubernetes API: " + f.Reason
+	}
+	return f.Reason
+}
+
+// NodePrefix returns the prefix of a message about the named node.
+func NodePrefix(name string) string { return "node " + name + ": " }
+
+// severeReason matches the reasons that raise a fault's severity: etcd has lost more than a member, or a backup has failed its drill.
+var severeReason = regexp.MustCompile(`^(no quorum|no control plane|control planes list|the drill of)`)
+
+// Severity ranks the fault, for comparison with the same fault at another time.
+func (f Fault) Severity() (severity int64) {
+	if f.Urgent {
+		severity++
+	}
+	if severeReason.MatchString(f.Reason) {
+		severity++
+	}
+	return severity
+}
+
+// SameAs reports whether two checks found the same fault, regardless of its reason and severity.
+func (f Fault) SameAs(other Fault) bool {
+	return f.ClusterID == other.ClusterID && f.ServerID == other.ServerID && f.Node == other.Node && f.Check == other.Check
+}
