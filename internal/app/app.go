@@ -182,7 +182,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	a.Access.Log = o.Log
-	a.Access.ClientAddress = func(r *http.Request) string { return httpd.Source(r, a.Settings.Proxies) }
+	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.Proxies) }
 	a.Handler = a.newHandler(o, factory)
 	return a.syncConfiguredAccounts(ctx)
 }
@@ -213,7 +213,7 @@ func (a *App) newImageCache(ctx context.Context, o Options) (*imagecache.Cache, 
 	return imagecache.New(imagecache.Options{
 		Dir: filepath.Join(a.Settings.DataDir, "images"), MaxBytes: a.Settings.ImageCacheBytes, Client: &http.Client{Transport: t},
 		URL: a.Settings.URL, Key: []byte(key), Log: a.log,
-		Source: func(r *http.Request) string { return httpd.Source(r, a.Settings.Proxies) },
+		Source: func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.Proxies) },
 	}), nil
 }
 
@@ -281,7 +281,7 @@ func (a *App) newTLSConfig(client *http.Client) (*tls.Config, error) {
 	s := a.Settings
 	switch {
 	case s.TLSCert != "":
-		config, err := (&httpd.Files{Cert: s.TLSCert, Key: s.TLSKey, Log: a.log}).TLS()
+		config, err := (&httpd.CertFiles{Cert: s.TLSCert, Key: s.TLSKey, Log: a.log}).TLSConfig()
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "settings tls-cert (TLS_CERT) and tls-key (TLS_KEY): %w", err)
 		}
@@ -294,7 +294,7 @@ func (a *App) newTLSConfig(client *http.Client) (*tls.Config, error) {
 		return httpd.ACME{
 			Email: s.ACMEEmail, Directory: s.ACMEURL, Binding: s.ACMEBinding, Host: at.Hostname(),
 			Client: client, Dial: newTransport(a.dial).DialContext, Cache: acmeCache{a.Store}, Log: a.log,
-		}.TLS(), nil
+		}.TLSConfig(), nil
 	}
 	return nil, nil
 }

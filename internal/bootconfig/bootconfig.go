@@ -63,7 +63,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	q := r.URL.Query()
-	req := request{uuid: strings.ToLower(strings.TrimSpace(q.Get("uuid"))), code: q.Get("code"), source: httpd.Source(r, h.Proxies)}
+	req := request{uuid: strings.ToLower(strings.TrimSpace(q.Get("uuid"))), code: q.Get("code"), source: httpd.ClientAddress(r, h.Proxies)}
 	config, configCode, err := h.claimConfig(r.Context(), req)
 	w.Header().Set("Cache-Control", "no-store")
 	if err != nil {

@@ -16,69 +16,69 @@ import (
 	"golang.org/x/crypto/acme/autocert"
 )
 
-// ACME gets certificates from an authority, and new ones in time. The authority asks back at port 443 of the host, which has to lead here.
+// ACME obtains and renews certificates from a CA. The CA validates by connecting to port 443 of the host, which must reach this server.
 type ACME struct {
-	Email     string // where the authority reaches people
-	Directory string // of the authority
+	Email     string // contact address for the CA
+	Directory string // the CA's directory URL
 	Host      string
-	Binding   *acme.ExternalAccountBinding // to an account at the authority; nil: it wants none
+	Binding   *acme.ExternalAccountBinding // nil if the CA needs no account binding
 	Client    *http.Client
-	Dial      func(ctx context.Context, network, addr string) (net.Conn, error) // to see whether the host leads here
+	Dial      func(ctx context.Context, network, addr string) (net.Conn, error) // checks whether the host reaches this server
 	Cache     autocert.Cache
 	Log       *slog.Logger
 }
 
-// TLS is what a server needs to know. The first request of somebody has to wait for the certificate.
-func (a ACME) TLS() *tls.Config {
-	pause := newPause(a)
+// TLSConfig returns the server's TLS config. The first request waits for the certificate.
+func (a ACME) TLSConfig() *tls.Config {
+	backoff := newValidationBackoff(a)
 	client := *a.Client
-	client.Transport = pause
+	client.Transport = backoff
 	m := &autocert.Manager{
-		Prompt: autocert.AcceptTOS, Email: a.Email, HostPolicy: autocert.HostWhitelist(a.Host), Cache: pause, ExternalAccountBinding: a.Binding,
+		Prompt: autocert.AcceptTOS, Email: a.Email, HostPolicy: autocert.HostWhitelist(a.Host), Cache: backoff, ExternalAccountBinding: a.Binding,
 		Client: &acme.Client{DirectoryURL: a.Directory, HTTPClient: &client, UserAgent: "talos-manager"},
 	}
 	config := m.TLSConfig()
 	config.MinVersion = tls.VersionTLS12
-	w := worries{a: a}
+	w := certWarner{a: a}
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if pause.noteProbe(hello) {
+		if backoff.noteProbe(hello) {
 			return nil, errors.New("a probe gets no certificate")
 		}
 		c, err := m.GetCertificate(hello)
 		if !strings.EqualFold(hello.ServerName, a.Host) || slices.Equal(hello.SupportedProtos, []string{acme.ALPNProto}) {
-			return c, err // anybody may ask for other names, or for the answer to a challenge
+			return c, err // anyone can request other names or a challenge response, so do not log
 		}
 		if err != nil {
-			err = errors.Join(err, pause.recordFailure())
+			err = errors.Join(err, backoff.recordFailure())
 		}
-		w.about(c, err)
+		w.check(c, err)
 		return c, err
 	}
 	return config
 }
 
-const worryEvery = 10 * time.Minute
+const warnInterval = 10 * time.Minute
 
-// worries tell people that the authority gives no certificate. Browsers see only "internal error", or nothing until the old certificate has ended.
-type worries struct {
-	a    ACME
-	mu   sync.Mutex
-	told time.Time
+// certWarner logs when the CA issues no certificate. Browsers show only "internal error", or nothing until the old certificate expires.
+type certWarner struct {
+	a          ACME
+	mu         sync.Mutex
+	lastWarned time.Time
 }
 
-func (w *worries) about(c *tls.Certificate, err error) {
+func (w *certWarner) check(c *tls.Certificate, err error) {
 	if err == nil {
-		renewal := min(30*24*time.Hour, c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)/3) // autocert begins so long before the end
+		renewal := min(30*24*time.Hour, c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)/3) // autocert starts renewing this long before expiry
 		if time.Until(c.Leaf.NotAfter) > renewal*2/3 {
 			return
 		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if time.Since(w.told) < worryEvery {
+	if time.Since(w.lastWarned) < warnInterval {
 		return
 	}
-	w.told = time.Now()
+	w.lastWarned = time.Now()
 	hint := "port 443 of the host must lead here, and its name to this address"
 	if refusal, ok := errors.AsType[*acme.Error](err); ok && strings.HasSuffix(refusal.ProblemType, ":externalAccountRequired") {
 		hint = "set acme-eab-key-id and acme-eab-hmac-key, as your account at the authority shows them"

@@ -18,46 +18,45 @@ import (
 	"golang.org/x/crypto/acme/autocert"
 )
 
-// pause keeps calls from the authority after it could not validate the host. autocert alone would try again each minute, and Let's Encrypt
-// refuses a host after five failures in an hour, also once all is right.
+// validationBackoff blocks calls to the CA after it failed to validate the host. autocert alone would retry every minute, and
+// Let's Encrypt blocks a host after five failures in an hour, even once the problem is fixed.
 //
-// It stands between autocert and both its cache and its HTTP client. The failures are in the cache, so they count across restarts and
-// replicas.
-type pause struct {
+// It wraps both autocert's cache and its HTTP client. Failures are stored in the cache, so they count across restarts and replicas.
+type validationBackoff struct {
 	autocert.Cache
 	next http.RoundTripper
 	host string
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	challenged atomic.Bool  // a validation has begun since the last failure
-	marker     string       // the protocol by which this process recognizes its own probe
+	challenged atomic.Bool  // a validation has started since the last failure
+	marker     string       // ALPN protocol that identifies this process's own probe
 	reached    atomic.Int64 // when a probe last arrived, in Unix seconds
 }
 
-func newPause(a ACME) *pause {
-	p := &pause{Cache: a.Cache, next: a.Client.Transport, host: a.Host, dial: a.Dial, marker: "probe-" + rand.Text()}
+func newValidationBackoff(a ACME) *validationBackoff {
+	p := &validationBackoff{Cache: a.Cache, next: a.Client.Transport, host: a.Host, dial: a.Dial, marker: "probe-" + rand.Text()}
 	if p.next == nil {
 		p.next = http.DefaultTransport
 	}
 	return p
 }
 
-// Put notices a validation by the certificate that autocert stores for it, so that other replicas can show it.
-func (p *pause) Put(ctx context.Context, key string, data []byte) error {
+// Put detects a validation by the challenge certificate that autocert stores for other replicas.
+func (b *validationBackoff) Put(ctx context.Context, key string, data []byte) error {
 	if strings.HasSuffix(key, "+token") {
-		p.challenged.Store(true)
+		b.challenged.Store(true)
 	}
-	return p.Cache.Put(ctx, key, data)
+	return b.Cache.Put(ctx, key, data)
 }
 
-// recordFailure counts an order that failed, if it came as far as a validation.
-func (p *pause) recordFailure() error {
-	if !p.challenged.Swap(false) {
+// recordFailure counts a failed order, if it reached validation.
+func (b *validationBackoff) recordFailure() error {
+	if !b.challenged.Swap(false) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // the client of the handshake may be gone
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // the handshake's client may be gone
 	defer cancel()
-	failures, err := p.failures(ctx)
+	failures, err := b.recentFailures(ctx)
 	if err != nil {
 		return err
 	}
@@ -65,12 +64,12 @@ func (p *pause) recordFailure() error {
 	if err != nil {
 		return err
 	}
-	return p.Cache.Put(ctx, p.host+"+failures", text)
+	return b.Cache.Put(ctx, b.host+"+failures", text)
 }
 
-// failures returns the times of the failures of the last hour, oldest first.
-func (p *pause) failures(ctx context.Context) ([]time.Time, error) {
-	text, err := p.Get(ctx, p.host+"+failures")
+// recentFailures returns the times of the last hour's failures, oldest first.
+func (b *validationBackoff) recentFailures(ctx context.Context) ([]time.Time, error) {
+	text, err := b.Get(ctx, b.host+"+failures")
 	if errors.Is(err, autocert.ErrCacheMiss) {
 		return nil, nil
 	}
@@ -83,66 +82,67 @@ func (p *pause) failures(ctx context.Context) ([]time.Time, error) {
 }
 
 // RoundTrip implements http.RoundTripper.
-func (p *pause) RoundTrip(r *http.Request) (*http.Response, error) {
-	if err := p.check(r.Context()); err != nil {
+func (b *validationBackoff) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := b.checkAllowed(r.Context()); err != nil {
 		if r.Body != nil {
 			r.Body.Close()
 		}
 		return nil, err
 	}
-	return p.next.RoundTrip(r)
+	return b.next.RoundTrip(r)
 }
 
-// longestPause also ends the pause of a manager that cannot reach itself, as behind some routers, though the authority can.
-const longestPause = 30 * time.Minute
+// maxBackoff also ends the backoff of a manager that cannot reach itself although the CA can, as behind some routers.
+const maxBackoff = 30 * time.Minute
 
-// pauseAfter is the pause after so many failures within an hour, if the host leads here. It allows no sixth try in that hour.
-func pauseAfter(failures int) time.Duration {
-	return []time.Duration{0, 5 * time.Minute, 15 * time.Minute, longestPause}[min(failures, 4)-1]
+// backoffAfter returns the delay after the given number of failures in an hour, provided that the host reaches this server. It
+// allows no sixth attempt within the hour.
+func backoffAfter(failures int) time.Duration {
+	return []time.Duration{0, 5 * time.Minute, 15 * time.Minute, maxBackoff}[min(failures, 4)-1]
 }
 
-// check returns an error while the authority must not be asked.
-func (p *pause) check(ctx context.Context) error {
-	failures, err := p.failures(ctx)
+// checkAllowed returns an error while the CA must not be called.
+func (b *validationBackoff) checkAllowed(ctx context.Context) error {
+	failures, err := b.recentFailures(ctx)
 	if err != nil || len(failures) == 0 {
 		return err
 	}
 	last := failures[len(failures)-1]
-	if time.Since(last) >= longestPause {
+	if time.Since(last) >= maxBackoff {
 		return nil
 	}
 
-	if !p.probe(ctx) {
-		return fmt.Errorf("port 443 of %s does not lead to this manager: the authority is asked again when it does, or at %s", p.host, last.Add(longestPause).Format(time.TimeOnly))
+	if !b.probe(ctx) {
+		return fmt.Errorf("port 443 of %s does not lead to this manager: the authority is asked again when it does, or at %s", b.host, last.Add(maxBackoff).Format(time.TimeOnly))
 	}
-	if next := last.Add(pauseAfter(len(failures))); time.Now().Before(next) {
-		return fmt.Errorf("the authority could not validate %s %d times within an hour: it is asked again at %s", p.host, len(failures), next.Format(time.TimeOnly))
+	if next := last.Add(backoffAfter(len(failures))); time.Now().Before(next) {
+		return fmt.Errorf("the authority could not validate %s %d times within an hour: it is asked again at %s", b.host, len(failures), next.Format(time.TimeOnly))
 	}
 	return nil
 }
 
 // probe reports whether a handshake with port 443 of the host arrives at this process, or did so within the last minutes.
-func (p *pause) probe(ctx context.Context) bool {
-	arrived := func() bool { return time.Since(time.Unix(p.reached.Load(), 0)) < 5*time.Minute }
+func (b *validationBackoff) probe(ctx context.Context) bool {
+	arrived := func() bool { return time.Since(time.Unix(b.reached.Load(), 0)) < 5*time.Minute }
 	if arrived() {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	conn, err := p.dial(ctx, "tcp", net.JoinHostPort(p.host, "443"))
+	conn, err := b.dial(ctx, "tcp", net.JoinHostPort(b.host, "443"))
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
 
-	_ = tls.Client(conn, &tls.Config{ServerName: p.host, NextProtos: []string{acme.ALPNProto, p.marker}}).HandshakeContext(ctx) // it gets no certificate
+	_ = tls.Client(conn, &tls.Config{ServerName: b.host, NextProtos: []string{acme.ALPNProto, b.marker}}).HandshakeContext(ctx) // the handshake always fails
 	return arrived()
 }
 
 // noteProbe reports whether a handshake is the probe of any replica, and notes the arrival of our own.
-func (p *pause) noteProbe(hello *tls.ClientHelloInfo) bool {
-	if slices.Contains(hello.SupportedProtos, p.marker) {
-		p.reached.Store(time.Now().Unix())
+func (b *validationBackoff) noteProbe(hello *tls.ClientHelloInfo) bool {
+	if slices.Contains(hello.SupportedProtos, b.marker) {
+		b.reached.Store(time.Now().Unix())
 	}
 	return len(hello.SupportedProtos) == 2 && hello.SupportedProtos[0] == acme.ALPNProto
 }

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/crypto/acme/autocert"
 )
 
-// A client asks for the page each minute, and each validation fails.
+// A client requests the page every minute, and every validation fails.
 func TestFailedValidationsStayWithinTheLimitOfLetsEncrypt(t *testing.T) {
 	for _, c := range []struct {
 		why       string
@@ -25,7 +25,7 @@ func TestFailedValidationsStayWithinTheLimitOfLetsEncrypt(t *testing.T) {
 		{"it leads here, but not for the authority", true, []int{0, 1, 6, 21, 51, 66, 81, 96}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var p *pause
+			var p *validationBackoff
 			dial := func(context.Context, string, string) (net.Conn, error) {
 				if !c.leadsHere {
 					return nil, errors.New("no such host")
@@ -37,11 +37,11 @@ func TestFailedValidationsStayWithinTheLimitOfLetsEncrypt(t *testing.T) {
 				}}).Handshake()
 				return near, nil
 			}
-			p = newPause(ACME{Host: "manager.example.com", Client: &http.Client{}, Dial: dial, Cache: autocert.DirCache(t.TempDir())})
+			p = newValidationBackoff(ACME{Host: "manager.example.com", Client: &http.Client{}, Dial: dial, Cache: autocert.DirCache(t.TempDir())})
 
 			var tries []int
 			for minute := range 100 {
-				if p.check(t.Context()) == nil {
+				if p.checkAllowed(t.Context()) == nil {
 					tries = append(tries, minute)
 					if err := errors.Join(p.Put(t.Context(), p.host+"+token", nil), p.recordFailure()); err != nil {
 						t.Fatal(err)

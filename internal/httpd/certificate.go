@@ -8,41 +8,41 @@ import (
 	"time"
 )
 
-// Files is a certificate in files. They are read again when they have changed: who renews them need not tell us.
-type Files struct {
+// CertFiles serves a certificate from files. It reloads them when they change, so a renewal needs no restart.
+type CertFiles struct {
 	Cert, Key string
 	Log       *slog.Logger
 
-	mu      sync.Mutex
-	now     *tls.Certificate
-	looked  time.Time
-	changed [2]time.Time
+	mu          sync.Mutex
+	current     *tls.Certificate
+	lastChecked time.Time
+	modTimes    [2]time.Time
 }
 
-// lookEvery is how often the files are looked at, at most.
-const lookEvery = 5 * time.Second
+// reloadCheckInterval is the minimum time between two checks of the files.
+const reloadCheckInterval = 5 * time.Second
 
-// TLS is what a server needs to know. Files that cannot be read now are an error.
-func (f *Files) TLS() (*tls.Config, error) {
-	if err := f.read(); err != nil {
+// TLSConfig returns the server's TLS config, or an error if the files cannot be read now.
+func (f *CertFiles) TLSConfig() (*tls.Config, error) {
+	if err := f.reloadIfChanged(); err != nil {
 		return nil, err
 	}
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: f.get}, nil
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: f.getCertificate}, nil
 }
 
-func (f *Files) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (f *CertFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if time.Since(f.looked) > lookEvery {
-		if err := f.read(); err != nil { // half of it is written, perhaps
+	if time.Since(f.lastChecked) > reloadCheckInterval {
+		if err := f.reloadIfChanged(); err != nil { // perhaps only half written
 			f.Log.Warn("the certificate is not read again, the one before is used", "error", err)
 		}
 	}
-	return f.now, nil
+	return f.current, nil
 }
 
-func (f *Files) read() error {
-	f.looked = time.Now()
+func (f *CertFiles) reloadIfChanged() error {
+	f.lastChecked = time.Now()
 	var changed [2]time.Time
 	for i, name := range []string{f.Cert, f.Key} {
 		info, err := os.Stat(name)
@@ -51,16 +51,16 @@ func (f *Files) read() error {
 		}
 		changed[i] = info.ModTime()
 	}
-	if changed == f.changed {
+	if changed == f.modTimes {
 		return nil
 	}
 	c, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
 		return err
 	}
-	if f.now != nil {
+	if f.current != nil {
 		f.Log.Info("the certificate has changed", "file", f.Cert)
 	}
-	f.now, f.changed = &c, changed
+	f.current, f.modTimes = &c, changed
 	return nil
 }

@@ -27,8 +27,7 @@ import (
 	"golang.org/x/crypto/acme/autocert"
 )
 
-// certify writes a certificate that signs itself, with a name, and gives its files.
-func certify(t *testing.T, dir, name string) (cert, key string) {
+func writeSelfSignedCert(t *testing.T, dir, name string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -56,7 +55,7 @@ func certify(t *testing.T, dir, name string) (cert, key string) {
 	return cert, key
 }
 
-// serve answers with "hello" until the test ends.
+// serve responds with "hello" until the test ends.
 func serve(t *testing.T, config *tls.Config) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -67,7 +66,7 @@ func serve(t *testing.T, config *tls.Config) (address string) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		hello := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "hello") })
-		if err := Serve(ctx, l, Options{Handler: hello, Log: quiet, TLS: config}); err != nil {
+		if err := Serve(ctx, l, Options{Handler: hello, Log: discardLog, TLS: config}); err != nil {
 			t.Error(err)
 		}
 	})
@@ -77,9 +76,9 @@ func serve(t *testing.T, config *tls.Config) (address string) {
 
 func TestACertificateThatWasRenewedIsUsed(t *testing.T) {
 	dir := t.TempDir()
-	cert, key := certify(t, dir, "first.example.com")
-	files := &Files{Cert: cert, Key: key, Log: quiet}
-	config, err := files.TLS()
+	cert, key := writeSelfSignedCert(t, dir, "first.example.com")
+	files := &CertFiles{Cert: cert, Key: key, Log: discardLog}
+	config, err := files.TLSConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +86,7 @@ func TestACertificateThatWasRenewedIsUsed(t *testing.T) {
 	shown := func() string {
 		t.Helper()
 		files.mu.Lock()
-		files.looked = time.Time{}
+		files.lastChecked = time.Time{}
 		files.mu.Unlock()
 		c, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // it signs itself
 		if err != nil {
@@ -105,22 +104,22 @@ func TestACertificateThatWasRenewedIsUsed(t *testing.T) {
 	if name := shown(); name != "first.example.com" {
 		t.Errorf("while it is written it shows %s", name)
 	}
-	certify(t, dir, "second.example.com")
+	writeSelfSignedCert(t, dir, "second.example.com")
 	if name := shown(); name != "second.example.com" {
 		t.Errorf("then it shows %s", name)
 	}
-	if _, err := (&Files{Cert: cert, Key: filepath.Join(dir, "nothing"), Log: quiet}).TLS(); err == nil {
+	if _, err := (&CertFiles{Cert: cert, Key: filepath.Join(dir, "nothing"), Log: discardLog}).TLSConfig(); err == nil {
 		t.Error("a key that is not there is taken")
 	}
 }
 
-// An authority that refuses is in the log, and so is a certificate that ends because of that; strangers who ask for other names are not.
+// A CA's rejection is logged, and so is a certificate that will expire because of it. Requests for other names are not.
 func TestALogSaysThatAnAuthorityRefuses(t *testing.T) {
 	authority := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "blocked", http.StatusForbidden) }))
 	defer authority.Close()
 	var log bytes.Buffer
 	a := ACME{Directory: authority.URL, Host: "manager.example.com", Client: authority.Client(), Cache: autocert.DirCache(t.TempDir()), Log: slog.New(slog.NewTextHandler(&log, nil))}
-	config := a.TLS()
+	config := a.TLSConfig()
 	ask := func(name string) {
 		if _, err := config.GetCertificate(&tls.ClientHelloInfo{ServerName: name, CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256}}); err == nil {
 			t.Errorf("%s has a certificate", name)
@@ -138,8 +137,8 @@ func TestALogSaysThatAnAuthorityRefuses(t *testing.T) {
 
 	for left, want := range map[time.Duration]string{45 * 24 * time.Hour: "", 25 * 24 * time.Hour: "", 10 * 24 * time.Hour: "is not renewed"} {
 		log.Reset()
-		w := worries{a: a}
-		w.about(&tls.Certificate{Leaf: &x509.Certificate{NotBefore: time.Now().Add(left - 90*24*time.Hour), NotAfter: time.Now().Add(left)}}, nil)
+		w := certWarner{a: a}
+		w.check(&tls.Certificate{Leaf: &x509.Certificate{NotBefore: time.Now().Add(left - 90*24*time.Hour), NotAfter: time.Now().Add(left)}}, nil)
 		if text := log.String(); (text == "") != (want == "") || !strings.Contains(text, want) {
 			t.Errorf("%s before its end, it says %q", left, text)
 		}

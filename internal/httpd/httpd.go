@@ -1,5 +1,5 @@
-// Package httpd is what all surfaces share of HTTP: the server with its time-outs, the middleware, and the one table
-// that turns a kind of error into a status. It knows no route.
+// Package httpd holds the HTTP code that all surfaces share: the server and its timeouts, the middleware, and the mapping from
+// error kinds to statuses. It knows no routes.
 package httpd
 
 import (
@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Status is the HTTP status of a kind of error.
+// Status returns the HTTP status for a kind of error.
 func Status(kind fleet.Kind) int {
 	switch kind {
 	case fleet.Invalid:
@@ -39,24 +39,24 @@ func Status(kind fleet.Kind) int {
 	return http.StatusInternalServerError
 }
 
-// Options of a server.
+// Options configures Serve.
 type Options struct {
 	Handler     http.Handler
 	Log         *slog.Logger
-	TLS         *tls.Config   // nil: plain HTTP, behind a proxy
-	StopTimeout time.Duration // how long running requests may take when it stops; 0 is 5 s
+	TLS         *tls.Config   // nil for plain HTTP behind a proxy
+	StopTimeout time.Duration // grace period for running requests; default 5 s
 }
 
-// Serve answers on l until ctx ends, then lets running requests finish.
+// Serve serves l until ctx ends, then lets running requests finish.
 func Serve(ctx context.Context, l net.Listener, o Options) error {
 	server := &http.Server{
 		Handler:           Recover(o.Log, Secure(o.Handler)),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
-		TLSConfig:         o.TLS.Clone(), // the server adds to it, and another one may use it too
+		TLSConfig:         o.TLS.Clone(), // the server modifies it, and it may be shared
 		ErrorLog:          slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
-		// Streams end when the program does.
+		// Cancel streams on shutdown.
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	done := make(chan error, 1)
@@ -91,13 +91,13 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 	return nil
 }
 
-// Recover turns a panic of a handler into a 500 and a log line with its stack.
+// Recover turns a handler's panic into a 500 response and logs the stack.
 func Recover(log *slog.Logger, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			p := recover()
 			if p == http.ErrAbortHandler {
-				panic(p) // for net/http: it cuts the connection, so that a part is not taken for the whole
+				panic(p) // net/http drops the connection, so a partial body is not mistaken for a whole one
 			}
 			if p != nil {
 				log.Error("panic in a request", "path", r.URL.Path, "panic", p, "stack", string(debug.Stack()))
@@ -108,7 +108,7 @@ func Recover(log *slog.Logger, next http.Handler) http.Handler {
 	})
 }
 
-// Secure sets the headers that browsers protect people by, and refuses requests that other sites forge.
+// Secure sets the browser security headers and rejects cross-site request forgery.
 func Secure(next http.Handler) http.Handler {
 	forged := http.NewCrossOriginProtection()
 	forged.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -116,7 +116,7 @@ func Secure(next http.Handler) http.Handler {
 			"If it was a page of Talos Manager, the proxy before it changes the Host header: it must hand on the one that the browser sent.", http.StatusForbidden)
 	}))
 	own := forged.Handler(next)
-	headers := map[string][]string{ // shared by all answers
+	headers := map[string][]string{ // shared by all responses
 		"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"},
 		"X-Content-Type-Options":  {"nosniff"},
 		"Referrer-Policy":         {"same-origin"},

@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-var quiet = slog.New(slog.DiscardHandler)
+var discardLog = slog.New(slog.DiscardHandler)
 
 func TestEveryKindOfErrorHasItsStatus(t *testing.T) {
 	seen := map[int]fleet.Kind{}
@@ -28,7 +28,7 @@ func TestEveryKindOfErrorHasItsStatus(t *testing.T) {
 }
 
 func TestAPanicIsOneFailedRequest(t *testing.T) {
-	h := Recover(quiet, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
+	h := Recover(discardLog, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
 	if w.Code != http.StatusInternalServerError || strings.Contains(w.Body.String(), "bug") {
@@ -76,7 +76,7 @@ func TestStoppingLetsARunningRequestEnd(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 
-	go func() { served <- Serve(ctx, l, Options{Handler: handler, Log: quiet}) }()
+	go func() { served <- Serve(ctx, l, Options{Handler: handler, Log: discardLog}) }()
 	answer := make(chan string, 1)
 	go func() {
 		resp, err := http.Get("http://" + l.Addr().String())

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Source is the address a request comes from: its peer, or if that is a proxy of ours, what the proxy says. What
-// stands in X-Forwarded-For before the first hop that is not ours is anybody's word, and not read.
-func Source(r *http.Request, proxies []netip.Prefix) string {
+// ClientAddress returns the request's peer address or, behind a trusted proxy, the forwarded address. It ignores X-Forwarded-For
+// entries before the first untrusted hop, because anyone can forge them.
+func ClientAddress(r *http.Request, proxies []netip.Prefix) string {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		host = r.RemoteAddr

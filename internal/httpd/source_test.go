@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/httpd"
 )
 
-func TestSource(t *testing.T) {
+func TestClientAddress(t *testing.T) {
 	ours := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}
 	for _, tc := range []struct {
 		why, peer string
@@ -30,7 +30,7 @@ func TestSource(t *testing.T) {
 		for _, f := range tc.forwarded {
 			r.Header.Add("X-Forwarded-For", f)
 		}
-		if got := httpd.Source(r, ours); got != tc.want {
+		if got := httpd.ClientAddress(r, ours); got != tc.want {
 			t.Errorf("%s: got %s, want %s", tc.why, got, tc.want)
 		}
 	}
