@@ -213,7 +213,7 @@ func (a *App) newImageCache(ctx context.Context, o Options) (*imagecache.Cache, 
 	return imagecache.New(imagecache.Options{
 		Dir: filepath.Join(a.Settings.DataDir, "images"), MaxBytes: a.Settings.ImageCacheBytes, Client: &http.Client{Transport: t},
 		URL: a.Settings.URL, Key: []byte(key), Log: a.log,
-		Source: func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.Proxies) },
+		ClientAddr: func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.Proxies) },
 	}), nil
 }
 

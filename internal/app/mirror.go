@@ -66,9 +66,9 @@ func (a *App) newMirror(o Options) (m *mirror.Mirror, runCache func(context.Cont
 		return nil, nil, err
 	}
 	files := imagecache.New(imagecache.Options{
-		Dir: filepath.Join(dir, mirrorFilesDir), MaxBytes: s.MaxBytes, Client: m.Client(), Log: a.log, Source: func(r *http.Request) string { return httpd.ClientAddress(r, nil) },
-		Readers: 4096, Tries: 3, Setting: "mirror-size", Without: "switch the mirror off: nodes ask the registries themselves then",
-		BySum: true, Fetched: m.Fetched, Final: mirror.Silent,
+		Dir: filepath.Join(dir, mirrorFilesDir), MaxBytes: s.MaxBytes, Client: m.Client(), Log: a.log, ClientAddr: func(r *http.Request) string { return httpd.ClientAddress(r, nil) },
+		MaxReaders: 4096, MaxAttempts: 3, SizeSetting: "mirror-size", BypassHint: "switch the mirror off: nodes ask the registries themselves then",
+		KeyByChecksum: true, OnFetched: m.Fetched, IsPermanent: mirror.Silent,
 	})
 	m.Files = files
 	return m, files.Run, nil

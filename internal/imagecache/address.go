@@ -13,44 +13,44 @@ import (
 
 const (
 	keyDigits = 32
-	// Route is what machines ask for, as http.ServeMux takes it.
+	// Route is the http.ServeMux pattern at which servers download images.
 	Route = "GET /image/{signature}/{source...}"
 )
 
-// key names what is kept of a source. A checksum makes another file of it: one source may have had two.
-func (c *Cache) key(w wanted) string {
-	if c.BySum && w.sum != "" {
+// key returns the cache key of an image. It includes the checksum, because the content at one URL may change.
+func (c *Cache) key(w imageRef) string {
+	if c.KeyByChecksum && w.sum != "" {
 		w.source = ""
 	}
 	sum := sha256.Sum256([]byte(w.source + "\n" + strings.ToLower(w.sum)))
 	return hex.EncodeToString(sum[:])[:keyDigits]
 }
 
-// URL is where machines get an image from us. It holds the source, signed, so that every replica knows what is meant,
-// after a restart too, and so that nobody has other addresses fetched through us. Its last part is the file's name.
+// URL returns the address at which servers download an image from this cache. It ends in the file name. The URL contains the
+// signed source, so any replica can serve it, even after a restart, and clients cannot make the cache fetch other addresses.
 func (c *Cache) URL(source, sha256 string) string {
-	text := wanted{source, strings.ToLower(sha256)}.text()
+	text := imageRef{source, strings.ToLower(sha256)}.encodePath()
 	return c.Options.URL + "/image/" + c.sign(text) + "/" + text
 }
 
-// simple are sources that can stand in a path as they are; paths of URLs are not to be cleaned or escaped.
-var simple = regexp.MustCompile(`^(https?)://([A-Za-z0-9.:-]+/[A-Za-z0-9._~/-]+)$`)
+// plainURLPattern matches sources that can appear in a URL path without escaping.
+var plainURLPattern = regexp.MustCompile(`^(https?)://([A-Za-z0-9.:-]+/[A-Za-z0-9._~/-]+)$`)
 
-const coded = "base64"
+const base64Prefix = "base64"
 
-// text is an image as a path: legible where that is possible.
-func (w wanted) text() string {
-	m := simple.FindStringSubmatch(w.source)
+// encodePath encodes the image as a URL path, readable where possible.
+func (r imageRef) encodePath() string {
+	m := plainURLPattern.FindStringSubmatch(r.source)
 	if m == nil || path.Clean(m[2]) != m[2] {
-		return coded + "/" + base64.RawURLEncoding.EncodeToString([]byte(w.source+"\n"+w.sum)) + "/" + fileName(w.source)
+		return base64Prefix + "/" + base64.RawURLEncoding.EncodeToString([]byte(r.source+"\n"+r.sum)) + "/" + fileName(r.source)
 	}
-	return strings.TrimPrefix(w.sum+"/"+m[1]+"/"+m[2], "/")
+	return strings.TrimPrefix(r.sum+"/"+m[1]+"/"+m[2], "/")
 }
 
-// parse is the inverse of text.
-func parse(text string) (w wanted, ok bool) {
+// decodePath is the inverse of encodePath.
+func decodePath(text string) (w imageRef, ok bool) {
 	first, rest, _ := strings.Cut(text, "/")
-	if first == coded {
+	if first == base64Prefix {
 		middle, _, _ := strings.Cut(rest, "/")
 		plain, err := base64.RawURLEncoding.DecodeString(middle)
 		w.source, w.sum, ok = strings.Cut(string(plain), "\n")
@@ -64,7 +64,7 @@ func parse(text string) (w wanted, ok bool) {
 	return w, true
 }
 
-// fileName is the last part of an address: it tells the form of an image by its ending.
+// fileName returns the last element of a URL's path. Its extension identifies the image format.
 func fileName(source string) string {
 	u, err := url.Parse(source)
 	if err != nil {
@@ -74,11 +74,10 @@ func fileName(source string) string {
 	if name == "/" || name == "." {
 		name = "image"
 	}
-	return odd.ReplaceAllString(name, "_")
+	return unsafePathChars.ReplaceAllString(name, "_")
 }
 
-// odd is what would be escaped in a path.
-var odd = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
+var unsafePathChars = regexp.MustCompile(`[^A-Za-z0-9._-]+`)
 
 func (c *Cache) sign(text string) string {
 	mac := hmac.New(sha256.New, c.Key)
@@ -86,10 +85,10 @@ func (c *Cache) sign(text string) string {
 	return hex.EncodeToString(mac.Sum(nil))[:keyDigits]
 }
 
-// read gives back what URL was made of; false for what it did not make.
-func (c *Cache) read(signature, text string) (wanted, bool) {
+// decodeSignedPath verifies and decodes a path that URL made. It returns false for any other path.
+func (c *Cache) decodeSignedPath(signature, text string) (imageRef, bool) {
 	if !hmac.Equal([]byte(signature), []byte(c.sign(text))) {
-		return wanted{}, false
+		return imageRef{}, false
 	}
-	return parse(text)
+	return decodePath(text)
 }

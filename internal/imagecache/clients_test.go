@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// The rescue systems have curl and wget: what they do with a part they have must work with us, whole or still coming.
-func TestCurlAndWgetGoOnWithWhatTheyHave(t *testing.T) {
+// The rescue systems use curl and wget. Both must be able to resume a partial download, whether our copy is complete or not.
+func TestCurlAndWgetCanResume(t *testing.T) {
 	for _, tool := range [][]string{
 		{"curl", "-fsS", "-C", "-", "-O"},
 		{"wget", "-q", "--continue"},
@@ -25,15 +25,15 @@ func TestCurlAndWgetGoOnWithWhatTheyHave(t *testing.T) {
 				name += ", while it is fetched"
 			}
 			t.Run(name, func(t *testing.T) {
-				need(t, tool[0])
+				requireTool(t, tool[0])
 				o := newOrigin(t, 2_000_000)
-				c := start(t, t.TempDir())
-				address := c.Cache.URL(o.image(), "")
+				c := startCache(t, t.TempDir())
+				address := c.Cache.URL(o.imageURL(), "")
 				if still {
 					o.gate = make(chan struct{})
-					begun(t, address)
+					startReading(t, address)
 				} else {
-					c.has(t, o.image(), "", o.body)
+					c.assertServes(t, o.imageURL(), "", o.body)
 				}
 				here := t.TempDir()
 				file := filepath.Join(here, "metal-amd64.raw.zst")
@@ -42,8 +42,8 @@ func TestCurlAndWgetGoOnWithWhatTheyHave(t *testing.T) {
 				}
 				cmd := exec.Command(tool[0], append(tool[1:], address)...)
 				cmd.Dir = here
-				var said strings.Builder
-				cmd.Stderr = &said
+				var remoteMeta strings.Builder
+				cmd.Stderr = &remoteMeta
 				if err := cmd.Start(); err != nil {
 					t.Fatal(err)
 				}
@@ -51,7 +51,7 @@ func TestCurlAndWgetGoOnWithWhatTheyHave(t *testing.T) {
 					close(o.gate)
 				}
 				if err := cmd.Wait(); err != nil {
-					t.Fatalf("%v: %s", err, said.String())
+					t.Fatalf("%v: %s", err, remoteMeta.String())
 				}
 				got, err := os.ReadFile(file)
 				if err != nil || !bytes.Equal(got, o.body) {
@@ -62,15 +62,15 @@ func TestCurlAndWgetGoOnWithWhatTheyHave(t *testing.T) {
 	}
 }
 
-func need(t *testing.T, tool string) {
+func requireTool(t *testing.T, tool string) {
 	t.Helper()
 	if _, err := exec.LookPath(tool); err != nil {
 		skip.UnlessCI(t, "%v: install %s", err, tool)
 	}
 }
 
-// begun has somebody read the first bytes, so that the rest is still to come.
-func begun(t *testing.T, address string) {
+// startReading reads the first bytes of an image and leaves the connection open.
+func startReading(t *testing.T, address string) {
 	t.Helper()
 	resp, err := http.Get(address)
 	if err != nil {
@@ -83,11 +83,11 @@ func begun(t *testing.T, address string) {
 }
 
 func TestCurlSeesACutConnection(t *testing.T) {
-	need(t, "curl")
+	requireTool(t, "curl")
 	o := newOrigin(t, 2_000_000)
-	o.breaks = []int{900_000, 0, 0, 0, 0, 0, 0}
-	c := start(t, t.TempDir())
-	out, err := exec.Command("curl", "-fsS", "-o", filepath.Join(t.TempDir(), "f"), c.Cache.URL(o.image(), "")).CombinedOutput()
+	o.cutAfter = []int{900_000, 0, 0, 0, 0, 0, 0}
+	c := startCache(t, t.TempDir())
+	out, err := exec.Command("curl", "-fsS", "-o", filepath.Join(t.TempDir(), "f"), c.Cache.URL(o.imageURL(), "")).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "(18)") { // transfer closed with bytes remaining
 		t.Errorf("%v: %s", err, out)
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// String names an image for people.
-func (w wanted) String() string { return fleet.RedactURL(w.source) }
+// String returns the source URL in a form that is safe to display.
+func (r imageRef) String() string { return fleet.RedactURL(r.source) }
 
-// sourceError says why a source gave no more. What is our disk's fault stays so.
+// sourceError explains why reading from the source failed. Errors of the local disk pass through unchanged.
 func (d *download) sourceError(ctx context.Context, err error) error {
 	if e, ok := errors.AsType[*fleet.Error](err); ok {
 		return e
@@ -24,17 +24,17 @@ func (d *download) sourceError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
-	return unreachable(d.want, err)
+	return unreachableError(d.ref, err)
 }
 
-func unreachable(w wanted, err error) error {
-	if e, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
+func unreachableError(w imageRef, err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok { // its text contains the full URL
 		err = e.Err
 	}
 	return fleet.Errorf(fleet.Unavailable, "fetch image %s: %w", w, err).WithHint("check that this machine reaches it, or try again later")
 }
 
-func statusError(w wanted, resp *http.Response) error {
+func statusError(w imageRef, resp *http.Response) error {
 	kind, hint := fleet.Unavailable, "try again later"
 	switch code := resp.StatusCode; {
 	case code == http.StatusNotFound || code == http.StatusGone:
@@ -48,30 +48,30 @@ func statusError(w wanted, resp *http.Response) error {
 	return fleet.Errorf(kind, "fetch image %s: its server answers %s", w, resp.Status).WithHint("%s", hint)
 }
 
-// diskError is a failure of our own disk. Trying again at once does not help. Nil stays nil.
+// diskError wraps a failure of the local disk, which an immediate retry does not fix. It returns nil for nil.
 func (d *download) diskError(err error) error {
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
-		return d.cache.full(d.want, d.n, d.facts.Size)
+		return d.cache.diskFullError(d.ref, d.offset, d.meta.Size)
 	}
-	return fleet.Errorf(fleet.Internal, "keep image %s: %w", d.want, err).WithHint("check %s on the machine of talos-manager", d.cache.Dir)
+	return fleet.Errorf(fleet.Internal, "keep image %s: %w", d.ref, err).WithHint("check %s on the machine of talos-manager", d.cache.Dir)
 }
 
-func (c *Cache) full(w wanted, n, size int64) error {
-	return fleet.Errorf(fleet.Exhausted, "no space left in %s for image %s: %s of %s are there", c.Dir, w, bytesText(n), bytesText(size)).
-		WithHint("make room on that disk, or %s", c.Without)
+func (c *Cache) diskFullError(w imageRef, n, size int64) error {
+	return fleet.Errorf(fleet.Exhausted, "no space left in %s for image %s: %s of %s are there", c.Dir, w, formatBytes(n), formatBytes(size)).
+		WithHint("make room on that disk, or %s", c.BypassHint)
 }
 
-// noRoom is for a disk that is not full yet: something else needs the rest.
-func (c *Cache) noRoom(w wanted, size int64) error {
+// reservedSpaceError reports that the disk is not full, but its remaining space is reserved.
+func (c *Cache) reservedSpaceError(w imageRef, size int64) error {
 	return fleet.Errorf(fleet.Exhausted, "no space left in %s for image %s: it has %s, and %s stay free for the database, backups and logs",
-		c.Dir, w, bytesText(size), bytesText(least)).
-		WithHint("make room on that disk, or %s", c.Without)
+		c.Dir, w, formatBytes(size), formatBytes(minFreeBytes)).
+		WithHint("make room on that disk, or %s", c.BypassHint)
 }
 
-func (c *Cache) tooLarge(w wanted, size int64) error {
-	return fleet.Errorf(fleet.Exhausted, "image %s does not fit: it has %s, all images together may have %s", w, bytesText(size), bytesText(c.MaxBytes)).
-		WithHint("raise the setting %s, or %s", c.Setting, c.Without)
+func (c *Cache) tooLargeError(w imageRef, size int64) error {
+	return fleet.Errorf(fleet.Exhausted, "image %s does not fit: it has %s, all images together may have %s", w, formatBytes(size), formatBytes(c.MaxBytes)).
+		WithHint("raise the setting %s, or %s", c.SizeSetting, c.BypassHint)
 }

@@ -21,110 +21,109 @@ import (
 )
 
 const (
-	block     = 256 << 10
-	syncEvery = 32 << 20 // bytes, or some seconds
-	syncAfter = 5 * time.Second
+	copyBufferSize = 256 << 10
+	syncBytes      = 32 << 20 // or syncInterval, whichever comes first
+	syncInterval   = 5 * time.Second
 )
 
-// errChanged says that a source has another file than the one that was begun.
+// errChanged means that the source replaced the file during the download.
 var errChanged = errors.New("the file was replaced while it was being fetched")
 
-// download is the work on one image.
+// download is the state of fetching one image.
 type download struct {
 	*image
-	cache  *Cache
-	want   wanted
-	file   *os.File
-	hash   hash.Hash
-	n      int64 // bytes there
-	facts  facts
-	sure   bool // in this life the source has said that what we have is of its file
-	asked  bool // the source
-	synced time.Time
+	cache           *Cache
+	ref             imageRef
+	file            *os.File
+	hash            hash.Hash
+	offset          int64 // bytes written so far
+	meta            metadata
+	confirmed       bool // the source confirmed the partial file during this download
+	contactedSource bool
+	syncedAt        time.Time
 }
 
-// fetch makes an image whole, or says why it cannot.
+// fetch downloads an image and marks it complete, or records the error.
 func (c *Cache) fetch(ctx context.Context, img *image) {
 	begun := time.Now()
 	d := &download{image: img, cache: c, hash: sha256.New()}
 	img.mu.Lock()
-	d.want, d.facts = img.want, img.facts
+	d.ref, d.meta = img.ref, img.meta
 	img.mu.Unlock()
 	err := d.run(ctx)
-	log := c.Log.With("image", d.want.String())
+	log := c.Log.With("image", d.ref.String())
 	if err == nil {
-		log.Log(ctx, c.level(), "image is in the cache", "bytes", d.facts.Size, "sha256", d.facts.SHA256, "took", time.Since(begun).Round(time.Millisecond))
-		img.finish()
-		if c.Fetched != nil && d.asked {
-			c.Fetched(d.want.source, d.facts.Size)
+		log.Log(ctx, c.logLevel(), "image is in the cache", "bytes", d.meta.Size, "sha256", d.meta.SHA256, "took", time.Since(begun).Round(time.Millisecond))
+		img.markComplete()
+		if c.OnFetched != nil && d.contactedSource {
+			c.OnFetched(d.ref.source, d.meta.Size)
 		}
 		return
 	}
 	if ctx.Err() == nil {
-		log.Warn("image not fetched", "bytes", d.n, "error", err)
+		log.Warn("image not fetched", "bytes", d.offset, "error", err)
 	}
-	img.stop(err)
+	img.markFailed(err)
 	if errors.Is(err, errChanged) || fleet.KindOf(err) == fleet.Refused {
 		c.drop(img)
 	}
 }
 
-// level is that of what happens to each image.
-func (c *Cache) level() slog.Level {
-	if c.BySum { // there are thousands of them
+// logLevel returns the level for messages about single images.
+func (c *Cache) logLevel() slog.Level {
+	if c.KeyByChecksum { // such a cache has thousands of files
 		return slog.LevelDebug
 	}
 	return slog.LevelInfo
 }
 
 func (d *download) run(ctx context.Context) (err error) {
-	if d.kept {
-		if d.prove() == nil {
+	if d.unverified {
+		if d.verifyExisting() == nil {
 			return nil
 		}
-		if err := d.begin(); err != nil {
+		if err := d.reset(); err != nil {
 			return err
 		}
 	}
 
-	if err := os.MkdirAll(d.cache.Dir, 0o700); err != nil { // somebody may have deleted it
+	if err := os.MkdirAll(d.cache.Dir, 0o700); err != nil { // it may have been deleted
 		return d.diskError(err)
 	}
 	if d.file, err = d.open(); err != nil {
 		return d.diskError(err)
 	}
-	if err := d.goOn(); err != nil {
+	if err := d.resumePartial(); err != nil {
 		return d.diskError(err)
 	}
 
 	for failed := 0; ; failed++ {
-		before := d.n
+		before := d.offset
 		err := d.attempt(ctx)
-		if err == nil || !d.cache.temporary(err) || ctx.Err() != nil {
+		if err == nil || !d.cache.isRetryable(err) || ctx.Err() != nil {
 			return err
 		}
-		if d.n > before {
+		if d.offset > before {
 			failed = 0
 		}
-		if failed+1 >= d.cache.times.tries {
+		if failed+1 >= d.cache.timings.maxAttempts {
 			return err
 		}
-		d.cache.Log.Info("fetching an image goes on", "image", d.want.String(), "bytes", d.n, "error", err)
+		d.cache.Log.Info("fetching an image goes on", "image", d.ref.String(), "bytes", d.offset, "error", err)
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
-		case <-time.After(d.cache.times.backoff << min(failed, 4)):
+		case <-time.After(d.cache.timings.backoff << min(failed, 4)):
 		}
 	}
 }
 
-// temporary says that trying again may help.
-func (c *Cache) temporary(err error) bool {
-	return !errors.Is(err, errChanged) && fleet.KindOf(err) == fleet.Unavailable && (c.Final == nil || !c.Final(err))
+func (c *Cache) isRetryable(err error) bool {
+	return !errors.Is(err, errChanged) && fleet.KindOf(err) == fleet.Unavailable && (c.IsPermanent == nil || !c.IsPermanent(err))
 }
 
-// prove reads a file of an earlier run: it may have been cut by a power failure, or by somebody.
-func (d *download) prove() error {
+// verifyExisting checks the checksum of a file from an earlier run. A power failure or a user may have truncated it.
+func (d *download) verifyExisting() error {
 	file, err := d.open()
 	if err != nil {
 		return err
@@ -132,31 +131,31 @@ func (d *download) prove() error {
 	if _, err := io.Copy(d.hash, file); err != nil {
 		return err
 	}
-	if got := hex.EncodeToString(d.hash.Sum(nil)); got != d.facts.SHA256 {
-		d.cache.Log.Warn("an image on disk is not what it was", "image", d.want.String(), "sha256", got)
+	if got := hex.EncodeToString(d.hash.Sum(nil)); got != d.meta.SHA256 {
+		d.cache.Log.Warn("an image on disk is not what it was", "image", d.ref.String(), "sha256", got)
 		return errChanged
 	}
 	return nil
 }
 
-// begin throws away what there is. Nobody reads it yet.
-func (d *download) begin() error {
+// reset discards what was downloaded. No reader may have started yet.
+func (d *download) reset() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.image.file != nil && d.kept {
+	if d.image.file != nil && d.unverified {
 		d.image.file.Close()
 		d.image.file = nil
 	}
-	d.kept = false
+	d.unverified = false
 	d.hash.Reset()
-	d.n, d.facts, d.image.facts = 0, facts{Size: -1}, facts{Size: -1}
+	d.offset, d.meta, d.image.meta = 0, metadata{Size: -1}, metadata{Size: -1}
 	if err := d.remove(); err != nil {
 		return err
 	}
 	if d.file == nil {
 		return nil
 	}
-	file, err := os.OpenFile(d.part(), os.O_RDWR|os.O_CREATE, 0o600)
+	file, err := os.OpenFile(d.partialPath(), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
@@ -165,74 +164,74 @@ func (d *download) begin() error {
 	return nil
 }
 
-// goOn takes up the part that is there, as far as it is surely on disk.
-func (d *download) goOn() error {
+// resumePartial truncates the partial file to the bytes that are safely on disk, and hashes them.
+func (d *download) resumePartial() error {
 	info, err := d.file.Stat()
 	if err != nil {
 		return err
 	}
-	d.n = min(info.Size(), d.facts.Synced)
-	if d.shown { // of this run of the program: no power has failed
-		d.n = info.Size()
+	d.offset = min(info.Size(), d.meta.Synced)
+	if d.exposed { // written by this process, so no power failure since
+		d.offset = info.Size()
 	}
 	d.hash.Reset()
-	if err := d.file.Truncate(d.n); err != nil {
+	if err := d.file.Truncate(d.offset); err != nil {
 		return err
 	}
-	_, err = io.Copy(d.hash, io.NewSectionReader(d.file, 0, d.n))
+	_, err = io.Copy(d.hash, io.NewSectionReader(d.file, 0, d.offset))
 	return err
 }
 
-// attempt is one request to the source.
+// attempt makes one request to the source and stores the response.
 func (d *download) attempt(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	stall := time.AfterFunc(d.cache.times.stall, func() {
-		cancel(fleet.Errorf(fleet.Unavailable, "nothing came for %s", d.cache.times.stall))
+	stall := time.AfterFunc(d.cache.timings.stallTimeout, func() {
+		cancel(fleet.Errorf(fleet.Unavailable, "nothing came for %s", d.cache.timings.stallTimeout))
 	})
 	defer stall.Stop()
-	resp, err := d.ask(ctx)
+	resp, err := d.sendRequest(ctx)
 	if err != nil {
 		return d.sourceError(ctx, err)
 	}
 	defer resp.Body.Close()
-	body := &watched{resp.Body, func() { stall.Reset(d.cache.times.stall) }}
-	if err := d.judge(resp, body); err != nil {
+	body := &progressReader{resp.Body, func() { stall.Reset(d.cache.timings.stallTimeout) }}
+	if err := d.checkResponse(resp, body); err != nil {
 		return d.sourceError(ctx, err)
 	}
-	if err := d.copy(body); err != nil {
+	if err := d.copyBody(body); err != nil {
 		return d.sourceError(ctx, err)
 	}
-	if d.facts.Size >= 0 && d.n < d.facts.Size {
+	if d.meta.Size >= 0 && d.offset < d.meta.Size {
 		return d.sourceError(ctx, io.ErrUnexpectedEOF)
 	}
-	return d.end()
+	return d.commit()
 }
 
-// watched is a body that tells when something comes.
-type watched struct {
-	body io.Reader
-	came func()
+// progressReader calls onProgress whenever it reads some bytes.
+type progressReader struct {
+	body       io.Reader
+	onProgress func()
 }
 
-// Read reads.
-func (w *watched) Read(p []byte) (int, error) {
-	n, err := w.body.Read(p)
+// Read implements io.Reader.
+func (r *progressReader) Read(p []byte) (int, error) {
+	n, err := r.body.Read(p)
 	if n > 0 {
-		w.came()
+		r.onProgress()
 	}
 	return n, err
 }
 
-func (d *download) ask(ctx context.Context) (*http.Response, error) {
-	d.asked = true
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.want.source, nil)
+func (d *download) sendRequest(ctx context.Context) (*http.Response, error) {
+	d.contactedSource = true
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, d.ref.source, nil)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Accept-Encoding", "identity") // or lengths and ranges are of something else
-	if since := d.facts.ifRange(); d.n > 0 && (since != "" || d.want.sum != "") {
-		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", d.n))
+	req.Header.Set("Accept-Encoding", "identity") // otherwise lengths and ranges refer to compressed data
+	if since := d.meta.ifRange(); d.offset > 0 && (since != "" || d.ref.sum != "") {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
 		if since != "" {
 			req.Header.Set("If-Range", since)
 		}
@@ -240,111 +239,111 @@ func (d *download) ask(ctx context.Context) (*http.Response, error) {
 	return d.cache.Client.Do(req)
 }
 
-// judge reads what the source says of its file, and makes d.n the place that the body begins at.
-func (d *download) judge(resp *http.Response, body io.Reader) error {
-	said := facts{Size: resp.ContentLength, ETag: resp.Header.Get("ETag"), Modified: resp.Header.Get("Last-Modified")}
-	from, size, ok := contentRange(resp.Header.Get("Content-Range"))
+// checkResponse compares the response with the partial file. On success, the rest of the body belongs at d.offset.
+func (d *download) checkResponse(resp *http.Response, body io.Reader) error {
+	remoteMeta := metadata{Size: resp.ContentLength, ETag: resp.Header.Get("ETag"), Modified: resp.Header.Get("Last-Modified")}
+	from, size, ok := parseContentRange(resp.Header.Get("Content-Range"))
 	switch resp.StatusCode {
 	case http.StatusPartialContent:
-		said.Size = size
-		if ok && from == d.n && size >= 0 && d.facts.same(said) {
-			return d.agreed()
+		remoteMeta.Size = size
+		if ok && from == d.offset && size >= 0 && d.meta.matches(remoteMeta) {
+			return d.admitReaders()
 		}
-		return d.other()
+		return d.restartOnMismatch()
 	case http.StatusRequestedRangeNotSatisfiable:
-		if size == d.n && size == d.facts.Size {
-			return d.agreed() // the body, an error page, is not read: nothing is missing
+		if size == d.offset && size == d.meta.Size {
+			return d.admitReaders() // nothing is missing, so the error page is never read
 		}
-		return d.other()
+		return d.restartOnMismatch()
 	case http.StatusOK:
-		return d.judgeWhole(resp, body, said)
+		return d.checkFullResponse(resp, body, remoteMeta)
 	}
-	return statusError(d.want, resp)
+	return statusError(d.ref, resp)
 }
 
-// judgeWhole judges an answer with the whole file: of a source that knows no ranges, or gave nothing to ask them by.
-func (d *download) judgeWhole(resp *http.Response, body io.Reader, said facts) error {
-	if (d.n > 0 || d.shown) && d.facts.same(said) {
-		if again, err := d.again(body); again || err != nil {
+// checkFullResponse handles a response with the whole file. The source may not support ranges, or may have sent no validator for If-Range.
+func (d *download) checkFullResponse(resp *http.Response, body io.Reader, remoteMeta metadata) error {
+	if (d.offset > 0 || d.exposed) && d.meta.matches(remoteMeta) {
+		if same, err := d.matchesPrefix(body); same || err != nil {
 			return err
 		}
-		return d.other()
+		return d.restartOnMismatch()
 	}
-	if d.n > 0 || d.shown {
-		if err := d.replaced(); err != nil {
+	if d.offset > 0 || d.exposed {
+		if err := d.resetIfUnread(); err != nil {
 			return err
 		}
 	}
-	if said.Size < 0 && d.want.sum == "" && resp.ProtoMajor == 1 && len(resp.TransferEncoding) == 0 {
-		return fleet.Errorf(fleet.Invalid, "image %s: its server does not say how long it is", d.want).
+	if remoteMeta.Size < 0 && d.ref.sum == "" && resp.ProtoMajor == 1 && len(resp.TransferEncoding) == 0 {
+		return fleet.Errorf(fleet.Invalid, "image %s: its server does not say how long it is", d.ref).
 			WithHint("give its checksum (--image-sha256), or put it on another server")
 	}
-	return d.first(said)
+	return d.startFromBeginning(remoteMeta)
 }
 
-// again reads what we have once more, and says whether it is the same.
-func (d *download) again(body io.Reader) (bool, error) {
+// matchesPrefix consumes the first d.offset bytes of body and reports whether they equal the partial file.
+func (d *download) matchesPrefix(body io.Reader) (bool, error) {
 	sum := sha256.New()
-	if _, err := io.CopyN(sum, body, d.n); err != nil {
+	if _, err := io.CopyN(sum, body, d.offset); err != nil {
 		return false, err
 	}
 	if !bytes.Equal(sum.Sum(nil), d.hash.Sum(nil)) {
 		return false, nil
 	}
-	return true, d.agreed()
+	return true, d.admitReaders()
 }
 
-// other is a range that is none of what we have: the file is another one, or the source cannot do ranges well.
-func (d *download) other() error {
-	if err := d.replaced(); err != nil {
+// restartOnMismatch handles a response that does not continue the partial file: the file changed, or the source mishandles
+// ranges. It always returns an error, which is retryable if no reader has started.
+func (d *download) restartOnMismatch() error {
+	if err := d.resetIfUnread(); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Unavailable, "image %s: it is fetched from its beginning again", d.want)
+	return fleet.Errorf(fleet.Unavailable, "image %s: it is fetched from its beginning again", d.ref)
 }
 
-// replaced begins anew if nobody has read anything yet.
-func (d *download) replaced() error {
-	if d.shown {
-		return fmt.Errorf("image %s: %w", d.want, errChanged)
+// resetIfUnread discards the partial file. It returns errChanged if readers have already started.
+func (d *download) resetIfUnread() error {
+	if d.exposed {
+		return fmt.Errorf("image %s: %w", d.ref, errChanged)
 	}
-	return d.diskError(d.begin())
+	return d.diskError(d.reset())
 }
 
-// first takes the facts of a file that is fetched from its beginning.
-func (d *download) first(said facts) error {
-	if said.Size == 0 {
-		return fleet.Errorf(fleet.Refused, "image %s is empty", d.want)
+// startFromBeginning adopts the source's metadata for a download from byte 0.
+func (d *download) startFromBeginning(remoteMeta metadata) error {
+	if remoteMeta.Size == 0 {
+		return fleet.Errorf(fleet.Refused, "image %s is empty", d.ref)
 	}
-	d.n = 0
+	d.offset = 0
 	d.hash.Reset()
-	said.Mark = said.mark(d.key)
-	d.facts = said
-	return d.agreed()
+	remoteMeta.LocalETag = remoteMeta.newLocalETag(d.key)
+	d.meta = remoteMeta
+	return d.admitReaders()
 }
 
-// agreed lets readers begin.
-func (d *download) agreed() error {
-	if err := d.room(); err != nil {
+// admitReaders makes room for the image and lets readers start.
+func (d *download) admitReaders() error {
+	if err := d.ensureSpace(); err != nil {
 		return err
 	}
-	if _, err := d.file.Seek(d.n, io.SeekStart); err != nil {
+	if _, err := d.file.Seek(d.offset, io.SeekStart); err != nil {
 		return d.diskError(err)
 	}
-	if !d.sure {
-		d.sure = true
+	if !d.confirmed {
+		d.confirmed = true
 		if err := d.sync(); err != nil {
 			return d.diskError(err)
 		}
 	}
-	d.came(d.n, d.facts)
+	d.publishProgress(d.offset, d.meta)
 	return nil
 }
 
-// copy takes what comes.
-func (d *download) copy(body io.Reader) error {
-	buf := make([]byte, block)
-	if d.facts.Size >= 0 {
-		body = io.LimitReader(body, d.facts.Size-d.n)
+func (d *download) copyBody(body io.Reader) error {
+	buf := make([]byte, copyBufferSize)
+	if d.meta.Size >= 0 {
+		body = io.LimitReader(body, d.meta.Size-d.offset)
 	}
 	for {
 		n, err := body.Read(buf)
@@ -369,55 +368,55 @@ func (d *download) write(p []byte) error {
 		if err == nil {
 			continue
 		}
-		if !errors.Is(err, syscall.ENOSPC) || !d.cache.giveUpOne() {
+		if !errors.Is(err, syscall.ENOSPC) || !d.cache.tryEvictOne() {
 			return d.diskError(err)
 		}
 	}
 	d.hash.Write(p)
-	d.n += int64(len(p))
-	if d.n-d.facts.Synced >= syncEvery || time.Since(d.synced) > syncAfter {
+	d.offset += int64(len(p))
+	if d.offset-d.meta.Synced >= syncBytes || time.Since(d.syncedAt) > syncInterval {
 		if err := d.sync(); err != nil {
 			return d.diskError(err)
 		}
-		if d.facts.Size < 0 { // nobody knows how much comes
-			if err := d.room(); err != nil {
+		if d.meta.Size < 0 { // the final size is unknown
+			if err := d.ensureSpace(); err != nil {
 				return err
 			}
 		}
 	}
-	d.came(d.n, d.facts)
+	d.publishProgress(d.offset, d.meta)
 	return nil
 }
 
-// sync notes how much is surely on disk.
+// sync flushes the file and records how many bytes are safely on disk.
 func (d *download) sync() error {
-	d.synced = time.Now()
+	d.syncedAt = time.Now()
 	if err := d.file.Sync(); err != nil {
 		return err
 	}
-	d.facts.Synced = d.n
-	return d.keep(d.facts)
+	d.meta.Synced = d.offset
+	return d.saveMetadata(d.meta)
 }
 
-// end proves the whole and gives it its name.
-func (d *download) end() error {
-	d.facts.SHA256, d.facts.Size = hex.EncodeToString(d.hash.Sum(nil)), d.n
-	if d.want.sum != "" && !strings.EqualFold(d.want.sum, d.facts.SHA256) {
-		return fleet.Errorf(fleet.Refused, "image %s has checksum %s, expected was %s", d.want, d.facts.SHA256, d.want.sum).
+// commit verifies the checksum and renames the file to its final name.
+func (d *download) commit() error {
+	d.meta.SHA256, d.meta.Size = hex.EncodeToString(d.hash.Sum(nil)), d.offset
+	if d.ref.sum != "" && !strings.EqualFold(d.ref.sum, d.meta.SHA256) {
+		return fleet.Errorf(fleet.Refused, "image %s has checksum %s, expected was %s", d.ref, d.meta.SHA256, d.ref.sum).
 			WithHint("check the checksum that was given, or whether the file was replaced")
 	}
-	if err := d.room(); err != nil { // its length may not have been known before
+	if err := d.ensureSpace(); err != nil { // the size may have been unknown until now
 		return err
 	}
 	if err := d.sync(); err != nil {
 		return d.diskError(err)
 	}
-	d.came(d.n, d.facts)
-	return d.diskError(os.Rename(d.part(), d.final()))
+	d.publishProgress(d.offset, d.meta)
+	return d.diskError(os.Rename(d.partialPath(), d.finalPath()))
 }
 
-// contentRange reads "bytes 5-9/10" and "bytes */10"; size is -1 if it is not said.
-func contentRange(text string) (from, size int64, ok bool) {
+// parseContentRange parses "bytes 5-9/10" and "bytes */10". size is -1 if the header has none.
+func parseContentRange(text string) (from, size int64, ok bool) {
 	text, ok = strings.CutPrefix(text, "bytes ")
 	span, total, slash := strings.Cut(text, "/")
 	size, err := strconv.ParseInt(total, 10, 64)

@@ -15,215 +15,216 @@ import (
 	"time"
 )
 
-// image is one file of a source.
+// image is one cached file.
 type image struct {
-	key  string // of source and checksum
-	base string // path of its files without what they end in
+	key      string // hash of source and checksum
+	basePath string // path of its files without the extension
 
-	mu      sync.Mutex
-	changed chan struct{} // closed when anything below has changed
-	later   *time.Timer   // will close it
-	want    wanted
-	facts   facts
-	known   bool  // its length is, and readers may begin
-	shown   bool  // readers have begun: it is not changed any more
-	have    int64 // bytes that readers may have
-	whole   bool
-	kept    bool // whole, an earlier run of the program said; to be proved
-	working bool // Run fetches it, or will
-	err     error
-	erred   time.Time
-	file    *os.File // open while held
-	holders int
-	used    time.Time
-	asked   time.Time // the source, whether it has another file now
-	asking  chan struct{}
+	mu             sync.Mutex
+	changed        chan struct{} // closed when a field below changes
+	notifyTimer    *time.Timer   // pending close of changed
+	ref            imageRef
+	meta           metadata
+	sizeKnown      bool  // readers may start
+	exposed        bool  // readers may have started, so the content must not change
+	available      int64 // bytes that readers may read
+	complete       bool
+	unverified     bool // completed by an earlier run, not yet checked
+	fetching       bool // Run is fetching it, or is about to
+	err            error
+	failedAt       time.Time
+	file           *os.File // open while refCount > 0
+	refCount       int
+	lastUsed       time.Time
+	revalidatedAt  time.Time // last check for a changed source
+	revalidateLock chan struct{}
 }
 
-// facts are what is known of a file, kept beside it.
-type facts struct {
-	Mark     string `json:"mark"` // names this copy: the ETag for machines
-	Size     int64  `json:"size"` // -1: the source does not say
-	ETag     string `json:"etag,omitempty"`
-	Modified string `json:"modified,omitempty"` // Last-Modified of the source
-	Synced   int64  `json:"synced,omitempty"`   // bytes that are on disk even if the power fails
-	SHA256   string `json:"sha256,omitempty"`   // of the whole file
+// metadata describes a cached file. It is stored next to the file.
+type metadata struct {
+	LocalETag string `json:"mark"` // identifies this copy to our clients
+	Size      int64  `json:"size"` // -1 if the source does not report it
+	ETag      string `json:"etag,omitempty"`
+	Modified  string `json:"modified,omitempty"` // Last-Modified of the source
+	Synced    int64  `json:"synced,omitempty"`   // bytes that survive a power failure
+	SHA256    string `json:"sha256,omitempty"`   // of the whole file
 }
 
-// same says that what a source tells of a file is of the same one, as far as it tells.
-func (f facts) same(o facts) bool {
-	if f.Size >= 0 && o.Size >= 0 && f.Size != o.Size {
+// matches reports whether f and o may describe the same file. Unknown values match anything.
+func (m metadata) matches(o metadata) bool {
+	if m.Size >= 0 && o.Size >= 0 && m.Size != o.Size {
 		return false
 	}
-	a, b := f.ifRange(), o.ifRange()
+	a, b := m.ifRange(), o.ifRange()
 	return a == b || a == "" || b == ""
 }
 
-// ifRange is what a source is asked by whether a file is still the same; "" if it gave nothing to go by. A weak ETag
-// promises no equal bytes (RFC 9110, 13.1.5).
-func (f facts) ifRange() string {
-	if f.ETag != "" && !strings.HasPrefix(f.ETag, "W/") {
-		return f.ETag
+// ifRange returns the validator for an If-Range header, or "" if the source sent none. A weak ETag does not guarantee equal
+// bytes (RFC 9110, 13.1.5).
+func (m metadata) ifRange() string {
+	if m.ETag != "" && !strings.HasPrefix(m.ETag, "W/") {
+		return m.ETag
 	}
-	return f.Modified
+	return m.Modified
 }
 
-// mark names a copy. What a source tells by a strong ETag is named alike on all replicas and after a restart.
-func (f facts) mark(key string) string {
-	if f.ETag == "" || strings.HasPrefix(f.ETag, "W/") {
+// newLocalETag returns an ETag for this copy. If the source has a strong ETag, the result is the same on all replicas and across
+// restarts. Otherwise it is random.
+func (m metadata) newLocalETag(key string) string {
+	if m.ETag == "" || strings.HasPrefix(m.ETag, "W/") {
 		return strings.ToLower(rand.Text())
 	}
-	sum := sha256.Sum256([]byte(key + "\n" + f.ETag))
+	sum := sha256.Sum256([]byte(key + "\n" + m.ETag))
 	return hex.EncodeToString(sum[:16])
 }
 
 func newImage(dir, key string) *image {
 	return &image{
-		key: key, base: filepath.Join(dir, key+"-"+strings.ToLower(rand.Text()[:8])), changed: make(chan struct{}),
-		facts: facts{Size: -1}, asking: make(chan struct{}, 1),
+		key: key, basePath: filepath.Join(dir, key+"-"+strings.ToLower(rand.Text()[:8])), changed: make(chan struct{}),
+		meta: metadata{Size: -1}, revalidateLock: make(chan struct{}, 1),
 	}
 }
 
-func (i *image) part() string    { return i.base + ".part" }
-func (i *image) final() string   { return i.base + ".image" }
-func (i *image) aside() string   { return i.base + ".json" }
-func (i *image) files() []string { return []string{i.part(), i.final(), i.aside()} }
+func (i *image) partialPath() string  { return i.basePath + ".part" }
+func (i *image) finalPath() string    { return i.basePath + ".image" }
+func (i *image) metadataPath() string { return i.basePath + ".json" }
+func (i *image) paths() []string      { return []string{i.partialPath(), i.finalPath(), i.metadataPath()} }
 
-// tell wakes who waits for a change. i.mu is held.
-func (i *image) tell() {
+// broadcastLocked wakes all goroutines that wait for a change. i.mu must be held.
+func (i *image) broadcastLocked() {
 	close(i.changed)
 	i.changed = make(chan struct{})
 }
 
-// hold keeps the image from being removed.
-func (i *image) hold(w wanted, now time.Time) {
+// retain protects the image from eviction until release is called.
+func (i *image) retain(w imageRef, now time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.want, i.used = w, now
-	i.holders++
+	i.ref, i.lastUsed = w, now
+	i.refCount++
 }
 
-func (i *image) letGo() error {
+func (i *image) release() error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.heldByOneLess()
+	return i.releaseLocked()
 }
 
-// heldByOneLess is letGo for who holds i.mu.
-func (i *image) heldByOneLess() error {
-	i.holders--
-	if i.holders > 0 || i.file == nil {
+func (i *image) releaseLocked() error {
+	i.refCount--
+	if i.refCount > 0 || i.file == nil {
 		return nil
 	}
 	file := i.file
 	i.file = nil
-	os.Chtimes(i.aside(), i.used, i.used) // for the next start; a replaced one has none
+	os.Chtimes(i.metadataPath(), i.lastUsed, i.lastUsed) // keeps the last use across restarts; a replaced image has no such file
 	return file.Close()
 }
 
-// start says that the image has to be fetched, and marks it as being so.
-func (i *image) start(forget time.Duration) bool {
+// tryStartFetch reports whether the image needs fetching, and if so marks it as being fetched.
+func (i *image) tryStartFetch(errorTTL time.Duration) bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if i.whole || i.working || i.err != nil && time.Since(i.erred) < forget {
+	if i.complete || i.fetching || i.err != nil && time.Since(i.failedAt) < errorTTL {
 		return false
 	}
-	i.working, i.err = true, nil
-	i.holders++ // Run's
+	i.fetching, i.err = true, nil
+	i.refCount++ // held by Run
 	return true
 }
 
-// stop ends the work on an image, with the reason why it is not whole.
-func (i *image) stop(err error) {
+// markFailed ends the fetch and passes err to waiting readers.
+func (i *image) markFailed(err error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.working, i.known, i.err, i.erred = false, false, err, time.Now()
-	i.tell()
-	i.heldByOneLess()
+	i.fetching, i.sizeKnown, i.err, i.failedAt = false, false, err, time.Now()
+	i.broadcastLocked()
+	i.releaseLocked()
 }
 
-// finish gives out the rest. Who has it finds the image let go: it may make way for the next at once.
-func (i *image) finish() {
+// markComplete makes the last byte available. It drops the fetch's reference under the same lock, so the image can be evicted as
+// soon as its readers finish.
+func (i *image) markComplete() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.working, i.whole, i.known = false, true, true
-	i.have, i.asked = i.facts.Size, time.Now()
-	i.tell()
-	i.heldByOneLess()
+	i.fetching, i.complete, i.sizeKnown = false, true, true
+	i.available, i.revalidatedAt = i.meta.Size, time.Now()
+	i.broadcastLocked()
+	i.releaseLocked()
 }
 
-// came says how much there is. The last byte is kept back until the whole was proved.
-func (i *image) came(n int64, f facts) {
+// publishProgress tells readers that n bytes are on disk. It withholds the last byte until the file is verified.
+func (i *image) publishProgress(n int64, f metadata) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.facts = f
+	i.meta = f
 	if f.Size < 0 {
 		return
 	}
-	known := i.known
-	i.known, i.shown, i.have = true, true, max(0, min(n, f.Size-1))
+	known := i.sizeKnown
+	i.sizeKnown, i.exposed, i.available = true, true, max(0, min(n, f.Size-1))
 	switch {
 	case !known:
-		i.tell()
-	case i.later == nil: // a hundred readers need not be woken for each packet
-		i.later = time.AfterFunc(gather, i.tellNow)
+		i.broadcastLocked()
+	case i.notifyTimer == nil: // avoid waking every reader for each packet
+		i.notifyTimer = time.AfterFunc(notifyDelay, i.broadcast)
 	}
 }
 
-const gather = 20 * time.Millisecond
+const notifyDelay = 20 * time.Millisecond
 
-func (i *image) tellNow() {
+func (i *image) broadcast() {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.later = nil
-	i.tell()
+	i.notifyTimer = nil
+	i.broadcastLocked()
 }
 
-// open opens its file, once for all who hold it.
+// open returns the image's file. All holders share one descriptor.
 func (i *image) open() (*os.File, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if i.file != nil {
 		return i.file, nil
 	}
-	name, flags := i.part(), os.O_RDWR|os.O_CREATE
-	if i.whole || i.kept {
-		name, flags = i.final(), os.O_RDONLY
+	name, flags := i.partialPath(), os.O_RDWR|os.O_CREATE
+	if i.complete || i.unverified {
+		name, flags = i.finalPath(), os.O_RDONLY
 	}
 	file, err := os.OpenFile(name, flags, 0o600)
 	i.file = file
 	return file, err
 }
 
-// lost says that somebody has deleted or cut the file of a whole image. One that was deleted while it is open is there for its readers.
-func (i *image) lost() bool {
+// isDamaged reports whether the file of a complete image was deleted or truncated. A deleted file that is still open remains
+// readable and does not count.
+func (i *image) isDamaged() bool {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if !i.whole {
+	if !i.complete {
 		return false
 	}
-	look := func() (os.FileInfo, error) { return os.Stat(i.final()) }
+	stat := func() (os.FileInfo, error) { return os.Stat(i.finalPath()) }
 	if i.file != nil {
-		look = i.file.Stat
+		stat = i.file.Stat
 	}
-	info, err := look()
-	return err != nil || info.Size() != i.facts.Size
+	info, err := stat()
+	return err != nil || info.Size() != i.meta.Size
 }
 
-// length waits until the length is known.
-func (i *image) length(ctx context.Context) (int64, error) {
-	return i.until(ctx, func() (int64, bool) { return i.facts.Size, i.known })
+func (i *image) waitForSize(ctx context.Context) (int64, error) {
+	return i.waitFor(ctx, func() (int64, bool) { return i.meta.Size, i.sizeKnown })
 }
 
-// beyond waits until there is more than n bytes, and says how much there is.
-func (i *image) beyond(ctx context.Context, n int64) (int64, error) {
-	return i.until(ctx, func() (int64, bool) { return i.have, i.have > n })
+// waitForMoreThan waits until more than n bytes are available and returns their number.
+func (i *image) waitForMoreThan(ctx context.Context, n int64) (int64, error) {
+	return i.waitFor(ctx, func() (int64, bool) { return i.available, i.available > n })
 }
 
-func (i *image) until(ctx context.Context, look func() (int64, bool)) (int64, error) {
+func (i *image) waitFor(ctx context.Context, check func() (int64, bool)) (int64, error) {
 	for {
 		i.mu.Lock()
-		n, ok := look()
+		n, ok := check()
 		err, changed := i.err, i.changed
 		i.mu.Unlock()
 		switch {
@@ -240,52 +241,51 @@ func (i *image) until(ctx context.Context, look func() (int64, bool)) (int64, er
 	}
 }
 
-// tag is the ETag for machines.
-func (i *image) tag() string {
+func (i *image) etag() string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return `"` + i.facts.Mark + `"`
+	return `"` + i.meta.LocalETag + `"`
 }
 
-// size is the room it takes, or will take if it is being fetched; idle says that it may be removed.
-func (i *image) size() (bytes int64, idle bool, used time.Time) {
+// usage returns the image's size on disk, or its expected size during a fetch. idle reports whether it may be evicted.
+func (i *image) usage() (bytes int64, idle bool, used time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	bytes = i.there()
-	if i.working {
-		bytes = max(bytes, i.facts.Size)
+	bytes = i.bytesOnDisk()
+	if i.fetching {
+		bytes = max(bytes, i.meta.Size)
 	}
-	return bytes, i.holders == 0, i.used
+	return bytes, i.refCount == 0, i.lastUsed
 }
 
-// there is how much of it is on disk. i.mu is held.
-func (i *image) there() int64 {
-	if i.whole || i.kept {
-		return i.facts.Size
+// bytesOnDisk must be called with i.mu held.
+func (i *image) bytesOnDisk() int64 {
+	if i.complete || i.unverified {
+		return i.meta.Size
 	}
-	return max(i.have, i.facts.Synced)
+	return max(i.available, i.meta.Synced)
 }
 
-// coming is how much room on the disk it will still take.
-func (i *image) coming() int64 {
+// pendingBytes returns how many bytes a running fetch has yet to write.
+func (i *image) pendingBytes() int64 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if !i.working {
+	if !i.fetching {
 		return 0
 	}
-	return max(i.facts.Size-i.there(), 0)
+	return max(i.meta.Size-i.bytesOnDisk(), 0)
 }
 
-// reserve has the image count with its size from now on.
+// reserve counts the image with its full size from now on.
 func (i *image) reserve(size int64) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.facts.Size = size
+	i.meta.Size = size
 }
 
 func (i *image) remove() error {
 	var errs []error
-	for _, name := range i.files() {
+	for _, name := range i.paths() {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
@@ -293,19 +293,18 @@ func (i *image) remove() error {
 	return errors.Join(errs...)
 }
 
-// keep writes the facts beside the file.
-func (i *image) keep(f facts) error {
+func (i *image) saveMetadata(f metadata) error {
 	text, err := json.Marshal(f)
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(i.aside()+".new", text, 0o600); err != nil {
+	if err := os.WriteFile(i.metadataPath()+".new", text, 0o600); err != nil {
 		return err
 	}
-	return os.Rename(i.aside()+".new", i.aside())
+	return os.Rename(i.metadataPath()+".new", i.metadataPath())
 }
 
-// load finds what earlier runs of the program left.
+// load indexes the files that earlier runs left in the directory.
 func (c *Cache) load() error {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return err
@@ -322,14 +321,14 @@ func (c *Cache) load() error {
 			continue
 		}
 		if img := c.loadImage(base); img != nil {
-			for _, f := range img.files() {
+			for _, f := range img.paths() {
 				known[filepath.Base(f)] = true
 			}
 		}
 	}
 
-	for _, n := range names { // what a killed program left half made
-		if ours(n.Name()) && !known[n.Name()] {
+	for _, n := range names { // remove the leftovers of a crash
+		if isCacheFile(n.Name()) && !known[n.Name()] {
 			if err := os.Remove(filepath.Join(c.Dir, n.Name())); err != nil {
 				return err
 			}
@@ -338,8 +337,8 @@ func (c *Cache) load() error {
 	return nil
 }
 
-// ours says that a file is named as ours are: a folder that was named by mistake loses nothing.
-func ours(name string) bool {
+// isCacheFile reports whether the cache could have created a file of this name. This protects other files if Dir is misconfigured.
+func isCacheFile(name string) bool {
 	base, _, _ := strings.Cut(name, ".")
 	key, _, ok := strings.Cut(base, "-")
 	_, err := hex.DecodeString(key)
@@ -352,17 +351,17 @@ func (c *Cache) loadImage(base string) *image {
 		return nil
 	}
 	img := newImage(c.Dir, key)
-	img.base = filepath.Join(c.Dir, base)
-	text, err := os.ReadFile(img.aside())
-	if err != nil || json.Unmarshal(text, &img.facts) != nil {
+	img.basePath = filepath.Join(c.Dir, base)
+	text, err := os.ReadFile(img.metadataPath())
+	if err != nil || json.Unmarshal(text, &img.meta) != nil {
 		return nil
 	}
-	if info, err := os.Stat(img.aside()); err == nil {
-		img.used = info.ModTime()
+	if info, err := os.Stat(img.metadataPath()); err == nil {
+		img.lastUsed = info.ModTime()
 	}
-	if info, err := os.Stat(img.final()); err == nil && img.facts.SHA256 != "" && info.Size() == img.facts.Size {
-		img.kept = true
-	} else if _, err := os.Stat(img.part()); err != nil {
+	if info, err := os.Stat(img.finalPath()); err == nil && img.meta.SHA256 != "" && info.Size() == img.meta.Size {
+		img.unverified = true
+	} else if _, err := os.Stat(img.partialPath()); err != nil {
 		return nil
 	}
 	c.images[key] = img

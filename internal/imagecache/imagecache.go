@@ -1,17 +1,17 @@
-// Package imagecache keeps disk images on the manager's disk and hands them to machines: each is fetched once,
-// whatever many ask, and served while it is still being fetched. A factory that is down, or a slow link to it, then
-// stops nobody.
+// Package imagecache stores disk images on the manager's disk and serves them to servers. Each image is fetched once, however
+// many servers request it, and is served while the download is still running. A factory that is down or slow then blocks no
+// install.
 //
-// An image is fetched by the goroutine of Run, not by a request. What came so far is a ".part" file; a cut link
-// or a restart of the program goes on from there if the source proves that it still has the same file. The last byte
-// is given out only after the length, and the checksum where it is known, are right:
+// Run fetches images, not the requests. A download goes to a ".part" file. It resumes after a broken connection or a restart if
+// the source confirms that the file is unchanged. The last byte is served only after the size, and the checksum if known, have
+// been verified:
 //
-//	idle -> fetching -> whole           readers follow from the moment the length is known
-//	  ^        |          | removed when room is needed and nobody reads, the longest unused first
+//	idle -> fetching -> complete   readers follow as soon as the size is known
+//	  ^        |          |        evicted when space is needed, least recently used first
 //	  +--------+----------+
 //
-// It is no proxy: it serves addresses that it signed itself, see URL. It refuses an image that would not fit, and one
-// whose source does not say where it ends.
+// The cache is not an open proxy: it serves only addresses that it signed, see URL. It rejects an image that does not fit, or
+// whose end it cannot detect.
 package imagecache
 
 import (
@@ -25,136 +25,135 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Options of a cache.
+// Options configure a Cache.
 type Options struct {
-	Dir      string // made if it is not there; nothing else may be in it
-	MaxBytes int64  // of all images together
-	// Client fetches; without a time-out of its own, for an image may take long.
+	Dir      string // created if missing; must contain nothing else
+	MaxBytes int64  // limit for all images together
+	// Client downloads the images. It should have no timeout, because a download can take long.
 	Client *http.Client
-	URL    string // of this program as machines reach it, without a slash at the end
-	Key    []byte // signs addresses; the same on all replicas
+	URL    string // our base URL as servers reach it, without a trailing slash
+	Key    []byte // signs URLs; the same on all replicas
 	Log    *slog.Logger
-	// Source names who asks, for the bound on connections.
-	Source func(*http.Request) string
-	// Readers is how many connections may read at once; 0 is a usual number.
-	Readers int
-	// Tries is how often a source is asked in a row that gives nothing; 0 is a usual number.
-	Tries int
-	// Final knows the errors of Client after which a source is not asked again for a file; nil: none are.
-	Final func(error) bool
-	// Setting is the one for MaxBytes, and Without what people can do who get no image: both for hints.
-	Setting, Without string
-	// BySum makes files with one checksum one file, whatever source they come from.
-	BySum bool
-	// Fetched hears of each file that has come whole from its source.
-	Fetched func(source string, bytes int64)
+	// ClientAddr identifies the client of a request, for the per-client connection limit.
+	ClientAddr func(*http.Request) string
+	// MaxReaders limits concurrent connections. 0 selects the default.
+	MaxReaders int
+	// MaxAttempts limits consecutive requests that make no progress. 0 selects the default.
+	MaxAttempts int
+	// IsPermanent reports whether an error of Client must not be retried. It may be nil.
+	IsPermanent func(error) bool
+	// SizeSetting names the setting behind MaxBytes. BypassHint describes how to work without the cache. Both appear in error hints.
+	SizeSetting, BypassHint string
+	// KeyByChecksum stores files with the same checksum once, whatever their source.
+	KeyByChecksum bool
+	// OnFetched, if set, is called for each completed download.
+	OnFetched func(source string, bytes int64)
 }
 
-// Cache is a folder of images.
+// Cache is a directory of downloaded images.
 type Cache struct {
 	Options
-	work  chan *image // to be fetched by Run
-	times times
-	free  func(dir string) (int64, bool) // bytes that the disk has left, where that can be asked
-	guard guard
+	fetchQueue chan *image // consumed by Run
+	timings    timings
+	freeSpace  func(dir string) (int64, bool) // free bytes on the disk, if the OS reports them
+	limiter    connLimiter
 
-	unusable error // why the folder is
+	dirErr error // why Dir is unusable
 
 	mu     sync.Mutex
-	images map[string]*image // by key; what was replaced is not here any more
+	images map[string]*image // by key; excludes replaced images
 }
 
-// times are how long things may take; tests are in a hurry.
-type times struct {
-	stall   time.Duration // without a byte
-	backoff time.Duration // after the first failure, then twice that
-	tries   int           // without a byte between them
-	forget  time.Duration // a failure is told again without trying
-	fresh   time.Duration // the source is not asked again whether it has another file now
-	check   time.Duration // for that question
-	write   time.Duration // for a reader to take some bytes
-	look    time.Duration // how often the room on the disk is looked at
-	kept    time.Duration // an image after its last use, unless the disk is nearly full
+// timings holds the timeouts and intervals. Tests shorten them.
+type timings struct {
+	stallTimeout       time.Duration // longest wait for a byte from the source
+	backoff            time.Duration // delay after the first failure; then doubles
+	maxAttempts        int           // consecutive attempts without progress
+	errorTTL           time.Duration // a failure is returned this long without a retry
+	revalidateInterval time.Duration // between checks for a changed source
+	revalidateTimeout  time.Duration
+	writeTimeout       time.Duration // for each write to a client
+	trimInterval       time.Duration // between checks of the free space
+	minRetention       time.Duration // after the last use, unless the disk is nearly full
 }
 
-// New opens the folder. Run must run for anything to be fetched. A folder that cannot be used is said to who asks for
-// an image: everything else works without it.
+// New opens the cache in o.Dir. Nothing is fetched until Run is called. If the directory is unusable, requests for images return
+// the error, so the rest of the program still works.
 func New(o Options) *Cache {
-	if o.Source == nil {
-		o.Source = func(r *http.Request) string { return r.RemoteAddr }
+	if o.ClientAddr == nil {
+		o.ClientAddr = func(r *http.Request) string { return r.RemoteAddr }
 	}
-	o.Readers = cmp.Or(o.Readers, maxReaders)
-	o.Setting, o.Without = cmp.Or(o.Setting, "image-cache-size"), cmp.Or(o.Without, "install without --via-manager")
+	o.MaxReaders = cmp.Or(o.MaxReaders, maxReaders)
+	o.SizeSetting, o.BypassHint = cmp.Or(o.SizeSetting, "image-cache-size"), cmp.Or(o.BypassHint, "install without --via-manager")
 	c := &Cache{
-		Options: o, work: make(chan *image, 256), images: map[string]*image{}, free: freeBytes, guard: guard{most: o.Readers, sources: map[string]int{}},
-		times: times{
-			stall: time.Minute, backoff: time.Second, tries: cmp.Or(o.Tries, 6), forget: 10 * time.Second,
-			fresh: time.Minute, check: 10 * time.Second, write: 2 * time.Minute, look: 10 * time.Second, kept: time.Hour,
+		Options: o, fetchQueue: make(chan *image, 256), images: map[string]*image{}, freeSpace: freeBytes, limiter: connLimiter{maxTotal: o.MaxReaders, perClient: map[string]int{}},
+		timings: timings{
+			stallTimeout: time.Minute, backoff: time.Second, maxAttempts: cmp.Or(o.MaxAttempts, 6), errorTTL: 10 * time.Second,
+			revalidateInterval: time.Minute, revalidateTimeout: 10 * time.Second, writeTimeout: 2 * time.Minute, trimInterval: 10 * time.Second, minRetention: time.Hour,
 		},
 	}
 	if err := c.load(); err != nil {
-		c.unusable = fleet.Errorf(fleet.Invalid, "no images can be kept: %w", err).
-			WithHint("make %s a folder that this program can write to, or %s", o.Dir, o.Without)
+		c.dirErr = fleet.Errorf(fleet.Invalid, "no images can be kept: %w", err).
+			WithHint("make %s a folder that this program can write to, or %s", o.Dir, o.BypassHint)
 		c.Log.Warn("no images can be kept", "error", err)
 	}
 	return c
 }
 
-// Run fetches what is asked for until ctx ends, and has images go when others need the room on the disk.
+// Run fetches requested images until ctx is done. It also evicts images when disk space runs low.
 func (c *Cache) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	look := time.NewTicker(c.times.look)
-	defer look.Stop()
-	c.trim() // there may be less room than in the last run
+	ticker := time.NewTicker(c.timings.trimInterval)
+	defer ticker.Stop()
+	c.trim() // there may be less space than in the last run
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 			c.trim()
-		case img := <-c.work:
+		case img := <-c.fetchQueue:
 			running.Go(func() { c.fetch(ctx, img) })
 		}
 	}
 }
 
-// Prepare begins to fetch an image, if it is not there, and returns when its source has said that it has it and there
-// is room for it. sha256 is of the file, hex; "" if unknown. A source that does not answer stops nobody who has the
-// image already.
+// Prepare starts fetching an image unless it is cached. It returns once the source has confirmed the image and there is space
+// for it. sha256 is the file's checksum in hex, or "" if unknown. An unreachable source is not an error if the image is cached.
 func (c *Cache) Prepare(ctx context.Context, source, sha256 string) error {
-	img, err := c.acquire(ctx, wanted{source, sha256}, true)
+	img, err := c.acquire(ctx, imageRef{source, sha256}, true)
 	if err != nil {
 		return err
 	}
 	defer c.release(img)
-	_, err = img.length(ctx)
+	_, err = img.waitForSize(ctx)
 	return err
 }
 
-// wanted is an image that somebody asked for.
-type wanted struct {
-	source string // its address
+// imageRef identifies a requested image.
+type imageRef struct {
+	source string // URL
 	sum    string // SHA-256 of the file, hex; "" if unknown
 }
 
-// acquire gives the image, to be released, and sees to it that it is being fetched if it is not whole. ask says to ask
-// the source whether it has another file now.
-func (c *Cache) acquire(ctx context.Context, w wanted, ask bool) (*image, error) {
-	if c.unusable != nil {
-		return nil, c.unusable
+// acquire returns the image and starts fetching it if it is incomplete. The caller must release it. With revalidate, it first
+// checks whether the source has changed.
+func (c *Cache) acquire(ctx context.Context, w imageRef, revalidate bool) (*image, error) {
+	if c.dirErr != nil {
+		return nil, c.dirErr
 	}
-	img, begin := c.find(w)
+	img, begin := c.getOrCreate(w)
 	if begin {
 		select {
-		case c.work <- img:
+		case c.fetchQueue <- img:
 		case <-ctx.Done():
-			img.stop(context.Cause(ctx))
+			img.markFailed(context.Cause(ctx))
 			c.release(img)
 			return nil, context.Cause(ctx)
 		}
 	}
-	if !ask || w.sum != "" || c.stillTrue(ctx, img, w) {
+	if !revalidate || w.sum != "" || c.isCurrent(ctx, img, w) {
 		return img, nil
 	}
 	c.release(img)
@@ -162,14 +161,14 @@ func (c *Cache) acquire(ctx context.Context, w wanted, ask bool) (*image, error)
 	return c.acquire(ctx, w, false)
 }
 
-// find gives the image, held for the caller, and says whether the caller has to have it fetched.
-func (c *Cache) find(w wanted) (img *image, begin bool) {
+// getOrCreate returns the image, retained for the caller, and whether the caller must queue it for fetching.
+func (c *Cache) getOrCreate(w imageRef) (img *image, needsFetch bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := c.key(w)
 	img = c.images[key]
-	if img != nil && img.lost() {
-		c.Log.Warn("an image on disk was deleted or cut short: it is fetched again", "image", w.String(), "file", img.base)
+	if img != nil && img.isDamaged() {
+		c.Log.Warn("an image on disk was deleted or cut short: it is fetched again", "image", w.String(), "file", img.basePath)
 		c.remove(img)
 		img = nil
 	}
@@ -177,18 +176,17 @@ func (c *Cache) find(w wanted) (img *image, begin bool) {
 		img = newImage(c.Dir, key)
 		c.images[key] = img
 	}
-	img.hold(w, time.Now())
-	return img, img.start(c.times.forget)
+	img.retain(w, time.Now())
+	return img, img.tryStartFetch(c.timings.errorTTL)
 }
 
-// release lets go of an image.
 func (c *Cache) release(img *image) {
-	if err := img.letGo(); err != nil {
+	if err := img.release(); err != nil {
 		c.Log.Warn("close an image", "error", err)
 	}
 }
 
-// drop forgets an image and removes its files; who reads it reads on.
+// drop removes an image from the index and from disk. Current readers can finish.
 func (c *Cache) drop(img *image) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

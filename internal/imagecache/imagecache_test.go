@@ -18,22 +18,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func sumOf(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
+func sha256Hex(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
 
 func TestAHundredMachinesAreOneDownload(t *testing.T) {
 	o := newOrigin(t, 3_000_000)
-	c := start(t, t.TempDir())
+	c := startCache(t, t.TempDir())
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
-			resp, body, err := c.get(o.image(), "")
+			resp, body, err := c.get(o.imageURL(), "")
 			if err != nil || resp.StatusCode != http.StatusOK || !bytes.Equal(body, o.body) {
 				t.Errorf("%v, %d bytes", err, len(body))
 			}
 		})
 	}
 	all.Wait()
-	if n := len(o.gets()); n != 1 {
+	if n := len(o.getRequests()); n != 1 {
 		t.Errorf("it was fetched %d times", n)
 	}
 }
@@ -41,8 +41,8 @@ func TestAHundredMachinesAreOneDownload(t *testing.T) {
 func TestAnImageIsServedWhileItIsStillFetched(t *testing.T) {
 	o := newOrigin(t, 1_000_000)
 	o.gate = make(chan struct{})
-	c := start(t, t.TempDir())
-	resp, err := http.Get(c.Cache.URL(o.image(), ""))
+	c := startCache(t, t.TempDir())
+	resp, err := http.Get(c.Cache.URL(o.imageURL(), ""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,14 +51,14 @@ func TestAnImageIsServedWhileItIsStillFetched(t *testing.T) {
 	if resp.ContentLength != 1_000_000 || resp.Header.Get("Accept-Ranges") != "bytes" {
 		t.Fatalf("length %d, headers %v", resp.ContentLength, resp.Header)
 	}
-	first := make([]byte, 50_000) // while the source waits for us
+	first := make([]byte, 50_000) // while the source is paused
 	if _, err := io.ReadFull(resp.Body, first); err != nil || !bytes.Equal(first, o.body[:50_000]) {
 		t.Fatal("it is not served before it is there:", err)
 	}
 
 	tail := make(chan []byte, 1)
 	go func() {
-		_, body, _ := c.get(o.image(), "", "Range", "bytes=999000-")
+		_, body, _ := c.get(o.imageURL(), "", "Range", "bytes=999000-")
 		tail <- body
 	}()
 	close(o.gate)
@@ -89,10 +89,10 @@ func TestACutLinkIsResumed(t *testing.T) {
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			o := newOrigin(t, 2_000_000)
-			o.noRanges, o.breaks, o.etag, o.modified = tc.noRanges, tc.breaks, tc.etag, tc.modified
-			c := start(t, t.TempDir())
-			c.has(t, o.image(), "", o.body)
-			all := o.gets()
+			o.noRanges, o.cutAfter, o.etag, o.modified = tc.noRanges, tc.breaks, tc.etag, tc.modified
+			c := startCache(t, t.TempDir())
+			c.assertServes(t, o.imageURL(), "", o.body)
+			all := o.getRequests()
 			if len(all) != len(tc.breaks)+1 {
 				t.Errorf("%d requests", len(all))
 			}
@@ -105,10 +105,10 @@ func TestACutLinkIsResumed(t *testing.T) {
 
 func TestTwoFilesOfOneAddressAreNeverMixed(t *testing.T) {
 	o := newOrigin(t, 2_000_000)
-	o.breaks = []int{800_000}
-	first, second := o.body, content(2_000_000, 2)
-	c := start(t, t.TempDir(), func(c *Cache) { c.times.backoff = 50 * time.Millisecond })
-	resp, err := http.Get(c.Cache.URL(o.image(), ""))
+	o.cutAfter = []int{800_000}
+	first, second := o.body, randomBytes(2_000_000, 2)
+	c := startCache(t, t.TempDir(), func(c *Cache) { c.timings.backoff = 50 * time.Millisecond })
+	resp, err := http.Get(c.Cache.URL(o.imageURL(), ""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,35 +117,35 @@ func TestTwoFilesOfOneAddressAreNeverMixed(t *testing.T) {
 	if _, err := io.ReadFull(resp.Body, begun); err != nil {
 		t.Fatal(err)
 	}
-	o.set(func() { o.body, o.etag = second, `"two"` })
+	o.update(func() { o.body, o.etag = second, `"two"` })
 	rest, err := io.ReadAll(resp.Body)
 	if err == nil || !bytes.HasPrefix(first, append(begun, rest...)) {
 		t.Fatalf("a reader of the first file got %d more bytes and %v", len(rest), err)
 	}
-	again, body, err := c.get(o.image(), "", "Range", "bytes=100000-", "If-Range", resp.Header.Get("ETag"))
+	again, body, err := c.get(o.imageURL(), "", "Range", "bytes=100000-", "If-Range", resp.Header.Get("ETag"))
 	if err != nil || again.StatusCode != http.StatusOK || !bytes.Equal(body, second) {
 		t.Errorf("going on with the first one: %v, %s, %d bytes", err, again.Status, len(body))
 	}
 }
 
-func TestWhatASourceSaysWronglyReachesNobodyAsAWhole(t *testing.T) {
-	body := content(300_000, 1)
+func TestABadSourceNeverYieldsACompleteImage(t *testing.T) {
+	body := randomBytes(300_000, 1)
 	answer := func(head string, n int) func(io.Writer) {
 		return func(w io.Writer) { fmt.Fprintf(w, "HTTP/1.1 200 OK\r\n%s\r\n%s", head, body[:n]) }
 	}
 	for _, tc := range []struct {
 		why, sum string
 		raw      func(io.Writer)
-		kind     fleet.Kind // "" if it is right
+		kind     fleet.Kind // "" for success
 		words    string
 	}{
 		{"less than it says", "", answer("Content-Length: 400000\r\n", 300_000), fleet.Unavailable, "unexpected EOF"},
 		{"nothing", "", answer("Content-Length: 0\r\n", 0), fleet.Refused, "is empty"},
 		{"no length", "", answer("Connection: close\r\n", 300_000), fleet.Invalid, "does not say how long it is"},
-		{"no length, but a checksum", sumOf(body), answer("Connection: close\r\n", 300_000), "", ""},
-		{"no length, cut short, and a checksum", sumOf(body), answer("Connection: close\r\n", 200_000), fleet.Refused, "has checksum " + sumOf(body[:200_000])},
-		{"another length, shorter than the file", sumOf(body), answer("Content-Length: 200000\r\n", 300_000), fleet.Refused, "expected was " + sumOf(body)},
-		{"another file than the checksum's", sumOf([]byte("x")), answer("Content-Length: 300000\r\n", 300_000), fleet.Refused, "has checksum " + sumOf(body)},
+		{"no length, but a checksum", sha256Hex(body), answer("Connection: close\r\n", 300_000), "", ""},
+		{"no length, cut short, and a checksum", sha256Hex(body), answer("Connection: close\r\n", 200_000), fleet.Refused, "has checksum " + sha256Hex(body[:200_000])},
+		{"another length, shorter than the file", sha256Hex(body), answer("Content-Length: 200000\r\n", 300_000), fleet.Refused, "expected was " + sha256Hex(body)},
+		{"another file than the checksum's", sha256Hex([]byte("x")), answer("Content-Length: 300000\r\n", 300_000), fleet.Refused, "has checksum " + sha256Hex(body)},
 		{"not HTTP", "", func(w io.Writer) { w.Write(body[:100]) }, fleet.Unavailable, "malformed HTTP"},
 		{"no such file", "", func(w io.Writer) { io.WriteString(w, "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n") }, fleet.NotFound, "404 Not Found"},
 		{"a login", "", func(w io.Writer) { io.WriteString(w, "HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n") }, fleet.Forbidden, "403"},
@@ -153,13 +153,13 @@ func TestWhatASourceSaysWronglyReachesNobodyAsAWhole(t *testing.T) {
 		t.Run(tc.why, func(t *testing.T) {
 			t.Parallel()
 			o := newOrigin(t, 1)
-			o.raw = tc.raw
+			o.rawResponse = tc.raw
 			dir := t.TempDir()
-			c := start(t, dir, func(c *Cache) {
-				c.times.forget = time.Minute
-				c.Client.Transport = &http.Transport{DisableKeepAlives: true} // or it logs what comes after an answer
+			c := startCache(t, dir, func(c *Cache) {
+				c.timings.errorTTL = time.Minute
+				c.Client.Transport = &http.Transport{DisableKeepAlives: true} // otherwise it logs the bytes after a response
 			})
-			resp, got, err := c.get(o.image(), tc.sum)
+			resp, got, err := c.get(o.imageURL(), tc.sum)
 			if tc.kind == "" {
 				if err != nil || !bytes.Equal(got, body) {
 					t.Errorf("%v, %d bytes", err, len(got))
@@ -169,9 +169,9 @@ func TestWhatASourceSaysWronglyReachesNobodyAsAWhole(t *testing.T) {
 			if err == nil && resp.StatusCode == http.StatusOK {
 				t.Errorf("a machine got %d bytes as a whole image", len(got))
 			}
-			img := newImage(dir, "") // what was told is told again
+			img := newImage(dir, "") // the same error is reported again
 			c.mu.Lock()
-			if kept := c.images[c.key(wanted{o.image(), tc.sum})]; kept != nil {
+			if kept := c.images[c.key(imageRef{o.imageURL(), tc.sum})]; kept != nil {
 				img = kept
 			}
 			c.mu.Unlock()
@@ -179,29 +179,28 @@ func TestWhatASourceSaysWronglyReachesNobodyAsAWhole(t *testing.T) {
 				img.mu.Lock()
 				why := img.err
 				img.mu.Unlock()
-				wants(t, why, tc.kind, tc.words)
+				assertError(t, why, tc.kind, tc.words)
 			} else if text := string(got); err == nil && !strings.Contains(text, tc.words) {
 				t.Errorf("%q, want %q in it", text, tc.words)
 			}
-			if names, _ := files(t, dir); tc.kind == fleet.Refused && len(names) > 0 {
+			if names, _ := listFiles(t, dir); tc.kind == fleet.Refused && len(names) > 0 {
 				t.Errorf("what is wrong is kept: %v", names)
 			}
 		})
 	}
 }
 
-// What a wrong checksum is told with: Prepare may have begun before, so an install learns it from the machine's error,
-// or when it asks again.
+// Prepare may return before the checksum is known to be wrong. An install then learns it from the server's error or from its next request.
 func TestAWrongChecksumIsSaid(t *testing.T) {
 	o := newOrigin(t, 1000)
-	c := start(t, t.TempDir())
-	until(t, "the checksum to be seen", func() bool {
-		err := c.Prepare(t.Context(), o.image(), strings.Repeat("0", 64))
-		return fleet.KindOf(err) == fleet.Refused && strings.Contains(err.Error(), "has checksum "+sumOf(o.body))
+	c := startCache(t, t.TempDir())
+	waitUntil(t, "the checksum to be seen", func() bool {
+		err := c.Prepare(t.Context(), o.imageURL(), strings.Repeat("0", 64))
+		return fleet.KindOf(err) == fleet.Refused && strings.Contains(err.Error(), "has checksum "+sha256Hex(o.body))
 	})
 }
 
-func TestARestartGoesOnWhereItWas(t *testing.T) {
+func TestADownloadResumesAfterARestart(t *testing.T) {
 	o := newOrigin(t, 2_000_000)
 	o.gate = make(chan struct{}, 100)
 	for range 10 {
@@ -209,8 +208,8 @@ func TestARestartGoesOnWhereItWas(t *testing.T) {
 	}
 
 	dir := t.TempDir()
-	c := start(t, dir, func(c *Cache) { c.times.tries = 1 })
-	resp, err := http.Get(c.Cache.URL(o.image(), ""))
+	c := startCache(t, dir, func(c *Cache) { c.timings.maxAttempts = 1 })
+	resp, err := http.Get(c.Cache.URL(o.imageURL(), ""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -220,68 +219,68 @@ func TestARestartGoesOnWhereItWas(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.mu.Lock()
-	img := c.images[c.key(wanted{o.image(), ""})]
+	img := c.images[c.key(imageRef{o.imageURL(), ""})]
 	c.mu.Unlock()
 	img.mu.Lock()
-	f := img.facts // as a sync after this time would have noted
+	f := img.meta // as a later sync would have recorded
 	img.mu.Unlock()
 	f.Synced = 500_000
 	c.stop()
 	resp.Body.Close()
 
-	if err := img.keep(f); err != nil {
+	if err := img.saveMetadata(f); err != nil {
 		t.Fatal(err)
 	}
-	o.set(func() { o.gate = nil })
-	before := len(o.gets())
-	c = start(t, dir)
-	again, body, err := c.get(o.image(), "", "Range", "bytes=500000-", "If-Range", resp.Header.Get("ETag"))
+	o.update(func() { o.gate = nil })
+	before := len(o.getRequests())
+	c = startCache(t, dir)
+	again, body, err := c.get(o.imageURL(), "", "Range", "bytes=500000-", "If-Range", resp.Header.Get("ETag"))
 	if err != nil || again.StatusCode != http.StatusPartialContent || !bytes.Equal(append(had, body...), o.body) {
 		t.Fatalf("the machine could not go on: %v, %s, %d bytes", err, again.Status, len(body))
 	}
 
-	all := o.gets()[before:]
+	all := o.getRequests()[before:]
 	if len(all) != 1 || all[0].Header.Get("Range") != "bytes=500000-" {
 		t.Errorf("the source was asked %d times, for %q", len(all), all[0].Header.Get("Range"))
 	}
 	c.stop()
-	o.set(func() { o.down = true })
-	c = start(t, dir)
-	c.has(t, o.image(), "", o.body)
+	o.update(func() { o.down = true })
+	c = startCache(t, dir)
+	c.assertServes(t, o.imageURL(), "", o.body)
 }
 
-func TestAHalfFileOfAnotherFileIsThrownAway(t *testing.T) {
+func TestAPartialFileOfAChangedSourceIsDiscarded(t *testing.T) {
 	for _, tc := range []struct {
 		why    string
 		change func(o *origin)
 	}{
 		{"another ETag", func(o *origin) { o.etag = `"two"` }},
 		{"another ETag, and no ranges", func(o *origin) { o.etag, o.noRanges = `"two"`, true }},
-		{"no ETag any more, and another length", func(o *origin) { o.etag, o.body = "", content(1_500_000, 2) }},
-		{"shorter than the half", func(o *origin) { o.etag, o.body = `"two"`, content(300_000, 2) }},
+		{"no ETag any more, and another length", func(o *origin) { o.etag, o.body = "", randomBytes(1_500_000, 2) }},
+		{"shorter than the half", func(o *origin) { o.etag, o.body = `"two"`, randomBytes(300_000, 2) }},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			o := newOrigin(t, 2_000_000)
 			dir := t.TempDir()
-			half(t, dir, o, 600_000)
+			writePartialImage(t, dir, o, 600_000)
 			tc.change(o)
-			if o.body[0] == content(1, 1)[0] {
-				o.body = content(len(o.body), 3)
+			if o.body[0] == randomBytes(1, 1)[0] {
+				o.body = randomBytes(len(o.body), 3)
 			}
-			c := start(t, dir)
-			c.has(t, o.image(), "", o.body)
+			c := startCache(t, dir)
+			c.assertServes(t, o.imageURL(), "", o.body)
 		})
 	}
 }
 
-// half leaves a part of an image as a killed program does.
-func half(t *testing.T, dir string, o *origin, n int) {
+// writePartialImage leaves the first n bytes of an image in dir, as a crash would.
+func writePartialImage(t *testing.T, dir string, o *origin, n int) {
 	t.Helper()
-	img := newImage(dir, (&Cache{}).key(wanted{o.image(), ""}))
-	if err := os.WriteFile(img.part(), o.body[:n], 0o600); err != nil {
+	img := newImage(dir, (&Cache{}).key(imageRef{o.imageURL(), ""}))
+	if err := os.WriteFile(img.partialPath(), o.body[:n], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := img.keep(facts{Mark: "m", Size: int64(len(o.body)), ETag: o.etag, Synced: int64(n)}); err != nil {
+	if err := img.saveMetadata(metadata{LocalETag: "m", Size: int64(len(o.body)), ETag: o.etag, Synced: int64(n)}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -289,7 +288,7 @@ func half(t *testing.T, dir string, o *origin, n int) {
 func TestAPowerFailureLeavesNoWrongBytes(t *testing.T) {
 	o := newOrigin(t, 2_000_000)
 	dir := t.TempDir()
-	half(t, dir, o, 600_000)
+	writePartialImage(t, dir, o, 600_000)
 	parts, err := filepath.Glob(filepath.Join(dir, "*.part"))
 	if err != nil || len(parts) != 1 {
 		t.Fatal(parts, err)
@@ -298,10 +297,10 @@ func TestAPowerFailureLeavesNoWrongBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.Write(make([]byte, 900_000)) // the length came to the disk, what was written did not
+	f.Write(make([]byte, 900_000)) // the size reached the disk, but the data did not
 	f.Close()
-	c := start(t, dir)
-	c.has(t, o.image(), sumless, o.body)
+	c := startCache(t, dir)
+	c.assertServes(t, o.imageURL(), noChecksum, o.body)
 	c.stop()
 
 	whole, err := filepath.Glob(filepath.Join(dir, "*.image"))
@@ -314,28 +313,28 @@ func TestAPowerFailureLeavesNoWrongBytes(t *testing.T) {
 	}
 	f.WriteAt([]byte("something else"), 1_000_000)
 	f.Close()
-	c = start(t, dir)
-	c.has(t, o.image(), sumless, o.body)
+	c = startCache(t, dir)
+	c.assertServes(t, o.imageURL(), noChecksum, o.body)
 }
 
-const sumless = ""
+const noChecksum = ""
 
 func TestASourceThatIsDownStopsNobodyWhoseImageIsThere(t *testing.T) {
 	o := newOrigin(t, 100_000)
-	c := start(t, t.TempDir())
-	c.has(t, o.image(), "", o.body)
-	o.set(func() { o.down = true })
-	c.has(t, o.image(), "", o.body)
-	if err := c.Prepare(t.Context(), o.image(), ""); err != nil {
+	c := startCache(t, t.TempDir())
+	c.assertServes(t, o.imageURL(), "", o.body)
+	o.update(func() { o.down = true })
+	c.assertServes(t, o.imageURL(), "", o.body)
+	if err := c.Prepare(t.Context(), o.imageURL(), ""); err != nil {
 		t.Error(err)
 	}
-	wants(t, c.Prepare(t.Context(), o.URL+"/other.raw", ""), fleet.Unavailable, "503", "/other.raw")
+	assertError(t, c.Prepare(t.Context(), o.URL+"/other.raw", ""), fleet.Unavailable, "503", "/other.raw")
 	resp, body, err := c.get(o.URL+"/other.raw", "")
 	if err != nil || resp.StatusCode != http.StatusServiceUnavailable || resp.Header.Get("Retry-After") == "" {
 		t.Errorf("%v %s %s", err, resp.Status, body)
 	}
-	o.set(func() { o.down = false })
-	c.has(t, o.URL+"/other.raw", "", o.body)
+	o.update(func() { o.down = false })
+	c.assertServes(t, o.URL+"/other.raw", "", o.body)
 }
 
 func TestAnImageThatSomebodyDeletedOrCutIsFetchedAgain(t *testing.T) {
@@ -348,15 +347,15 @@ func TestAnImageThatSomebodyDeletedOrCutIsFetchedAgain(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			o := newOrigin(t, 100_000)
 			dir := t.TempDir()
-			c := start(t, dir)
-			c.has(t, o.image(), "", o.body)
-			img := c.idle(t, o.image())
-			if err := damage(dir, img.final()); err != nil {
+			c := startCache(t, dir)
+			c.assertServes(t, o.imageURL(), "", o.body)
+			img := c.waitForIdle(t, o.imageURL())
+			if err := damage(dir, img.finalPath()); err != nil {
 				t.Fatal(err)
 			}
-			c.has(t, o.image(), "", o.body)
-			c.has(t, o.image(), "", o.body)
-			if n := len(o.gets()); n != 2 {
+			c.assertServes(t, o.imageURL(), "", o.body)
+			c.assertServes(t, o.imageURL(), "", o.body)
+			if n := len(o.getRequests()); n != 2 {
 				t.Errorf("it was fetched %d times", n)
 			}
 		})
@@ -365,23 +364,23 @@ func TestAnImageThatSomebodyDeletedOrCutIsFetchedAgain(t *testing.T) {
 
 func TestAReplacedFileIsSeenBeforeTheNextInstall(t *testing.T) {
 	o := newOrigin(t, 100_000)
-	c := start(t, t.TempDir())
-	c.has(t, o.image(), "", o.body)
-	first, _, err := c.get(o.image(), "")
+	c := startCache(t, t.TempDir())
+	c.assertServes(t, o.imageURL(), "", o.body)
+	first, _, err := c.get(o.imageURL(), "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.set(func() { o.body, o.etag = content(100_000, 2), `"two"` })
-	resp, body, err := c.get(o.image(), "", "Range", "bytes=50-99", "If-Range", first.Header.Get("ETag"))
-	if err != nil || resp.StatusCode != http.StatusPartialContent || !bytes.Equal(body, content(100_000, 1)[50:100]) {
+	o.update(func() { o.body, o.etag = randomBytes(100_000, 2), `"two"` })
+	resp, body, err := c.get(o.imageURL(), "", "Range", "bytes=50-99", "If-Range", first.Header.Get("ETag"))
+	if err != nil || resp.StatusCode != http.StatusPartialContent || !bytes.Equal(body, randomBytes(100_000, 1)[50:100]) {
 		t.Errorf("who has begun the first one cannot go on: %v %s", err, resp.Status)
 	}
-	if err := c.Prepare(t.Context(), o.image(), ""); err != nil {
+	if err := c.Prepare(t.Context(), o.imageURL(), ""); err != nil {
 		t.Fatal(err)
 	}
-	c.has(t, o.image(), "", o.body)
-	if len(o.gets()) != 2 {
-		t.Errorf("%d downloads", len(o.gets()))
+	c.assertServes(t, o.imageURL(), "", o.body)
+	if len(o.getRequests()) != 2 {
+		t.Errorf("%d downloads", len(o.getRequests()))
 	}
 }
 
@@ -389,17 +388,17 @@ func TestAddressesHoldTheirSource(t *testing.T) {
 	c := New(Options{Dir: t.TempDir(), URL: "https://manager.example.com", Key: []byte("key"), Log: slog.New(slog.DiscardHandler)})
 	for _, tc := range []struct{ source, sum, end string }{
 		{"https://factory.talos.dev/image/37ab/v1.14.1/metal-amd64.raw.zst", "", "/https/factory.talos.dev/image/37ab/v1.14.1/metal-amd64.raw.zst"},
-		{"http://10.0.0.1:8080/a.raw", sumOf(nil), "/" + sumOf(nil) + "/http/10.0.0.1:8080/a.raw"},
+		{"http://10.0.0.1:8080/a.raw", sha256Hex(nil), "/" + sha256Hex(nil) + "/http/10.0.0.1:8080/a.raw"},
 		{"https://me:pass@example.org/a.raw.xz?key=1", "", "/a.raw.xz"},
-		{"https://example.org/a//../b%20c.raw.gz", sumOf(nil), "/b_c.raw.gz"},
+		{"https://example.org/a//../b%20c.raw.gz", sha256Hex(nil), "/b_c.raw.gz"},
 		{"https://[2001:db8::1]/a.raw", "", "/a.raw"},
 		{"https://example.org", "", "/image"},
 	} {
 		address := c.URL(tc.source, tc.sum)
-		var got wanted
+		var got imageRef
 		mux := http.NewServeMux()
 		mux.HandleFunc(Route, func(_ http.ResponseWriter, r *http.Request) {
-			got, _ = c.read(r.PathValue("signature"), r.PathValue("source"))
+			got, _ = c.decodeSignedPath(r.PathValue("signature"), r.PathValue("source"))
 		})
 		w := httptest.NewRecorder()
 		mux.ServeHTTP(w, httptest.NewRequest(http.MethodGet, address, nil))
@@ -411,19 +410,19 @@ func TestAddressesHoldTheirSource(t *testing.T) {
 
 func TestOnlyAddressesOfOursAreServed(t *testing.T) {
 	o := newOrigin(t, 1000)
-	c := start(t, t.TempDir())
-	good := c.Cache.URL(o.image(), "")
-	if !strings.HasSuffix(good, "/metal-amd64.raw.zst") || good != c.Cache.URL(o.image(), "") {
+	c := startCache(t, t.TempDir())
+	good := c.Cache.URL(o.imageURL(), "")
+	if !strings.HasSuffix(good, "/metal-amd64.raw.zst") || good != c.Cache.URL(o.imageURL(), "") {
 		t.Errorf("%s", good)
 	}
 
 	other := New(Options{Dir: t.TempDir(), URL: c.Options.URL, Key: []byte("another"), Log: c.Log})
 	signature := strings.Split(good, "/")[4]
 	for why, address := range map[string]string{
-		"another key":       other.URL(o.image(), ""),
+		"another key":       other.URL(o.imageURL(), ""),
 		"another signature": strings.Replace(good, signature, strings.Repeat("0", 32), 1),
 		"another source":    strings.Replace(good, "metal-amd64", "secret", 1),
-		"another checksum":  strings.Replace(good, "/http/", "/"+sumOf(nil)+"/http/", 1),
+		"another checksum":  strings.Replace(good, "/http/", "/"+sha256Hex(nil)+"/http/", 1),
 		"no signature":      strings.Replace(good, signature+"/", "", 1),
 	} {
 		resp, err := http.Get(address)
@@ -436,7 +435,7 @@ func TestOnlyAddressesOfOursAreServed(t *testing.T) {
 		}
 	}
 
-	if len(o.gets()) > 0 {
+	if len(o.getRequests()) > 0 {
 		t.Error("something was fetched for them")
 	}
 	if resp, err := http.Head(good); err != nil || resp.ContentLength != 1000 {
@@ -449,46 +448,46 @@ func TestOnlyAddressesOfOursAreServed(t *testing.T) {
 }
 
 func TestNobodyIsToldAPasswordOfASource(t *testing.T) {
-	w := wanted{source: "https://me:pass@example.org/a.raw.zst?sig=key"}
+	w := imageRef{source: "https://me:pass@example.org/a.raw.zst?sig=key"}
 	if w.String() != "https://example.org/a.raw.zst" {
 		t.Error(w.String())
 	}
-	c := start(t, t.TempDir())
+	c := startCache(t, t.TempDir())
 	if shown := fleet.RedactURL(c.Cache.URL(w.source, "")); !strings.HasSuffix(shown, "/base64/.../a.raw.zst") {
 		t.Errorf("our address for it is shown as %s", shown)
 	}
 	err := c.Prepare(t.Context(), "http://me:pass@127.0.0.1:1/a.raw.zst?sig=key", "")
-	wants(t, err, fleet.Unavailable, "http://127.0.0.1:1/a.raw.zst")
+	assertError(t, err, fleet.Unavailable, "http://127.0.0.1:1/a.raw.zst")
 	if text := err.Error(); strings.Contains(text, "pass") || strings.Contains(text, "key") {
 		t.Error(text)
 	}
 }
 
 func TestConnectionsAreBounded(t *testing.T) {
-	g := guard{most: maxReaders, sources: map[string]int{}}
+	g := connLimiter{maxTotal: maxReaders, perClient: map[string]int{}}
 	for range maxPerHost {
-		if !g.enter("a") {
+		if !g.tryAcquire("a") {
 			t.Fatal("refused too early")
 		}
 	}
 
-	if g.enter("a") {
+	if g.tryAcquire("a") {
 		t.Error("one address takes all")
 	}
 	n := maxPerHost
-	for ; g.enter(fmt.Sprint(n)); n++ {
+	for ; g.tryAcquire(fmt.Sprint(n)); n++ {
 	}
 
 	if n != maxReaders {
 		t.Errorf("%d at once", n)
 	}
-	g.leave("a")
-	if !g.enter("a") {
+	g.release("a")
+	if !g.tryAcquire("a") {
 		t.Error("nothing comes free")
 	}
 
-	c := New(Options{Dir: t.TempDir(), Key: []byte("key"), Log: start(t, t.TempDir()).Log})
-	c.guard.all = maxReaders
+	c := New(Options{Dir: t.TempDir(), Key: []byte("key"), Log: startCache(t, t.TempDir()).Log})
+	c.limiter.total = maxReaders
 	mux := http.NewServeMux()
 	mux.Handle(Route, c)
 	w := httptest.NewRecorder()

@@ -19,24 +19,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// origin is a server of images with bad habits.
+// origin is an image server that can be made to misbehave.
 type origin struct {
 	*httptest.Server
-	mu       sync.Mutex
-	body     []byte
-	etag     string
-	modified time.Time
-	down     bool
-	noRanges bool
-	breaks   []int         // the next answers end after so many bytes
-	gate     chan struct{} // each answer needs one token for each 100 kB
-	raw      func(net io.Writer)
-	asked    []*http.Request
+	mu          sync.Mutex
+	body        []byte
+	etag        string
+	modified    time.Time
+	down        bool
+	noRanges    bool
+	cutAfter    []int         // byte counts at which the next responses break off
+	gate        chan struct{} // a response needs one token per 100 kB
+	rawResponse func(net io.Writer)
+	requests    []*http.Request
 }
 
 func newOrigin(t *testing.T, size int) *origin {
 	t.Helper()
-	o := &origin{body: content(size, 1), etag: `"one"`}
+	o := &origin{body: randomBytes(size, 1), etag: `"one"`}
 	o.Server = httptest.NewUnstartedServer(o)
 	o.Server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	o.Server.Start()
@@ -45,26 +45,25 @@ func newOrigin(t *testing.T, size int) *origin {
 	return o
 }
 
-// content is the same for the same seed, and compresses badly.
-func content(size int, seed int) []byte {
+// randomBytes returns incompressible data that depends only on seed.
+func randomBytes(size int, seed int) []byte {
 	b := make([]byte, size)
 	rand.NewChaCha8([32]byte{byte(seed)}).Read(b)
 	return b
 }
 
-func (o *origin) image() string { return o.URL + "/image/metal-amd64.raw.zst" }
+func (o *origin) imageURL() string { return o.URL + "/image/metal-amd64.raw.zst" }
 
-func (o *origin) set(change func()) {
+func (o *origin) update(change func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	change()
 }
 
-// gets are the GET requests so far.
-func (o *origin) gets() (all []*http.Request) {
+func (o *origin) getRequests() (all []*http.Request) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, r := range o.asked {
+	for _, r := range o.requests {
 		if r.Method == http.MethodGet {
 			all = append(all, r)
 		}
@@ -74,11 +73,11 @@ func (o *origin) gets() (all []*http.Request) {
 
 func (o *origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	o.mu.Lock()
-	o.asked = append(o.asked, r.Clone(context.Background()))
-	body, etag, modified, raw, gate := o.body, o.etag, o.modified, o.raw, o.gate
+	o.requests = append(o.requests, r.Clone(context.Background()))
+	body, etag, modified, raw, gate := o.body, o.etag, o.modified, o.rawResponse, o.gate
 	stop := -1
-	if len(o.breaks) > 0 && r.Method == http.MethodGet {
-		stop, o.breaks = o.breaks[0], o.breaks[1:]
+	if len(o.cutAfter) > 0 && r.Method == http.MethodGet {
+		stop, o.cutAfter = o.cutAfter[0], o.cutAfter[1:]
 	}
 
 	if o.noRanges {
@@ -104,54 +103,54 @@ func (o *origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("ETag", etag)
 	}
 	w.Header().Set("Content-Type", "application/zstd")
-	http.ServeContent(&narrow{ResponseWriter: w, ctx: r.Context(), stop: stop, gate: gate}, r, "", modified, bytes.NewReader(body))
+	http.ServeContent(&throttledWriter{ResponseWriter: w, ctx: r.Context(), cutAfter: stop, gate: gate}, r, "", modified, bytes.NewReader(body))
 }
 
-// narrow is a link that lets through what it is given tokens for, and breaks off.
-type narrow struct {
+// throttledWriter waits for a token from gate every 100 kB, and aborts the response after cutAfter bytes.
+type throttledWriter struct {
 	http.ResponseWriter
-	ctx   context.Context
-	stop  int
-	gate  chan struct{}
-	since int
+	ctx        context.Context
+	cutAfter   int
+	gate       chan struct{}
+	sinceToken int
 }
 
-func (n *narrow) Write(p []byte) (int, error) {
-	if n.stop >= 0 && len(p) >= n.stop {
-		n.ResponseWriter.Write(p[:n.stop])
-		n.ResponseWriter.(http.Flusher).Flush()
+func (w *throttledWriter) Write(p []byte) (int, error) {
+	if w.cutAfter >= 0 && len(p) >= w.cutAfter {
+		w.ResponseWriter.Write(p[:w.cutAfter])
+		w.ResponseWriter.(http.Flusher).Flush()
 		panic(http.ErrAbortHandler)
 	}
-	n.stop -= len(p)
-	if n.since += len(p); n.gate != nil && n.since > 100_000 {
-		n.since = 0
-		n.ResponseWriter.(http.Flusher).Flush()
+	w.cutAfter -= len(p)
+	if w.sinceToken += len(p); w.gate != nil && w.sinceToken > 100_000 {
+		w.sinceToken = 0
+		w.ResponseWriter.(http.Flusher).Flush()
 		select {
-		case <-n.gate:
-		case <-n.ctx.Done():
+		case <-w.gate:
+		case <-w.ctx.Done():
 		}
 	}
-	return n.ResponseWriter.Write(p)
+	return w.ResponseWriter.Write(p)
 }
 
-// running is a cache that works and serves.
-type running struct {
+// testCache is a running Cache with an HTTP server.
+type testCache struct {
 	*Cache
 	server *httptest.Server
 	stop   func()
 }
 
-// start runs a cache over a folder; it stops with the test, or before.
-func start(t *testing.T, dir string, change ...func(*Cache)) *running {
+// startCache runs a cache in dir until the test ends or stop is called.
+func startCache(t *testing.T, dir string, change ...func(*Cache)) *testCache {
 	t.Helper()
 	c := New(Options{Dir: dir, MaxBytes: 100e6, Client: &http.Client{}, Key: []byte("key"), Log: slog.New(slog.DiscardHandler)})
-	c.times.backoff, c.times.tries, c.times.forget, c.times.fresh = time.Millisecond, 3, 0, 0
+	c.timings.backoff, c.timings.maxAttempts, c.timings.errorTTL, c.timings.revalidateInterval = time.Millisecond, 3, 0, 0
 	for _, f := range change {
 		f(c)
 	}
 	mux := http.NewServeMux()
 	mux.Handle(Route, c)
-	r := &running{Cache: c, server: httptest.NewServer(mux)}
+	r := &testCache{Cache: c, server: httptest.NewServer(mux)}
 	c.Options.URL = r.server.URL
 	ctx, cancel := context.WithCancel(context.Background())
 	var run sync.WaitGroup
@@ -166,9 +165,9 @@ func start(t *testing.T, dir string, change ...func(*Cache)) *running {
 	return r
 }
 
-// get fetches an image as a machine does. err is of a connection that was cut.
-func (r *running) get(source, sum string, header ...string) (resp *http.Response, body []byte, err error) {
-	req, err := http.NewRequest(http.MethodGet, r.Cache.URL(source, sum), nil)
+// get downloads an image as a server would. It returns an error if the connection is cut.
+func (c *testCache) get(source, sum string, header ...string) (resp *http.Response, body []byte, err error) {
+	req, err := http.NewRequest(http.MethodGet, c.Cache.URL(source, sum), nil)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -184,10 +183,9 @@ func (r *running) get(source, sum string, header ...string) (resp *http.Response
 	return resp, body, err
 }
 
-// has fetches an image and says when it is not this one.
-func (r *running) has(t *testing.T, source, sum string, want []byte) {
+func (c *testCache) assertServes(t *testing.T, source, sum string, want []byte) {
 	t.Helper()
-	resp, body, err := r.get(source, sum)
+	resp, body, err := c.get(source, sum)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,18 +194,17 @@ func (r *running) has(t *testing.T, source, sum string, want []byte) {
 	}
 }
 
-// idle waits until nobody reads or fetches an image that is there, and gives it.
-func (r *running) idle(t *testing.T, source string) *image {
+// waitForIdle waits until a cached image is neither read nor fetched, and returns it.
+func (c *testCache) waitForIdle(t *testing.T, source string) *image {
 	t.Helper()
-	r.mu.Lock()
-	img := r.images[r.key(wanted{source: source})]
-	r.mu.Unlock()
-	until(t, "an image to be let go", func() bool { _, idle, _ := img.size(); return idle })
+	c.mu.Lock()
+	img := c.images[c.key(imageRef{source: source})]
+	c.mu.Unlock()
+	waitUntil(t, "an image to be let go", func() bool { _, idle, _ := img.usage(); return idle })
 	return img
 }
 
-// until polls for what another goroutine brings about.
-func until(t *testing.T, what string, ok func() bool) {
+func waitUntil(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(20 * time.Second); !ok(); {
 		if time.Now().After(deadline) {
@@ -217,7 +214,7 @@ func until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func files(t *testing.T, dir string) (names []string, bytes int64) {
+func listFiles(t *testing.T, dir string) (names []string, bytes int64) {
 	t.Helper()
 	all, err := os.ReadDir(dir)
 	if err != nil {
@@ -226,7 +223,7 @@ func files(t *testing.T, dir string) (names []string, bytes int64) {
 	for _, e := range all {
 		info, err := e.Info()
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // it has gone just now
+			continue // removed in the meantime
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -237,8 +234,8 @@ func files(t *testing.T, dir string) (names []string, bytes int64) {
 	return names, bytes
 }
 
-// wants says that an error is of a kind and that its sentence has these words.
-func wants(t *testing.T, err error, kind fleet.Kind, words ...string) {
+// assertError checks that err has the given kind, has a hint, and contains the words.
+func assertError(t *testing.T, err error, kind fleet.Kind, words ...string) {
 	t.Helper()
 	if fleet.KindOf(err) != kind || fleet.HintOf(err) == "" {
 		t.Errorf("%v is %s, want %s; hint %q", err, fleet.KindOf(err), kind, fleet.HintOf(err))

@@ -14,81 +14,82 @@ import (
 )
 
 const (
-	maxReaders = 512 // at once, if the options say nothing; each holds a connection and 32 kB
-	maxPerHost = 128 // of one address: a whole rack may stand behind one
+	maxReaders = 512 // default limit; each holds a connection and 32 kB
+	maxPerHost = 128 // a whole rack may share one address
 )
 
-// ServeHTTP hands an image to a machine: the whole or a range of it. What is still being fetched comes as fast as it
-// comes to us. When it does not come any more the connection is cut, so that nobody takes a part for the whole.
+// ServeHTTP serves an image, or a range of it, at a signed URL. An image that is still being fetched is streamed as it arrives.
+// If the download fails, the connection is aborted, so that the client cannot mistake a part for the whole.
 func (c *Cache) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	want, ok := c.read(r.PathValue("signature"), r.PathValue("source"))
+	ref, ok := c.decodeSignedPath(r.PathValue("signature"), r.PathValue("source"))
 	if !ok {
 		http.Error(w, "no such image: addresses of images come from an install", http.StatusNotFound)
 		return
 	}
-	c.serve(w, r, want)
+	c.serve(w, r, ref)
 }
 
-func (c *Cache) serve(w http.ResponseWriter, r *http.Request, want wanted) {
-	who := c.Source(r)
-	if !c.guard.enter(who) {
+func (c *Cache) serve(w http.ResponseWriter, r *http.Request, ref imageRef) {
+	clientAddr := c.ClientAddr(r)
+	if !c.limiter.tryAcquire(clientAddr) {
 		w.Header().Set("Retry-After", "5")
 		http.Error(w, "too many machines fetch images at once", http.StatusServiceUnavailable)
 		return
 	}
-	defer c.guard.leave(who)
+	defer c.limiter.release(clientAddr)
 
-	// A range is of the file that its reader has begun; whether it is still that one, If-Range asks.
-	img, err := c.acquire(r.Context(), want, r.Header.Get("Range") == "")
+	// A range request continues an earlier download, so skip revalidation. If-Range detects a changed file.
+	img, err := c.acquire(r.Context(), ref, r.Header.Get("Range") == "")
 	if err != nil {
-		c.refuse(w, r, want, err)
+		c.writeError(w, r, ref, err)
 		return
 	}
 	defer c.release(img)
 
-	size, err := img.length(r.Context())
+	size, err := img.waitForSize(r.Context())
 	if err != nil {
-		c.refuse(w, r, want, err)
+		c.writeError(w, r, ref, err)
 		return
 	}
 
 	file, err := img.open()
 	if err != nil {
-		c.refuse(w, r, want, err)
+		c.writeError(w, r, ref, err)
 		return
 	}
 
-	f := &follower{ctx: r.Context(), img: img, file: file, size: size, before: c.deadlines(w)}
+	f := &tailReader{ctx: r.Context(), img: img, file: file, size: size, setDeadline: c.writeDeadlineSetter(w)}
 	if w.Header().Get("ETag") == "" {
-		w.Header().Set("ETag", img.tag())
+		w.Header().Set("ETag", img.etag())
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	http.ServeContent(w, r, "", time.Time{}, f)
 	if f.err != nil {
-		c.Log.Warn("image not served to its end", "image", want.String(), "to", who, "at", f.at, "error", f.err)
+		c.Log.Warn("image not served to its end", "image", ref.String(), "to", clientAddr, "at", f.offset, "error", f.err)
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// deadlines gives a reader some time for each piece: one that takes nothing any more holds no connection. Not every
-// kind of connection knows deadlines.
-func (c *Cache) deadlines(w http.ResponseWriter) func(waiting bool) {
+// writeDeadlineSetter returns a function that renews the write deadline for each chunk, so that a stalled client cannot hold a
+// connection. Not all connections support deadlines.
+func (c *Cache) writeDeadlineSetter(w http.ResponseWriter) func(waiting bool) {
 	control := http.NewResponseController(w)
 	return func(waiting bool) {
-		if waiting { // for the source: HTTP/2 ends a stream at its deadline even if there is nothing to write
+		if waiting { // for the source: HTTP/2 ends a stream at its deadline even with nothing to write
 			control.SetWriteDeadline(time.Time{})
 			return
 		}
-		control.SetWriteDeadline(time.Now().Add(c.times.write))
+		control.SetWriteDeadline(time.Now().Add(c.timings.writeTimeout))
 	}
 }
 
-// refuse says why there is no image. The sentence reaches the log of the machine's install through us, not through it.
-func (c *Cache) refuse(w http.ResponseWriter, r *http.Request, want wanted, err error) {
+// writeError responds with the reason why the image is unavailable. The install's log gets the message from the manager, not
+// from this response.
+func (c *Cache) writeError(w http.ResponseWriter, r *http.Request, ref imageRef, err error) {
 	if r.Context().Err() != nil {
-		return // nobody listens
+		return // the client is gone
 	}
-	c.Log.Warn("image not served", "image", want.String(), "error", err)
+	c.Log.Warn("image not served", "image", ref.String(), "error", err)
 	status := http.StatusBadGateway
 	switch fleet.KindOf(err) {
 	case fleet.NotFound:
@@ -104,80 +105,80 @@ func (c *Cache) refuse(w http.ResponseWriter, r *http.Request, want wanted, err 
 	http.Error(w, err.Error(), status)
 }
 
-// follower reads an image that may still grow.
-type follower struct {
-	ctx    context.Context // of one request, as its reader lives no longer
-	img    *image
-	file   *os.File
-	size   int64
-	at     int64
-	before func(waiting bool)
-	err    error
+// tailReader reads an image that may still be growing.
+type tailReader struct {
+	ctx         context.Context // the reader lives for one request only
+	img         *image
+	file        *os.File
+	size        int64
+	offset      int64
+	setDeadline func(waiting bool)
+	err         error
 }
 
-// Read waits for bytes that have not come yet.
-func (f *follower) Read(p []byte) (int, error) {
-	if f.at >= f.size {
+// Read blocks until bytes are available.
+func (r *tailReader) Read(p []byte) (int, error) {
+	if r.offset >= r.size {
 		return 0, io.EOF
 	}
-	f.before(true)
-	have, err := f.img.beyond(f.ctx, f.at)
+	r.setDeadline(true)
+	have, err := r.img.waitForMoreThan(r.ctx, r.offset)
 	if err != nil {
-		f.err = err
+		r.err = err
 		return 0, err
 	}
-	n, err := f.file.ReadAt(p[:min(int64(len(p)), have-f.at)], f.at)
-	f.at += int64(n)
-	f.before(false)
+	n, err := r.file.ReadAt(p[:min(int64(len(p)), have-r.offset)], r.offset)
+	r.offset += int64(n)
+	r.setDeadline(false)
 	if n > 0 {
 		return n, nil
 	}
-	if errors.Is(err, io.EOF) { // somebody has cut the file
+	if errors.Is(err, io.EOF) { // the file was truncated
 		err = io.ErrUnexpectedEOF
 	}
-	f.err = err
+	r.err = err
 	return 0, err
 }
 
-// Seek goes to a place.
-func (f *follower) Seek(offset int64, whence int) (int64, error) {
+// Seek implements io.Seeker.
+func (r *tailReader) Seek(offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekCurrent:
-		offset += f.at
+		offset += r.offset
 	case io.SeekEnd:
-		offset += f.size
+		offset += r.size
 	}
 	if offset < 0 {
 		return 0, fmt.Errorf("seek to %d", offset)
 	}
-	f.at = offset
+	r.offset = offset
 	return offset, nil
 }
 
-// guard bounds connections.
-type guard struct {
-	most    int // connections
-	mu      sync.Mutex
-	all     int
-	sources map[string]int
+// connLimiter limits connections in total and per client.
+type connLimiter struct {
+	maxTotal  int
+	mu        sync.Mutex
+	total     int
+	perClient map[string]int
 }
 
-func (g *guard) enter(who string) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.all >= g.most || g.sources[who] >= maxPerHost {
+func (l *connLimiter) tryAcquire(clientAddr string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.total >= l.maxTotal || l.perClient[clientAddr] >= maxPerHost {
 		return false
 	}
-	g.all++
-	g.sources[who]++
+	l.total++
+	l.perClient[clientAddr]++
 	return true
 }
 
-func (g *guard) leave(who string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.all--
-	if g.sources[who]--; g.sources[who] == 0 {
-		delete(g.sources, who)
+func (l *connLimiter) release(clientAddr string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.total--
+	if l.perClient[clientAddr]--; l.perClient[clientAddr] == 0 {
+		delete(l.perClient, clientAddr)
 	}
 }

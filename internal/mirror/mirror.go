@@ -27,10 +27,10 @@ import (
 
 // Files fetches files that have a checksum, once each, and keeps them.
 type Files interface {
-	Length(ctx context.Context, source, sha256 string) (int64, error)
-	Read(ctx context.Context, source, sha256 string, most int64) ([]byte, error)
-	Serve(w http.ResponseWriter, r *http.Request, source, sha256 string)
-	Size() int64
+	FileSize(ctx context.Context, source, sha256 string) (int64, error)
+	ReadFile(ctx context.Context, source, sha256 string, most int64) ([]byte, error)
+	ServeFile(w http.ResponseWriter, r *http.Request, source, sha256 string)
+	DiskUsage() int64
 }
 
 // Options of a mirror.

@@ -129,8 +129,8 @@ func start(t *testing.T, o options) *mirrored {
 	}
 	o.bytes, o.tries = cmp.Or(o.bytes, 1<<30), cmp.Or(o.tries, 1)
 	files := imagecache.New(imagecache.Options{
-		Dir: filepath.Join(o.dir, "files"), MaxBytes: o.bytes, Client: s.mirror.Client(), Log: quiet, Tries: o.tries,
-		BySum: true, Fetched: s.mirror.Fetched, Final: mirror.Silent,
+		Dir: filepath.Join(o.dir, "files"), MaxBytes: o.bytes, Client: s.mirror.Client(), Log: quiet, MaxAttempts: o.tries,
+		KeyByChecksum: true, OnFetched: s.mirror.Fetched, IsPermanent: mirror.Silent,
 	})
 	s.mirror.Files = files
 

@@ -98,7 +98,7 @@ func (m manifests) Get(ctx context.Context, d digest.Digest, _ ...distribution.M
 	if d.Algorithm() != digest.SHA256 {
 		return nil, errcode.ErrorCodeUnsupported.WithMessage("this mirror knows digests of sha256 only")
 	}
-	text, err := m.images.upstream.mirror.Files.Read(ctx, m.images.at("manifests", d), d.Encoded(), largestManifest)
+	text, err := m.images.upstream.mirror.Files.ReadFile(ctx, m.images.at("manifests", d), d.Encoded(), largestManifest)
 	if err != nil {
 		return nil, m.images.lacked(err, errcode.ErrorCodeManifestUnknown)
 	}
@@ -138,7 +138,7 @@ func (b blobs) Stat(ctx context.Context, d digest.Digest) (v1.Descriptor, error)
 	if d.Algorithm() != digest.SHA256 {
 		return v1.Descriptor{}, errcode.ErrorCodeUnsupported.WithMessage("this mirror knows digests of sha256 only")
 	}
-	size, err := b.images.upstream.mirror.Files.Length(ctx, b.images.at("blobs", d), d.Encoded())
+	size, err := b.images.upstream.mirror.Files.FileSize(ctx, b.images.at("blobs", d), d.Encoded())
 	if err != nil {
 		return v1.Descriptor{}, b.images.lacked(err, errcode.ErrorCodeBlobUnknown)
 	}
@@ -154,7 +154,7 @@ func (b blobs) ServeBlob(ctx context.Context, w http.ResponseWriter, r *http.Req
 	w.Header().Set("ETag", `"`+d.String()+`"`)
 	m, counted := b.images.upstream.mirror, &counter{ResponseWriter: w}
 	defer func() { m.book.given(b.images.String(), counted.n, m.Now()) }()
-	m.Files.Serve(counted, r, b.images.at("blobs", d), d.Encoded())
+	m.Files.ServeFile(counted, r, b.images.at("blobs", d), d.Encoded())
 	return nil
 }
 

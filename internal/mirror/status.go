@@ -40,7 +40,7 @@ type Stranger struct {
 
 // Status tells it, the image that was asked for last first.
 func (m *Mirror) Status() Status {
-	s := Status{Registries: m.Registries, Bytes: m.Files.Size(), MaxBytes: m.MaxBytes, Strangers: m.strangers.list()}
+	s := Status{Registries: m.Registries, Bytes: m.Files.DiskUsage(), MaxBytes: m.MaxBytes, Strangers: m.strangers.list()}
 	m.book.mu.Lock()
 	defer m.book.mu.Unlock()
 	for name, e := range m.book.images {

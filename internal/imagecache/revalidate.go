@@ -1,0 +1,57 @@
+package imagecache
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// isCurrent reports whether the source still has the cached file, unless that was checked recently. An unreachable source or one
+// without validators counts as unchanged, so that an outage blocks no install.
+func (c *Cache) isCurrent(ctx context.Context, img *image, w imageRef) bool {
+	select {
+	case img.revalidateLock <- struct{}{}:
+		defer func() { <-img.revalidateLock }()
+	case <-ctx.Done():
+		return true
+	}
+
+	img.mu.Lock()
+	had, due := img.meta, img.complete && time.Since(img.revalidatedAt) > c.timings.revalidateInterval
+	img.mu.Unlock()
+	if !due {
+		return true
+	}
+
+	remoteMeta, err := c.fetchMetadata(ctx, w)
+	if err != nil {
+		c.Log.Warn("the source of an image does not answer; what we have is used", "image", w.String(), "error", err)
+	}
+	if err == nil && !had.matches(remoteMeta) {
+		return false
+	}
+
+	img.mu.Lock()
+	img.revalidatedAt = time.Now()
+	img.mu.Unlock()
+	return true
+}
+
+func (c *Cache) fetchMetadata(ctx context.Context, w imageRef) (metadata, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timings.revalidateTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, w.source, nil)
+	if err != nil {
+		return metadata{}, err
+	}
+	req.Header.Set("Accept-Encoding", "identity")
+	resp, err := c.Client.Do(req)
+	if err != nil {
+		return metadata{}, unreachableError(w, err)
+	}
+	resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return metadata{}, statusError(w, resp)
+	}
+	return metadata{Size: resp.ContentLength, ETag: resp.Header.Get("ETag"), Modified: resp.Header.Get("Last-Modified")}, nil
+}
