@@ -13,67 +13,66 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Extension is an official system extension as built for one Talos version.
+// Extension is an official system extension for one Talos version.
 type Extension client.ExtensionInfo
 
-// Overlay is what a board needs to boot, as built for one Talos version.
+// Overlay holds the boot files of a single-board computer for one Talos version.
 type Overlay client.OverlayInfo
 
-// fresh is how long a list is not asked for again. What a released version has does not change any more; new
-// versions come some times a month.
-const fresh = 10 * time.Minute
+// listTTL is how long a list is cached. The lists of a released version never change, and new versions appear a few times a month.
+const listTTL = 10 * time.Minute
 
-// lists are what the factory said lately. Bulk work asks the same for every server.
-type lists struct {
-	mu  sync.Mutex
-	all map[string]list
+// listCache holds recent responses of the factory. Bulk operations request the same list for every server.
+type listCache struct {
+	mu      sync.Mutex
+	entries map[string]listCacheEntry
 }
 
-type list struct {
-	at    time.Time
-	items any
+type listCacheEntry struct {
+	fetchedAt time.Time
+	items     any
 }
 
-// remembered gives a list from before, or asks. Of a factory that does not answer, an old list is better than none.
-func remembered[T any](c *Client, key string, ask func() ([]T, error)) ([]T, error) {
-	c.lists.mu.Lock()
-	had, ok := c.lists.all[key]
-	c.lists.mu.Unlock()
-	if ok && time.Since(had.at) < fresh {
+// cachedList returns the cached list for key, or calls fetch. If the factory is unavailable, it falls back to an expired list.
+func cachedList[T any](c *Client, key string, fetch func() ([]T, error)) ([]T, error) {
+	c.listCache.mu.Lock()
+	had, ok := c.listCache.entries[key]
+	c.listCache.mu.Unlock()
+	if ok && time.Since(had.fetchedAt) < listTTL {
 		return slices.Clone(had.items.([]T)), nil
 	}
-	items, err := ask()
+	items, err := fetch()
 	if err != nil {
 		if ok && fleet.KindOf(err) == fleet.Unavailable {
 			return slices.Clone(had.items.([]T)), nil
 		}
 		return nil, err
 	}
-	c.lists.mu.Lock()
-	defer c.lists.mu.Unlock()
-	if c.lists.all == nil || len(c.lists.all) > 500 {
-		c.lists.all = map[string]list{}
+	c.listCache.mu.Lock()
+	defer c.listCache.mu.Unlock()
+	if c.listCache.entries == nil || len(c.listCache.entries) > 500 {
+		c.listCache.entries = map[string]listCacheEntry{}
 	}
-	c.lists.all[key] = list{time.Now(), items}
+	c.listCache.entries[key] = listCacheEntry{time.Now(), items}
 	return slices.Clone(items), nil
 }
 
-// Versions lists the Talos versions the factory builds, "v1.14.1", pre-releases included, oldest first.
+// Versions lists the Talos versions that the factory builds, such as "v1.14.1", oldest first. It includes pre-releases.
 func (c *Client) Versions(ctx context.Context) ([]string, error) {
 	versions, err := c.api.Versions(ctx)
 	if err == nil && len(versions) == 0 {
 		err = errors.New("the list is empty")
 	}
-	return versions, c.explain(ctx, err, "list Talos versions")
+	return versions, c.wrapError(ctx, err, "list Talos versions")
 }
 
-// Newest is the newest release that the factory builds, pre-releases aside, up to a version.
-func (c *Client) Newest(ctx context.Context, upTo string) (string, error) {
+// LatestRelease returns the newest stable version that the factory builds and that is not above upTo.
+func (c *Client) LatestRelease(ctx context.Context, upTo string) (string, error) {
 	limit, err := semver.ParseTolerant(upTo)
 	if err != nil {
 		return "", checkVersion(upTo)
 	}
-	versions, err := remembered(c, "versions", func() ([]string, error) { return c.Versions(ctx) })
+	versions, err := cachedList(c, "versions", func() ([]string, error) { return c.Versions(ctx) })
 	if err != nil {
 		return "", err
 	}
@@ -94,10 +93,10 @@ func (c *Client) Extensions(ctx context.Context, version string) ([]Extension, e
 	if err := checkVersion(version); err != nil {
 		return nil, err
 	}
-	return remembered(c, "extensions "+tag(version), func() ([]Extension, error) {
-		found, err := c.api.ExtensionsVersions(ctx, tag(version))
+	return cachedList(c, "extensions "+versionTag(version), func() ([]Extension, error) {
+		found, err := c.api.ExtensionsVersions(ctx, versionTag(version))
 		if err != nil {
-			return nil, c.explain(ctx, err, "list extensions of Talos %s", version)
+			return nil, c.wrapError(ctx, err, "list extensions of Talos %s", version)
 		}
 		extensions := make([]Extension, len(found))
 		for i, e := range found {
@@ -107,15 +106,15 @@ func (c *Client) Extensions(ctx context.Context, version string) ([]Extension, e
 	})
 }
 
-// Overlays lists the official overlays for a Talos version; versions before 1.7 have none.
+// Overlays lists the official overlays for a Talos version. Versions before 1.7 have none.
 func (c *Client) Overlays(ctx context.Context, version string) ([]Overlay, error) {
 	if err := checkVersion(version); err != nil {
 		return nil, err
 	}
-	return remembered(c, "overlays "+tag(version), func() ([]Overlay, error) {
-		found, err := c.api.OverlaysVersions(ctx, tag(version))
+	return cachedList(c, "overlays "+versionTag(version), func() ([]Overlay, error) {
+		found, err := c.api.OverlaysVersions(ctx, versionTag(version))
 		if err != nil {
-			return nil, c.explain(ctx, err, "list overlays of Talos %s", version)
+			return nil, c.wrapError(ctx, err, "list overlays of Talos %s", version)
 		}
 		overlays := make([]Overlay, len(found))
 		for i, o := range found {

@@ -19,12 +19,12 @@ import (
 )
 
 const (
-	// imageReadTime limits the search in an image. A unified kernel image, which has the version near its start, is the first large
-	// file of the first partition. In images with GRUB alone it can come much later.
-	imageReadTime = 5 * time.Second
-	// imageVersionTTL is short because the file behind an address can be replaced.
+	// imageReadTimeout limits the search in an image. A unified kernel image has the version near its start and is the first
+	// large file of the first partition. In GRUB-only images the version can come much later.
+	imageReadTimeout = 5 * time.Second
+	// imageVersionTTL is short because the file at a URL can be replaced.
 	imageVersionTTL = time.Minute
-	// imageErrorTTL spares a source that fails one request for each server of a plan.
+	// imageErrorTTL keeps a plan from querying a failing source once per server.
 	imageErrorTTL = time.Second
 )
 
@@ -38,10 +38,10 @@ var (
 	}
 )
 
-// imageVersions caches what was read from images, by address.
-type imageVersions struct {
-	reading singleflight.Group
-	known   sync.Map // of imageVersion
+// imageVersionCache caches the versions read from images, by URL.
+type imageVersionCache struct {
+	inFlight singleflight.Group
+	entries  sync.Map // of imageVersion
 }
 
 type imageVersion struct {
@@ -49,25 +49,25 @@ type imageVersion struct {
 	expires time.Time
 }
 
-// ImageVersion returns the Talos version of a raw disk image, which may be anybody's. It searches the beginning of the image, and
-// falls back on a version in the path of the address. It returns "" if neither tells.
+// ImageVersion returns the Talos version of a raw disk image from any source. It searches the start of the image and falls back
+// to a version in the URL's path. It returns "" if it finds neither.
 func (c *Client) ImageVersion(ctx context.Context, imageURL string) string {
 	u, err := url.Parse(imageURL)
 	if err != nil || u.Host == "" {
 		return ""
 	}
-	found, _, _ := c.images.reading.Do(imageURL, func() (any, error) {
-		if v, ok := c.images.known.Load(imageURL); ok && time.Now().Before(v.(imageVersion).expires) {
+	found, _, _ := c.images.inFlight.Do(imageURL, func() (any, error) {
+		if v, ok := c.images.entries.Load(imageURL); ok && time.Now().Before(v.(imageVersion).expires) {
 			return v.(imageVersion).version, nil
 		}
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), imageReadTime) // other callers share the result
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), imageReadTimeout) // other callers share the result
 		defer cancel()
 		version, err := c.readImageVersion(ctx, u)
 		ttl := imageVersionTTL
 		if err != nil && ctx.Err() == nil {
 			ttl = imageErrorTTL
 		}
-		c.images.known.Store(imageURL, imageVersion{version, time.Now().Add(ttl)})
+		c.images.entries.Store(imageURL, imageVersion{version, time.Now().Add(ttl)})
 		return version, nil
 	})
 	return cmp.Or(found.(string), versionInPath.FindString(u.Path))
@@ -113,7 +113,7 @@ func decompress(r io.Reader, extension string) (io.ReadCloser, error) {
 	return io.NopCloser(r), nil
 }
 
-// searchVersion reads an image until it finds a version; "" if there is none.
+// searchVersion reads an image until it finds a version. It returns "" if there is none.
 func searchVersion(ctx context.Context, image io.Reader) (string, error) {
 	const overlap = 128 // longer than any match
 	buf := make([]byte, overlap+64<<10)

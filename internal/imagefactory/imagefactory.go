@@ -1,9 +1,9 @@
-// Package imagefactory asks a Talos Image Factory for what machines boot: schematics (what an image is made of),
-// versions, extensions, and the names of images and installers. It speaks through the factory's own Go client and
-// computes ids as the factory does, so that one is known without asking.
+// Package imagefactory is a client of the Talos Image Factory: schematics (what an image contains), versions, extensions, and
+// the names of images and installers. It wraps the factory's own Go client. It computes schematic IDs as the factory does, so
+// they are known without a request.
 //
-// Schematics are public: everybody who knows an id can read its contents. So this package refuses to send one with
-// something in it that looks like a secret.
+// Schematics are public: anyone who knows an ID can read its contents. This package therefore refuses to upload a schematic that
+// appears to contain a secret.
 package imagefactory
 
 import (
@@ -24,20 +24,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// DefaultURL is the factory of Sidero Labs.
+// DefaultURL is the public factory of Sidero Labs.
 const DefaultURL = "https://factory.talos.dev"
 
-// Client of one factory.
+// Client talks to one image factory.
 type Client struct {
 	base *url.URL
 	http *http.Client
 	api  *client.Client
 
-	lists  lists
-	images imageVersions
+	listCache listCache
+	images    imageVersionCache
 }
 
-// New makes a client; it does not connect. An empty address is DefaultURL; a nil http.Client a plain one.
+// New returns a client without connecting. An empty baseURL means DefaultURL. A nil httpClient means a client with a one-minute timeout.
 func New(baseURL string, httpClient *http.Client) (*Client, error) {
 	if baseURL == "" {
 		baseURL = DefaultURL
@@ -57,13 +57,13 @@ func New(baseURL string, httpClient *http.Client) (*Client, error) {
 	return &Client{base: base, http: httpClient, api: api}, nil
 }
 
-// CreateSchematic gives the schematic to the factory, which may have it already, and returns its id.
+// CreateSchematic uploads a schematic and returns its ID. The factory may already have it.
 func (c *Client) CreateSchematic(ctx context.Context, yaml string) (string, error) {
-	d, err := read(yaml)
+	d, err := parseDocument(yaml)
 	if err != nil {
 		return "", err
 	}
-	if err := d.secrets(); err != nil {
+	if err := d.checkNoSecrets(); err != nil {
 		return "", err
 	}
 
@@ -71,12 +71,12 @@ func (c *Client) CreateSchematic(ctx context.Context, yaml string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	text, err := d.canonical()
+	text, err := d.canonicalYAML()
 	if err != nil {
 		return "", err
 	}
 
-	answer, err := c.do(ctx, http.MethodPost, c.base.JoinPath("schematics"), text)
+	answer, err := c.doRequest(ctx, http.MethodPost, c.base.JoinPath("schematics"), text)
 	var made struct {
 		ID string `json:"id"`
 	}
@@ -85,30 +85,30 @@ func (c *Client) CreateSchematic(ctx context.Context, yaml string) (string, erro
 	}
 
 	if err != nil {
-		return "", c.explain(ctx, err, "create a schematic")
+		return "", c.wrapError(ctx, err, "create a schematic")
 	}
-	if made.ID != want { // names of installers are made from our computation
+	if made.ID != want { // installer names are built from the ID that we compute
 		return "", fleet.Errorf(fleet.Internal, "image factory: it calls schematic %s %q", want, made.ID).
 			WithHint("the factory is newer than this talos-manager, or %s is none", c.base)
 	}
 	return made.ID, nil
 }
 
-// Schematic reads a schematic, as YAML.
+// Schematic fetches a schematic as YAML.
 func (c *Client) Schematic(ctx context.Context, id string) (string, error) {
 	if err := checkID(id); err != nil {
 		return "", err
 	}
-	answer, err := c.do(ctx, http.MethodGet, c.base.JoinPath("schematics", id), nil)
+	answer, err := c.doRequest(ctx, http.MethodGet, c.base.JoinPath("schematics", id), nil)
 	if err == nil {
-		_, err = read(string(answer))
+		_, err = parseDocument(string(answer))
 	}
-	return string(answer), c.explain(ctx, err, "read schematic %s", id)
+	return string(answer), c.wrapError(ctx, err, "read schematic %s", id)
 }
 
-// do is a call of the API of schematics, of which the factory's own client knows only an older form.
-func (c *Client) do(ctx context.Context, method string, at *url.URL, body []byte) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, method, at.String(), bytes.NewReader(body))
+// doRequest calls the factory directly, because its own client only knows an older form of the schematics API.
+func (c *Client) doRequest(ctx context.Context, method string, target *url.URL, body []byte) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, target.String(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
@@ -125,50 +125,50 @@ func (c *Client) do(ctx context.Context, method string, at *url.URL, body []byte
 	return answer, err
 }
 
-// ImageURL is where the raw disk image is: platform metal or hcloud, arch amd64 or arm64. Talos 1.8 and later
-// come with zstd, earlier ones with xz (talos pkg/machinery/imager/quirks).
+// ImageURL returns the URL of the raw disk image. platform is metal or hcloud, arch is amd64 or arm64. Talos 1.8 and later use
+// zstd, earlier versions xz (talos pkg/machinery/imager/quirks).
 func (c *Client) ImageURL(id, version, platform, arch string) string {
 	format := "raw.xz"
 	if quirks.New(version).UseZSTDCompression() {
 		format = "raw.zst"
 	}
-	return c.base.JoinPath("image", id, tag(version), fmt.Sprintf("%s-%s.%s", platform, arch, format)).String()
+	return c.base.JoinPath("image", id, versionTag(version), fmt.Sprintf("%s-%s.%s", platform, arch, format)).String()
 }
 
-// InstallerImage is the OCI image to install or upgrade from. Since Talos 1.10 it is one per platform; a cloud
-// server upgraded with the metal one would come up as the wrong platform.
+// InstallerImage returns the OCI image to install or upgrade from. Since Talos 1.10 there is one per platform. A cloud server
+// upgraded with the metal image would boot as the wrong platform.
 func (c *Client) InstallerImage(id, version, platform string) string {
 	name := "installer"
 	if quirks.New(version).SupportsUnifiedInstaller() {
 		name = platform + "-installer"
 	}
-	return fmt.Sprintf("%s/%s/%s:%s", c.base.Host, name, id, tag(version))
+	return fmt.Sprintf("%s/%s/%s:%s", c.base.Host, name, id, versionTag(version))
 }
 
-// CheckImage asks whether there is such an image, before a disk is wiped for it, and gives its size in bytes,
-// compressed; -1 if the factory does not say. A factory that has to build it first takes a minute or two.
+// CheckImage checks that an image exists, before a disk is wiped for it. It returns the compressed size in bytes, or -1 if
+// unknown. The call takes a minute or two if the factory has to build the image first.
 func (c *Client) CheckImage(ctx context.Context, imageURL string) (int64, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, imageURL, nil)
 	if err != nil {
-		return 0, fleet.Errorf(fleet.Invalid, "image %s cannot be asked for", fleet.RedactURL(imageURL)) // err has the whole address
+		return 0, fleet.Errorf(fleet.Invalid, "image %s cannot be asked for", fleet.RedactURL(imageURL)) // err contains the full URL
 	}
 	resp, err := c.http.Do(req)
-	if e, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
+	if e, ok := errors.AsType[*url.Error](err); ok { // its text contains the full URL
 		err = e.Err
 	}
 	if err != nil {
-		return 0, c.explain(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
+		return 0, c.wrapError(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		err = &client.HTTPError{Code: resp.StatusCode, Message: http.StatusText(resp.StatusCode)}
-		return 0, c.explain(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
+		return 0, c.wrapError(ctx, err, "look for image %s", fleet.RedactURL(imageURL))
 	}
 	return resp.ContentLength, nil
 }
 
-// explain turns an error of the factory's client into one for people. Nil stays nil.
-func (c *Client) explain(ctx context.Context, err error, format string, args ...any) error {
+// wrapError adds a kind and a hint to an error of the factory's client. It returns nil for nil.
+func (c *Client) wrapError(ctx context.Context, err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
@@ -201,7 +201,7 @@ func (c *Client) explain(ctx context.Context, err error, format string, args ...
 	return &fleet.Error{Kind: kind, Text: doing, Hint: hint, Err: err, Cause: fleet.Cause{Code: code}}
 }
 
-// checkVersion refuses what is no version: the factory answers 500 for it.
+// checkVersion rejects a malformed version, for which the factory would respond with status 500.
 func checkVersion(version string) error {
 	if quirks.New(version).Version() != nil {
 		return nil
@@ -209,7 +209,7 @@ func checkVersion(version string) error {
 	return fleet.Errorf(fleet.Invalid, "%q is not a Talos version", version).WithHint("write it like v1.14.1")
 }
 
-// checkID refuses what is no schematic id: 64 hexadecimal digits of a SHA-256.
+// checkID checks that id is a SHA-256 in hex.
 func checkID(id string) error {
 	if len(id) == 64 && strings.Trim(id, "0123456789abcdef") == "" {
 		return nil
@@ -217,5 +217,5 @@ func checkID(id string) error {
 	return fleet.Errorf(fleet.Invalid, "%q is not the id of a schematic", id)
 }
 
-// tag is the version with its v.
-func tag(version string) string { return "v" + strings.TrimPrefix(version, "v") }
+// versionTag returns version with a leading v.
+func versionTag(version string) string { return "v" + strings.TrimPrefix(version, "v") }

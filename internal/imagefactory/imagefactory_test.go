@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func start(t *testing.T, o factory.Options) (*Client, *factory.Factory) {
+func startFactory(t *testing.T, o factory.Options) (*Client, *factory.Factory) {
 	t.Helper()
 	w := world.New(world.Options{Speed: 1000})
 	t.Cleanup(w.Close)
@@ -34,7 +34,7 @@ func start(t *testing.T, o factory.Options) (*Client, *factory.Factory) {
 	return c, f
 }
 
-func official(t *testing.T) *Client {
+func publicFactoryClient(t *testing.T) *Client {
 	t.Helper()
 	c, err := New("", nil)
 	if err != nil {
@@ -44,7 +44,7 @@ func official(t *testing.T) *Client {
 }
 
 func TestASchematicIsCreatedAndReadBack(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	for _, c2 := range []struct{ why, yaml, id string }{
 		{"nothing is the vanilla schematic", "", Vanilla},
 		{"comments are nothing", "# later\n", Vanilla},
@@ -81,20 +81,20 @@ func TestTheKernelArgumentIsForced(t *testing.T) {
 		{"a longer name stays", "[talos.config.oauth.client_id=x]", "talos.config.oauth.client_id=x " + arg},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			yaml, err := official(t).WithKernelArg("customization:\n  extraKernelArgs: "+c.args+"\n", arg)
+			yaml, err := publicFactoryClient(t).WithKernelArg("customization:\n  extraKernelArgs: "+c.args+"\n", arg)
 			if err != nil {
 				t.Fatal(err)
 			}
-			s, err := read(yaml)
+			s, err := parseDocument(yaml)
 			if err != nil || strings.Join(s.Customization.ExtraKernelArgs, " ") != c.want {
 				t.Errorf("got %v, %v, want %s", s, err, c.want)
 			}
 		})
 	}
 
-	before, _ := official(t).SchematicID("")
-	yaml, _ := official(t).WithKernelArg("", arg)
-	if after, err := official(t).SchematicID(yaml); err != nil || after == before {
+	before, _ := publicFactoryClient(t).SchematicID("")
+	yaml, _ := publicFactoryClient(t).WithKernelArg("", arg)
+	if after, err := publicFactoryClient(t).SchematicID(yaml); err != nil || after == before {
 		t.Errorf("the id stays %s, %v", after, err)
 	}
 }
@@ -103,7 +103,7 @@ func TestACheckIsStrict(t *testing.T) {
 	customization := func(s string) string { return "customization:\n  " + s + "\n" }
 	for _, c := range []struct {
 		why, yaml string
-		kind      fleet.Kind // "" is fine
+		kind      fleet.Kind // "" for success
 	}{
 		{"an unknown field", customization("kernelArgs: [a]"), fleet.Invalid},
 		{"not YAML", "customization: [", fleet.Invalid},
@@ -121,7 +121,7 @@ func TestACheckIsStrict(t *testing.T) {
 		{"a boot loader", customization("bootloader: grub"), ""},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			err := official(t).Check(c.yaml)
+			err := publicFactoryClient(t).ValidateSchematic(c.yaml)
 			if c.kind == "" {
 				if err != nil {
 					t.Error(err)
@@ -136,7 +136,7 @@ func TestACheckIsStrict(t *testing.T) {
 }
 
 func TestVersionsAndExtensions(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	versions, err := c.Versions(t.Context())
 	if err != nil || !slices.Contains(versions, "v1.14.1") {
 		t.Errorf("versions %v, %v", versions, err)
@@ -172,13 +172,13 @@ func TestNamesOfImagesAndInstallers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ why, got, want string }{
-		{"metal", official(t).ImageURL("ID", "v1.14.1", "metal", "amd64"), "https://factory.talos.dev/image/ID/v1.14.1/metal-amd64.raw.zst"},
-		{"cloud on arm64", official(t).ImageURL("ID", "1.14.1", "hcloud", "arm64"), "https://factory.talos.dev/image/ID/v1.14.1/hcloud-arm64.raw.zst"},
-		{"before zstd", official(t).ImageURL("ID", "v1.7.7", "metal", "amd64"), "https://factory.talos.dev/image/ID/v1.7.7/metal-amd64.raw.xz"},
+		{"metal", publicFactoryClient(t).ImageURL("ID", "v1.14.1", "metal", "amd64"), "https://factory.talos.dev/image/ID/v1.14.1/metal-amd64.raw.zst"},
+		{"cloud on arm64", publicFactoryClient(t).ImageURL("ID", "1.14.1", "hcloud", "arm64"), "https://factory.talos.dev/image/ID/v1.14.1/hcloud-arm64.raw.zst"},
+		{"before zstd", publicFactoryClient(t).ImageURL("ID", "v1.7.7", "metal", "amd64"), "https://factory.talos.dev/image/ID/v1.7.7/metal-amd64.raw.xz"},
 		{"own factory", private.ImageURL("ID", "v1.14.1", "metal", "amd64"), "https://factory.example.org:8443/image/ID/v1.14.1/metal-amd64.raw.zst"},
-		{"installer", official(t).InstallerImage("ID", "v1.14.1", "metal"), "factory.talos.dev/metal-installer/ID:v1.14.1"},
-		{"cloud installer", official(t).InstallerImage("ID", "1.10.0", "hcloud"), "factory.talos.dev/hcloud-installer/ID:v1.10.0"},
-		{"one for all platforms", official(t).InstallerImage("ID", "v1.9.6", "hcloud"), "factory.talos.dev/installer/ID:v1.9.6"},
+		{"installer", publicFactoryClient(t).InstallerImage("ID", "v1.14.1", "metal"), "factory.talos.dev/metal-installer/ID:v1.14.1"},
+		{"cloud installer", publicFactoryClient(t).InstallerImage("ID", "1.10.0", "hcloud"), "factory.talos.dev/hcloud-installer/ID:v1.10.0"},
+		{"one for all platforms", publicFactoryClient(t).InstallerImage("ID", "v1.9.6", "hcloud"), "factory.talos.dev/installer/ID:v1.9.6"},
 		{"own factory's", private.InstallerImage("ID", "v1.14.1", "metal"), "factory.example.org:8443/metal-installer/ID:v1.14.1"},
 	} {
 		if c.got != c.want {
@@ -194,7 +194,7 @@ func TestNamesOfImagesAndInstallers(t *testing.T) {
 }
 
 func TestAnImageIsLookedForBeforeItIsNeeded(t *testing.T) {
-	c, f := start(t, factory.Options{Redirect: true})
+	c, f := startFactory(t, factory.Options{Redirect: true})
 	size, err := c.CheckImage(t.Context(), c.ImageURL(Vanilla, "v1.14.1", "metal", "amd64"))
 	if err != nil || size < 1<<20 {
 		t.Errorf("%d bytes, %v", size, err)
@@ -224,18 +224,18 @@ func TestAnImageIsLookedForBeforeItIsNeeded(t *testing.T) {
 	}
 }
 
-// page answers every call with one page.
-type page struct {
+// staticResponse is an http.RoundTripper that always returns the same response.
+type staticResponse struct {
 	status int
 	body   string
 }
 
-func (p page) RoundTrip(r *http.Request) (*http.Response, error) {
+func (p staticResponse) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: p.status, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(p.body)), Request: r}, nil
 }
 
 func TestOutagesAreUnavailable(t *testing.T) {
-	c, f := start(t, factory.Options{Faults: factory.Faults{Outage: -1}})
+	c, f := startFactory(t, factory.Options{Faults: factory.Faults{Outage: -1}})
 	if _, err := c.Versions(t.Context()); fleet.KindOf(err) != fleet.Unavailable || fleet.HintOf(err) == "" {
 		t.Errorf("503: %v", err)
 	}
@@ -246,14 +246,14 @@ func TestOutagesAreUnavailable(t *testing.T) {
 	}
 	for _, c := range []struct {
 		why    string
-		answer page
+		answer staticResponse
 		kind   fleet.Kind
 	}{
-		{"a page of a proxy", page{200, "<html>"}, fleet.Unavailable},
-		{"half an answer", page{200, `["v1.14`}, fleet.Unavailable},
-		{"no versions", page{200, `[]`}, fleet.Unavailable},
-		{"too many calls", page{429, ""}, fleet.Unavailable},
-		{"a private factory", page{401, ""}, fleet.Forbidden},
+		{"a page of a proxy", staticResponse{200, "<html>"}, fleet.Unavailable},
+		{"half an answer", staticResponse{200, `["v1.14`}, fleet.Unavailable},
+		{"no versions", staticResponse{200, `[]`}, fleet.Unavailable},
+		{"too many calls", staticResponse{429, ""}, fleet.Unavailable},
+		{"a private factory", staticResponse{401, ""}, fleet.Forbidden},
 	} {
 		client, err := New(DefaultURL, &http.Client{Transport: c.answer})
 		if err != nil {
@@ -264,7 +264,7 @@ func TestOutagesAreUnavailable(t *testing.T) {
 		}
 	}
 
-	client, err := New(DefaultURL, &http.Client{Transport: page{201, `{"id":"another"}`}})
+	client, err := New(DefaultURL, &http.Client{Transport: staticResponse{201, `{"id":"another"}`}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -274,7 +274,7 @@ func TestOutagesAreUnavailable(t *testing.T) {
 }
 
 func TestAnEndedContextEndsACall(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Nanosecond)
 	defer cancel()
 	if _, err := c.CreateSchematic(ctx, ""); !errors.Is(err, context.DeadlineExceeded) {

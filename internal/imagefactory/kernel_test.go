@@ -9,7 +9,7 @@ import (
 )
 
 func TestAKernelAndItsCommandLineAreOfTheSchematic(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	id, err := c.CreateSchematic(t.Context(), "customization:\n  extraKernelArgs: [\"quiet\"]\n")
 	if err != nil {
 		t.Fatal(err)

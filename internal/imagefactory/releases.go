@@ -7,8 +7,7 @@ import (
 	"github.com/blang/semver/v4"
 )
 
-// Releases lists the Talos releases that the factory builds, pre-releases aside, newest first: from a version's minor on,
-// up to another's.
+// Releases lists the stable versions that the factory builds, newest first. It covers the minor versions of from through upTo.
 func (c *Client) Releases(ctx context.Context, from, upTo string) ([]string, error) {
 	first, err := semver.ParseTolerant(from)
 	if err != nil {
@@ -19,14 +18,14 @@ func (c *Client) Releases(ctx context.Context, from, upTo string) ([]string, err
 		return nil, checkVersion(upTo)
 	}
 
-	versions, err := remembered(c, "versions", func() ([]string, error) { return c.Versions(ctx) })
+	versions, err := cachedList(c, "versions", func() ([]string, error) { return c.Versions(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	var found []semver.Version
 	for _, text := range versions {
 		v, err := semver.ParseTolerant(text)
-		if err == nil && len(v.Pre) == 0 && !minor(v).LT(minor(first)) && !minor(v).GT(minor(last)) {
+		if err == nil && len(v.Pre) == 0 && !truncateToMinor(v).LT(truncateToMinor(first)) && !truncateToMinor(v).GT(truncateToMinor(last)) {
 			found = append(found, v)
 		}
 	}
@@ -39,4 +38,6 @@ func (c *Client) Releases(ctx context.Context, from, upTo string) ([]string, err
 	return out, nil
 }
 
-func minor(v semver.Version) semver.Version { return semver.Version{Major: v.Major, Minor: v.Minor} }
+func truncateToMinor(v semver.Version) semver.Version {
+	return semver.Version{Major: v.Major, Minor: v.Minor}
+}

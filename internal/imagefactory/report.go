@@ -10,33 +10,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Report says what a Talos version lacks of a customization. Of a factory that is not asked because nothing needs
-// it, it says nothing.
-func (c *Client) Report(ctx context.Context, what fleet.Customization, version string) (fleet.SchematicReport, error) {
-	r := fleet.SchematicReport{TalosVersion: tag(version)}
+// CheckSupport reports which parts of a customization a Talos version lacks. It only contacts the factory for extensions and overlays.
+func (c *Client) CheckSupport(ctx context.Context, custom fleet.Customization, version string) (fleet.SchematicReport, error) {
+	r := fleet.SchematicReport{TalosVersion: versionTag(version)}
 	if err := checkVersion(version); err != nil {
 		return r, err
 	}
-	can := quirks.New(version)
-	if what.MachineConfig != "" && !can.SupportsEmbeddedConfig() {
+	features := quirks.New(version)
+	if custom.MachineConfig != "" && !features.SupportsEmbeddedConfig() {
 		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"})
 	}
 
-	if len(what.Extensions) > 0 {
+	if len(custom.Extensions) > 0 {
 		offered, err := c.Extensions(ctx, version)
 		if err != nil {
 			return r, err
 		}
-		for _, name := range what.Extensions {
-			findExtension(&r, name, offered)
+		for _, name := range custom.Extensions {
+			checkExtension(&r, name, offered)
 		}
 	}
 
-	if what.Overlay.Name == "" {
+	if custom.Overlay.Name == "" {
 		return r, nil
 	}
-	if !can.SupportsOverlay() {
-		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: what.Overlay.Name, Text: "Talos takes overlays since v1.7"})
+	if !features.SupportsOverlay() {
+		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: custom.Overlay.Name, Text: "Talos takes overlays since v1.7"})
 		return r, nil
 	}
 
@@ -49,38 +48,39 @@ func (c *Client) Report(ctx context.Context, what fleet.Customization, version s
 		names = append(names, o.Name)
 	}
 
-	if !slices.Contains(names, what.Overlay.Name) {
-		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: what.Overlay.Name, Nearest: fleet.SimilarWords(what.Overlay.Name, names)})
+	if !slices.Contains(names, custom.Overlay.Name) {
+		r.Missing = append(r.Missing, fleet.MissingItem{Kind: "overlay", Name: custom.Overlay.Name, Nearest: fleet.SimilarWords(custom.Overlay.Name, names)})
 	}
 	return r, nil
 }
 
-func findExtension(r *fleet.SchematicReport, name string, offered []Extension) {
+func checkExtension(r *fleet.SchematicReport, name string, offered []Extension) {
 	has := func(name string) bool {
 		return name != "" && slices.ContainsFunc(offered, func(e Extension) bool { return e.Name == name })
 	}
-	now := renamed()[name]
+	newName := extensionAliases()[name]
 	switch {
 	case has(name):
 		return
-	case has(now):
-		r.Renamed = append(r.Renamed, fleet.RenamedExtension{From: name, To: now})
+	case has(newName):
+		r.Renamed = append(r.Renamed, fleet.RenamedExtension{From: name, To: newName})
 		return
 	}
 	m := fleet.MissingItem{Kind: "extension", Name: name}
-	for before, after := range renamed() {
+	for before, after := range extensionAliases() {
 		if after == name && has(before) {
 			m.Text, m.Nearest = "this version has it by its old name", []string{before}
 		}
 	}
 	if m.Nearest == nil {
-		m.Nearest = nearest(name, offered)
+		m.Nearest = similarExtensions(name, offered)
 	}
 	r.Missing = append(r.Missing, m)
 }
 
-// nearest compares what comes after the slash: all official extensions begin alike.
-func nearest(name string, offered []Extension) []string {
+// similarExtensions suggests offered extensions with a similar name. It compares the part after the slash, because all official
+// extensions share a prefix.
+func similarExtensions(name string, offered []Extension) []string {
 	short := func(name string) string { return name[strings.LastIndex(name, "/")+1:] }
 	full := map[string]string{}
 	var names []string
@@ -92,15 +92,15 @@ func nearest(name string, offered []Extension) []string {
 	for _, n := range fleet.SimilarWords(short(name), names) {
 		all = append(all, full[n])
 	}
-	if exact := full[short(name)]; exact != "" && exact != name { // of another registry folder
+	if exact := full[short(name)]; exact != "" && exact != name { // same name under another prefix
 		all = append([]string{exact}, all...)
 	}
 	return all
 }
 
-// renamed are the extensions that the factory finds by another name than a schematic has (image-factory v1.5.0
+// extensionAliases maps old extension names to the new names that the factory resolves them to (image-factory v1.5.0
 // internal/profile ExtensionNameAlias).
-func renamed() map[string]string {
+func extensionAliases() map[string]string {
 	const prefix = "siderolabs/"
 	all := map[string]string{}
 	for before, after := range map[string]string{
@@ -121,8 +121,8 @@ func renamed() map[string]string {
 	return all
 }
 
-// Refusal is the error of a report that misses something; nil if nothing is missing.
-func Refusal(doing string, r fleet.SchematicReport) error {
+// UnsupportedError returns an error that lists what the report found missing, or nil if nothing is missing.
+func UnsupportedError(action string, r fleet.SchematicReport) error {
 	if len(r.Missing) == 0 {
 		return nil
 	}
@@ -137,7 +137,7 @@ func Refusal(doing string, r fleet.SchematicReport) error {
 			hints = append(hints, "instead of "+m.Name+" there is "+strings.Join(m.Nearest, ", "))
 		}
 	}
-	err := fleet.Errorf(fleet.Invalid, "%s: the image factory has for Talos %s no %s", doing, r.TalosVersion, strings.Join(texts, ", "))
+	err := fleet.Errorf(fleet.Invalid, "%s: the image factory has for Talos %s no %s", action, r.TalosVersion, strings.Join(texts, ", "))
 	if len(hints) == 0 {
 		return err.WithHint("what it has: %s", fleet.Command("schematic extensions", "", "--talos-version", r.TalosVersion))
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestAReportSaysWhatAVersionLacks(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	with := func(names ...string) fleet.Customization { return fleet.Customization{Extensions: names} }
 	board := func(name string) fleet.Customization { return fleet.Customization{Overlay: fleet.Overlay{Name: name}} }
 	extension := func(name, text string, nearest ...string) []fleet.MissingItem {
@@ -36,28 +36,28 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 		{"a board before overlays", "v1.6.8", board("rpi_generic"), []fleet.MissingItem{{Kind: "overlay", Name: "rpi_generic", Text: "Talos takes overlays since v1.7"}}, nil},
 		{"a config before it could be embedded", "v1.11.6", fleet.Customization{MachineConfig: "x"}, []fleet.MissingItem{{Kind: "feature", Name: "embeddedMachineConfiguration", Text: "Talos takes embedded machine configs since v1.12"}}, nil},
 	} {
-		got, err := c.Report(t.Context(), x.what, x.version)
+		got, err := c.CheckSupport(t.Context(), x.what, x.version)
 		if err != nil {
 			t.Fatalf("%s: %v", x.why, err)
 		}
 		if diff := cmp.Diff(fleet.SchematicReport{TalosVersion: x.version, Missing: x.missing, Renamed: x.renamed}, got); diff != "" {
 			t.Errorf("%s: %s", x.why, diff)
 		}
-		err = Refusal("schematic x", got)
+		err = UnsupportedError("schematic x", got)
 		if (err != nil) != (x.missing != nil) || err != nil && (fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" || !strings.Contains(err.Error(), x.missing[0].Name)) {
 			t.Errorf("%s: %v (%s)", x.why, err, fleet.HintOf(err))
 		}
 	}
 
 	for version, kind := range map[string]fleet.Kind{"latest": fleet.Invalid, "v1.14.77": fleet.NotFound} {
-		if _, err := c.Report(t.Context(), with("siderolabs/zfs"), version); fleet.KindOf(err) != kind {
+		if _, err := c.CheckSupport(t.Context(), with("siderolabs/zfs"), version); fleet.KindOf(err) != kind {
 			t.Errorf("%s: %v", version, err)
 		}
 	}
 }
 
 func TestListsAreRememberedWhileTheFactoryIsDown(t *testing.T) {
-	c, f := start(t, factory.Options{})
+	c, f := startFactory(t, factory.Options{})
 	first, err := c.Extensions(t.Context(), "v1.14.1")
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestListsAreRememberedWhileTheFactoryIsDown(t *testing.T) {
 	if err != nil || len(again) != len(first) || again[0].Name == first[0].Name {
 		t.Errorf("%d extensions, %v", len(again), err)
 	}
-	c.lists.all["extensions v1.14.1"] = list{items: c.lists.all["extensions v1.14.1"].items} // long ago
+	c.listCache.entries["extensions v1.14.1"] = listCacheEntry{items: c.listCache.entries["extensions v1.14.1"].items} // expired
 	if again, err = c.Extensions(t.Context(), "v1.14.1"); err != nil || len(again) != len(first) {
 		t.Errorf("an old list: %d extensions, %v", len(again), err)
 	}
@@ -78,16 +78,16 @@ func TestListsAreRememberedWhileTheFactoryIsDown(t *testing.T) {
 }
 
 func TestTheNewestReleaseIsNoPreRelease(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	for limit, want := range map[string]string{"v1.14.1": "v1.14.1", "v1.99.0": "v1.14.1", "v1.13.99": "v1.13.9"} {
-		if got, err := c.Newest(t.Context(), limit); err != nil || got != want {
+		if got, err := c.LatestRelease(t.Context(), limit); err != nil || got != want {
 			t.Errorf("up to %s: %s, %v", limit, got, err)
 		}
 	}
-	if _, err := c.Newest(t.Context(), "v1.2.0"); fleet.KindOf(err) != fleet.NotFound {
+	if _, err := c.LatestRelease(t.Context(), "v1.2.0"); fleet.KindOf(err) != fleet.NotFound {
 		t.Error(err)
 	}
-	if _, err := c.Newest(t.Context(), "newest"); fleet.KindOf(err) != fleet.Invalid {
+	if _, err := c.LatestRelease(t.Context(), "newest"); fleet.KindOf(err) != fleet.Invalid {
 		t.Error(err)
 	}
 }

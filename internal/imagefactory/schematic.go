@@ -16,12 +16,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Vanilla is the id of the schematic that customizes nothing; every factory knows it.
+// Vanilla is the ID of the schematic without customizations. Every factory knows it.
 const Vanilla = fleet.VanillaSchematic
 
-// document is a schematic as the factory writes it. The order of the fields counts: the id is the hash of the
-// canonical YAML (image-factory v1.5.0 pkg/schematic). Its Go module of that version needs alphas of Talos' machinery,
-// and the one in use knows neither embeddedMachineConfiguration nor diskImage nor enrollKeys.
+// document mirrors the factory's schematic type. Field order matters, because the ID is the hash of the canonical YAML
+// (image-factory v1.5.0 pkg/schematic). We cannot import that version, which needs alphas of Talos' machinery. The version we
+// import lacks embeddedMachineConfiguration, diskImage and enrollKeys.
 type document struct {
 	Owner         string        `yaml:"owner,omitempty"`
 	Overlay       overlay       `yaml:"overlay,omitempty"`
@@ -62,9 +62,9 @@ type diskImage struct {
 	SectorSize uint `yaml:"sectorSize,omitempty"`
 }
 
-// Read says what a schematic customizes. Empty YAML is the vanilla schematic.
-func Read(yaml string) (fleet.Customization, error) {
-	d, err := read(yaml)
+// ParseSchematic returns the customization that a schematic describes. Empty YAML is the vanilla schematic.
+func ParseSchematic(yaml string) (fleet.Customization, error) {
+	d, err := parseDocument(yaml)
 	if err != nil {
 		return fleet.Customization{}, err
 	}
@@ -88,8 +88,8 @@ func Read(yaml string) (fleet.Customization, error) {
 	return c, nil
 }
 
-// Write makes a schematic of what it is to customize, in the form that the factory hashes.
-func Write(c fleet.Customization) (string, error) {
+// FormatSchematic returns the schematic for c in the canonical form that the factory hashes.
+func FormatSchematic(c fleet.Customization) (string, error) {
 	d := document{
 		Overlay: overlay{Name: c.Overlay.Name, Image: c.Overlay.Image, Options: c.Overlay.Options},
 		Customization: customization{
@@ -110,14 +110,14 @@ func Write(c fleet.Customization) (string, error) {
 		}
 		d.Customization.Bootloader = kind
 	}
-	text, err := d.canonical()
+	text, err := d.canonicalYAML()
 	return string(text), err
 }
 
-func (d *document) canonical() ([]byte, error) { return yaml.Marshal(d) }
+func (d *document) canonicalYAML() ([]byte, error) { return yaml.Marshal(d) }
 
 func (d *document) id() (string, error) {
-	text, err := d.canonical()
+	text, err := d.canonicalYAML()
 	if err != nil {
 		return "", err
 	}
@@ -125,32 +125,32 @@ func (d *document) id() (string, error) {
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// Check refuses a schematic that is not one, has unknown fields or values that mean nothing, or would publish a
-// secret. Empty YAML is the vanilla schematic.
-func (c *Client) Check(yaml string) error {
-	d, err := read(yaml)
+// ValidateSchematic rejects a schematic that is malformed, has unknown fields or unusable values, or would publish a secret.
+// Empty YAML is the vanilla schematic.
+func (c *Client) ValidateSchematic(yaml string) error {
+	d, err := parseDocument(yaml)
 	if err != nil {
 		return err
 	}
-	if err := d.secrets(); err != nil {
+	if err := d.checkNoSecrets(); err != nil {
 		return err
 	}
-	return d.sense()
+	return d.validateValues()
 }
 
-// SchematicID computes the id of a schematic. The factory serves it only once it was created there.
+// SchematicID computes a schematic's ID locally. The factory serves the schematic only after CreateSchematic.
 func (c *Client) SchematicID(yaml string) (string, error) {
-	d, err := read(yaml)
+	d, err := parseDocument(yaml)
 	if err != nil {
 		return "", err
 	}
 	return d.id()
 }
 
-// WithKernelArg is the schematic with one more kernel argument, name=value. It takes the place of all that the
-// schematic has of this name: where a machine gets its config from is not the schematic's to say.
+// WithKernelArg returns the schematic with the kernel argument arg (name=value) added. It replaces all arguments of the same
+// name, because a schematic must not decide where a server gets its config.
 func (c *Client) WithKernelArg(yaml, arg string) (string, error) {
-	d, err := read(yaml)
+	d, err := parseDocument(yaml)
 	if err != nil {
 		return "", err
 	}
@@ -159,35 +159,35 @@ func (c *Client) WithKernelArg(yaml, arg string) (string, error) {
 		return have == name || strings.HasPrefix(have, name+"=")
 	})
 	d.Customization.ExtraKernelArgs = append(args, arg)
-	out, err := d.canonical()
+	out, err := d.canonicalYAML()
 	return string(out), err
 }
 
-const seeAlso = "see https://docs.siderolabs.com/talos/latest/platform-specific-installations/boot-assets for what a schematic may say"
+const schematicDocsHint = "see https://docs.siderolabs.com/talos/latest/platform-specific-installations/boot-assets for what a schematic may say"
 
-// read is strict: one document, known fields.
-func read(text string) (*document, error) {
+// parseDocument parses strictly: it allows one YAML document and no unknown fields.
+func parseDocument(text string) (*document, error) {
 	d := &document{}
-	if blank(text) {
+	if isBlankYAML(text) {
 		return d, nil
 	}
 	dec := yaml.NewDecoder(strings.NewReader(text))
 	dec.KnownFields(true)
 
 	if err := dec.Decode(d); err != nil {
-		return nil, unreadable(err)
+		return nil, parseError(err)
 	}
 
-	// The factory's reader stops after the first document and loses the rest.
+	// The factory's parser silently drops everything after the first document.
 	documents := yaml.NewDecoder(strings.NewReader(text))
 	for n := 0; ; n++ {
 		err := documents.Decode(&yaml.Node{})
 		switch {
 		case errors.Is(err, io.EOF):
 		case err != nil:
-			return nil, unreadable(err)
+			return nil, parseError(err)
 		case n == 1:
-			return nil, fleet.Errorf(fleet.Invalid, "schematic: more than one YAML document").WithHint(seeAlso)
+			return nil, fleet.Errorf(fleet.Invalid, "schematic: more than one YAML document").WithHint(schematicDocsHint)
 		default:
 			continue
 		}
@@ -200,13 +200,13 @@ func read(text string) (*document, error) {
 	return d, nil
 }
 
-var unknownField = regexp.MustCompile(`(line [0-9]+): field (\S+) not found in type`)
+var unknownFieldPattern = regexp.MustCompile(`(line [0-9]+): field (\S+) not found in type`)
 
-// unreadable says what is wrong with a schematic, and which field may have been meant.
-func unreadable(err error) error {
-	found := unknownField.FindStringSubmatch(err.Error())
+// parseError wraps a YAML error and suggests a similar name for an unknown field.
+func parseError(err error) error {
+	found := unknownFieldPattern.FindStringSubmatch(err.Error())
 	if found == nil {
-		return fleet.Errorf(fleet.Invalid, "schematic: %w", err).WithHint(seeAlso)
+		return fleet.Errorf(fleet.Invalid, "schematic: %w", err).WithHint(schematicDocsHint)
 	}
 	known := []string{
 		"overlay", "image", "name", "options", "customization", "embeddedMachineConfiguration", "extraKernelArgs", "meta", "key", "value",
@@ -216,11 +216,11 @@ func unreadable(err error) error {
 	if near := fleet.SimilarWords(found[2], known); len(near) > 0 {
 		return e.WithHint("write %s", strings.Join(near, " or "))
 	}
-	return e.WithHint(seeAlso)
+	return e.WithHint(schematicDocsHint)
 }
 
-// blank says whether there is nothing but comments.
-func blank(text string) bool {
+// isBlankYAML reports whether text has nothing but comments or a null.
+func isBlankYAML(text string) bool {
 	var v any
 	err := yaml.NewDecoder(bytes.NewReader([]byte(text))).Decode(&v)
 	return errors.Is(err, io.EOF) || (err == nil && v == nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/factory"
 )
 
-func everything() fleet.Customization {
+func fullCustomization() fleet.Customization {
 	return fleet.Customization{
 		Extensions: []string{"siderolabs/gvisor", "siderolabs/zfs"}, KernelArgs: []string{"a=b", "-console"},
 		Meta:       []fleet.MetaValue{{Key: 10, Value: "addresses: []\n"}, {Key: 12, Value: "x"}},
@@ -20,13 +20,13 @@ func everything() fleet.Customization {
 	}
 }
 
-func TestWhatIsWrittenIsRead(t *testing.T) {
-	for _, want := range []fleet.Customization{{}, everything()} {
-		text, err := Write(want)
+func TestASchematicRoundTrips(t *testing.T) {
+	for _, want := range []fleet.Customization{{}, fullCustomization()} {
+		text, err := FormatSchematic(want)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := Read(text)
+		got, err := ParseSchematic(text)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,28 +34,28 @@ func TestWhatIsWrittenIsRead(t *testing.T) {
 			t.Error(diff)
 		}
 	}
-	if id, err := official(t).SchematicID(must(t, fleet.Customization{Bootloader: "auto"})); err != nil || id != Vanilla {
+	if id, err := publicFactoryClient(t).SchematicID(mustFormatSchematic(t, fleet.Customization{Bootloader: "auto"})); err != nil || id != Vanilla {
 		t.Errorf("the boot loader that is chosen anyway: %s, %v", id, err)
 	}
-	if _, err := Write(fleet.Customization{Bootloader: "lilo"}); fleet.KindOf(err) != fleet.Invalid {
+	if _, err := FormatSchematic(fleet.Customization{Bootloader: "lilo"}); fleet.KindOf(err) != fleet.Invalid {
 		t.Error(err)
 	}
 }
 
-func must(t *testing.T, c fleet.Customization) string {
+func mustFormatSchematic(t *testing.T, c fleet.Customization) string {
 	t.Helper()
-	text, err := Write(c)
+	text, err := FormatSchematic(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return text
 }
 
-// As far as the factory's own module knows the fields, it has to come to the same id.
+// For the fields that the factory's module knows, it must compute the same ID.
 func TestTheIDIsTheFactorys(t *testing.T) {
-	old := everything()
+	old := fullCustomization()
 	old.SecureBoot.EnrollKeys, old.SectorSize, old.MachineConfig = "", 0, ""
-	text := must(t, old)
+	text := mustFormatSchematic(t, old)
 	theirs, err := schematic.Unmarshal([]byte(text))
 	if err != nil {
 		t.Fatal(err)
@@ -65,13 +65,13 @@ func TestTheIDIsTheFactorys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := official(t).SchematicID("# written by hand\n" + text); err != nil || got != want {
+	if got, err := publicFactoryClient(t).SchematicID("# written by hand\n" + text); err != nil || got != want {
 		t.Errorf("got %s, want %s, %v", got, want, err)
 	}
 
-	c, _ := start(t, factory.Options{})
-	all := everything()
-	id, err := c.CreateSchematic(t.Context(), must(t, all))
+	c, _ := startFactory(t, factory.Options{})
+	all := fullCustomization()
+	id, err := c.CreateSchematic(t.Context(), mustFormatSchematic(t, all))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,14 +80,14 @@ func TestTheIDIsTheFactorys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Read(back); err != nil || cmp.Diff(all, got) != "" {
+	if got, err := ParseSchematic(back); err != nil || cmp.Diff(all, got) != "" {
 		t.Errorf("read back as %s, %v", back, err)
 	}
 }
 
-// The ids are from the tests of pkg/schematic of image-factory v1.5.0; the last two were computed with that package.
+// The IDs come from the tests of pkg/schematic in image-factory v1.5.0. The last two were computed with that package.
 func TestIDsAreThoseOfTheFactorysSource(t *testing.T) {
-	c, _ := start(t, factory.Options{})
+	c, _ := startFactory(t, factory.Options{})
 	for text, want := range map[string]string{
 		"customization: {extraKernelArgs: [noapic, nolapic]}":                                  "9cba8e32753f91a16c1837ab8abf356af021706ef284aef07380780177d9a06c",
 		"customization: {meta: [{key: 10, value: foo}]}":                                       "d308a2a5ee2277bed5fbaa104fcbc8d59122abfa737df987a95b4ca763459a7f",
@@ -132,7 +132,7 @@ func TestWhatNoMachineCouldUseIsRefused(t *testing.T) {
 		{"odd sectors", "customization: {diskImage: {sectorSize: 1000}}", "sectorSize 1000", "4096"},
 		{"an overlay without a name", "overlay: {image: x}\ncustomization: {}", "an overlay without a name", "rpi_generic"},
 	} {
-		err := official(t).Check(c.yaml)
+		err := publicFactoryClient(t).ValidateSchematic(c.yaml)
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), c.want) || !strings.Contains(fleet.HintOf(err), c.hint) {
 			t.Errorf("%s: %v (%s)", c.why, err, fleet.HintOf(err))
 		}

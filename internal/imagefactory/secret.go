@@ -15,14 +15,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// form is what a kind of secret looks like.
-type form struct {
-	what string
-	form *regexp.Regexp
+// secretPattern recognizes one kind of secret.
+type secretPattern struct {
+	description string
+	pattern     *regexp.Regexp
 }
 
-// Of a value that begins with a $ nothing is said: it is a variable that each machine fills in for itself.
-var forms = []form{
+// Values that start with $ do not match. They are variables that each server fills in.
+var secretPatterns = []secretPattern{
 	{"a private key", regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY|\bAGE-SECRET-KEY-1`)},
 	{"an access token", regexp.MustCompile(`\b(tskey-|gh[opsu]_|github_pat_|glpat-|xox[abprs]-|hvs\.[A-Za-z0-9_-]{24}|npm_[A-Za-z0-9]{30}|dckr_pat_|AKIA[0-9A-Z]{16}|AIza[0-9A-Za-z_-]{35}|sk-[A-Za-z0-9_-]{20})`)},
 	{"a signed token (JWT)", regexp.MustCompile(`\beyJ[A-Za-z0-9_-]{8,}\.eyJ[A-Za-z0-9_-]{8,}\.`)},
@@ -33,21 +33,20 @@ var forms = []form{
 	{"a password, token or key", regexp.MustCompile(`(?i)(passw(or)?d|passphrase|secret|token|credentials?|(auth|private|preshared|api|access)[_-]?key|\bpsk|\bkeydata)["']?\s*[=:]\s*["']?[^\s"'$]`)},
 }
 
-// joinToken is the form of the tokens by which machines join; a host name may have it too, but none with digits at its
-// end.
-var joinToken = regexp.MustCompile(`(?:^|[^a-z0-9.])[a-z0-9]{6}\.([a-z0-9]{16})(?:$|[^a-z0-9.])`)
+// joinTokenPattern matches Talos and Kubernetes join tokens. A host name can match too, but has no digits in its last label.
+var joinTokenPattern = regexp.MustCompile(`(?:^|[^a-z0-9.])[a-z0-9]{6}\.([a-z0-9]{16})(?:$|[^a-z0-9.])`)
 
-// keys in PEM are written in base64 all over Talos' configs.
+// base64PEM matches PEM blocks in base64, the form in which Talos configs hold keys.
 var base64PEM = regexp.MustCompile(`LS0tLS1CRUdJTi[A-Za-z0-9+/]+`)
 
-// secretIn says what sort of secret a text has in it, "" if none.
-func secretIn(text string) string {
-	for _, f := range forms {
-		if f.form.MatchString(text) {
-			return f.what
+// detectSecret describes the kind of secret that text contains, or returns "".
+func detectSecret(text string) string {
+	for _, f := range secretPatterns {
+		if f.pattern.MatchString(text) {
+			return f.description
 		}
 	}
-	if found := joinToken.FindStringSubmatch(text); found != nil && strings.ContainsAny(found[1], "0123456789") {
+	if found := joinTokenPattern.FindStringSubmatch(text); found != nil && strings.ContainsAny(found[1], "0123456789") {
 		return "a join token of Talos or Kubernetes"
 	}
 	for _, encoded := range base64PEM.FindAllString(text, -1) {
@@ -59,13 +58,12 @@ func secretIn(text string) string {
 	return ""
 }
 
-// secrets refuses a schematic that has a secret in it.
-func (d *document) secrets() error {
+func (d *document) checkNoSecrets() error {
 	for i, arg := range d.Customization.ExtraKernelArgs {
 		name, value, _ := strings.Cut(arg, "=")
-		what := secretIn(arg)
+		what := detectSecret(arg)
 		if name == constants.KernelParamConfig && what == "" {
-			what = codeIn(value)
+			what = detectSecretInURL(value)
 		}
 		if what == "" {
 			continue
@@ -78,33 +76,33 @@ func (d *document) secrets() error {
 			hint = "leave " + name + " out: talos-manager sets it when it installs, with a code for each machine"
 		}
 		where := fmt.Sprintf("extraKernelArgs[%d]", i)
-		if end := strings.IndexAny(arg, "=:"); end >= 0 { // else all of it may be the secret
+		if end := strings.IndexAny(arg, "=:"); end >= 0 { // otherwise the whole argument may be the secret
 			where += ", " + arg[:end] + ","
 		}
-		return published(where, what, hint)
+		return exposedSecretError(where, what, hint)
 	}
 
 	for i, m := range d.Customization.Meta {
-		if what := secretMeta(m); what != "" {
-			return published(fmt.Sprintf("meta[%d], key %#x,", i, m.Key), what, "each machine gets it in its own META, or in its machine config")
+		if what := detectSecretInMeta(m); what != "" {
+			return exposedSecretError(fmt.Sprintf("meta[%d], key %#x,", i, m.Key), what, "each machine gets it in its own META, or in its machine config")
 		}
 	}
 
-	if at, what := secretOption("options", d.Overlay.Options); what != "" {
-		return published("overlay."+at, what, "boards need no secrets to boot: put them into the machine config")
+	if at, what := detectSecretInOption("options", d.Overlay.Options); what != "" {
+		return exposedSecretError("overlay."+at, what, "boards need no secrets to boot: put them into the machine config")
 	}
-	if what := secretIn(d.Customization.EmbeddedMachineConfiguration); what != "" {
-		return published("embeddedMachineConfiguration", what, "embed only documents without secrets, such as HostnameConfig or KmsgLogConfig; talos-manager hands the rest to the machine itself")
+	if what := detectSecret(d.Customization.EmbeddedMachineConfiguration); what != "" {
+		return exposedSecretError("embeddedMachineConfiguration", what, "embed only documents without secrets, such as HostnameConfig or KmsgLogConfig; talos-manager hands the rest to the machine itself")
 	}
 	return nil
 }
 
-func published(where, what, hint string) error {
+func exposedSecretError(where, what, hint string) error {
 	return fleet.Errorf(fleet.Refused, "schematic: %s has what looks like %s, and anybody who knows the id of the schematic can read it at the factory", where, what).WithHint("%s", hint)
 }
 
-// codeIn finds what opens a door in the address that a machine gets its config from.
-func codeIn(address string) string {
+// detectSecretInURL describes a credential in the query of a config URL, or returns "".
+func detectSecretInURL(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
 		return ""
@@ -120,8 +118,8 @@ func codeIn(address string) string {
 	return ""
 }
 
-// secretMeta knows the keys of META that hold secrets (machinery meta/constants.go), and looks at the others.
-func secretMeta(m metaValue) string {
+// detectSecretInMeta recognizes the META keys that hold secrets (machinery meta/constants.go), and scans the values of the others.
+func detectSecretInMeta(m metaValue) string {
 	switch {
 	case m.Key == meta.DownloadURLCode:
 		return "the code that opens a machine's config"
@@ -130,31 +128,31 @@ func secretMeta(m metaValue) string {
 	case m.Key == meta.StateEncryptionConfig && regexp.MustCompile(`(?i)static|passphrase`).MatchString(m.Value):
 		return "the passphrase of a disk"
 	}
-	return secretIn(m.Value)
+	return detectSecret(m.Value)
 }
 
-// secretOption looks into the options of an overlay, in which everything may be.
-func secretOption(at string, value any) (where, what string) {
+// detectSecretInOption recursively scans an overlay's free-form options. It returns the path and the kind of the first secret.
+func detectSecretInOption(at string, value any) (where, what string) {
 	switch v := value.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
 			if text, ok := v[name].(string); ok {
-				if what := secretIn(name + "=" + text); what != "" {
+				if what := detectSecret(name + "=" + text); what != "" {
 					return at + "." + name, what
 				}
 			}
-			if where, what := secretOption(at+"."+name, v[name]); what != "" {
+			if where, what := detectSecretInOption(at+"."+name, v[name]); what != "" {
 				return where, what
 			}
 		}
 	case []any:
 		for i, item := range v {
-			if where, what := secretOption(fmt.Sprintf("%s[%d]", at, i), item); what != "" {
+			if where, what := detectSecretInOption(fmt.Sprintf("%s[%d]", at, i), item); what != "" {
 				return where, what
 			}
 		}
 	case string:
-		return at, secretIn(v)
+		return at, detectSecret(v)
 	}
 	return "", ""
 }

@@ -55,11 +55,11 @@ func TestNoSecretIsPublished(t *testing.T) {
 		{"secrets in an embedded config", embedded("cluster:\n  secretboxEncryptionSecret: hunter2\n"), "a password, token or key"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			text, err := Write(c.what)
+			text, err := FormatSchematic(c.what)
 			if err != nil {
 				t.Fatal(err)
 			}
-			for name, err := range map[string]error{"check": official(t).Check(text), "create": create(t, text)} {
+			for name, err := range map[string]error{"check": publicFactoryClient(t).ValidateSchematic(text), "create": createSchematicOffline(t, text)} {
 				if c.want == "no such secret" {
 					if name == "check" && err != nil {
 						t.Error(err)
@@ -77,13 +77,13 @@ func TestNoSecretIsPublished(t *testing.T) {
 	}
 }
 
-// create gives a schematic to a factory that must not be reached.
-func create(t *testing.T, text string) error {
+// createSchematicOffline calls CreateSchematic with a transport that fails every request.
+func createSchematicOffline(t *testing.T, text string) error {
 	c, err := New(DefaultURL, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.http.Transport = page{500, "it was asked"}
+	c.http.Transport = staticResponse{500, "it was asked"}
 	_, err = c.CreateSchematic(t.Context(), text)
 	return err
 }
@@ -106,11 +106,11 @@ func TestHarmlessSchematicsPass(t *testing.T) {
 		{"a public certificate", fleet.Customization{MachineConfig: "apiVersion: v1alpha1\nkind: TrustedRootsConfig\nname: own\ncertificates: |\n  -----BEGIN CERTIFICATE-----\n  MIIB\n"}},
 		{"everything else", fleet.Customization{Extensions: []string{"siderolabs/gvisor"}, Bootloader: "grub", SectorSize: 4096, SecureBoot: fleet.SecureBoot{WellKnownCertificates: true, EnrollKeys: "force"}}},
 	} {
-		text, err := Write(c.what)
+		text, err := FormatSchematic(c.what)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := official(t).Check(text); err != nil {
+		if err := publicFactoryClient(t).ValidateSchematic(text); err != nil {
 			t.Errorf("%s: %v", c.why, err)
 		}
 	}

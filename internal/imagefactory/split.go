@@ -7,14 +7,14 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// SplitArgs writes kernel arguments that share an item of extraKernelArgs as items of their own, which is what they are on the
-// kernel's command line. A schematic without such items is given back as it is.
-func SplitArgs(text string) string {
+// SplitKernelArgs rewrites a schematic so that each item of extraKernelArgs holds one argument. The kernel command line stays
+// the same. If nothing needs splitting, the text is returned unchanged.
+func SplitKernelArgs(text string) string {
 	var doc yaml.Node
 	if !strings.Contains(text, "extraKernelArgs") || yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 {
 		return text
 	}
-	list := child(child(doc.Content[0], "customization"), "extraKernelArgs")
+	list := mappingValue(mappingValue(doc.Content[0], "customization"), "extraKernelArgs")
 	if list == nil || list.Kind != yaml.SequenceNode {
 		return text
 	}
@@ -49,7 +49,7 @@ func SplitArgs(text string) string {
 	return out.String()
 }
 
-func child(m *yaml.Node, key string) *yaml.Node {
+func mappingValue(m *yaml.Node, key string) *yaml.Node {
 	for i := 0; m != nil && m.Kind == yaml.MappingNode && i+1 < len(m.Content); i += 2 {
 		if m.Content[i].Value == key {
 			return m.Content[i+1]

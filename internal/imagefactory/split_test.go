@@ -9,7 +9,7 @@ func TestArgumentsThatShareAnItemAreSplit(t *testing.T) {
 		{"a space within a value", "customization:\n    extraKernelArgs: ['dyndbg=\"file a +p\"']\n", "customization:\n    extraKernelArgs: ['dyndbg=\"file a +p\"']\n"},
 		{"none", "", ""},
 	} {
-		if got := SplitArgs(tc.text); got != tc.want {
+		if got := SplitKernelArgs(tc.text); got != tc.want {
 			t.Errorf("%s:\n%s", tc.why, got)
 		}
 	}

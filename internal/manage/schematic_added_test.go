@@ -21,7 +21,7 @@ func TestASchematicKeepsWhatItHasWhenARecipeAddsToIt(t *testing.T) {
 	if used.Schematic == nil || used.Schematic.Name != "gpu" {
 		t.Fatalf("added to %v", used.Schematic)
 	}
-	got := ok(imagefactory.Read(ok(l.Store.Schematic(ctx, "gpu"))(t).YAML))(t)
+	got := ok(imagefactory.ParseSchematic(ok(l.Store.Schematic(ctx, "gpu"))(t).YAML))(t)
 	if want := append([]string{"siderolabs/zfs"}, used.Parts.Extensions...); !slices.Equal(got.Extensions, want) || !slices.Equal(got.KernelArgs, []string{"quiet"}) {
 		t.Errorf("it has %v and %v, want %v", got.Extensions, got.KernelArgs, want)
 	}

@@ -21,7 +21,7 @@ func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fl
 	if err != nil {
 		return nil, err
 	}
-	what, err := imagefactory.Read(s.YAML)
+	what, err := imagefactory.ParseSchematic(s.YAML)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fl
 	}
 	var reports []fleet.SchematicReport
 	for _, v := range versions {
-		r, err := m.Factory.Report(ctx, what, v)
+		r, err := m.Factory.CheckSupport(ctx, what, v)
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +123,7 @@ func (m *Manager) offered(ctx context.Context, doing, schematicID, version strin
 		return err
 	}
 
-	what, err := imagefactory.Read(s.YAML)
+	what, err := imagefactory.ParseSchematic(s.YAML)
 	if err != nil {
 		return err
 	}
@@ -133,14 +133,14 @@ func (m *Manager) offered(ctx context.Context, doing, schematicID, version strin
 		return fleet.Errorf(fleet.Invalid, "%s: its overlay %s is for boards with arm64, and this is %s", doing, what.Overlay.Name, on).
 			WithHint("use a schematic without an overlay")
 	}
-	r, err := m.Factory.Report(ctx, what, version)
+	r, err := m.Factory.CheckSupport(ctx, what, version)
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
 		m.Log.WarnContext(ctx, "extensions are not checked", "schematic", s.Name, "talos", version, "error", err)
 		return nil
 	}
 
-	return cmp.Or(err, imagefactory.Refusal(doing, r))
+	return cmp.Or(err, imagefactory.UnsupportedError(doing, r))
 }
 
 // offeredTo is offered for what an assignment is to change.

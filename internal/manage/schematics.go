@@ -139,9 +139,9 @@ func (m *Manager) factoryID(yaml string) string {
 func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit SchematicEdit) (string, error) {
 	text := ""
 	if edit.YAML != nil {
-		text = imagefactory.SplitArgs(*edit.YAML)
+		text = imagefactory.SplitKernelArgs(*edit.YAML)
 	}
-	if err := m.Factory.Check(text); err != nil {
+	if err := m.Factory.ValidateSchematic(text); err != nil {
 		return "", err
 	}
 
@@ -154,15 +154,15 @@ func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit Sch
 	}
 
 	if edit.Parts != nil {
-		what, err := imagefactory.Read(text)
+		what, err := imagefactory.ParseSchematic(text)
 		if err != nil {
 			return "", err
 		}
 		what = what.Merge(m.complete(ctx, *edit.Parts, versions[0]))
-		if text, err = imagefactory.Write(what); err != nil {
+		if text, err = imagefactory.FormatSchematic(what); err != nil {
 			return "", err
 		}
-		if err := m.Factory.Check(text); err != nil {
+		if err := m.Factory.ValidateSchematic(text); err != nil {
 			return "", err
 		}
 	}
@@ -170,17 +170,17 @@ func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit Sch
 	if edit.Unchecked {
 		return text, nil
 	}
-	what, err := imagefactory.Read(text)
+	what, err := imagefactory.ParseSchematic(text)
 	if err != nil {
 		return "", err
 	}
 
 	for _, version := range versions {
-		r, err := m.Factory.Report(ctx, what, version)
+		r, err := m.Factory.CheckSupport(ctx, what, version)
 		if err != nil {
 			return "", err
 		}
-		if err := imagefactory.Refusal("schematic "+s.Name, r); err != nil {
+		if err := imagefactory.UnsupportedError("schematic "+s.Name, r); err != nil {
 			return "", err
 		}
 	}
@@ -251,7 +251,7 @@ func (m *Manager) SchematicTwins(ctx context.Context) (map[string][]string, erro
 
 // Customization says what a schematic customizes.
 func (m *Manager) Customization(s fleet.Schematic) (fleet.Customization, error) {
-	return imagefactory.Read(s.YAML)
+	return imagefactory.ParseSchematic(s.YAML)
 }
 
 // Extensions lists the official extensions of a Talos version in whose name or description a text is, in any case. ""

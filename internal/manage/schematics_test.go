@@ -28,12 +28,12 @@ func TestASchematicIsMadeOfParts(t *testing.T) {
 		Extensions: []string{"siderolabs/gvisor", "siderolabs/zfs"}, KernelArgs: []string{"quiet", "-console"},
 		Meta: []fleet.MetaValue{{Key: 12, Value: "x"}}, Overlay: fleet.Overlay{Name: "rpi_generic", Image: "siderolabs/sbc-raspberrypi"},
 	}
-	if diff := cmp.Diff(want, ok(imagefactory.Read(s.YAML))(t)); diff != "" {
+	if diff := cmp.Diff(want, ok(imagefactory.ParseSchematic(s.YAML))(t)); diff != "" {
 		t.Error(diff)
 	}
 
 	both := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "both", YAML: ptr("customization: {extraKernelArgs: [quiet]}\n"), Parts: extensions("gvisor")}))(t)
-	if got := ok(imagefactory.Read(both.YAML))(t); !slices.Equal(got.KernelArgs, []string{"quiet"}) || !slices.Equal(got.Extensions, []string{"siderolabs/gvisor"}) {
+	if got := ok(imagefactory.ParseSchematic(both.YAML))(t); !slices.Equal(got.KernelArgs, []string{"quiet"}) || !slices.Equal(got.Extensions, []string{"siderolabs/gvisor"}) {
 		t.Errorf("parts are added to %+v", got)
 	}
 	written := "# kept as it is\ncustomization: {extraKernelArgs: [quiet]}\n"

@@ -96,7 +96,7 @@ func (r *Renderer) Records(ctx context.Context) (*store.Records, error) {
 // NewestTalos is the newest version that both this program and the image factory know. While the factory does not answer, it is
 // ours.
 func (r *Renderer) NewestTalos(ctx context.Context) string {
-	version, err := r.Factory.Newest(ctx, machineconfig.NewestTalos())
+	version, err := r.Factory.LatestRelease(ctx, machineconfig.NewestTalos())
 	if err != nil {
 		return machineconfig.NewestTalos()
 	}

@@ -35,7 +35,7 @@ func (r *Renderer) Waits(ctx context.Context, s fleet.Server) (all []Waiting) {
 	if err != nil || made.Schematic.YAML == "" {
 		return nil // an install says why itself
 	}
-	c, err := imagefactory.Read(made.Schematic.YAML)
+	c, err := imagefactory.ParseSchematic(made.Schematic.YAML)
 	if err != nil || len(c.Extensions) == 0 {
 		return nil
 	}

@@ -57,7 +57,7 @@ func (o *Operations) knownImage(ctx context.Context, s fleet.Server, options Opt
 
 // sectorOf is the size of the sectors, in bytes, of the disks that the factory makes a server's image for.
 func sectorOf(made patches.Made) (int, error) {
-	what, err := imagefactory.Read(made.Schematic.YAML)
+	what, err := imagefactory.ParseSchematic(made.Schematic.YAML)
 	return cmp.Or(int(what.SectorSize), 512), err
 }
 

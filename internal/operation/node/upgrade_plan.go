@@ -205,26 +205,26 @@ func (o *Operations) chooseImage(ctx context.Context, in operation.Order, b *tal
 	}
 	wanted := runs
 	if made.Schematic.ID != "" {
-		if wanted, err = imagefactory.Read(made.Schematic.YAML); err != nil {
+		if wanted, err = imagefactory.ParseSchematic(made.Schematic.YAML); err != nil {
 			return err
 		}
 	}
-	report, err := o.Factory.Report(ctx, wanted, u.To)
+	report, err := o.Factory.CheckSupport(ctx, wanted, u.To)
 	if err == nil {
-		err = imagefactory.Refusal("server "+s.Name, report)
+		err = imagefactory.UnsupportedError("server "+s.Name, report)
 	}
 	if err != nil {
 		return err
 	}
 
 	u.Arguments = append(slices.DeleteFunc(slices.Clone(wanted.KernelArgs), func(arg string) bool { return strings.HasPrefix(arg, "-") }), b.Own...)
-	if u.customized, err = imagefactory.Write(wanted); err != nil {
+	if u.customized, err = imagefactory.FormatSchematic(wanted); err != nil {
 		return err
 	}
 	if u.Schematic, err = o.Factory.SchematicID(u.customized); err != nil {
 		return err
 	}
-	if text, err := imagefactory.Write(runs); known && err == nil {
+	if text, err := imagefactory.FormatSchematic(runs); known && err == nil {
 		u.Done = text == u.customized
 		u.Loses, u.Gets = without(runs.Extensions, wanted.Extensions), without(wanted.Extensions, runs.Extensions)
 	}
@@ -242,7 +242,7 @@ func (o *Operations) customizationOf(ctx context.Context, in operation.Order, b 
 	if b.Schematic != "" {
 		text, err := o.Factory.Schematic(ctx, b.Schematic)
 		if err == nil {
-			c, err = imagefactory.Read(text)
+			c, err = imagefactory.ParseSchematic(text)
 		}
 		if err == nil {
 			c.KernelArgs = slices.DeleteFunc(c.KernelArgs, func(arg string) bool { return strings.HasPrefix(arg, "talos.config=") })

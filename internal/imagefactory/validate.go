@@ -8,11 +8,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// sense refuses what the factory would take but no machine could use.
-func (d *document) sense() error {
+// validateValues rejects values that the factory accepts but no server could use.
+func (d *document) validateValues() error {
 	c := d.Customization
 	for i, arg := range c.ExtraKernelArgs {
-		if err := checkArg(fmt.Sprintf("schematic: extraKernelArgs[%d]", i), arg); err != nil {
+		if err := checkKernelArg(fmt.Sprintf("schematic: extraKernelArgs[%d]", i), arg); err != nil {
 			return err
 		}
 	}
@@ -52,8 +52,8 @@ func (d *document) sense() error {
 	return nil
 }
 
-// checkArg refuses what would be no argument, or several.
-func checkArg(at, arg string) error {
+// checkKernelArg checks that arg is exactly one kernel argument.
+func checkKernelArg(at, arg string) error {
 	quoted, broken := false, strings.ContainsAny(arg, "\n\r")
 	for _, r := range arg {
 		quoted = quoted != (r == '"')
