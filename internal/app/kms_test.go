@@ -94,8 +94,8 @@ func TestDisksUnlockWithoutAnOfflineCache(t *testing.T) {
 	t.Parallel()
 	const uuid = "4c4c4544-0042-3510-8050-b4c04f384833"
 	synctest.Test(t, func(t *testing.T) {
-		known := &fakeKMSRecords{all: []diskkeys.Machine{{ID: "1", Name: "db-1", UUIDs: []string{uuid}, Open: time.Now().AddDate(1, 0, 0)}}}
-		s := &diskkeys.Server{Records: known, Box: seal.NewBox(seal.NewKey()), Offline: 0, Log: slog.New(slog.DiscardHandler), Now: time.Now}
+		known := &fakeKMSRecords{all: []diskkeys.Machine{{ID: "1", Name: "db-1", UUIDs: []string{uuid}, AnyAddressUntil: time.Now().AddDate(1, 0, 0)}}}
+		s := &diskkeys.Server{Records: known, Box: seal.NewBox(seal.NewKey()), MaxCacheAge: 0, Log: slog.New(slog.DiscardHandler), Now: time.Now}
 		ask := func() error {
 			_, err := s.Seal(t.Context(), &kms.Request{NodeUuid: uuid, Data: make([]byte, 32)})
 			return err
@@ -121,7 +121,9 @@ type fakeKMSRecords struct {
 
 func (m *fakeKMSRecords) Machines(context.Context) ([]diskkeys.Machine, error) { return m.all, m.err }
 
-func (m *fakeKMSRecords) Note(context.Context, diskkeys.Machine, string, string) error { return m.err }
+func (m *fakeKMSRecords) RecordAudit(context.Context, diskkeys.Machine, string, string) error {
+	return m.err
+}
 
 // addEncryptedServer stores a server of a cluster whose disks the KMS unlocks.
 func addEncryptedServer(ctx context.Context, t *testing.T, db *store.Store, uuid, ip string) fleet.Server {

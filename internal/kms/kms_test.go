@@ -17,34 +17,34 @@ import (
 	"github.com/talos-manager/talos-manager/internal/seal"
 )
 
-// silent is a database whose host has lost its power: it refuses nothing, and answers nothing.
-type silent struct {
+// hangingRecords simulates a database whose host has lost power: calls neither fail nor return.
+type hangingRecords struct {
 	machines []Machine
-	away     bool
-	noted    []string
+	hanging  bool
+	audited  []string
 }
 
-func (s *silent) Machines(ctx context.Context) ([]Machine, error) {
-	if s.away {
+func (r *hangingRecords) Machines(ctx context.Context) ([]Machine, error) {
+	if r.hanging {
 		<-ctx.Done()
 	}
-	return s.machines, ctx.Err()
+	return r.machines, ctx.Err()
 }
 
-func (s *silent) Note(ctx context.Context, _ Machine, did, _ string) error {
-	if s.away {
+func (r *hangingRecords) RecordAudit(ctx context.Context, _ Machine, action, _ string) error {
+	if r.hanging {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	s.noted = append(s.noted, did)
+	r.audited = append(r.audited, action)
 	return nil
 }
 
-// Talos waits ten seconds for an answer, and its disk stays closed without.
+// Talos waits ten seconds for a response. Without one, its disk stays locked.
 func TestASilentDatabaseHoldsUpNoAnswer(t *testing.T) {
 	const passphrase = "0123456789abcdef0123456789abcdef"
-	records := func() *silent {
-		return &silent{machines: []Machine{{ID: "1", Name: "db-1", UUIDs: []string{"a"}, Addresses: []netip.Prefix{netip.MustParsePrefix("203.0.113.7/32")}}}}
+	records := func() *hangingRecords {
+		return &hangingRecords{machines: []Machine{{ID: "1", Name: "db-1", UUIDs: []string{"a"}, Addresses: []netip.Prefix{netip.MustParsePrefix("203.0.113.7/32")}}}}
 	}
 	box := seal.NewBox(seal.NewKey())
 	opens := box.Seal([]byte(passphrase), "a")
@@ -62,9 +62,9 @@ func TestASilentDatabaseHoldsUpNoAnswer(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			db := records()
-			s := &Server{Records: db, Box: box, Offline: 24 * time.Hour, Log: slog.New(slog.DiscardHandler), Now: time.Now}
-			s.read(t.Context())
-			db.away = true
+			s := &Server{Records: db, Box: box, MaxCacheAge: 24 * time.Hour, Log: slog.New(slog.DiscardHandler), Now: time.Now}
+			s.refresh(t.Context())
+			db.hanging = true
 			ctx, cancel := context.WithTimeout(peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.ParseIP(c.from), Port: 1}}), 10*time.Second)
 			defer cancel()
 			got, err := c.ask(s, ctx, &kms.Request{NodeUuid: "a", Data: c.data})
@@ -75,10 +75,10 @@ func TestASilentDatabaseHoldsUpNoAnswer(t *testing.T) {
 				t.Errorf("%s: the passphrase is %q", c.why, got.GetData())
 			}
 
-			db.away = false
-			s.read(t.Context())
-			if len(db.noted) != 1 || db.noted[0] != c.noted {
-				t.Errorf("%s: when the database is back, it has the events %q", c.why, db.noted)
+			db.hanging = false
+			s.refresh(t.Context())
+			if len(db.audited) != 1 || db.audited[0] != c.noted {
+				t.Errorf("%s: when the database is back, it has the events %q", c.why, db.audited)
 			}
 		})
 	}
