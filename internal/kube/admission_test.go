@@ -12,10 +12,10 @@ import (
 )
 
 // webPod returns the pod named web from a node's drain list.
-func (l *lab) webPod(node string) kube.Guest {
+func (l *lab) webPod(node string) kube.DrainPod {
 	l.Helper()
-	all, err := l.Guests(l.Context(), node, true)
-	i := slices.IndexFunc(all, func(g kube.Guest) bool { return g.Name == "web" })
+	all, err := l.PodsToEvict(l.Context(), node, true)
+	i := slices.IndexFunc(all, func(g kube.DrainPod) bool { return g.Name == "web" })
 	if err != nil || i < 0 {
 		l.Fatalf("the guests are %v, %v", all, err)
 	}
@@ -23,7 +23,7 @@ func (l *lab) webPod(node string) kube.Guest {
 }
 
 func TestAPodInANamespaceThatIsBeingDeletedIsWaitedFor(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("preview-1", nil)
 		l.addNode("preview-2", nil)
 		core := l.admin.CoreV1()
@@ -46,26 +46,26 @@ func TestAPodInANamespaceThatIsBeingDeletedIsWaitedFor(t *testing.T) {
 		}
 
 		const why = "its namespace is being deleted"
-		l.until("the API server knows that the namespace goes", func() bool { return l.webPod("preview-1").Kept == why })
-		if kept, err := l.Evict(l.Context(), l.webPod("preview-1")); kept != why || err != nil {
-			l.Errorf("evicting it: %q, %v", kept, err)
+		l.waitFor("the API server knows that the namespace goes", func() bool { return l.webPod("preview-1").BlockReason == why })
+		if blockReason, err := l.Evict(l.Context(), l.webPod("preview-1")); blockReason != why || err != nil {
+			l.Errorf("evicting it: %q, %v", blockReason, err)
 		}
 	})
 }
 
 func TestAnAPIServerThatHasJustStartedIsAskedAgain(t *testing.T) {
-	l := simulated(t)
+	l := newSimulatedLab(t)
 	l.addNode("warm-1", nil)
 	l.addNode("warm-2", nil)
-	l.guest("warm-1", "web", "Job", nil, nil)
+	l.runPod("warm-1", "web", "Job", nil, nil)
 
 	l.sim.SetWarmingUp("prod", true)
 	g := l.webPod("warm-1")
-	if _, err := l.Evict(l.Context(), g); g.Stays+g.Kept != "" || fleet.KindOf(err) != fleet.Unavailable {
+	if _, err := l.Evict(l.Context(), g); g.SkipReason+g.BlockReason != "" || fleet.KindOf(err) != fleet.Unavailable {
 		t.Errorf("%#v: %v", g, err)
 	}
 	l.sim.SetWarmingUp("prod", false)
-	if kept, err := l.Evict(l.Context(), g); kept != "" || err != nil {
-		t.Errorf("a moment later: %q, %v", kept, err)
+	if blockReason, err := l.Evict(l.Context(), g); blockReason != "" || err != nil {
+		t.Errorf("a moment later: %q, %v", blockReason, err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// daemonSet is what is read of a DaemonSet.
+// daemonSet is the subset of a DaemonSet that we read.
 type daemonSet struct {
 	Metadata struct {
 		Generation int64 `json:"Generation"`
@@ -32,15 +32,15 @@ type daemonSet struct {
 	} `json:"Status"`
 }
 
-// RenewDaemon gives a container of a DaemonSet another image, unless it has that, and says on how many nodes it does not run yet. Where there is no
-// such DaemonSet, there is nothing to renew.
-func (c *Cluster) RenewDaemon(ctx context.Context, namespace, name, container, image string) (left int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// UpdateDaemonSetImage sets the image of a DaemonSet's container and returns the number of nodes that do not run it yet. It is
+// idempotent, and returns 0 if the DaemonSet does not exist.
+func (c *Cluster) UpdateDaemonSetImage(ctx context.Context, namespace, name, container, image string) (pending int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	path := []string{"apis", "apps", "v1", "namespaces", namespace, "daemonsets", name}
 	data, err := c.core.RESTClient().Get().AbsPath(path...).DoRaw(ctx)
 	if err != nil {
-		if err = c.explain(ctx, err, "read DaemonSet %s", name); fleet.KindOf(err) == fleet.NotFound {
+		if err = c.wrapError(ctx, err, "read DaemonSet %s", name); fleet.KindOf(err) == fleet.NotFound {
 			return 0, nil
 		}
 		return 0, err
@@ -60,8 +60,8 @@ func (c *Cluster) RenewDaemon(ctx context.Context, namespace, name, container, i
 		if err != nil {
 			return 0, err
 		}
-		if _, err := c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(path...).Param("fieldManager", manager).Body(patch).DoRaw(ctx); err != nil {
-			return 0, c.explain(ctx, err, "change the image of DaemonSet %s", name)
+		if _, err := c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(path...).Param("fieldManager", fieldManager).Body(patch).DoRaw(ctx); err != nil {
+			return 0, c.wrapError(ctx, err, "change the image of DaemonSet %s", name)
 		}
 		return max(1, d.Status.DesiredNumberScheduled), nil
 	}

@@ -17,130 +17,129 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Guest is a pod that a node would have to part with to be empty. Pods that belong to the node are none: those of daemon sets, static
-// ones, and what has ended.
-type Guest struct {
+// DrainPod is a pod that must leave for its node to be empty. DaemonSet pods, static pods and finished pods do not count.
+type DrainPod struct {
 	Namespace, Name string
-	Leaving         bool      // it is being deleted
-	Until           time.Time // when it has to have stopped then
-	Stays           string    // why it is left where it is: nothing would start it elsewhere. "": it is to leave
-	Kept            string    // why Kubernetes does not let it leave now, "" if it does
-	Budget          string    // the disruption budget that keeps it
-	ForEver         bool      // that does not change until somebody changes something
+	Terminating     bool      // it is being deleted
+	Deadline        time.Time // when a terminating pod must have stopped
+	SkipReason      string    // why it is not evicted: nothing would recreate it elsewhere; "" to evict it
+	BlockReason     string    // why Kubernetes rejects its eviction now; "" if it is allowed
+	Budget          string    // the disruption budget that blocks it
+	Permanent       bool      // it stays blocked until a person intervenes
 
 	uid       types.UID
-	owner     metav1.OwnerReference // that would start it elsewhere
-	unguarded bool                  // it is to leave, and no disruption budget counts it
+	owner     metav1.OwnerReference // would recreate it elsewhere
+	unguarded bool                  // it will be evicted, and no disruption budget covers it
 }
 
-// String names the pod as kubectl does.
-func (g Guest) String() string { return g.Namespace + "/" + g.Name }
+// String returns "namespace/name".
+func (p DrainPod) String() string { return p.Namespace + "/" + p.Name }
 
-// Guests lists the pods that a node would have to part with, and foresees which of them cannot leave. sure has the API asked as well
-// whether it would let them go; nothing is changed by that.
-func (c *Cluster) Guests(ctx context.Context, node string, sure bool) ([]Guest, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// PodsToEvict lists the pods that a drain of the node would have to evict, and predicts which are blocked. If dryRun is set, it
+// also tries each eviction as a dry run, which changes nothing.
+func (c *Cluster) PodsToEvict(ctx context.Context, node string, dryRun bool) ([]DrainPod, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	pods, err := c.podsOn(ctx, node)
+	pods, err := c.listDrainablePods(ctx, node)
 	if err != nil || len(pods) == 0 {
 		return nil, err
 	}
 
 	budgets, err := c.policy.PodDisruptionBudgets("").List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, c.explain(ctx, err, "list disruption budgets")
+		return nil, c.wrapError(ctx, err, "list disruption budgets")
 	}
 	nodes, err := c.core.Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, c.explain(ctx, err, "list nodes")
+		return nil, c.wrapError(ctx, err, "list nodes")
 	}
-	bound, err := c.bindings(ctx, pods)
+	volumes, err := c.boundVolumes(ctx, pods)
 	if err != nil {
 		return nil, err
 	}
 
-	all := foresee(node, pods, guardsOf(budgets.Items), openNodes(nodes.Items), bound)
-	if !sure {
+	all := predictEvictions(node, pods, indexBudgets(budgets.Items), schedulableNodes(nodes.Items), volumes)
+	if !dryRun {
 		return all, nil
 	}
-	return all, c.confirm(ctx, all)
+	return all, c.dryRunEvictions(ctx, all)
 }
 
-// askedAtOnce is how many pods the API is asked about side by side: a full node has more than a hundred.
-const askedAtOnce = 16
+// maxParallelDryRuns limits concurrent dry-run evictions. A full node has more than a hundred pods.
+const maxParallelDryRuns = 16
 
-// confirm asks the API whether it would let those go that nothing seems to keep.
-func (c *Cluster) confirm(ctx context.Context, all []Guest) error {
-	problems, turns := make([]error, len(all)), make(chan struct{}, askedAtOnce)
-	var asking sync.WaitGroup
+// dryRunEvictions tries to evict, as a dry run, each pod that is not known to be blocked, and records any refusal.
+func (c *Cluster) dryRunEvictions(ctx context.Context, all []DrainPod) error {
+	problems, slots := make([]error, len(all)), make(chan struct{}, maxParallelDryRuns)
+	var wg sync.WaitGroup
 	for i := range all {
 		g := &all[i]
-		if g.Leaving || g.Stays != "" || g.Kept != "" {
+		if g.Terminating || g.SkipReason != "" || g.BlockReason != "" {
 			continue
 		}
-		turns <- struct{}{}
-		asking.Go(func() {
-			defer func() { <-turns }()
-			g.Kept, problems[i] = c.evict(ctx, *g, true)
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			g.BlockReason, problems[i] = c.evict(ctx, *g, true)
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return errors.Join(problems...)
 }
 
-// podsOn lists the pods of a node that are its guests.
-func (c *Cluster) podsOn(ctx context.Context, node string) ([]corev1.Pod, error) {
+func (c *Cluster) listDrainablePods(ctx context.Context, node string) ([]corev1.Pod, error) {
 	l, err := c.core.Pods("").List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node})
 	if err != nil {
-		return nil, c.explain(ctx, err, "list the pods of node %s", node)
+		return nil, c.wrapError(ctx, err, "list the pods of node %s", node)
 	}
-	return slices.DeleteFunc(l.Items, func(p corev1.Pod) bool { return !isGuest(&p) }), nil
+	return slices.DeleteFunc(l.Items, func(p corev1.Pod) bool { return !needsEviction(&p) }), nil
 }
 
-// isGuest says whether a pod has to leave a node that is emptied.
-func isGuest(p *corev1.Pod) bool {
+// needsEviction reports whether a pod must leave a node that is drained.
+func needsEviction(p *corev1.Pod) bool {
 	owner := metav1.GetControllerOf(p)
 	ended := p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
 	return p.Annotations[corev1.MirrorPodAnnotationKey] == "" && !ended && (owner == nil || owner.Kind != "DaemonSet")
 }
 
-// Evict asks a pod to leave. kept is why it may not now: a disruption budget, as a rule. One that has gone meanwhile is no error.
-func (c *Cluster) Evict(ctx context.Context, g Guest) (kept string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// Evict requests the eviction of a pod. blockReason explains a refusal, usually by a disruption budget. A pod that is already
+// gone is not an error.
+func (c *Cluster) Evict(ctx context.Context, g DrainPod) (blockReason string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return c.evict(ctx, g, false)
 }
 
-func (c *Cluster) evict(ctx context.Context, g Guest, dry bool) (kept string, err error) {
+func (c *Cluster) evict(ctx context.Context, g DrainPod, dryRun bool) (blockReason string, err error) {
 	eviction := policyv1.Eviction{
 		ObjectMeta:    metav1.ObjectMeta{Namespace: g.Namespace, Name: g.Name},
 		DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &g.uid}},
 	}
-	if dry {
+	if dryRun {
 		eviction.DeleteOptions.DryRun = []string{metav1.DryRunAll}
 	}
-	// Without MaxRetries the client itself waits for as long as a 429 asks for.
+	// Without MaxRetries(0), the client would wait for as long as a 429 response asks.
 	err = c.core.RESTClient().Post().Namespace(g.Namespace).Resource("pods").Name(g.Name).SubResource("eviction").
 		MaxRetries(0).Body(&eviction).Do(ctx).Error()
 
 	status := apierrors.APIStatus(nil)
 	switch {
-	case err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err): // another one has its name by now
+	case err == nil || apierrors.IsNotFound(err) || apierrors.IsConflict(err): // another pod has its name by now
 		return "", nil
 	case apierrors.HasStatusCause(err, policyv1.DisruptionBudgetCause):
-		return budgetSays(err), nil
+		return budgetRefusalMessage(err), nil
 	case errors.As(err, &status) && strings.Contains(status.Status().Message, "more than one PodDisruptionBudget"):
-		return twoBudgets, nil
+		return multipleBudgetsReason, nil
 	case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause): // the pod is about to be deleted with it
 		return "its namespace is being deleted", nil
-	case dry && warmingUp(err): // what was foreseen stands
+	case dryRun && isWarmingUp(err): // keep the prediction
 		return "", nil
 	}
-	return "", c.explain(ctx, err, "evict pod %s", g)
+	return "", c.wrapError(ctx, err, "evict pod %s", g)
 }
 
-// budgetSays is the reason of a refusal, in the words of the API.
-func budgetSays(err error) string {
+// budgetRefusalMessage returns the API's own explanation of a rejected eviction.
+func budgetRefusalMessage(err error) string {
 	status := apierrors.APIStatus(nil)
 	if errors.As(err, &status) && status.Status().Details != nil {
 		for _, cause := range status.Status().Details.Causes {
@@ -152,14 +151,14 @@ func budgetSays(err error) string {
 	return "its disruption budget does not allow it"
 }
 
-// Attached lists the volumes that are attached to a node and that no pod there uses any more: a node that goes down with them keeps
-// them from its pods' next nodes for a long time.
-func (c *Cluster) Attached(ctx context.Context, node string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// UnusedAttachedVolumes lists the volumes that are attached to a node but no longer used by its pods. If the node goes down with
+// them, other nodes cannot attach them for a long time.
+func (c *Cluster) UnusedAttachedVolumes(ctx context.Context, node string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	l, err := c.storage.VolumeAttachments().List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, c.explain(ctx, err, "list attached volumes")
+		return nil, c.wrapError(ctx, err, "list attached volumes")
 	}
 	var names []string
 	for _, a := range l.Items {
@@ -173,26 +172,26 @@ func (c *Cluster) Attached(ctx context.Context, node string) ([]string, error) {
 
 	pods, err := c.core.Pods("").List(ctx, metav1.ListOptions{FieldSelector: "spec.nodeName=" + node})
 	if err != nil {
-		return nil, c.explain(ctx, err, "list the pods of node %s", node)
+		return nil, c.wrapError(ctx, err, "list the pods of node %s", node)
 	}
-	bound, err := c.bindings(ctx, pods.Items)
+	volumes, err := c.boundVolumes(ctx, pods.Items)
 	if err != nil {
 		return nil, err
 	}
-	for _, volume := range bound {
+	for _, volume := range volumes {
 		names = slices.DeleteFunc(names, func(name string) bool { return name == volume.Name })
 	}
 	slices.Sort(names)
 	return names, nil
 }
 
-// bindings are the persistent volumes of pods, by namespace and name of their claims.
-func (c *Cluster) bindings(ctx context.Context, pods []corev1.Pod) (map[string]*corev1.PersistentVolume, error) {
-	bound := map[string]*corev1.PersistentVolume{}
+// boundVolumes returns the persistent volumes of pods, keyed by "namespace/claim".
+func (c *Cluster) boundVolumes(ctx context.Context, pods []corev1.Pod) (map[string]*corev1.PersistentVolume, error) {
+	volumes := map[string]*corev1.PersistentVolume{}
 	for _, p := range pods {
-		for _, claim := range claimsOf(&p) {
+		for _, claim := range claimNames(&p) {
 			key := p.Namespace + "/" + claim
-			if _, known := bound[key]; known {
+			if _, known := volumes[key]; known {
 				continue
 			}
 			pvc, err := c.core.PersistentVolumeClaims(p.Namespace).Get(ctx, claim, metav1.GetOptions{})
@@ -200,29 +199,29 @@ func (c *Cluster) bindings(ctx context.Context, pods []corev1.Pod) (map[string]*
 			if err == nil && pvc.Spec.VolumeName != "" {
 				pv, err = c.core.PersistentVolumes().Get(ctx, pvc.Spec.VolumeName, metav1.GetOptions{})
 			}
-			if err = c.unlessGone(ctx, err, "read the volume of claim "+key); err != nil {
+			if err = c.wrapUnlessNotFound(ctx, err, "read the volume of claim "+key); err != nil {
 				return nil, err
 			}
 			if pv != nil && pv.Name != "" {
-				bound[key] = pv
+				volumes[key] = pv
 			}
 		}
 	}
-	return bound, nil
+	return volumes, nil
 }
 
-// unlessGone explains an error, unless what was asked for is not there.
-func (c *Cluster) unlessGone(ctx context.Context, err error, doing string) error {
+// wrapUnlessNotFound is like wrapError, but returns nil for NotFound.
+func (c *Cluster) wrapUnlessNotFound(ctx context.Context, err error, action string) error {
 	if err == nil {
 		return nil
 	}
-	if err = c.explain(ctx, err, "%s", doing); fleet.KindOf(err) == fleet.NotFound {
+	if err = c.wrapError(ctx, err, "%s", action); fleet.KindOf(err) == fleet.NotFound {
 		return nil
 	}
 	return err
 }
 
-func claimsOf(p *corev1.Pod) (all []string) {
+func claimNames(p *corev1.Pod) (all []string) {
 	for _, v := range p.Spec.Volumes {
 		if v.PersistentVolumeClaim != nil {
 			all = append(all, v.PersistentVolumeClaim.ClaimName)

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// guest runs a pod on a node: its labels say which budgets guard it.
-func (l *lab) guest(node, name, owner string, labels map[string]string, change func(*corev1.Pod)) {
+// runPod runs a pod on a node. Its labels select the budgets that cover it.
+func (l *lab) runPod(node, name, owner string, labels map[string]string, change func(*corev1.Pod)) {
 	l.Helper()
 	yes := true
 	p := &corev1.Pod{
@@ -39,8 +39,8 @@ func (l *lab) guest(node, name, owner string, labels map[string]string, change f
 	}
 }
 
-// budget wants one healthy pod of those with a label. The controllers count them.
-func (l *lab) budget(name, label string) {
+// addBudget creates a disruption budget that requires one healthy pod with the label. The controllers fill in its status.
+func (l *lab) addBudget(name, label string) {
 	l.Helper()
 	least := intstr.FromInt32(1)
 	if _, err := l.admin.PolicyV1().PodDisruptionBudgets("default").Create(l.Context(), &policyv1.PodDisruptionBudget{
@@ -52,57 +52,57 @@ func (l *lab) budget(name, label string) {
 }
 
 func TestWhatADrainWouldBeStuckAtIsKnownBeforeIt(t *testing.T) {
-	everywhere(t, func(l *lab) {
-		l.control()
+	onSimulatorAndReal(t, func(l *lab) {
+		l.startControllers()
 		l.addNode("drain-1", nil)
 		l.addNode("drain-2", func(n *corev1.Node) { n.Labels["drain"] = "2" })
-		l.guest("drain-1", "free", "StatefulSet", nil, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{"drain": "2"} })
-		l.guest("drain-1", "bare", "", nil, nil)
-		l.guest("drain-1", "daemon", "DaemonSet", nil, nil)
-		l.guest("drain-1", "homeless", "StatefulSet", nil, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{"drain": "1"} })
-		l.guest("drain-1", "kept", "StatefulSet", map[string]string{"kept": "yes"}, nil)
-		l.guest("drain-1", "twice", "StatefulSet", map[string]string{"twice": "yes", "again": "yes"}, nil)
-		l.budget("kept", "kept")
-		l.budget("twice", "twice")
-		l.budget("again", "again")
+		l.runPod("drain-1", "free", "StatefulSet", nil, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{"drain": "2"} })
+		l.runPod("drain-1", "bare", "", nil, nil)
+		l.runPod("drain-1", "daemon", "DaemonSet", nil, nil)
+		l.runPod("drain-1", "homeless", "StatefulSet", nil, func(p *corev1.Pod) { p.Spec.NodeSelector = map[string]string{"drain": "1"} })
+		l.runPod("drain-1", "kept", "StatefulSet", map[string]string{"kept": "yes"}, nil)
+		l.runPod("drain-1", "twice", "StatefulSet", map[string]string{"twice": "yes", "again": "yes"}, nil)
+		l.addBudget("kept", "kept")
+		l.addBudget("twice", "twice")
+		l.addBudget("again", "again")
 
-		var all map[string]kube.Guest
+		var all map[string]kube.DrainPod
 		look := func() bool {
 			l.Helper()
-			guests, err := l.Guests(l.Context(), "drain-1", true)
+			guests, err := l.PodsToEvict(l.Context(), "drain-1", true)
 			if err != nil {
 				l.Fatal(err)
 			}
-			all = map[string]kube.Guest{}
+			all = map[string]kube.DrainPod{}
 			for _, g := range guests {
 				all[g.Name] = g
 			}
-			return strings.HasSuffix(all["kept"].Kept, "has 1")
+			return strings.HasSuffix(all["kept"].BlockReason, "has 1")
 		}
-		l.until("budgets have counted", look)
-		if _, there := all["daemon"]; there || all["free"].Kept+all["free"].Stays != "" || all["bare"].Stays == "" || all["homeless"].Stays != "no other node takes it" {
+		l.waitFor("budgets have counted", look)
+		if _, there := all["daemon"]; there || all["free"].BlockReason+all["free"].SkipReason != "" || all["bare"].SkipReason == "" || all["homeless"].SkipReason != "no other node takes it" {
 			l.Errorf("the guests are %#v", all)
 		}
-		if g := all["kept"]; g.Kept != "disruption budget kept needs 1 healthy pods and has 1" || !g.ForEver || g.Budget != "kept" {
+		if g := all["kept"]; g.BlockReason != "disruption budget kept needs 1 healthy pods and has 1" || !g.Permanent || g.Budget != "kept" {
 			l.Errorf("a pod that its budget keeps: %#v", g)
 		}
-		if g := all["twice"]; !strings.Contains(g.Kept, "more than one disruption budget") || !g.ForEver {
+		if g := all["twice"]; !strings.Contains(g.BlockReason, "more than one disruption budget") || !g.Permanent {
 			l.Errorf("a pod with two budgets: %#v", g)
 		}
 
 		for name, words := range map[string]string{"kept": "needs 1 healthy pods and has 1", "twice": "more than one disruption budget", "free": ""} {
-			if kept, err := l.Evict(l.Context(), all[name]); err != nil || !strings.Contains(kept, words) || (kept == "") != (words == "") {
-				l.Errorf("evicting %s: %q, %v", name, kept, err)
+			if blockReason, err := l.Evict(l.Context(), all[name]); err != nil || !strings.Contains(blockReason, words) || (blockReason == "") != (words == "") {
+				l.Errorf("evicting %s: %q, %v", name, blockReason, err)
 			}
 		}
-		if look(); !all["free"].Leaving || all["kept"].Leaving {
+		if look(); !all["free"].Terminating || all["kept"].Terminating {
 			l.Errorf("after the evictions: %#v", all)
 		}
 	})
 }
 
 func TestAnAttachedVolumeIsNamedUntilItsPodOrItselfHasGone(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("volume-1", nil)
 		volume := "volume-1"
 		_, err := l.admin.StorageV1().VolumeAttachments().Create(l.Context(), &storagev1.VolumeAttachment{
@@ -112,28 +112,28 @@ func TestAnAttachedVolumeIsNamedUntilItsPodOrItselfHasGone(t *testing.T) {
 		if err != nil {
 			l.Fatal(err)
 		}
-		if all, err := l.Attached(l.Context(), "volume-1"); err != nil || len(all) != 1 || all[0] != volume {
+		if all, err := l.UnusedAttachedVolumes(l.Context(), "volume-1"); err != nil || len(all) != 1 || all[0] != volume {
 			l.Errorf("attached are %q, %v", all, err)
 		}
-		if all, err := l.Attached(l.Context(), "nobody"); err != nil || len(all) != 0 {
+		if all, err := l.UnusedAttachedVolumes(l.Context(), "nobody"); err != nil || len(all) != 0 {
 			l.Errorf("attached to nobody are %q, %v", all, err)
 		}
 	})
 }
 
-// A cordon is given back by the operation that made it, and by no other; one that somebody else made stays.
-func TestACordonIsGivenBackByWhoMadeIt(t *testing.T) {
-	everywhere(t, func(l *lab) {
+// Only the operation that cordoned a node uncordons it. A cordon made by others stays.
+func TestOnlyItsHolderLiftsACordon(t *testing.T) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("hold-1", nil)
-		is := func(when string, closed bool, holder string) {
+		is := func(when string, unschedulable bool, holder string) {
 			l.Helper()
-			if n, err := l.Node(l.Context(), "hold-1"); err != nil || n.Unschedulable != closed || n.HeldBy != holder {
+			if n, err := l.Node(l.Context(), "hold-1"); err != nil || n.Unschedulable != unschedulable || n.HeldBy != holder {
 				l.Errorf("%s: unschedulable %v, held by %q, %v", when, n.Unschedulable, n.HeldBy, err)
 			}
 		}
 		hold := func(operation string) (held bool) {
 			l.Helper()
-			held, err := l.Hold(l.Context(), "hold-1", operation)
+			held, err := l.CordonFor(l.Context(), "hold-1", operation)
 			if err != nil {
 				l.Fatal(err)
 			}
@@ -152,16 +152,16 @@ func TestACordonIsGivenBackByWhoMadeIt(t *testing.T) {
 			}
 		}
 		is("held", true, "one")
-		do(l.Release(l.Context(), "hold-1", "two"))
+		do(l.UncordonFor(l.Context(), "hold-1", "two"))
 		is("released by another", true, "one")
-		do(l.Release(l.Context(), "hold-1", "one"))
+		do(l.UncordonFor(l.Context(), "hold-1", "one"))
 		is("released", false, "")
 
 		do(l.Cordon(l.Context(), "hold-1"))
 		if hold("one") {
 			l.Error("somebody's cordon is taken for ours")
 		}
-		do(l.Release(l.Context(), "hold-1", "one"))
+		do(l.UncordonFor(l.Context(), "hold-1", "one"))
 		is("somebody's", true, "")
 		do(l.Uncordon(l.Context(), "hold-1"))
 		hold("one")

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// kinds turns the reasons of Kubernetes (apimachinery/pkg/apis/meta/v1, StatusReason) into ours.
-var kinds = map[metav1.StatusReason]fleet.Kind{
+// errorKinds maps Kubernetes' StatusReason (apimachinery/pkg/apis/meta/v1) to our kinds of error.
+var errorKinds = map[metav1.StatusReason]fleet.Kind{
 	metav1.StatusReasonNotFound:              fleet.NotFound,
 	metav1.StatusReasonGone:                  fleet.NotFound,
 	metav1.StatusReasonAlreadyExists:         fleet.Conflict,
@@ -29,19 +29,19 @@ var kinds = map[metav1.StatusReason]fleet.Kind{
 	metav1.StatusReasonTooManyRequests:       fleet.Exhausted,
 }
 
-// explain gives an error its kind and says what was done to whom. What Kubernetes gives no reason for, and what never
-// got there, is unavailable: it may be tried again.
-func (c *Cluster) explain(ctx context.Context, err error, format string, args ...any) error {
-	doing := fmt.Sprintf(format, args...)
-	if warmingUp(err) {
-		return fleet.Errorf(fleet.Unavailable, "%s: %w", doing, err).WithHint("the API server has just started: try again in a moment")
+// wrapError gives err a kind and prefixes it with the attempted action. Errors without a known reason, and requests that never
+// arrived, are Unavailable and may be retried.
+func (c *Cluster) wrapError(ctx context.Context, err error, format string, args ...any) error {
+	action := fmt.Sprintf(format, args...)
+	if isWarmingUp(err) {
+		return fleet.Errorf(fleet.Unavailable, "%s: %w", action, err).WithHint("the API server has just started: try again in a moment")
 	}
 	if status := apierrors.APIStatus(nil); errors.As(err, &status) {
-		kind, known := kinds[status.Status().Reason]
+		kind, known := errorKinds[status.Status().Reason]
 		if !known {
 			kind = fleet.Unavailable
 		}
-		e := fleet.Errorf(kind, "%s: %w", doing, err)
+		e := fleet.Errorf(kind, "%s: %w", action, err)
 		switch kind {
 		case fleet.Unauthorized:
 			return e.WithHint("%s does not know our certificate any more: was the cluster created again, or its CA changed?", c.host)
@@ -51,23 +51,23 @@ func (c *Cluster) explain(ctx context.Context, err error, format string, args ..
 		return e
 	}
 
-	if _, stranger := errors.AsType[*tls.CertificateVerificationError](err); stranger {
-		return fleet.Errorf(fleet.Unauthorized, "%s: %w", doing, err).
+	if _, badCert := errors.AsType[*tls.CertificateVerificationError](err); badCert {
+		return fleet.Errorf(fleet.Unauthorized, "%s: %w", action, err).
 			WithHint("%s is not the cluster of this kubeconfig: was it created again, or its CA changed?", c.host)
 	}
 	if cause := context.Cause(ctx); cause != nil {
-		return fleet.Errorf(fleet.Unavailable, "%s: no answer from the Kubernetes API at %s: %w", doing, c.host, cause)
+		return fleet.Errorf(fleet.Unavailable, "%s: no answer from the Kubernetes API at %s: %w", action, c.host, cause)
 	}
-	return fleet.Errorf(fleet.Unavailable, "%s: Kubernetes API at %s: %w", doing, c.host, err)
+	return fleet.Errorf(fleet.Unavailable, "%s: Kubernetes API at %s: %w", action, c.host, err)
 }
 
-// warmingUp reports whether an API server refuses a write because it has just started. Its admission plugins answer 403 until their
-// caches are filled (apiserver, plugin/namespace/lifecycle).
-func warmingUp(err error) bool {
+// isWarmingUp reports whether an API server rejected a write because it has just started. Its admission plugins answer 403 until
+// their caches are filled (apiserver, plugin/namespace/lifecycle).
+func isWarmingUp(err error) bool {
 	return apierrors.IsForbidden(err) && strings.Contains(err.Error(), "not yet ready to handle request")
 }
 
-func readVersion(data []byte) (string, error) {
+func parseVersion(data []byte) (string, error) {
 	var info version.Info
 	if err := json.Unmarshal(data, &info); err != nil || info.GitVersion == "" {
 		return "", fleet.Errorf(fleet.Unavailable, "ask for the version: the answer is not Kubernetes'")

@@ -13,9 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func TestWhoMayNotIsForbidden(t *testing.T) {
-	everywhere(t, func(l *lab) {
-		_, err := l.as("mallory", "developers").Nodes(l.Context())
+func TestAUserWithoutPermissionIsForbidden(t *testing.T) {
+	onSimulatorAndReal(t, func(l *lab) {
+		_, err := l.openAs("mallory", "developers").Nodes(l.Context())
 		if fleet.KindOf(err) != fleet.Forbidden || !strings.HasPrefix(err.Error(), "list nodes: ") || !strings.Contains(err.Error(), `User "mallory" cannot list resource "nodes"`) {
 			l.Errorf("error %v", err)
 		}
@@ -23,10 +23,10 @@ func TestWhoMayNotIsForbidden(t *testing.T) {
 }
 
 func TestANodeMayOnlyChangeItself(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("self-1", nil)
 		l.addNode("self-2", nil)
-		node := l.as("system:node:self-1", "system:nodes")
+		node := l.openAs("system:node:self-1", "system:nodes")
 		if err := node.SetLabels(l.Context(), "self-1", map[string]string{"a": "b"}); err != nil {
 			l.Errorf("itself: %v", err)
 		}
@@ -36,9 +36,9 @@ func TestANodeMayOnlyChangeItself(t *testing.T) {
 	})
 }
 
-func TestAStrangersCertificateIsUnauthorized(t *testing.T) {
-	everywhere(t, func(l *lab) {
-		c := l.reach(kubetest.Kubeconfig(l.url, kubetest.NewAuthority(l.T), l.ca, "admin", "system:masters"))
+func TestAnUnknownClientCertificateIsUnauthorized(t *testing.T) {
+	onSimulatorAndReal(t, func(l *lab) {
+		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, kubetest.NewAuthority(l.T), l.ca, "admin", "system:masters"))
 		if _, err := c.Nodes(l.Context()); fleet.KindOf(err) != fleet.Unauthorized || fleet.HintOf(err) == "" {
 			l.Errorf("error %v, hint %q", err, fleet.HintOf(err))
 		}
@@ -46,16 +46,16 @@ func TestAStrangersCertificateIsUnauthorized(t *testing.T) {
 }
 
 func TestAnotherClustersServerIsNotTrusted(t *testing.T) {
-	everywhere(t, func(l *lab) {
-		c := l.reach(kubetest.Kubeconfig(l.url, l.ca, kubetest.NewAuthority(l.T), "admin", "system:masters"))
+	onSimulatorAndReal(t, func(l *lab) {
+		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, l.ca, kubetest.NewAuthority(l.T), "admin", "system:masters"))
 		if _, err := c.Version(l.Context()); fleet.KindOf(err) != fleet.Unauthorized || !strings.Contains(fleet.HintOf(err), "is not the cluster of this kubeconfig") {
 			l.Errorf("error %v, hint %q", err, fleet.HintOf(err))
 		}
 	})
 }
 
-// reach opens a kubeconfig in the lab's network.
-func (l *lab) reach(config []byte) *kube.Cluster {
+// openKubeconfig opens a kubeconfig on the lab's network.
+func (l *lab) openKubeconfig(config []byte) *kube.Cluster {
 	l.Helper()
 	c, err := kube.Open(config, l.dial)
 	if err != nil {
@@ -65,9 +65,9 @@ func (l *lab) reach(config []byte) *kube.Cluster {
 	return c
 }
 
-// The endpoint may be a machine that is dark, or somebody else's: then a control plane answers, and nobody else is believed.
-func TestAnotherDoorIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
-	l := simulated(t)
+// The endpoint may be down, or belong to another cluster. A control plane is then used, and no other peer is trusted.
+func TestAControlPlaneIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
+	l := newSimulatedLab(t)
 	config := kubetest.Kubeconfig("https://127.0.0.1:6443", l.ca, l.ca, "admin", "system:masters") // the certificate has this address, too
 	stranger, err := l.world.Net.Listen("10.0.0.3:6443")
 	if err != nil {
@@ -78,14 +78,14 @@ func TestAnotherDoorIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
 	l.world.Go(func(ctx context.Context) {
 		l.sim.ServeAPI(ctx, "other", stranger, world.APIServer{Node: "x", Version: "v1.30.0", TLS: other.ServerTLS(), HasQuorum: func() bool { return true }})
 	})
-	for _, others := range [][]string{{"10.0.0.1:6443"}, {"10.0.0.2:6443", "10.0.0.3:6443", "10.0.0.1:6443"}} {
-		c, err := kube.Open(config, l.dial, others...)
+	for _, fallbacks := range [][]string{{"10.0.0.1:6443"}, {"10.0.0.2:6443", "10.0.0.3:6443", "10.0.0.1:6443"}} {
+		c, err := kube.Open(config, l.dial, fallbacks...)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		if v, err := c.Version(t.Context()); err != nil || v != "v1.36.3" {
-			t.Errorf("by %v: %q, %v", others, v, err)
+			t.Errorf("by %v: %q, %v", fallbacks, v, err)
 		}
 	}
 
@@ -102,13 +102,13 @@ func TestAnotherDoorIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
 	}
 }
 
-func TestNobodyThereIsUnavailable(t *testing.T) {
-	l := simulated(t)
-	refused := l.reach(kubetest.Kubeconfig("https://nobody.sim:6443", l.ca, l.ca, "admin", "system:masters"))
+func TestAnUnreachableAPIIsUnavailable(t *testing.T) {
+	l := newSimulatedLab(t)
+	refused := l.openKubeconfig(kubetest.Kubeconfig("https://nobody.sim:6443", l.ca, l.ca, "admin", "system:masters"))
 	if _, err := refused.Nodes(t.Context()); fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("error %v", err)
 	}
-	dark := l.reach(kubetest.Kubeconfig("https://10.0.0.9:6443", l.ca, l.ca, "admin", "system:masters"))
+	dark := l.openKubeconfig(kubetest.Kubeconfig("https://10.0.0.9:6443", l.ca, l.ca, "admin", "system:masters"))
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	_, err := dark.Nodes(ctx)
@@ -128,15 +128,15 @@ func TestNoQuorumIsUnavailable(t *testing.T) {
 		{"we give up before it", 1, 300 * time.Millisecond, "no answer from the Kubernetes API"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
-			l := simulatedAt(t, c.speed)
-			l.silent.Store(true)
+			l := newSimulatedLabAtSpeed(t, c.speed)
+			l.noQuorum.Store(true)
 			ctx, cancel := context.WithTimeout(t.Context(), c.within)
 			defer cancel()
 			_, err := l.Nodes(ctx)
 			if fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("error %v", err)
 			}
-			l.silent.Store(false)
+			l.noQuorum.Store(false)
 			if _, err := l.Nodes(t.Context()); err != nil {
 				t.Errorf("with quorum again: %v", err)
 			}

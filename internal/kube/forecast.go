@@ -12,118 +12,119 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 )
 
-const twoBudgets = "it has more than one disruption budget, and Kubernetes evicts no such pod"
+const multipleBudgetsReason = "it has more than one disruption budget, and Kubernetes evicts no such pod"
 
-// foresee says of each guest whether it can leave, by the rules of the API server (registry/core/pod/storage/eviction.go): a drain is
-// known to be stuck before anything is cordoned. open are the nodes that take pods, node is the one that these are on, bound the volumes of their claims.
-func foresee(node string, pods []corev1.Pod, budgets guards, open []*corev1.Node, bound map[string]*corev1.PersistentVolume) []Guest {
-	var all []Guest
+// predictEvictions predicts whether each pod of node can be evicted, by the API server's rules
+// (registry/core/pod/storage/eviction.go). This reveals a stuck drain before anything is cordoned. volumes is keyed by
+// "namespace/claim".
+func predictEvictions(node string, pods []corev1.Pod, budgets budgetIndex, schedulable []*corev1.Node, volumes map[string]*corev1.PersistentVolume) []DrainPod {
+	var all []DrainPod
 	for i := range pods {
 		p := &pods[i]
-		g := Guest{Namespace: p.Namespace, Name: p.Name, Leaving: p.DeletionTimestamp != nil, uid: p.UID}
+		g := DrainPod{Namespace: p.Namespace, Name: p.Name, Terminating: p.DeletionTimestamp != nil, uid: p.UID}
 		owner := metav1.GetControllerOf(p)
 		switch {
-		case g.Leaving:
-			g.Until = p.DeletionTimestamp.Time
+		case g.Terminating:
+			g.Deadline = p.DeletionTimestamp.Time
 		case owner == nil:
-			g.Stays = "nothing would start it again elsewhere"
-		case !slices.ContainsFunc(open, func(n *corev1.Node) bool { return n.Name != node && fits(p, n, bound) }):
-			g.Stays = "no other node takes it"
+			g.SkipReason = "nothing would start it again elsewhere"
+		case !slices.ContainsFunc(schedulable, func(n *corev1.Node) bool { return n.Name != node && canSchedule(p, n, volumes) }):
+			g.SkipReason = "no other node takes it"
 		default:
-			guards := budgets.of(p)
-			g.owner, g.unguarded = *owner, len(guards) == 0
-			g.Kept, g.Budget, g.ForEver = keeps(p, guards)
+			matched := budgets.matching(p)
+			g.owner, g.unguarded = *owner, len(matched) == 0
+			g.BlockReason, g.Budget, g.Permanent = budgetBlockReason(p, matched)
 		}
 		all = append(all, g)
 	}
-	slices.SortFunc(all, func(a, b Guest) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(all, func(a, b DrainPod) int { return strings.Compare(a.String(), b.String()) })
 	return all
 }
 
-// openNodes are those that take pods.
-func openNodes(all []corev1.Node) (open []*corev1.Node) {
+// schedulableNodes returns the nodes that are Ready and not cordoned.
+func schedulableNodes(all []corev1.Node) (open []*corev1.Node) {
 	for i := range all {
-		if n := &all[i]; !n.Spec.Unschedulable && nodeOf(n).Ready {
+		if n := &all[i]; !n.Spec.Unschedulable && convertNode(n).Ready {
 			open = append(open, n)
 		}
 	}
 	return open
 }
 
-// guards are the disruption budgets of a cluster, by namespace.
-type guards map[string][]guard
+// budgetIndex holds a cluster's disruption budgets by namespace.
+type budgetIndex map[string][]budgetEntry
 
-type guard struct {
-	budget *policyv1.PodDisruptionBudget
-	counts labels.Selector
+type budgetEntry struct {
+	budget   *policyv1.PodDisruptionBudget
+	selector labels.Selector
 }
 
-func guardsOf(budgets []policyv1.PodDisruptionBudget) guards {
-	all := guards{}
+func indexBudgets(budgets []policyv1.PodDisruptionBudget) budgetIndex {
+	all := budgetIndex{}
 	for i := range budgets {
 		b := &budgets[i]
 		if counts, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil {
-			all[b.Namespace] = append(all[b.Namespace], guard{b, counts})
+			all[b.Namespace] = append(all[b.Namespace], budgetEntry{b, counts})
 		}
 	}
 	return all
 }
 
-// of are the budgets that count a pod.
-func (all guards) of(p *corev1.Pod) (guards []*policyv1.PodDisruptionBudget) {
-	for _, g := range all[p.Namespace] {
-		if g.counts.Matches(labels.Set(p.Labels)) {
-			guards = append(guards, g.budget)
+// matching returns the budgets that cover p.
+func (idx budgetIndex) matching(p *corev1.Pod) (matched []*policyv1.PodDisruptionBudget) {
+	for _, g := range idx[p.Namespace] {
+		if g.selector.Matches(labels.Set(p.Labels)) {
+			matched = append(matched, g.budget)
 		}
 	}
-	return guards
+	return matched
 }
 
-// keeps says why a budget does not let a pod go now, "" if it does, and whether that can change by itself.
-func keeps(p *corev1.Pod, guards []*policyv1.PodDisruptionBudget) (why, budget string, forEver bool) {
-	if p.Status.Phase == corev1.PodPending || len(guards) == 0 {
+// budgetBlockReason returns why a disruption budget blocks the eviction of p now, or "". permanent is set if waiting will not help.
+func budgetBlockReason(p *corev1.Pod, matched []*policyv1.PodDisruptionBudget) (reason, budget string, permanent bool) {
+	if p.Status.Phase == corev1.PodPending || len(matched) == 0 {
 		return "", "", false
 	}
-	if len(guards) > 1 {
-		return twoBudgets, guards[0].Name, true
+	if len(matched) > 1 {
+		return multipleBudgetsReason, matched[0].Name, true
 	}
 
-	b, s := guards[0], guards[0].Status
+	b, s := matched[0], matched[0].Status
 	anyway := b.Spec.UnhealthyPodEvictionPolicy != nil && *b.Spec.UnhealthyPodEvictionPolicy == policyv1.AlwaysAllow
 	switch {
-	case !podReady(p) && (anyway || s.CurrentHealthy >= s.DesiredHealthy && s.DesiredHealthy > 0):
+	case !isPodReady(p) && (anyway || s.CurrentHealthy >= s.DesiredHealthy && s.DesiredHealthy > 0):
 		return "", "", false
 	case s.ObservedGeneration < b.Generation:
 		return fmt.Sprintf("disruption budget %s has just been changed", b.Name), b.Name, false
-	case s.DisruptionsAllowed > 0: // more pods than that leave in waves
+	case s.DisruptionsAllowed > 0: // further pods leave in later waves
 		return "", "", false
 	}
 	return fmt.Sprintf("disruption budget %s needs %d healthy pods and has %d", b.Name, s.DesiredHealthy, s.CurrentHealthy), b.Name, s.DesiredHealthy >= s.ExpectedPods
 }
 
-func podReady(p *corev1.Pod) bool {
+func isPodReady(p *corev1.Pod) bool {
 	return slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue })
 }
 
-// passing are the taints by which Kubernetes says that a node is cordoned or not Ready. They may stay for seconds after it no longer is.
-var passing = []string{corev1.TaintNodeUnschedulable, corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable}
+// transientTaints mark a node as cordoned or not Ready. They may remain for some seconds after that has ended.
+var transientTaints = []string{corev1.TaintNodeUnschedulable, corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable}
 
-// fits says whether a node that is Ready could take a pod: by selector, affinity, taints, and where its volumes are. Whether it has room
-// is not looked at.
-func fits(p *corev1.Pod, n *corev1.Node, bound map[string]*corev1.PersistentVolume) bool {
+// canSchedule reports whether the Ready node n could run p, by node selector, affinity, taints and volume location. It ignores
+// free resources.
+func canSchedule(p *corev1.Pod, n *corev1.Node, volumes map[string]*corev1.PersistentVolume) bool {
 	if !labels.SelectorFromSet(p.Spec.NodeSelector).Matches(labels.Set(n.Labels)) {
 		return false
 	}
-	if a := p.Spec.Affinity; a != nil && a.NodeAffinity != nil && !selects(a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution, n) {
+	if a := p.Spec.Affinity; a != nil && a.NodeAffinity != nil && !matchesNodeSelector(a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution, n) {
 		return false
 	}
 	for _, t := range n.Spec.Taints {
-		if t.Effect != corev1.TaintEffectPreferNoSchedule && !slices.Contains(passing, t.Key) && !slices.ContainsFunc(p.Spec.Tolerations, func(tol corev1.Toleration) bool { return tolerates(tol, t) }) {
+		if t.Effect != corev1.TaintEffectPreferNoSchedule && !slices.Contains(transientTaints, t.Key) && !slices.ContainsFunc(p.Spec.Tolerations, func(tol corev1.Toleration) bool { return tolerates(tol, t) }) {
 			return false
 		}
 	}
-	for _, claim := range claimsOf(p) {
-		if v := bound[p.Namespace+"/"+claim]; v != nil && v.Spec.NodeAffinity != nil && !selects(v.Spec.NodeAffinity.Required, n) {
+	for _, claim := range claimNames(p) {
+		if v := volumes[p.Namespace+"/"+claim]; v != nil && v.Spec.NodeAffinity != nil && !matchesNodeSelector(v.Spec.NodeAffinity.Required, n) {
 			return false
 		}
 	}
@@ -137,24 +138,24 @@ func tolerates(tol corev1.Toleration, t corev1.Taint) bool {
 	return tol.Operator == corev1.TolerationOpExists || tol.Key != "" && tol.Value == t.Value
 }
 
-// selects says whether any term of a selector fits a node; none selects all.
-func selects(s *corev1.NodeSelector, n *corev1.Node) bool {
+// matchesNodeSelector reports whether any term of s matches n. A nil selector matches every node.
+func matchesNodeSelector(s *corev1.NodeSelector, n *corev1.Node) bool {
 	if s == nil {
 		return true
 	}
 	return slices.ContainsFunc(s.NodeSelectorTerms, func(term corev1.NodeSelectorTerm) bool {
-		return matches(term.MatchExpressions, n.Labels) && matches(term.MatchFields, map[string]string{"metadata.name": n.Name})
+		return matchesRequirements(term.MatchExpressions, n.Labels) && matchesRequirements(term.MatchFields, map[string]string{"metadata.name": n.Name})
 	})
 }
 
-var operators = map[corev1.NodeSelectorOperator]selection.Operator{
+var selectorOperators = map[corev1.NodeSelectorOperator]selection.Operator{
 	corev1.NodeSelectorOpIn: selection.In, corev1.NodeSelectorOpNotIn: selection.NotIn, corev1.NodeSelectorOpExists: selection.Exists,
 	corev1.NodeSelectorOpDoesNotExist: selection.DoesNotExist, corev1.NodeSelectorOpGt: selection.GreaterThan, corev1.NodeSelectorOpLt: selection.LessThan,
 }
 
-func matches(wanted []corev1.NodeSelectorRequirement, have map[string]string) bool {
+func matchesRequirements(wanted []corev1.NodeSelectorRequirement, have map[string]string) bool {
 	return !slices.ContainsFunc(wanted, func(w corev1.NodeSelectorRequirement) bool {
-		r, err := labels.NewRequirement(w.Key, operators[w.Operator], w.Values)
+		r, err := labels.NewRequirement(w.Key, selectorOperators[w.Operator], w.Values)
 		return err != nil || !r.Matches(labels.Set(have))
 	})
 }

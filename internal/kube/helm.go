@@ -14,27 +14,27 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 )
 
-// Helm keeps what it has installed in a Secret, or a ConfigMap, for each release, and compares the next release with that: it fails if Kubernetes does
-// not serve a version in it any more, even where the objects themselves are stored by another one.
+// Helm stores each release's manifest in a Secret or ConfigMap and compares the next release with it. That fails if the manifest
+// uses an API version that is no longer served, even if the objects are stored under another version.
 
 const (
-	helmLabels   = "owner=helm,status=deployed"
-	helmReleases = 20      // read at a time: each may have a megabyte
-	helmMost     = 8 << 20 // of one manifest
+	helmReleaseSelector  = "owner=helm,status=deployed"
+	helmPageSize         = 20 // each release may be a megabyte
+	maxHelmManifestBytes = 8 << 20
 )
 
-// helmUsers finds the releases that Helm knows by versions which go away.
-func (c *Cluster) helmUsers(ctx context.Context, gone []Removal) (all []User, err error) {
-	for _, list := range []func(context.Context, metav1.ListOptions) (releases [][]byte, more string, err error){c.helmSecrets, c.helmConfigMaps} {
-		for page := (metav1.ListOptions{LabelSelector: helmLabels, Limit: helmReleases}); ; {
-			call, cancel := context.WithTimeout(ctx, callTime)
+// findHelmUses returns the objects in deployed Helm releases that use one of the removed API versions.
+func (c *Cluster) findHelmUses(ctx context.Context, removed []Removal) (all []RemovedAPIUse, err error) {
+	for _, list := range []func(context.Context, metav1.ListOptions) (releases [][]byte, more string, err error){c.listHelmSecrets, c.listHelmConfigMaps} {
+		for page := (metav1.ListOptions{LabelSelector: helmReleaseSelector, Limit: helmPageSize}); ; {
+			call, cancel := context.WithTimeout(ctx, callTimeout)
 			releases, more, err := list(call, page)
 			cancel()
 			if err != nil {
-				return nil, c.explain(ctx, err, "list the releases of Helm")
+				return nil, c.wrapError(ctx, err, "list the releases of Helm")
 			}
 			for _, r := range releases {
-				all = append(all, usersIn(r, gone)...)
+				all = append(all, findUsesInRelease(r, removed)...)
 			}
 			if page.Continue = more; more == "" {
 				break
@@ -44,7 +44,7 @@ func (c *Cluster) helmUsers(ctx context.Context, gone []Removal) (all []User, er
 	return all, nil
 }
 
-func (c *Cluster) helmSecrets(ctx context.Context, page metav1.ListOptions) (all [][]byte, more string, err error) {
+func (c *Cluster) listHelmSecrets(ctx context.Context, page metav1.ListOptions) (all [][]byte, more string, err error) {
 	l, err := c.core.Secrets(metav1.NamespaceAll).List(ctx, page)
 	if err != nil {
 		return nil, "", err
@@ -55,7 +55,7 @@ func (c *Cluster) helmSecrets(ctx context.Context, page metav1.ListOptions) (all
 	return all, l.Continue, nil
 }
 
-func (c *Cluster) helmConfigMaps(ctx context.Context, page metav1.ListOptions) (all [][]byte, more string, err error) {
+func (c *Cluster) listHelmConfigMaps(ctx context.Context, page metav1.ListOptions) (all [][]byte, more string, err error) {
 	l, err := c.core.ConfigMaps(metav1.NamespaceAll).List(ctx, page)
 	if err != nil {
 		return nil, "", err
@@ -66,14 +66,14 @@ func (c *Cluster) helmConfigMaps(ctx context.Context, page metav1.ListOptions) (
 	return all, l.Continue, nil
 }
 
-// usersIn are the objects of one release. What cannot be read is no release.
-func usersIn(stored []byte, gone []Removal) (all []User) {
+// findUsesInRelease returns the objects of one stored release that use a removed API version. It ignores data that it cannot decode.
+func findUsesInRelease(stored []byte, removed []Removal) (all []RemovedAPIUse) {
 	data, err := base64.StdEncoding.DecodeString(string(stored))
 	if err != nil {
 		return nil
 	}
 	if unpacked, err := gzip.NewReader(bytes.NewReader(data)); err == nil {
-		if data, err = io.ReadAll(io.LimitReader(unpacked, helmMost)); err != nil {
+		if data, err = io.ReadAll(io.LimitReader(unpacked, maxHelmManifestBytes)); err != nil {
 			return nil
 		}
 	}
@@ -87,11 +87,11 @@ func usersIn(stored []byte, gone []Removal) (all []User) {
 	}
 	for docs := yaml.NewYAMLOrJSONDecoder(bytes.NewReader([]byte(release.Manifest)), 4096); ; {
 		var o metav1.PartialObjectMetadata
-		if docs.Decode(&o) != nil { // it is the end
+		if docs.Decode(&o) != nil { // end of the manifest
 			return all
 		}
-		if i := slices.IndexFunc(gone, func(r Removal) bool { return r.Version == o.APIVersion && r.Kind == o.Kind }); i >= 0 {
-			all = append(all, User{Removal: gone[i], Namespace: cmp.Or(o.Namespace, release.Namespace), Name: o.Name, By: "Helm, in its release " + release.Namespace + "/" + release.Name})
+		if i := slices.IndexFunc(removed, func(r Removal) bool { return r.Version == o.APIVersion && r.Kind == o.Kind }); i >= 0 {
+			all = append(all, RemovedAPIUse{Removal: removed[i], Namespace: cmp.Or(o.Namespace, release.Namespace), Name: o.Name, Writer: "Helm, in its release " + release.Namespace + "/" + release.Name})
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// helmRelease is what Helm 3.18.6 has stored of a chart with a ConfigMap and a HorizontalPodAutoscaler of autoscaling/v1.
+// helmRelease is the release that Helm 3.18.6 stored for a chart with a ConfigMap and a HorizontalPodAutoscaler of autoscaling/v1.
 //
 //go:embed testdata/helm-release.txt
 var helmRelease []byte
 
-// Helm compares its next release with what it has stored: a version in there that is not served any more breaks it.
+// Helm compares the next release with the stored one, and fails if that uses a version that is no longer served.
 func TestReleasesOfHelmWithRemovedVersionsAreFound(t *testing.T) {
-	l := realCluster(t)
+	l := newRealLab(t)
 	for name, status := range map[string]string{"sh.helm.release.v1.shop.v1": "superseded", "sh.helm.release.v1.shop.v2": "deployed"} {
 		if _, err := l.admin.CoreV1().Secrets("default").Create(l.Context(), &corev1.Secret{
 			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"owner": "helm", "name": "shop", "status": status}},
@@ -28,14 +28,14 @@ func TestReleasesOfHelmWithRemovedVersionsAreFound(t *testing.T) {
 		}
 		defer l.admin.CoreV1().Secrets("default").Delete(l.Context(), name, metav1.DeleteOptions{}) //nolint:errcheck // other tests look for users, too
 	}
-	users, err := l.UsersOfRemoved(l.Context(), 38, 39, []kube.Removal{{Version: "autoscaling/v1", Kind: "HorizontalPodAutoscaler", Minor: 39}})
+	users, err := l.FindRemovedAPIUses(l.Context(), 38, 39, []kube.Removal{{Version: "autoscaling/v1", Kind: "HorizontalPodAutoscaler", Minor: 39}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
 	for _, u := range users {
 		if u.Name == "shop" {
-			got = append(got, u.String()+" by "+u.By)
+			got = append(got, u.String()+" by "+u.Writer)
 		}
 	}
 	if want := []string{"HorizontalPodAutoscaler default/shop (autoscaling/v1) by Helm, in its release default/shop"}; !slices.Equal(got, want) {

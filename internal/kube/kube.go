@@ -1,10 +1,10 @@
-// Package kube speaks to the Kubernetes API of one cluster: which nodes there are and why they are not Ready, labels
-// and taints, cordons, pods that have to leave a node, deleting a node, and serving certificates for kubelets.
+// Package kube is a client for the Kubernetes API of one cluster. It lists nodes and why they are not Ready, sets labels and
+// taints, cordons, drains and deletes nodes, and approves kubelet serving certificates.
 //
-// It refuses a kubeconfig that runs a program, reads files or trusts any server. It never takes away a label or a taint
-// that it was not asked about, and never changes one that Talos owns (annotations talos.dev/owned-…), because Talos
-// would change it back. It never approves a certificate for a name or an address that the caller does not know to be
-// that node's. It never deletes a pod against its disruption budget, and does not wait: callers look again.
+// It rejects a kubeconfig that runs a program, reads files or trusts any server. It removes only the labels and taints that it
+// is asked about, and never changes those owned by Talos (annotations talos.dev/owned-…), because Talos would change them
+// back. It approves a certificate only for names and addresses that the caller knows to be the node's. It never deletes a pod
+// against its disruption budget. It does not wait: callers poll.
 package kube
 
 import (
@@ -25,41 +25,40 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// manager is the field manager that our changes carry in the API's records.
-const manager = "talos-manager"
+// fieldManager identifies our changes in an object's managed fields.
+const fieldManager = "talos-manager"
 
-// callTime ends a call that nobody answers: an API server without etcd quorum holds requests for a minute, and an
-// operation's slice is shorter.
-const callTime = 10 * time.Second
+// callTimeout limits each API call. An API server without etcd quorum holds requests for a minute, which is longer than an
+// operation's time slice.
+const callTimeout = 10 * time.Second
 
-// Cluster is the API of one Kubernetes cluster. It is safe for use by many goroutines. Close it.
+// Cluster is a client for the API of one Kubernetes cluster. It is safe for concurrent use. The caller must close it.
 type Cluster struct {
-	host      string
-	core      *core.CoreV1Client
-	requests  *certificates.CertificatesV1Client
-	policy    *policy.PolicyV1Client
-	storage   *storage.StorageV1Client
-	transport *http.Transport
+	host         string
+	core         *core.CoreV1Client
+	certificates *certificates.CertificatesV1Client
+	policy       *policy.PolicyV1Client
+	storage      *storage.StorageV1Client
+	transport    *http.Transport
 }
 
-// Open reads a kubeconfig and makes a client of its current context; it does not connect yet. A nil dial is the
-// ordinary one. others are further addresses, host:port, at which the same API answers: they are tried when the kubeconfig's
-// does not answer at once.
-func Open(kubeconfig []byte, dial Dial, others ...string) (*Cluster, error) {
+// Open returns a client for the kubeconfig's current context, without connecting yet. A nil dial uses the default dialer.
+// fallbacks are other host:port addresses of the same API, tried when the kubeconfig's address does not answer at once.
+func Open(kubeconfig []byte, dial Dial, fallbacks ...string) (*Cluster, error) {
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "read kubeconfig: %w", err)
 	}
-	if err := acceptable(config); err != nil {
+	if err := validateConfig(config); err != nil {
 		return nil, err
 	}
-	config.UserAgent = manager
+	config.UserAgent = fieldManager
 	config.WarningHandler = rest.NoWarnings{} // the default one writes to stderr
 	config.QPS, config.Burst = 50, 100
-	return open(config, dial, others)
+	return newCluster(config, dial, fallbacks)
 }
 
-// WithServer is a kubeconfig whose clusters have another address.
+// WithServer returns the kubeconfig with the server of every cluster set to url.
 func WithServer(kubeconfig []byte, url string) ([]byte, error) {
 	config, err := clientcmd.Load(kubeconfig)
 	if err != nil {
@@ -71,8 +70,8 @@ func WithServer(kubeconfig []byte, url string) ([]byte, error) {
 	return clientcmd.Write(*config)
 }
 
-// acceptable refuses a kubeconfig that would run programs or read files here, or talk to anybody who answers.
-func acceptable(config *rest.Config) error {
+// validateConfig rejects a kubeconfig that would run programs, read local files or skip certificate verification.
+func validateConfig(config *rest.Config) error {
 	hint := "give a kubeconfig with the CA and a client certificate or a token inside it"
 	switch {
 	case config.ExecProvider != nil || config.AuthProvider != nil:
@@ -85,24 +84,24 @@ func acceptable(config *rest.Config) error {
 	return nil
 }
 
-// open has a transport of its own instead of client-go's shared ones: those are never freed when they have a dialer.
-func open(config *rest.Config, dial Dial, others []string) (*Cluster, error) {
+// newCluster builds its own transport, because client-go never frees a shared transport that has a dialer.
+func newCluster(config *rest.Config, dial Dial, fallbacks []string) (*Cluster, error) {
 	secure, err := rest.TLSConfigFor(config)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "kubeconfig of %s: %w", config.Host, err)
 	}
 	t := &http.Transport{
 		TLSClientConfig: secure, DialContext: dial, ForceAttemptHTTP2: true,
-		TLSHandshakeTimeout: callTime, IdleConnTimeout: 90 * time.Second, MaxIdleConnsPerHost: 4,
+		TLSHandshakeTimeout: callTimeout, IdleConnTimeout: 90 * time.Second, MaxIdleConnsPerHost: 4,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 	}
 
 	if dial == nil {
 		t.Proxy = http.ProxyFromEnvironment
-		t.DialContext = (&net.Dialer{Timeout: callTime, KeepAlive: 30 * time.Second}).DialContext
+		t.DialContext = (&net.Dialer{Timeout: callTimeout, KeepAlive: 30 * time.Second}).DialContext
 	}
-	if len(others) > 0 {
-		t.DialTLSContext = (&doors{t.DialContext, secure, others}).open
+	if len(fallbacks) > 0 {
+		t.DialTLSContext = (&apiEndpoints{t.DialContext, secure, fallbacks}).dialFirst
 	}
 
 	wrapped, err := rest.HTTPWrappersForConfig(config, t)
@@ -110,13 +109,13 @@ func open(config *rest.Config, dial Dial, others []string) (*Cluster, error) {
 		return nil, fleet.Errorf(fleet.Invalid, "kubeconfig of %s: %w", config.Host, err)
 	}
 
-	// Only the groups that are used: the clients of all of them make the program 10 MB larger.
+	// Link only the API groups that we use: the full clientset adds 10 MB to the program.
 	client := &http.Client{Transport: wrapped}
-	config.RateLimiter = flowcontrol.NewTokenBucketRateLimiter(config.QPS, config.Burst) // of all together
+	config.RateLimiter = flowcontrol.NewTokenBucketRateLimiter(config.QPS, config.Burst) // shared by all groups
 	c := &Cluster{host: config.Host, transport: t}
 	var problems [4]error
 	c.core, problems[0] = core.NewForConfigAndClient(config, client)
-	c.requests, problems[1] = certificates.NewForConfigAndClient(config, client)
+	c.certificates, problems[1] = certificates.NewForConfigAndClient(config, client)
 	c.policy, problems[2] = policy.NewForConfigAndClient(config, client)
 	c.storage, problems[3] = storage.NewForConfigAndClient(config, client)
 	if err := errors.Join(problems[:]...); err != nil {
@@ -125,16 +124,16 @@ func open(config *rest.Config, dial Dial, others []string) (*Cluster, error) {
 	return c, nil
 }
 
-// Close ends the connections that no call uses.
+// Close closes idle connections.
 func (c *Cluster) Close() { c.transport.CloseIdleConnections() }
 
-// Version is the API server's, v1.36.3.
+// Version returns the API server's version, such as v1.36.3.
 func (c *Cluster) Version(ctx context.Context) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	data, err := c.core.RESTClient().Get().AbsPath("/version").DoRaw(ctx)
 	if err != nil {
-		return "", c.explain(ctx, err, "ask for the version")
+		return "", c.wrapError(ctx, err, "ask for the version")
 	}
-	return readVersion(data)
+	return parseVersion(data)
 }

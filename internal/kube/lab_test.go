@@ -22,33 +22,32 @@ import (
 
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// lab is a cluster under test, and what plays the rest of the world in it.
+// lab is a cluster under test, with its simulated or real surroundings.
 type lab struct {
 	*testing.T
 	url  string
 	dial dialer
 	ca   *kubetest.Authority
-	real *kubetest.Server // nil: the simulator plays it
+	real *kubetest.Server // nil if simulated
 	*kube.Cluster
 	admin kubernetes.Interface
 
-	// Of the simulator only.
-	world  *world.World
-	sim    *kubeapi.Kubernetes
-	silent atomic.Bool // etcd has no quorum
+	// For the simulator only.
+	world    *world.World
+	sim      *kubeapi.Kubernetes
+	noQuorum atomic.Bool
 }
 
-// everywhere runs a promise against the simulator and against a real kube-apiserver: so the simulator is held to
-// what the real one does.
-func everywhere(t *testing.T, promise func(*lab)) {
-	t.Run("simulator", func(t *testing.T) { promise(simulated(t)) })
-	t.Run("real", func(t *testing.T) { promise(realCluster(t)) })
+// onSimulatorAndReal runs a test against the simulator and a real kube-apiserver, which keeps the simulator faithful.
+func onSimulatorAndReal(t *testing.T, test func(*lab)) {
+	t.Run("simulator", func(t *testing.T) { test(newSimulatedLab(t)) })
+	t.Run("real", func(t *testing.T) { test(newRealLab(t)) })
 }
 
-func simulated(t *testing.T) *lab { return simulatedAt(t, 1) }
+func newSimulatedLab(t *testing.T) *lab { return newSimulatedLabAtSpeed(t, 1) }
 
-// simulatedAt has a world of so many seconds a second.
-func simulatedAt(t *testing.T, speed float64) *lab {
+// newSimulatedLabAtSpeed returns a lab whose clock advances speed seconds per real second.
+func newSimulatedLabAtSpeed(t *testing.T, speed float64) *lab {
 	t.Helper()
 	w := world.New(world.Options{Speed: speed, Seed: 1})
 	t.Cleanup(w.Close)
@@ -57,7 +56,7 @@ func simulatedAt(t *testing.T, speed float64) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf := world.APIServer{Node: "cp-1", Version: "v1.36.3", TLS: l.ca.ServerTLS(), HasQuorum: func() bool { return !l.silent.Load() }}
+	conf := world.APIServer{Node: "cp-1", Version: "v1.36.3", TLS: l.ca.ServerTLS(), HasQuorum: func() bool { return !l.noQuorum.Load() }}
 	w.Go(func(ctx context.Context) { l.sim.ServeAPI(ctx, "prod", listener, conf) })
 	l.open()
 	return l
@@ -65,12 +64,11 @@ func simulatedAt(t *testing.T, speed float64) *lab {
 
 func (l *lab) open() {
 	l.Helper()
-	l.Cluster = l.as("admin", "system:masters")
-	l.admin = l.client("admin", "system:masters")
+	l.Cluster = l.openAs("admin", "system:masters")
+	l.admin = l.clientset("admin", "system:masters")
 }
 
-// as opens the cluster for another user.
-func (l *lab) as(user string, groups ...string) *kube.Cluster {
+func (l *lab) openAs(user string, groups ...string) *kube.Cluster {
 	l.Helper()
 	c, err := kube.Open(kubetest.Kubeconfig(l.url, l.ca, l.ca, user, groups...), l.dial)
 	if err != nil {
@@ -80,8 +78,8 @@ func (l *lab) as(user string, groups ...string) *kube.Cluster {
 	return c
 }
 
-// client is client-go itself, for what the code under test does not do.
-func (l *lab) client(user string, groups ...string) kubernetes.Interface {
+// clientset returns a plain client-go client, for calls that the code under test does not make.
+func (l *lab) clientset(user string, groups ...string) kubernetes.Interface {
 	l.Helper()
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubetest.Kubeconfig(l.url, l.ca, l.ca, user, groups...))
 	if err != nil {
@@ -95,7 +93,7 @@ func (l *lab) client(user string, groups ...string) kubernetes.Interface {
 	return c
 }
 
-// addNode registers a node that nobody runs, and waits until the controllers are done with it.
+// addNode registers a node without a kubelet, and waits until the controllers are done with it.
 func (l *lab) addNode(name string, change func(*corev1.Node)) {
 	l.Helper()
 	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"kubernetes.io/hostname": name}}}
@@ -122,11 +120,10 @@ func (l *lab) addNode(name string, change func(*corev1.Node)) {
 	if _, err := l.admin.CoreV1().Nodes().UpdateStatus(l.Context(), made, metav1.UpdateOptions{}); err != nil {
 		l.Fatal(err)
 	}
-	l.until(name+" has its pod network", func() bool { return l.real != nil || l.raw(name).Spec.PodCIDR != "" })
+	l.waitFor(name+" has its pod network", func() bool { return l.real != nil || l.rawNode(name).Spec.PodCIDR != "" })
 }
 
-// raw reads a node as Kubernetes has it.
-func (l *lab) raw(name string) *corev1.Node {
+func (l *lab) rawNode(name string) *corev1.Node {
 	l.Helper()
 	n, err := l.admin.CoreV1().Nodes().Get(l.Context(), name, metav1.GetOptions{})
 	if err != nil {
@@ -135,8 +132,8 @@ func (l *lab) raw(name string) *corev1.Node {
 	return n
 }
 
-// kubelet runs a node of the simulator until the world ends.
-func (l *lab) kubelet(name string, change func(*world.Kubelet)) {
+// startKubelet runs a simulated node until the test ends.
+func (l *lab) startKubelet(name string, change func(*world.Kubelet)) {
 	k := world.Kubelet{
 		Node: name, Version: "v1.36.3", TalosVersion: "v1.14.1", Arch: "amd64", Cores: 4, MemoryBytes: 8 << 30,
 		Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")},
@@ -147,7 +144,7 @@ func (l *lab) kubelet(name string, change func(*world.Kubelet)) {
 	l.world.Go(func(ctx context.Context) { l.sim.RunKubelet(ctx, "prod", k) })
 }
 
-func (l *lab) until(what string, ok func() bool) {
+func (l *lab) waitFor(what string, ok func() bool) {
 	l.Helper()
 	for end := time.Now().Add(60 * time.Second); time.Now().Before(end); <-time.After(10 * time.Millisecond) {
 		if ok() {

@@ -16,46 +16,46 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talos 1.13 and later write down which objects they have made from manifests: in a ConfigMap, with a key for each, and in an annotation of the object.
+// Talos 1.13 and later record the objects that they create from manifests: as keys of a ConfigMap, and in an annotation on each object.
 const (
-	inventory       = "talos-bootstrap-manifests-inventory"
-	inventoryAt     = "/api/v1/namespaces/kube-system/configmaps/" + inventory
-	ownedAnnotation = "config.k8s.io/owning-inventory"
+	inventoryName             = "talos-bootstrap-manifests-inventory"
+	inventoryPath             = "/api/v1/namespaces/kube-system/configmaps/" + inventoryName
+	owningInventoryAnnotation = "config.k8s.io/owning-inventory"
 )
 
-// Leftover is an object that Talos has made, and that its manifests do not have any more.
+// Leftover is an object that Talos created and that is no longer in its manifests.
 type Leftover struct {
-	Object string   // "DaemonSet kube-system/kube-proxy"
-	Lines  []string // its fields
-	Keeps  string   // why it is better not deleted; "": it may be
-	Whole  []byte   // the object as JSON: for who takes the secrets out
+	Object     string   // "DaemonSet kube-system/kube-proxy"
+	Lines      []string // its fields, one per line
+	KeepReason string   // why it should not be deleted; "" if it may be
+	JSON       []byte   // the full object, so that callers can find secrets to redact
 
-	key, at string
-	uid     types.UID
+	key, path string
+	uid       types.UID
 }
 
-// Leftovers finds what Talos has made and its manifests do not have any more. What somebody else has taken over since then is none.
+// Leftovers returns the objects that Talos created and that are not in manifests. It skips objects that another owner has taken over.
 func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (all []Leftover, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var made corev1.ConfigMap
-	if err := c.read(ctx, inventoryAt, "", &made); err != nil {
+	if err := c.getJSON(ctx, inventoryPath, "", &made); err != nil {
 		if fleet.KindOf(err) == fleet.NotFound { // an older Talos
 			return nil, nil
 		}
 		return nil, err
 	}
-	if len(manifests) == 0 { // a control plane that starts has none yet
+	if len(manifests) == 0 { // a starting control plane has no manifests yet
 		return nil, nil
 	}
 	for _, manifest := range manifests {
 		o := unstructured.Unstructured{Object: manifest}
-		for _, namespace := range []string{o.GetNamespace(), "", metav1.NamespaceDefault} { // a manifest may name none, or one where there are none
-			delete(made.Data, keyOf(namespace, o.GetName(), o.GroupVersionKind().Group, o.GetKind()))
+		for _, namespace := range []string{o.GetNamespace(), "", metav1.NamespaceDefault} { // a manifest may omit the namespace, or set one on a cluster-scoped object
+			delete(made.Data, inventoryKey(namespace, o.GetName(), o.GroupVersionKind().Group, o.GetKind()))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(made.Data)) {
-		l, err := c.leftover(ctx, key)
+		l, err := c.readLeftover(ctx, key)
 		if fleet.KindOf(err) == fleet.NotFound {
 			continue
 		}
@@ -69,16 +69,17 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 	return all, nil
 }
 
-// keyOf is what an object is called in the inventory: colons, which keys cannot have, are two underscores. Source: sigs.k8s.io/cli-utils, pkg/object.
-func keyOf(namespace, name, group, kind string) string {
+// inventoryKey returns an object's key in the inventory. Keys cannot contain colons, so each becomes two underscores. Source:
+// sigs.k8s.io/cli-utils, pkg/object.
+func inventoryKey(namespace, name, group, kind string) string {
 	return strings.Join([]string{namespace, strings.ReplaceAll(name, ":", "__"), group, kind}, "_")
 }
 
-// leftover reads the object of a key. It is empty if Talos does not own that any more.
-func (c *Cluster) leftover(ctx context.Context, key string) (l Leftover, err error) {
+// readLeftover reads the object of an inventory key. It returns the zero Leftover if Talos no longer owns the object.
+func (c *Cluster) readLeftover(ctx context.Context, key string) (l Leftover, err error) {
 	namespace, rest, _ := strings.Cut(key, "_")
-	rest, kind, _ := cutLast(rest)
-	name, group, ok := cutLast(rest)
+	rest, kind, _ := cutLastUnderscore(rest)
+	name, group, ok := cutLastUnderscore(rest)
 	if !ok {
 		return l, nil
 	}
@@ -87,33 +88,33 @@ func (c *Cluster) leftover(ctx context.Context, key string) (l Leftover, err err
 	root := "/api/v1"
 	if group != "" {
 		var known metav1.APIGroup
-		if err := c.read(ctx, "/apis/"+group, "", &known); err != nil {
+		if err := c.getJSON(ctx, "/apis/"+group, "", &known); err != nil {
 			return l, err
 		}
 		root = "/apis/" + known.PreferredVersion.GroupVersion
 	}
-	of, err := c.resource(ctx, root, kind)
+	of, err := c.discoverResource(ctx, root, kind)
 	if err != nil {
 		return l, err
 	}
-	l.Object, l.key, l.at = kind+" "+name, key, root+"/"+of.Name+"/"+name
+	l.Object, l.key, l.path = kind+" "+name, key, root+"/"+of.Name+"/"+name
 	if of.Namespaced {
-		l.Object, l.at = kind+" "+namespace+"/"+name, root+"/namespaces/"+namespace+"/"+of.Name+"/"+name
+		l.Object, l.path = kind+" "+namespace+"/"+name, root+"/namespaces/"+namespace+"/"+of.Name+"/"+name
 	}
 
 	var o unstructured.Unstructured
-	if err := c.read(ctx, l.at, "", &o.Object); err != nil {
+	if err := c.getJSON(ctx, l.path, "", &o.Object); err != nil {
 		return l, err
 	}
-	if o.GetAnnotations()[ownedAnnotation] != inventory {
+	if o.GetAnnotations()[owningInventoryAnnotation] != inventoryName {
 		return Leftover{}, nil
 	}
-	l.uid, l.Keeps = o.GetUID(), against(&o)
-	if l.Whole, err = json.Marshal(o.Object); err != nil {
+	l.uid, l.KeepReason = o.GetUID(), keepReason(&o)
+	if l.JSON, err = json.Marshal(o.Object); err != nil {
 		return l, err
 	}
 	if kind != "Secret" {
-		lines := linesOf(o.Object)
+		lines := editableFields(o.Object)
 		for _, at := range slices.Sorted(maps.Keys(lines)) {
 			l.Lines = append(l.Lines, at+": "+lines[at])
 		}
@@ -121,7 +122,7 @@ func (c *Cluster) leftover(ctx context.Context, key string) (l Leftover, err err
 	return l, nil
 }
 
-func cutLast(s string) (before, after string, found bool) {
+func cutLastUnderscore(s string) (before, after string, found bool) {
 	i := strings.LastIndex(s, "_")
 	if i < 0 {
 		return s, "", false
@@ -129,8 +130,8 @@ func cutLast(s string) (before, after string, found bool) {
 	return s[:i], s[i+1:], true
 }
 
-// against says what is against deleting an object, "" if nothing is.
-func against(o *unstructured.Unstructured) string {
+// keepReason returns why an object should not be deleted, or "".
+func keepReason(o *unstructured.Unstructured) string {
 	switch o.GetKind() {
 	case "Namespace":
 		return "all that is in it would be deleted, too"
@@ -141,24 +142,24 @@ func against(o *unstructured.Unstructured) string {
 		return by + " looks after it now"
 	}
 	for _, f := range o.GetManagedFields() {
-		if f.Operation == metav1.ManagedFieldsOperationApply && f.Manager != talosManager {
+		if f.Operation == metav1.ManagedFieldsOperationApply && f.Manager != talosFieldManager {
 			return f.Manager + " applies it, too"
 		}
 	}
 	return ""
 }
 
-// Delete deletes it, unless somebody has made it anew since it was looked at, and Talos forgets it.
-func (c *Cluster) Delete(ctx context.Context, l Leftover) error {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// DeleteLeftover deletes the object, unless it was recreated since it was read, and removes it from Talos' inventory.
+func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	background := metav1.DeletePropagationBackground
 	body, err := json.Marshal(metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &l.uid}, PropagationPolicy: &background})
 	if err != nil {
 		return err
 	}
-	if _, err := c.core.RESTClient().Delete().AbsPath(l.at).Body(body).DoRaw(ctx); err != nil {
-		if err := c.explain(ctx, err, "delete %s", l.Object); fleet.KindOf(err) != fleet.NotFound {
+	if _, err := c.core.RESTClient().Delete().AbsPath(l.path).Body(body).DoRaw(ctx); err != nil {
+		if err := c.wrapError(ctx, err, "delete %s", l.Object); fleet.KindOf(err) != fleet.NotFound {
 			return err
 		}
 	}
@@ -166,8 +167,8 @@ func (c *Cluster) Delete(ctx context.Context, l Leftover) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryAt).Body(forget).DoRaw(ctx); err != nil {
-		return c.explain(ctx, err, "have Talos forget %s", l.Object)
+	if _, err := c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(forget).DoRaw(ctx); err != nil {
+		return c.wrapError(ctx, err, "have Talos forget %s", l.Object)
 	}
 	return nil
 }

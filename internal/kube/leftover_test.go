@@ -9,9 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// What Talos has made and its manifests have no more is found by the inventory that it keeps, and can be deleted, unless somebody else looks after it.
+// Talos' inventory reveals objects that are no longer in its manifests. They can be deleted unless another tool manages them.
 func TestLeftoversOfTalosAreDeleted(t *testing.T) {
-	l := realCluster(t)
+	l := newRealLab(t)
 	const inventory = "talos-bootstrap-manifests-inventory"
 	meta := func(name string, labels map[string]string) metav1.ObjectMeta {
 		return metav1.ObjectMeta{Name: name, Labels: labels, Annotations: map[string]string{"config.k8s.io/owning-inventory": inventory}}
@@ -43,7 +43,7 @@ func TestLeftoversOfTalosAreDeleted(t *testing.T) {
 
 	wanted := []map[string]any{
 		{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"namespace": "kube-system", "name": "left-wanted"}},
-		{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"name": "left-unplaced"}}, // it is in default
+		{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"name": "left-unplaced"}}, // in the default namespace
 	}
 	found := func() (all []string) {
 		left, err := l.Leftovers(l.Context(), wanted)
@@ -51,11 +51,11 @@ func TestLeftoversOfTalosAreDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, o := range left {
-			all = append(all, o.Object+": "+o.Keeps)
-			if o.Keeps != "" {
+			all = append(all, o.Object+": "+o.KeepReason)
+			if o.KeepReason != "" {
 				continue
 			}
-			if err := l.Delete(l.Context(), o); err != nil {
+			if err := l.DeleteLeftover(l.Context(), o); err != nil {
 				t.Error(err)
 			}
 		}

@@ -18,29 +18,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// talosManager is the field manager under which Talos keeps its manifests. Source: siderolabs/talos, pkg/cluster/kubernetes.
-const talosManager = "talos"
+// talosFieldManager is the field manager that Talos applies its manifests with. Source: siderolabs/talos, pkg/cluster/kubernetes.
+const talosFieldManager = "talos"
 
-// Drift is what an object differs in from its manifest, as lines "spec.replicas: 2".
+// Drift is the difference between an object and its manifest, as lines such as "spec.replicas: 2".
 type Drift struct {
-	Object  string // "DaemonSet kube-system/kube-proxy"
-	New     bool   // there is none yet
-	Was, Is []string
+	Object        string // "DaemonSet kube-system/kube-proxy"
+	New           bool   // the object does not exist yet
+	Before, After []string
 
-	Whole [][]byte // the objects that this is of, as JSON: for who takes the secrets out
+	JSON [][]byte // the object and the manifest, so that callers can find secrets to redact
 }
 
-// None says that the object is as its manifest.
-func (d Drift) None() bool { return !d.New && len(d.Was)+len(d.Is) == 0 }
+// Empty reports whether the object matches its manifest.
+func (d Drift) Empty() bool { return !d.New && len(d.Before)+len(d.After) == 0 }
 
-// ApplyManifest brings an object to its manifest, as Talos does: what the manifest does not speak of stays, and what it speaks of is taken over from
-// others. dry only says what would change. The contents of secrets are left out of that.
-func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dry bool) (d Drift, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+// ApplyManifest applies a manifest as Talos does: it takes over the fields in the manifest and leaves all others. With dryRun it
+// only returns the drift. The drift's lines omit the contents of Secrets.
+func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dryRun bool) (d Drift, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	o := unstructured.Unstructured{Object: manifest}
-	root := rootOf(o.GetAPIVersion())
-	of, err := c.resource(ctx, root, o.GetKind())
+	root := apiPath(o.GetAPIVersion())
+	of, err := c.discoverResource(ctx, root, o.GetKind())
 	if err != nil {
 		return d, err
 	}
@@ -53,7 +53,7 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dr
 
 	d.Object = o.GetKind() + " " + name
 	was := map[string]any{}
-	if err := c.read(ctx, at, "", &was); fleet.KindOf(err) == fleet.NotFound {
+	if err := c.getJSON(ctx, at, "", &was); fleet.KindOf(err) == fleet.NotFound {
 		d.New = true
 	} else if err != nil {
 		return d, err
@@ -63,27 +63,27 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dr
 		return d, err
 	}
 	there := unstructured.Unstructured{Object: was}
-	if owner := there.GetAnnotations()[ownedAnnotation]; owner != "" { // by it Talos knows what it has made, and manifests do not have it
+	if owner := there.GetAnnotations()[owningInventoryAnnotation]; owner != "" { // Talos tracks its objects by this annotation, which manifests lack
 		o = *o.DeepCopy()
 		notes := o.GetAnnotations()
 		if notes == nil {
 			notes = map[string]string{}
 		}
-		notes[ownedAnnotation] = owner
+		notes[owningInventoryAnnotation] = owner
 		o.SetAnnotations(notes)
 	}
 	body, err := json.Marshal(o.Object)
 	if err != nil {
 		return d, err
 	}
-	d.Whole = [][]byte{before, body}
-	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(at).Param("fieldManager", talosManager).Param("force", "true").Body(body)
-	if dry {
+	d.JSON = [][]byte{before, body}
+	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(at).Param("fieldManager", talosFieldManager).Param("force", "true").Body(body)
+	if dryRun {
 		call = call.Param("dryRun", metav1.DryRunAll)
 	}
 	data, err := call.DoRaw(ctx)
 	if err != nil {
-		return d, c.explain(ctx, err, "apply %s", d.Object)
+		return d, c.wrapError(ctx, err, "apply %s", d.Object)
 	}
 	is := map[string]any{}
 	if err := numbers.Unmarshal(data, &is); err != nil {
@@ -95,18 +95,18 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dr
 			delete(secret, "stringData")
 		}
 	}
-	d.Was, d.Is = apart(linesOf(was), linesOf(is))
+	d.Before, d.After = diffFields(editableFields(was), editableFields(is))
 	return d, nil
 }
 
-// linesOf are the fields of an object that people write.
-func linesOf(o map[string]any) map[string]string {
+// editableFields returns the user-written fields of an object, keyed by path.
+func editableFields(o map[string]any) map[string]string {
 	o = maps.Clone(o)
 	delete(o, "status")
 	if meta, ok := o["metadata"].(map[string]any); ok {
 		notes, _ := meta["annotations"].(map[string]any)
 		notes = maps.Clone(notes)
-		delete(notes, "deprecated.daemonset.template.generation") // Kubernetes counts
+		delete(notes, "deprecated.daemonset.template.generation") // a counter that Kubernetes maintains
 		o["metadata"] = map[string]any{"labels": meta["labels"], "annotations": notes}
 	}
 	all := map[string]string{}
@@ -114,24 +114,24 @@ func linesOf(o map[string]any) map[string]string {
 	return all
 }
 
-func flatten(at string, v any, into map[string]string) {
+func flatten(prefix string, v any, into map[string]string) {
 	switch v := v.(type) {
 	case map[string]any:
 		for key, value := range v {
-			flatten(strings.TrimPrefix(at+"."+key, "."), value, into)
+			flatten(strings.TrimPrefix(prefix+"."+key, "."), value, into)
 		}
 	case []any:
 		for i, value := range v {
-			flatten(fmt.Sprintf("%s[%d]", at, i), value, into)
+			flatten(fmt.Sprintf("%s[%d]", prefix, i), value, into)
 		}
 	case nil:
 	default:
-		into[at] = fmt.Sprint(v)
+		into[prefix] = fmt.Sprint(v)
 	}
 }
 
-// apart are the lines that only one of two objects has.
-func apart(was, is map[string]string) (before, after []string) {
+// diffFields returns the fields that differ between two objects, as "path: value" lines.
+func diffFields(was, is map[string]string) (before, after []string) {
 	for _, at := range slices.Sorted(maps.Keys(was)) {
 		if value, same := is[at]; !same || value != was[at] {
 			before = append(before, at+": "+was[at])

@@ -7,9 +7,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// A manifest takes over what it speaks of, and leaves the rest as people have it. Who only looks changes nothing.
+// A manifest takes over its own fields and leaves the rest. A dry run changes nothing.
 func TestAManifestIsAppliedAsTalosDoes(t *testing.T) {
-	l := realCluster(t)
+	l := newRealLab(t)
 	manifest := func(value string) map[string]any {
 		return map[string]any{
 			"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"namespace": "kube-system", "name": "of-talos"},
@@ -23,7 +23,7 @@ func TestAManifestIsAppliedAsTalosDoes(t *testing.T) {
 	if d, err = l.ApplyManifest(l.Context(), manifest("one"), false); err != nil || !d.New {
 		t.Fatalf("a look has made it: %+v, %v", d, err)
 	}
-	if d, err = l.ApplyManifest(l.Context(), manifest("one"), false); err != nil || !d.None() {
+	if d, err = l.ApplyManifest(l.Context(), manifest("one"), false); err != nil || !d.Empty() {
 		t.Errorf("it differs from itself: %+v, %v", d, err)
 	}
 
@@ -43,7 +43,7 @@ func TestAManifestIsAppliedAsTalosDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	d, err = l.ApplyManifest(l.Context(), manifest("two"), false)
-	if err != nil || d.New || !slices.Equal(d.Was, []string{"data.Corefile: by hand"}) || !slices.Equal(d.Is, []string{"data.Corefile: two"}) {
+	if err != nil || d.New || !slices.Equal(d.Before, []string{"data.Corefile: by hand"}) || !slices.Equal(d.After, []string{"data.Corefile: two"}) {
 		t.Errorf("it differs in %+v, %v", d, err)
 	}
 	if is, err = maps.Get(l.Context(), "of-talos", metav1.GetOptions{}); err != nil || is.Data["own"] != "kept" || is.Data["Corefile"] != "two" || len(is.Annotations) != 1 {

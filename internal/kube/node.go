@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	roleLabel          = "node-role.kubernetes.io/control-plane"
-	cordonedAnnotation = "talos.dev/cordoned"
-	heldAnnotation     = "talos-manager/cordoned-by" // id of the operation
-	ownedLabels        = "talos.dev/owned-labels"
-	ownedTaints        = "talos.dev/owned-taints"
+	controlPlaneLabel     = "node-role.kubernetes.io/control-plane"
+	cordonedAnnotation    = "talos.dev/cordoned"
+	heldAnnotation        = "talos-manager/cordoned-by" // id of the operation
+	ownedLabelsAnnotation = "talos.dev/owned-labels"
+	ownedTaintsAnnotation = "talos.dev/owned-taints"
 )
 
-// Node is what Kubernetes says of one node.
+// Node is the state of a node as Kubernetes reports it.
 type Node struct {
 	Name            string
 	UID             string
@@ -31,34 +31,34 @@ type Node struct {
 	ControlPlane    bool   // has the role label, which Talos adds up to 40 s after the node registers
 	Unschedulable   bool   // cordoned, by a person or a program
 	CordonedByTalos bool   // Talos cordoned it on its way down, and uncordons it after the boot
-	HeldBy          string // our operation that cordoned it and will uncordon it, by id; ""
+	HeldBy          string // ID of our operation that cordoned it and will uncordon it, or ""
 	Version         string // of the kubelet: v1.36.3
 	OSImage         string // "Talos (v1.14.1)"
-	TalosVersion    string // v1.14.1; "" if it is no Talos
+	TalosVersion    string // v1.14.1; "" if the OS is not Talos
 	ProviderID      string
-	BootID          string // of the boot since which the kubelet told of itself: another one after each
+	BootID          string // as last reported by the kubelet; changes with every boot
 	InternalIPs     []string
 	Labels          map[string]string
 	Taints          []fleet.Taint
 	CreatedAt       time.Time
 
-	ruled                    ruled
-	sets                     map[string]bool // labels that this program was the last to set
-	talosLabels, talosTaints []string        // keys that Talos sets by the machine config
+	fromRules                ruleRecord
+	labelsSetByUs            map[string]bool // labels that this program wrote last
+	talosLabels, talosTaints []string        // keys that Talos sets from the machine config
 }
 
-// Nodes lists all nodes, by name.
+// Nodes lists all nodes, sorted by name.
 func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var all []Node
 	for page := (metav1.ListOptions{Limit: 500}); ; {
 		l, err := c.core.Nodes().List(ctx, page)
 		if err != nil {
-			return nil, c.explain(ctx, err, "list nodes")
+			return nil, c.wrapError(ctx, err, "list nodes")
 		}
 		for i := range l.Items {
-			all = append(all, nodeOf(&l.Items[i]))
+			all = append(all, convertNode(&l.Items[i]))
 		}
 		if page.Continue = l.Continue; page.Continue == "" {
 			return all, nil
@@ -66,42 +66,41 @@ func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 	}
 }
 
-// Node finds one node; the error of a missing one is fleet.NotFound.
+// Node returns one node. The error is fleet.NotFound if it does not exist.
 func (c *Cluster) Node(ctx context.Context, name string) (Node, error) {
-	n, err := c.node(ctx, name)
+	n, err := c.getNode(ctx, name)
 	if err != nil {
 		return Node{}, err
 	}
-	return nodeOf(n), nil
+	return convertNode(n), nil
 }
 
-func (c *Cluster) node(ctx context.Context, name string) (*corev1.Node, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+func (c *Cluster) getNode(ctx context.Context, name string) (*corev1.Node, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	n, err := c.core.Nodes().Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, c.explain(ctx, err, "read node %s", name)
+		return nil, c.wrapError(ctx, err, "read node %s", name)
 	}
 	return n, nil
 }
 
-// DeleteNode deletes the Node object; one that is gone is no error. A kubelet that still runs does not register it
-// again before its next start.
+// DeleteNode deletes the Node object, and succeeds if it is already gone. A running kubelet does not register again until it restarts.
 func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := c.core.Nodes().Delete(ctx, name, metav1.DeleteOptions{})
 	if err == nil {
 		return nil
 	}
-	if err = c.explain(ctx, err, "delete node %s", name); fleet.KindOf(err) == fleet.NotFound {
+	if err = c.wrapError(ctx, err, "delete node %s", name); fleet.KindOf(err) == fleet.NotFound {
 		return nil
 	}
 	return err
 }
 
-// missing says what a node still waits for. The kubelet of a young one fills a screen with that.
-func missing(message string) string {
+// shortenNotReadyMessage summarizes what a node is waiting for. The kubelet of a new node reports a screenful.
+func shortenNotReadyMessage(message string) string {
 	switch {
 	case strings.Contains(message, "NetworkPluginNotReady"):
 		return "its network for pods (CNI) is not set up yet"
@@ -111,25 +110,25 @@ func missing(message string) string {
 	return message
 }
 
-func nodeOf(n *corev1.Node) Node {
+func convertNode(n *corev1.Node) Node {
 	out := Node{
 		Name: n.Name, UID: string(n.UID), Unschedulable: n.Spec.Unschedulable, Version: n.Status.NodeInfo.KubeletVersion,
-		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", HeldBy: n.Annotations[heldAnnotation], OSImage: n.Status.NodeInfo.OSImage, TalosVersion: talosVersion(n.Status.NodeInfo.OSImage),
+		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", HeldBy: n.Annotations[heldAnnotation], OSImage: n.Status.NodeInfo.OSImage, TalosVersion: parseTalosVersion(n.Status.NodeInfo.OSImage),
 		ProviderID: n.Spec.ProviderID, BootID: n.Status.NodeInfo.BootID, Labels: n.Labels, CreatedAt: n.CreationTimestamp.Time, Reason: "NodeStatusNeverUpdated: the kubelet has not said anything yet",
 	}
-	out.sets = setByUs(n)
-	out.talosLabels, out.talosTaints = owned(n, ownedLabels), owned(n, ownedTaints)
-	if json.Unmarshal([]byte(n.Annotations[ruledAnnotation]), &out.ruled) != nil {
-		out.ruled = ruled{} // there is none, or nobody can say any more what is ours
+	out.labelsSetByUs = labelsSetByUs(n)
+	out.talosLabels, out.talosTaints = talosOwnedKeys(n, ownedLabelsAnnotation), talosOwnedKeys(n, ownedTaintsAnnotation)
+	if json.Unmarshal([]byte(n.Annotations[rulesAnnotation]), &out.fromRules) != nil {
+		out.fromRules = ruleRecord{} // no annotation, or a corrupt one: treat nothing as ours
 	}
-	_, out.ControlPlane = n.Labels[roleLabel]
+	_, out.ControlPlane = n.Labels[controlPlaneLabel]
 	for _, c := range n.Status.Conditions {
 		if c.Type != corev1.NodeReady {
 			continue
 		}
 		out.Ready, out.Since, out.Reason = c.Status == corev1.ConditionTrue, c.LastTransitionTime.Time, ""
 		if !out.Ready {
-			out.Reason = c.Reason + ": " + missing(c.Message)
+			out.Reason = c.Reason + ": " + shortenNotReadyMessage(c.Message)
 		}
 	}
 
@@ -145,8 +144,8 @@ func nodeOf(n *corev1.Node) Node {
 	return out
 }
 
-// talosVersion reads "Talos (v1.14.1)".
-func talosVersion(image string) string {
+// parseTalosVersion extracts the version from an OS image such as "Talos (v1.14.1)".
+func parseTalosVersion(image string) string {
 	v, found := strings.CutPrefix(image, "Talos (")
 	if !found {
 		return ""
@@ -154,11 +153,12 @@ func talosVersion(image string) string {
 	return strings.TrimSuffix(v, ")")
 }
 
-// named is how many nodes a sentence names before it only counts the others.
-const named = 4
+// maxListedNodes is how many nodes a message names before it just counts the rest.
+const maxListedNodes = 4
 
-// WaitsFor says in one sentence which of the expected nodes are missing or not Ready, and why; "" if all are Ready.
-func WaitsFor(nodes []Node, expected ...string) string {
+// DescribeUnready describes which of the expected nodes are missing or not Ready, in a phrase that follows "waiting for". It
+// returns "" if all are Ready.
+func DescribeUnready(nodes []Node, expected ...string) string {
 	byName := make(map[string]Node, len(nodes))
 	for _, n := range nodes {
 		byName[n.Name] = n
@@ -175,10 +175,10 @@ func WaitsFor(nodes []Node, expected ...string) string {
 	}
 	var parts []string
 	if len(missing) > 0 {
-		parts = append(parts, plural(len(missing), "node", "nodes")+" "+enumerate(missing)+" to join Kubernetes")
+		parts = append(parts, plural(len(missing), "node", "nodes")+" "+joinNames(missing)+" to join Kubernetes")
 	}
 	if len(unready) > 0 {
-		parts = append(parts, plural(len(unready), "node", "nodes")+" "+enumerate(unready)+" to become Ready")
+		parts = append(parts, plural(len(unready), "node", "nodes")+" "+joinNames(unready)+" to become Ready")
 	}
 	return strings.Join(parts, "; ")
 }
@@ -190,10 +190,10 @@ func plural(n int, one, many string) string {
 	return many
 }
 
-// enumerate joins names: "a", "a and b", "a, b, c, d and 3 more".
-func enumerate(names []string) string {
-	if len(names) > named+1 {
-		names = append(names[:named:named], fmt.Sprintf("%d more", len(names)-named))
+// joinNames joins names: "a", "a and b", "a, b, c, d and 3 more".
+func joinNames(names []string) string {
+	if len(names) > maxListedNodes+1 {
+		names = append(names[:maxListedNodes:maxListedNodes], fmt.Sprintf("%d more", len(names)-maxListedNodes))
 	}
 	if len(names) == 1 {
 		return names[0]

@@ -11,7 +11,7 @@ import (
 )
 
 func TestTheVersionIsTheServers(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		v, err := l.Version(l.Context())
 		if err != nil || v != "v1.36.3" {
 			l.Errorf("version %q, %v", v, err)
@@ -20,7 +20,7 @@ func TestTheVersionIsTheServers(t *testing.T) {
 }
 
 func TestANodeIsReadAsItIs(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("read-1", func(n *corev1.Node) {
 			n.Labels["node-role.kubernetes.io/control-plane"] = ""
 			n.Annotations = map[string]string{"talos.dev/cordoned": "true"}
@@ -56,14 +56,14 @@ func TestANodeIsReadAsItIs(t *testing.T) {
 		if err != nil {
 			l.Fatal(err)
 		}
-		if why := kube.WaitsFor(all, "read-1"); why != "node read-1 (NodeStatusUnknown: Kubelet stopped posting node status.) to become Ready" {
+		if why := kube.DescribeUnready(all, "read-1"); why != "node read-1 (NodeStatusUnknown: Kubelet stopped posting node status.) to become Ready" {
 			l.Errorf("waits for %q", why)
 		}
 	})
 }
 
-func TestAYoungNodeIsToldInAFewWords(t *testing.T) {
-	everywhere(t, func(l *lab) {
+func TestANewNodeHasAShortNotReadyReason(t *testing.T) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("young-1", func(n *corev1.Node) {
 			n.Status.Conditions[0].Status, n.Status.Conditions[0].Reason = corev1.ConditionFalse, "KubeletNotReady"
 			n.Status.Conditions[0].Message = "[container runtime network not ready: NetworkReady=false reason:NetworkPluginNotReady message:Network plugin returns error: " +
@@ -76,7 +76,7 @@ func TestAYoungNodeIsToldInAFewWords(t *testing.T) {
 }
 
 func TestAMissingNodeIsNotFound(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		if _, err := l.Node(l.Context(), "nobody"); fleet.KindOf(err) != fleet.NotFound {
 			l.Errorf("error %v", err)
 		}
@@ -84,7 +84,7 @@ func TestAMissingNodeIsNotFound(t *testing.T) {
 }
 
 func TestDeletingANodeTwiceIsFine(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("delete-1", nil)
 		for range 2 {
 			if err := l.DeleteNode(l.Context(), "delete-1"); err != nil {
@@ -116,7 +116,7 @@ func TestWaitingForNodesSaysForWhomAndWhy(t *testing.T) {
 		{"many are counted", nil, []string{"a", "b", "c", "d", "e", "f", "g"}, "nodes a, b, c, d and 3 more to join Kubernetes"},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
-			if got := kube.WaitsFor(c.nodes, c.expected...); got != c.want {
+			if got := kube.DescribeUnready(c.nodes, c.expected...); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
@@ -124,18 +124,18 @@ func TestWaitingForNodesSaysForWhomAndWhy(t *testing.T) {
 }
 
 func TestAJoiningNodeIsWaitedForUntilItIsReady(t *testing.T) {
-	l := simulatedAt(t, 100)
+	l := newSimulatedLabAtSpeed(t, 100)
 	waits := func() string {
 		all, err := l.Nodes(l.Context())
 		if err != nil {
 			l.Fatal(err)
 		}
-		return kube.WaitsFor(all, "cp-1")
+		return kube.DescribeUnready(all, "cp-1")
 	}
 	if got := waits(); got != "node cp-1 to join Kubernetes" {
 		t.Errorf("before: %q", got)
 	}
-	l.kubelet("cp-1", func(k *world.Kubelet) { k.ControlPlane = true })
-	l.until("cp-1 is Ready", func() bool { return waits() == "" })
-	l.until("cp-1 is a control plane", func() bool { n, err := l.Node(l.Context(), "cp-1"); return err == nil && n.ControlPlane })
+	l.startKubelet("cp-1", func(k *world.Kubelet) { k.ControlPlane = true })
+	l.waitFor("cp-1 is Ready", func() bool { return waits() == "" })
+	l.waitFor("cp-1 is a control plane", func() bool { n, err := l.Node(l.Context(), "cp-1"); return err == nil && n.ControlPlane })
 }

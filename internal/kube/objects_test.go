@@ -15,19 +15,19 @@ import (
 
 func TestObjectsOfAnyKindAreRead(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("objects-1", func(n *corev1.Node) { n.Labels["objects"], n.Labels["tier"] = "yes", "web" })
 		l.addNode("objects-2", func(n *corev1.Node) { n.Labels["objects"] = "yes" })
 		for _, c := range []struct {
-			which kube.Which
+			which kube.ObjectQuery
 			want  int
 			is    string // true of all
 		}{
-			{kube.Which{Kind: "v1/Node", Selector: "objects=yes"}, 2, "object.kind != 'Pod' && object.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')"},
-			{kube.Which{Kind: "v1/Node", Selector: "objects=yes,tier=web"}, 1, "object.metadata.name == 'objects-1'"},
-			{kube.Which{Kind: "v1/Node", Name: "objects-2", Namespace: "ignored"}, 1, "object.metadata.name == 'objects-2'"},
-			{kube.Which{Kind: "v1/Namespace", Name: "default"}, 1, "object.status.phase == 'Active'"},
-			{kube.Which{Kind: "v1/Pod", Namespace: "kube-public"}, 0, "false"},
+			{kube.ObjectQuery{Kind: "v1/Node", Selector: "objects=yes"}, 2, "object.kind != 'Pod' && object.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')"},
+			{kube.ObjectQuery{Kind: "v1/Node", Selector: "objects=yes,tier=web"}, 1, "object.metadata.name == 'objects-1'"},
+			{kube.ObjectQuery{Kind: "v1/Node", Name: "objects-2", Namespace: "ignored"}, 1, "object.metadata.name == 'objects-2'"},
+			{kube.ObjectQuery{Kind: "v1/Namespace", Name: "default"}, 1, "object.status.phase == 'Active'"},
+			{kube.ObjectQuery{Kind: "v1/Pod", Namespace: "kube-public"}, 0, "false"},
 		} {
 			all, err := l.Objects(l.Context(), c.which)
 			if err != nil || len(all) != c.want {
@@ -44,7 +44,7 @@ func TestObjectsOfAnyKindAreRead(t *testing.T) {
 				}
 			}
 		}
-		for which, words := range map[kube.Which]string{
+		for which, words := range map[kube.ObjectQuery]string{
 			{Kind: "v1/Node", Name: "nobody"}: "nobody",
 			{Kind: "v1/Nothing"}:              "knows no Nothing in version v1",
 			{Kind: "example.com/v1/Thing"}:    "knows no Thing in version example.com/v1",
@@ -58,7 +58,7 @@ func TestObjectsOfAnyKindAreRead(t *testing.T) {
 
 func TestUnreadyPodsAreNamed(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		if _, err := l.admin.CoreV1().Namespaces().Create(l.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "unready"}}, metav1.CreateOptions{}); err != nil {
 			l.Fatal(err)
 		}
@@ -67,7 +67,7 @@ func TestUnreadyPodsAreNamed(t *testing.T) {
 		if _, err := l.admin.CoreV1().Pods("unready").Create(l.Context(), pod, metav1.CreateOptions{}); err != nil {
 			l.Fatal(err)
 		}
-		if all, err := l.Unready(l.Context()); err != nil || !slices.Contains(all, "unready/web") {
+		if all, err := l.UnreadyPods(l.Context()); err != nil || !slices.Contains(all, "unready/web") {
 			l.Errorf("unready: %v, %v", all, err)
 		}
 	})

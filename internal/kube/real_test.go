@@ -8,10 +8,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube/kubetest"
 )
 
-// round is what the tests of one round share: go test -count begins another one with an empty cluster.
+// sharedServer is shared by one round of tests. With go test -count, each round starts with an empty cluster.
 //
 //nolint:gochecknoglobals // one for all tests; TestMain stops its server
-var round struct {
+var sharedServer struct {
 	sync.Mutex
 	server *kubetest.Server
 	uses   map[string]bool // by the name of the test
@@ -19,39 +19,39 @@ var round struct {
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if round.server != nil {
-		round.server.Stop()
+	if sharedServer.server != nil {
+		sharedServer.server.Stop()
 	}
 	os.Exit(code)
 }
 
-// serverOf is the server of the round that a test belongs to.
-func serverOf(t *testing.T) *kubetest.Server {
-	round.Lock()
-	defer round.Unlock()
-	again := round.uses[t.Name()]
+// serverForRound returns the shared server, and replaces it when a test runs for the second time.
+func serverForRound(t *testing.T) *kubetest.Server {
+	sharedServer.Lock()
+	defer sharedServer.Unlock()
+	again := sharedServer.uses[t.Name()]
 	if again {
-		round.server.Stop()
+		sharedServer.server.Stop()
 	}
-	if again || round.server == nil {
-		round.server, round.uses = &kubetest.Server{}, map[string]bool{}
+	if again || sharedServer.server == nil {
+		sharedServer.server, sharedServer.uses = &kubetest.Server{}, map[string]bool{}
 	}
-	round.uses[t.Name()] = true
-	return round.server
+	sharedServer.uses[t.Name()] = true
+	return sharedServer.server
 }
 
-// realCluster connects to a real kube-apiserver with etcd. Nodes of other tests may be there: name yours after the test.
-func realCluster(t *testing.T) *lab {
+// newRealLab connects to a real kube-apiserver with etcd. Other tests' nodes may exist, so name nodes after the test.
+func newRealLab(t *testing.T) *lab {
 	t.Helper()
-	server := serverOf(t)
+	server := serverForRound(t)
 	server.Need(t)
 	l := &lab{T: t, url: server.URL, ca: server.CA.For(t), real: server}
 	l.open()
 	return l
 }
 
-// control has Kubernetes' own controllers look after a real cluster. The simulator always has its own.
-func (l *lab) control() {
+// startControllers runs Kubernetes' controllers for a real cluster. The simulator always runs its own.
+func (l *lab) startControllers() {
 	l.Helper()
 	if l.real != nil {
 		l.real.Control(l.T)

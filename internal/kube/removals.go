@@ -2,11 +2,11 @@ package kube
 
 import "slices"
 
-// OldestRemoval is the minor up to which nobody looks: the oldest Talos that is upgraded here runs later ones.
+// OldestRemoval is the last Kubernetes minor version whose API removals are ignored. The oldest Talos that we upgrade runs later versions.
 const OldestRemoval = 28
 
-// removals are the versions of APIs that end, by minor. Source: the types of k8s.io/api, which say it themselves (APILifecycleRemoved); a test
-// compares them.
+// removals lists the API versions that Kubernetes removes, ordered by minor version. Source: APILifecycleRemoved of the types in
+// k8s.io/api; a test compares the two.
 var removals = []Removal{
 	{"flowcontrol.apiserver.k8s.io/v1beta2", "FlowSchema", 29},
 	{"flowcontrol.apiserver.k8s.io/v1beta2", "PriorityLevelConfiguration", 29},
@@ -45,5 +45,5 @@ var removals = []Removal{
 	{"resource.k8s.io/v1beta2", "DeviceTaintRule", 42},
 }
 
-// Removals lists the versions of APIs that end after v1.28.
+// Removals returns the API versions that are removed after v1.28.
 func Removals() []Removal { return slices.Clone(removals) }

@@ -15,7 +15,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// The table is what the types of Kubernetes say of themselves.
 func TestTheTableOfRemovedVersionsIsThatOfKubernetes(t *testing.T) {
 	var want []kube.Removal
 	for gvk, kind := range scheme.Scheme.AllKnownTypes() {
@@ -39,9 +38,9 @@ func TestTheTableOfRemovedVersionsIsThatOfKubernetes(t *testing.T) {
 	}
 }
 
-// Who still writes an object by a version that goes away is found, whichever version stores it; who writes it by another one is not.
+// An object counts if a client writes it through a removed version, regardless of the version that stores it.
 func TestUsersOfRemovedVersionsAreFound(t *testing.T) {
-	l := realCluster(t)
+	l := newRealLab(t)
 	scaler := func(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: "default", Name: name} }
 	if _, err := l.admin.AutoscalingV1().HorizontalPodAutoscalers("default").Create(l.Context(), &autoscalingv1.HorizontalPodAutoscaler{
 		ObjectMeta: scaler("old"), Spec: autoscalingv1.HorizontalPodAutoscalerSpec{MaxReplicas: 2, ScaleTargetRef: autoscalingv1.CrossVersionObjectReference{APIVersion: "apps/v1", Kind: "Deployment", Name: "shop"}},
@@ -59,19 +58,19 @@ func TestUsersOfRemovedVersionsAreFound(t *testing.T) {
 	}
 
 	ends := []kube.Removal{{Version: "autoscaling/v1", Kind: "HorizontalPodAutoscaler", Minor: 37}, {Version: "autoscaling/v0", Kind: "HorizontalPodAutoscaler", Minor: 37}}
-	users, err := l.UsersOfRemoved(l.Context(), 36, 37, ends)
+	users, err := l.FindRemovedAPIUses(l.Context(), 36, 37, ends)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var got []string
 	for _, u := range users {
-		got = append(got, u.String()+" by "+u.By)
+		got = append(got, u.String()+" by "+u.Writer)
 	}
 	want := []string{"HorizontalPodAutoscaler default/applied (autoscaling/v1) by kubectl apply", "HorizontalPodAutoscaler default/old (autoscaling/v1) by shop-deployer"}
 	if !slices.Equal(got, want) {
 		t.Errorf("found %q", got)
 	}
-	if users, err := l.UsersOfRemoved(l.Context(), 37, 38, ends); err != nil || len(users) > 0 {
+	if users, err := l.FindRemovedAPIUses(l.Context(), 37, 38, ends); err != nil || len(users) > 0 {
 		t.Errorf("a minor later: %v, %v", users, err)
 	}
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// restartedAt is the annotation by which kubectl rollout restart has pods made anew.
-const restartedAt = "kubectl.kubernetes.io/restartedAt"
+// restartedAtAnnotation is the annotation that kubectl rollout restart sets to replace pods.
+const restartedAtAnnotation = "kubectl.kubernetes.io/restartedAt"
 
-// workload is what is read of a Deployment, DaemonSet or StatefulSet.
+// workload is the subset of a Deployment, DaemonSet or StatefulSet that we read.
 type workload struct {
 	Metadata struct {
 		Namespace  string `json:"namespace"`
@@ -44,49 +44,51 @@ type workload struct {
 	} `json:"status"`
 }
 
-// behind says whether pods of before its last change still run, or those after it do not run yet.
-func (w workload) behind() bool {
+// isRollingOut reports whether old pods still run, or new pods are not available yet.
+func (w workload) isRollingOut() bool {
 	s := w.Status
 	return s.ObservedGeneration < w.Metadata.Generation || s.UpdatedReplicas < s.Replicas || s.AvailableReplicas < s.Replicas ||
 		s.UpdatedNumberScheduled < s.DesiredNumberScheduled || s.NumberAvailable < s.DesiredNumberScheduled
 }
 
-// Restart has the pods of a namespace ("": of all) made anew as kubectl rollout restart does, unless they were since a time, and says which are not
-// done. What only a person can restart is left alone, and is byHand.
-func (c *Cluster) Restart(ctx context.Context, namespace string, since time.Time) (left, byHand []string, err error) {
+// RestartWorkloads does a kubectl rollout restart of every workload in a namespace ("" for all) that has not been restarted
+// since the given time. It returns the workloads that are still rolling out, and the OnDelete workloads, which a person must
+// restart.
+func (c *Cluster) RestartWorkloads(ctx context.Context, namespace string, since time.Time) (pending, manual []string, err error) {
 	for _, kind := range []string{"deployments", "daemonsets", "statefulsets"} {
-		all, err := c.workloads(ctx, namespace, kind)
+		all, err := c.listWorkloads(ctx, namespace, kind)
 		if err != nil {
 			return nil, nil, err
 		}
 		for _, w := range all {
 			name := w.Metadata.Namespace + "/" + w.Metadata.Name
 			if w.Spec.UpdateStrategy.Type == "OnDelete" {
-				byHand = append(byHand, name)
+				manual = append(manual, name)
 				continue
 			}
-			told, _ := time.Parse(time.RFC3339, w.Spec.Template.Metadata.Annotations[restartedAt])
-			if told.Before(since.Truncate(time.Second)) {
-				left = append(left, name)
-				if err := c.restart(ctx, "/apis/apps/v1/namespaces/"+w.Metadata.Namespace+"/"+kind+"/"+w.Metadata.Name, since); err != nil {
+			restarted, _ := time.Parse(time.RFC3339, w.Spec.Template.Metadata.Annotations[restartedAtAnnotation])
+			if restarted.Before(since.Truncate(time.Second)) {
+				pending = append(pending, name)
+				if err := c.restartWorkload(ctx, "/apis/apps/v1/namespaces/"+w.Metadata.Namespace+"/"+kind+"/"+w.Metadata.Name, since); err != nil {
 					return nil, nil, err
 				}
-			} else if w.behind() {
-				left = append(left, name)
+			} else if w.isRollingOut() {
+				pending = append(pending, name)
 			}
 		}
 	}
-	return left, byHand, nil
+	return pending, manual, nil
 }
 
-// DeleteDaemonPods deletes the pods of a namespace's DaemonSets that a Restart at since has not replaced yet. Kubernetes replaces them one by one,
-// and stops at a node that is down: its pod counts as unavailable for ever. except are DaemonSets to leave alone, as namespace/name.
+// DeleteDaemonPods deletes the DaemonSet pods in a namespace that RestartWorkloads with the same since has not replaced yet.
+// Kubernetes replaces them one by one and stalls at a node that is down, whose pod stays unavailable. except lists DaemonSets to
+// skip, as namespace/name.
 func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since time.Time, except []string) error {
-	call, cancel := context.WithTimeout(ctx, callTime)
+	call, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	pods, err := c.core.Pods(namespace).List(call, metav1.ListOptions{})
 	if err != nil {
-		return c.explain(call, err, "list the pods of namespace %s", namespace)
+		return c.wrapError(call, err, "list the pods of namespace %s", namespace)
 	}
 
 	for _, p := range pods.Items {
@@ -94,7 +96,7 @@ func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since 
 		if owner == nil || owner.Kind != "DaemonSet" || p.DeletionTimestamp != nil || slices.Contains(except, namespace+"/"+owner.Name) {
 			continue
 		}
-		if told, _ := time.Parse(time.RFC3339, p.Annotations[restartedAt]); told.Before(since.Truncate(time.Second)) {
+		if restarted, _ := time.Parse(time.RFC3339, p.Annotations[restartedAtAnnotation]); restarted.Before(since.Truncate(time.Second)) {
 			if err := c.deleteDaemonPod(ctx, namespace, p.Name); err != nil {
 				return err
 			}
@@ -104,16 +106,16 @@ func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since 
 }
 
 func (c *Cluster) deleteDaemonPod(ctx context.Context, namespace, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	err := c.core.Pods(namespace).Delete(ctx, name, metav1.DeleteOptions{})
 	if err == nil || apierrors.IsNotFound(err) {
 		return nil
 	}
-	return c.explain(ctx, err, "delete pod %s/%s", namespace, name)
+	return c.wrapError(ctx, err, "delete pod %s/%s", namespace, name)
 }
 
-func (c *Cluster) workloads(ctx context.Context, namespace, kind string) (all []workload, err error) {
+func (c *Cluster) listWorkloads(ctx context.Context, namespace, kind string) (all []workload, err error) {
 	at := "/apis/apps/v1/"
 	if namespace != "" {
 		at += "namespaces/" + namespace + "/"
@@ -123,8 +125,8 @@ func (c *Cluster) workloads(ctx context.Context, namespace, kind string) (all []
 			Metadata metav1.ListMeta `json:"metadata"`
 			Items    []workload      `json:"items"`
 		}
-		call, cancel := context.WithTimeout(ctx, callTime)
-		err := c.readOn(call, at+kind, "", next, &l)
+		call, cancel := context.WithTimeout(ctx, callTimeout)
+		err := c.getJSONPage(call, at+kind, "", next, &l)
 		cancel()
 		if err != nil {
 			return nil, err
@@ -136,20 +138,20 @@ func (c *Cluster) workloads(ctx context.Context, namespace, kind string) (all []
 	}
 }
 
-func (c *Cluster) restart(ctx context.Context, at string, when time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+func (c *Cluster) restartWorkload(ctx context.Context, urlPath string, when time.Time) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"template": map[string]any{"metadata": map[string]any{
-		"annotations": map[string]string{restartedAt: when.UTC().Format(time.RFC3339)},
+		"annotations": map[string]string{restartedAtAnnotation: when.UTC().Format(time.RFC3339)},
 	}}}})
 	if err != nil {
 		return err
 	}
-	_, err = c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(at).Param("fieldManager", manager).Body(patch).DoRaw(ctx)
+	_, err = c.core.RESTClient().Patch(types.StrategicMergePatchType).AbsPath(urlPath).Param("fieldManager", fieldManager).Body(patch).DoRaw(ctx)
 	if err == nil {
 		return nil
 	}
-	if err = c.explain(ctx, err, "restart %s", at); fleet.KindOf(err) == fleet.NotFound { // it has just gone
+	if err = c.wrapError(ctx, err, "restart %s", urlPath); fleet.KindOf(err) == fleet.NotFound { // it has just been deleted
 		return nil
 	}
 	return err

@@ -12,9 +12,9 @@ import (
 
 func TestWhatAKubeletMayWriteToItsNode(t *testing.T) {
 	label := func(key, value string) string { return `{"metadata":{"labels":{"` + key + `":` + value + `}}}` }
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		const name = "restricted-1"
-		nodes := l.client("system:node:"+name, "system:nodes").CoreV1().Nodes()
+		nodes := l.clientset("system:node:"+name, "system:nodes").CoreV1().Nodes()
 		check := func(what, refusal string, err error) {
 			l.Helper()
 			if refusal == "" && err != nil || refusal != "" && (!apierrors.IsForbidden(err) || !strings.Contains(err.Error(), refusal)) {

@@ -13,52 +13,53 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ruledAnnotation says on a node which of its labels and taints rules have put there. It changes together with them, so nothing is ever taken away
-// that somebody else has set.
-const ruledAnnotation = "talos-manager/rules"
+// rulesAnnotation records which of a node's labels and taints come from rules. It is written in the same patch as they are, so
+// nothing that others have set is ever removed.
+const rulesAnnotation = "talos-manager/rules"
 
-// ruled are labels and taints that rules have put on a node.
-type ruled struct {
+// ruleRecord holds the labels and taints that rules have put on a node.
+type ruleRecord struct {
 	Labels map[string]string `json:"labels,omitempty"`
 	Taints []fleet.Taint     `json:"taints,omitempty"`
 }
 
-// Own are the labels of a node that no rule has put there.
-func (n Node) Own() map[string]string {
+// NonRuleLabels returns the node's labels that no rule has set.
+func (n Node) NonRuleLabels() map[string]string {
 	own := maps.Clone(n.Labels)
-	maps.DeleteFunc(own, func(key, value string) bool { return n.ruled.Labels[key] == value && n.ruled.has(key) })
+	maps.DeleteFunc(own, func(key, value string) bool { return n.fromRules.Labels[key] == value && n.fromRules.hasLabel(key) })
 	return own
 }
 
-func (r ruled) has(key string) bool {
+func (r ruleRecord) hasLabel(key string) bool {
 	_, has := r.Labels[key]
 	return has
 }
 
-// Follows says whether a node has what rules say, and nothing that they said before.
-func (n Node) Follows(labels map[string]string, taints []fleet.Taint) bool {
-	return n.follow(labels, taints) == nil
+// RulesApplied reports whether the node has these labels and taints from rules, and none left over from earlier rules.
+func (n Node) RulesApplied(labels map[string]string, taints []fleet.Taint) bool {
+	return n.rulesPatch(labels, taints) == nil
 }
 
-// Follow gives a node the labels and taints that rules say, and takes away what they have put there and say no longer. What Talos sets by the
-// machine config stays as it is: Talos would change it back. What somebody else had set in the same way stays when the rule goes.
-func (c *Cluster) Follow(ctx context.Context, node string, labels map[string]string, taints []fleet.Taint) error {
+// ApplyRules sets the labels and taints that rules want on a node, and removes any that rules set earlier and no longer want. It
+// leaves keys that Talos owns, because Talos would change them back. A value that was already set by others stays when its rule
+// is deleted.
+func (c *Cluster) ApplyRules(ctx context.Context, node string, labels map[string]string, taints []fleet.Taint) error {
 	if err := fleet.CheckLabels(labels); err != nil {
 		return err
 	}
-	return c.change(ctx, node, "label", func(o *corev1.Node) (map[string]any, error) {
-		patch := nodeOf(o).follow(labels, taints)
+	return c.updateNode(ctx, node, "label", func(o *corev1.Node) (map[string]any, error) {
+		patch := convertNode(o).rulesPatch(labels, taints)
 		if patch == nil {
 			return nil, nil
 		}
-		patch["metadata"].(map[string]any)["resourceVersion"] = o.ResourceVersion // record and taints are replaced as a whole
+		patch["metadata"].(map[string]any)["resourceVersion"] = o.ResourceVersion // the annotation and the taints are replaced as a whole
 		return patch, nil
 	})
 }
 
-// follow plans Follow; nil: there is nothing to do.
-func (n Node) follow(labels map[string]string, taints []fleet.Taint) map[string]any {
-	now, change := ruled{Labels: map[string]string{}}, map[string]any{}
+// rulesPatch returns the patch for ApplyRules, or nil if there is nothing to do.
+func (n Node) rulesPatch(labels map[string]string, taints []fleet.Taint) map[string]any {
+	record, change := ruleRecord{Labels: map[string]string{}}, map[string]any{}
 	for key, value := range labels {
 		has, there := n.Labels[key]
 		if slices.Contains(n.talosLabels, key) {
@@ -67,21 +68,21 @@ func (n Node) follow(labels map[string]string, taints []fleet.Taint) map[string]
 		if !there || has != value {
 			change[key] = value
 		}
-		if !there || has != value || n.ruled.has(key) || n.sets[key] {
-			now.Labels[key] = value
+		if !there || has != value || n.fromRules.hasLabel(key) || n.labelsSetByUs[key] {
+			record.Labels[key] = value
 		}
 	}
-	for key, value := range n.ruled.Labels {
+	for key, value := range n.fromRules.Labels {
 		if _, still := labels[key]; !still && n.Labels[key] == value && !slices.Contains(n.talosLabels, key) {
 			change[key] = nil
 		}
 	}
 
-	next := n.nextTaints(taints, &now)
-	if len(change) == 0 && slices.Equal(next, n.Taints) && now.same(n.ruled) {
+	next := n.nextTaints(taints, &record)
+	if len(change) == 0 && slices.Equal(next, n.Taints) && record.equal(n.fromRules) {
 		return nil
 	}
-	metadata := map[string]any{"annotations": map[string]any{ruledAnnotation: now.text()}}
+	metadata := map[string]any{"annotations": map[string]any{rulesAnnotation: record.annotationValue()}}
 	if len(change) > 0 {
 		metadata["labels"] = change
 	}
@@ -92,51 +93,51 @@ func (n Node) follow(labels map[string]string, taints []fleet.Taint) map[string]
 	return patch
 }
 
-// nextTaints are all that the node has to have then. now gets those that are the rules'.
-func (n Node) nextTaints(taints []fleet.Taint, now *ruled) []fleet.Taint {
-	alike := func(t fleet.Taint) func(fleet.Taint) bool {
+// nextTaints returns the node's complete new taint list, and adds the taints that belong to rules to record.
+func (n Node) nextTaints(taints []fleet.Taint, record *ruleRecord) []fleet.Taint {
+	sameKeyAndEffect := func(t fleet.Taint) func(fleet.Taint) bool {
 		return func(o fleet.Taint) bool { return o.Key == t.Key && o.Effect == t.Effect }
 	}
 	next := slices.DeleteFunc(slices.Clone(n.Taints), func(t fleet.Taint) bool {
-		return slices.Contains(n.ruled.Taints, t) && !slices.ContainsFunc(taints, alike(t)) && !slices.Contains(n.talosTaints, t.Key)
+		return slices.Contains(n.fromRules.Taints, t) && !slices.ContainsFunc(taints, sameKeyAndEffect(t)) && !slices.Contains(n.talosTaints, t.Key)
 	})
 	for _, t := range taints {
 		if slices.Contains(n.talosTaints, t.Key) {
 			continue
 		}
-		i := slices.IndexFunc(next, alike(t))
+		i := slices.IndexFunc(next, sameKeyAndEffect(t))
 		switch {
 		case i < 0:
 			next = append(next, t)
-		case next[i] == t && !slices.Contains(n.ruled.Taints, t): // somebody else has set it
+		case next[i] == t && !slices.Contains(n.fromRules.Taints, t): // set by another writer
 			continue
 		default:
 			next[i] = t
 		}
-		now.Taints = append(now.Taints, t)
+		record.Taints = append(record.Taints, t)
 	}
 	return next
 }
 
-func (r ruled) same(other ruled) bool {
+func (r ruleRecord) equal(other ruleRecord) bool {
 	return maps.Equal(r.Labels, other.Labels) && (len(r.Taints)+len(other.Taints) == 0 || reflect.DeepEqual(r.Taints, other.Taints))
 }
 
-// text is the annotation: none if no rule has put anything there.
-func (r ruled) text() any {
+// annotationValue returns the record for a merge patch. An empty record yields nil, which removes the annotation.
+func (r ruleRecord) annotationValue() any {
 	if len(r.Labels)+len(r.Taints) == 0 {
 		return nil
 	}
 	data, err := json.Marshal(r)
 	if err != nil {
-		return nil // it is made of texts
+		return nil // cannot happen: it holds only strings
 	}
 	return string(data)
 }
 
-// setByUs are the labels that this program was the last to set, by the API's own records. A release before this one kept no others of what rules
-// have put there.
-func setByUs(n *corev1.Node) map[string]bool {
+// labelsSetByUs returns the labels that this program wrote last, according to the node's managed fields. An older release kept
+// no other record of the labels that rules had set.
+func labelsSetByUs(n *corev1.Node) map[string]bool {
 	all := map[string]bool{}
 	for _, by := range n.ManagedFields {
 		var fields struct {
@@ -144,7 +145,7 @@ func setByUs(n *corev1.Node) map[string]bool {
 				Labels map[string]any `json:"f:labels"`
 			} `json:"f:metadata"`
 		}
-		if by.Manager != manager || by.FieldsV1 == nil || json.Unmarshal(by.FieldsV1.GetRawBytes(), &fields) != nil {
+		if by.Manager != fieldManager || by.FieldsV1 == nil || json.Unmarshal(by.FieldsV1.GetRawBytes(), &fields) != nil {
 			continue
 		}
 		for field := range fields.Metadata.Labels {

@@ -14,7 +14,7 @@ import (
 
 func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 	t.Parallel()
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		const node = "follows-1"
 		l.addNode(node, func(n *corev1.Node) {
 			n.Labels["theirs"], n.Labels["both"], n.Labels["talos"] = "1", "1", "1"
@@ -23,21 +23,21 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 		})
 		follow := func(labels map[string]string, taints ...fleet.Taint) {
 			l.Helper()
-			if err := l.Follow(l.Context(), node, labels, taints); err != nil {
+			if err := l.ApplyRules(l.Context(), node, labels, taints); err != nil {
 				l.Fatal(err)
 			}
 			n, err := l.Node(l.Context(), node)
-			if err != nil || !n.Follows(labels, taints) {
+			if err != nil || !n.RulesApplied(labels, taints) {
 				l.Errorf("it does not follow %v and %v: %+v, %v", labels, taints, n, err)
 			}
-			before := l.raw(node).ResourceVersion
-			if err := l.Follow(l.Context(), node, labels, taints); err != nil || l.raw(node).ResourceVersion != before {
+			before := l.rawNode(node).ResourceVersion
+			if err := l.ApplyRules(l.Context(), node, labels, taints); err != nil || l.rawNode(node).ResourceVersion != before {
 				l.Errorf("what it has is written again: %v", err)
 			}
 		}
 		is := func(why string, labels map[string]string, taints ...string) {
 			l.Helper()
-			n := l.raw(node)
+			n := l.rawNode(node)
 			has := maps.Clone(n.Labels)
 			maps.DeleteFunc(has, func(key, _ string) bool {
 				return !slices.Contains([]string{"theirs", "both", "talos", "tier", "zone"}, key)
@@ -61,22 +61,22 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 		is("Talos keeps its own", map[string]string{"theirs": "1", "both": "1", "talos": "1", "tier": "web", "zone": "a"}, "talos=", "theirs=", "tier=web")
 		follow(map[string]string{"tier": "db"}, taint("tier", "db"))
 		is("another rule", map[string]string{"theirs": "1", "both": "1", "talos": "1", "tier": "db"}, "talos=", "theirs=", "tier=db")
-		if n, err := l.Node(l.Context(), node); err != nil || n.Own()["tier"] != "" || n.Own()["theirs"] != "1" {
-			l.Errorf("its own labels are %v, %v", n.Own(), err)
+		if n, err := l.Node(l.Context(), node); err != nil || n.NonRuleLabels()["tier"] != "" || n.NonRuleLabels()["theirs"] != "1" {
+			l.Errorf("its own labels are %v, %v", n.NonRuleLabels(), err)
 		}
 		if _, err := l.admin.CoreV1().Nodes().Patch(l.Context(), node, types.MergePatchType, []byte(`{"metadata": {"labels": {"tier": "mine"}}}`), metav1.PatchOptions{}); err != nil {
 			l.Fatal(err)
 		}
 		follow(nil)
 		is("no rule, and somebody has changed the label since", map[string]string{"theirs": "1", "both": "1", "talos": "1", "tier": "mine"}, "talos=", "theirs=")
-		if text, there := l.raw(node).Annotations["talos-manager/rules"]; there {
+		if text, there := l.rawNode(node).Annotations["talos-manager/rules"]; there {
 			l.Errorf("it still says %s", text)
 		}
 
-		if l.real == nil { // who set a label is known to the real API alone
+		if l.real == nil { // only the real API tracks who set a label
 			return
 		}
-		if err := l.SetLabels(l.Context(), node, map[string]string{"zone": "b"}); err != nil { // as the release before did
+		if err := l.SetLabels(l.Context(), node, map[string]string{"zone": "b"}); err != nil { // as the previous release did
 			l.Fatal(err)
 		}
 		follow(map[string]string{"zone": "b"})

@@ -17,31 +17,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ServingRequest is a kubelet's wish for a serving certificate that nobody decided yet. Kubernetes approves none by
-// itself; without approval kubectl logs and metrics of the node fail with a TLS error.
+// ServingRequest is a kubelet's pending request for a serving certificate. Kubernetes never approves these itself, and without
+// approval kubectl logs and the node's metrics fail with a TLS error.
 type ServingRequest struct {
 	Name      string // of the CertificateSigningRequest
-	Node      string // who asks: system:node:NAME
+	Node      string // the requester, from system:node:NAME
 	CreatedAt time.Time
 	request   certificatesv1.CertificateSigningRequest
 }
 
-// Decision is what became of a request.
-type Decision struct {
+// ServingDecision is the outcome for one ServingRequest.
+type ServingDecision struct {
 	Request string
 	Node    string
 	Err     error // nil: approved
 }
 
-// ServingRequests lists the undecided ones, oldest first.
+// ServingRequests lists the pending requests, oldest first.
 func (c *Cluster) ServingRequests(ctx context.Context) ([]ServingRequest, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	l, err := c.requests.CertificateSigningRequests().List(ctx, metav1.ListOptions{
+	l, err := c.certificates.CertificateSigningRequests().List(ctx, metav1.ListOptions{
 		FieldSelector: "spec.signerName=" + certificatesv1.KubeletServingSignerName,
 	})
 	if err != nil {
-		return nil, c.explain(ctx, err, "list certificate requests")
+		return nil, c.wrapError(ctx, err, "list certificate requests")
 	}
 	var open []ServingRequest
 	for _, r := range l.Items {
@@ -54,16 +54,16 @@ func (c *Cluster) ServingRequests(ctx context.Context) ([]ServingRequest, error)
 	return open, nil
 }
 
-// ApproveServing approves every undecided request that comes from a known node and asks for nothing but its name
-// and known addresses of it. The others stay undecided, with the reason in their Decision: a person may look.
-func (c *Cluster) ApproveServing(ctx context.Context, known map[string][]netip.Addr) ([]Decision, error) {
+// ApproveServingRequests approves every pending request that comes from a known node and names only that node and its known
+// addresses. Other requests stay pending for a person to review, and their decision has the reason.
+func (c *Cluster) ApproveServingRequests(ctx context.Context, known map[string][]netip.Addr) ([]ServingDecision, error) {
 	open, err := c.ServingRequests(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var all []Decision
+	var all []ServingDecision
 	for _, r := range open {
-		d := Decision{Request: r.Name, Node: r.Node}
+		d := ServingDecision{Request: r.Name, Node: r.Node}
 		addresses, there := known[r.Node]
 		if !there {
 			d.Err = fleet.Errorf(fleet.Refused, "certificate request %s is of %q, which is no node of ours", r.Name, r.Node)
@@ -76,31 +76,31 @@ func (c *Cluster) ApproveServing(ctx context.Context, known map[string][]netip.A
 }
 
 func (c *Cluster) approve(ctx context.Context, r ServingRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	csr := r.request.DeepCopy()
 	csr.Status.Conditions = append(csr.Status.Conditions, certificatesv1.CertificateSigningRequestCondition{
 		Type: certificatesv1.CertificateApproved, Status: corev1.ConditionTrue, Reason: "TalosManagerApproved",
 		Message: "asked for by " + r.Node + ", for its own name and addresses only", LastUpdateTime: metav1.Now(),
 	})
-	_, err := c.requests.CertificateSigningRequests().UpdateApproval(ctx, csr.Name, csr, metav1.UpdateOptions{FieldManager: manager})
+	_, err := c.certificates.CertificateSigningRequests().UpdateApproval(ctx, csr.Name, csr, metav1.UpdateOptions{FieldManager: fieldManager})
 	if err != nil {
-		return c.explain(ctx, err, "approve certificate request %s of node %s", r.Name, r.Node)
+		return c.wrapError(ctx, err, "approve certificate request %s of node %s", r.Name, r.Node)
 	}
 	return nil
 }
 
-// Check holds a request to what Kubernetes' signer wants of it (reference/access-authn-authz/
-// certificate-signing-requests: kubernetes.io/kubelet-serving) and to the addresses the node has; refused otherwise.
+// Check validates the request against the node's addresses and the rules of Kubernetes' signer
+// (reference/access-authn-authz/certificate-signing-requests: kubernetes.io/kubelet-serving). Its errors are Refused.
 func (r ServingRequest) Check(addresses []netip.Addr) error {
-	if why := r.Wrong(addresses); why != "" {
+	if why := r.RejectReason(addresses); why != "" {
 		return fleet.Errorf(fleet.Refused, "certificate request %s of node %s %s", r.Name, r.Node, why)
 	}
 	return nil
 }
 
-// Wrong says what Check refuses, "" if nothing.
-func (r ServingRequest) Wrong(addresses []netip.Addr) string {
+// RejectReason returns why Check rejects the request, or "".
+func (r ServingRequest) RejectReason(addresses []netip.Addr) string {
 	spec := r.request.Spec
 	if spec.SignerName != certificatesv1.KubeletServingSignerName {
 		return "is not for a kubelet's server"
@@ -127,11 +127,11 @@ func (r ServingRequest) Wrong(addresses []netip.Addr) string {
 	if err != nil || csr.CheckSignature() != nil {
 		return "cannot be read or is not signed by its key"
 	}
-	return r.wrongNames(csr, addresses)
+	return r.nameProblem(csr, addresses)
 }
 
-// wrongNames checks whom the certificate would speak for.
-func (r ServingRequest) wrongNames(csr *x509.CertificateRequest, addresses []netip.Addr) string {
+// nameProblem returns what is wrong with the subject and alternative names of csr, or "".
+func (r ServingRequest) nameProblem(csr *x509.CertificateRequest, addresses []netip.Addr) string {
 	if csr.Subject.CommonName != r.request.Spec.Username {
 		return fmt.Sprintf("has the common name %q", csr.Subject.CommonName)
 	}

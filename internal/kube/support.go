@@ -8,8 +8,8 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// Support collects what helps others to find out what is wrong with a cluster, as files: its nodes, the pods of the system, and the last events.
-func (c *Cluster) Support(ctx context.Context) (map[string][]byte, error) {
+// SupportFiles returns files for a support bundle, by name: the nodes, the pods of kube-system, and up to 2000 events.
+func (c *Cluster) SupportFiles(ctx context.Context) (map[string][]byte, error) {
 	out := map[string][]byte{}
 	for name, list := range map[string]func() (runtime.Object, error){
 		"nodes.yaml":      func() (runtime.Object, error) { return c.core.Nodes().List(ctx, metav1.ListOptions{}) },
@@ -18,7 +18,7 @@ func (c *Cluster) Support(ctx context.Context) (map[string][]byte, error) {
 	} {
 		all, err := list()
 		if err != nil {
-			return out, c.explain(ctx, err, "list what is in %s", name)
+			return out, c.wrapError(ctx, err, "list what is in %s", name)
 		}
 		text, err := yaml.Marshal(all)
 		if err != nil {

@@ -27,7 +27,7 @@ func (o *Runner) ApproveServing(ctx context.Context, k *kube.Cluster, cluster fl
 	for name, s := range servers {
 		known[name] = addressesOf(s)
 	}
-	all, err := k.ApproveServing(ctx, known)
+	all, err := k.ApproveServingRequests(ctx, known)
 	for _, d := range all {
 		switch {
 		case d.Err == nil:
@@ -90,7 +90,7 @@ func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []f
 		s, ours := servers[r.Node]
 		why := "is of no server that runs as a node here"
 		if ours {
-			why = r.Wrong(addressesOf(s))
+			why = r.RejectReason(addressesOf(s))
 		}
 		if why == "" || said[r.Node] {
 			continue

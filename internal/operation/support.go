@@ -67,7 +67,7 @@ func (o *Runner) Support(ctx context.Context, actor string, servers []fleet.Serv
 	for _, id := range clustersOf(servers) {
 		k, err := o.Kubernetes(ctx, id)
 		if err == nil {
-			files, listed := k.Support(ctx)
+			files, listed := k.SupportFiles(ctx)
 			k.Close()
 			for name, text := range files {
 				if err := write(path.Join("kubernetes", name), text); err != nil {

@@ -25,7 +25,7 @@ func (r *Reconciler) uncordon(ctx context.Context, c fleet.Cluster, k *kube.Clus
 			continue
 		}
 		if err == nil || fleet.KindOf(err) == fleet.NotFound {
-			if err = k.Release(ctx, n.Name, n.HeldBy); err == nil {
+			if err = k.UncordonFor(ctx, n.Name, n.HeldBy); err == nil {
 				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" takes pods again: operation "+n.HeldBy+" had cordoned it, and is over")
 			}
 		}

@@ -86,7 +86,7 @@ type signs struct {
 }
 
 func signsOf(ctx context.Context, k *kube.Cluster) signs {
-	all, err := k.SignsOfLife(ctx)
+	all, err := k.Heartbeats(ctx)
 	if err != nil {
 		all = nil
 	}

@@ -14,18 +14,18 @@ func (r *Reconciler) label(ctx context.Context, k *kube.Cluster, s fleet.Server,
 	if err != nil {
 		return err
 	}
-	labels, taints := fleet.LabelsAndTaintsFor(&s, n.Own(), rules)
+	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
 	taken, err := r.takeOver(ctx, k, s, n, labels, taints)
-	if err != nil || !taken && n.Follows(labels, taints) {
+	if err != nil || !taken && n.RulesApplied(labels, taints) {
 		return err
 	}
-	return k.Follow(ctx, n.Name, labels, taints)
+	return k.ApplyRules(ctx, n.Name, labels, taints)
 }
 
 // takeOver lets rules keep the labels and taints that have moved to them from the machine config, and reports whether it has tried. Talos takes
 // back what the config still has, so it tries again only when the config or the node has changed.
 func (r *Reconciler) takeOver(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node, labels map[string]string, taints []fleet.Taint) (bool, error) {
-	labels, taints = n.Shared(labels, taints)
+	labels, taints = n.TalosOwned(labels, taints)
 	if len(labels)+len(taints) == 0 {
 		return false, nil
 	}
@@ -33,7 +33,7 @@ func (r *Reconciler) takeOver(ctx context.Context, k *kube.Cluster, s fleet.Serv
 	if last, _ := r.takenOver.Load(s.ID); last == state {
 		return false, nil
 	}
-	if err := k.TakeOver(ctx, n.Name, labels, taints); err != nil {
+	if err := k.TakeOverFromTalos(ctx, n.Name, labels, taints); err != nil {
 		return false, err
 	}
 	r.takenOver.Store(s.ID, state)

@@ -75,7 +75,7 @@ func (o *Operations) restartNamespace(ctx context.Context, clusterID, namespace 
 		return nil, err
 	}
 	defer k.Close()
-	if _, byHand, err = k.Restart(ctx, namespace, since); err != nil {
+	if _, byHand, err = k.RestartWorkloads(ctx, namespace, since); err != nil {
 		return nil, err
 	}
 	return byHand, k.DeleteDaemonPods(ctx, namespace, since, byHand)

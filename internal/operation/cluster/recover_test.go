@@ -94,7 +94,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 func wantDaemonsRestarted(t *testing.T, l *operationtest.Lab, k *kube.Cluster, node string) {
 	t.Helper()
 	time.Sleep(2 * time.Second)
-	pods, err := k.Objects(t.Context(), kube.Which{Kind: "v1/Pod", Namespace: "kube-system"})
+	pods, err := k.Objects(t.Context(), kube.ObjectQuery{Kind: "v1/Pod", Namespace: "kube-system"})
 	if err != nil {
 		t.Fatal(err)
 	}

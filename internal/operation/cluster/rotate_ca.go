@@ -241,7 +241,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 	}
 	defer k.Close()
 
-	told, err := k.Believed(ctx)
+	told, err := k.PodTrustedCAs(ctx)
 	if err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 	if options.Restart == "all" {
 		namespace = ""
 	}
-	left, byHand, err := k.Restart(ctx, namespace, since)
+	left, byHand, err := k.RestartWorkloads(ctx, namespace, since)
 	if err != nil {
 		return err
 	}

@@ -225,7 +225,7 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 		return soft(err)
 	}
 	defer k.Close()
-	has, err := k.CredentialsOf(ctx, s.Hostname())
+	has, err := k.StaticPodSecretsVersions(ctx, s.Hostname())
 	if err != nil {
 		return soft(err)
 	}
@@ -256,7 +256,7 @@ func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fle
 		return err
 	}
 	defer k.Close()
-	signs, err := k.SignsOfLife(ctx)
+	signs, err := k.Heartbeats(ctx)
 	if err != nil {
 		return err
 	}

@@ -233,8 +233,8 @@ func (o *Operations) mark(ctx context.Context, run *workflow.Run, s fleet.Server
 	if err != nil {
 		return err
 	}
-	labels, taints := fleet.LabelsAndTaintsFor(&s, n.Own(), rules)
-	if err := k.Follow(ctx, n.Name, labels, taints); err != nil {
+	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
+	if err := k.ApplyRules(ctx, n.Name, labels, taints); err != nil {
 		return err
 	}
 	if len(labels)+len(taints) > 0 {

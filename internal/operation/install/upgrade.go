@@ -143,9 +143,9 @@ func (o *Operations) setCordon(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	defer k.Close()
 	if !cordon {
-		return k.Release(ctx, s.Hostname(), run.ID())
+		return k.UncordonFor(ctx, s.Hostname(), run.ID())
 	}
-	_, err = k.Hold(ctx, s.Hostname(), run.ID())
+	_, err = k.CordonFor(ctx, s.Hostname(), run.ID())
 	return err
 }
 

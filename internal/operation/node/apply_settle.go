@@ -97,7 +97,7 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 func (o *Operations) waitHeard(ctx context.Context, run *workflow.Run, in operation.Order, a applied) error {
 	var last time.Time
 	err := o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) (err error) {
-		last, err = k.SignOfLife(ctx, in.Server.Hostname())
+		last, err = k.Heartbeat(ctx, in.Server.Hostname())
 		return err
 	})
 	if err != nil || last.IsZero() {

@@ -86,7 +86,7 @@ func (o *Operations) lookFirst(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	stuck := slices.DeleteFunc(guests, func(g kube.Guest) bool { return !g.ForEver })
+	stuck := slices.DeleteFunc(guests, func(g kube.DrainPod) bool { return !g.Permanent })
 	if len(stuck) == 0 {
 		return nil
 	}

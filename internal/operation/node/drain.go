@@ -58,7 +58,7 @@ func (o *Operations) leaveCordoned(ctx context.Context, run *workflow.Run) error
 		if err := k.Cordon(ctx, in.Server.Hostname()); err != nil {
 			return err
 		}
-		stayed, err := k.Guests(ctx, in.Server.Hostname(), false)
+		stayed, err := k.PodsToEvict(ctx, in.Server.Hostname(), false)
 		if err != nil {
 			return err
 		}
@@ -69,7 +69,7 @@ func (o *Operations) leaveCordoned(ctx context.Context, run *workflow.Run) error
 }
 
 // reportStayed has a drain end with the number of pods that are still on the node.
-func reportStayed(ctx context.Context, run *workflow.Run, stayed []kube.Guest) {
+func reportStayed(ctx context.Context, run *workflow.Run, stayed []kube.DrainPod) {
 	switch len(stayed) {
 	case 0:
 		run.SetOutcome("") // an earlier attempt may have left some

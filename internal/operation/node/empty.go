@@ -77,7 +77,7 @@ func (o *Operations) hold(ctx context.Context, run *workflow.Run, in operation.O
 	}
 
 	return o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error {
-		held, err := k.Hold(ctx, a.Node, run.ID())
+		held, err := k.CordonFor(ctx, a.Node, run.ID())
 		if err != nil {
 			return err
 		}
@@ -97,7 +97,7 @@ func (o *Operations) uncordonOwn(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	return o.withKubernetes(ctx, run.Operation().ClusterID, func(k *kube.Cluster) error {
-		release := func() error { return k.Release(ctx, a.Node, run.ID()) }
+		release := func() error { return k.UncordonFor(ctx, a.Node, run.ID()) }
 		if a.Leaves { // our name may not be on the cordon any more
 			release = func() error { return k.Uncordon(ctx, a.Node) }
 		}
@@ -131,18 +131,18 @@ func (o *Operations) movePods(ctx context.Context, run *workflow.Run) error {
 	}
 	return o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error {
 		hasty := o.Now().Sub(run.StepStarted()) > o.Paced(patience)
-		p, err := k.Part(ctx, in.Server.Hostname(), o.Now(), hasty)
+		p, err := k.EvictPods(ctx, in.Server.Hostname(), o.Now(), hasty)
 		switch {
 		case err != nil:
 			return err
-		case len(p.Going) > 0:
-			return workflow.Wait(some(p.Going)+" to leave node "+in.Server.Hostname(), o.Paced(emptyLook))
-		case len(p.Last) > 0:
-			return workflow.Wait("another pod to be ready before the last of its kind leaves: "+some(p.Last), o.Paced(emptyLook))
+		case len(p.Terminating) > 0:
+			return workflow.Wait(some(p.Terminating)+" to leave node "+in.Server.Hostname(), o.Paced(emptyLook))
+		case len(p.LastReplicas) > 0:
+			return workflow.Wait("another pod to be ready before the last of its kind leaves: "+some(p.LastReplicas), o.Paced(emptyLook))
 		case len(p.Stuck) > 0:
 			return o.decide(ctx, run, in, p.Stuck)
-		case len(p.Staying) > 0:
-			run.Log(ctx, "these stay until the node stops: %s", some(p.Staying))
+		case len(p.Skipped) > 0:
+			run.Log(ctx, "these stay until the node stops: %s", some(p.Skipped))
 		}
 		return nil
 	})
@@ -155,7 +155,7 @@ func (o *Operations) waitVolumes(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	return o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error {
-		volumes, err := k.Attached(ctx, in.Server.Hostname())
+		volumes, err := k.UnusedAttachedVolumes(ctx, in.Server.Hostname())
 		if err != nil || len(volumes) == 0 {
 			return err
 		}
@@ -187,7 +187,7 @@ const decisionKey = "stuck pods"
 
 // decide waits for pods that cannot leave, then asks a person what becomes of them. Whenever one of them has left, the others have their time anew.
 // No error: all that are left stay until the node stops them.
-func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation.Order, stuck []kube.Guest) error {
+func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation.Order, stuck []kube.DrainPod) error {
 	var d decision
 	if _, err := run.Get(decisionKey, &d); err != nil {
 		return err
@@ -208,10 +208,10 @@ func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation
 		}
 	}
 
-	stuck = slices.DeleteFunc(stuck, func(g kube.Guest) bool { return slices.Contains(d.Stay, g.String()) })
+	stuck = slices.DeleteFunc(stuck, func(g kube.DrainPod) bool { return slices.Contains(d.Stay, g.String()) })
 	if names := podNames(stuck); later || !slices.Equal(names, d.Stuck) {
 		d.Stuck, d.AskAt = names, o.Now()
-		if later || slices.ContainsFunc(stuck, func(g kube.Guest) bool { return !g.ForEver }) {
+		if later || slices.ContainsFunc(stuck, func(g kube.DrainPod) bool { return !g.Permanent }) {
 			d.AskAt = d.AskAt.Add(o.Paced(patience))
 		}
 	}
@@ -233,15 +233,15 @@ func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation
 }
 
 // stay has those of some pods stay that it was decided about.
-func (d *decision) stay(ctx context.Context, run *workflow.Run, all []kube.Guest) {
-	all = slices.DeleteFunc(slices.Clone(all), func(g kube.Guest) bool { return !slices.Contains(d.Stuck, g.String()) })
+func (d *decision) stay(ctx context.Context, run *workflow.Run, all []kube.DrainPod) {
+	all = slices.DeleteFunc(slices.Clone(all), func(g kube.DrainPod) bool { return !slices.Contains(d.Stuck, g.String()) })
 	d.Stay = append(d.Stay, podNames(all)...)
 	if len(all) > 0 {
 		run.Warn(ctx, "these stay until the node stops them: %s", why(all))
 	}
 }
 
-func podNames(all []kube.Guest) (names []string) {
+func podNames(all []kube.DrainPod) (names []string) {
 	for _, g := range all {
 		names = append(names, g.String())
 	}
@@ -249,7 +249,7 @@ func podNames(all []kube.Guest) (names []string) {
 }
 
 // questionOf says which pods cannot leave, why, and who can change that.
-func questionOf(in operation.Order, stuck []kube.Guest) fleet.Question {
+func questionOf(in operation.Order, stuck []kube.DrainPod) fleet.Question {
 	q := fleet.Question{
 		Title:   fmt.Sprintf("What is to become of the pods that cannot leave node %s?", in.Server.Hostname()),
 		Answers: []string{answerWait, answerLeave, answerGiveUp},
@@ -271,21 +271,21 @@ func questionOf(in operation.Order, stuck []kube.Guest) fleet.Question {
 const mostNamed = 5
 
 // some names pods, or the first of them.
-func some(all []kube.Guest) string {
-	return listed(all, func(g kube.Guest) string { return "pod " + g.String() })
+func some(all []kube.DrainPod) string {
+	return listed(all, func(g kube.DrainPod) string { return "pod " + g.String() })
 }
 
 // why names pods, each with why it does not leave.
-func why(all []kube.Guest) string {
-	return listed(all, func(g kube.Guest) string {
-		if g.Stays+g.Kept == "" {
+func why(all []kube.DrainPod) string {
+	return listed(all, func(g kube.DrainPod) string {
+		if g.SkipReason+g.BlockReason == "" {
 			return "pod " + g.String()
 		}
-		return "pod " + g.String() + " (" + g.Stays + g.Kept + ")"
+		return "pod " + g.String() + " (" + g.SkipReason + g.BlockReason + ")"
 	})
 }
 
-func listed(all []kube.Guest, say func(kube.Guest) string) string {
+func listed(all []kube.DrainPod, say func(kube.DrainPod) string) string {
 	names := make([]string, len(all))
 	for i, g := range all {
 		names[i] = say(g)
@@ -294,14 +294,14 @@ func listed(all []kube.Guest, say func(kube.Guest) string) string {
 }
 
 // guests are the pods that would have to leave a node, as Kubernetes has them now.
-func (o *Operations) guests(ctx context.Context, in operation.Order) (all []kube.Guest, err error) {
+func (o *Operations) guests(ctx context.Context, in operation.Order) (all []kube.DrainPod, err error) {
 	if err := o.checkNameIfUp(ctx, in); err != nil {
 		return nil, err
 	}
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
 	if err == nil {
 		defer k.Close()
-		all, err = k.Guests(ctx, in.Server.Hostname(), true)
+		all, err = k.PodsToEvict(ctx, in.Server.Hostname(), true)
 	}
 	return all, podsUnknown(in, err)
 }
@@ -332,7 +332,7 @@ func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []
 	if err := o.checkNames(ctx, due); err != nil {
 		return err
 	}
-	var all *kube.Census
+	var all *kube.DrainSnapshot
 	for i := range due {
 		p := &due[i]
 		switch {
@@ -343,14 +343,14 @@ func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []
 			if all == nil {
 				k, err := o.Kubernetes(ctx, in.Cluster.ID)
 				if err == nil {
-					all, err = k.Census(ctx)
+					all, err = k.DrainSnapshot(ctx)
 					k.Close()
 				}
 				if err != nil {
 					return podsUnknown(p.Order, err)
 				}
 			}
-			p.What = strings.TrimSpace(p.What + " " + partings(all.Guests(p.Order.Server.Hostname()), stopWithIt))
+			p.What = strings.TrimSpace(p.What + " " + partings(all.PodsToEvict(p.Order.Server.Hostname()), stopWithIt))
 		}
 	}
 	return nil
@@ -361,12 +361,12 @@ const stopWithIt = "These stop with it"
 const podsStop = "Its pods stop: none is moved to another node, and they start again when it is back."
 
 // partings describes which pods will move, stay, or block the drain. staying introduces the list of pods that stay.
-func partings(guests []kube.Guest, staying string) string {
-	var stay, kept []kube.Guest
+func partings(guests []kube.DrainPod, staying string) string {
+	var stay, kept []kube.DrainPod
 	for _, g := range guests {
-		if g.Stays != "" {
+		if g.SkipReason != "" {
 			stay = append(stay, g)
-		} else if g.Kept != "" {
+		} else if g.BlockReason != "" {
 			kept = append(kept, g)
 		}
 	}

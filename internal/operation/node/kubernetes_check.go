@@ -149,7 +149,7 @@ func (o *Operations) unready(ctx context.Context, in operation.Order) (why strin
 	for _, s := range servers {
 		names = append(names, s.Hostname())
 	}
-	if waits := kube.WaitsFor(nodes, names...); waits != "" {
+	if waits := kube.DescribeUnready(nodes, names...); waits != "" {
 		return "it waits for " + waits, nil
 	}
 

@@ -68,12 +68,12 @@ func (o *Operations) eachManifest(ctx context.Context, cluster fleet.Cluster, dr
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return err
 		}
-		if err != nil || !d.None() {
-			hidden, unread := diff.NewRedactor(d.Whole...) // passwords stand in other objects than Secrets, too
+		if err != nil || !d.Empty() {
+			hidden, unread := diff.NewRedactor(d.JSON...) // passwords stand in other objects than Secrets, too
 			if unread != nil {
 				return unread
 			}
-			d.Was, d.Is = hidden.Lines(d.Was), hidden.Lines(d.Is)
+			d.Before, d.After = hidden.Lines(d.Before), hidden.Lines(d.After)
 			if err != nil {
 				err = fleet.Errorf(fleet.KindOf(err), "%s", hidden.String(talos.ErrorText(err)))
 			}
@@ -104,8 +104,8 @@ func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *ku
 	}
 	all, err := k.Leftovers(ctx, manifests)
 	for i := range all {
-		if from != "" && all[i].Keeps == "" {
-			all[i].Keeps = "it may be one of those that are fetched from " + from
+		if from != "" && all[i].KeepReason == "" {
+			all[i].KeepReason = "it may be one of those that are fetched from " + from
 		}
 	}
 	return all, err
@@ -114,7 +114,7 @@ func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *ku
 // staleManifests are the objects that differ from their manifests now, for who looks before the upgrade, and those that it deletes.
 func (o *Operations) staleManifests(ctx context.Context, in operation.Order) (all []operation.TextChange, err error) {
 	err = o.eachManifest(ctx, in.Cluster, true, func(d kube.Drift, err error) {
-		text := operation.TextChange{Name: d.Object, Was: strings.Join(d.Was, "\n"), Is: strings.Join(d.Is, "\n")}
+		text := operation.TextChange{Name: d.Object, Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
 		if err != nil {
 			text.Is = "it stays as it is: " + talos.ErrorText(err)
 		}
@@ -130,10 +130,10 @@ func (o *Operations) staleManifests(ctx context.Context, in operation.Order) (al
 	defer k.Close()
 	left, err := o.leftovers(ctx, in.Cluster, k)
 	for _, l := range left {
-		if l.Keeps != "" {
+		if l.KeepReason != "" {
 			continue
 		}
-		hidden, err := diff.NewRedactor(l.Whole)
+		hidden, err := diff.NewRedactor(l.JSON)
 		if err != nil {
 			return nil, err
 		}
@@ -186,11 +186,11 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 	defer k.Close()
 	left, err := o.leftovers(ctx, in.Cluster, k)
 	for _, l := range left {
-		if l.Keeps != "" {
-			run.Warn(ctx, "%s is in no machine config any more, and stays: %s", l.Object, l.Keeps)
+		if l.KeepReason != "" {
+			run.Warn(ctx, "%s is in no machine config any more, and stays: %s", l.Object, l.KeepReason)
 			continue
 		}
-		if err := k.Delete(ctx, l); err != nil {
+		if err := k.DeleteLeftover(ctx, l); err != nil {
 			return err
 		}
 		run.Log(ctx, "%s is deleted: no machine config has it any more", l.Object)
@@ -199,8 +199,8 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 }
 
 func changedTo(d kube.Drift) string {
-	if len(d.Is) == 0 {
-		return fmt.Sprintf("%s left out", fleet.JoinTruncated(d.Was, mostNames))
+	if len(d.After) == 0 {
+		return fmt.Sprintf("%s left out", fleet.JoinTruncated(d.Before, mostNames))
 	}
-	return fleet.JoinTruncated(d.Is, mostNames)
+	return fleet.JoinTruncated(d.After, mostNames)
 }

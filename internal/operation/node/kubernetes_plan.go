@@ -80,13 +80,13 @@ func (o *Operations) removedFor(ctx context.Context, in operation.Order, u kuber
 		return "", err
 	}
 	defer k.Close()
-	users, err := k.UsersOfRemoved(ctx, machineconfig.Minor(u.From), machineconfig.Minor(u.To), kube.Removals())
+	users, err := k.FindRemovedAPIUses(ctx, machineconfig.Minor(u.From), machineconfig.Minor(u.To), kube.Removals())
 	if err != nil || len(users) == 0 {
 		return "", err
 	}
 	var names []string
 	for _, user := range users {
-		names = append(names, user.String()+" by "+user.By)
+		names = append(names, user.String()+" by "+user.Writer)
 	}
 	return fmt.Sprintf("Kubernetes %s does not serve the version any more by which these are written: %s. They stay, but whoever writes them in the same way again is refused: change that first.",
 		u.To, fleet.JoinTruncated(names, mostInOrder)), nil
@@ -103,8 +103,8 @@ func (o *Operations) leftFor(ctx context.Context, in operation.Order) (string, e
 	var deleted, stay []string
 	for _, l := range all {
 		switch {
-		case l.Keeps != "":
-			stay = append(stay, fmt.Sprintf("%s (%s)", l.Object, l.Keeps))
+		case l.KeepReason != "":
+			stay = append(stay, fmt.Sprintf("%s (%s)", l.Object, l.KeepReason))
 		case prunes(in):
 			deleted = append(deleted, l.Object)
 		default:

@@ -45,7 +45,7 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 	defer k.Close()
-	left, err := k.RenewDaemon(ctx, "kube-system", fleet.Proxy, fleet.Proxy, images[fleet.Proxy])
+	left, err := k.UpdateDaemonSetImage(ctx, "kube-system", fleet.Proxy, fleet.Proxy, images[fleet.Proxy])
 	if err != nil || left == 0 {
 		return err
 	}

@@ -71,7 +71,7 @@ func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	if left, err := k.RenewDaemon(t.Context(), "kube-system", fleet.Proxy, fleet.Proxy, image); err != nil || left != 0 {
+	if left, err := k.UpdateDaemonSetImage(t.Context(), "kube-system", fleet.Proxy, fleet.Proxy, image); err != nil || left != 0 {
 		t.Errorf("%d nodes do not run %s, %v", left, image, err)
 	}
 }

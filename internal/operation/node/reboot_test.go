@@ -111,7 +111,7 @@ func checkDrain(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.RunPod(t, "worker-1", "moves", nil)
 	runOnWorker(t, l, verb.Drain.Kind, `{"yes": true}`)
-	if all, err := l.Kube(t).Guests(t.Context(), "worker-1", false); err != nil || len(all) != 0 {
+	if all, err := l.Kube(t).PodsToEvict(t.Context(), "worker-1", false); err != nil || len(all) != 0 {
 		t.Errorf("after its drain, the node has %v, %v", all, err)
 	}
 	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true}`)
@@ -245,7 +245,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	// A cordon that was left behind is given back, a minute after the end of its operation.
 	time.Sleep(l.Ops.Paced(time.Minute))
 	k := l.Kube(t)
-	if held, err := k.Hold(t.Context(), "worker-1", id); err != nil || !held {
+	if held, err := k.CordonFor(t.Context(), "worker-1", id); err != nil || !held {
 		t.Fatalf("held %v, %v", held, err)
 	}
 	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {

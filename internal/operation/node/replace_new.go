@@ -66,7 +66,7 @@ func (o *Operations) lookAtBoth(ctx context.Context, run *workflow.Run) error {
 		if fleet.KindOf(err) == fleet.NotFound {
 			return nil
 		}
-		next.Labels, next.Taints = n.Given()
+		next.Labels, next.Taints = n.UserLabelsAndTaints()
 		return err
 	}); err != nil {
 		return err
@@ -224,7 +224,7 @@ func (o *Operations) labelNew(ctx context.Context, run *workflow.Run) error {
 		if err != nil {
 			return err
 		}
-		labels, taints := n.Lacks(next.Labels, next.Taints)
+		labels, taints := n.MissingLabelsAndTaints(next.Labels, next.Taints)
 		if err := k.SetLabels(ctx, n.Name, labels); err != nil {
 			return err
 		}

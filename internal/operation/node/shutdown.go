@@ -163,5 +163,5 @@ func (o *Operations) releaseOnceGone(ctx context.Context, run *workflow.Run, k *
 	case n.Ready:
 		return workflow.Wait("Kubernetes to notice that node "+node+" is off", o.Paced(bootLook)).Within(o.Paced(bootGiveUp))
 	}
-	return k.Release(ctx, node, run.ID())
+	return k.UncordonFor(ctx, node, run.ID())
 }

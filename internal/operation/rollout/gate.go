@@ -70,7 +70,7 @@ func (c *Controller) UnreadyPods(ctx context.Context, cluster fleet.Cluster) (in
 		return 0, err
 	}
 	defer k.Close()
-	all, err := k.Unready(ctx)
+	all, err := k.UnreadyPods(ctx)
 	return len(all), err
 }
 
@@ -124,7 +124,7 @@ func nodesReady(ctx context.Context, k *kube.Cluster) (bool, string, error) {
 }
 
 func podsReady(ctx context.Context, k *kube.Cluster, before int) (bool, string, error) {
-	not, err := k.Unready(ctx)
+	not, err := k.UnreadyPods(ctx)
 	switch {
 	case err != nil:
 		return false, "", err
@@ -142,7 +142,7 @@ func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, er
 	if err != nil {
 		return false, "", err
 	}
-	all, err := k.Objects(ctx, kube.Which{Kind: g.Kind, Namespace: g.Namespace, Name: g.Object, Selector: g.Selector})
+	all, err := k.Objects(ctx, kube.ObjectQuery{Kind: g.Kind, Namespace: g.Namespace, Name: g.Object, Selector: g.Selector})
 	if err != nil {
 		return false, "", err
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// serve runs two pods behind a service. With a budget, one of them has to run at any time.
-func (l *lab) serve(name string, guarded bool) {
+// addService runs two pods behind a service. If guarded is set, a disruption budget keeps one of them running.
+func (l *lab) addService(name string, guarded bool) {
 	l.Helper()
 	two, own := int32(2), map[string]string{"app": name}
 	must := func(_ any, err error) {
@@ -53,32 +53,32 @@ func (l *lab) serve(name string, guarded bool) {
 	}
 }
 
-// A cluster has two nodes, and each is emptied and restarted, right after the other. Two services go on answering: one that a disruption
-// budget guards, and one whose pods were on the same node and that nobody guards. The client counts.
+// Both nodes of a cluster are drained and restarted back to back. Two services must keep answering: one has a disruption budget,
+// and the other has none and both pods on one node. A client counts the answers.
 func TestServicesAnswerWhileTheirNodesRestart(t *testing.T) {
 	t.Run("simulator", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			l := simulated(t)
-			l.answer(l.world.Net, time.Second, func(name string, _ func(string) bool) (restart func()) {
+			l := newSimulatedLab(t)
+			l.checkServicesDuringRestarts(l.world.Net, time.Second, func(name string, _ func(string) bool) (restart func()) {
 				boot := 0
 				k := world.Kubelet{Labels: map[string]string{"answers": "yes"}, BootID: "boot-0"}
-				stop := l.boots(name, k)
+				stop := l.bootKubelet(name, k)
 				return func() {
 					l.sim.GoingDown("prod", name, false)
 					stop()
 					boot++
 					k.BootID = fmt.Sprint("boot-", boot)
-					stop = l.boots(name, k)
+					stop = l.bootKubelet(name, k)
 				}
 			})
 		})
 	})
 	t.Run("real", func(t *testing.T) {
-		l := realCluster(t)
-		l.control()
+		l := newRealLab(t)
+		l.startControllers()
 		w := world.New(world.Options{})
 		t.Cleanup(w.Close)
-		l.answer(w.Net, 20*time.Millisecond, func(name string, counts func(string) bool) (restart func()) {
+		l.checkServicesDuringRestarts(w.Net, 20*time.Millisecond, func(name string, counts func(string) bool) (restart func()) {
 			n := &kubetest.Node{T: l.T, Admin: l.admin, Name: name, Prefix: "10.250." + name[len(name)-1:], Net: w.Net, Counts: counts}
 			n.Run("boot-0")
 			return func() { n.Away(); n.Back("boot-1") }
@@ -86,8 +86,8 @@ func TestServicesAnswerWhileTheirNodesRestart(t *testing.T) {
 	})
 }
 
-// boots runs a kubelet of the simulator until it is stopped.
-func (l *lab) boots(name string, k world.Kubelet) (stop func()) {
+// bootKubelet runs a simulated kubelet until stop is called.
+func (l *lab) bootKubelet(name string, k world.Kubelet) (stop func()) {
 	k.Node, k.Version, k.TalosVersion, k.Arch, k.Cores, k.MemoryBytes = name, "v1.36.3", "v1.14.1", "amd64", 4, 8<<30
 	ctx, cancel := context.WithCancel(l.world.Context())
 	done := make(chan struct{})
@@ -95,54 +95,55 @@ func (l *lab) boots(name string, k world.Kubelet) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// answer restarts the nodes. boot adds one, and is told who counts on an address; beat is between two looks.
-func (l *lab) answer(net *world.Network, beat time.Duration, boot func(name string, counts func(address string) bool) (restart func())) {
+// checkServicesDuringRestarts restarts the nodes while clients poll the services every interval. boot adds a node; its counts
+// argument reports whether a client relies on an address.
+func (l *lab) checkServicesDuringRestarts(net *world.Network, interval time.Duration, boot func(name string, counts func(address string) bool) (restart func())) {
 	l.Helper()
 	var clients []*answers.Counter
 	counts := func(address string) bool {
 		return slices.ContainsFunc(clients, func(c *answers.Counter) bool { return c.Counts(address) })
 	}
 	for _, name := range []string{"pair", "guarded"} {
-		clients = append(clients, answers.Count(l.Context(), l.admin.DiscoveryV1().EndpointSlices("default"), net.DialContext, name, beat))
+		clients = append(clients, answers.Count(l.Context(), l.admin.DiscoveryV1().EndpointSlices("default"), net.DialContext, name, interval))
 	}
 	restarts := []func(){boot("answers-0", counts)}
-	l.serve("pair", false)
-	l.until("both pods are on the only node", func() bool { <-time.After(beat); return clients[0].Answering() == 2 })
+	l.addService("pair", false)
+	l.waitFor("both pods are on the only node", func() bool { <-time.After(interval); return clients[0].Answering() == 2 })
 	restarts = append(restarts, boot("answers-1", counts))
-	l.until("the other node has its label", func() bool {
-		<-time.After(beat)
+	l.waitFor("the other node has its label", func() bool {
+		<-time.After(interval)
 		n, err := l.Node(l.Context(), "answers-1")
 		return err == nil && n.Ready && n.Labels["answers"] == "yes"
 	})
-	l.serve("guarded", true)
-	l.until("the other service answers", func() bool { <-time.After(beat); return clients[1].Answering() == 2 })
+	l.addService("guarded", true)
+	l.waitFor("the other service answers", func() bool { <-time.After(interval); return clients[1].Answering() == 2 })
 
 	for i, restart := range restarts {
 		name := fmt.Sprint("answers-", i)
-		if held, err := l.Hold(l.Context(), name, "test"); err != nil || !held {
+		if held, err := l.CordonFor(l.Context(), name, "test"); err != nil || !held {
 			l.Fatalf("%s is held: %v, %v", name, held, err)
 		}
-		l.until("the pods of "+name+" have left", func() bool {
-			p, err := l.Part(l.Context(), name, time.Now(), false)
+		l.waitFor("the pods of "+name+" have left", func() bool {
+			p, err := l.EvictPods(l.Context(), name, time.Now(), false)
 			if err != nil {
 				l.Fatal(err)
 			}
-			if len(p.Going)+len(p.Last)+len(p.Stuck) == 0 {
-				if len(p.Staying) > 0 {
-					l.Errorf("pods stay on %s: %+v", name, p.Staying)
+			if len(p.Terminating)+len(p.LastReplicas)+len(p.Stuck) == 0 {
+				if len(p.Skipped) > 0 {
+					l.Errorf("pods stay on %s: %+v", name, p.Skipped)
 				}
 				return true
 			}
-			<-time.After(beat)
+			<-time.After(interval)
 			return false
 		})
 		restart()
-		l.until(name+" is back", func() bool {
-			<-time.After(beat)
+		l.waitFor(name+" is back", func() bool {
+			<-time.After(interval)
 			n, err := l.Node(l.Context(), name)
 			return err == nil && n.Ready && n.BootID == "boot-1"
 		})
-		if err := l.Release(l.Context(), name, "test"); err != nil {
+		if err := l.UncordonFor(l.Context(), name, "test"); err != nil {
 			l.Fatal(err)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 )
 
 func TestLabelsAreSetOnceAndOthersStay(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("label-1", func(n *corev1.Node) { n.Labels["theirs"] = "1"; n.Labels["ours"] = "old" })
 		want := map[string]string{"ours": "new", "node-role.kubernetes.io/db": ""}
 		if err := l.SetLabels(l.Context(), "label-1", want); err != nil {
 			l.Fatal(err)
 		}
-		n := l.raw("label-1")
+		n := l.rawNode("label-1")
 		if n.Labels["ours"] != "new" || n.Labels["theirs"] != "1" || n.Labels["kubernetes.io/hostname"] != "label-1" {
 			l.Errorf("labels %v", n.Labels)
 		}
@@ -28,16 +28,16 @@ func TestLabelsAreSetOnceAndOthersStay(t *testing.T) {
 		if err := l.SetLabels(l.Context(), "label-1", want); err != nil {
 			l.Fatal(err)
 		}
-		if again := l.raw("label-1"); again.ResourceVersion != n.ResourceVersion {
+		if again := l.rawNode("label-1"); again.ResourceVersion != n.ResourceVersion {
 			l.Error("the second time wrote again")
 		}
-		if l.real != nil && !managedBy(n, "talos-manager") {
+		if l.real != nil && !isManagedBy(n, "talos-manager") {
 			l.Errorf("our field manager is missing: %v", n.ManagedFields)
 		}
 	})
 }
 
-func managedBy(n *corev1.Node, manager string) bool {
+func isManagedBy(n *corev1.Node, manager string) bool {
 	for _, f := range n.ManagedFields {
 		if f.Manager == manager {
 			return true
@@ -47,7 +47,7 @@ func managedBy(n *corev1.Node, manager string) bool {
 }
 
 func TestTaintsAreSetOnceAndOthersStay(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("taint-1", func(n *corev1.Node) {
 			n.Spec.Taints = []corev1.Taint{{Key: "theirs", Value: "1", Effect: corev1.TaintEffectNoExecute}, {Key: "ours", Value: "old", Effect: corev1.TaintEffectNoSchedule}}
 		})
@@ -60,25 +60,25 @@ func TestTaintsAreSetOnceAndOthersStay(t *testing.T) {
 		if err := l.SetTaints(l.Context(), "taint-1", want); err != nil {
 			l.Fatal(err)
 		}
-		n := l.raw("taint-1")
+		n := l.rawNode("taint-1")
 		for _, text := range []string{"theirs=1:NoExecute", "ours=new:NoSchedule", "ours:NoExecute", "twice=b:NoSchedule"} {
-			if !tainted(n, text) {
+			if !hasTaint(n, text) {
 				l.Errorf("no %s in %v", text, n.Spec.Taints)
 			}
 		}
-		if tainted(n, "ours=old:NoSchedule") || tainted(n, "twice=a:NoSchedule") {
+		if hasTaint(n, "ours=old:NoSchedule") || hasTaint(n, "twice=a:NoSchedule") {
 			l.Errorf("an old value stayed: %v", n.Spec.Taints)
 		}
 		if err := l.SetTaints(l.Context(), "taint-1", want); err != nil {
 			l.Fatal(err)
 		}
-		if again := l.raw("taint-1"); again.ResourceVersion != n.ResourceVersion {
+		if again := l.rawNode("taint-1"); again.ResourceVersion != n.ResourceVersion {
 			l.Error("the second time wrote again")
 		}
 	})
 }
 
-func tainted(n *corev1.Node, text string) bool {
+func hasTaint(n *corev1.Node, text string) bool {
 	for _, t := range n.Spec.Taints {
 		if (fleet.Taint{Key: t.Key, Value: t.Value, Effect: string(t.Effect)}).String() == text {
 			return true
@@ -88,10 +88,10 @@ func tainted(n *corev1.Node, text string) bool {
 }
 
 func TestTaintsOfManyWritersAllArrive(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("race-1", nil)
 		var wg sync.WaitGroup
-		const writers = 4 // each is overtaken by the others at most three times
+		const writers = 4 // each conflicts with the others at most three times
 		for i := range writers {
 			wg.Go(func() {
 				taint := fleet.Taint{Key: fmt.Sprintf("key-%d", i), Effect: fleet.PreferNoSchedule}
@@ -101,9 +101,9 @@ func TestTaintsOfManyWritersAllArrive(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		n := l.raw("race-1")
+		n := l.rawNode("race-1")
 		for i := range writers {
-			if !tainted(n, fmt.Sprintf("key-%d:PreferNoSchedule", i)) {
+			if !hasTaint(n, fmt.Sprintf("key-%d:PreferNoSchedule", i)) {
 				l.Errorf("key-%d is lost: %v", i, n.Spec.Taints)
 			}
 		}
@@ -111,7 +111,7 @@ func TestTaintsOfManyWritersAllArrive(t *testing.T) {
 }
 
 func TestWhatTalosOwnsIsRefused(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("owned-1", func(n *corev1.Node) {
 			n.Annotations = map[string]string{"talos.dev/owned-labels": `["disk"]`, "talos.dev/owned-taints": `["dedicated"]`}
 			n.Labels["disk"] = "nvme"
@@ -131,14 +131,14 @@ func TestWhatTalosOwnsIsRefused(t *testing.T) {
 		if fleet.KindOf(err) != fleet.Refused {
 			l.Errorf("another value: %v", err)
 		}
-		if n := l.raw("owned-1"); n.Labels["disk"] != "nvme" || n.Labels["other"] != "" || !tainted(n, "dedicated=db:NoSchedule") {
+		if n := l.rawNode("owned-1"); n.Labels["disk"] != "nvme" || n.Labels["other"] != "" || !hasTaint(n, "dedicated=db:NoSchedule") {
 			l.Errorf("changed: %v %v", n.Labels, n.Spec.Taints)
 		}
 	})
 }
 
 func TestCordonAndUncordon(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("cordon-1", nil)
 		for _, step := range []struct {
 			name string
@@ -153,7 +153,7 @@ func TestCordonAndUncordon(t *testing.T) {
 			if err := step.do(); err != nil {
 				l.Fatalf("%s: %v", step.name, err)
 			}
-			if n := l.raw("cordon-1"); n.Spec.Unschedulable != step.want {
+			if n := l.rawNode("cordon-1"); n.Spec.Unschedulable != step.want {
 				l.Errorf("after %s unschedulable is %v", step.name, n.Spec.Unschedulable)
 			}
 		}
@@ -161,7 +161,7 @@ func TestCordonAndUncordon(t *testing.T) {
 }
 
 func TestMarksOfAMissingNodeAreNotFound(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		for name, err := range map[string]error{
 			"labels": l.SetLabels(l.Context(), "nobody", map[string]string{"a": "b"}),
 			"taints": l.SetTaints(l.Context(), "nobody", []fleet.Taint{{Key: "a", Effect: fleet.NoSchedule}}),
@@ -174,10 +174,10 @@ func TestMarksOfAMissingNodeAreNotFound(t *testing.T) {
 	})
 }
 
-func TestBadMarksNeverLeave(t *testing.T) {
-	l := simulated(t)
+func TestInvalidLabelsAndTaintsAreNotSent(t *testing.T) {
+	l := newSimulatedLab(t)
 	l.addNode("bad-1", nil)
-	before := l.raw("bad-1").ResourceVersion
+	before := l.rawNode("bad-1").ResourceVersion
 	err := l.SetLabels(l.Context(), "bad-1", map[string]string{"good": "1", "a b": "c"})
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), `"a b"`) {
 		t.Errorf("label: %v", err)
@@ -186,14 +186,14 @@ func TestBadMarksNeverLeave(t *testing.T) {
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "Sometimes") {
 		t.Errorf("taint: %v", err)
 	}
-	if l.raw("bad-1").ResourceVersion != before {
+	if l.rawNode("bad-1").ResourceVersion != before {
 		t.Error("something was written")
 	}
 }
 
-// The simulator must refuse what a real API server refuses, or a mistake of ours would only show in production.
+// The simulator must reject what a real API server rejects, or our mistakes would show only in production.
 func TestTheAPIRefusesBadMarksItself(t *testing.T) {
-	everywhere(t, func(l *lab) {
+	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("strict-1", nil)
 		for what, patch := range map[string]string{
 			"label key":      `{"metadata":{"labels":{"a b":"c"}}}`,
