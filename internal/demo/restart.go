@@ -119,7 +119,7 @@ func (s *runner) formatProbeCounts() string {
 	if s.probes == nil {
 		return ""
 	}
-	answered, lost := s.probes.SoFar()
+	answered, lost := s.probes.Totals()
 	return fmt.Sprintf("  (%d answers, %d lost)", answered, lost)
 }
 
@@ -129,7 +129,7 @@ func (s *runner) checkNoRequestsLost() error {
 	if len(lost) > 0 {
 		return fleet.Errorf(fleet.Internal, "the service did not answer %d times; the first time: %s", len(lost), lost[0])
 	}
-	answered, _ := s.probes.SoFar()
+	answered, _ := s.probes.Totals()
 	s.logf("the service answered all %d questions; %d pods took turns", answered, len(who))
 	return nil
 }

@@ -45,9 +45,9 @@ func (s *runner) startProbedService(ctx context.Context, kubeconfig []byte) erro
 	if err != nil {
 		return err
 	}
-	s.probes = answers.Count(ctx, pods.EndpointSlices(metav1.NamespaceDefault), s.sim.World.Net.DialContext, serviceName, probeInterval)
+	s.probes = answers.StartCounter(ctx, pods.EndpointSlices(metav1.NamespaceDefault), s.sim.World.Net.DialContext, serviceName, probeInterval)
 	err = wait.Until(ctx, "both pods of the service to answer", probeInterval, func(context.Context) (bool, error) {
-		return s.probes.Answering() == servicePods, nil
+		return s.probes.PodsAnswered() == servicePods, nil
 	})
 	if err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package answers counts who answers for a service while its nodes restart: it follows the service's EndpointSlices as kube-proxy does, and
-// asks every pod that it finds there. It imports none of our code.
+// Package answers counts which pods answer for a service while its nodes restart. It follows the service's EndpointSlices as
+// kube-proxy does, and sends requests to every pod listed there. It imports none of our code.
 package answers
 
 import (
@@ -17,7 +17,7 @@ import (
 	discovery "k8s.io/client-go/kubernetes/typed/discovery/v1"
 )
 
-// Counter asks every pod of a service, over and over.
+// Counter repeatedly sends a request to every pod of a service and counts the results.
 type Counter struct {
 	slices  discovery.EndpointSliceInterface
 	http    http.Client
@@ -25,66 +25,65 @@ type Counter struct {
 
 	stop func()
 
-	mu       sync.Mutex // held from a look at the slices until those have answered that it named
-	ready    []string   // addresses, of the last look
-	leaving  []string   // the same, of pods that are told to stop
-	answered map[string]int
-	lost     []string
+	mu          sync.Mutex // held from reading the slices until the pods in them have answered
+	ready       []string   // addresses from the last poll
+	terminating []string   // addresses of terminating pods that still serve
+	answered    map[string]int
+	failures    []string
 }
 
-// patience is how long a pod may take to answer.
-const patience = 20 * time.Second
+const requestTimeout = 20 * time.Second
 
-// Count asks a service until ctx ends or Stop is called. pods are the EndpointSlices of its namespace, dial leads to its pods. That nobody
-// is there counts from the first answer on.
-func Count(ctx context.Context, pods discovery.EndpointSliceInterface, dial func(ctx context.Context, network, addr string) (net.Conn, error), service string, every time.Duration) *Counter {
-	c := &Counter{slices: pods, service: service, answered: map[string]int{}}
-	c.http = http.Client{Timeout: patience, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
+// StartCounter polls a service until ctx ends or Stop is called. endpointSlices must be for the service's namespace, and dial
+// must reach its pods. A service without endpoints counts as a failure only after the first answer.
+func StartCounter(ctx context.Context, endpointSlices discovery.EndpointSliceInterface, dial func(ctx context.Context, network, addr string) (net.Conn, error), service string, interval time.Duration) *Counter {
+	c := &Counter{slices: endpointSlices, service: service, answered: map[string]int{}}
+	c.http = http.Client{Timeout: requestTimeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 	ctx, cancel := context.WithCancel(ctx)
-	var asking sync.WaitGroup
-	asking.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for ctx.Err() == nil {
-			c.look(ctx)
+			c.poll(ctx)
 			select {
-			case <-time.After(every):
+			case <-time.After(interval):
 			case <-ctx.Done():
 			}
 		}
 	})
-	c.stop = func() { cancel(); asking.Wait() }
+	c.stop = func() { cancel(); wg.Wait() }
 	return c
 }
 
-// look asks all pods that a proxy would send somebody to at this moment.
-func (c *Counter) look(ctx context.Context) {
+// poll sends a request to every pod that a proxy would route to now.
+func (c *Counter) poll(ctx context.Context) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l, err := c.slices.List(ctx, metav1.ListOptions{LabelSelector: discoveryv1.LabelServiceName + "=" + c.service})
-	if err == nil { // else a proxy goes on with what it knows
-		c.ready, c.leaving = addresses(l.Items)
+	if err == nil { // on error, a proxy keeps its last endpoints
+		c.ready, c.terminating = endpointAddresses(l.Items)
 	}
-	asked := c.ready
-	if len(asked) == 0 {
-		asked = c.leaving
+	targets := c.ready
+	if len(targets) == 0 {
+		targets = c.terminating
 	}
 
-	if len(asked) == 0 && len(c.answered) > 0 {
-		c.lost = append(c.lost, "nobody is there to ask")
+	if len(targets) == 0 && len(c.answered) > 0 {
+		c.failures = append(c.failures, "nobody is there to ask")
 	}
-	for _, address := range asked {
-		who, err := c.ask(ctx, address)
+	for _, address := range targets {
+		podName, err := c.requestPodName(ctx, address)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			c.lost = append(c.lost, err.Error())
+			c.failures = append(c.failures, err.Error())
 		default:
-			c.answered[who]++
+			c.answered[podName]++
 		}
 	}
 }
 
-func (c *Counter) ask(ctx context.Context, address string) (who string, err error) {
+func (c *Counter) requestPodName(ctx context.Context, address string) (podName string, err error) {
 	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address, nil)
 	if err != nil {
 		return "", err
@@ -98,9 +97,9 @@ func (c *Counter) ask(ctx context.Context, address string) (who string, err erro
 	return string(data), err
 }
 
-// addresses are those of pods that are ready, and of those that are told to stop and serve still: kube-proxy sends to them if nobody is
-// ready (pkg/proxy/topology.go).
-func addresses(all []discoveryv1.EndpointSlice) (ready, leaving []string) {
+// endpointAddresses returns the addresses of ready pods, and of terminating pods that still serve. kube-proxy uses the latter if
+// no pod is ready (pkg/proxy/topology.go).
+func endpointAddresses(all []discoveryv1.EndpointSlice) (ready, terminating []string) {
 	is := func(b *bool) bool { return b != nil && *b }
 	for _, s := range all {
 		for _, e := range s.Endpoints {
@@ -111,39 +110,39 @@ func addresses(all []discoveryv1.EndpointSlice) (ready, leaving []string) {
 			if is(e.Conditions.Ready) {
 				ready = append(ready, at)
 			} else if is(e.Conditions.Serving) && is(e.Conditions.Terminating) {
-				leaving = append(leaving, at)
+				terminating = append(terminating, at)
 			}
 		}
 	}
-	return ready, leaving
+	return ready, terminating
 }
 
-// Counts says whether an address is one of a pod that is ready, for all that the counter knows.
-func (c *Counter) Counts(address string) bool {
+// IsReadyEndpoint reports whether address belonged to a ready pod at the last poll.
+func (c *Counter) IsReadyEndpoint(address string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Contains(c.ready, address)
 }
 
-// Answering is how many pods have answered.
-func (c *Counter) Answering() int {
+// PodsAnswered returns the number of distinct pods that have answered.
+func (c *Counter) PodsAnswered() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.answered)
 }
 
-// SoFar is how many questions were answered, and how many were not.
-func (c *Counter) SoFar() (answered, lost int) {
+// Totals returns the number of answered and failed requests so far.
+func (c *Counter) Totals() (answered, failures int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range c.answered {
 		answered += n
 	}
-	return answered, len(c.lost)
+	return answered, len(c.failures)
 }
 
-// Stop asks nobody any more. It gives how often each pod has answered, and what became of the questions that nobody answered.
-func (c *Counter) Stop() (answered map[string]int, lost []string) {
+// Stop ends the polling. It returns the number of answers by pod, and the error of each failed request.
+func (c *Counter) Stop() (answered map[string]int, failures []string) {
 	c.stop()
-	return c.answered, c.lost
+	return c.answered, c.failures
 }

@@ -18,18 +18,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube/answers"
 )
 
-// slices says where the pods of a service are.
-type slices struct {
+// fakeSlices serves a settable list of EndpointSlices.
+type fakeSlices struct {
 	discovery.EndpointSliceInterface
 	now atomic.Pointer[discoveryv1.EndpointSliceList]
 }
 
-func (s *slices) List(context.Context, metav1.ListOptions) (*discoveryv1.EndpointSliceList, error) {
+func (s *fakeSlices) List(context.Context, metav1.ListOptions) (*discoveryv1.EndpointSliceList, error) {
 	return s.now.Load(), nil
 }
 
-// at has one pod that is ready at an address.
-func (s *slices) at(t *testing.T, address string) {
+// setReadyPod makes address the only ready endpoint.
+func (s *fakeSlices) setReadyPod(t *testing.T, address string) {
 	host, text, _ := net.SplitHostPort(address)
 	number, err := strconv.Atoi(text)
 	if err != nil {
@@ -45,27 +45,27 @@ func (s *slices) at(t *testing.T, address string) {
 func TestAPodThatDoesNotAnswerIsCounted(t *testing.T) {
 	pod := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "web-1") }))
 	defer pod.Close()
-	s := &slices{}
-	s.at(t, pod.Listener.Addr().String())
-	c := answers.Count(t.Context(), s, new(net.Dialer).DialContext, "web", time.Millisecond)
-	until(t, "an answer", func() bool { answered, _ := c.SoFar(); return answered > 0 })
-	if _, lost := c.SoFar(); lost > 0 {
-		t.Errorf("%d answers are lost, and the pod answers", lost)
+	s := &fakeSlices{}
+	s.setReadyPod(t, pod.Listener.Addr().String())
+	c := answers.StartCounter(t.Context(), s, new(net.Dialer).DialContext, "web", time.Millisecond)
+	waitFor(t, "an answer", func() bool { answered, _ := c.Totals(); return answered > 0 })
+	if _, failures := c.Totals(); failures > 0 {
+		t.Errorf("%d answers are lost, and the pod answers", failures)
 	}
 
 	pod.Close()
-	until(t, "a lost answer", func() bool { _, lost := c.SoFar(); return lost > 0 })
+	waitFor(t, "a lost answer", func() bool { _, failures := c.Totals(); return failures > 0 })
 	s.now.Store(&discoveryv1.EndpointSliceList{})
-	_, before := c.SoFar()
-	until(t, "nobody to count as lost", func() bool { _, lost := c.SoFar(); return lost > before+1 })
-	if who, lost := c.Stop(); len(who) != 1 || who["web-1"] == 0 || lost[len(lost)-1] != "nobody is there to ask" {
-		t.Errorf("answered: %v, lost: %q", who, lost)
+	_, before := c.Totals()
+	waitFor(t, "nobody to count as lost", func() bool { _, failures := c.Totals(); return failures > before+1 })
+	if podName, failures := c.Stop(); len(podName) != 1 || podName["web-1"] == 0 || failures[len(failures)-1] != "nobody is there to ask" {
+		t.Errorf("answered: %v, lost: %q", podName, failures)
 	}
 }
 
-func until(t *testing.T, what string, is func() bool) {
+func waitFor(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !is(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(20 * time.Second); !cond(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("waited for %s", what)
 		}

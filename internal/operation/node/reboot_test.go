@@ -284,7 +284,7 @@ func checkControlPlanesRebootInTurn(t *testing.T, l *operationtest.Lab) {
 func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	client := startService(t, l)
-	for client.Answering() < 2 {
+	for client.PodsAnswered() < 2 {
 		time.Sleep(time.Second)
 	}
 	var both []fleet.Operation
@@ -334,5 +334,5 @@ func startService(t *testing.T, l *operationtest.Lab) *answers.Counter {
 	}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	return answers.Count(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), l.Sim.World.Net.DialContext, "web", 2*l.WorldSecond())
+	return answers.StartCounter(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), l.Sim.World.Net.DialContext, "web", 2*l.WorldSecond())
 }

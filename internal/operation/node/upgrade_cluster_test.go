@@ -90,7 +90,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 		}
 		nodes[n.Name] = &kubetest.Node{
 			T: t, Admin: admin, Name: n.Name, Prefix: "10.250." + string(rune('1'+i)), Net: a.World.Net,
-			Counts: func(address string) bool { return client != nil && client.Counts(address) },
+			Counts: func(address string) bool { return client != nil && client.IsReadyEndpoint(address) },
 		}
 		nodes[n.Name].Run(n.BootID)
 	}
@@ -107,7 +107,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	}
 	a.Mu.Unlock()
 
-	client = answers.Count(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), a.World.Net.DialContext, "shop", 20*time.Millisecond)
+	client = answers.StartCounter(t.Context(), admin.DiscoveryV1().EndpointSlices("default"), a.World.Net.DialContext, "shop", 20*time.Millisecond)
 	two, one, own := int32(2), intstr.FromInt32(1), map[string]string{"app": "shop"}
 	selector := &metav1.LabelSelector{MatchLabels: own}
 	_, err := admin.AppsV1().Deployments("default").Create(t.Context(), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "shop"}, Spec: appsv1.DeploymentSpec{
@@ -128,7 +128,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for begun := time.Now(); client.Answering() < 2; time.Sleep(20 * time.Millisecond) {
+	for begun := time.Now(); client.PodsAnswered() < 2; time.Sleep(20 * time.Millisecond) {
 		if time.Since(begun) > time.Minute {
 			t.Fatal("the service does not answer")
 		}
