@@ -58,9 +58,9 @@ func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, err
 func TestTheChartIsTakenByKubernetes(t *testing.T) {
 	t.Parallel()
 	cluster := &kubetest.Server{}
-	cluster.Need(t)
+	cluster.Require(t)
 	defer cluster.Stop()
-	cluster.Control(t)
+	cluster.StartControllers(t)
 	admin := cluster.Admin(t)
 	config, err := clientcmd.RESTConfigFromKubeConfig(kubetest.Kubeconfig(cluster.URL, cluster.CA, cluster.CA, "admin", "system:masters"))
 	if err != nil {

@@ -38,7 +38,7 @@ func TestANodeMayOnlyChangeItself(t *testing.T) {
 
 func TestAnUnknownClientCertificateIsUnauthorized(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
-		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, kubetest.NewAuthority(l.T), l.ca, "admin", "system:masters"))
+		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, kubetest.NewCA(l.T), l.ca, "admin", "system:masters"))
 		if _, err := c.Nodes(l.Context()); fleet.KindOf(err) != fleet.Unauthorized || fleet.HintOf(err) == "" {
 			l.Errorf("error %v, hint %q", err, fleet.HintOf(err))
 		}
@@ -47,7 +47,7 @@ func TestAnUnknownClientCertificateIsUnauthorized(t *testing.T) {
 
 func TestAnotherClustersServerIsNotTrusted(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
-		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, l.ca, kubetest.NewAuthority(l.T), "admin", "system:masters"))
+		c := l.openKubeconfig(kubetest.Kubeconfig(l.url, l.ca, kubetest.NewCA(l.T), "admin", "system:masters"))
 		if _, err := c.Version(l.Context()); fleet.KindOf(err) != fleet.Unauthorized || !strings.Contains(fleet.HintOf(err), "is not the cluster of this kubeconfig") {
 			l.Errorf("error %v, hint %q", err, fleet.HintOf(err))
 		}
@@ -74,7 +74,7 @@ func TestAControlPlaneIsTriedWhenTheEndpointDoesNotAnswer(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	other := kubetest.NewAuthority(t)
+	other := kubetest.NewCA(t)
 	l.world.Go(func(ctx context.Context) {
 		l.sim.ServeAPI(ctx, "other", stranger, world.APIServer{Node: "x", Version: "v1.30.0", TLS: other.ServerTLS(), HasQuorum: func() bool { return true }})
 	})
@@ -153,7 +153,7 @@ current-context: x
 `
 
 func TestAKubeconfigThatIsNoneIsInvalid(t *testing.T) {
-	ca := kubetest.NewAuthority(t)
+	ca := kubetest.NewCA(t)
 	good := string(kubetest.Kubeconfig("https://10.0.0.1:6443", ca, ca, "admin"))
 	for _, c := range []struct{ reason, config, want string }{
 		{"empty", "", "read kubeconfig"},

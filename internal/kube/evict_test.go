@@ -79,9 +79,9 @@ func TestServicesAnswerWhileTheirNodesRestart(t *testing.T) {
 		w := world.New(world.Options{})
 		t.Cleanup(w.Close)
 		l.checkServicesDuringRestarts(w.Net, 20*time.Millisecond, func(name string, counts func(string) bool) (restart func()) {
-			n := &kubetest.Node{T: l.T, Admin: l.admin, Name: name, Prefix: "10.250." + name[len(name)-1:], Net: w.Net, Counts: counts}
+			n := &kubetest.Node{T: l.T, Admin: l.admin, Name: name, Prefix: "10.250." + name[len(name)-1:], Net: w.Net, InUse: counts}
 			n.Run("boot-0")
-			return func() { n.Away(); n.Back("boot-1") }
+			return func() { n.PowerOff(); n.Boot("boot-1") }
 		})
 	})
 }

@@ -27,7 +27,7 @@ type lab struct {
 	*testing.T
 	url  string
 	dial dialer
-	ca   *kubetest.Authority
+	ca   *kubetest.CA
 	real *kubetest.Server // nil if simulated
 	*kube.Cluster
 	admin kubernetes.Interface
@@ -51,7 +51,7 @@ func newSimulatedLabAtSpeed(t *testing.T, speed float64) *lab {
 	t.Helper()
 	w := world.New(world.Options{Speed: speed, Seed: 1})
 	t.Cleanup(w.Close)
-	l := &lab{T: t, url: "https://10.0.0.1:6443", dial: w.Net.DialContext, ca: kubetest.NewAuthority(t), world: w, sim: kubeapi.New(w)}
+	l := &lab{T: t, url: "https://10.0.0.1:6443", dial: w.Net.DialContext, ca: kubetest.NewCA(t), world: w, sim: kubeapi.New(w)}
 	listener, err := w.Net.Listen("10.0.0.1:6443")
 	if err != nil {
 		t.Fatal(err)

@@ -44,8 +44,8 @@ func serverForRound(t *testing.T) *kubetest.Server {
 func newRealLab(t *testing.T) *lab {
 	t.Helper()
 	server := serverForRound(t)
-	server.Need(t)
-	l := &lab{T: t, url: server.URL, ca: server.CA.For(t), real: server}
+	server.Require(t)
+	l := &lab{T: t, url: server.URL, ca: server.CA.ForTest(t), real: server}
 	l.open()
 	return l
 }
@@ -54,6 +54,6 @@ func newRealLab(t *testing.T) *lab {
 func (l *lab) startControllers() {
 	l.Helper()
 	if l.real != nil {
-		l.real.Control(l.T)
+		l.real.StartControllers(l.T)
 	}
 }

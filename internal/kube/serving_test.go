@@ -46,7 +46,7 @@ func (l *lab) requestCertificate(name, node string, w csrSpec) {
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			SignerName: certificatesv1.KubeletServingSignerName, Usages: w.usages,
-			Request: kubetest.PEM("CERTIFICATE REQUEST", der),
+			Request: kubetest.EncodePEM("CERTIFICATE REQUEST", der),
 		},
 	}, metav1.CreateOptions{})
 	if err != nil {
@@ -165,7 +165,7 @@ func TestARequestThatAPersonMadeIsNotAKubelets(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Name: "forged"},
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			SignerName: certificatesv1.KubeletServingSignerName, Usages: w.usages,
-			Request: kubetest.PEM("CERTIFICATE REQUEST", der), Username: "system:node:serve-1",
+			Request: kubetest.EncodePEM("CERTIFICATE REQUEST", der), Username: "system:node:serve-1",
 		},
 	}, metav1.CreateOptions{})
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 	t.Parallel()
 	api := &kubetest.Server{}
-	api.Need(t)
+	api.Require(t)
 	t.Cleanup(api.Stop)
 	text, err := machineconfig.QuickSecrets(operationtest.SmallTalos, time.Now().Add(-time.Hour))
 	if err != nil {
@@ -33,8 +33,8 @@ func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 	if err := yaml.Unmarshal(text, &bundle); err != nil {
 		t.Fatal(err)
 	}
-	ca := api.CA.For(t)
-	bundle.Certs.K8s = &x509.PEMEncodedCertificateAndKey{Crt: ca.PEM(), Key: ca.Key()}
+	ca := api.CA.ForTest(t)
+	bundle.Certs.K8s = &x509.PEMEncodedCertificateAndKey{Crt: ca.CertPEM(), Key: ca.KeyPEM()}
 	if text, err = yaml.Marshal(&bundle); err != nil {
 		t.Fatal(err)
 	}

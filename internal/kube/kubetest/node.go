@@ -20,45 +20,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Node is a node of a real API, and a kubelet in the small: its pods are small HTTP servers that say their names.
+// Node is a node in a real API server, with a minimal kubelet. Its pods are HTTP servers that answer with their names.
 type Node struct {
 	*testing.T
 	Admin  kubernetes.Interface
 	Name   string
 	Prefix string // of its pods' addresses
 	Net    *world.Network
-	Counts func(address string) bool // somebody counts on that address
+	InUse  func(address string) bool // whether a client still relies on the address
 
-	mu   sync.Mutex // held while it looks after its pods
-	off  bool
-	last int // address
-	pods map[types.UID]*running
+	mu       sync.Mutex // held while pods are synced
+	off      bool
+	lastHost int // last part of the newest pod address
+	pods     map[types.UID]*podProcess
 }
 
-type running struct {
+type podProcess struct {
 	address string
-	looks   int
+	syncs   int
 	server  *http.Server
 }
 
-// PodPort is where the pods answer.
+// PodPort is the port that pods listen on.
 const PodPort = 8080
 
-// Run registers the node, and looks after its pods until the test ends.
-func (r *Node) Run(boot string) {
+// Run registers the node and runs its pods until the test ends.
+func (r *Node) Run(bootID string) {
 	r.Helper()
-	r.pods = map[types.UID]*running{}
+	r.pods = map[types.UID]*podProcess{}
 	if _, err := r.Admin.CoreV1().Nodes().Create(r.Context(), &corev1.Node{ObjectMeta: metav1.ObjectMeta{
 		Name: r.Name, Labels: map[string]string{"kubernetes.io/hostname": r.Name, "answers": "yes"},
 	}}, metav1.CreateOptions{}); err != nil {
 		r.Fatal(err)
 	}
-	r.Back(boot)
+	r.Boot(bootID)
 	ctx, cancel := context.WithCancel(r.Context())
 	var looking sync.WaitGroup
 	looking.Go(func() {
 		for ctx.Err() == nil {
-			r.look(ctx)
+			r.syncPods(ctx)
 			select {
 			case <-time.After(30 * time.Millisecond):
 			case <-ctx.Done():
@@ -68,8 +68,8 @@ func (r *Node) Run(boot string) {
 	r.Cleanup(func() { cancel(); looking.Wait(); r.stop() })
 }
 
-// look starts and stops pods. What the API says no to is tried again with the next look.
-func (r *Node) look(ctx context.Context) {
+// syncPods starts and stops pods. A failed API call is retried on the next sync.
+func (r *Node) syncPods(ctx context.Context) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.off {
@@ -84,13 +84,13 @@ func (r *Node) look(ctx context.Context) {
 		has := r.pods[p.UID]
 		switch {
 		case p.DeletionTimestamp == nil && has == nil:
-			r.pods[p.UID] = &running{}
+			r.pods[p.UID] = &podProcess{}
 		case p.DeletionTimestamp == nil && has.server == nil:
-			if has.looks++; has.looks > 5 { // a program takes a moment to start
-				r.begin(ctx, p, has)
+			if has.syncs++; has.syncs > 5 { // a program takes a moment to start
+				r.startPod(ctx, p, has)
 			}
-		case p.DeletionTimestamp != nil && has != nil && r.Counts(has.address):
-			// its preStop hook is as long as it must be
+		case p.DeletionTimestamp != nil && has != nil && r.InUse(has.address):
+			// As if its preStop hook ran for as long as needed.
 		case p.DeletionTimestamp != nil:
 			if has != nil && has.server != nil {
 				has.server.Close()
@@ -102,42 +102,42 @@ func (r *Node) look(ctx context.Context) {
 	}
 }
 
-// begin has a pod answer, and says so.
-func (r *Node) begin(ctx context.Context, p *corev1.Pod, as *running) {
-	r.last++
-	as.address = fmt.Sprintf("%s.%d", r.Prefix, r.last)
-	l, err := r.Net.Listen(net.JoinHostPort(as.address, fmt.Sprint(PodPort)))
+// startPod starts the pod's server and reports the pod as ready.
+func (r *Node) startPod(ctx context.Context, p *corev1.Pod, proc *podProcess) {
+	r.lastHost++
+	proc.address = fmt.Sprintf("%s.%d", r.Prefix, r.lastHost)
+	l, err := r.Net.Listen(net.JoinHostPort(proc.address, fmt.Sprint(PodPort)))
 	if err != nil {
 		r.Error(err)
 		return
 	}
-	as.server = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, p.Name) })}
-	go as.server.Serve(l)
-	as.address = l.Addr().String()
+	proc.server = &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, p.Name) })}
+	go proc.server.Serve(l)
+	proc.address = l.Addr().String()
 
-	ip, _, _ := net.SplitHostPort(as.address)
+	ip, _, _ := net.SplitHostPort(proc.address)
 	status := corev1.PodStatus{
 		Phase: corev1.PodRunning, PodIP: ip, PodIPs: []corev1.PodIP{{IP: ip}},
 		Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Now()}},
 	}
 	data, _ := json.Marshal(map[string]any{"status": status})
 	if _, err := r.Admin.CoreV1().Pods(p.Namespace).Patch(ctx, p.Name, types.StrategicMergePatchType, data, metav1.PatchOptions{}, "status"); err != nil {
-		as.server.Close()
-		as.server = nil
+		proc.server.Close()
+		proc.server = nil
 	}
 }
 
-// Away ends whatever runs on the node, without asking anybody.
-func (r *Node) Away() {
+// PowerOff kills everything on the node without draining it, and marks it not Ready.
+func (r *Node) PowerOff() {
 	r.Helper()
 	r.stop()
-	r.says(corev1.ConditionFalse, "")
+	r.reportReady(corev1.ConditionFalse, "")
 }
 
-// Back has its kubelet say that it is Ready, after a boot.
-func (r *Node) Back(boot string) {
+// Boot marks the node Ready with the given boot ID and lets it run pods.
+func (r *Node) Boot(bootID string) {
 	r.Helper()
-	r.says(corev1.ConditionTrue, boot)
+	r.reportReady(corev1.ConditionTrue, bootID)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.off = false
@@ -151,14 +151,14 @@ func (r *Node) stop() {
 			p.server.Close()
 		}
 	}
-	r.pods, r.off = map[types.UID]*running{}, true
+	r.pods, r.off = map[types.UID]*podProcess{}, true
 }
 
-// says reports whether the node is Ready, as its kubelet does.
-func (r *Node) says(ready corev1.ConditionStatus, boot string) {
+// reportReady sets the node's Ready condition, as a kubelet does.
+func (r *Node) reportReady(ready corev1.ConditionStatus, bootID string) {
 	r.Helper()
 	status := corev1.NodeStatus{
-		NodeInfo:   corev1.NodeSystemInfo{BootID: boot, KubeletVersion: "v1.36.3", OSImage: "Talos (v1.14.1)"},
+		NodeInfo:   corev1.NodeSystemInfo{BootID: bootID, KubeletVersion: "v1.36.3", OSImage: "Talos (v1.14.1)"},
 		Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: ready, Reason: "Kubelet", LastTransitionTime: metav1.Now()}},
 		Allocatable: corev1.ResourceList{
 			corev1.ResourcePods: resource.MustParse("110"), corev1.ResourceCPU: resource.MustParse("4"), corev1.ResourceMemory: resource.MustParse("8Gi"),

@@ -19,32 +19,33 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// binaryVariable names a kube-apiserver made by tools/kube-apiserver/build.sh that is not at its usual place.
-const binaryVariable = "TALOS_MANAGER_KUBE_APISERVER"
+// binaryEnv overrides the path of the kube-apiserver that tools/kube-apiserver/build.sh builds.
+const binaryEnv = "TALOS_MANAGER_KUBE_APISERVER"
 
-// Server is the one real cluster of a test run; starting it takes seconds. Its zero value starts with the first test that needs it.
+// Server is the real cluster that a test run shares, because starting one takes seconds. The zero value is ready to use and
+// starts on the first call of Require.
 type Server struct {
 	URL string
-	CA  *Authority
+	CA  *CA
 
-	once  sync.Once
-	dir   string // what it was given
-	why   string // it is not there
-	log   string
-	ended chan struct{} // closed when the process has ended
-	stop  func()
+	once       sync.Once
+	dir        string // holds its certificates and log
+	skipReason string // why it could not be started
+	log        string
+	ended      chan struct{} // closed when the process has ended
+	stop       func()
 }
 
-// Need starts it, unless it runs, and waits until it answers. Where the binary is missing, a developer's run goes on without; CI fails.
-func (s *Server) Need(t *testing.T) {
+// Require starts the server if necessary and waits until it is ready. If the binary is missing, it skips the test, or fails it in CI.
+func (s *Server) Require(t *testing.T) {
 	t.Helper()
 	s.once.Do(func() { s.start(t) })
-	if s.why != "" {
-		skip.UnlessCI(t, "%s", s.why)
+	if s.skipReason != "" {
+		skip.UnlessCI(t, "%s", s.skipReason)
 	}
 	api := s.Admin(t).Discovery().RESTClient()
 	if err := wait.Until(t.Context(), "the real Kubernetes API to be ready", 50*time.Millisecond, func(ctx context.Context) (bool, error) {
-		s.Alive(t)
+		s.RequireAlive(t)
 		said, err := api.Get().AbsPath("/readyz").DoRaw(ctx)
 		return err == nil && string(said) == "ok", nil //nolint:nilerr // it starts
 	}); err != nil {
@@ -52,33 +53,32 @@ func (s *Server) Need(t *testing.T) {
 	}
 }
 
-// Stop ends it, if it runs.
+// Stop stops the server if it is running.
 func (s *Server) Stop() {
 	if s.stop != nil {
 		s.stop()
 	}
 }
 
-// Alive ends the test if the server has ended.
-func (s *Server) Alive(t *testing.T) {
+// RequireAlive fails the test if the server has exited.
+func (s *Server) RequireAlive(t *testing.T) {
 	t.Helper()
 	select {
 	case <-s.ended:
-		t.Fatal("kube-apiserver ended: ", s.said())
+		t.Fatal("kube-apiserver ended: ", s.logTail())
 	default:
 	}
 }
 
-// said is the end of what the server logged.
-func (s *Server) said() string {
+func (s *Server) logTail() string {
 	data, _ := os.ReadFile(s.log)
 	return string(data[max(0, len(data)-2000):])
 }
 
-// Admin is client-go itself, for an administrator.
+// Admin returns a client-go clientset with administrator rights.
 func (s *Server) Admin(t *testing.T) *kubernetes.Clientset {
 	t.Helper()
-	ca := s.CA.For(t)
+	ca := s.CA.ForTest(t)
 	config, err := clientcmd.RESTConfigFromKubeConfig(Kubeconfig(s.URL, ca, ca, "admin", "system:masters"))
 	if err != nil {
 		t.Fatal(err)
@@ -91,9 +91,9 @@ func (s *Server) Admin(t *testing.T) *kubernetes.Clientset {
 	return c
 }
 
-// binary is where the program of tools/kube-apiserver is, if it was built.
-func binary() string {
-	if path := os.Getenv(binaryVariable); path != "" {
+// binaryPath returns the path of the program built from tools/kube-apiserver. The file may not exist.
+func binaryPath() string {
+	if path := os.Getenv(binaryEnv); path != "" {
 		return path
 	}
 	root, _ := os.Getwd() // the directory of the package under test
@@ -105,22 +105,22 @@ func binary() string {
 	return filepath.Join(root, "bin", "kube-apiserver", "kube-apiserver")
 }
 
-// Control has Kubernetes' own controllers and its scheduler look after it until the test ends.
-func (s *Server) Control(t *testing.T) {
+// StartControllers runs Kubernetes' controllers and scheduler until the test ends.
+func (s *Server) StartControllers(t *testing.T) {
 	t.Helper()
-	cmd := exec.Command(binary(), s.dir, s.URL)
+	cmd := exec.Command(binaryPath(), s.dir, s.URL)
 	if _, err := cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
-	said := &strings.Builder{}
-	cmd.Stderr = said
+	stderr := &strings.Builder{}
+	cmd.Stderr = stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		cmd.Process.Kill()
 		cmd.Wait()
-		if text := said.String(); t.Failed() {
+		if text := stderr.String(); t.Failed() {
 			t.Log("the controllers said: ", text[max(0, len(text)-2000):])
 			t.Log("if they said how the program is used, it is older than this test: run tools/kube-apiserver/build.sh")
 		}
@@ -128,8 +128,8 @@ func (s *Server) Control(t *testing.T) {
 }
 
 func (s *Server) start(t *testing.T) {
-	if _, err := os.Stat(binary()); err != nil {
-		s.why = "no real kube-apiserver: run tools/kube-apiserver/build.sh (minutes, once), or set " + binaryVariable
+	if _, err := os.Stat(binaryPath()); err != nil {
+		s.skipReason = "no real kube-apiserver: run tools/kube-apiserver/build.sh (minutes, once), or set " + binaryEnv
 		return
 	}
 
@@ -137,20 +137,20 @@ func (s *Server) start(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.dir, s.CA = dir, NewAuthority(t)
-	cert, key := s.CA.server()
-	admin, adminKey := s.CA.client("admin", "system:masters")
+	s.dir, s.CA = dir, NewCA(t)
+	cert, key := s.CA.issueServerCert()
+	admin, adminKey := s.CA.issueClientCert("admin", "system:masters")
 	for name, data := range map[string][]byte{
-		"ca.crt": s.CA.pem, "server.crt": PEM("CERTIFICATE", cert.Raw), "server.key": keyPEM(t, key),
-		"accounts.key": keyPEM(t, NewKey(t)), "admin.crt": PEM("CERTIFICATE", admin.Raw), "admin.key": keyPEM(t, adminKey),
+		"ca.crt": s.CA.pem, "server.crt": EncodePEM("CERTIFICATE", cert.Raw), "server.key": keyPEM(t, key),
+		"accounts.key": keyPEM(t, NewKey(t)), "admin.crt": EncodePEM("CERTIFICATE", admin.Raw), "admin.key": keyPEM(t, adminKey),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	cmd := exec.Command(binary(), dir)
-	if _, err := cmd.StdinPipe(); err != nil { // it ends when this closes, however we end
+	cmd := exec.Command(binaryPath(), dir)
+	if _, err := cmd.StdinPipe(); err != nil { // it exits when stdin closes, however the test process ends
 		t.Fatal(err)
 	}
 	log, err := os.Create(filepath.Join(dir, "log"))
@@ -174,7 +174,7 @@ func (s *Server) start(t *testing.T) {
 	s.stop = func() { cmd.Process.Kill(); <-s.ended; log.Close(); os.RemoveAll(dir) }
 	if s.URL = strings.TrimSpace(line); s.URL == "" {
 		<-s.ended
-		s.why = "kube-apiserver did not start: " + s.said()
-		t.Fatal(s.why)
+		s.skipReason = "kube-apiserver did not start: " + s.logTail()
+		t.Fatal(s.skipReason)
 	}
 }

@@ -74,9 +74,9 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	t.Parallel()
 	api := &kubetest.Server{}
-	api.Need(t)
+	api.Require(t)
 	t.Cleanup(api.Stop)
-	api.Control(t)
+	api.StartControllers(t)
 	admin := api.Admin(t)
 	a := operationtest.NewSmallAt(t, 0, 20)
 	a.WithExactPolling() // time is real here
@@ -90,7 +90,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 		}
 		nodes[n.Name] = &kubetest.Node{
 			T: t, Admin: admin, Name: n.Name, Prefix: "10.250." + string(rune('1'+i)), Net: a.World.Net,
-			Counts: func(address string) bool { return client != nil && client.IsReadyEndpoint(address) },
+			InUse: func(address string) bool { return client != nil && client.IsReadyEndpoint(address) },
 		}
 		nodes[n.Name].Run(n.BootID)
 	}
@@ -100,9 +100,9 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 		switch k := nodes[n.Name]; {
 		case k == nil:
 		case ready:
-			k.Back(n.BootID)
+			k.Boot(n.BootID)
 		default:
-			k.Away()
+			k.PowerOff()
 		}
 	}
 	a.Mu.Unlock()
@@ -151,9 +151,9 @@ func adminProxy(t *testing.T, api *kubetest.Server) http.Handler {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca := api.CA.For(t)
+	ca := api.CA.ForTest(t)
 	pool := x509.NewCertPool()
-	pool.AppendCertsFromPEM(ca.PEM())
+	pool.AppendCertsFromPEM(ca.CertPEM())
 	return &httputil.ReverseProxy{
 		Rewrite:       func(r *httputil.ProxyRequest) { r.SetURL(to) },
 		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{ca.ClientTLS("admin", "system:masters")}, MinVersion: tls.VersionTLS12}},
