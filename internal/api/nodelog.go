@@ -52,12 +52,12 @@ func (a *api) newLogQuery(ctx context.Context, in *client.NodeLogFilter) (q logs
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
 			return q, err
 		}
-		if err != nil && !a.Logs.Store.Has(ref) {
+		if err != nil && !a.Logs.Store.HasNode(ref) {
 			return q, err
 		}
 		q.Nodes = append(q.Nodes, cmp.Or(id, ref))
 	}
-	return q, q.Check()
+	return q, q.Validate()
 }
 
 func (a *api) searchLogs(ctx context.Context, in *client.NodeLogFilter) (*body[client.NodeLines], error) {
@@ -86,7 +86,7 @@ func (a *api) newLineConverter(ctx context.Context) (func(logs.Line) client.Node
 }
 
 func nodeRef(key string, names map[string]string) client.Ref {
-	id, name := logs.Named(key)
+	id, name := logs.SplitNodeKey(key)
 	return client.Ref{ID: id, Name: cmp.Or(names[id], name)}
 }
 
@@ -100,11 +100,11 @@ func (a *api) showLogStatus(ctx context.Context, _ *empty) (*body[client.NodeLog
 	}
 	s := a.Logs.Status()
 	out := client.NodeLogStatus{
-		Connections: s.Connections, Received: s.Received, Kept: s.Kept, Lost: s.Lost, LostWhy: s.LostWhy, Refused: s.Refused, Bytes: s.Bytes, MaxBytes: s.MaxBytes, Oldest: s.Oldest,
-		Nodes: toList(s.Nodes, func(n logs.Kept) client.NodeLogs {
+		Connections: s.Connections, Received: s.Received, Kept: s.Kept, Lost: s.Lost, LostWhy: s.LostReason, Refused: s.Refused, Bytes: s.Bytes, MaxBytes: s.MaxBytes, Oldest: s.Oldest,
+		Nodes: toList(s.Nodes, func(n logs.NodeUsage) client.NodeLogs {
 			return client.NodeLogs{Node: nodeRef(n.Node, names), Bytes: n.Bytes, Last: n.Last}
 		}).Items,
-		Strangers: toList(s.Strangers, func(x logs.Stranger) client.LogStranger {
+		Strangers: toList(s.RejectedSenders, func(x logs.RejectedSender) client.LogStranger {
 			return client.LogStranger{Address: x.From.String(), Name: x.Name, Lines: x.Lines, Last: x.Last}
 		}).Items,
 	}

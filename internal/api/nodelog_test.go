@@ -32,7 +32,7 @@ func TestLogsOfNodesAreFollowed(t *testing.T) {
 		n++
 		_, err := fmt.Fprintf(c, `{"msg":"line %d","talos-service":"kubelet","node":"worker-1"}`+"\n", n)
 		l.must(err)
-		l.must(wait.Until(ctx, "the line", time.Millisecond, func(context.Context) (bool, error) { return l.app.Logs.Store.Kept.Load() == int64(n), nil }))
+		l.must(wait.Until(ctx, "the line", time.Millisecond, func(context.Context) (bool, error) { return l.app.Logs.Store.Stored.Load() == int64(n), nil }))
 	}
 	send()
 	send()

@@ -37,7 +37,7 @@ func (c *settingsParser) parseForwardTarget(name string) string {
 	if to == "" {
 		return ""
 	}
-	if _, err := logs.ForwardTo(to, nil, nil, nil); err != nil {
+	if _, err := logs.NewForwarder(to, nil, nil, nil); err != nil {
 		c.fail(name, "%v", err)
 	}
 	if c.values["node-logs-listen"] == "" {
@@ -47,7 +47,7 @@ func (c *settingsParser) parseForwardTarget(name string) string {
 }
 
 // newLogReceiver opens the store of node logs and returns its receiver, or nil if node logs are disabled.
-func (a *App) newLogReceiver(dial logs.Dial) *logs.Receiver {
+func (a *App) newLogReceiver(dial logs.DialFunc) *logs.Receiver {
 	s := a.Settings.NodeLogs
 	if s.Listen == "" {
 		return nil
@@ -56,13 +56,13 @@ func (a *App) newLogReceiver(dial logs.Dial) *logs.Receiver {
 	if err := kept.Open(); err != nil {
 		a.log.Warn("some logs of nodes cannot be read", "folder", kept.Dir, "error", err)
 	}
-	r := &logs.Receiver{Store: kept, From: s.AllowFrom, Log: a.log, Nodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
+	r := &logs.Receiver{Store: kept, AllowFrom: s.AllowFrom, Log: a.log, ListNodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
 	if s.ForwardTo != "" {
 		client := &http.Client{Timeout: time.Minute, Transport: newTransport(dial)}
 		if dial == nil {
 			dial = (&net.Dialer{}).DialContext
 		}
-		r.To, _ = logs.ForwardTo(s.ForwardTo, client, dial, a.log) // already validated with the settings
+		r.Forwarder, _ = logs.NewForwarder(s.ForwardTo, client, dial, a.log) // already validated with the settings
 	}
 	return r
 }
@@ -100,8 +100,8 @@ func (a *App) listenNodeLogs() (serve func(context.Context), address string, err
 		var running sync.WaitGroup
 		keep, stop := context.WithCancel(context.WithoutCancel(ctx))
 		running.Go(func() { a.Logs.Store.Run(keep) })
-		if a.Logs.To != nil {
-			running.Go(func() { a.Logs.To.Run(ctx, a.Logs.Store) })
+		if a.Logs.Forwarder != nil {
+			running.Go(func() { a.Logs.Forwarder.Run(ctx, a.Logs.Store) })
 		}
 		if err := a.Logs.Serve(ctx, l, packets); err != nil {
 			a.log.Error("logs of nodes are not received any more", "error", err)

@@ -52,7 +52,7 @@ func TestLogsOfNodesAreKept(t *testing.T) {
 	if _, err := c.Write([]byte(`{"msg":"hello","talos-service":"kubelet"}` + "\n")); err != nil {
 		t.Fatal(err)
 	}
-	if err := wait.Until(ctx, "the line", 5*time.Millisecond, func(context.Context) (bool, error) { return a.Logs.Store.Kept.Load() == 1, nil }); err != nil {
+	if err := wait.Until(ctx, "the line", 5*time.Millisecond, func(context.Context) (bool, error) { return a.Logs.Store.Stored.Load() == 1, nil }); err != nil {
 		t.Fatal(err)
 	}
 	c.Close()

@@ -23,14 +23,14 @@ func cmdSendNodeLogs(ts *testscript.TestScript, _ bool, args []string) {
 	defer running.Wait()
 	defer stop()
 	running.Go(func() { _ = a.Logs.Serve(ctx, l, nil) })
-	before := a.Logs.Store.Kept.Load()
+	before := a.Logs.Store.Stored.Load()
 	c, err := net.Dial("tcp", l.Addr().String())
 	ts.Check(err)
 	_, err = c.Write([]byte(ts.ReadFile(args[0])))
 	ts.Check(err)
 	ts.Check(c.Close())
 	ts.Check(wait.Until(ctx, "the lines", 5*time.Millisecond, func(context.Context) (bool, error) {
-		return a.Logs.Store.Kept.Load() > before && a.Logs.Connections.Load() == 0, nil
+		return a.Logs.Store.Stored.Load() > before && a.Logs.Connections.Load() == 0, nil
 	}))
 }
 

@@ -17,22 +17,22 @@ import (
 )
 
 const (
-	benchNodes = 500
-	benchRate  = 200 // lines of a node in a second
-	benchTime  = 10 * time.Second
-	benchKey   = "LOGS_BENCHMARK_SENDS_TO"
+	benchNodes     = 500
+	benchRate      = 200 // lines per node and second
+	benchTime      = 10 * time.Second
+	benchTargetEnv = "LOGS_BENCHMARK_SENDS_TO"
 )
 
-// TestMain is also the other process of BenchmarkLogs: the nodes that send.
+// TestMain also acts as the sending process of BenchmarkLogs.
 func TestMain(m *testing.M) {
-	if to := os.Getenv(benchKey); to != "" {
+	if to := os.Getenv(benchTargetEnv); to != "" {
 		sendAsNodes(to)
 		return
 	}
 	os.Exit(m.Run())
 }
 
-// sendAsNodes sends as Talos does: one connection for each node, one write for each line. It prints how many lines it wrote, in how many seconds.
+// sendAsNodes sends as Talos does: one connection per node, one write per line. It prints the number of lines and the seconds it took.
 func sendAsNodes(to string) {
 	const pause = 20 * time.Millisecond
 	connections := make([]net.Conn, benchNodes)
@@ -69,7 +69,7 @@ func sendAsNodes(to string) {
 	fmt.Println(sum, time.Since(first).Seconds())
 }
 
-// talosLine is like what a node sends; its 250 bytes pack as badly as real ones.
+// talosLine returns a realistic line of about 250 bytes that compresses as badly as real ones.
 func talosLine(r *rand.Rand, node int, at time.Time) []byte {
 	services := []string{"kubelet", "kubelet", "kubelet", "containerd", "cri", "etcd", "machined", "ext-tailscale"}
 	texts := []string{
@@ -83,7 +83,7 @@ func talosLine(r *rand.Rand, node int, at time.Time) []byte {
 		text, node, []string{"info", "info", "info", "warn"}[r.IntN(4)], services[r.IntN(len(services))], at.UTC().Format(time.RFC3339Nano))
 }
 
-// BenchmarkLogs has 500 nodes send 200 lines a second each, and then looks for one of a million.
+// BenchmarkLogs has 500 nodes send 200 lines per second each, then searches for one line in a million.
 func BenchmarkLogs(b *testing.B) {
 	for b.Loop() {
 		s, r := benchStore(b)
@@ -96,9 +96,9 @@ func BenchmarkLogs(b *testing.B) {
 		running.Go(func() { s.Run(ctx) })
 		running.Go(func() { _ = r.Serve(ctx, l, nil) })
 
-		before, begun := cpu(b), time.Now()
+		before, begun := cpuTime(b), time.Now()
 		cmd := exec.CommandContext(ctx, os.Args[0])
-		cmd.Env, cmd.Stderr = append(os.Environ(), benchKey+"="+l.Addr().String()), os.Stderr
+		cmd.Env, cmd.Stderr = append(os.Environ(), benchTargetEnv+"="+l.Addr().String()), os.Stderr
 		out, err := cmd.Output()
 		if err != nil {
 			b.Fatal(err)
@@ -113,21 +113,21 @@ func BenchmarkLogs(b *testing.B) {
 			b.Fatal(err)
 		}
 		b.ReportMetric(float64(sent)/seconds, "lines/s-sent(>95000)")
-		b.ReportMetric(float64(int64(sent)-s.Kept.Load()), "lines-lost(=0)")
-		b.ReportMetric((cpu(b)-before).Seconds()/took.Seconds(), "processors(<1)")
-		b.ReportMetric(resident(b), "MB-resident(<300)")
+		b.ReportMetric(float64(int64(sent)-s.Stored.Load()), "lines-lost(=0)")
+		b.ReportMetric((cpuTime(b)-before).Seconds()/took.Seconds(), "processors(<1)")
+		b.ReportMetric(residentMB(b), "MB-resident(<300)")
 		stop()
 		running.Wait()
-		b.ReportMetric(float64(s.Bytes())/float64(sent), "bytes/line-on-disk")
-		search(b, s, "ms-search-newest", Query{Limit: 200})
-		search(b, s, "ms-search-text(<1000)", Query{Filter: Filter{Text: "nobody logs this"}, Limit: 200})
-		search(b, s, "ms-search-Case", Query{Filter: Filter{Text: "Nobody logs this"}, Limit: 200})
-		search(b, s, "ms-search-regexp(<1000)", Query{Filter: Filter{Regexp: `back-off \d+h`}, Limit: 200})
-		search(b, s, "ms-search-service+level", Query{Filter: Filter{Services: []string{"etcd"}, Level: "error"}, Limit: 200})
+		b.ReportMetric(float64(s.DiskUsage())/float64(sent), "bytes/line-on-disk")
+		benchSearch(b, s, "ms-search-newest", Query{Limit: 200})
+		benchSearch(b, s, "ms-search-text(<1000)", Query{Filter: Filter{Text: "nobody logs this"}, Limit: 200})
+		benchSearch(b, s, "ms-search-Case", Query{Filter: Filter{Text: "Nobody logs this"}, Limit: 200})
+		benchSearch(b, s, "ms-search-regexp(<1000)", Query{Filter: Filter{Regexp: `back-off \d+h`}, Limit: 200})
+		benchSearch(b, s, "ms-search-service+level", Query{Filter: Filter{Services: []string{"etcd"}, Level: "error"}, Limit: 200})
 	}
 }
 
-func search(b *testing.B, s *Store, name string, q Query) {
+func benchSearch(b *testing.B, s *Store, name string, q Query) {
 	b.Helper()
 	begun := time.Now()
 	f, err := s.Search(b.Context(), q)
@@ -139,16 +139,16 @@ func search(b *testing.B, s *Store, name string, q Query) {
 
 func benchStore(b *testing.B) (*Store, *Receiver) {
 	b.Helper()
-	s := testStore(b, b.TempDir())
+	s := newTestStore(b, b.TempDir())
 	nodes := []Node{}
 	for i := range benchNodes {
 		name := fmt.Sprintf("node-%d", i)
-		nodes = append(nodes, Node{Name: name, Names: []string{name}, Addresses: here})
+		nodes = append(nodes, Node{Name: name, Names: []string{name}, Addresses: loopback})
 	}
-	return s, testReceiver(s, nodes...)
+	return s, newTestReceiver(s, nodes...)
 }
 
-func cpu(b *testing.B) time.Duration {
+func cpuTime(b *testing.B) time.Duration {
 	b.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -157,8 +157,7 @@ func cpu(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// resident is the memory of this process in MB.
-func resident(b *testing.B) float64 {
+func residentMB(b *testing.B) float64 {
 	b.Helper()
 	f, err := os.Open("/proc/self/status")
 	if err != nil {

@@ -9,8 +9,9 @@ import (
 	"syscall"
 )
 
-// Drops is how many packets the kernel has thrown away because nobody read them in time; false if it does not say. Source: proc_net_udp(5), column drops.
-func (r *Receiver) Drops() (n int64, ok bool) {
+// DroppedPackets returns how many UDP packets the kernel dropped because they were not read in time. ok is false if the count is
+// unavailable. Source: proc_net_udp(5), column drops.
+func (r *Receiver) DroppedPackets() (n int64, ok bool) {
 	if r.packets == nil {
 		return 0, false
 	}
@@ -23,15 +24,15 @@ func (r *Receiver) Drops() (n int64, ok bool) {
 		return 0, false
 	}
 	for _, name := range []string{"/proc/self/net/udp", "/proc/self/net/udp6"} {
-		if n, ok := dropsIn(name, fmt.Sprint(stat.Ino)); ok {
+		if n, ok := readDropCount(name, fmt.Sprint(stat.Ino)); ok {
 			return n, true
 		}
 	}
 	return 0, false
 }
 
-func dropsIn(name, inode string) (int64, bool) {
-	f, err := os.Open(name)
+func readDropCount(procFile, inode string) (int64, bool) {
+	f, err := os.Open(procFile)
 	if err != nil {
 		return 0, false
 	}

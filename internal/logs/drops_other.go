@@ -2,5 +2,5 @@
 
 package logs
 
-// Drops is not known here.
-func (r *Receiver) Drops() (int64, bool) { return 0, false }
+// DroppedPackets is not implemented on this OS.
+func (r *Receiver) DroppedPackets() (int64, bool) { return 0, false }

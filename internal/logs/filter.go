@@ -11,55 +11,54 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Filter chooses lines. What is empty chooses all.
+// Filter selects lines. Empty fields match everything.
 type Filter struct {
-	Nodes    []string // ids or names, see Key
+	Nodes    []string // IDs or names, see NodeKey
 	Services []string
-	Since    time.Time // that one included
-	Until    time.Time // without that one
-	Text     string    // that is in the text or the fields; capitals matter if it has some
-	Regexp   string    // the same as a regular expression of RE2
-	Level    string    // this one and worse ones: debug, info, warn or error
+	Since    time.Time // inclusive
+	Until    time.Time // exclusive
+	Text     string    // substring of the text or fields; case-sensitive only if it has capitals
+	Regexp   string    // RE2 expression; an alternative to Text
+	Level    string    // minimum level: debug, info, warn or error
 }
 
-// Levels are the ones to choose from, from the harmless to the worst.
+// Levels are the values of Filter.Level, in ascending severity.
 var Levels = []string{"debug", "info", "warn", "error"}
 
-// worse are what Talos and its services call levels beside them; all are errors (go.uber.org/zap/zapcore.Level).
-var worse = []string{"error", "dpanic", "panic", "fatal"}
+// errorLevels are the levels of Talos and its services that count as errors (go.uber.org/zap/zapcore.Level).
+var errorLevels = []string{"error", "dpanic", "panic", "fatal"}
 
-// matcher is a filter, ready to be asked about many lines. Each worker needs its own.
+// matcher is a compiled Filter. It is not safe for concurrent use.
 type matcher struct {
 	nodes, services []string
-	since, until    []byte // as kept
-	from, to        int64  // the same in ns, to.: no end
+	since, until    []byte // in timeLayout
+	from, to        int64  // the same in Unix ns; to is MaxInt64 without an end
 	text            []byte
-	anyCase         bool
+	ignoreCase      bool
 	regexp          *regexp.Regexp
 	levels          []string // nil: all
-	lower           []byte
+	lowerBuf        []byte
 }
 
-// Check says what is wrong with a filter.
-func (f *Filter) Check() error {
-	_, err := f.matcher()
+func (f *Filter) Validate() error {
+	_, err := f.compile()
 	return err
 }
 
-func (f *Filter) matcher() (*matcher, error) {
+func (f *Filter) compile() (*matcher, error) {
 	m := &matcher{nodes: f.Nodes, services: f.Services, to: 1<<63 - 1}
 	if !f.Since.IsZero() {
-		m.since, m.from = f.Since.UTC().AppendFormat(nil, timeForm), f.Since.UnixNano()
+		m.since, m.from = f.Since.UTC().AppendFormat(nil, timeLayout), f.Since.UnixNano()
 	}
 	if !f.Until.IsZero() {
-		m.until, m.to = f.Until.UTC().AppendFormat(nil, timeForm), f.Until.UnixNano()
+		m.until, m.to = f.Until.UTC().AppendFormat(nil, timeLayout), f.Until.UnixNano()
 	}
 	if f.Level != "" && f.Level != Levels[0] {
 		i := slices.Index(Levels, f.Level)
 		if i < 0 {
 			return nil, fleet.Errorf(fleet.Invalid, "level %q is none of %s", f.Level, strings.Join(Levels, ", "))
 		}
-		m.levels = slices.Concat(Levels[i:], worse)
+		m.levels = slices.Concat(Levels[i:], errorLevels)
 	}
 
 	m.text = []byte(f.Text)
@@ -73,30 +72,31 @@ func (f *Filter) matcher() (*matcher, error) {
 		}
 		m.regexp = re
 		if tree, err := syntax.Parse(f.Regexp, syntax.Perl); err == nil {
-			m.text = []byte(needed(tree))
+			m.text = []byte(requiredLiteral(tree))
 		}
 		return m, nil
 	}
-	m.anyCase = f.Text == strings.ToLower(f.Text) && f.Text != strings.ToUpper(f.Text)
+	m.ignoreCase = f.Text == strings.ToLower(f.Text) && f.Text != strings.ToUpper(f.Text)
 	return m, nil
 }
 
-// needed is the longest text without which an expression matches nothing: it is found much faster.
-func needed(re *syntax.Regexp) (longest string) {
+// requiredLiteral returns the longest literal that every match of re contains. Searching for it first is much faster than
+// running the expression.
+func requiredLiteral(re *syntax.Regexp) (longest string) {
 	switch re.Op {
 	case syntax.OpLiteral:
 		if re.Flags&syntax.FoldCase == 0 {
 			return string(re.Rune)
 		}
 	case syntax.OpCapture, syntax.OpPlus:
-		return needed(re.Sub[0])
+		return requiredLiteral(re.Sub[0])
 	case syntax.OpRepeat:
 		if re.Min > 0 {
-			return needed(re.Sub[0])
+			return requiredLiteral(re.Sub[0])
 		}
 	case syntax.OpConcat:
 		for _, sub := range re.Sub {
-			if text := needed(sub); len(text) > len(longest) {
+			if text := requiredLiteral(sub); len(text) > len(longest) {
 				longest = text
 			}
 		}
@@ -104,25 +104,24 @@ func needed(re *syntax.Regexp) (longest string) {
 	return longest
 }
 
-// node says whether lines of a node can be among those that are chosen.
-func (m *matcher) node(key string) bool {
+func (m *matcher) matchesNode(key string) bool {
 	if len(m.nodes) == 0 {
 		return true
 	}
-	id, name := Named(key)
+	id, name := SplitNodeKey(key)
 	return slices.Contains(m.nodes, name) || id != "" && slices.Contains(m.nodes, id)
 }
 
-// each calls f for the chosen lines among some, in their order, until it returns false.
-func (m *matcher) each(text []byte, f func(record) bool) {
-	look := text
-	if m.anyCase {
-		m.lower = lowered(m.lower, text)
-		look = m.lower
+// forEachMatch calls f for each matching line of text, in order, until f returns false.
+func (m *matcher) forEachMatch(text []byte, f func(record) bool) {
+	haystack := text
+	if m.ignoreCase {
+		m.lowerBuf = toLowerASCII(m.lowerBuf, text)
+		haystack = m.lowerBuf
 	}
 	for start := 0; start < len(text); {
-		if len(m.text) > 0 { // go on to the next line that has it
-			i := bytes.Index(look[start:], m.text)
+		if len(m.text) > 0 { // skip to the next line that contains it
+			i := bytes.Index(haystack[start:], m.text)
 			if i < 0 {
 				return
 			}
@@ -132,23 +131,23 @@ func (m *matcher) each(text []byte, f func(record) bool) {
 		if end < start {
 			end = len(text)
 		}
-		if r, ok := cutRecord(text[start:end]); ok && m.chooses(r, look[start:end]) && !f(r) {
+		if r, ok := parseRecord(text[start:end]); ok && m.matchesRecord(r, haystack[start:end]) && !f(r) {
 			return
 		}
 		start = end + 1
 	}
 }
 
-// chooses says whether a line is wanted; look is the line in the case that is looked for.
-func (m *matcher) chooses(r record, look []byte) bool {
+// matchesRecord reports whether a line passes the filter. haystack is the line, lowercased if the search ignores case.
+func (m *matcher) matchesRecord(r record, haystack []byte) bool {
 	if m.since != nil && bytes.Compare(r.at, m.since) < 0 || m.until != nil && bytes.Compare(r.at, m.until) >= 0 {
 		return false
 	}
 	if len(m.services) > 0 && !isOneOf(r.service, m.services) || m.levels != nil && !isOneOf(r.level, m.levels) {
 		return false
 	}
-	if len(m.text) > 0 && !bytes.Contains(look[len(look)-len(r.rest):], m.text) {
-		return false // it was in what stands before the text
+	if len(m.text) > 0 && !bytes.Contains(haystack[len(haystack)-len(r.rest):], m.text) {
+		return false // the hit was in the time, level or service
 	}
 	return m.regexp == nil || m.regexp.Match(r.rest)
 }
@@ -157,20 +156,19 @@ func isOneOf(word []byte, words []string) bool {
 	return slices.ContainsFunc(words, func(w string) bool { return w == string(word) })
 }
 
-// lowered writes a text in small letters into out: those of ASCII, so that every byte stays in its place.
-func lowered(out, text []byte) []byte {
+// toLowerASCII lowercases text into out. It only changes ASCII letters, so offsets stay valid.
+func toLowerASCII(out, text []byte) []byte {
 	if cap(out) < len(text) {
 		out = make([]byte, len(text))
 	}
 	out = out[:len(text)]
 	for i, b := range text {
-		out[i] = small[b]
+		out[i] = lowerTable[b]
 	}
 	return out
 }
 
-// small are the bytes in small letters.
-var small = func() (all [256]byte) {
+var lowerTable = func() (all [256]byte) {
 	for i := range all {
 		all[i] = byte(i)
 		if 'A' <= i && i <= 'Z' {

@@ -6,54 +6,55 @@ import (
 	"sync/atomic"
 )
 
-// Follower gets the lines that come. It has to read them as fast: what is more than it can keep for it is left out and counted.
+// Follower receives new lines as they arrive. If it falls too far behind, lines are dropped and counted.
 type Follower struct {
-	m       *matcher
-	news    chan news
-	waiting atomic.Int64 // bytes
-	missed  atomic.Int64
-	store   *Store
+	m           *matcher
+	updates     chan update
+	queuedBytes atomic.Int64
+	missed      atomic.Int64
+	store       *Store
 }
 
-// news are lines of a node.
-type news struct {
+// update is a batch of new lines from one node.
+type update struct {
 	key  string
 	text []byte
 }
 
-const mostNews = 1 << 16 // batches that a follower may be behind
+const maxQueuedUpdates = 1 << 16 // per follower
 
-// Follow finds lines as Search does, and gives a follower that gets each that comes after: none comes twice, and none is missing between. Close it.
-func (s *Store) Follow(ctx context.Context, q Query) (Found, *Follower, error) {
-	m, err := q.matcher()
+// Follow searches like Search and also returns a Follower for all later lines, without gaps or duplicates between the two. The
+// caller must close the Follower.
+func (s *Store) Follow(ctx context.Context, q Query) (SearchResult, *Follower, error) {
+	m, err := q.compile()
 	if err != nil {
-		return Found{}, nil, err
+		return SearchResult{}, nil, err
 	}
-	f := &Follower{m: m, news: make(chan news, mostNews), store: s}
+	f := &Follower{m: m, updates: make(chan update, maxQueuedUpdates), store: s}
 	s.mu.Lock()
-	sources := s.sources()
-	s.follows = append(slices.Clip(s.follows), f)
+	sources := s.snapshotSources()
+	s.followers = append(slices.Clip(s.followers), f)
 	s.mu.Unlock()
 	if q.Limit == 0 {
-		return Found{}, f, nil
+		return SearchResult{}, f, nil
 	}
 	found, err := s.search(ctx, q, sources)
 	if err != nil {
 		f.Close()
-		return Found{}, nil, err
+		return SearchResult{}, nil, err
 	}
 	return found, f, nil
 }
 
-// give hands lines over; it never waits.
-func (f *Follower) give(key string, text []byte, lines int) {
-	if !f.m.node(key) {
+// enqueue queues lines for the follower. It never blocks.
+func (f *Follower) enqueue(key string, text []byte, lines int) {
+	if !f.m.matchesNode(key) {
 		return
 	}
-	if f.waiting.Load() < mostWaiting {
+	if f.queuedBytes.Load() < maxQueuedBytes {
 		select {
-		case f.news <- news{key, text}:
-			f.waiting.Add(int64(len(text)))
+		case f.updates <- update{key, text}:
+			f.queuedBytes.Add(int64(len(text)))
 			return
 		default:
 		}
@@ -61,16 +62,16 @@ func (f *Follower) give(key string, text []byte, lines int) {
 	f.missed.Add(int64(lines))
 }
 
-// Next waits for lines that are wanted, or until ctx ends. Missed is how many came since the last time and were not looked at.
+// Next waits for matching lines until ctx is done. missed is the number of lines that were dropped unfiltered since the last call.
 func (f *Follower) Next(ctx context.Context) (lines []Line, missed int64, err error) {
 	for len(lines) == 0 && missed == 0 {
 		select {
 		case <-ctx.Done():
 			return nil, 0, ctx.Err()
-		case n := <-f.news:
-			f.waiting.Add(-int64(len(n.text)))
-			f.m.each(n.text, func(r record) bool {
-				lines = append(lines, r.line(n.key))
+		case n := <-f.updates:
+			f.queuedBytes.Add(-int64(len(n.text)))
+			f.m.forEachMatch(n.text, func(r record) bool {
+				lines = append(lines, r.toLine(n.key))
 				return true
 			})
 		}
@@ -79,9 +80,9 @@ func (f *Follower) Next(ctx context.Context) (lines []Line, missed int64, err er
 	return lines, missed, nil
 }
 
-// Close ends it.
+// Close unsubscribes the follower.
 func (f *Follower) Close() {
 	f.store.mu.Lock()
 	defer f.store.mu.Unlock()
-	f.store.follows = slices.DeleteFunc(slices.Clone(f.store.follows), func(other *Follower) bool { return other == f })
+	f.store.followers = slices.DeleteFunc(slices.Clone(f.store.followers), func(other *Follower) bool { return other == f })
 }

@@ -14,119 +14,119 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Forward passes lines on as they come. While the other side is away they wait in memory; what is beyond that is left out and counted.
-type Forward struct {
-	Name    string // of the other side, without a password
-	to      target
-	log     *slog.Logger
-	Sent    atomic.Int64 // lines
-	Lost    atomic.Int64
-	problem atomic.Pointer[string]
+// Forwarder sends incoming lines to another log receiver. While the target is unreachable, lines are buffered in memory.
+// Overflow is dropped and counted.
+type Forwarder struct {
+	Name      string // the target's URL without its password
+	target    forwardTarget
+	log       *slog.Logger
+	Sent      atomic.Int64 // lines
+	Lost      atomic.Int64
+	lastError atomic.Pointer[string]
 }
 
-// target is the other side.
-type target interface {
-	// send hands lines over: all, or none with an error. A refusal is one that another try does not help.
+type forwardTarget interface {
+	// send delivers all lines or returns an error. A rejectedError means that a retry will not help.
 	send(ctx context.Context, lines []Line) error
 }
 
-// refusal is what the other side has against lines; others may be good.
-type refusal struct{ why string }
+// rejectedError means that the target rejected a batch. It may still accept others.
+type rejectedError struct{ reason string }
 
-func (r *refusal) Error() string { return r.why }
+func (r *rejectedError) Error() string { return r.reason }
 
 const (
-	mostWaiting  = 64 << 20 // bytes of lines that wait in memory
-	togetherTime = time.Second
-	togetherMost = 5000 // lines
-	togetherSize = 1 << 20
-	tryAgain     = time.Second // doubles
-	tryAtLast    = 30 * time.Second
+	maxQueuedBytes = 64 << 20 // per follower
+	batchDelay     = time.Second
+	maxBatchLines  = 5000 // lines
+	maxBatchBytes  = 1 << 20
+	minRetryDelay  = time.Second // doubles after each failure
+	maxRetryDelay  = 30 * time.Second
 )
 
-// Dial opens a connection.
-type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// ForwardTo reads where lines go: http://loki:3100 for Loki, syslog+tcp://HOST:PORT or syslog+udp://HOST:PORT for syslog, tcp://HOST:PORT or
-// udp://HOST:PORT for whoever takes lines as Talos sends them.
-func ForwardTo(address string, client *http.Client, dial Dial, log *slog.Logger) (*Forward, error) {
+// NewForwarder returns a forwarder for address: http://loki:3100 for Loki, syslog+tcp://HOST:PORT or syslog+udp://HOST:PORT for
+// syslog, and tcp://HOST:PORT or udp://HOST:PORT for a receiver of Talos' own log format.
+func NewForwarder(address string, client *http.Client, dial DialFunc, log *slog.Logger) (*Forwarder, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "it is no address")
 	}
-	f := &Forward{Name: u.Redacted(), log: log}
+	f := &Forwarder{Name: u.Redacted(), log: log}
 	switch u.Scheme {
 	case "http", "https":
-		f.to = newLoki(u, client)
+		f.target = newLoki(u, client)
 	case "syslog+tcp":
-		f.to = &socket{network: "tcp", addr: u.Host, dial: dial, text: counted}
+		f.target = &socketTarget{network: "tcp", addr: u.Host, dial: dial, format: formatSyslogFramed}
 	case "syslog+udp":
-		f.to = &socket{network: "udp", addr: u.Host, dial: dial, text: message}
+		f.target = &socketTarget{network: "udp", addr: u.Host, dial: dial, format: formatSyslog}
 	case "tcp", "udp":
-		f.to = &socket{network: u.Scheme, addr: u.Host, dial: dial, text: asTalos}
+		f.target = &socketTarget{network: u.Scheme, addr: u.Host, dial: dial, format: formatTalos}
 	default:
 		return nil, fleet.Errorf(fleet.Invalid, "%q is none of http, https, tcp, udp, syslog+tcp and syslog+udp", u.Scheme)
 	}
-	if _, web := f.to.(*loki); !web && u.Port() == "" {
+	if _, web := f.target.(*loki); !web && u.Port() == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "%s has no port", u.Redacted())
 	}
 	return f, nil
 }
 
-// Problem is why lines cannot be handed over at the moment, "" if they can.
-func (f *Forward) Problem() string {
-	if p := f.problem.Load(); p != nil {
+// LastError returns why the last delivery failed, or "" if it succeeded.
+func (f *Forwarder) LastError() string {
+	if p := f.lastError.Load(); p != nil {
 		return *p
 	}
 	return ""
 }
 
-// Run passes on what comes to a store, until ctx ends.
-func (f *Forward) Run(ctx context.Context, s *Store) {
-	_, news, err := s.Follow(ctx, Query{})
-	if err != nil { // only for a filter that is wrong
+// Run forwards the lines that arrive in s until ctx is done.
+func (f *Forwarder) Run(ctx context.Context, s *Store) {
+	_, follower, err := s.Follow(ctx, Query{})
+	if err != nil { // only possible with an invalid filter
 		f.log.Error("logs of nodes are not passed on", "error", err)
 		return
 	}
-	defer news.Close()
+	defer follower.Close()
 	for ctx.Err() == nil {
-		f.hand(ctx, f.gather(ctx, news))
+		f.sendWithRetry(ctx, f.nextBatch(ctx, follower))
 	}
 }
 
-// gather waits for a line, and then a moment for others.
-func (f *Forward) gather(ctx context.Context, news *Follower) []Line {
-	all, missed, err := news.Next(ctx)
+// nextBatch waits for a line and then collects more for up to batchDelay.
+func (f *Forwarder) nextBatch(ctx context.Context, follower *Follower) []Line {
+	all, missed, err := follower.Next(ctx)
 	f.Lost.Add(missed)
-	soon, cancel := context.WithTimeout(ctx, togetherTime)
+	batchCtx, cancel := context.WithTimeout(ctx, batchDelay)
 	defer cancel()
-	for size := sizeOf(all); err == nil && len(all) < togetherMost && size < togetherSize; {
+	for size := estimateSize(all); err == nil && len(all) < maxBatchLines && size < maxBatchBytes; {
 		var more []Line
-		more, missed, err = news.Next(soon)
+		more, missed, err = follower.Next(batchCtx)
 		f.Lost.Add(missed)
-		size += sizeOf(more)
+		size += estimateSize(more)
 		all = append(all, more...)
 	}
 	return all
 }
 
-func sizeOf(lines []Line) (sum int) {
+func estimateSize(lines []Line) (sum int) {
 	for _, l := range lines {
 		sum += len(l.Text) + len(l.Fields) + 100
 	}
 	return sum
 }
 
-// hand tries until the other side has the lines, or does not want them.
-func (f *Forward) hand(ctx context.Context, lines []Line) {
+// sendWithRetry retries until the target accepts or rejects the lines, or ctx is done.
+func (f *Forwarder) sendWithRetry(ctx context.Context, lines []Line) {
 	if len(lines) == 0 {
 		return
 	}
-	for again := tryAgain; ; again = min(2*again, tryAtLast) {
-		err := f.to.send(ctx, lines)
+	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+		err := f.target.send(ctx, lines)
 		if err == nil {
 			f.Sent.Add(int64(len(lines)))
-			if f.problem.Swap(nil) != nil {
+			if f.lastError.Swap(nil) != nil {
 				f.log.Info("logs of nodes are passed on again", "to", f.Name)
 			}
 			return
@@ -136,21 +136,21 @@ func (f *Forward) hand(ctx context.Context, lines []Line) {
 			return
 		}
 		why := err.Error()
-		if was := f.problem.Swap(&why); was == nil || *was != why {
+		if was := f.lastError.Swap(&why); was == nil || *was != why {
 			f.log.Warn("logs of nodes are not passed on", "to", f.Name, "error", err)
 		}
-		if _, refused := errors.AsType[*refusal](err); refused {
+		if _, refused := errors.AsType[*rejectedError](err); refused {
 			f.Lost.Add(int64(len(lines)))
 			return
 		}
-		pause(ctx, again)
+		sleep(ctx, delay)
 	}
 }
 
-func unexpected(status int, text []byte) error {
+func statusError(status int, text []byte) error {
 	err := fmt.Errorf("it answers %d: %.200s", status, text)
 	if status >= 400 && status < 500 && status != http.StatusTooManyRequests && status != http.StatusRequestTimeout {
-		return &refusal{err.Error()}
+		return &rejectedError{err.Error()}
 	}
 	return err
 }

@@ -17,10 +17,10 @@ import (
 	"time"
 )
 
-// forward runs one until the test ends.
-func forward(t *testing.T, s *Store, to string) *Forward {
+// startForwarder runs a forwarder until the test ends.
+func startForwarder(t *testing.T, s *Store, to string) *Forwarder {
 	t.Helper()
-	f, err := ForwardTo(to, http.DefaultClient, (&net.Dialer{}).DialContext, s.Log)
+	f, err := NewForwarder(to, http.DefaultClient, (&net.Dialer{}).DialContext, s.Log)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,32 +28,32 @@ func forward(t *testing.T, s *Store, to string) *Forward {
 	var running sync.WaitGroup
 	running.Go(func() { f.Run(ctx, s) })
 	t.Cleanup(func() { stop(); running.Wait() })
-	until(t, "it follows", func() bool {
+	waitUntil(t, "it follows", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		return len(s.follows) > 0
+		return len(s.followers) > 0
 	})
 	return f
 }
 
-// late is when three lines come.
-func late() time.Time { return time.Date(2026, 12, 21, 17, 0, 0, 5000, time.UTC) }
+// sampleTime returns the arrival time of the sample lines.
+func sampleTime() time.Time { return time.Date(2026, 12, 21, 17, 0, 0, 5000, time.UTC) }
 
-// three are a line of a service, one of the kernel and a plain one.
-func three(s *Store) {
-	now := late()
-	s.Now = late
-	p := parser{oldest: time.Hour}
+// addSampleLines adds a service line, a kernel line and a plain line.
+func addSampleLines(s *Store) {
+	now := sampleTime()
+	s.Now = sampleTime
+	p := parser{maxAge: time.Hour}
 	var text []byte
 	for _, line := range []string{
 		`{"msg":"a <b>","talos-level":"warn","talos-service":"kubelet","talos-time":"2026-12-21T17:00:00.000001Z","err":"c"}`,
 		`{"msg":"link\n","facility":"kern","priority":"info","seq":1,"talos-level":"info","talos-time":"2026-12-21T17:00:00.000002Z"}`,
 		"two\tparts",
 	} {
-		p.read([]byte(line), now)
-		text = p.add(text)
+		p.parse([]byte(line), now)
+		text = p.appendRecord(text)
 	}
-	s.add(Key("d0f3k2a0000000000000", "worker-1"), now.UnixNano(), now.UnixNano(), 3, text)
+	s.add(NodeKey("d0f3k2a0000000000000", "worker-1"), now.UnixNano(), now.UnixNano(), 3, text)
 }
 
 func TestLokiGetsLinesWithTheLabelsOfTheGuide(t *testing.T) {
@@ -84,10 +84,10 @@ func TestLokiGetsLinesWithTheLabelsOfTheGuide(t *testing.T) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
 	defer server.Close()
-	s := testStore(t, t.TempDir())
-	f := forward(t, s, strings.Replace(server.URL, "://", "://me:pw@", 1)+"?tenant=ops")
-	three(s)
-	until(t, "Loki has them", func() bool { return f.Sent.Load() == 3 })
+	s := newTestStore(t, t.TempDir())
+	f := startForwarder(t, s, strings.Replace(server.URL, "://", "://me:pw@", 1)+"?tenant=ops")
+	addSampleLines(s)
+	waitUntil(t, "Loki has them", func() bool { return f.Sent.Load() == 3 })
 	mu.Lock()
 	defer mu.Unlock()
 	want := []string{
@@ -98,8 +98,8 @@ func TestLokiGetsLinesWithTheLabelsOfTheGuide(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("it got\n%s", strings.Join(got, "\n"))
 	}
-	if strings.Contains(f.Name, "pw") || f.Problem() != "" {
-		t.Errorf("it is called %s, with the problem %q", f.Name, f.Problem())
+	if strings.Contains(f.Name, "pw") || f.LastError() != "" {
+		t.Errorf("it is called %s, with the problem %q", f.Name, f.LastError())
 	}
 }
 
@@ -109,12 +109,12 @@ func TestWhatTheOtherSideRefusesIsCounted(t *testing.T) {
 		http.Error(w, "entry too far behind", http.StatusBadRequest)
 	}))
 	defer server.Close()
-	s := testStore(t, t.TempDir())
-	f := forward(t, s, server.URL)
-	three(s)
-	until(t, "they are lost", func() bool { return f.Lost.Load() == 3 })
-	if f.Problem() != "it answers 400: entry too far behind" {
-		t.Errorf("the problem is %q", f.Problem())
+	s := newTestStore(t, t.TempDir())
+	f := startForwarder(t, s, server.URL)
+	addSampleLines(s)
+	waitUntil(t, "they are lost", func() bool { return f.Lost.Load() == 3 })
+	if f.LastError() != "it answers 400: entry too far behind" {
+		t.Errorf("the problem is %q", f.LastError())
 	}
 }
 
@@ -136,9 +136,9 @@ func TestSyslogGetsMessages(t *testing.T) {
 	}
 	defer packets.Close()
 
-	s := testStore(t, t.TempDir())
-	forward(t, s, "syslog+tcp://"+l.Addr().String())
-	three(s)
+	s := newTestStore(t, t.TempDir())
+	startForwarder(t, s, "syslog+tcp://"+l.Addr().String())
+	addSampleLines(s)
 	c, err := l.Accept()
 	if err != nil {
 		t.Fatal(err)
@@ -156,9 +156,9 @@ func TestSyslogGetsMessages(t *testing.T) {
 		}
 	}
 
-	s = testStore(t, t.TempDir())
-	forward(t, s, "syslog+udp://"+packets.LocalAddr().String())
-	three(s)
+	s = newTestStore(t, t.TempDir())
+	startForwarder(t, s, "syslog+udp://"+packets.LocalAddr().String())
+	addSampleLines(s)
 	for _, message := range want {
 		text := make([]byte, 1000)
 		n, _, err := packets.ReadFrom(text)
@@ -168,25 +168,25 @@ func TestSyslogGetsMessages(t *testing.T) {
 	}
 }
 
-// A second manager, or whoever else takes logs of Talos, gets them as nodes send them.
-func TestLinesGoOnAsTheyCame(t *testing.T) {
+// A second manager, or any other receiver of Talos logs, gets lines in the nodes' own format.
+func TestLinesAreForwardedInTalosFormat(t *testing.T) {
 	t.Parallel()
-	second := testReceiver(testStore(t, t.TempDir()), Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}, Addresses: here})
-	second.Store.Now = late // or these lines were too old one day
-	tcp, udp := serve(t, second)
+	second := newTestReceiver(newTestStore(t, t.TempDir()), Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}, Addresses: loopback})
+	second.Store.Now = sampleTime // otherwise the sample lines would eventually be too old
+	tcp, udp := startReceiver(t, second)
 	for i, to := range []string{"tcp://" + tcp, "udp://" + udp} {
-		s := testStore(t, t.TempDir())
-		forward(t, s, to)
-		three(s)
-		came(t, second, int64(3*(i+1)))
+		s := newTestStore(t, t.TempDir())
+		startForwarder(t, s, to)
+		addSampleLines(s)
+		waitForLines(t, second, int64(3*(i+1)))
 	}
 	want := []string{`worker-1 kubelet warn a <b> {"err":"c"}`, `worker-1 kernel info link {"facility":"kern","priority":"info"}`, "worker-1  info two\tparts "}
-	if got := find(t, second.Store, Query{}); len(got) != 6 || !slices.Equal(slices.Compact(got), want) {
+	if got := searchTexts(t, second.Store, Query{}); len(got) != 6 || !slices.Equal(slices.Compact(got), want) {
 		t.Errorf("the other one has\n%q", got)
 	}
 }
 
-// Who takes lines starts anew between two of them, as for an update. The next line is not lost in the old connection.
+// The target restarts between two lines, as for an update. The second line must not be lost in the old connection.
 func TestLinesComeAfterTheOtherSideHasRestarted(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -194,13 +194,13 @@ func TestLinesComeAfterTheOtherSideHasRestarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s := testStore(t, t.TempDir())
-	f := forward(t, s, "tcp://"+l.Addr().String())
+	s := newTestStore(t, t.TempDir())
+	f := startForwarder(t, s, "tcp://"+l.Addr().String())
 	for i := range 3 {
 		text := fmt.Sprintf("line %d", i)
-		p := parser{oldest: s.MaxAge}
-		p.read([]byte(`{"msg":"`+text+`"}`), s.Now())
-		s.add("n", p.at.UnixNano(), p.at.UnixNano(), 1, p.add(nil))
+		p := parser{maxAge: s.MaxAge}
+		p.parse([]byte(`{"msg":"`+text+`"}`), s.Now())
+		s.add("n", p.at.UnixNano(), p.at.UnixNano(), 1, p.appendRecord(nil))
 		c, err := l.Accept()
 		if err != nil {
 			t.Fatal(err)
@@ -210,9 +210,9 @@ func TestLinesComeAfterTheOtherSideHasRestarted(t *testing.T) {
 			t.Errorf("after %d restarts it got %q, %v", i, got, err)
 		}
 		c.Close()
-		until(t, "the end of the connection to be heard", func() bool {
+		waitUntil(t, "the end of the connection to be heard", func() bool {
 			select {
-			case <-f.to.(*socket).closed:
+			case <-f.target.(*socketTarget).closed:
 				return true
 			default:
 				return false
@@ -224,17 +224,17 @@ func TestLinesComeAfterTheOtherSideHasRestarted(t *testing.T) {
 	}
 }
 
-// While nobody takes lines they wait, up to a limit; what is beyond is counted.
-func TestTheBufferHasAnEnd(t *testing.T) {
+// While the target is down, lines are buffered up to a limit. The overflow is counted.
+func TestTheForwardBufferIsBounded(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
+	s := newTestStore(t, t.TempDir())
 	_, f, err := s.Follow(t.Context(), Query{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	f.waiting.Store(mostWaiting - 2<<20) // what came before
-	line := append(time.Now().UTC().AppendFormat(nil, timeForm), " info a "+strings.Repeat("x", 1<<20)+"\n"...)
+	f.queuedBytes.Store(maxQueuedBytes - 2<<20) // simulate a backlog
+	line := append(time.Now().UTC().AppendFormat(nil, timeLayout), " info a "+strings.Repeat("x", 1<<20)+"\n"...)
 	for range 5 {
 		s.add("n", 1, 1, 1, line)
 	}
@@ -254,7 +254,7 @@ func TestTheBufferHasAnEnd(t *testing.T) {
 func TestWrongAddressesAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, to := range []string{"", "loki:3100", "ftp://a", "syslog+tcp://a", "http://"} {
-		if _, err := ForwardTo(to, nil, nil, nil); err == nil {
+		if _, err := NewForwarder(to, nil, nil, nil); err == nil {
 			t.Errorf("%q is taken", to)
 		}
 	}

@@ -1,12 +1,12 @@
-// Package logs receives what nodes log, keeps it on disk and finds it again.
+// Package logs receives the logs of nodes, stores them on disk and searches them.
 //
-//	nodes --TCP, UDP--> Receiver --whose is it?--> Store --each second--> DIR/NODE/*.zst
-//	                                                 |                         |
-//	                                              Follow                    Search
+//	nodes --TCP, UDP--> Receiver --identify node--> Store --each second--> DIR/NODE/*.zst
+//	                                                  |                        |
+//	                                                Follow                   Search
 //
-// A line is kept before anybody reads it: who reads slowly misses lines, and is told how many. Nothing here waits for a disk while it receives:
-// what does not fit into memory meanwhile is dropped and counted. It refuses lines of senders that are no nodes of ours, unless it is told to take
-// them.
+// Storing a line comes before delivering it: a slow follower misses lines and learns how many. Receiving never waits for the
+// disk: lines that do not fit into memory are dropped and counted. Lines from senders that are not our nodes are rejected,
+// unless Receiver.AllowFrom includes them.
 package logs
 
 import (
@@ -17,39 +17,38 @@ import (
 
 // Line is one line of a log.
 type Line struct {
-	At      time.Time // as the node says; when it came, if that cannot be
-	Node    string    // see Key
-	Service string    // kubelet, kernel, ext-tailscale; "" if it does not say
-	Level   string    // debug, info, warn, error, and worse ones; "" if it does not say
+	At      time.Time // the node's timestamp, or the arrival time if that is implausible
+	Node    string    // see NodeKey
+	Service string    // kubelet, kernel, ext-tailscale; "" if unknown
+	Level   string    // debug, info, warn, error or above; "" if unknown
 	Text    string
-	Fields  string // an object of JSON with what else it said, "" for nothing
+	Fields  string // remaining fields as a JSON object, or ""
 }
 
-// ID names a line for ever. In their order lines are as old as they say; the lines of one moment are in the order of their nodes.
-func (l *Line) ID() string { return l.At.UTC().Format(timeForm) + idMark + l.Node }
+// ID returns a stable identifier of the line. IDs sort by time, then by node.
+func (l *Line) ID() string { return l.At.UTC().Format(timeLayout) + idSeparator + l.Node }
 
-const idMark = "~"
+const idSeparator = "~"
 
-// A line is kept as "TIME LEVEL SERVICE TEXT", a tab and the fields, so that zstdcat and grep can read it, too. A text of several lines has
-// vertical tabs between them.
+// A line is stored as "TIME LEVEL SERVICE TEXT", a tab and the fields, so that zstdcat and grep can read it. Newlines in the
+// text become vertical tabs.
 const (
-	timeForm  = "2006-01-02T15:04:05.000000000Z" // as long for every time, so that texts compare as times do
-	noWord    = "-"
-	lineBreak = '\v'
+	timeLayout     = "2006-01-02T15:04:05.000000000Z" // fixed width, so that strings sort like times
+	emptyColumn    = "-"
+	escapedNewline = '\v'
 )
 
-// record are the parts of a kept line, without copies.
+// record holds the parts of a stored line without copying them.
 type record struct {
 	at, level, service, rest []byte // rest is the text and the fields
 }
 
-// cutRecord finds the parts of a kept line; ok is false for what is none.
-func cutRecord(line []byte) (r record, ok bool) {
-	if len(line) <= len(timeForm) {
+func parseRecord(line []byte) (r record, ok bool) {
+	if len(line) <= len(timeLayout) {
 		return r, false
 	}
 	var rest []byte
-	r.at, rest = line[:len(timeForm)], line[len(timeForm)+1:]
+	r.at, rest = line[:len(timeLayout)], line[len(timeLayout)+1:]
 	r.level, rest, ok = bytes.Cut(rest, space)
 	if !ok {
 		return r, false
@@ -59,33 +58,33 @@ func cutRecord(line []byte) (r record, ok bool) {
 }
 
 var (
-	space      = []byte(" ")
-	fieldsMark = []byte("\t{")
+	space           = []byte(" ")
+	fieldsSeparator = []byte("\t{")
 )
 
-// line copies the parts.
-func (r record) line(node string) Line {
-	l := Line{Node: node, Level: word(r.level), Service: word(r.service)}
-	l.At, _ = time.Parse(timeForm, string(r.at))
+// toLine copies the record into a Line.
+func (r record) toLine(node string) Line {
+	l := Line{Node: node, Level: parseColumn(r.level), Service: parseColumn(r.service)}
+	l.At, _ = time.Parse(timeLayout, string(r.at))
 	text := r.rest
-	if i := bytes.LastIndex(text, fieldsMark); i >= 0 {
+	if i := bytes.LastIndex(text, fieldsSeparator); i >= 0 {
 		text, l.Fields = text[:i], string(text[i+1:])
 	}
 	if l.Fields == "{}" {
 		l.Fields = ""
 	}
 	if bytes.IndexByte(text, '\x1b') >= 0 {
-		text = colours.ReplaceAll(text, nil)
+		text = colorEscapes.ReplaceAll(text, nil)
 	}
-	l.Text = string(bytes.ReplaceAll(text, []byte{lineBreak}, []byte{'\n'}))
+	l.Text = string(bytes.ReplaceAll(text, []byte{escapedNewline}, []byte{'\n'}))
 	return l
 }
 
-// colours are the escape sequences with which Talos' controllers colour their levels.
-var colours = regexp.MustCompile("\x1b\\[[0-9;]*m")
+// colorEscapes matches the ANSI sequences that Talos' controllers put around their levels.
+var colorEscapes = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-func word(text []byte) string {
-	if string(text) == noWord {
+func parseColumn(text []byte) string {
+	if string(text) == emptyColumn {
 		return ""
 	}
 	return string(text)

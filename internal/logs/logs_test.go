@@ -17,9 +17,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-var here = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
+var loopback = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 
-func testStore(t testing.TB, dir string) *Store {
+func newTestStore(t testing.TB, dir string) *Store {
 	t.Helper()
 	s := &Store{Dir: dir, MaxBytes: 10e9, MaxAge: 24 * time.Hour, Log: slog.New(slog.DiscardHandler), Now: time.Now}
 	if err := s.Open(); err != nil {
@@ -28,12 +28,12 @@ func testStore(t testing.TB, dir string) *Store {
 	return s
 }
 
-func testReceiver(s *Store, nodes ...Node) *Receiver {
-	return &Receiver{Store: s, Log: s.Log, Nodes: func(context.Context) ([]Node, error) { return nodes, nil }}
+func newTestReceiver(s *Store, nodes ...Node) *Receiver {
+	return &Receiver{Store: s, Log: s.Log, ListNodes: func(context.Context) ([]Node, error) { return nodes, nil }}
 }
 
-// serve runs a receiver until the test ends, and gives its address for TCP and UDP.
-func serve(t *testing.T, r *Receiver) (tcp, udp string) {
+// startReceiver runs r until the test ends and returns its TCP and UDP addresses.
+func startReceiver(t *testing.T, r *Receiver) (tcp, udp string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -64,24 +64,24 @@ func send(t *testing.T, network, to string, texts ...string) {
 	}
 }
 
-func came(t *testing.T, r *Receiver, lines int64) {
+func waitForLines(t *testing.T, r *Receiver, lines int64) {
 	t.Helper()
-	until(t, "the lines", func() bool {
-		_, refused := r.Strangers()
-		return r.Store.Kept.Load()+refused >= lines
+	waitUntil(t, "the lines", func() bool {
+		_, refused := r.RejectedSenders()
+		return r.Store.Stored.Load()+refused >= lines
 	})
 }
 
-func until(t *testing.T, what string, is func() bool) {
+func waitUntil(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := wait.Until(ctx, what, 5*time.Millisecond, func(context.Context) (bool, error) { return is(), nil }); err != nil {
+	if err := wait.Until(ctx, what, 5*time.Millisecond, func(context.Context) (bool, error) { return cond(), nil }); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func find(t *testing.T, s *Store, q Query) (texts []string) {
+func searchTexts(t *testing.T, s *Store, q Query) (texts []string) {
 	t.Helper()
 	q.Limit = max(q.Limit, 1000)
 	f, err := s.Search(t.Context(), q)
@@ -89,7 +89,7 @@ func find(t *testing.T, s *Store, q Query) (texts []string) {
 		t.Fatal(err)
 	}
 	for _, l := range f.Lines {
-		_, name := Named(l.Node)
+		_, name := SplitNodeKey(l.Node)
 		texts = append(texts, fmt.Sprintf("%s %s %s %s %s", name, l.Service, l.Level, l.Text, l.Fields))
 	}
 	return texts
@@ -97,9 +97,9 @@ func find(t *testing.T, s *Store, q Query) (texts []string) {
 
 func TestEachLineIsKeptForItsNode(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
-	r := testReceiver(s, Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}, Addresses: here})
-	tcp, udp := serve(t, r)
+	s := newTestStore(t, t.TempDir())
+	r := newTestReceiver(s, Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}, Addresses: loopback})
+	tcp, udp := startReceiver(t, r)
 	at := time.Now().Add(-time.Minute).UTC()
 	stamp := func(i int) string { return at.Add(time.Duration(i) * time.Second).Format(time.RFC3339Nano) }
 	long := strings.Repeat("x", 100_000)
@@ -107,56 +107,56 @@ func TestEachLineIsKeptForItsNode(t *testing.T) {
 		`{"msg":"a <b> \"c\"","node":"worker-1","talos-level":"info","talos-service":"kubelet","talos-time":"`+stamp(1)+`","err":"x \u0026 y"}`+"\n",
 		`{"clock":6252819,"facility":"user","msg":"[talos] task\n","priority":"warning","seq":711,"talos-level":"warn","talos-time":"`+stamp(2)+`"}`+"\n",
 		`{"msg":"`+long, `","talos-service":"etcd","talos-level":"info","talos-time":"`+stamp(3)+`"}`+"\nno JSON\n", `{"msg":"hal`)
-	came(t, r, 5)
+	waitForLines(t, r, 5)
 	send(t, "udp", udp, `{"msg":"by packet","talos-service":"cri","talos-level":"error","talos-time":"`+stamp(4)+`"}`)
-	came(t, r, 6)
+	waitForLines(t, r, 6)
 
 	want := []string{
 		`worker-1 kubelet info a <b> "c" {"err":"x & y"}`, `worker-1 kernel warn [talos] task {"facility":"user","priority":"warning"}`,
 		"worker-1 etcd info " + long + " ", "worker-1 cri error by packet ", "worker-1   no JSON ", `worker-1   {"msg":"hal `,
 	}
-	if got := find(t, s, Query{}); !slices.Equal(got, want) {
+	if got := searchTexts(t, s, Query{}); !slices.Equal(got, want) {
 		t.Errorf("there are\n%.300q", got)
 	}
 	s.flush()
-	if got := find(t, s, Query{}); !slices.Equal(got, want) {
+	if got := searchTexts(t, s, Query{}); !slices.Equal(got, want) {
 		t.Errorf("on disk there are\n%.300q", got)
 	}
-	if _, ok := r.Drops(); !ok {
+	if _, ok := r.DroppedPackets(); !ok {
 		t.Error("nobody says how many packets the kernel has dropped")
 	}
 }
 
-func TestStrangersAreRefusedAndCounted(t *testing.T) {
+func TestUnknownSendersAreRejectedAndCounted(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
-	r := testReceiver(s, Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/32")}})
-	tcp, _ := serve(t, r)
+	s := newTestStore(t, t.TempDir())
+	r := newTestReceiver(s, Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}, Addresses: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/32")}})
+	tcp, _ := startReceiver(t, r)
 	send(t, "tcp", tcp, `{"msg":"a","node":"worker-1"}`+"\n", `{"msg":"b"}`+"\n")
-	came(t, r, 2)
-	if all, lines := r.Strangers(); lines != 2 || len(all) != 1 || all[0].From != here[0].Addr() || s.Kept.Load() != 0 {
-		t.Errorf("%d lines are kept; refused are %+v", s.Kept.Load(), all)
+	waitForLines(t, r, 2)
+	if all, lines := r.RejectedSenders(); lines != 2 || len(all) != 1 || all[0].From != loopback[0].Addr() || s.Stored.Load() != 0 {
+		t.Errorf("%d lines are kept; refused are %+v", s.Stored.Load(), all)
 	}
 
-	open := testReceiver(s, Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}})
-	open.From = here
-	tcp, _ = serve(t, open)
+	open := newTestReceiver(s, Node{ID: "d0f3k2a0000000000000", Name: "worker-1", Names: []string{"worker-1"}})
+	open.AllowFrom = loopback
+	tcp, _ = startReceiver(t, open)
 	send(t, "tcp", tcp, `{"msg":"a","node":"worker-1"}`+"\n", `{"msg":"b"}`+"\n")
-	came(t, open, 2)
-	if got := find(t, s, Query{}); !slices.Equal(got, []string{"worker-1   a ", "127.0.0.1   b "}) {
+	waitForLines(t, open, 2)
+	if got := searchTexts(t, s, Query{}); !slices.Equal(got, []string{"worker-1   a ", "127.0.0.1   b "}) {
 		t.Errorf("with the setting there are %q", got)
 	}
 }
 
-// A node writes into the logs of its own cluster only.
+// A node can only write into the logs of its own cluster.
 func TestNamesCountWithinACluster(t *testing.T) {
 	t.Parallel()
 	at := func(ip string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(ip + "/32")} }
-	k := knownOf([]Node{
+	k := newNodeIndex([]Node{
 		{ID: "1", Name: "a", Cluster: "x", Names: []string{"worker-1"}, Addresses: at("10.0.0.1")},
 		{ID: "2", Name: "b", Cluster: "x", Names: []string{"worker-2"}, Addresses: at("10.0.0.2")},
 		{ID: "3", Name: "c", Cluster: "y", Names: []string{"worker-1"}, Addresses: at("10.0.0.3")},
-		{ID: "4", Name: "d", Cluster: "y", Names: []string{"worker-4"}, Addresses: at("10.0.0.1")}, // the same private address elsewhere
+		{ID: "4", Name: "d", Cluster: "y", Names: []string{"worker-4"}, Addresses: at("10.0.0.1")}, // the same private address in another cluster
 	})
 	for _, c := range []struct{ from, name, want string }{
 		{"10.0.0.2", "", "b/2"},
@@ -168,16 +168,16 @@ func TestNamesCountWithinACluster(t *testing.T) {
 		{"10.0.0.9", "worker-2", ""},
 		{"10.0.0.1", "c/3", "c_3"},
 	} {
-		if got, _ := k.whose(netip.MustParseAddr(c.from), c.name, false); got != c.want {
+		if got, _ := k.identify(netip.MustParseAddr(c.from), c.name, false); got != c.want {
 			t.Errorf("%s that says %q is %q, want %q", c.from, c.name, got, c.want)
 		}
 	}
 }
 
-// Whoever waits for a connection is told that it ends, however the goroutines take turns.
+// The accept loop must end however the goroutines are scheduled.
 func TestAReceiverAlwaysEnds(t *testing.T) {
 	t.Parallel()
-	r := testReceiver(testStore(t, t.TempDir()))
+	r := newTestReceiver(newTestStore(t, t.TempDir()))
 	for range 2000 {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -191,14 +191,14 @@ func TestAReceiverAlwaysEnds(t *testing.T) {
 	}
 }
 
-// fill keeps lines of some nodes, a second apart, and writes them to the disk every so many.
-func fill(s *Store, begin time.Time, lines, each int) {
-	p := parser{oldest: s.MaxAge}
+// fillStore adds lines for two nodes, one second apart, and flushes after every flushAfter lines.
+func fillStore(s *Store, begin time.Time, lines, flushAfter int) {
+	p := parser{maxAge: s.MaxAge}
 	for i := range lines {
 		at := begin.Add(time.Duration(i) * time.Second)
-		p.read(fmt.Appendf(nil, `{"msg":"line %d","talos-level":%q,"talos-service":"s%d","talos-time":%q}`, i, Levels[i%4], i%3, at.UTC().Format(time.RFC3339Nano)), s.Now())
-		s.add(fmt.Sprintf("n%d", i%2), at.UnixNano(), at.UnixNano(), 1, p.add(nil))
-		if i%each == each-1 {
+		p.parse(fmt.Appendf(nil, `{"msg":"line %d","talos-level":%q,"talos-service":"s%d","talos-time":%q}`, i, Levels[i%4], i%3, at.UTC().Format(time.RFC3339Nano)), s.Now())
+		s.add(fmt.Sprintf("n%d", i%2), at.UnixNano(), at.UnixNano(), 1, p.appendRecord(nil))
+		if i%flushAfter == flushAfter-1 {
 			s.flush()
 		}
 	}
@@ -206,9 +206,9 @@ func fill(s *Store, begin time.Time, lines, each int) {
 
 func TestLinesAreFoundInTheirOrder(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
+	s := newTestStore(t, t.TempDir())
 	begin := time.Now().Add(-time.Hour).Truncate(time.Second)
-	fill(s, begin, 1000, 30)
+	fillStore(s, begin, 1000, 30)
 	numbers := func(q Query) (all []int, ids []string) {
 		t.Helper()
 		f, err := s.Search(t.Context(), q)
@@ -255,18 +255,18 @@ func TestLinesAreFoundInTheirOrder(t *testing.T) {
 		}
 	}
 	for _, f := range []Filter{{Level: "loud"}, {Regexp: "("}, {Regexp: "a", Text: "b"}} {
-		if f.Check() == nil {
+		if f.Validate() == nil {
 			t.Errorf("%+v is taken", f)
 		}
 	}
 }
 
-// Whatever the last write left, all before it is there after a new start, and more is added.
-func TestLogsOutliveASuddenEnd(t *testing.T) {
+// However the last write was cut off, earlier lines survive a restart and new ones can be added.
+func TestLogsSurviveACrash(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	s := testStore(t, dir)
-	fill(s, time.Now().Add(-time.Hour), 40, 10)
+	s := newTestStore(t, dir)
+	fillStore(s, time.Now().Add(-time.Hour), 40, 10)
 	files, err := filepath.Glob(filepath.Join(dir, "n0", "*"+openSuffix))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("there are %v, %v", files, err)
@@ -279,8 +279,8 @@ func TestLogsOutliveASuddenEnd(t *testing.T) {
 		if err := os.WriteFile(files[0], text[:len(text)-cut], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		again := testStore(t, dir)
-		if got := find(t, again, Query{Filter: Filter{Nodes: []string{"n0"}}}); len(got) != 15 {
+		again := newTestStore(t, dir)
+		if got := searchTexts(t, again, Query{Filter: Filter{Nodes: []string{"n0"}}}); len(got) != 15 {
 			t.Fatalf("without the last %d bytes there are %d lines", cut, len(got))
 		}
 		all, err := filepath.Glob(filepath.Join(dir, "n0", "*"))
@@ -295,76 +295,76 @@ func TestLogsOutliveASuddenEnd(t *testing.T) {
 
 func TestOldAndTooManyLinesGo(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
+	s := newTestStore(t, t.TempDir())
 	now := time.Now()
 	s.Now = func() time.Time { return now }
 	for range 3 {
-		fill(s, now.Add(-time.Minute), 60, 60)
-		now = now.Add(fileAge + time.Hour)
-		fill(s, now.Add(-time.Minute), 2, 2) // the files are full by age
+		fillStore(s, now.Add(-time.Minute), 60, 60)
+		now = now.Add(maxFileAge + time.Hour)
+		fillStore(s, now.Add(-time.Minute), 2, 2) // the files reach their maximum age
 	}
-	if got := len(find(t, s, Query{})); got != 186 {
+	if got := len(searchTexts(t, s, Query{})); got != 186 {
 		t.Fatalf("there are %d lines", got)
 	}
-	s.MaxAge = fileAge + 2*time.Hour
+	s.MaxAge = maxFileAge + 2*time.Hour
 	s.trim()
-	if got := len(find(t, s, Query{})); got != 124 {
+	if got := len(searchTexts(t, s, Query{})); got != 124 {
 		t.Errorf("after a day there are %d lines", got)
 	}
 	s.MaxBytes = 1
 	s.trim()
-	if got := len(find(t, s, Query{})); got != 0 {
+	if got := len(searchTexts(t, s, Query{})); got != 0 {
 		t.Errorf("without room there are %d lines", got)
 	}
 }
 
-// Pieces of a quiet node are put together; who reads meanwhile sees each line once.
-func TestSmallPiecesBecomeOne(t *testing.T) {
+// A quiet node's chunks are compacted. A concurrent search sees each line once.
+func TestSmallChunksAreCompacted(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
-	fill(s, time.Now().Add(-time.Hour), 2*mostPieces+20, 2)
-	for _, n := range s.all() {
-		if f := n.files[0]; len(n.files) != 1 || f.pieces > 20 || f.lines != mostPieces+10 {
-			t.Errorf("%s has %d files, the first of %d pieces and %d lines", n.key, len(n.files), f.pieces, f.lines)
+	s := newTestStore(t, t.TempDir())
+	fillStore(s, time.Now().Add(-time.Hour), 2*maxFileChunks+20, 2)
+	for _, n := range s.allNodes() {
+		if f := n.files[0]; len(n.files) != 1 || f.chunks > 20 || f.lines != maxFileChunks+10 {
+			t.Errorf("%s has %d files, the first of %d pieces and %d lines", n.key, len(n.files), f.chunks, f.lines)
 		}
 	}
-	if f, err := s.Search(t.Context(), Query{Limit: 5000}); err != nil || len(f.Lines) != 2*mostPieces+20 || f.More {
+	if f, err := s.Search(t.Context(), Query{Limit: 5000}); err != nil || len(f.Lines) != 2*maxFileChunks+20 || f.More {
 		t.Errorf("there are %d lines, %v", len(f.Lines), err)
 	}
 }
 
-// A disk that takes nothing costs lines, which are counted, and nothing else.
+// If the disk accepts no writes, lines are lost and counted, but nothing else fails.
 func TestAFullDiskCostsLinesOnly(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "logs")
-	s := testStore(t, dir)
+	s := newTestStore(t, dir)
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(dir, nil, 0o600); err != nil { // no folder can be made there
+	if err := os.WriteFile(dir, nil, 0o600); err != nil { // blocks creating the directory
 		t.Fatal(err)
 	}
-	fill(s, time.Now().Add(-time.Hour), 10, 10)
-	if s.Lost.Load() != 10 || s.Kept.Load() != 0 || *s.lostWhy.Load() == "" {
-		t.Errorf("%d lines are kept, %d lost", s.Kept.Load(), s.Lost.Load())
+	fillStore(s, time.Now().Add(-time.Hour), 10, 10)
+	if s.Lost.Load() != 10 || s.Stored.Load() != 0 || *s.lostReason.Load() == "" {
+		t.Errorf("%d lines are kept, %d lost", s.Stored.Load(), s.Lost.Load())
 	}
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	fill(s, time.Now().Add(-time.Hour), 10, 10)
-	if got := len(find(t, s, Query{})); got != 10 {
+	fillStore(s, time.Now().Add(-time.Hour), 10, 10)
+	if got := len(searchTexts(t, s, Query{})); got != 10 {
 		t.Errorf("with room again there are %d lines", got)
 	}
 }
 
 func TestFollowersGetEachLineOnce(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
+	s := newTestStore(t, t.TempDir())
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	running.Go(func() { fill(s, time.Now().Add(-time.Hour), 3000, 100) })
+	running.Go(func() { fillStore(s, time.Now().Add(-time.Hour), 3000, 100) })
 	found, f, err := s.Follow(ctx, Query{Limit: 5000, Filter: Filter{Nodes: []string{"n1"}}})
 	if err != nil {
 		t.Fatal(err)
@@ -385,15 +385,15 @@ func TestFollowersGetEachLineOnce(t *testing.T) {
 	}
 }
 
-// Long lines do not fill the memory of who looks for them: an answer ends before.
-func TestAnAnswerHasAnEnd(t *testing.T) {
+// Results are cut off by size, so long lines cannot exhaust memory.
+func TestASearchResultIsBounded(t *testing.T) {
 	t.Parallel()
-	s := testStore(t, t.TempDir())
+	s := newTestStore(t, t.TempDir())
 	begin := time.Now().Add(-time.Hour)
 	const lines = 40
 	for i := range lines {
 		at := begin.Add(time.Duration(i) * time.Second)
-		s.add("n", at.UnixNano(), at.UnixNano(), 1, append(at.UTC().AppendFormat(nil, timeForm), " info a "+strings.Repeat("x", 1<<20)+"\n"...))
+		s.add("n", at.UnixNano(), at.UnixNano(), 1, append(at.UTC().AppendFormat(nil, timeLayout), " info a "+strings.Repeat("x", 1<<20)+"\n"...))
 		s.flush()
 	}
 	f, err := s.Search(t.Context(), Query{Limit: lines})

@@ -12,10 +12,10 @@ import (
 	"strings"
 )
 
-// loki is Grafana Loki: https://grafana.com/docs/loki/latest/reference/loki-http-api/#ingest-logs
+// loki sends lines to Grafana Loki: https://grafana.com/docs/loki/latest/reference/loki-http-api/#ingest-logs
 type loki struct {
 	url    string
-	tenant string // "": none
+	tenant string // optional
 	user   *url.Userinfo
 	client *http.Client
 }
@@ -33,18 +33,18 @@ func newLoki(u *url.URL, client *http.Client) *loki {
 	return l
 }
 
-// lokiStream are lines with the same labels.
+// lokiStream holds lines with the same labels.
 type lokiStream struct {
 	Labels map[string]string `json:"stream"`
 	Values [][2]string       `json:"values"` // time in ns, line
 }
 
-// streams sorts lines by their labels: those that Talos' guide has, hostname with service or facility.
-func streams(lines []Line) (all []*lokiStream) {
+// groupIntoStreams groups lines by the labels that Talos' guide uses: hostname, and service or facility.
+func groupIntoStreams(lines []Line) (all []*lokiStream) {
 	known := map[[3]string]*lokiStream{}
 	for _, l := range lines {
-		fields := fieldsOf(l)
-		_, host := Named(l.Node)
+		fields := talosFields(l)
+		_, host := SplitNodeKey(l.Node)
 		facility, _ := fields["facility"].(string)
 		key := [3]string{host, "service", l.Service}
 		if l.Service == "kernel" && facility != "" {
@@ -59,7 +59,7 @@ func streams(lines []Line) (all []*lokiStream) {
 			known[key] = s
 			all = append(all, s)
 		}
-		s.Values = append(s.Values, [2]string{strconv.FormatInt(l.At.UnixNano(), 10), plainJSON(fields)})
+		s.Values = append(s.Values, [2]string{strconv.FormatInt(l.At.UnixNano(), 10), marshalUnescaped(fields)})
 	}
 	return all
 }
@@ -67,7 +67,7 @@ func streams(lines []Line) (all []*lokiStream) {
 func (l *loki) send(ctx context.Context, lines []Line) error {
 	var body bytes.Buffer
 	zipped := gzip.NewWriter(&body)
-	if err := json.NewEncoder(zipped).Encode(map[string]any{"streams": streams(lines)}); err != nil {
+	if err := json.NewEncoder(zipped).Encode(map[string]any{"streams": groupIntoStreams(lines)}); err != nil {
 		return err
 	}
 	if err := zipped.Close(); err != nil {
@@ -96,5 +96,5 @@ func (l *loki) send(ctx context.Context, lines []Line) error {
 	if answer.StatusCode < 300 {
 		return nil
 	}
-	return unexpected(answer.StatusCode, bytes.TrimSpace(text))
+	return statusError(answer.StatusCode, bytes.TrimSpace(text))
 }

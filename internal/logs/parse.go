@@ -7,46 +7,46 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 )
 
-// parser makes kept lines of what nodes send: an object of JSON with msg, talos-time, talos-level, talos-service or the kernel's facility, the tags
-// that the machine config adds, and whatever else the service has in its log (talos: internal/app/machined/pkg/runtime/logging). Anything else is
-// kept as the text that it is. One is for one connection.
+// parser converts what nodes send into stored lines. Talos sends a JSON object with msg, talos-time, talos-level, talos-service
+// or the kernel's facility, the tags from the machine config, and the service's own fields (talos:
+// internal/app/machined/pkg/runtime/logging). Any other input is stored as plain text. Each connection needs its own parser.
 type parser struct {
-	oldest time.Duration // a time before that is no time of a node
-	in     bytes.Buffer
-	json   jsontext.Decoder
-	last   time.Time // of the line before
+	maxAge   time.Duration // older timestamps are implausible
+	in       bytes.Buffer
+	json     jsontext.Decoder
+	previous time.Time // time of the previous line
 
-	// of the line that was read last
-	at                        time.Time
-	name                      []byte // the tag node
-	level, service            []byte
-	text, scratch, fields, is []byte
-	kernel                    bool
+	// The remaining fields describe the line that was parsed last.
+	at                               time.Time
+	name                             []byte // value of the tag "node"
+	level, service                   []byte
+	text, scratch, fields, fieldName []byte
+	kernel                           bool
 }
 
-const ahead = time.Minute // that clocks of nodes may be
+const maxClockSkew = time.Minute // how far a node's clock may be ahead
 
-// read takes a line apart. What it finds is good until the next one.
-func (p *parser) read(line []byte, now time.Time) {
+// parse parses a line. The results are valid until the next call.
+func (p *parser) parse(line []byte, now time.Time) {
 	p.at, p.kernel = time.Time{}, false
 	p.name, p.level, p.service, p.text, p.fields = p.name[:0], p.level[:0], p.service[:0], p.text[:0], p.fields[:0]
-	if !p.object(line) {
+	if !p.parseObject(line) {
 		p.name, p.level, p.service, p.fields = p.name[:0], p.level[:0], p.service[:0], p.fields[:0]
 		p.at, p.kernel = time.Time{}, false
 		p.text = append(p.text[:0], line...)
 	}
-	if p.at.After(now.Add(ahead)) || now.Sub(p.at) > p.oldest {
+	if p.at.After(now.Add(maxClockSkew)) || now.Sub(p.at) > p.maxAge {
 		p.at = now
 	}
-	// Lines of one moment stay in their order, and each has a time of its own.
-	if back := p.last.Sub(p.at); back >= 0 && back < time.Millisecond {
-		p.at = p.last.Add(1)
+	// Give lines with the same timestamp distinct times, in arrival order.
+	if back := p.previous.Sub(p.at); back >= 0 && back < time.Millisecond {
+		p.at = p.previous.Add(1)
 	}
-	p.last = p.at
+	p.previous = p.at
 }
 
-// object reads an object with a message; false if the line is none.
-func (p *parser) object(line []byte) bool {
+// parseObject parses line as a JSON object with a message, and reports whether it is one.
+func (p *parser) parseObject(line []byte) bool {
 	if len(line) == 0 || line[0] != '{' {
 		return false
 	}
@@ -55,29 +55,29 @@ func (p *parser) object(line []byte) bool {
 	if _, err := p.json.ReadToken(); err != nil {
 		return false
 	}
-	said := false
+	hasMessage := false
 	for p.json.PeekKind() == '"' {
 		name, err := p.json.ReadValue()
 		if err != nil {
 			return false
 		}
-		p.is = append(p.is[:0], name...) // the next value overwrites it
+		p.fieldName = append(p.fieldName[:0], name...) // the next read overwrites name
 		value, err := p.json.ReadValue()
 		if err != nil {
 			return false
 		}
-		said = p.field(value) || said
+		hasMessage = p.parseField(value) || hasMessage
 	}
 	if end, err := p.json.ReadToken(); err != nil || end.Kind() != '}' {
 		return false
 	}
-	return said && len(bytes.TrimSpace(p.json.UnreadBuffer())) == 0
+	return hasMessage && len(bytes.TrimSpace(p.json.UnreadBuffer())) == 0
 }
 
-// field takes one field, whose quoted name is p.is; it says whether that is the message.
-func (p *parser) field(value jsontext.Value) (message bool) {
+// parseField stores the value of the field whose quoted name is in p.fieldName.
+func (p *parser) parseField(value jsontext.Value) (isMessage bool) {
 	if value.Kind() == '"' {
-		switch string(p.is) {
+		switch string(p.fieldName) {
 		case `"msg"`:
 			p.text, _ = jsontext.AppendUnquote(p.text[:0], value)
 			return true
@@ -98,13 +98,13 @@ func (p *parser) field(value jsontext.Value) (message bool) {
 			p.kernel = true
 		}
 	}
-	switch string(p.is) {
-	case `"clock"`, `"seq"`: // of the kernel: the time says the same
+	switch string(p.fieldName) {
+	case `"clock"`, `"seq"`: // kernel fields that duplicate the timestamp
 		return false
 	}
 
-	p.fields = append(append(append(p.fields, ','), p.is...), ':')
-	if bytes.ContainsAny(value, "\\\t\r\n") { // Go writes < and & as \u003c and \u0026, which nobody finds
+	p.fields = append(append(append(p.fields, ','), p.fieldName...), ':')
+	if bytes.ContainsAny(value, "\\\t\r\n") { // Go escapes < and & as \u003c and \u0026, which a search would miss
 		if plain, err := jsontext.AppendFormat(p.fields, value, jsontext.AllowInvalidUTF8(true), jsontext.AllowDuplicateNames(true), jsontext.EscapeForHTML(false)); err == nil {
 			p.fields = plain
 			return false
@@ -114,9 +114,9 @@ func (p *parser) field(value jsontext.Value) (message bool) {
 	return false
 }
 
-// add appends the line as it is kept.
-func (p *parser) add(out []byte) []byte {
-	out = p.at.UTC().AppendFormat(out, timeForm)
+// appendRecord appends the parsed line to out in the stored format.
+func (p *parser) appendRecord(out []byte) []byte {
+	out = p.at.UTC().AppendFormat(out, timeLayout)
 	service := p.service
 	if p.kernel && len(service) == 0 {
 		service = []byte("kernel")
@@ -124,7 +124,7 @@ func (p *parser) add(out []byte) []byte {
 	for _, w := range [][]byte{p.level, service} {
 		out = append(out, ' ')
 		if len(w) == 0 {
-			out = append(out, noWord...)
+			out = append(out, emptyColumn...)
 		}
 		for _, b := range w {
 			if b <= ' ' {
@@ -140,14 +140,14 @@ func (p *parser) add(out []byte) []byte {
 	out = append(out, text...)
 	for i := start; i < len(out); i++ {
 		if out[i] == '\n' {
-			out[i] = lineBreak
+			out[i] = escapedNewline
 		}
 	}
 	switch {
 	case len(p.fields) > 0:
-		out = append(append(append(out, fieldsMark...), p.fields[1:]...), '}')
-	case bytes.Contains(text, fieldsMark): // would be taken for them
-		out = append(append(out, fieldsMark...), '}')
+		out = append(append(append(out, fieldsSeparator...), p.fields[1:]...), '}')
+	case bytes.Contains(text, fieldsSeparator): // the text would be mistaken for fields
+		out = append(append(out, fieldsSeparator...), '}')
 	}
 	return append(out, '\n')
 }

@@ -14,51 +14,51 @@ import (
 	"time"
 )
 
-// Receiver takes lines from nodes: over TCP each with a line break at its end, over UDP each in a packet.
+// Receiver accepts log lines from nodes: newline-terminated over TCP, one per packet over UDP.
 type Receiver struct {
-	Store *Store
-	Nodes func(context.Context) ([]Node, error)
-	From  []netip.Prefix // whose lines are taken, too
-	Log   *slog.Logger
-	To    *Forward // nil: lines are not passed on
+	Store     *Store
+	ListNodes func(context.Context) ([]Node, error)
+	AllowFrom []netip.Prefix // accepted in addition to the nodes' addresses
+	Log       *slog.Logger
+	Forwarder *Forwarder // nil without forwarding
 
-	Came        atomic.Int64 // lines, also those that were refused
+	Received    atomic.Int64 // lines, including rejected ones
 	Connections atomic.Int64
-	nodes       atomic.Pointer[known]
-	readAt      atomic.Int64
-	reading     sync.Mutex
-	strangers   strangers
+	nodes       atomic.Pointer[nodeIndex]
+	refreshedAt atomic.Int64
+	refreshMu   sync.Mutex
+	rejected    rejectedSenders
 	packets     *net.UDPConn
 }
 
 const (
-	readEvery   = 30 * time.Second // the records of servers
-	readAgain   = time.Second      // for somebody unknown
-	together    = 50 * time.Millisecond
-	roomAtFirst = 16 << 10
-	longest     = 1 << 20 // bytes of a line; what is beyond is a line of its own
-	mostSenders = 10_000  // over UDP that are remembered
+	nodeRefreshInterval    = 30 * time.Second
+	minNodeRefreshInterval = time.Second // when a sender is unknown
+	readBatchDelay         = 50 * time.Millisecond
+	initialBufferSize      = 16 << 10
+	maxLineSize            = 1 << 20 // longer lines are split
+	maxUDPSenders          = 10_000  // that are tracked at once
 )
 
-// Serve takes lines until ctx ends. Either may be nil.
+// Serve receives lines until ctx is done. Either l or packets may be nil.
 func (r *Receiver) Serve(ctx context.Context, l net.Listener, packets *net.UDPConn) error {
-	r.nodes.Store(knownOf(nil))
-	r.readNodes(ctx)
+	r.nodes.Store(newNodeIndex(nil))
+	r.refreshNodes(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	running.Go(func() { r.keepNodes(ctx) })
+	running.Go(func() { r.refreshNodesLoop(ctx) })
 	errs := make(chan error, 2)
 	if packets != nil {
 		r.packets = packets
 		_ = packets.SetReadBuffer(8 << 20) // the system may allow less
 		defer packets.Close()
-		running.Go(func() { errs <- r.datagrams(ctx, packets) })
+		running.Go(func() { errs <- r.serveUDP(ctx, packets) })
 	}
 	if l != nil {
 		defer l.Close()
-		running.Go(func() { errs <- r.accept(ctx, l) })
+		running.Go(func() { errs <- r.serveTCP(ctx, l) })
 	}
 	select {
 	case err := <-errs:
@@ -68,44 +68,44 @@ func (r *Receiver) Serve(ctx context.Context, l net.Listener, packets *net.UDPCo
 	}
 }
 
-func (r *Receiver) keepNodes(ctx context.Context) {
-	tick := time.NewTicker(readEvery)
+func (r *Receiver) refreshNodesLoop(ctx context.Context) {
+	tick := time.NewTicker(nodeRefreshInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			r.readNodes(ctx)
+			r.refreshNodes(ctx)
 		}
 	}
 }
 
-func (r *Receiver) readNodes(ctx context.Context) {
-	r.reading.Lock()
-	defer r.reading.Unlock()
-	all, err := r.Nodes(ctx)
-	r.readAt.Store(time.Now().UnixNano())
+func (r *Receiver) refreshNodes(ctx context.Context) {
+	r.refreshMu.Lock()
+	defer r.refreshMu.Unlock()
+	all, err := r.ListNodes(ctx)
+	r.refreshedAt.Store(time.Now().UnixNano())
 	if err != nil {
 		if ctx.Err() == nil {
 			r.Log.Warn("lines of nodes are taken by what was known of servers before: the database does not answer", "error", err)
 		}
 		return
 	}
-	r.nodes.Store(knownOf(all))
+	r.nodes.Store(newNodeIndex(all))
 }
 
-// whose finds the node of a line. For somebody unknown the records are read anew: a server may have come just now.
-func (r *Receiver) whose(ctx context.Context, from netip.Addr, name string) (key string, ok bool) {
-	others := slices.ContainsFunc(r.From, func(p netip.Prefix) bool { return p.Contains(from) })
-	if key, ok = r.nodes.Load().whose(from, name, others); !ok && time.Since(time.Unix(0, r.readAt.Load())) > readAgain {
-		r.readNodes(ctx)
-		key, ok = r.nodes.Load().whose(from, name, others)
+// identifyNode returns the key of the node that a line belongs to. An unknown sender triggers a refresh, because its server may be new.
+func (r *Receiver) identifyNode(ctx context.Context, from netip.Addr, name string) (key string, ok bool) {
+	allowUnknown := slices.ContainsFunc(r.AllowFrom, func(p netip.Prefix) bool { return p.Contains(from) })
+	if key, ok = r.nodes.Load().identify(from, name, allowUnknown); !ok && time.Since(time.Unix(0, r.refreshedAt.Load())) > minNodeRefreshInterval {
+		r.refreshNodes(ctx)
+		key, ok = r.nodes.Load().identify(from, name, allowUnknown)
 	}
 	return key, ok
 }
 
-func (r *Receiver) accept(ctx context.Context, l net.Listener) error {
+func (r *Receiver) serveTCP(ctx context.Context, l net.Listener) error {
 	var open sync.WaitGroup
 	defer open.Wait()
 	for {
@@ -116,9 +116,9 @@ func (r *Receiver) accept(ctx context.Context, l net.Listener) error {
 		if errors.Is(err, net.ErrClosed) {
 			return err
 		}
-		if err != nil { // too many files are open, say: others go on
+		if err != nil { // such as too many open files; existing connections continue
 			r.Log.Warn("a node could not connect to send its logs", "error", err)
-			pause(ctx, time.Second)
+			sleep(ctx, time.Second)
 			continue
 		}
 		open.Go(func() {
@@ -126,12 +126,12 @@ func (r *Receiver) accept(ctx context.Context, l net.Listener) error {
 			defer r.Connections.Add(-1)
 			defer context.AfterFunc(ctx, func() { c.Close() })()
 			defer c.Close()
-			r.connection(ctx, c)
+			r.serveConn(ctx, c)
 		})
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -140,10 +140,11 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// connection reads lines until the other side has had enough. Talos writes each by itself: to read them one by one would cost more than all else.
-func (r *Receiver) connection(ctx context.Context, c net.Conn) {
-	in := r.sender(addressOf(c.RemoteAddr()))
-	buffer, have := make([]byte, roomAtFirst), 0
+// serveConn reads lines until the peer disconnects. Talos writes each line separately, and a read per line would dominate the
+// cost, so it pauses between small reads.
+func (r *Receiver) serveConn(ctx context.Context, c net.Conn) {
+	in := r.newSender(remoteIP(c.RemoteAddr()))
+	buffer, have := make([]byte, initialBufferSize), 0
 	for {
 		n, err := c.Read(buffer[have:])
 		have += n
@@ -153,14 +154,14 @@ func (r *Receiver) connection(ctx context.Context, c net.Conn) {
 			if !whole {
 				break
 			}
-			in.line(ctx, line)
+			in.handleLine(ctx, line)
 			rest = after
 		}
-		if err != nil || len(rest) >= longest {
-			in.line(ctx, rest) // half a line is better than none
+		if err != nil || len(rest) >= maxLineSize {
+			in.handleLine(ctx, rest) // keep the partial line
 			rest = nil
 		}
-		in.done()
+		in.flush()
 		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
 				r.Log.Debug("a node stopped to send its logs", "from", in.from, "error", err)
@@ -175,20 +176,20 @@ func (r *Receiver) connection(ctx context.Context, c net.Conn) {
 			copy(buffer, rest)
 		}
 		have = len(rest)
-		if quiet || !in.ours { // strangers get no more time than they need to be counted
-			pause(ctx, together)
+		if quiet || !in.accepted { // spend no more time on unknown senders than it takes to count them
+			sleep(ctx, readBatchDelay)
 		}
 	}
 }
 
 var lineEnd = []byte{'\n'}
 
-func addressOf(a net.Addr) netip.Addr {
+func remoteIP(a net.Addr) netip.Addr {
 	at, _ := netip.ParseAddrPort(a.String())
 	return at.Addr().Unmap().WithZone("")
 }
 
-func (r *Receiver) datagrams(ctx context.Context, c *net.UDPConn) error {
+func (r *Receiver) serveUDP(ctx context.Context, c *net.UDPConn) error {
 	buffer := make([]byte, 1<<16)
 	senders := map[netip.Addr]*sender{}
 	for {
@@ -205,65 +206,65 @@ func (r *Receiver) datagrams(ctx context.Context, c *net.UDPConn) error {
 		from := at.Addr().Unmap().WithZone("")
 		in := senders[from]
 		if in == nil {
-			if len(senders) >= mostSenders { // anybody can make addresses up
+			if len(senders) >= maxUDPSenders { // source addresses can be forged
 				clear(senders)
 			}
-			in = r.sender(from)
+			in = r.newSender(from)
 			senders[from] = in
 		}
-		in.line(ctx, bytes.TrimRight(buffer[:n], "\r\n"))
-		in.done()
+		in.handleLine(ctx, bytes.TrimRight(buffer[:n], "\r\n"))
+		in.flush()
 	}
 }
 
-// sender is one connection or address.
+// sender holds the state of one TCP connection or UDP address.
 type sender struct {
 	*Receiver
-	from  netip.Addr
-	parse parser
+	from   netip.Addr
+	parser parser
 
-	by   *known // what key was found by
-	name string // the tag that it was found by
-	key  string
-	ours bool
+	index    *nodeIndex // index in which key was looked up
+	name     string     // node tag with which key was looked up
+	key      string
+	accepted bool
 
-	text        []byte // lines for key that are not in the store yet
+	pending     []byte // lines for key that are not in the store yet
 	lines       int
 	first, last int64
 }
 
-func (r *Receiver) sender(from netip.Addr) *sender {
-	return &sender{Receiver: r, from: from, parse: parser{oldest: r.Store.MaxAge}}
+func (r *Receiver) newSender(from netip.Addr) *sender {
+	return &sender{Receiver: r, from: from, parser: parser{maxAge: r.Store.MaxAge}}
 }
 
-func (s *sender) line(ctx context.Context, line []byte) {
+func (s *sender) handleLine(ctx context.Context, line []byte) {
 	if len(bytes.TrimSpace(line)) == 0 {
 		return
 	}
-	s.Came.Add(1)
-	s.parse.read(line, s.Store.Now())
-	if now := s.nodes.Load(); now != s.by || string(s.parse.name) != s.name || !s.ours {
-		s.done()
-		s.by, s.name = now, string(s.parse.name)
-		s.key, s.ours = s.whose(ctx, s.from, s.name)
+	s.Received.Add(1)
+	s.parser.parse(line, s.Store.Now())
+	if now := s.nodes.Load(); now != s.index || string(s.parser.name) != s.name || !s.accepted {
+		s.flush()
+		s.index, s.name = now, string(s.parser.name)
+		s.key, s.accepted = s.identifyNode(ctx, s.from, s.name)
 	}
-	if !s.ours {
-		s.strangers.add(s.from, s.name, s.Store.Now(), s.Log)
+	if !s.accepted {
+		s.rejected.add(s.from, s.name, s.Store.Now(), s.Log)
 		return
 	}
-	at := s.parse.at.UnixNano()
+	at := s.parser.at.UnixNano()
 	if s.lines == 0 {
 		s.first, s.last = at, at
 	}
 	s.lines, s.first, s.last = s.lines+1, min(s.first, at), max(s.last, at)
-	s.text = s.parse.add(s.text)
+	s.pending = s.parser.appendRecord(s.pending)
 }
 
-// done hands over what was read.
-func (s *sender) done() {
-	s.Store.add(s.key, s.first, s.last, s.lines, s.text)
-	s.text, s.lines = s.text[:0], 0
-	if cap(s.text) > 4*roomAtFirst {
-		s.text = nil
+// flush moves the pending lines to the store.
+func (s *sender) flush() {
+	s.Store.add(s.key, s.first, s.last, s.lines, s.pending)
+	s.pending, s.lines = s.pending[:0], 0
+	if cap(s.pending) > 4*initialBufferSize {
+		s.pending = nil
 	}
 }

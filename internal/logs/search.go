@@ -14,55 +14,55 @@ import (
 	"time"
 )
 
-// Query asks for lines that are kept.
+// Query describes a search of the stored lines.
 type Query struct {
 	Filter
-	Limit int // how many lines, at least 1
-	// After and Before are ids of lines, or times of that form: only lines between them count.
+	Limit int // maximum number of lines, at least 1
+	// After and Before are exclusive bounds: line IDs, or times in the same format.
 	After, Before string
-	Oldest        bool // the oldest of them, not the newest
+	Oldest        bool // return the oldest matches instead of the newest
 }
 
-// mostFound is how many bytes of text an answer has: lines can be long.
-const mostFound = 16 << 20
+// maxResultBytes limits the text in a result, because lines can be long.
+const maxResultBytes = 16 << 20
 
-// Found are lines, the oldest first.
-type Found struct {
+// SearchResult holds the matching lines, oldest first.
+type SearchResult struct {
 	Lines    []Line
-	More     bool  // there are more: the limit, or mostFound, is reached
-	Searched int64 // lines that were looked at, or known not to matter
+	More     bool  // the result was cut off at Limit or maxResultBytes
+	Searched int64 // lines that were scanned or skipped by their header
 }
 
-// Search finds lines. It reads as little as it can: a file only if something in it can be among the lines that are asked for.
-func (s *Store) Search(ctx context.Context, q Query) (Found, error) {
-	if err := q.Check(); err != nil {
-		return Found{}, err
+// Search returns the lines that match q. It only reads files that can contain a match.
+func (s *Store) Search(ctx context.Context, q Query) (SearchResult, error) {
+	if err := q.Validate(); err != nil {
+		return SearchResult{}, err
 	}
 	s.mu.RLock()
-	sources := s.sources()
+	sources := s.snapshotSources()
 	s.mu.RUnlock()
 	return s.search(ctx, q, sources)
 }
 
-// source is something that has lines: a file, or what is in memory only.
+// source is a file or an in-memory batch to search.
 type source struct {
-	node *node
-	head
-	file  *file  // nil: text has them
+	node *nodeLog
+	header
+	file  *file  // nil if the lines are in text
 	text  []byte //
-	lines uint32 // of the file; what came later does not count
+	lines uint32 // in the file when the search began; later ones are ignored
 }
 
-// sources are all lines of this moment; s.mu is held.
-func (s *Store) sources() (all []source) {
+// snapshotSources returns all sources as they are now. s.mu must be held.
+func (s *Store) snapshotSources() (all []source) {
 	for _, n := range s.nodes {
 		n.mu.Lock()
 		for _, f := range n.files {
-			all = append(all, source{node: n, head: f.head, file: f, lines: f.lines})
+			all = append(all, source{node: n, header: f.header, file: f, lines: f.lines})
 		}
-		for _, b := range []batch{n.writing, n.fresh} {
+		for _, b := range []batch{n.writing, n.pending} {
 			if b.lines > 0 {
-				all = append(all, source{node: n, head: b.head, text: b.text})
+				all = append(all, source{node: n, header: b.header, text: b.text})
 			}
 		}
 		n.mu.Unlock()
@@ -70,16 +70,16 @@ func (s *Store) sources() (all []source) {
 	return all
 }
 
-func (s *Store) search(ctx context.Context, q Query, sources []source) (Found, error) {
-	m, err := q.matcher()
+func (s *Store) search(ctx context.Context, q Query, sources []source) (SearchResult, error) {
+	m, err := q.compile()
 	if err != nil {
-		return Found{}, err
+		return SearchResult{}, err
 	}
-	b := &best{limit: max(q.Limit, 1) + 1, oldest: q.Oldest}
-	b.after, b.before = place(q.After, true), place(q.Before, false)
-	m.from, m.to = max(m.from, nanos(b.after, m.from)), min(m.to, nanos(b.before, m.to))
+	b := &topLines{limit: max(q.Limit, 1) + 1, oldest: q.Oldest}
+	b.after, b.before = normalizeBound(q.After, true), normalizeBound(q.Before, false)
+	m.from, m.to = max(m.from, timeOfID(b.after, m.from)), min(m.to, timeOfID(b.before, m.to))
 	sources = slices.DeleteFunc(sources, func(c source) bool {
-		return !m.node(c.node.key) || c.last < m.from || c.first > m.to
+		return !m.matchesNode(c.node.key) || c.last < m.from || c.first > m.to
 	})
 	slices.SortFunc(sources, func(a, b source) int {
 		if q.Oldest {
@@ -93,103 +93,102 @@ func (s *Store) search(ctx context.Context, q Query, sources []source) (Found, e
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			own := *m
-			w := &reader{best: b, m: &own}
+			w := &searcher{top: b, m: &own}
 			for c := range work {
 				if ctx.Err() != nil {
 					continue
 				}
-				if err := w.source(ctx, c); err != nil { // the others are as good as before
+				if err := w.searchSource(ctx, c); err != nil { // the other files are still usable
 					s.Log.Warn("a file of logs is damaged: a search passes over a part of it", "file", c.file.path, "error", err)
 				}
 			}
 		})
 	}
 	for _, c := range sources {
-		if b.full(c.head) {
+		if b.canSkip(c.header) {
 			break
 		}
 		work <- c
 	}
 	close(work)
 	workers.Wait()
-	return b.found(), ctx.Err()
+	return b.result(), ctx.Err()
 }
 
-// nanos is the time of a place, or else.
-func nanos(place string, or int64) int64 {
-	if len(place) < len(timeForm) {
-		return or
+// timeOfID returns the timestamp of a line ID in Unix ns, or fallback.
+func timeOfID(id string, fallback int64) int64 {
+	if len(id) < len(timeLayout) {
+		return fallback
 	}
-	at, err := time.Parse(timeForm, place[:len(timeForm)])
+	at, err := time.Parse(timeLayout, id[:len(timeLayout)])
 	if err != nil {
-		return or
+		return fallback
 	}
 	return at.UnixNano()
 }
 
-// place is an id as it is compared. After a time alone are the lines that are later than it.
-func place(id string, after bool) string {
-	if id != "" && after && !strings.Contains(id, idMark) {
-		return id + idMark + "\xff"
+// normalizeBound makes a query bound comparable with line IDs. As a lower bound, a bare time excludes all lines of that instant.
+func normalizeBound(id string, after bool) string {
+	if id != "" && after && !strings.Contains(id, idSeparator) {
+		return id + idSeparator + "\xff"
 	}
 	return id
 }
 
-// best are the lines that were found so far: not more than wanted.
-type best struct {
+// topLines collects the newest or oldest limit matches.
+type topLines struct {
 	limit         int
 	oldest        bool
 	after, before string
 
-	mu       sync.Mutex
-	lines    []found // sorted when there are twice as many as wanted
-	size     int     // bytes of them
-	worst    string  // id that a line has to be better than, "" for any
-	at       int64   // time of that
-	searched int64
+	mu         sync.Mutex
+	lines      []hit  // sorted and cut when twice the limit is reached
+	size       int    // bytes in lines
+	cutoffID   string // a line must rank before this ID; "" if any line qualifies
+	cutoffTime int64  // timestamp of cutoffID
+	searched   int64
 }
 
-type found struct {
+type hit struct {
 	id string
 	Line
 }
 
-// better says whether an id comes before another one in what is asked for.
-func (b *best) better(x, y string) bool { return x > y != b.oldest }
+// ranksBefore reports whether ID x comes before y in the requested order.
+func (b *topLines) ranksBefore(x, y string) bool { return x > y != b.oldest }
 
-// full says that nothing with this head can be among the lines any more.
-func (b *best) full(h head) bool {
+// canSkip reports whether all lines that h describes rank after the cutoff.
+func (b *topLines) canSkip(h header) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.worst == "" {
+	if b.cutoffID == "" {
 		return false
 	}
 	if b.oldest {
-		return h.first > b.at
+		return h.first > b.cutoffTime
 	}
-	return h.last < b.at
+	return h.last < b.cutoffTime
 }
 
-// bound is what the time of a line has to be better than, or equal to.
-func (b *best) bound() string {
+func (b *topLines) cutoff() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.worst
+	return b.cutoffID
 }
 
-func (b *best) add(lines []found) {
+func (b *topLines) add(lines []hit) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, l := range lines {
 		b.size += len(l.Text) + len(l.Fields)
 	}
-	if b.lines = append(b.lines, lines...); len(b.lines) >= 2*b.limit || b.size > 2*mostFound {
-		b.sort()
+	if b.lines = append(b.lines, lines...); len(b.lines) >= 2*b.limit || b.size > 2*maxResultBytes {
+		b.sortAndTruncate()
 	}
 }
 
-func (b *best) sort() {
-	slices.SortFunc(b.lines, func(x, y found) int {
+func (b *topLines) sortAndTruncate() {
+	slices.SortFunc(b.lines, func(x, y hit) int {
 		if b.oldest {
 			return cmp.Compare(x.id, y.id)
 		}
@@ -197,20 +196,20 @@ func (b *best) sort() {
 	})
 	b.size = 0
 	for i, l := range b.lines {
-		if b.size += len(l.Text) + len(l.Fields); b.size > mostFound && i > 0 {
-			b.limit = min(b.limit, i+1) // the last one only says that there are more
+		if b.size += len(l.Text) + len(l.Fields); b.size > maxResultBytes && i > 0 {
+			b.limit = min(b.limit, i+1) // the extra line only signals that there are more
 		}
 	}
 	if len(b.lines) >= b.limit {
 		clear(b.lines[b.limit:])
 		b.lines = b.lines[:b.limit]
-		b.worst = b.lines[b.limit-1].id
-		b.at = nanos(b.worst, 0)
+		b.cutoffID = b.lines[b.limit-1].id
+		b.cutoffTime = timeOfID(b.cutoffID, 0)
 	}
 }
 
-func (b *best) found() (f Found) {
-	b.sort()
+func (b *topLines) result() (f SearchResult) {
+	b.sortAndTruncate()
 	f.Searched, f.More = b.searched, len(b.lines) == b.limit
 	if f.More {
 		b.lines = b.lines[:b.limit-1]
@@ -225,135 +224,134 @@ func (b *best) found() (f Found) {
 	return f
 }
 
-// reader looks through sources, one after the other.
-type reader struct {
-	best         *best
+// searcher is one worker of a search.
+type searcher struct {
+	top          *topLines
 	m            *matcher
 	packed, text []byte
-	some         []found
+	hits         []hit
 }
 
-func (w *reader) source(ctx context.Context, c source) error {
+func (s *searcher) searchSource(ctx context.Context, c source) error {
 	if c.file == nil {
-		w.look(c.node.key, c.text)
+		s.searchText(c.node.key, c.text)
 		return nil
 	}
 	c.node.mu.Lock()
-	path, end, late := c.file.path, c.file.size, int(c.file.head.lines-c.lines)
+	path, end, newerLines := c.file.path, c.file.size, int(c.file.header.lines-c.lines)
 	from, err := os.Open(path)
 	c.node.mu.Unlock()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it became too old just now
+		return nil // expired in the meantime
 	}
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	if w.best.oldest {
-		return w.forwards(ctx, c.node.key, from, end, late)
+	if s.top.oldest {
+		return s.searchOldestFirst(ctx, c.node.key, from, end, newerLines)
 	}
 	var damaged error
 	for end > 0 && ctx.Err() == nil {
-		start, h, err := pieceBefore(from, end)
+		start, h, err := readHeaderBefore(from, end)
 		if err != nil {
 			return err
 		}
-		damaged = cmp.Or(damaged, w.piece(c.node.key, from, start, h, &late))
+		damaged = cmp.Or(damaged, s.searchChunk(c.node.key, from, start, h, &newerLines))
 		end = start
 	}
 	return damaged
 }
 
-// forwards reads the pieces from the oldest on.
-func (w *reader) forwards(ctx context.Context, key string, from *os.File, end int64, late int) error {
+func (s *searcher) searchOldestFirst(ctx context.Context, key string, from *os.File, end int64, newerLines int) error {
 	type piece struct {
 		start int64
-		head  head
+		head  header
 		late  int
 	}
-	var pieces []piece
+	var chunks []piece
 	for end > 0 {
-		start, h, err := pieceBefore(from, end)
+		start, h, err := readHeaderBefore(from, end)
 		if err != nil {
 			return err
 		}
-		pieces = append(pieces, piece{start, h, late})
-		late, end = max(0, late-int(h.lines)), start
+		chunks = append(chunks, piece{start, h, newerLines})
+		newerLines, end = max(0, newerLines-int(h.lines)), start
 	}
 	var damaged error
-	for _, p := range slices.Backward(pieces) {
+	for _, p := range slices.Backward(chunks) {
 		if ctx.Err() != nil {
 			break
 		}
-		damaged = cmp.Or(damaged, w.piece(key, from, p.start, p.head, &p.late))
+		damaged = cmp.Or(damaged, s.searchChunk(key, from, p.start, p.head, &p.late))
 	}
 	return damaged
 }
 
-// piece looks through a piece, without so many lines at its end that came later.
-func (w *reader) piece(key string, from *os.File, start int64, h head, late *int) (err error) {
-	if *late >= int(h.lines) {
-		*late -= int(h.lines)
+// searchChunk searches a chunk. It skips the last *newerLines lines, which arrived after the search began.
+func (s *searcher) searchChunk(key string, from *os.File, start int64, h header, newerLines *int) (err error) {
+	if *newerLines >= int(h.lines) {
+		*newerLines -= int(h.lines)
 		return nil
 	}
-	if h.last < w.m.from || h.first > w.m.to || w.best.full(h) {
-		w.count(int(h.lines))
+	if h.last < s.m.from || h.first > s.m.to || s.top.canSkip(h) {
+		s.addSearched(int(h.lines))
 		return nil
 	}
-	if w.packed, w.text, err = unpack(from, start, h, w.packed, w.text); err != nil {
+	if s.packed, s.text, err = readChunk(from, start, h, s.packed, s.text); err != nil {
 		return err
 	}
-	text := w.text
-	for ; *late > 0; *late-- {
+	text := s.text
+	for ; *newerLines > 0; *newerLines-- {
 		text = text[:bytes.LastIndexByte(text[:len(text)-1], '\n')+1]
 	}
-	w.look(key, text)
-	w.count(int(h.lines))
+	s.searchText(key, text)
+	s.addSearched(int(h.lines))
 	return nil
 }
 
-func (w *reader) count(lines int) {
-	w.best.mu.Lock()
-	defer w.best.mu.Unlock()
-	w.best.searched += int64(lines)
+func (s *searcher) addSearched(lines int) {
+	s.top.mu.Lock()
+	defer s.top.mu.Unlock()
+	s.top.searched += int64(lines)
 }
 
-// some of a text is looked through at once: from what was found there follows that most of the rest is too old, or too new.
-const some = 128 << 10
+// scanBlockSize is how much text is scanned at a time. The matches of one block tighten the cutoff, which rules out most of the rest.
+const scanBlockSize = 128 << 10
 
-// look finds lines in a text, from the end that is asked for.
-func (w *reader) look(key string, text []byte) {
+// searchText searches text block by block, starting at the end that the query prefers.
+func (s *searcher) searchText(key string, text []byte) {
 	for len(text) > 0 {
 		part := text
 		switch {
-		case len(text) <= some:
+		case len(text) <= scanBlockSize:
 			text = nil
-		case w.best.oldest:
-			end := some + bytes.IndexByte(text[some:], '\n') + 1
+		case s.top.oldest:
+			end := scanBlockSize + bytes.IndexByte(text[scanBlockSize:], '\n') + 1
 			part, text = text[:end], text[end:]
 		default:
-			start := bytes.LastIndexByte(text[:len(text)-some], '\n') + 1
+			start := bytes.LastIndexByte(text[:len(text)-scanBlockSize], '\n') + 1
 			part, text = text[start:], text[:start]
 		}
-		w.lines(key, part)
+		s.searchBlock(key, part)
 	}
 }
 
-func (w *reader) lines(key string, text []byte) {
-	worst := w.best.bound()
-	w.some = w.some[:0]
-	w.m.each(text, func(r record) bool {
+func (s *searcher) searchBlock(key string, text []byte) {
+	worst := s.top.cutoff()
+	s.hits = s.hits[:0]
+	s.m.forEachMatch(text, func(r record) bool {
 		if worst != "" {
-			if c := strings.Compare(string(r.at), worst[:len(timeForm)]); c != 0 && c > 0 == w.best.oldest {
+			if c := strings.Compare(string(r.at), worst[:len(timeLayout)]); c != 0 && c > 0 == s.top.oldest {
 				return true
 			}
 		}
-		id := string(r.at) + idMark + key
-		if w.best.after != "" && id <= w.best.after || w.best.before != "" && id >= w.best.before || worst != "" && !w.best.better(id, worst) {
+		id := string(r.at) + idSeparator + key
+		if s.top.after != "" && id <= s.top.after || s.top.before != "" && id >= s.top.before || worst != "" && !s.top.ranksBefore(id, worst) {
 			return true
 		}
-		w.some = append(w.some, found{id, r.line(key)})
+		s.hits = append(s.hits, hit{id, r.toLine(key)})
 		return true
 	})
-	w.best.add(w.some)
+	s.top.add(s.hits)
 }

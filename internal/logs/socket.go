@@ -9,22 +9,22 @@ import (
 	"time"
 )
 
-// socket is somebody who takes lines over TCP, or each in a packet over UDP.
-type socket struct {
+// socketTarget forwards lines over TCP, or one per packet over UDP.
+type socketTarget struct {
 	network, addr string
-	dial          Dial
-	text          func(Line) string
+	dial          DialFunc
+	format        func(Line) string
 	conn          net.Conn
-	closed        chan struct{} // by the other side: what is written then is lost without an error
+	closed        chan struct{} // when the peer disconnects; a later write would be lost without an error
 }
 
 const (
-	socketTime = 30 * time.Second // for some lines
-	packetSize = 60_000           // of UDP; what is beyond is cut off
+	socketTimeout = 30 * time.Second // per batch
+	maxPacketSize = 60_000           // longer lines are truncated over UDP
 )
 
-func (s *socket) send(ctx context.Context, lines []Line) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, socketTime)
+func (s *socketTarget) send(ctx context.Context, lines []Line) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, socketTimeout)
 	defer cancel()
 	select {
 	case <-s.closed:
@@ -38,7 +38,7 @@ func (s *socket) send(ctx context.Context, lines []Line) (err error) {
 		}
 		if s.closed = nil; s.network == "tcp" {
 			s.closed = make(chan struct{})
-			go watch(s.conn, s.closed)
+			go watchForClose(s.conn, s.closed)
 		}
 	}
 	conn := s.conn
@@ -50,18 +50,18 @@ func (s *socket) send(ctx context.Context, lines []Line) (err error) {
 	return err
 }
 
-// watch reads, though the other side has nothing to say, and so hears that it goes away.
-func watch(conn net.Conn, closed chan struct{}) {
+// watchForClose reads from conn only to notice when the peer disconnects.
+func watchForClose(conn net.Conn, closed chan struct{}) {
 	defer close(closed)
 	_, _ = io.Copy(io.Discard, conn)
 	conn.Close()
 }
 
-func (s *socket) write(conn net.Conn, lines []Line) error {
+func (s *socketTarget) write(conn net.Conn, lines []Line) error {
 	if s.network == "udp" {
 		for _, l := range lines {
-			text := s.text(l)
-			if _, err := conn.Write([]byte(text[:min(len(text), packetSize)])); err != nil {
+			text := s.format(l)
+			if _, err := conn.Write([]byte(text[:min(len(text), maxPacketSize)])); err != nil {
 				return err
 			}
 		}
@@ -69,24 +69,24 @@ func (s *socket) write(conn net.Conn, lines []Line) error {
 	}
 	var all strings.Builder
 	for _, l := range lines {
-		all.WriteString(s.text(l))
+		all.WriteString(s.format(l))
 	}
 	_, err := conn.Write([]byte(all.String()))
 	return err
 }
 
-// asTalos is a line as Talos sends it, with its node.
-func asTalos(l Line) string {
-	fields := fieldsOf(l)
-	_, fields["node"] = Named(l.Node)
-	return plainJSON(fields) + "\n"
+// formatTalos formats a line as Talos sends it, with the node's name added.
+func formatTalos(l Line) string {
+	fields := talosFields(l)
+	_, fields["node"] = SplitNodeKey(l.Node)
+	return marshalUnescaped(fields) + "\n"
 }
 
-// fieldsOf is a line as an object of JSON, with the names that Talos has for its parts.
-func fieldsOf(l Line) map[string]any {
+// talosFields returns a line as a JSON object with Talos' field names.
+func talosFields(l Line) map[string]any {
 	fields := map[string]any{}
 	if l.Fields != "" {
-		_ = json.Unmarshal([]byte(l.Fields), &fields) // it was checked when it came
+		_ = json.Unmarshal([]byte(l.Fields), &fields) // validated on arrival
 	}
 	level := l.Level
 	if level == "" {
@@ -99,11 +99,11 @@ func fieldsOf(l Line) map[string]any {
 	return fields
 }
 
-// plainJSON writes < and & as they are.
-func plainJSON(v any) string {
+// marshalUnescaped encodes v as JSON without escaping < and &.
+func marshalUnescaped(v any) string {
 	var out strings.Builder
 	e := json.NewEncoder(&out)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(v) // it came as JSON
+	_ = e.Encode(v) // v was decoded from JSON
 	return strings.TrimSuffix(out.String(), "\n")
 }

@@ -2,7 +2,7 @@ package logs
 
 import "syscall"
 
-// freeBytes is the room on the disk of a folder.
+// freeBytes returns the available space on the file system of dir.
 func freeBytes(dir string) (int64, bool) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {

@@ -2,5 +2,5 @@
 
 package logs
 
-// freeBytes is not known here; a write says that the disk is full.
+// freeBytes is not implemented on this OS. A failed write reveals a full disk instead.
 func freeBytes(string) (int64, bool) { return 0, false }

@@ -6,56 +6,55 @@ import (
 	"time"
 )
 
-// Status is how logs are received. What is counted is counted since the start.
+// Status describes the receiver and its store. Counters start at zero with the process.
 type Status struct {
 	Connections, Received, Kept, Lost, Refused int64
-	LostWhy                                    string
-	Dropped                                    int64 // packets, by the kernel
+	LostReason                                 string
+	Dropped                                    int64 // UDP packets dropped by the kernel
 	DroppedKnown                               bool
 	Bytes, MaxBytes                            int64
 	Oldest                                     time.Time
-	Nodes                                      []Kept
-	Strangers                                  []Stranger
-	Forward                                    *Forwarded // nil: lines are not passed on
+	Nodes                                      []NodeUsage
+	RejectedSenders                            []RejectedSender
+	Forward                                    *ForwardStatus // nil without forwarding
 }
 
-// Forwarded is how lines are passed on.
-type Forwarded struct {
+// ForwardStatus describes the state of a Forwarder.
+type ForwardStatus struct {
 	To         string
 	Sent, Lost int64
-	Problem    string // why they cannot be at the moment
+	Problem    string // why the last delivery failed, or ""
 }
 
-// Kept are the logs of one node.
-type Kept struct {
-	Node  string // see Key
+// NodeUsage summarizes the stored logs of one node.
+type NodeUsage struct {
+	Node  string // see NodeKey
 	Bytes int64
-	Last  time.Time // its newest line
+	Last  time.Time // time of the newest line
 }
 
-// Status is how it is now.
 func (r *Receiver) Status() Status {
 	s := Status{
-		Connections: r.Connections.Load(), Received: r.Came.Load(), Kept: r.Store.Kept.Load(), Lost: r.Store.Lost.Load(),
-		Bytes: r.Store.Bytes(), MaxBytes: r.Store.MaxBytes, Nodes: r.Store.Nodes(), Oldest: r.Store.Oldest(),
+		Connections: r.Connections.Load(), Received: r.Received.Load(), Kept: r.Store.Stored.Load(), Lost: r.Store.Lost.Load(),
+		Bytes: r.Store.DiskUsage(), MaxBytes: r.Store.MaxBytes, Nodes: r.Store.UsageByNode(), Oldest: r.Store.OldestTime(),
 	}
-	s.Strangers, s.Refused = r.Strangers()
-	s.Dropped, s.DroppedKnown = r.Drops()
-	if why := r.Store.lostWhy.Load(); why != nil {
-		s.LostWhy = *why
+	s.RejectedSenders, s.Refused = r.RejectedSenders()
+	s.Dropped, s.DroppedKnown = r.DroppedPackets()
+	if why := r.Store.lostReason.Load(); why != nil {
+		s.LostReason = *why
 	}
-	if f := r.To; f != nil {
-		s.Forward = &Forwarded{To: f.Name, Sent: f.Sent.Load(), Lost: f.Lost.Load(), Problem: f.Problem()}
+	if f := r.Forwarder; f != nil {
+		s.Forward = &ForwardStatus{To: f.Name, Sent: f.Sent.Load(), Lost: f.Lost.Load(), Problem: f.LastError()}
 	}
 	return s
 }
 
-// Nodes lists whose logs there are, by name.
-func (s *Store) Nodes() (all []Kept) {
-	for _, n := range s.all() {
-		k := Kept{Node: n.key, Bytes: n.bytes()}
+// UsageByNode lists the nodes that have logs, sorted by name.
+func (s *Store) UsageByNode() (all []NodeUsage) {
+	for _, n := range s.allNodes() {
+		k := NodeUsage{Node: n.key, Bytes: n.diskUsage()}
 		n.mu.Lock()
-		last := max(n.fresh.last, n.writing.last)
+		last := max(n.pending.last, n.writing.last)
 		for _, f := range n.files {
 			last = max(last, f.last)
 		}
@@ -65,12 +64,12 @@ func (s *Store) Nodes() (all []Kept) {
 			all = append(all, k)
 		}
 	}
-	slices.SortFunc(all, func(a, b Kept) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(all, func(a, b NodeUsage) int { return cmp.Compare(a.Node, b.Node) })
 	return all
 }
 
-// Has says whether there are logs of a node of this id or name.
-func (s *Store) Has(node string) bool {
+// HasNode reports whether there are logs of a node with this ID or name.
+func (s *Store) HasNode(node string) bool {
 	m := matcher{nodes: []string{node}}
-	return slices.ContainsFunc(s.Nodes(), func(k Kept) bool { return m.node(k.Node) })
+	return slices.ContainsFunc(s.UsageByNode(), func(k NodeUsage) bool { return m.matchesNode(k.Node) })
 }

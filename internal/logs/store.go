@@ -20,65 +20,65 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Store keeps lines: a folder for each node, in which files follow each other.
+// Store stores lines on disk, as a sequence of files in one directory per node.
 type Store struct {
 	Dir      string
-	MaxBytes int64         // of all files
-	MaxAge   time.Duration // of a file's newest line
+	MaxBytes int64         // limit for all files together
+	MaxAge   time.Duration // a file expires when its newest line is older
 	Log      *slog.Logger
 	Now      func() time.Time
 
-	mu      sync.RWMutex // held to add lines; wholly by who wants to know of everything up to a moment
-	nodes   map[string]*node
-	follows []*Follower
+	mu        sync.RWMutex // read-locked to add lines, write-locked for a consistent snapshot
+	nodes     map[string]*nodeLog
+	followers []*Follower
 
-	waiting atomic.Int64 // bytes in memory that are not on disk
-	Kept    atomic.Int64 // lines
-	Lost    atomic.Int64 // lines that there was no room for
-	lostWhy atomic.Pointer[string]
-	told    time.Time // when the log of the manager said it last
-	toldOf  int64     // and of how many
+	unflushedBytes atomic.Int64
+	Stored         atomic.Int64 // lines
+	Lost           atomic.Int64 // lines dropped for lack of space
+	lostReason     atomic.Pointer[string]
+	warnedAt       time.Time // last warning about lost lines
+	warnedLost     int64     // value of Lost at that time
 }
 
 const (
-	flushEvery = time.Second
-	mostAhead  = 256 << 20 // bytes in memory while the disk does not keep up
-	openSuffix = ".part.zst"
-	fileLines  = 8 << 20 // bytes of lines after which a file is full
-	fileAge    = 24 * time.Hour
-	mostPieces = 1024     // of a file: more are put together
-	smallPiece = 16 << 10 // bytes of lines, on the average: pieces below that pack badly
+	flushInterval     = time.Second
+	maxUnflushedBytes = 256 << 20 // buffered while the disk falls behind
+	openSuffix        = ".part.zst"
+	maxFileBytes      = 8 << 20 // uncompressed
+	maxFileAge        = 24 * time.Hour
+	maxFileChunks     = 1024     // a file with more is compacted
+	smallChunkSize    = 16 << 10 // uncompressed average below which chunks compress badly
 )
 
-// node are the lines of one node.
-type node struct {
+// nodeLog holds the lines of one node.
+type nodeLog struct {
 	key string
 
 	mu      sync.Mutex
-	fresh   batch // in memory only
-	writing batch // on its way to the disk
+	pending batch // in memory only
+	writing batch // being written to disk
 	files   []*file
 }
 
-// batch is lines in memory. What is in it never changes: others may read it while it grows.
+// batch holds lines in memory. It is append-only, so others can read it while it grows.
 type batch struct {
-	head
+	header
 	text []byte
 }
 
-// file is a file of one node.
+// file is one log file of a node.
 type file struct {
-	head
-	path   string
-	size   int64
-	pieces int
-	began  time.Time // zero: nothing is added any more
-	dirty  bool      // there may be more in it than size: what could not be written whole
+	header
+	path     string
+	size     int64
+	chunks   int
+	openedAt time.Time // zero once the file is finished
+	dirty    bool      // a failed write may have left bytes beyond size
 }
 
-// Open finds what is there. A file that was written when the program ended loses the part of its last piece that is not there.
+// Open indexes the existing files. It truncates an incomplete last chunk that a crash left behind.
 func (s *Store) Open() error {
-	s.nodes = map[string]*node{}
+	s.nodes = map[string]*nodeLog{}
 	dirs, err := os.ReadDir(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return os.MkdirAll(s.Dir, 0o700)
@@ -88,11 +88,11 @@ func (s *Store) Open() error {
 		if !d.IsDir() || bad != nil {
 			continue
 		}
-		n := &node{key: key}
+		n := &nodeLog{key: key}
 		files, e := os.ReadDir(filepath.Join(s.Dir, d.Name()))
 		err = errors.Join(err, e)
 		for _, entry := range files {
-			f, e := openFile(filepath.Join(s.Dir, d.Name(), entry.Name()))
+			f, e := loadFile(filepath.Join(s.Dir, d.Name(), entry.Name()))
 			if err = errors.Join(err, e); f != nil {
 				n.files = append(n.files, f)
 			}
@@ -103,16 +103,16 @@ func (s *Store) Open() error {
 	return err
 }
 
-func openFile(path string) (*file, error) {
+func loadFile(path string) (*file, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
 	}
-	if h, ok := readName(filepath.Base(path)); ok {
-		return &file{head: h, path: path, size: info.Size()}, nil
+	if h, ok := parseFileName(filepath.Base(path)); ok {
+		return &file{header: h, path: path, size: info.Size()}, nil
 	}
 	if !strings.HasSuffix(path, openSuffix) {
-		return nil, os.Remove(path) // a new one was about to take the place of an old one, which is there
+		return nil, os.Remove(path) // left by an interrupted compaction; the original still exists
 	}
 
 	opened, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -120,41 +120,41 @@ func openFile(path string) (*file, error) {
 		return nil, err
 	}
 	defer opened.Close()
-	good, all, pieces := whole(opened, info.Size())
+	good, all, chunks := scanIntactChunks(opened, info.Size())
 	if good == 0 {
 		return nil, os.Remove(path)
 	}
 	if err := opened.Truncate(good); err != nil {
 		return nil, err
 	}
-	f := &file{head: all, path: path, size: good, pieces: pieces}
-	return f, f.end()
+	f := &file{header: all, path: path, size: good, chunks: chunks}
+	return f, f.finish()
 }
 
-// end gives a file the name of those to which nothing is added any more.
-func (f *file) end() error {
-	to := filepath.Join(filepath.Dir(f.path), fileName(f.head))
+// finish gives the file its final name. Nothing is appended afterward.
+func (f *file) finish() error {
+	to := filepath.Join(filepath.Dir(f.path), finishedFileName(f.header))
 	err := os.Rename(f.path, to)
 	if err == nil {
 		f.path = to
 	}
-	f.began = time.Time{}
+	f.openedAt = time.Time{}
 	return err
 }
 
-// node finds the lines of a node; s.mu is held.
-func (s *Store) node(key string) *node {
+// node returns the log of a node, or nil. s.mu must be held.
+func (s *Store) node(key string) *nodeLog {
 	return s.nodes[key]
 }
 
-// add keeps lines of a node: as they are kept, each with its end. They may be read from now on, and are on disk a second later.
+// add stores a node's lines, given in the stored format with newlines. They are searchable at once and on disk a second later.
 func (s *Store) add(key string, first, last int64, lines int, text []byte) {
 	if lines == 0 {
 		return
 	}
-	if s.waiting.Add(int64(len(text))) > mostAhead {
-		s.waiting.Add(-int64(len(text)))
-		s.lose(lines, "the disk does not keep up")
+	if s.unflushedBytes.Add(int64(len(text))) > maxUnflushedBytes {
+		s.unflushedBytes.Add(-int64(len(text)))
+		s.recordLoss(lines, "the disk does not keep up")
 		return
 	}
 	s.mu.RLock()
@@ -163,7 +163,7 @@ func (s *Store) add(key string, first, last int64, lines int, text []byte) {
 		s.mu.RUnlock()
 		s.mu.Lock()
 		if n = s.nodes[key]; n == nil {
-			n = &node{key: key}
+			n = &nodeLog{key: key}
 			s.nodes[key] = n
 		}
 		s.mu.Unlock()
@@ -172,25 +172,25 @@ func (s *Store) add(key string, first, last int64, lines int, text []byte) {
 	defer s.mu.RUnlock()
 
 	n.mu.Lock()
-	start := len(n.fresh.text)
-	n.fresh.add(first, last, lines)
-	n.fresh.text = append(n.fresh.text, text...)
-	added := n.fresh.text[start:]
+	start := len(n.pending.text)
+	n.pending.addLines(first, last, lines)
+	n.pending.text = append(n.pending.text, text...)
+	added := n.pending.text[start:]
 	n.mu.Unlock()
-	s.Kept.Add(int64(lines))
-	for _, f := range s.follows {
-		f.give(key, added, lines)
+	s.Stored.Add(int64(lines))
+	for _, f := range s.followers {
+		f.enqueue(key, added, lines)
 	}
 }
 
-func (s *Store) lose(lines int, why string) {
+func (s *Store) recordLoss(lines int, reason string) {
 	s.Lost.Add(int64(lines))
-	s.lostWhy.Store(&why)
+	s.lostReason.Store(&reason)
 }
 
-// Run writes what comes to the disk, until ctx ends and all is written.
+// Run flushes and trims the store until ctx is done, then flushes once more.
 func (s *Store) Run(ctx context.Context) {
-	tick := time.NewTicker(flushEvery)
+	tick := time.NewTicker(flushInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -200,101 +200,100 @@ func (s *Store) Run(ctx context.Context) {
 		case <-tick.C:
 			s.flush()
 			s.trim()
-			s.tell()
+			s.warnAboutLoss()
 		}
 	}
 }
 
-// tell says in the log of the manager what was lost, once a minute.
-func (s *Store) tell() {
+// warnAboutLoss logs how many lines were lost, at most once a minute.
+func (s *Store) warnAboutLoss() {
 	lost := s.Lost.Load()
-	if lost == s.toldOf || s.Now().Sub(s.told) < time.Minute {
+	if lost == s.warnedLost || s.Now().Sub(s.warnedAt) < time.Minute {
 		return
 	}
-	s.Log.Warn("lines of nodes were lost", "lines", lost-s.toldOf, "why", *s.lostWhy.Load())
-	s.told, s.toldOf = s.Now(), lost
+	s.Log.Warn("lines of nodes were lost", "lines", lost-s.warnedLost, "why", *s.lostReason.Load())
+	s.warnedAt, s.warnedLost = s.Now(), lost
 }
 
-// all are the nodes.
-func (s *Store) all() []*node {
+func (s *Store) allNodes() []*nodeLog {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return slices.Collect(maps.Values(s.nodes))
 }
 
-// flush writes what is in memory.
+// flush writes the pending lines of all nodes to disk.
 func (s *Store) flush() {
-	work := make(chan *node)
+	work := make(chan *nodeLog)
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			var room []byte
+			var buf []byte
 			for n := range work {
-				room = s.flushNode(n, room)
+				buf = s.flushNode(n, buf)
 			}
 		})
 	}
-	for _, n := range s.all() {
+	for _, n := range s.allNodes() {
 		work <- n
 	}
 	close(work)
 	workers.Wait()
 }
 
-// flushNode writes what is in memory of a node. Only flush calls it, so that it runs once at a time for each.
-func (s *Store) flushNode(n *node, room []byte) []byte {
+// flushNode writes a node's pending lines and returns buf for reuse. Only flush calls it, so it never runs twice at once for a node.
+func (s *Store) flushNode(n *nodeLog, buf []byte) []byte {
 	n.mu.Lock()
-	if n.fresh.lines == 0 {
+	if n.pending.lines == 0 {
 		n.mu.Unlock()
-		return room
+		return buf
 	}
-	n.writing, n.fresh = n.fresh, batch{text: make([]byte, 0, len(n.fresh.text))}
+	n.writing, n.pending = n.pending, batch{text: make([]byte, 0, len(n.pending.text))}
 	b := n.writing
 	var f *file
-	if len(n.files) > 0 && !n.files[len(n.files)-1].began.IsZero() {
+	if len(n.files) > 0 && !n.files[len(n.files)-1].openedAt.IsZero() {
 		f = n.files[len(n.files)-1]
 	}
 	n.mu.Unlock()
 
-	room, pieces := appendPieces(room[:0], b, quick())
-	began := f == nil
-	if began {
+	buf, chunks := appendChunks(buf[:0], b, fastEncoder())
+	isNew := f == nil
+	if isNew {
 		now := s.Now()
-		f = &file{path: filepath.Join(s.Dir, folder(n.key), now.UTC().Format(nameForm)+openSuffix), began: now}
+		f = &file{path: filepath.Join(s.Dir, dirName(n.key), now.UTC().Format(fileTimeLayout)+openSuffix), openedAt: now}
 	}
-	err := s.write(f, room)
+	err := s.appendToFile(f, buf)
 
 	n.mu.Lock()
 	if n.writing = (batch{}); err == nil {
-		f.add(b.first, b.last, int(b.lines))
-		f.plain += uint32(len(b.text))
-		f.size += int64(len(room))
-		f.pieces += pieces
-		if began {
+		f.addLines(b.first, b.last, int(b.lines))
+		f.rawSize += uint32(len(b.text))
+		f.size += int64(len(buf))
+		f.chunks += chunks
+		if isNew {
 			n.files = append(n.files, f)
 		}
 	}
 	n.mu.Unlock()
-	s.waiting.Add(-int64(len(b.text)))
+	s.unflushedBytes.Add(-int64(len(b.text)))
 	if err != nil {
-		s.Kept.Add(-int64(b.lines))
-		s.lose(int(b.lines), err.Error())
-		return room
+		s.Stored.Add(-int64(b.lines))
+		s.recordLoss(int(b.lines), err.Error())
+		return buf
 	}
-	if f.pieces > mostPieces || f.plain > fileLines || s.Now().Sub(f.began) > fileAge {
-		s.finish(n, f)
+	if f.chunks > maxFileChunks || f.rawSize > maxFileBytes || s.Now().Sub(f.openedAt) > maxFileAge {
+		s.compactOrFinish(n, f)
 	}
-	return room
+	return buf
 }
 
-// folder is the folder of a node. No name leads out of the one that it is in.
-func folder(key string) string {
+// dirName returns the name of a node's directory, escaped so that it cannot leave the store's directory.
+func dirName(key string) string {
 	return strings.ReplaceAll(url.PathEscape(key), ".", "%2E")
 }
 
-// write appends to a file, which is as long as it was before if that fails.
-func (s *Store) write(f *file, text []byte) error {
-	if err := s.room(int64(len(text))); err != nil {
+// appendToFile appends text to f. On failure, f.size is unchanged and the next call truncates any partial write.
+func (s *Store) appendToFile(f *file, text []byte) error {
+	if err := s.ensureSpace(int64(len(text))); err != nil {
 		return err
 	}
 	flags := os.O_WRONLY
@@ -326,32 +325,32 @@ func (s *Store) write(f *file, text []byte) error {
 	return fmt.Errorf("keep logs of nodes: %w", err)
 }
 
-// finish puts the pieces of a file together if they are small, and ends it if it is full.
-func (s *Store) finish(n *node, f *file) {
-	if int(f.plain)/f.pieces < smallPiece {
-		if err := s.join(n, f); err != nil {
+// compactOrFinish compacts a file whose chunks are small, and finishes it unless it then has room for more.
+func (s *Store) compactOrFinish(n *nodeLog, f *file) {
+	if int(f.rawSize)/f.chunks < smallChunkSize {
+		if err := s.compactFile(n, f); err != nil {
 			s.Log.Warn("a file of logs stays larger than it has to be", "file", f.path, "error", err)
-		} else if f.plain <= fileLines && s.Now().Sub(f.began) <= fileAge {
+		} else if f.rawSize <= maxFileBytes && s.Now().Sub(f.openedAt) <= maxFileAge {
 			return
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err := f.end(); err != nil { // it is read all the same, and gets its name at the next start
+	if err := f.finish(); err != nil { // it stays readable and is renamed at the next start
 		s.Log.Warn("a file of logs keeps its name", "file", f.path, "error", err)
 	}
 }
 
-// Key names a node in this package: by its id if it has one, so that its logs are found after it was renamed.
-func Key(id, name string) string {
+// NodeKey returns the key under which a node's logs are stored. It includes the ID, if any, so that the logs can be found after a rename.
+func NodeKey(id, name string) string {
 	if id == "" {
 		return name
 	}
 	return name + "/" + id
 }
 
-// Named takes a key apart.
-func Named(key string) (id, name string) {
+// SplitNodeKey is the inverse of NodeKey.
+func SplitNodeKey(key string) (id, name string) {
 	if i := strings.LastIndexByte(key, '/'); i >= 0 && len(key)-i-1 == len(fleet.NewID()) {
 		return key[i+1:], key[:i]
 	}

@@ -26,13 +26,13 @@ func (l *lab) nodes(t testing.TB) (send func(text []byte)) {
 	t.Cleanup(func() { stop(); running.Wait() })
 	return func(text []byte) {
 		t.Helper()
-		want := l.app.Logs.Store.Kept.Load() + int64(bytes.Count(text, []byte{'\n'}))
+		want := l.app.Logs.Store.Stored.Load() + int64(bytes.Count(text, []byte{'\n'}))
 		c, err := net.Dial("tcp", at.Addr().String())
 		must(t, err)
 		_, err = c.Write(text)
 		must(t, err)
 		must(t, c.Close())
-		must(t, wait.Until(ctx, "the lines", 5*time.Millisecond, func(context.Context) (bool, error) { return l.app.Logs.Store.Kept.Load() >= want, nil }))
+		must(t, wait.Until(ctx, "the lines", 5*time.Millisecond, func(context.Context) (bool, error) { return l.app.Logs.Store.Stored.Load() >= want, nil }))
 	}
 }
 

@@ -127,7 +127,7 @@ func (f logsFilter) search() (q logs.Query, err error) {
 			return q, fleet.Errorf(fleet.Invalid, "%q is not a time", text).WithHint("write it like 2027-01-31T13:00")
 		}
 	}
-	return q, q.Check()
+	return q, q.Validate()
 }
 
 // NodeLogs is the page of what all nodes log.
@@ -183,7 +183,7 @@ func (s *Site) logsData(ctx context.Context, f logsFilter) (d logsData, err erro
 	d.Warnings = logsWarnings(d.Status)
 	d.Nodes = []page.Option{{Value: "", Name: "All nodes"}}
 	for _, n := range d.Status.Nodes {
-		id, name := logs.Named(n.Node)
+		id, name := logs.SplitNodeKey(n.Node)
 		d.Nodes = append(d.Nodes, page.Option{Value: cmp.Or(id, name), Name: cmp.Or(names[id], name)})
 	}
 	found, err := s.find(ctx, f, names)
@@ -203,7 +203,7 @@ func (s *Site) logsData(ctx context.Context, f logsFilter) (d logsData, err erro
 }
 
 type foundLines struct {
-	logs.Found
+	logs.SearchResult
 	lines []nodeLine
 }
 
@@ -212,9 +212,9 @@ func (s *Site) find(ctx context.Context, f logsFilter, names map[string]string) 
 	if err != nil {
 		return out, err
 	}
-	out.Found, err = s.Logs.Store.Search(ctx, q)
+	out.SearchResult, err = s.Logs.Store.Search(ctx, q)
 	for _, l := range out.Lines {
-		id, name := logs.Named(l.Node)
+		id, name := logs.SplitNodeKey(l.Node)
 		shown := nodeLine{Line: l, Name: cmp.Or(names[id], name)}
 		if l.Service != "kernel" { // whose fields say what stands before the text
 			shown.Fields = cut(l.Fields)
@@ -248,7 +248,7 @@ func (s *Site) LogLines(w http.ResponseWriter, r *http.Request) error {
 // logsWarnings are what is lost.
 func logsWarnings(s logs.Status) (all []page.Notice) {
 	if s.Lost > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostWhy})
+		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
 	}
 	if s.Dropped > 0 {
 		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Dropped), "packet") + " came too fast over UDP, and the kernel dropped them", Hint: "Have the nodes send over TCP."})
@@ -257,8 +257,8 @@ func logsWarnings(s logs.Status) (all []page.Notice) {
 		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: page.Count(int(f.Lost), "line") + " lost so far. Others wait in memory."})
 	}
 	if s.Refused > 0 {
-		from := s.Strangers[0].From.String()
-		if more := len(s.Strangers) - 1; more > 0 {
+		from := s.RejectedSenders[0].From.String()
+		if more := len(s.RejectedSenders) - 1; more > 0 {
 			from += fmt.Sprintf(" and %d more", more)
 		}
 		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Refused), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
