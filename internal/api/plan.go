@@ -119,7 +119,7 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 	}
 	text, lines, err := e.Redacted()
 	return respond(client.ExplainedConfig{
-		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.Idle, Warnings: convertOrNil(warnings, toBrokenServers),
-		Removed: convert(e.Removed, func(o machineconfig.Origin) string { return o.By + ": " + o.Kind + " " + o.Path }),
+		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertOrNil(warnings, toBrokenServers),
+		Removed: convert(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
 	}, err)
 }

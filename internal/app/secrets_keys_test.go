@@ -33,7 +33,7 @@ func (l *lab) backUpAndRotateCAs() {
 	was, err := l.app.Store.Cluster(ctx, "prod")
 	l.must(err)
 	next := was
-	next.AcceptedSecrets, err = machineconfig.NewAuthorities(&was, []fleet.API{fleet.KubernetesAPI, fleet.TalosAPI}, time.Now())
+	next.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, []fleet.API{fleet.KubernetesAPI, fleet.TalosAPI}, time.Now())
 	l.must(err)
 	l.must(l.app.Store.SetAuthorities(ctx, was, next))
 	l.secrets = append(l.secrets, secret{what: "the key of the storage", value: storage, notInConfig: true})

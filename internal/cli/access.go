@@ -69,26 +69,26 @@ func (p *program) accessInfo() *cobra.Command {
 			return p.show(all, func(t *table) {
 				t.row("CONTEXT", "OPENS", "USER", "AS", "ENDS", "AT")
 				for _, h := range all {
-					name, until := h.Context, h.Why
+					name, until := h.Context, h.UnknownReason
 					if h.Current {
 						name = "* " + name
 					}
 					if until == "" {
-						until = formatExpiry(h.Until)
+						until = formatExpiry(h.NotAfter)
 					}
-					t.row(name, string(h.Opens), h.Name, strings.Join(h.As, ", "), until, strings.Join(h.At, ", "))
+					t.row(name, string(h.API), h.Name, strings.Join(h.Roles, ", "), until, strings.Join(h.Endpoints, ", "))
 				}
 			})
 		},
 	}
 }
 
-func readCredentialContexts(file string) ([]machineconfig.Holder, error) {
+func readCredentialContexts(file string) ([]machineconfig.ContextIdentity, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, withFileName(file, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name the file that talosctl or kubectl uses"))
 	}
-	all, err := machineconfig.Holders(text)
+	all, err := machineconfig.ParseIdentities(text)
 	return all, withFileName(file, err)
 }
 
@@ -109,12 +109,12 @@ renewed; the others in the file stay as they are. This also works after the cert
 			if err != nil {
 				return withFileName(file, err)
 			}
-			h := credentialFile{api: string(current.Opens), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
+			h := credentialFile{api: string(current.API), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
 			n := client.NewAccess{Opens: h.api}
-			if current.Opens == fleet.KubernetesAPI {
+			if current.API == fleet.KubernetesAPI {
 				h.merge = mergeKubeconfig
 			} else {
-				n.Endpoints, n.Nodes = current.At, current.Nodes
+				n.Endpoints, n.Nodes = current.Endpoints, current.Nodes
 			}
 			given, err := findIssuedAccess(ctx, c, cluster, current)
 			if err != nil {
@@ -126,11 +126,11 @@ renewed; the others in the file stay as they are. This also works after the cert
 					return err
 				}
 			}
-			if current.Opens == fleet.TalosAPI { // a Talos certificate does not name its user
+			if current.API == fleet.TalosAPI { // a Talos certificate does not name its user
 				n.For = given.For
 			}
 			if !current.isAdmin() {
-				n.For, n.As, n.Lasts = cmp.Or(current.Name, n.For), current.As, current.Until.Sub(current.From).Round(time.Hour).String()
+				n.For, n.As, n.Lasts = cmp.Or(current.Name, n.For), current.Roles, current.NotAfter.Sub(current.NotBefore).Round(time.Hour).String()
 			}
 			text, err := h.issue(ctx, c, cluster, n)
 			if err != nil {
@@ -160,7 +160,7 @@ renewed; the others in the file stay as they are. This also works after the cert
 func findIssuedAccess(ctx context.Context, c *client.Client, cluster string, current credentialContext) (client.Access, error) {
 	l, err := c.Accesses(ctx, cluster)
 	for _, a := range l.Items {
-		if a.Certificate == current.Certificate || a.Certificate == "" && a.Opens == string(current.Opens) && a.Until.Equal(current.Until) {
+		if a.Certificate == current.Certificate || a.Certificate == "" && a.Opens == string(current.API) && a.Until.Equal(current.NotAfter) {
 			return a, err
 		}
 	}
@@ -179,7 +179,7 @@ func pointsAtCluster(ctx context.Context, c *client.Client, cluster string, curr
 	for _, s := range l.Items {
 		hosts = append(hosts, s.IPv4, s.IPv6)
 	}
-	return slices.ContainsFunc(current.At, func(at string) bool { return hostOf(at) != "" && slices.Contains(hosts, hostOf(at)) }), err
+	return slices.ContainsFunc(current.Endpoints, func(at string) bool { return hostOf(at) != "" && slices.Contains(hosts, hostOf(at)) }), err
 }
 
 // hostOf returns the host of an address that may have a scheme and a port.
@@ -195,23 +195,23 @@ func hostOf(address string) string {
 }
 
 // credentialContext is one context of a talosconfig or kubeconfig.
-type credentialContext machineconfig.Holder
+type credentialContext machineconfig.ContextIdentity
 
 // isAdmin reports whether this is an admin kubeconfig, as control planes issue it.
 func (c credentialContext) isAdmin() bool {
-	return c.Opens == fleet.KubernetesAPI && len(c.As) == 1 && c.As[0] == "system:masters"
+	return c.API == fleet.KubernetesAPI && len(c.Roles) == 1 && c.Roles[0] == "system:masters"
 }
 
 // findClusterContext finds a cluster's context by the name that talos-manager and talosctl give it.
-func findClusterContext(all []machineconfig.Holder, cluster string) (credentialContext, error) {
+func findClusterContext(all []machineconfig.ContextIdentity, cluster string) (credentialContext, error) {
 	var names []string
 	for _, h := range all {
 		names = append(names, h.Context)
 		if _, of, _ := strings.Cut(h.Context, "@"); h.Context != cluster && of != cluster {
 			continue
 		}
-		if h.Why != "" {
-			return credentialContext{}, fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", h.Context, h.Why).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
+		if h.UnknownReason != "" {
+			return credentialContext{}, fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", h.Context, h.UnknownReason).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
 		}
 		return credentialContext(h), nil
 	}

@@ -33,7 +33,7 @@ never shown. With --talos-version it also says whether a node of that version mu
 			}
 			var v *diff.Verdict
 			if version != "" {
-				if err := machineconfig.CheckTalos(version); err != nil {
+				if err := machineconfig.CheckTalosVersion(version); err != nil {
 					return err
 				}
 				if v, err = diff.Apply(d, version); err != nil {

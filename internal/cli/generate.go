@@ -113,7 +113,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 			if err != nil {
 				return err
 			}
-			if err := machineconfig.CheckVersions(o.TalosVersion, cmp.Or(o.KubernetesVersion, machineconfig.KubernetesOf(o.TalosVersion))); err != nil {
+			if err := machineconfig.CheckVersions(o.TalosVersion, cmp.Or(o.KubernetesVersion, machineconfig.DefaultKubernetesFor(o.TalosVersion))); err != nil {
 				p.notef("WARNING: %v", err) // talosctl also generates it anyway
 			}
 			for _, kind := range types {

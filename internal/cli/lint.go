@@ -32,11 +32,11 @@ another one, name both. What depends on a server, such as its addresses and disk
 			"  talos-manager config lint all.yaml --from v1.11.6 --talos-version v1.12.1",
 		Args: expectArgs("FILE..."),
 		RunE: func(_ *cobra.Command, args []string) error {
-			if err := machineconfig.CheckTalos(version); err != nil {
+			if err := machineconfig.CheckTalosVersion(version); err != nil {
 				return err
 			}
 			if kubernetes != "" {
-				kubernetes = machineconfig.Release(kubernetes)
+				kubernetes = machineconfig.ReleaseTag(kubernetes)
 				if err := machineconfig.CheckVersions(version, kubernetes); err != nil {
 					return err
 				}
@@ -60,7 +60,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 			found := []fileFinding{}
 			for i, file := range args {
 				text := []byte(texts[i].Text)
-				all := machineconfig.LintFor(text, version, kubernetes, texts...)
+				all := machineconfig.LintWithKubernetes(text, version, kubernetes, texts...)
 				if from != "" {
 					all = machineconfig.LintUpgrade(text, from, version, kubernetes)
 				}

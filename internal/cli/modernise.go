@@ -29,7 +29,7 @@ nodes do the same with the old patch and the new one. A part that only control p
 			if err != nil {
 				return err
 			}
-			if machineconfig.Whole(text) {
+			if machineconfig.IsCompleteConfig(text) {
 				p.notef("WARNING: %s is a whole machine config. This is for patches: what comes from the secrets of the cluster is not rewritten.\n"+
 					"A config for another version is made by: secrets generate --from-controlplane-config, then config generate --with-secrets", args[0])
 			}

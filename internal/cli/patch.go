@@ -38,7 +38,7 @@ func (p *program) readSecretsBundle(flag, name, hint string) ([]byte, error) {
 	if err != nil {
 		return nil, &usageError{text: "--" + flag + ": " + err.Error(), hint: cmp.Or(directoryHint(name), hint)}
 	}
-	bundle, err := machineconfig.SecretsOf(text, p.now())
+	bundle, err := machineconfig.ExtractSecrets(text, p.now())
 	return bundle, withFileName(name, err)
 }
 

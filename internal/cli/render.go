@@ -45,8 +45,8 @@ line.`,
 			if kind, id, _ := strings.Cut(in.EphemeralDisk, ":"); in.EphemeralDisk != "" && (kind != "wwid" && kind != "uuid" || id == "") {
 				return &usageError{text: fmt.Sprintf("--ephemeral-disk: %q names no disk", in.EphemeralDisk), hint: "wwid:WWID of a disk, or uuid:UUID of an md array"}
 			}
-			in.TalosVersion = machineconfig.Tag(in.TalosVersion)
-			in.KubernetesVersion = cmp.Or(machineconfig.Tag(in.KubernetesVersion), machineconfig.KubernetesOf(in.TalosVersion))
+			in.TalosVersion = machineconfig.NormalizeVersion(in.TalosVersion)
+			in.KubernetesVersion = cmp.Or(machineconfig.NormalizeVersion(in.KubernetesVersion), machineconfig.DefaultKubernetesFor(in.TalosVersion))
 			if in.InstallImage == "" {
 				in.InstallImage = machineconfig.InstallImage(in.TalosVersion)
 			}
@@ -188,9 +188,9 @@ func (p *program) writeExplainedConfig(in machineconfig.Input, d outputFile) err
 	}
 	out := strings.Join(annotateLines(string(text), by), "\n") + "\n"
 	for _, r := range e.Removed {
-		p.notef("%s removed %s %s", r.By, r.Kind, r.Path)
+		p.notef("%s removed %s %s", r.SetBy, r.Kind, r.Path)
 	}
-	for _, name := range e.Idle {
+	for _, name := range e.NoOpPatches {
 		p.notef("%s changed nothing", name)
 	}
 	return d.write(p, d.output, []byte(out))

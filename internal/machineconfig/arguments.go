@@ -11,12 +11,12 @@ import (
 	talos "github.com/siderolabs/talos/pkg/machinery/config/config"
 )
 
-// Talos takes a config with any arguments for etcd and the parts of Kubernetes. Some it sets itself: where a config has them too,
-// it never starts what they are for, and only its log says why.
+// Talos accepts a config with any arguments for etcd and the Kubernetes components. If the config overrides an argument that
+// Talos sets itself, the component never starts, and only the Talos log shows why.
 
-// reserved are the arguments that Talos sets itself, and the minor since which it does: MergeDenied in kubelet_spec.go and
-// control_plane*.go of its controllers, and the deny list in etcd.go of its services, from v1.6 to v1.14.
-var reserved = []struct {
+// reservedArgs lists the arguments that Talos sets itself, with the first minor version that does so. Source: MergeDenied in
+// kubelet_spec.go and control_plane*.go of its controllers, and the deny list in etcd.go of its services, v1.6 to v1.14.
+var reservedArgs = []struct {
 	of    string
 	since int
 	names []string
@@ -42,8 +42,8 @@ var reserved = []struct {
 	{"etcd", 14, []string{"listen-client-http-urls", "feature-gates", "watch-progress-notify-interval", "tls-min-version"}},
 }
 
-// settings say where to write what some of them are used for.
-var settings = map[string]string{
+// reservedArgHints maps "component argument" to the config setting to use instead.
+var reservedArgHints = map[string]string{
 	"kubelet config":                            "settings of the kubelet go to machine.kubelet.extraConfig, since Talos 1.14 to config of KubeletConfig",
 	"kubelet container-runtime-endpoint":        "leave it out: it is the containerd of Talos",
 	"kube-scheduler config":                     "settings of the scheduler go to cluster.scheduler.config, since Talos 1.14 to config of KubeSchedulerConfig",
@@ -53,52 +53,53 @@ var settings = map[string]string{
 	"etcd listen-peer-urls":                     "the networks that etcd listens in go to cluster.etcd.listenSubnets",
 }
 
-// argumentProblems lists the arguments that keep etcd or a part of Kubernetes from starting.
+// argumentProblems reports the arguments that prevent etcd or a Kubernetes component from starting.
 func argumentProblems(c config.Provider, version string) (out []problem) {
-	contract, err := contractOf(version)
+	contract, err := parseContract(version)
 	if err != nil || c.Machine() == nil {
 		return nil
 	}
-	for _, a := range arguments(c) {
-		for _, name := range slices.Sorted(maps.Keys(a.given)) {
-			for _, r := range reserved {
-				if r.of != a.of || contract.Minor < r.since || !slices.Contains(r.names, name) {
+	for _, a := range listComponentArgs(c) {
+		for _, name := range slices.Sorted(maps.Keys(a.args)) {
+			for _, r := range reservedArgs {
+				if r.of != a.component || contract.Minor < r.since || !slices.Contains(r.names, name) {
 					continue
 				}
-				instead := cmp.Or(settings[a.of+" "+name], "leave it out")
-				out = append(out, problem{fmt.Sprintf("argument %s of %s: Talos sets it itself: with another value %s would never start", name, a.of, a.of), instead})
+				hint := cmp.Or(reservedArgHints[a.component+" "+name], "leave it out")
+				out = append(out, problem{fmt.Sprintf("argument %s of %s: Talos sets it itself: with another value %s would never start", name, a.component, a.component), hint})
 			}
 		}
-		if a.of == "kubelet" {
-			out = append(out, labelProblems(a.given["node-labels"])...)
+		if a.component == "kubelet" {
+			out = append(out, nodeLabelArgProblems(a.args["node-labels"])...)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b problem) int { return strings.Compare(a.text, b.text) })
 	return slices.Compact(out)
 }
 
-// ReservedSince is the minor since which Talos sets an argument of etcd or a part of Kubernetes itself; 0 where a version leaves it to its user.
-func ReservedSince(of, name, version string) int {
-	contract, err := contractOf(version)
+// ArgReservedSince returns the Talos minor version that first reserved an argument of etcd or a Kubernetes component. It returns
+// 0 if talosVersion lets users set the argument.
+func ArgReservedSince(component, name, talosVersion string) int {
+	contract, err := parseContract(talosVersion)
 	if err != nil {
 		return 0
 	}
-	for _, r := range reserved {
-		if r.of == of && contract.Minor >= r.since && slices.Contains(r.names, name) {
+	for _, r := range reservedArgs {
+		if r.of == component && contract.Minor >= r.since && slices.Contains(r.names, name) {
 			return r.since
 		}
 	}
 	return 0
 }
 
-// given are the arguments that a config has for etcd or a part of Kubernetes.
-type given struct {
-	of    string
-	given map[string][]string
+// componentArgs holds the extra arguments of etcd or one Kubernetes component.
+type componentArgs struct {
+	component string
+	args      map[string][]string
 }
 
-// kubernetes is what a config, and its older part by itself, say of the parts of Kubernetes.
-type kubernetes interface {
+// kubeSettings provides the settings of the Kubernetes components. Both a whole config and its v1alpha1 document implement it.
+type kubeSettings interface {
 	K8sKubeletConfig() talos.K8sKubeletConfig
 	K8sAPIServerConfig() talos.K8sAPIServerConfig
 	K8sControllerManagerConfig() talos.K8sControllerManagerConfig
@@ -106,54 +107,54 @@ type kubernetes interface {
 	K8sProxyConfig() talos.K8sProxyConfig
 }
 
-// kubernetesIn returns a config and its older part. An older section beside its document is refused for its own sake, and is checked too
-// so that one answer names all faults.
-func kubernetesIn(c config.Provider) []kubernetes {
+// kubeSettingsSources returns the config and its v1alpha1 document. A v1alpha1 section next to the document that replaces it is
+// rejected anyway, but checking it too lets one error list all problems.
+func kubeSettingsSources(c config.Provider) []kubeSettings {
 	if old := c.RawV1Alpha1(); old != nil {
-		return []kubernetes{c, old}
+		return []kubeSettings{c, old}
 	}
-	return []kubernetes{c}
+	return []kubeSettings{c}
 }
 
-// arguments lists the arguments in a config. On a worker, only the kubelet's are used.
-func arguments(c config.Provider) (all []given) {
-	planes := c.Machine().Type().IsControlPlane() && c.Cluster() != nil
-	for _, k := range kubernetesIn(c) {
+// listComponentArgs returns the extra arguments in a config. A worker uses only the kubelet's.
+func listComponentArgs(c config.Provider) (all []componentArgs) {
+	isControlPlane := c.Machine().Type().IsControlPlane() && c.Cluster() != nil
+	for _, k := range kubeSettingsSources(c) {
 		if l := k.K8sKubeletConfig(); l != nil {
-			all = append(all, given{"kubelet", l.ExtraArgs()})
+			all = append(all, componentArgs{"kubelet", l.ExtraArgs()})
 		}
-		if !planes {
+		if !isControlPlane {
 			continue
 		}
 		if a := k.K8sAPIServerConfig(); a != nil {
-			all = append(all, given{"kube-apiserver", a.ExtraArgs()})
+			all = append(all, componentArgs{"kube-apiserver", a.ExtraArgs()})
 		}
 		if m := k.K8sControllerManagerConfig(); m != nil {
-			all = append(all, given{"kube-controller-manager", m.ExtraArgs()})
+			all = append(all, componentArgs{"kube-controller-manager", m.ExtraArgs()})
 		}
 		if s := k.K8sSchedulerConfig(); s != nil {
-			all = append(all, given{"kube-scheduler", s.ExtraArgs()})
+			all = append(all, componentArgs{"kube-scheduler", s.ExtraArgs()})
 		}
 		if p := k.K8sProxyConfig(); p != nil {
-			all = append(all, given{"kube-proxy", p.ExtraArgs()})
+			all = append(all, componentArgs{"kube-proxy", p.ExtraArgs()})
 		}
 	}
 
-	if planes && c.Cluster().Etcd() != nil {
-		all = append(all, given{"etcd", c.Cluster().Etcd().ExtraArgs()})
+	if isControlPlane && c.Cluster().Etcd() != nil {
+		all = append(all, componentArgs{"etcd", c.Cluster().Etcd().ExtraArgs()})
 	}
 	return all
 }
 
-// labelProblems lists the labels over which the kubelet ends when it gets them as an argument (ValidateKubeletFlags in its options).
-func labelProblems(values []string) (out []problem) {
+// nodeLabelArgProblems reports the values of --node-labels that make the kubelet exit (ValidateKubeletFlags in its options).
+func nodeLabelArgProblems(values []string) (out []problem) {
 	for _, value := range values {
 		for label := range strings.SplitSeq(value, ",") {
 			key, _, _ := strings.Cut(strings.TrimSpace(label), "=")
-			if !kubeletMaySet(key) {
+			if !kubeletCanSetLabel(key) {
 				out = append(out, problem{
 					fmt.Sprintf("argument node-labels of kubelet: it may not give itself the label %s: with it kubelet would never start", key),
-					"leave the label out, and have a rule set it: " + ruleFor(key),
+					"leave the label out, and have a rule set it: " + labelRuleCommand(key),
 				})
 			}
 		}
@@ -161,9 +162,9 @@ func labelProblems(values []string) (out []problem) {
 	return out
 }
 
-// kubeletMaySet says whether a kubelet may give its own node a label: of Kubernetes' names only a few (IsKubeletLabel in
-// k8s.io/kubelet).
-func kubeletMaySet(label string) bool {
+// kubeletCanSetLabel reports whether a kubelet may set the label on its own node. Only a few labels in the Kubernetes namespaces
+// are allowed (IsKubeletLabel in k8s.io/kubelet).
+func kubeletCanSetLabel(label string) bool {
 	domain, _, named := strings.Cut(label, "/")
 	under := func(others ...string) bool {
 		return slices.ContainsFunc(others, func(o string) bool { return domain == o || strings.HasSuffix(domain, "."+o) })
@@ -177,13 +178,13 @@ func kubeletMaySet(label string) bool {
 	}, label)
 }
 
-// ruleFor is the command that has the manager set a label which a kubelet may not.
-func ruleFor(label string) string {
+// labelRuleCommand returns the command that makes the manager set a label on behalf of the kubelet.
+func labelRuleCommand(label string) string {
 	return "talos-manager rule create --match NAME --label " + label + "="
 }
 
-// admissionProblems finds settings of the admission plugin for the security of pods that say not what they are: kube-apiserver
-// reads them by that (loadFromData in k8s.io/pod-security-admission), and ends.
+// admissionProblems reports PodSecurity admission settings that lack apiVersion or kind. kube-apiserver needs both to decode
+// them (loadFromData in k8s.io/pod-security-admission) and exits otherwise.
 func admissionProblems(c config.Provider) []problem {
 	if c.Machine() == nil || !c.Machine().Type().IsControlPlane() {
 		return nil

@@ -21,13 +21,12 @@ import (
 )
 
 const (
-	goalOfBare = 0.7 // of what the library does without us
-	rounds     = 9
+	minRatioToLibrary = 0.7 // of the plain library's throughput
+	rounds            = 9
 )
 
-// BenchmarkRender prints, side by side, what the library needs to generate and encode a config with nothing else (its
-// secrets parsed beforehand), what we need for the config of a server never seen before (variables, patches, strict
-// validation included), and for one that was rendered before. Every core renders.
+// BenchmarkRender compares three cases on all cores: the plain library generating and encoding a config from parsed secrets, a
+// cold render (with variables, patches and strict validation), and a cached render.
 func BenchmarkRender(b *testing.B) {
 	var table strings.Builder
 	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', tabwriter.AlignRight)
@@ -35,38 +34,38 @@ func BenchmarkRender(b *testing.B) {
 	for b.Loop() {
 		for _, v := range versions {
 			for _, role := range []fleet.Role{fleet.Worker, fleet.ControlPlane} {
-				compare(b, w, v.talos, v.kubernetes, role)
+				benchmarkVersion(b, w, v.talos, v.kubernetes, role)
 			}
 		}
 	}
 	w.Flush()
-	fmt.Fprintf(os.Stdout, "\nper second and core, on %d cores; goal: cold at least %.1f of bare; bytes as the cache counts them, and as the heap grows\n%s\n", runtime.GOMAXPROCS(0), goalOfBare, table.String())
+	fmt.Fprintf(os.Stdout, "\nper second and core, on %d cores; goal: cold at least %.1f of bare; bytes as the cache counts them, and as the heap grows\n%s\n", runtime.GOMAXPROCS(0), minRatioToLibrary, table.String())
 }
 
-func compare(b *testing.B, w *tabwriter.Writer, talos, kubernetes string, role fleet.Role) {
-	in := readme(b, talos, kubernetes, role)
+func benchmarkVersion(b *testing.B, w *tabwriter.Writer, talos, kubernetes string, role fleet.Role) {
+	in := readmeInput(b, talos, kubernetes, role)
 	cold, kept := NewCache(0), NewCache(1<<30)
 	if _, err := Render(in); err != nil {
 		b.Fatal(err)
 	}
 
 	var server atomic.Int64
-	bare := bareOf(b, &in)
+	bare := plainLibraryRender(b, &in)
 	renders := []func(){
 		bare,
-		func() { mustRender(b, cold, numbered(in, server.Add(1))) },
-		func() { mustRender(b, kept, numbered(in, server.Add(1)%1000)) },
+		func() { mustRender(b, cold, withServerNumber(in, server.Add(1))) },
+		func() { mustRender(b, kept, withServerNumber(in, server.Add(1)%1000)) },
 	}
-	before := heap()
+	before := liveHeapBytes()
 
 	for i := range int64(1000) {
-		mustRender(b, kept, numbered(in, i))
+		mustRender(b, kept, withServerNumber(in, i))
 	}
-	resident := heap() - before
+	resident := liveHeapBytes() - before
 	var rates [3][]float64
 	var times [3][]time.Duration
 	var shares []float64
-	for range rounds { // in turn, so that what else the machine does hits all alike
+	for range rounds { // interleaved, so that background load affects all cases equally
 		for i, render := range renders {
 			rate, took := measure(render, 60*time.Millisecond)
 			rates[i], times[i] = append(rates[i], rate), append(times[i], took...)
@@ -82,7 +81,7 @@ func compare(b *testing.B, w *tabwriter.Writer, talos, kubernetes string, role f
 		fmt.Fprintf(w, "%v\t%v\t", percentile(times[i], 50), percentile(times[i], 99))
 	}
 	fmt.Fprintf(w, "%d\t%d\t%.0fms\t\n", stats.Bytes/int64(stats.Entries), resident/int64(stats.Entries), 1000*1000/rate(1)/float64(runtime.GOMAXPROCS(0)))
-	b.ReportMetric(share, fmt.Sprintf("of-bare-%s-%s(>%.1f)", talos, role, goalOfBare))
+	b.ReportMetric(share, fmt.Sprintf("of-bare-%s-%s(>%.1f)", talos, role, minRatioToLibrary))
 }
 
 func mustRender(b *testing.B, c *Cache, in Input) {
@@ -91,8 +90,8 @@ func mustRender(b *testing.B, c *Cache, in Input) {
 	}
 }
 
-func bareOf(b *testing.B, in *Input) func() {
-	contract, err := contractOf(in.TalosVersion)
+func plainLibraryRender(b *testing.B, in *Input) func() {
+	contract, err := parseContract(in.TalosVersion)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -112,12 +111,12 @@ func bareOf(b *testing.B, in *Input) func() {
 	}
 }
 
-// measure has every core do the same for a while: how often in a second of a core's time, so that what else the
-// machine does counts little, and how long each took.
+// measure runs do on every core for duration d. It returns the latencies and the calls per CPU second, which is insensitive to
+// background load.
 func measure(do func(), d time.Duration) (rate float64, took []time.Duration) {
 	all := make([][]time.Duration, runtime.GOMAXPROCS(0))
 	runtime.GC()
-	used, begun := cpu(), time.Now()
+	used, begun := cpuTime(), time.Now()
 	var wait sync.WaitGroup
 	for c := range all {
 		wait.Go(func() {
@@ -130,11 +129,10 @@ func measure(do func(), d time.Duration) (rate float64, took []time.Duration) {
 	}
 	wait.Wait()
 	took = slices.Concat(all...)
-	return float64(len(took)) / (cpu() - used).Seconds(), took
+	return float64(len(took)) / (cpuTime() - used).Seconds(), took
 }
 
-// cpu is the processor time this program has used.
-func cpu() time.Duration {
+func cpuTime() time.Duration {
 	var r syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
 		return 0
@@ -142,8 +140,7 @@ func cpu() time.Duration {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// heap is how many bytes are alive.
-func heap() int64 {
+func liveHeapBytes() int64 {
 	var m runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&m)

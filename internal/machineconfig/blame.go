@@ -15,152 +15,153 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// When a config is refused, the patch and the line behind it are found by trying: the first patch with which the
-// problem appears, and in it the smallest part without which it does not.
+// The patch and line behind a rejected config are found by trial. The search takes the first patch that introduces the problem,
+// then the smallest part whose removal solves it.
 
-// ErrUnexplained says that a config is refused, and that finding out why takes longer than its caller may wait.
-var ErrUnexplained = errors.New("the config is refused, and nobody has looked for the reason yet")
+// ErrNotDiagnosed means that a config is rejected and the caller cannot wait for the search for the cause.
+var ErrNotDiagnosed = errors.New("the config is refused, and nobody has looked for the reason yet")
 
-// effort is how many letters a search may read: ten seconds of a processor, since every try reads the whole patch. Then it names
-// the smallest part that it has come to.
-const effort = 16 << 20
+// maxSearchBytes limits how much patch text a search may parse, about ten seconds of CPU time. Every attempt parses the whole
+// patch. At the limit, the search reports the smallest part found so far.
+const maxSearchBytes = 16 << 20
 
-const noAdvice = "compare the patch with the reference of this Talos version"
+const genericHint = "compare the patch with the reference of this Talos version"
 
-// refused explains why a step could not be applied.
-func (k *making) refused(ctx context.Context, inHurry bool, i int, cause error) error {
-	s := k.steps[i]
+// diagnoseStepError returns an error that explains why step i could not be applied.
+func (r *rendering) diagnoseStepError(ctx context.Context, quick bool, i int, cause error) error {
+	s := r.steps[i]
 	if s.user == nil {
-		return k.error(s, cause)
+		return r.stepError(s, cause)
 	}
 	if _, explained := errors.AsType[*fleet.Error](cause); explained {
-		return k.error(s, cause)
+		return r.stepError(s, cause)
 	}
 
-	f, err := s.user.filled()
+	f, err := s.user.expand()
 	if err != nil {
-		return k.error(s, err)
+		return r.stepError(s, err)
 	}
-	if inHurry {
-		return ErrUnexplained
+	if quick {
+		return ErrNotDiagnosed
 	}
 
-	before, err := k.applyUpTo(i, nil)
+	before, err := r.applyUpTo(i, nil)
 	if err != nil {
-		return k.error(s, cause)
+		return r.stepError(s, cause)
 	}
-	node, path := k.narrow(ctx, s.user, f, cause.Error(), func(part *filled, _ bool) bool {
-		d := &documents{list: slices.Clone(before.list), memory: before.memory}
+	node, path := r.findCulprit(ctx, s.user, f, cause.Error(), func(part *expandedPatch, _ bool) bool {
+		d := &documents{list: slices.Clone(before.list), memo: before.memo}
 		for j := range d.list {
-			d.list[j].shared = &encoded{document: d.list[j].Document} // so that it is copied before it is changed
+			d.list[j].shared = &sharedDocument{document: d.list[j].Document} // forces a copy before the first write
 		}
-		return k.apply(part, d) == nil
+		return r.applyPatch(part, d) == nil
 	})
 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	why := tidy(cause.Error())
+	reason := cleanMessage(cause.Error())
 	if errors.Is(cause, configloader.ErrLookupFailed) {
-		why = "there is nothing of this name to delete"
+		reason = "there is nothing of this name to delete"
 	}
-	e := at(node, path, "%s", why)
-	return k.error(s, e.WithHint("%s", k.orHalf(cmp.Or(adviceFor(cause.Error(), k.contract), lastAdvice(cause.Error())))))
+	e := errorAtNode(node, path, "%s", reason)
+	return r.stepError(s, e.WithHint("%s", r.withSearchLimitNote(cmp.Or(hintForError(cause.Error(), r.contract), fallbackHint(cause.Error())))))
 }
 
-// invalid explains why a finished config is refused.
-func (k *making) invalid(ctx context.Context, inHurry bool, problems []problem) error {
-	if inHurry {
-		return ErrUnexplained
+// diagnoseProblems returns an error that explains why the finished config is invalid.
+func (r *rendering) diagnoseProblems(ctx context.Context, quick bool, problems []problem) error {
+	if quick {
+		return ErrNotDiagnosed
 	}
-	most := 4
-	if k.in.NextKubernetes != "" { // the plan of an upgrade names everything that stands in its way
-		most = len(problems)
+	limit := 4
+	if r.in.NextKubernetes != "" { // an upgrade plan lists every blocker
+		limit = len(problems)
 	}
 	var text []string
 	var places []fleet.PatchLocation
 	hint := ""
-	for _, p := range problems[:min(most, len(problems))] {
-		err, _ := k.blame(ctx, p)
+	for _, p := range problems[:min(limit, len(problems))] {
+		err, _ := r.blame(ctx, p)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		text, places, hint = append(text, err.Error()), append(places, err.Locations...), cmp.Or(hint, err.Hint)
 	}
-	if n := len(problems) - most; n > 0 {
+	if n := len(problems) - limit; n > 0 {
 		text = append(text, fmt.Sprintf("and %d more", n))
 	}
-	return k.error(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", k.orHalf(hint)).WithLocations(places...))
+	return r.stepError(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", r.withSearchLimitNote(hint)).WithLocations(places...))
 }
 
-// orHalf adds what to do when a search was given up.
-func (k *making) orHalf(hint string) string {
-	if k.spent <= k.effort {
+// withSearchLimitNote extends the hint if the search stopped at maxSearchBytes.
+func (r *rendering) withSearchLimitNote(hint string) string {
+	if r.searchedBytes <= r.searchLimit {
 		return hint
 	}
 	return hint + "; the patch is so long that the search for the line was given up: save it in parts to find it"
 }
 
-// blame names the patch, line and field behind a problem; the hint says what to write instead. The patch is zero if none is to blame.
-func (k *making) blame(ctx context.Context, p problem) (*fleet.Error, Patch) {
-	for n := k.own; n <= k.users() && ctx.Err() == nil; n++ {
-		problems, err := k.problemsUpTo(n, nil)
+// blame returns an error with the patch, line and field that cause a problem, and a hint on how to fix it. The Patch is zero if
+// no patch causes the problem.
+func (r *rendering) blame(ctx context.Context, p problem) (*fleet.Error, Patch) {
+	for n := r.builtinSteps; n <= r.userStepsEnd() && ctx.Err() == nil; n++ {
+		problems, err := r.problemsUpTo(n, nil)
 		if err != nil || !slices.Contains(problems, p) {
 			continue
 		}
-		if n == k.own {
+		if n == r.builtinSteps {
 			break
 		}
-		s := k.steps[n-1]
-		f, err := s.user.filled()
+		s := r.steps[n-1]
+		f, err := s.user.expand()
 		if err != nil {
 			break
 		}
-		node, path := k.narrow(ctx, s.user, f, p.text, func(part *filled, strict bool) bool {
-			left, err := k.problemsUpTo(n, part)
-			return err == nil && solved(p, problems, left, strict)
+		node, path := r.findCulprit(ctx, s.user, f, p.text, func(part *expandedPatch, strict bool) bool {
+			left, err := r.problemsUpTo(n, part)
+			return err == nil && isSolved(p, problems, left, strict)
 		})
-		advice := cmp.Or(p.instead, k.adviceAt(p.text, s.user.Text, node.Line), k.lintAdvice(s.user.Text, node.Line), lastAdvice(p.text))
+		advice := cmp.Or(p.hint, r.hintForLine(p.text, s.user.Text, node.Line), r.schemaHint(s.user.Text, node.Line), fallbackHint(p.text))
 		if strings.HasPrefix(p.text, path) || strings.HasPrefix(p.text, "."+path) {
-			path = "" // it is said already
+			path = "" // the message already has the path
 		}
-		found := at(node, path, "%s", p.text)
-		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", advice).WithLocations(k.places(s, found)...), s.user.Patch
+		found := errorAtNode(node, path, "%s", p.text)
+		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", advice).WithLocations(r.errorPlaces(s, found)...), s.user.Patch
 	}
 
-	return fleet.Errorf(fleet.Invalid, "machine config for Talos %s: %s", k.in.TalosVersion, p.text).
-		WithHint("%s", cmp.Or(p.instead, adviceFor(p.text, k.contract), lastAdvice(p.text))), Patch{}
+	return fleet.Errorf(fleet.Invalid, "machine config for Talos %s: %s", r.in.TalosVersion, p.text).
+		WithHint("%s", cmp.Or(p.hint, hintForError(p.text, r.contract), fallbackHint(p.text))), Patch{}
 }
 
-// solved reports whether a problem is not in left. If strict, no new one may have taken its place.
-func solved(p problem, before, left []problem, strict bool) bool {
+// isSolved reports whether p is absent from remaining. If strict is set, remaining must not contain a new problem either.
+func isSolved(p problem, before, remaining []problem, strict bool) bool {
 	isNew := func(l problem) bool { return !slices.Contains(before, l) }
-	return !slices.Contains(left, p) && (!strict || !slices.ContainsFunc(left, isNew))
+	return !slices.Contains(remaining, p) && (!strict || !slices.ContainsFunc(remaining, isNew))
 }
 
-// users is the number of steps up to the user's last patch.
-func (k *making) users() int {
-	n := len(k.steps)
-	for n > k.own && k.steps[n-1].user == nil {
+// userStepsEnd returns the index after the user's last patch in k.steps.
+func (r *rendering) userStepsEnd() int {
+	n := len(r.steps)
+	for n > r.builtinSteps && r.steps[n-1].user == nil {
 		n--
 	}
 	return n
 }
 
-// applyUpTo makes the config with the first n steps, the last of them replaced by part where there is one, and what makes
-// way for them.
-func (k *making) applyUpTo(n int, part *filled) (*documents, error) {
-	d := k.start()
-	for i, s := range k.steps[:n] {
+// applyUpTo applies the first n steps, then the built-in steps that follow the user's patches. A non-nil part replaces the last
+// of the n steps.
+func (r *rendering) applyUpTo(n int, part *expandedPatch) (*documents, error) {
+	d := r.baseDocuments()
+	for i, s := range r.steps[:n] {
 		apply := s.apply
 		if part != nil && i == n-1 {
-			apply = func(d *documents) error { return k.apply(part, d) }
+			apply = func(d *documents) error { return r.applyPatch(part, d) }
 		}
 		if err := apply(d); err != nil {
 			return nil, err
 		}
 	}
-	for _, s := range k.steps[k.users():] {
+	for _, s := range r.steps[r.userStepsEnd():] {
 		if err := s.apply(d); err != nil {
 			return nil, err
 		}
@@ -168,32 +169,32 @@ func (k *making) applyUpTo(n int, part *filled) (*documents, error) {
 	return d, nil
 }
 
-// problemsUpTo lists the problems of the config that applyUpTo makes.
-func (k *making) problemsUpTo(n int, part *filled) ([]problem, error) {
-	d, err := k.applyUpTo(n, part)
+// problemsUpTo returns the problems of the config that applyUpTo builds.
+func (r *rendering) problemsUpTo(n int, part *expandedPatch) ([]problem, error) {
+	d, err := r.applyUpTo(n, part)
 	if err != nil {
 		return nil, err
 	}
-	c, err := d.container()
+	c, err := d.toProvider()
 	if err != nil {
 		return nil, err
 	}
-	return k.problems(c), nil
+	return r.problems(c), nil
 }
 
-// error is what Render gives: it names the server, and holds no secret of the cluster.
-func (k *making) error(s step, cause error) error {
-	text := "server " + k.in.Server + ": "
+// stepError wraps cause for the caller of Render. It adds the server name and removes the cluster's secrets.
+func (r *rendering) stepError(s step, cause error) error {
+	text := "server " + r.in.Server + ": "
 	if s.name != "" {
 		text += s.name + ": "
 	}
-	return k.withoutSecrets(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).WithLocations(k.places(s, cause)...))
+	return r.redactError(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).WithLocations(r.errorPlaces(s, cause)...))
 }
 
-// places are those of an error about the step's patch; all of the patch if it names no line.
-func (k *making) places(s step, cause error) []fleet.PatchLocation {
+// errorPlaces locates cause in the step's patch. An error without a line refers to the whole patch.
+func (r *rendering) errorPlaces(s step, cause error) []fleet.PatchLocation {
 	places := slices.Clone(fleet.LocationsOf(cause))
-	from, known := k.in.From[s.name]
+	from, known := r.in.PatchSources[s.name]
 	if !known {
 		return places
 	}
@@ -206,64 +207,65 @@ func (k *making) places(s step, cause error) []fleet.PatchLocation {
 	return places
 }
 
-// blameKey is a patch and what is wrong with it; spot is where. Mostly one patch is to blame for many servers.
+// blameKey identifies a cached search result. One patch usually causes the same problem on many servers.
 type blameKey struct{ text, problem string }
 
-type spot struct {
+type patchLocation struct {
 	line, column int
-	path         string // an item of a list begins where its first key does
+	path         string // tells a list item from its first key, which has the same position
 }
 
-// narrow finds the smallest part of a patch without which it is fine. Each try reads the whole patch, so many parts are
-// halved, not tried one by one. When ctx ends, or too much was read, no more is tried: the part is larger then.
-func (k *making) narrow(ctx context.Context, u *userPatch, f *filled, problem string, fine func(part *filled, strict bool) bool) (*yaml.Node, string) {
-	docs, err := (&template{docs: f.nodes}).fill(nil)
+// findCulprit returns the smallest part of a patch whose removal makes it pass, and the path of that part. Each attempt parses
+// the whole patch, so long lists are bisected. If ctx ends or the search reaches its limit, the result is a larger part.
+func (r *rendering) findCulprit(ctx context.Context, u *userPatch, f *expandedPatch, problem string, passes func(part *expandedPatch, strict bool) bool) (*yaml.Node, string) {
+	docs, err := (&template{docs: f.nodes}).substitute(nil)
 	if err != nil || len(docs) == 0 {
 		return &yaml.Node{Line: 1, Column: 1}, ""
 	}
 	try := func(docs []*yaml.Node, strict bool) bool {
-		if k.spent += len(u.Text); k.spent > k.effort || ctx.Err() != nil {
+		if r.searchedBytes += len(u.Text); r.searchedBytes > r.searchLimit || ctx.Err() != nil {
 			return false
 		}
-		part, err := loadNodes(slices.DeleteFunc(slices.Clone(docs), func(d *yaml.Node) bool { return len(d.Content) == 0 }))
-		return err == nil && fine(part, strict)
+		part, err := loadPatchNodes(slices.DeleteFunc(slices.Clone(docs), func(d *yaml.Node) bool { return len(d.Content) == 0 }))
+		return err == nil && passes(part, strict)
 	}
-	left := func(docs []*yaml.Node) bool { return try(docs, true) }
-	gone := func(docs []*yaml.Node) bool { return try(docs, false) }
+	passesStrict := func(docs []*yaml.Node) bool { return try(docs, true) }
+	passesLoose := func(docs []*yaml.Node) bool { return try(docs, false) }
 	key := blameKey{u.Text, problem}
-	if known, ok := k.blamed.get(key); ok {
-		if node, path := again(docs, known, gone); node != nil {
+	if known, ok := r.culprits.get(key); ok {
+		if node, path := retryKnownCulprit(docs, known, passesLoose); node != nil {
 			return node, path
 		}
 	}
 
-	i := guilty(len(docs), func(from, to int) bool { return left(slices.Delete(slices.Clone(docs), from, to)) })
+	i := findCulpritIndex(len(docs), func(from, to int) bool { return passesStrict(slices.Delete(slices.Clone(docs), from, to)) })
 	suspects := docs
 	if i >= 0 {
 		suspects = docs[i : i+1]
 	}
 
 	for _, d := range suspects {
-		node, path := below(d, "", func(n *yaml.Node, rest []*yaml.Node) bool { return withOnly(docs, n, rest, left) })
+		node, path := findCulpritUnder(d, "", func(n *yaml.Node, rest []*yaml.Node) bool { return passesWithChildren(docs, n, rest, passesStrict) })
 		if node == d {
 			continue
 		}
-		if inner, p := mentioned([]*yaml.Node{d}, problem); strings.HasPrefix(p, path+".") && namesPath(problem, p) {
-			return inner, p // several fields of the part collide, and Talos names this one
+		if inner, p := findMentionedField([]*yaml.Node{d}, problem); strings.HasPrefix(p, path+".") && mentionsPath(problem, p) {
+			return inner, p // several fields of the part conflict, and Talos names this one
 		}
-		// Leaving out a field that is required, or that another one depends on, makes a new problem. Such a field counts if the problem names it.
-		value := contentOf(d, node)
-		inner, p := below(value, path, func(n *yaml.Node, rest []*yaml.Node) bool { return withOnly(docs, n, rest, gone) })
+		// Removing a field that is required, or that another field depends on, causes a new problem. Such a field counts only if
+		// the problem names it.
+		value := findValueOf(d, node)
+		inner, p := findCulpritUnder(value, path, func(n *yaml.Node, rest []*yaml.Node) bool { return passesWithChildren(docs, n, rest, passesLoose) })
 		if inner != value && hasWord(problem, inner.Value) {
 			node, path = inner, p
 		}
-		if k.spent <= k.effort && ctx.Err() == nil {
-			k.blamed.put(key, spot{node.Line, node.Column, path}, int64(len(u.Text))+overhead)
+		if r.searchedBytes <= r.searchLimit && ctx.Err() == nil {
+			r.culprits.put(key, patchLocation{node.Line, node.Column, path}, int64(len(u.Text))+entryOverhead)
 		}
 		return node, path
 	}
 
-	return mentioned(suspects, problem) // without any part of it something else is wrong
+	return findMentionedField(suspects, problem) // removing any part causes another problem
 }
 
 func hasWord(text, word string) bool {
@@ -271,86 +273,87 @@ func hasWord(text, word string) bool {
 	return found && word != ""
 }
 
-// contentOf returns the value of a key below n, or the item of a list itself.
-func contentOf(n, key *yaml.Node) *yaml.Node {
+// findValueOf searches n for key and returns its value. If key is a list item, it returns the item.
+func findValueOf(n, key *yaml.Node) *yaml.Node {
 	for i, child := range n.Content {
 		if child == key {
-			return n.Content[i+stepOf(n)-1]
+			return n.Content[i+nodesPerEntry(n)-1]
 		}
-		if found := contentOf(child, key); found != nil {
+		if found := findValueOf(child, key); found != nil {
 			return found
 		}
 	}
 	return nil
 }
 
-// withOnly says whether a patch is fine with no more than the rest below a node.
-func withOnly(docs []*yaml.Node, n *yaml.Node, rest []*yaml.Node, fine func([]*yaml.Node) bool) bool {
+// passesWithChildren temporarily replaces the children of n and reports whether docs then pass.
+func passesWithChildren(docs []*yaml.Node, n *yaml.Node, children []*yaml.Node, passes func([]*yaml.Node) bool) bool {
 	whole := n.Content
-	n.Content = rest
+	n.Content = children
 	defer func() { n.Content = whole }()
-	return fine(docs)
+	return passes(docs)
 }
 
-// again tries the part that was to blame for another server; nil if it is not for this one.
-func again(docs []*yaml.Node, known spot, fine func([]*yaml.Node) bool) (*yaml.Node, string) {
-	var look func(n *yaml.Node, path string) (*yaml.Node, string)
-	look = func(n *yaml.Node, path string) (*yaml.Node, string) {
-		step := stepOf(n)
+// retryKnownCulprit tests the part that caused the problem on another server. It returns nil if that part is not the cause here.
+func retryKnownCulprit(docs []*yaml.Node, known patchLocation, passes func([]*yaml.Node) bool) (*yaml.Node, string) {
+	var search func(n *yaml.Node, path string) (*yaml.Node, string)
+	search = func(n *yaml.Node, path string) (*yaml.Node, string) {
+		step := nodesPerEntry(n)
 		for i := 0; i+step <= len(n.Content); i += step {
-			key, p := n.Content[i], partPath(n, path, i)
+			key, p := n.Content[i], childPath(n, path, i)
 			if key.Line == known.line && key.Column == known.column && p == known.path {
-				if withOnly(docs, n, slices.Delete(slices.Clone(n.Content), i, i+step), fine) {
+				if passesWithChildren(docs, n, slices.Delete(slices.Clone(n.Content), i, i+step), passes) {
 					return key, p
 				}
 			}
-			if found, deeper := look(n.Content[i+step-1], p); found != nil {
+			if found, deeper := search(n.Content[i+step-1], p); found != nil {
 				return found, deeper
 			}
 		}
 		return nil, ""
 	}
 	for _, d := range docs {
-		if found, path := look(d, ""); found != nil {
+		if found, path := search(d, ""); found != nil {
 			return found, path
 		}
 	}
 	return nil, ""
 }
 
-// stepOf is how many nodes a part below a node has: a key and its value, or an item.
-func stepOf(n *yaml.Node) int {
+// nodesPerEntry returns 2 for a mapping (key and value) and 1 otherwise.
+func nodesPerEntry(n *yaml.Node) int {
 	if n.Kind == yaml.MappingNode {
 		return 2
 	}
 	return 1
 }
 
-// partPath is the path of the part that begins at the i-th node below n.
-func partPath(n *yaml.Node, path string, i int) string {
+// childPath returns the path of the entry that starts at n.Content[i].
+func childPath(n *yaml.Node, path string, i int) string {
 	if n.Kind == yaml.MappingNode {
 		return keyPath(path, n.Content[i].Value)
 	}
 	return elementPath(path, i)
 }
 
-// below looks for the part below a node. fine says whether the patch is, with no more than the rest below a node.
-func below(n *yaml.Node, path string, fine func(n *yaml.Node, rest []*yaml.Node) bool) (*yaml.Node, string) {
-	step := stepOf(n)
+// findCulpritUnder descends from n to the smallest entry whose removal makes the patch pass. passes reports whether the patch is
+// valid when a node has only the given children.
+func findCulpritUnder(n *yaml.Node, path string, passes func(n *yaml.Node, rest []*yaml.Node) bool) (*yaml.Node, string) {
+	step := nodesPerEntry(n)
 	without := func(keep ...string) int {
-		return guilty(len(n.Content)/step, func(from, to int) bool {
+		return findCulpritIndex(len(n.Content)/step, func(from, to int) bool {
 			var rest []*yaml.Node
 			for i := 0; i < len(n.Content); i += step {
 				if i < from*step || i >= to*step || n.Kind == yaml.MappingNode && slices.Contains(keep, n.Content[i].Value) {
 					rest = append(rest, n.Content[i:i+step]...)
 				}
 			}
-			return len(rest) < len(n.Content) && fine(n, rest)
+			return len(rest) < len(n.Content) && passes(n, rest)
 		})
 	}
 
 	i := -1
-	switch { // without its name a document or an element is another one, which may be fine
+	switch { // without its name, a document or item is a different one and may pass by accident
 	case path == "":
 		i = without("apiVersion", "kind", "name")
 	case strings.HasSuffix(path, "]"):
@@ -363,35 +366,35 @@ func below(n *yaml.Node, path string, fine func(n *yaml.Node, rest []*yaml.Node)
 		return n, path
 	}
 	i *= step
-	key, value, p := n.Content[i], n.Content[i+step-1], partPath(n, path, i)
-	if found, deeper := below(value, p, fine); found != value {
+	key, value, p := n.Content[i], n.Content[i+step-1], childPath(n, path, i)
+	if found, deeper := findCulpritUnder(value, p, passes); found != value {
 		return found, deeper
 	}
 	return key, p
 }
 
-// guilty finds a part of so many without which alone all is fine, -1 if there is none. without says whether all is fine
-// without some of them. A few parts are tried one by one: without several at once a small thing may lack what it needs.
-func guilty(parts int, without func(from, to int) bool) int {
+// findCulpritIndex returns the index of a part whose removal alone makes the patch pass, or -1. Short lists are tried one part
+// at a time, because removing several parts may drop a required field.
+func findCulpritIndex(parts int, passesWithout func(from, to int) bool) int {
 	if parts > 32 {
-		return halve(0, parts, without)
+		return bisect(0, parts, passesWithout)
 	}
 	for i := range parts {
-		if without(i, i+1) {
+		if passesWithout(i, i+1) {
 			return i
 		}
 	}
 	return -1
 }
 
-func halve(from, to int, without func(from, to int) bool) int {
+func bisect(from, to int, passesWithout func(from, to int) bool) int {
 	if to-from == 1 {
 		return from
 	}
 	middle := (from + to) / 2
 	for _, half := range [][2]int{{from, middle}, {middle, to}} {
-		if without(half[0], half[1]) {
-			return halve(half[0], half[1], without)
+		if passesWithout(half[0], half[1]) {
+			return bisect(half[0], half[1], passesWithout)
 		}
 	}
 	return -1

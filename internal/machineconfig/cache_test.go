@@ -27,7 +27,7 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 		case reflect.Bool:
 			v.SetBool(true)
 		case reflect.Map:
-			if f.Name == "From" { // it says what the names of the patches say
+			if f.Name == "From" { // redundant with the patch names
 				continue
 			}
 			v.Set(reflect.ValueOf(Variables{"a": "c"}))
@@ -59,7 +59,7 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 
 func TestCacheGivesWhatRenderGivesAndIsNeverStale(t *testing.T) {
 	c := NewCache(1 << 20)
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine:\n  sysctls:\n    a: \"1\"\n"})
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine:\n  sysctls:\n    a: \"1\"\n"})
 	for range 2 {
 		for _, value := range []string{"1", "2"} {
 			in.Patches = []Patch{{"p", fmt.Sprintf("machine:\n  sysctls:\n    a: %q\n", value)}}
@@ -80,16 +80,16 @@ func TestCacheGivesWhatRenderGivesAndIsNeverStale(t *testing.T) {
 
 func TestCacheForgetsWhatWasUsedLeastRecently(t *testing.T) {
 	c := NewCache(20_000)
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker)
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker)
 	for i := range int64(50) {
-		mustRenderT(t, c, numbered(in, 0)) // used all the time
-		mustRenderT(t, c, numbered(in, i))
+		mustRenderT(t, c, withServerNumber(in, 0)) // keep it recently used
+		mustRenderT(t, c, withServerNumber(in, i))
 		if s := c.Stats(); s.Bytes > 20_000 || s.Entries == 0 {
 			t.Fatalf("%+v", s)
 		}
 	}
 	before := c.Stats().Misses
-	mustRenderT(t, c, numbered(in, 0))
+	mustRenderT(t, c, withServerNumber(in, 0))
 	if after := c.Stats().Misses; after != before {
 		t.Error("what is used all the time was forgotten")
 	}
@@ -100,7 +100,7 @@ func TestCacheForgetsWhatWasUsedLeastRecently(t *testing.T) {
 
 func TestCacheKeepsNoTextOfWhatIsRefused(t *testing.T) {
 	c := NewCache(1 << 20)
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine: [\n"})
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine: [\n"})
 	for range 2 {
 		if _, err := c.Render(in); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("got %v", err)
@@ -113,17 +113,17 @@ func TestCacheKeepsNoTextOfWhatIsRefused(t *testing.T) {
 
 func TestCacheServesManyAtOnce(t *testing.T) {
 	c := NewCache(40_000)
-	in := readme(t, "v1.14.1", "v1.36.3", fleet.Worker)
+	in := readmeInput(t, "v1.14.1", "v1.36.3", fleet.Worker)
 	want := map[int64]string{}
 	for i := range int64(8) {
-		want[i] = string(mustRenderT(t, NewCache(0), numbered(in, i)))
+		want[i] = string(mustRenderT(t, NewCache(0), withServerNumber(in, i)))
 	}
 	var wait sync.WaitGroup
 	for g := range int64(8) {
 		wait.Go(func() {
 			for i := range int64(40) {
 				n := (g + i) % 8
-				if got, err := c.Render(numbered(in, n)); err != nil || string(got) != want[n] {
+				if got, err := c.Render(withServerNumber(in, n)); err != nil || string(got) != want[n] {
 					t.Errorf("server %d: %v", n, err)
 				}
 			}

@@ -8,65 +8,65 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// comparison carries the origins of one state of a config over to the next, patched one.
+// comparison carries the origins of values from one state of a config to the state after the next patch.
 type comparison struct {
-	*tracer
+	*originTracer
 	patch    string
-	document *parsed
+	document *parsedDocument
 	changed  bool
 }
 
-// all says that the patch made a node and everything below it.
-func (c *comparison) all(n *yaml.Node) {
+// markAll attributes n and all its descendants to the current patch.
+func (c *comparison) markAll(n *yaml.Node) {
 	c.changed = true
-	c.by[n] = c.patch
+	c.setBy[n] = c.patch
 	for _, child := range n.Content {
-		c.all(child)
+		c.markAll(child)
 	}
 }
 
-// gone notes that the patch took away a value.
-func (c *comparison) gone(path string, n *yaml.Node) {
+// markRemoved records that the current patch removed a value.
+func (c *comparison) markRemoved(path string, n *yaml.Node) {
 	c.changed = true
 	*c.removed = append(*c.removed, Origin{c.document.kind, c.document.name, path, 0, c.patch})
 }
 
-func (c *comparison) node(path string, old, n *yaml.Node) {
+func (c *comparison) compareNode(path string, old, n *yaml.Node) {
 	if old.Kind != n.Kind || n.Kind == yaml.ScalarNode && (old.Value != n.Value || old.ShortTag() != n.ShortTag()) {
-		c.all(n)
+		c.markAll(n)
 		return
 	}
-	c.by[n] = c.by[old]
+	c.setBy[n] = c.setBy[old]
 	switch n.Kind {
 	case yaml.MappingNode:
-		c.mapping(path, old, n)
+		c.compareMapping(path, old, n)
 	case yaml.SequenceNode:
-		c.sequence(path, old, n)
+		c.compareSequence(path, old, n)
 	}
 }
 
-func (c *comparison) mapping(path string, old, n *yaml.Node) {
+func (c *comparison) compareMapping(path string, old, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		if before := valueAt(old, key.Value); before != nil {
-			c.node(keyPath(path, key.Value), before, value)
+			c.compareNode(keyPath(path, key.Value), before, value)
 		} else {
-			c.all(value)
+			c.markAll(value)
 		}
 	}
 	for i := 0; i+1 < len(old.Content); i += 2 {
 		if key := old.Content[i].Value; valueAt(n, key) == nil {
-			c.gone(keyPath(path, key), old.Content[i+1])
+			c.markRemoved(keyPath(path, key), old.Content[i+1])
 		}
 	}
 }
 
-// sequence pairs the elements of two lists: first those that are equal, then those that have the same identity, such
-// as the name of an interface, then what is left by its place.
-func (c *comparison) sequence(path string, old, n *yaml.Node) {
+// compareSequence pairs the elements of two lists: first by equality, then by identity (such as an interface name), and the
+// remaining scalars by position.
+func (c *comparison) compareSequence(path string, old, n *yaml.Node) {
 	pair := make([]*yaml.Node, len(n.Content))
 	taken := make([]bool, len(old.Content))
-	for _, same := range []func(a, b *yaml.Node) bool{equal, sameIdentity} {
+	for _, same := range []func(a, b *yaml.Node) bool{equalNodes, sameIdentity} {
 		for i, e := range n.Content {
 			for j, o := range old.Content {
 				if pair[i] == nil && !taken[j] && same(o, e) {
@@ -83,33 +83,33 @@ func (c *comparison) sequence(path string, old, n *yaml.Node) {
 			pair[i], taken[i] = old.Content[i], true
 		}
 		if pair[i] == nil {
-			c.all(e)
+			c.markAll(e)
 			continue
 		}
-		c.node(elementPath(path, i), pair[i], e)
+		c.compareNode(elementPath(path, i), pair[i], e)
 	}
 
 	for j, o := range old.Content {
 		if !taken[j] {
-			c.gone(elementPath(path, j), o)
+			c.markRemoved(elementPath(path, j), o)
 		}
 	}
 }
 
-func equal(a, b *yaml.Node) bool {
+func equalNodes(a, b *yaml.Node) bool {
 	if a.Kind != b.Kind || len(a.Content) != len(b.Content) || a.Value != b.Value || a.ShortTag() != b.ShortTag() {
 		return false
 	}
 	for i := range a.Content {
-		if !equal(a.Content[i], b.Content[i]) {
+		if !equalNodes(a.Content[i], b.Content[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// sameIdentity says whether two elements of a list are the same thing in two states: their first key, which names
-// them in every list of Talos, has the same value.
+// sameIdentity reports whether two list elements are versions of the same item. It compares the first identifying key, such as
+// interface or name, that both have.
 func sameIdentity(a, b *yaml.Node) bool {
 	if a.Kind != yaml.MappingNode || b.Kind != yaml.MappingNode {
 		return false
@@ -117,7 +117,7 @@ func sameIdentity(a, b *yaml.Node) bool {
 	for _, key := range []string{"interface", "deviceSelector", "vlanId", "name", "path", "network", "destination"} {
 		va, vb := valueAt(a, key), valueAt(b, key)
 		if va != nil && vb != nil {
-			return equal(va, vb)
+			return equalNodes(va, vb)
 		}
 	}
 	return false
@@ -125,7 +125,7 @@ func sameIdentity(a, b *yaml.Node) bool {
 
 var plainKey = regexp.MustCompile(`^[A-Za-z0-9_$-]+$`)
 
-// keyPath and elementPath write paths as the schema's findings do.
+// keyPath and elementPath format paths like the findings of package schema.
 func keyPath(path, key string) string {
 	switch {
 	case !plainKey.MatchString(key):
@@ -138,8 +138,8 @@ func keyPath(path, key string) string {
 
 func elementPath(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
 
-// dotted is a path of keys and [0] elements in one text.
-func dotted(keys []string) string {
+// joinPath joins keys and indexes such as [0] into one path.
+func joinPath(keys []string) string {
 	path := ""
 	for _, k := range keys {
 		if strings.HasPrefix(k, "[") {

@@ -12,32 +12,33 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 )
 
-// containerd 2, which Talos has since v1.8, has split the plugin that guides of older versions configure. What is said of the old
-// one does nothing any more (containerd/docs/cri/config.md, "Config versions").
+// containerd 2 (Talos v1.8 and later) split the CRI plugin that older guides configure, and ignores settings for the old plugin
+// (containerd/docs/cri/config.md, "Config versions").
 const (
-	oldPlugin     = "io.containerd.grpc.v1.cri"
-	runtimePlugin = `plugins."io.containerd.cri.v1.runtime"`
-	imagesPlugin  = `plugins."io.containerd.cri.v1.images"`
+	legacyCRIPlugin = "io.containerd.grpc.v1.cri"
+	runtimePlugin   = `plugins."io.containerd.cri.v1.runtime"`
+	imagesPlugin    = `plugins."io.containerd.cri.v1.images"`
 )
 
 var (
-	tomlTable = regexp.MustCompile(`^\s*\[\s*([^\[\]]+?)\s*\]\s*(?:#.*)?$`)
-	tomlKey   = regexp.MustCompile(`^\s*([A-Za-z0-9_-]+)\s*=`)
-	oldTable  = regexp.MustCompile(`^plugins\s*\.\s*["']io\.containerd\.grpc\.v1\.cri["']\s*\.?\s*(.*)$`)
+	tomlTable      = regexp.MustCompile(`^\s*\[\s*([^\[\]]+?)\s*\]\s*(?:#.*)?$`)
+	tomlKey        = regexp.MustCompile(`^\s*([A-Za-z0-9_-]+)\s*=`)
+	legacyCRITable = regexp.MustCompile(`^plugins\s*\.\s*["']io\.containerd\.grpc\.v1\.cri["']\s*\.?\s*(.*)$`)
 
-	// Settings of images; all others but those of streaming are of the runtime.
-	ofImages = []string{
+	// Keys in neither list belong to the runtime plugin.
+	imagePluginKeys = []string{
 		"snapshotter", "disable_snapshot_annotations", "discard_unpacked_layers", "max_concurrent_downloads", "image_pull_progress_timeout",
 		"image_pull_with_sync_fs", "stats_collect_period", "registry", "image_decryption",
 	}
-	ofStreaming = []string{
+	streamingKeys = []string{
 		"disable_tcp_service", "stream_server_address", "stream_server_port", "stream_idle_timeout", "enable_tls_streaming", "x509_key_pair_streaming",
 	}
 )
 
-// Containerd2 writes settings of containerd as containerd 2 reads them. changed is false for what has none of the old plugin.
-func Containerd2(toml string) (_ string, changed bool) {
-	if !strings.Contains(toml, oldPlugin) {
+// ConvertToContainerd2 moves settings of the old CRI plugin to the tables that containerd 2 reads. changed is false if toml does
+// not mention the old plugin.
+func ConvertToContainerd2(toml string) (_ string, changed bool) {
+	if !strings.Contains(toml, legacyCRIPlugin) {
 		return toml, false
 	}
 	var order []string
@@ -53,7 +54,7 @@ func Containerd2(toml string) (_ string, changed bool) {
 	}
 	for line := range strings.Lines(toml) {
 		if m := tomlTable.FindStringSubmatch(strings.TrimRight(line, "\r\n")); m != nil {
-			below := oldTable.FindStringSubmatch(m[1])
+			below := legacyCRITable.FindStringSubmatch(m[1])
 			if old, table = below != nil, m[1]; old {
 				table = below[1]
 				continue
@@ -63,7 +64,7 @@ func Containerd2(toml string) (_ string, changed bool) {
 			continue
 		}
 		if m := tomlKey.FindStringSubmatch(line); m != nil && old {
-			if to = newTable(table, m[1]); m[1] == "sandbox_image" {
+			if to = containerd2Table(table, m[1]); m[1] == "sandbox_image" {
 				line = strings.Replace(line, m[1], "sandbox", 1)
 			}
 		}
@@ -83,47 +84,49 @@ func Containerd2(toml string) (_ string, changed bool) {
 	return out.String(), true
 }
 
-// newTable is where containerd 2 has a key that stood below the old plugin.
-func newTable(below, key string) string {
-	first, _, _ := strings.Cut(below, ".")
+// containerd2Table returns the containerd 2 table for a key in a subtable of the old CRI plugin.
+func containerd2Table(subtable, key string) string {
+	first, _, _ := strings.Cut(subtable, ".")
 	plugin := runtimePlugin
 	switch {
 	case key == "sandbox_image":
 		return imagesPlugin + ".pinned_images"
-	case slices.Contains(ofImages, key) && (below == "" || below == "containerd"):
+	case slices.Contains(imagePluginKeys, key) && (subtable == "" || subtable == "containerd"):
 		return imagesPlugin
-	case slices.Contains(ofImages, first):
+	case slices.Contains(imagePluginKeys, first):
 		plugin = imagesPlugin
-	case slices.Contains(ofStreaming, key), slices.Contains(ofStreaming, first):
-		plugin = `plugins."` + oldPlugin + `"`
+	case slices.Contains(streamingKeys, key), slices.Contains(streamingKeys, first):
+		plugin = `plugins."` + legacyCRIPlugin + `"`
 	}
-	return strings.TrimSuffix(plugin+"."+below, ".")
+	return strings.TrimSuffix(plugin+"."+subtable, ".")
 }
 
-// containerd1 is the last minor whose containerd reads the old plugin.
-const containerd1 = 7
+// lastContainerd1Minor is the last Talos minor version whose containerd reads the old plugin.
+const lastContainerd1Minor = 7
 
-// yieldContainerd has containerd find the settings of older guides.
-func yieldContainerd(d *documents) {
+// convertContainerdSettings rewrites settings from older guides for containerd 2.
+func convertContainerdSettings(d *documents) {
 	for i, doc := range d.list {
 		if c, ok := doc.Document.(*cri.CRICustomizationConfigV1Alpha1); ok {
-			if text, changed := Containerd2(c.CustomizationContent); changed {
-				d.own(i).(*cri.CRICustomizationConfigV1Alpha1).CustomizationContent = text
+			if text, changed := ConvertToContainerd2(c.CustomizationContent); changed {
+				d.mutableAt(i).(*cri.CRICustomizationConfigV1Alpha1).CustomizationContent = text
 			}
 		}
 	}
-	old := peek[*v1alpha1.Config](d)
+	old := findDocument[*v1alpha1.Config](d)
 	if old == nil || old.MachineConfig == nil {
 		return
 	}
 	for i, f := range old.MachineConfig.MachineFiles {
-		if f == nil || f.FilePath != criPart {
+		if f == nil || f.FilePath != criCustomizationPath {
 			continue
 		}
-		if text, changed := Containerd2(f.FileContent); changed {
-			owned[*v1alpha1.Config](d).MachineConfig.MachineFiles[i].FileContent = text
+		if text, changed := ConvertToContainerd2(f.FileContent); changed {
+			mutableDocument[*v1alpha1.Config](d).MachineConfig.MachineFiles[i].FileContent = text
 		}
 	}
 }
 
-func readsOldContainerd(contract *config.VersionContract) bool { return contract.Minor <= containerd1 }
+func usesContainerd1(contract *config.VersionContract) bool {
+	return contract.Minor <= lastContainerd1Minor
+}

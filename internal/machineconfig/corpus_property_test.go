@@ -15,8 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// corpus gives all its patches.
-func corpus(tb testing.TB) (all []piece) {
+func loadCorpus(tb testing.TB) (all []corpusPatch) {
 	tb.Helper()
 	files, err := filepath.Glob("testdata/corpus/*.txtar")
 	if err != nil || len(files) == 0 {
@@ -30,10 +29,10 @@ func corpus(tb testing.TB) (all []piece) {
 
 func pick[T any](r *rand.Rand, from []T) T { return from[r.IntN(len(from))] }
 
-// What lint says of a patch is what a save does with it; a node of the version can read what is made; a second look finds
-// nothing more to modernise; a config does not differ from itself.
-func TestEveryDoorSaysTheSameOfAPatch(t *testing.T) {
-	r, w, all := rand.New(rand.NewPCG(1, 2)), newWorld(t), corpus(t)
+// Lint and save agree on each patch, a node of that version can parse the result, modernising is idempotent, and a config has no
+// diff against itself.
+func TestLintSaveAndDiffAgreeOnEveryPatch(t *testing.T) {
+	r, w, all := rand.New(rand.NewPCG(1, 2)), newFixture(t), loadCorpus(t)
 	for range 80 {
 		p := pick(r, all)
 		talos, taken := pick(r, p.releases), false
@@ -46,11 +45,11 @@ func TestEveryDoorSaysTheSameOfAPatch(t *testing.T) {
 			if i := slices.IndexFunc(schema.Lint(config, talos), refuses); i >= 0 {
 				t.Errorf("%s: Talos %s cannot read what we make of it: %v", p.name, talos, schema.Lint(config, talos)[i])
 			}
-			w.differs(t, p, talos, role, config)
+			w.checkDiff(t, p, talos, role, config)
 		}
 
 		found := machineconfig.Lint([]byte(p.text), talos)
-		if taken == slices.ContainsFunc(found, refuses) && !strings.Contains(p.text, "${") { // lint has its own values for variables
+		if taken == slices.ContainsFunc(found, refuses) && !strings.Contains(p.text, "${") { // lint uses its own values for variables
 			t.Errorf("%s for Talos %s: taken: %t, but lint says %v", p.name, talos, taken, found)
 		}
 		made, err := modernise.Patch(p.text, talos, modernise.Options{})
@@ -65,25 +64,25 @@ func TestEveryDoorSaysTheSameOfAPatch(t *testing.T) {
 
 func refuses(f schema.Finding) bool { return f.Severity == schema.Error }
 
-// differs holds that a diff is empty exactly where nothing changed.
-func (w *world) differs(t *testing.T, p piece, talos string, role fleet.Role, config []byte) {
+// checkDiff checks that the diff is empty exactly when nothing changed.
+func (f *fixture) checkDiff(t *testing.T, p corpusPatch, talos string, role fleet.Role, config []byte) {
 	t.Helper()
-	base, err := w.cache.Render(w.input(talos, role, ""))
+	base, err := f.cache.Render(f.input(talos, role, ""))
 	if err != nil {
 		t.Fatal(err)
 	}
 	d, err := diff.Compare(base, config, nil)
-	if err != nil || d.Empty() != strings.Contains(change(t, base, config), "nothing changes") {
-		t.Errorf("%s for Talos %s: %v: the diff is empty: %t, and the configs:\n%s", p.name, talos, err, d.Empty(), change(t, base, config))
+	if err != nil || d.Empty() != strings.Contains(describeChanges(t, base, config), "nothing changes") {
+		t.Errorf("%s for Talos %s: %v: the diff is empty: %t, and the configs:\n%s", p.name, talos, err, d.Empty(), describeChanges(t, base, config))
 	}
 	if same, err := diff.Compare(config, append([]byte("# again\n"), config...), nil); err != nil || !same.Empty() {
 		t.Errorf("%s for Talos %s: %v: a config differs from itself", p.name, talos, err)
 	}
 }
 
-// The order of two patches matters only for what both of them set: explain names another one for it then.
+// The order of two patches matters only for values that both set, and Explain then names a different patch.
 func TestTheOrderOfPatchesMattersOnlyWhereExplainSaysSo(t *testing.T) {
-	r, w, all, tried := rand.New(rand.NewPCG(3, 4)), newWorld(t), corpus(t), 0
+	r, w, all, tried := rand.New(rand.NewPCG(3, 4)), newFixture(t), loadCorpus(t), 0
 	for range 60 {
 		a, b := pick(r, all), pick(r, all)
 		talos := pick(r, []string{"v1.10.9", "v1.13.9", "v1.14.1"})
@@ -100,8 +99,8 @@ func TestTheOrderOfPatchesMattersOnlyWhereExplainSaysSo(t *testing.T) {
 			continue
 		}
 		tried++
-		one, other := origins(there), origins(back)
-		was, is := leaves(t, there.YAML), leaves(t, back.YAML)
+		one, other := originsByPath(there), originsByPath(back)
+		was, is := flattenConfig(t, there.YAML), flattenConfig(t, back.YAML)
 		for path, value := range was {
 			if is[path] != value && one[path] == other[path] && one[path] != "" {
 				t.Errorf("Talos %s, %s and %s: %s is %s or %s by their order, and by %q in both", talos, a.name, b.name, path, value, is[path], one[path])
@@ -114,22 +113,22 @@ func TestTheOrderOfPatchesMattersOnlyWhereExplainSaysSo(t *testing.T) {
 	}
 }
 
-// origins gives who set a value by its path, in the words of leaves.
-func origins(e machineconfig.Explained) map[string]string {
+// originsByPath maps each path, in the format of flattenConfig, to the patch that set it.
+func originsByPath(e machineconfig.Explanation) map[string]string {
 	all := map[string]string{}
 	for _, v := range e.Values {
 		path := v.Path
 		if v.Kind != "v1alpha1" {
 			path = strings.TrimSpace(v.Kind+" "+v.Name) + "." + path
 		}
-		all[strings.NewReplacer(`["`, ".", `"]`, "").Replace(path)] = v.By
+		all[strings.NewReplacer(`["`, ".", `"]`, "").Replace(path)] = v.SetBy
 	}
 	return all
 }
 
-// BenchmarkCorpus prints what becomes of the patches that people have: a line for each, and the sums by release.
+// BenchmarkCorpus prints the outcome of each patch in the corpus, and totals by release.
 func BenchmarkCorpus(b *testing.B) {
-	w, all := newWorld(b), corpus(b)
+	w, all := newFixture(b), loadCorpus(b)
 	for b.Loop() {
 		count := map[string]map[verdict]int{}
 		fmt.Println()
@@ -139,7 +138,7 @@ func BenchmarkCorpus(b *testing.B) {
 				if count[talos] == nil {
 					count[talos] = map[verdict]int{}
 				}
-				v := w.try(b, p, talos, p.roles[0]).verdict
+				v := w.applyAsUser(b, p, talos, p.roles[0]).verdict
 				count[talos][v]++
 				verdicts = append(verdicts, fmt.Sprintf("%s %s", talos, v))
 			}
@@ -148,7 +147,7 @@ func BenchmarkCorpus(b *testing.B) {
 		fmt.Printf("\n%d patches as people have them\n", len(all))
 		for _, talos := range []string{"v1.6.8", "v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9", "v1.14.1"} {
 			c := count[talos]
-			fmt.Printf("%9s: %3d taken, %3d after one step, %3d refused with a reason\n", talos, c[taken], c[step], c[refused])
+			fmt.Printf("%9s: %3d taken, %3d after one step, %3d refused with a reason\n", talos, c[accepted], c[step], c[rejected])
 		}
 	}
 }

@@ -12,67 +12,66 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 )
 
-// documents are those of a config that is being made. It does what the library's configpatcher does, but copies a
-// document only when it is written to, because most of them are shared between the servers of a cluster.
+// documents holds the documents of a config under construction. It patches like the library's configpatcher, but copies on
+// write, because the servers of a cluster share most documents.
 type documents struct {
-	list   []document
-	memory *memory // nil: they are written while they still change
+	list []document
+	memo *encodeMemo // nil if the documents may still change after encoding
 }
 
-// document is one of them.
 type document struct {
 	config.Document
-	shared *encoded // where it comes from, while it is unchanged; nil: ours to change
+	shared *sharedDocument // source of an unchanged document; nil for a private copy
 }
 
-// encoded is a document that is not changed any more, and its text.
-type encoded struct {
+// sharedDocument is an immutable document with its encoded text.
+type sharedDocument struct {
 	document config.Document
 	text     func() ([]byte, error)
-	valid    func() bool // by itself
+	valid    func() bool // validity of the document in isolation
 }
 
-// find gives the place of the document that one of a patch is for; -1 if there is none.
-func (d *documents) find(like config.Document) int {
-	name, named := nameOf(like)
+// indexOf returns the index of the document with the same kind, API version and name, or -1.
+func (d *documents) indexOf(like config.Document) int {
+	name, named := documentName(like)
 	return slices.IndexFunc(d.list, func(have document) bool {
 		if have.Kind() != like.Kind() || have.APIVersion() != like.APIVersion() {
 			return false
 		}
-		n, ok := nameOf(have.Document)
+		n, ok := documentName(have.Document)
 		return ok == named && n == name
 	})
 }
 
-func nameOf(d config.Document) (name string, named bool) {
+func documentName(d config.Document) (name string, named bool) {
 	if n, ok := d.(config.NamedDocument); ok {
 		return n.Name(), true
 	}
 	return "", false
 }
 
-// own makes a document ours to change.
-func (d *documents) own(i int) config.Document {
+// mutableAt returns document i for writing. It copies a shared document first.
+func (d *documents) mutableAt(i int) config.Document {
 	if d.list[i].shared != nil {
-		d.list[i] = document{Document: clone(d.list[i].Document)}
+		d.list[i] = document{Document: cloneDocument(d.list[i].Document)}
 	}
 	return d.list[i].Document
 }
 
-// clone copies a document. The library's copy of the one with machine: and cluster: shares the endpoint and more with it, and merging would write into
-// those of all servers.
-func clone(d config.Document) config.Document {
+// cloneDocument returns a deep copy of d. The library's Clone of a v1alpha1 document shares the endpoint and other fields, so a
+// merge would modify the configs of all servers.
+func cloneDocument(d config.Document) config.Document {
 	old, ok := d.(*v1alpha1.Config)
 	if !ok {
 		return d.Clone()
 	}
 	own := *old
-	unshare(reflect.ValueOf(&own).Elem())
+	deepCopyInPlace(reflect.ValueOf(&own).Elem())
 	return &own
 }
 
-// unshare gives a value its own copy of all that it refers to.
-func unshare(v reflect.Value) {
+// deepCopyInPlace replaces everything that v refers to with a copy.
+func deepCopyInPlace(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		if v.IsNil() {
@@ -80,7 +79,7 @@ func unshare(v reflect.Value) {
 		}
 		own := reflect.New(v.Elem().Type())
 		own.Elem().Set(v.Elem())
-		unshare(own.Elem())
+		deepCopyInPlace(own.Elem())
 		if v.Kind() == reflect.Interface {
 			own = own.Elem()
 		}
@@ -88,7 +87,7 @@ func unshare(v reflect.Value) {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Field(i); f.CanSet() {
-				unshare(f)
+				deepCopyInPlace(f)
 			}
 		}
 	case reflect.Slice:
@@ -98,7 +97,7 @@ func unshare(v reflect.Value) {
 		own := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
 		reflect.Copy(own, v)
 		for i := 0; i < own.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			unshare(own.Index(i))
+			deepCopyInPlace(own.Index(i))
 		}
 		v.Set(own)
 	case reflect.Map:
@@ -109,24 +108,24 @@ func unshare(v reflect.Value) {
 		for key, value := range v.Seq2() {
 			item := reflect.New(v.Type().Elem()).Elem()
 			item.Set(value)
-			unshare(item)
+			deepCopyInPlace(item)
 			own.SetMapIndex(key, item)
 		}
 		v.Set(own)
 	}
 }
 
-// owned finds the document of a type and makes it ours to change; the zero value if there is none.
-func owned[D config.Document](d *documents) (doc D) {
+// mutableDocument returns the first document of type D for writing, or the zero value.
+func mutableDocument[D config.Document](d *documents) (doc D) {
 	i := slices.IndexFunc(d.list, func(have document) bool { _, ok := have.Document.(D); return ok })
 	if i < 0 {
 		return doc
 	}
-	return d.own(i).(D)
+	return d.mutableAt(i).(D)
 }
 
-// peek finds the document of a type, to look at it; the zero value if there is none.
-func peek[D config.Document](d *documents) (doc D) {
+// findDocument returns the first document of type D, or the zero value. The caller must not modify it.
+func findDocument[D config.Document](d *documents) (doc D) {
 	for _, have := range d.list {
 		if doc, ok := have.Document.(D); ok {
 			return doc
@@ -137,30 +136,30 @@ func peek[D config.Document](d *documents) (doc D) {
 
 func (d *documents) remove(i int) { d.list = slices.Delete(d.list, i, i+1) }
 
-// merge does a strategic merge, as configpatcher.StrategicMerge: documents that match are merged, others are added;
-// what `$patch: delete` names is deleted, a document that is not there silently.
+// merge applies a strategic merge patch like configpatcher.StrategicMerge. Matching documents are merged and others are added.
+// `$patch: delete` of a missing document is not an error.
 func (d *documents) merge(patch []config.Document) error {
 	several := false
 	for _, right := range patch {
 		if _, old := right.(*v1alpha1.Config); !old {
 			several = true
 		}
-		i := d.find(right)
+		i := d.indexOf(right)
 		deletion, deletes := right.(configloader.Selector)
 		switch {
 		case i < 0 && deletes:
 		case i < 0:
-			d.list = append(d.list, document{Document: clone(right)})
+			d.list = append(d.list, document{Document: cloneDocument(right)})
 		case deletes:
-			err := deletion.ApplyTo(d.own(i))
+			err := deletion.ApplyTo(d.mutableAt(i))
 			if errors.Is(err, configloader.ErrZeroedDocument) {
 				d.remove(i)
 			} else if err != nil {
 				return err
 			}
 		default:
-			// The patch is copied because merging takes over its pointers, and later patches write to them.
-			if err := mergeInto(d.own(i), clone(right)); err != nil {
+			// Copy the patch: merging adopts its pointers, and later patches write through them.
+			if err := mergeInto(d.mutableAt(i), cloneDocument(right)); err != nil {
 				return err
 			}
 		}
@@ -169,12 +168,12 @@ func (d *documents) merge(patch []config.Document) error {
 	if !several {
 		return nil
 	}
-	_, err := d.container()
+	_, err := d.toProvider()
 	return err
 }
 
-// container is the config as the library has it. It refuses documents that cannot be together.
-func (d *documents) container() (coreconfig.Provider, error) {
+// toProvider converts the documents to the library's config type. It fails if they conflict.
+func (d *documents) toProvider() (coreconfig.Provider, error) {
 	list := make([]config.Document, len(d.list))
 	for i, doc := range d.list {
 		list[i] = doc.Document
@@ -182,16 +181,16 @@ func (d *documents) container() (coreconfig.Provider, error) {
 	return container.New(list...)
 }
 
-// v1alpha1 gives the place of the document with machine: and cluster:; -1 if there is none.
-func (d *documents) v1alpha1() int {
+// v1alpha1Index returns the index of the document with machine: and cluster:, or -1.
+func (d *documents) v1alpha1Index() int {
 	return slices.IndexFunc(d.list, func(have document) bool { _, ok := have.Document.(*v1alpha1.Config); return ok })
 }
 
-// encode gives the text, the v1alpha1 document first, as the library does. With a memory, the documents
-// must not be changed after it.
+// encode returns the YAML text, with the v1alpha1 document first as in the library. If d.memo is set, the documents must not be
+// modified afterwards.
 func (d *documents) encode() ([]byte, error) {
 	var out pieces
-	first := d.v1alpha1()
+	first := d.v1alpha1Index()
 	for i := -1; i < len(d.list); i++ {
 		at := i
 		if i < 0 {
@@ -200,7 +199,7 @@ func (d *documents) encode() ([]byte, error) {
 		if at < 0 || i == first {
 			continue
 		}
-		text, err := d.text(at)
+		text, err := d.encodeAt(at)
 		if err != nil {
 			return nil, err
 		}
@@ -216,12 +215,12 @@ func (d *documents) encode() ([]byte, error) {
 	return out.join(), nil
 }
 
-func (d *documents) text(i int) ([]byte, error) {
+func (d *documents) encodeAt(i int) ([]byte, error) {
 	if shared := d.list[i].shared; shared != nil && shared.text != nil {
 		return shared.text()
 	}
-	if d.memory == nil {
+	if d.memo == nil {
 		return encodeDocument(d.list[i].Document)
 	}
-	return d.memory.document(d.list[i].Document)
+	return d.memo.encodeDoc(d.list[i].Document)
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Servers share what Talos generates. What one's patch says is not in the configs of the others, whoever was first.
+// Servers share the generated base config. One server's patch must not leak into another's config, in any order.
 func TestAPatchChangesNoOtherServer(t *testing.T) {
 	t.Parallel()
 	for _, patch := range []Patch{
 		{"own", "cluster: {controlPlane: {endpoint: https://10.0.0.99:6443}}"},
 		{"own", "machine: {install: {grubUseUKICmdline: false}}"},
 	} {
-		plain, patched := input(t, "v1.13.9", "v1.36.3", fleet.Worker), input(t, "v1.13.9", "v1.36.3", fleet.Worker, patch)
+		plain, patched := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker), newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, patch)
 		for _, order := range [][]Input{{plain, patched, plain}, {patched, plain, patched}} {
 			c := NewCache(0)
 			for i, in := range order {
@@ -41,45 +41,45 @@ func TestACopyOfADocumentSharesNothing(t *testing.T) {
 	all := []config.Document{&v1alpha1.Config{}}
 	for _, kind := range schema.Kinds(NewestTalos())[1:] {
 		c, err := configloader.NewFromBytes([]byte("apiVersion: v1alpha1\nkind: " + kind.Kind + "\n"))
-		if err == nil { // VethConfig has no sense without names
+		if err == nil { // VethConfig is invalid without names
 			all = append(all, c.Documents()...)
 		}
 	}
 	for _, d := range all {
-		fill(reflect.ValueOf(d))
-		for _, path := range sharing(reflect.ValueOf(d), reflect.ValueOf(clone(d)), d.Kind()) {
+		populate(reflect.ValueOf(d))
+		for _, path := range sharedPaths(reflect.ValueOf(d), reflect.ValueOf(cloneDocument(d)), d.Kind()) {
 			t.Error(path)
 		}
 	}
 }
 
-// fill puts something into all that a value may refer to.
-func fill(v reflect.Value) {
+// populate sets every pointer, slice and map reachable from v to a non-empty value.
+func populate(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if v.IsNil() {
 			v.Set(reflect.New(v.Type().Elem()))
 		}
-		fill(v.Elem())
+		populate(v.Elem())
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Field(i); f.CanSet() {
-				fill(f)
+				populate(f)
 			}
 		}
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fill(v.Index(0))
+		populate(v.Index(0))
 	case reflect.Map:
 		value := reflect.New(v.Type().Elem()).Elem()
-		fill(value)
+		populate(value)
 		v.Set(reflect.MakeMap(v.Type()))
 		v.SetMapIndex(reflect.New(v.Type().Key()).Elem(), value)
 	}
 }
 
-// sharing lists where two values refer to the same.
-func sharing(a, b reflect.Value, path string) (all []string) {
+// sharedPaths returns the paths at which a and b refer to the same memory.
+func sharedPaths(a, b reflect.Value, path string) (all []string) {
 	switch a.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:
 		if !a.IsNil() && a.Pointer() == b.Pointer() && a.Type().Elem().Size() > 0 {
@@ -89,19 +89,19 @@ func sharing(a, b reflect.Value, path string) (all []string) {
 	switch a.Kind() {
 	case reflect.Pointer:
 		if !a.IsNil() {
-			return sharing(a.Elem(), b.Elem(), path)
+			return sharedPaths(a.Elem(), b.Elem(), path)
 		}
 	case reflect.Struct:
 		for i := range a.NumField() {
-			all = append(all, sharing(a.Field(i), b.Field(i), path+"."+a.Type().Field(i).Name)...)
+			all = append(all, sharedPaths(a.Field(i), b.Field(i), path+"."+a.Type().Field(i).Name)...)
 		}
 	case reflect.Slice:
 		for i := range a.Len() {
-			all = append(all, sharing(a.Index(i), b.Index(i), path+"[]")...)
+			all = append(all, sharedPaths(a.Index(i), b.Index(i), path+"[]")...)
 		}
 	case reflect.Map:
 		for _, key := range a.MapKeys() {
-			all = append(all, sharing(a.MapIndex(key), b.MapIndex(key), path+"{}")...)
+			all = append(all, sharedPaths(a.MapIndex(key), b.MapIndex(key), path+"{}")...)
 		}
 	}
 	return all

@@ -14,42 +14,42 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Kubernetes encrypts its Secrets in etcd, and notes with each by which provider and key. Clusters that were born before Talos 1.3
-// have an AES-CBC key for it, later ones a secretbox key, and some have both. Talos gives the keys fixed names
-// (k8stemplates/apiserver.go). A key that is lost, or has another name, makes the Secrets unreadable.
+// Kubernetes encrypts Secrets in etcd and stores the provider and key name with each. Clusters created before Talos 1.3 have an
+// AES-CBC key, later ones a secretbox key, and some have both. Talos uses fixed key names (k8stemplates/apiserver.go). Losing or
+// renaming a key makes the Secrets unreadable.
 const (
-	secretboxKey = "key2"
-	aescbcKey    = "key1"
+	secretboxKeyName = "key2"
+	aescbcKeyName    = "key1"
 )
 
-// encryption is the configuration that Kubernetes has for it, as far as Talos makes it.
-type encryption struct {
-	Resources []encrypted `yaml:"resources"`
+// encryptionConfig is the subset of the Kubernetes EncryptionConfiguration that Talos generates.
+type encryptionConfig struct {
+	Resources []encryptionResource `yaml:"resources"`
 }
 
-type encrypted struct {
-	Resources []string                  `yaml:"resources"`
-	Providers []map[string]encryptionBy `yaml:"providers"`
+type encryptionResource struct {
+	Resources []string                        `yaml:"resources"`
+	Providers []map[string]encryptionProvider `yaml:"providers"`
 }
 
-type encryptionBy struct {
+type encryptionProvider struct {
 	Keys []struct {
 		Name   string `yaml:"name"`
 		Secret string `yaml:"secret"`
 	} `yaml:"keys"`
 }
 
-// keepAESCBC gives a generated config the AES-CBC key of an old cluster. The library leaves it out for Talos 1.3 to 1.13, and calls it
-// a secretbox key for 1.14.
-func keepAESCBC(made config.Provider, b *secrets.Bundle) {
-	if b.Secrets.AESCBCEncryptionSecret == "" || !made.Machine().Type().IsControlPlane() {
+// restoreAESCBCKey adds the AES-CBC key of an old cluster to a generated config. The library omits the key for Talos 1.3 to 1.13
+// and mislabels it as a secretbox key for 1.14.
+func restoreAESCBCKey(generated config.Provider, b *secrets.Bundle) {
+	if b.Secrets.AESCBCEncryptionSecret == "" || !generated.Machine().Type().IsControlPlane() {
 		return
 	}
 	provider := func(kind, name, secret string) any {
 		return map[string]any{kind: map[string]any{"keys": []any{map[string]any{"name": name, "secret": secret}}}}
 	}
 	several := false
-	for _, d := range made.Documents() {
+	for _, d := range generated.Documents() {
 		doc, ok := d.(*k8s.KubeEtcdEncryptionConfigV1Alpha1)
 		if !ok {
 			continue
@@ -57,24 +57,25 @@ func keepAESCBC(made config.Provider, b *secrets.Bundle) {
 		several = true
 		var providers []any
 		if key := b.Secrets.SecretboxEncryptionSecret; key != "" {
-			providers = append(providers, provider("secretbox", secretboxKey, key))
+			providers = append(providers, provider("secretbox", secretboxKeyName, key))
 		}
-		providers = append(providers, provider("aescbc", aescbcKey, b.Secrets.AESCBCEncryptionSecret), map[string]any{"identity": map[string]any{}})
+		providers = append(providers, provider("aescbc", aescbcKeyName, b.Secrets.AESCBCEncryptionSecret), map[string]any{"identity": map[string]any{}})
 		doc.Config.Object = map[string]any{"resources": []any{map[string]any{"providers": providers, "resources": []any{"secrets"}}}}
 	}
 
 	if several {
 		return
 	}
-	for _, d := range made.Documents() {
+	for _, d := range generated.Documents() {
 		if old, ok := d.(*v1alpha1.Config); ok {
 			old.ClusterConfig.ClusterAESCBCEncryptionSecret = b.Secrets.AESCBCEncryptionSecret
 		}
 	}
 }
 
-// readEncryption takes the keys out of the document that has them since Talos 1.14. It refuses keys that a bundle has no place for.
-func readEncryption(c config.Config, b *secrets.Bundle) error {
+// copyEncryptionKeys copies the keys of the KubeEtcdEncryptionConfig document (Talos 1.14 and later) into b. It rejects keys
+// that a bundle cannot hold.
+func copyEncryptionKeys(c config.Config, b *secrets.Bundle) error {
 	doc := c.K8sEtcdEncryptionConfig()
 	if doc == nil {
 		return nil
@@ -84,19 +85,19 @@ func readEncryption(c config.Config, b *secrets.Bundle) error {
 		return err
 	}
 
-	var read encryption
+	var read encryptionConfig
 	if err := yaml.Unmarshal(text, &read); err != nil {
-		return otherEncryption("its form is another than Talos makes")
+		return unsupportedEncryptionError("its form is another than Talos makes")
 	}
 	b.Secrets.AESCBCEncryptionSecret, b.Secrets.SecretboxEncryptionSecret = "", ""
 
 	for _, r := range read.Resources {
 		if !slices.Equal(r.Resources, []string{"secrets"}) {
-			return otherEncryption("it encrypts more than Secrets")
+			return unsupportedEncryptionError("it encrypts more than Secrets")
 		}
 		for _, p := range r.Providers {
 			for kind, by := range p {
-				if err := takeKeys(b.Secrets, kind, by); err != nil {
+				if err := copyProviderKeys(b.Secrets, kind, by); err != nil {
 					return err
 				}
 			}
@@ -106,30 +107,30 @@ func readEncryption(c config.Config, b *secrets.Bundle) error {
 	return nil
 }
 
-func takeKeys(s *secrets.Secrets, kind string, by encryptionBy) error {
+func copyProviderKeys(s *secrets.Secrets, kind string, provider encryptionProvider) error {
 	if kind == "identity" {
 		return nil
 	}
-	for _, key := range by.Keys {
+	for _, key := range provider.Keys {
 		switch kind + " " + key.Name {
-		case "secretbox " + secretboxKey:
+		case "secretbox " + secretboxKeyName:
 			s.SecretboxEncryptionSecret = key.Secret
-		case "aescbc " + aescbcKey:
+		case "aescbc " + aescbcKeyName:
 			s.AESCBCEncryptionSecret = key.Secret
-		case "secretbox " + aescbcKey:
+		case "secretbox " + aescbcKeyName:
 			return fleet.Errorf(fleet.Invalid, "its KubeEtcdEncryptionConfig has the AES-CBC key of an old cluster as a secretbox key: talosctl 1.14 writes it so").
 				WithHint("give the secrets bundle that it was made with, or a config of Talos 1.13 or older: with this one, Kubernetes cannot read its Secrets")
 		default:
-			return otherEncryption("it has a " + kind + " key with a name of its own")
+			return unsupportedEncryptionError("it has a " + kind + " key with a name of its own")
 		}
 	}
-	if len(by.Keys) == 0 {
-		return otherEncryption("it encrypts by " + kind)
+	if len(provider.Keys) == 0 {
+		return unsupportedEncryptionError("it encrypts by " + kind)
 	}
 	return nil
 }
 
-func otherEncryption(why string) error {
-	return fleet.Errorf(fleet.Invalid, "a secrets bundle cannot hold its KubeEtcdEncryptionConfig: %s", why).
+func unsupportedEncryptionError(reason string) error {
+	return fleet.Errorf(fleet.Invalid, "a secrets bundle cannot hold its KubeEtcdEncryptionConfig: %s", reason).
 		WithHint("give Kubernetes one secretbox key named key2, for secrets only, and rewrite them: kubectl get secrets -A -o json | kubectl replace -f -")
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// born gives secrets as clusters of each age have them: with an AES-CBC key before Talos 1.3, a secretbox key since, or both.
-func born(t *testing.T, secretbox, aescbc string) []byte {
+// secretsWithKeys returns a bundle with the given encryption keys. Clusters have an AES-CBC key (before Talos 1.3), a secretbox
+// key, or both.
+func secretsWithKeys(t *testing.T, secretbox, aescbc string) []byte {
 	t.Helper()
 	made, err := QuickSecrets("v1.14.1", time.Unix(1_700_000_000, 0))
 	if err != nil {
@@ -30,26 +31,26 @@ func born(t *testing.T, secretbox, aescbc string) []byte {
 	return text
 }
 
-// Kubernetes finds the Secrets of a cluster by the provider and the name of the key that wrote them. So each key stays what it is, for
-// each Talos version, and on the way back into a bundle.
+// Kubernetes decrypts Secrets by provider and key name. So each key must keep both, on every Talos version and when converted
+// back to a bundle.
 func TestTheKeysOfKubernetesSecretsStayWhatTheyAre(t *testing.T) {
 	const box, cbc = "Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym8=", "Y2JjY2JjY2JjY2JjY2JjY2JjY2JjY2JjY2JjY2JjY2I="
 	const boxProvider, cbcProvider = "- secretbox: keys: - name: key2 secret: " + box, "- aescbc: keys: - name: key1 secret: " + cbc
 	for _, tc := range []struct {
 		why, secretbox, aescbc string
-		old, today             string // what configs have until Talos 1.13, and since
+		old, today             string // expected up to Talos 1.13, and after
 	}{
 		{"born before Talos 1.3", "", cbc, "aescbcEncryptionSecret: " + cbc, "providers: " + cbcProvider + " - identity: {} resources"},
 		{"with a key of both kinds", box, cbc, "aescbcEncryptionSecret: " + cbc + " secretboxEncryptionSecret: " + box, "providers: " + boxProvider + " " + cbcProvider + " - identity: {} resources"},
 		{"born later", box, "", "secretboxEncryptionSecret: " + box, "providers: " + boxProvider + " resources"},
 	} {
-		bundle := born(t, tc.secretbox, tc.aescbc)
+		bundle := secretsWithKeys(t, tc.secretbox, tc.aescbc)
 		for _, v := range []struct{ talos, kubernetes string }{{"v1.6.8", "v1.29.7"}, {"v1.11.6", "v1.34.1"}, {"v1.13.9", "v1.36.3"}, {"v1.14.1", "v1.36.3"}} {
 			if err := CheckSecrets(bundle, v.talos); err != nil {
 				t.Errorf("%s, Talos %s: %v", tc.why, v.talos, err)
 				continue
 			}
-			in := input(t, v.talos, v.kubernetes, fleet.ControlPlane)
+			in := newInput(t, v.talos, v.kubernetes, fleet.ControlPlane)
 			in.Secrets = bundle
 			rendered, err := Render(in)
 			if err != nil {
@@ -75,24 +76,24 @@ func TestTheKeysOfKubernetesSecretsStayWhatTheyAre(t *testing.T) {
 	}
 }
 
-// checkKeys looks for the keys of a bundle in a control plane's config, and takes them back out of it.
-func checkKeys(t *testing.T, why string, config, bundle []byte, want, aescbc string) {
+// checkKeys checks that a control plane's config contains the bundle's keys, and that they can be extracted again.
+func checkKeys(t *testing.T, reason string, config, bundle []byte, want, aescbc string) {
 	t.Helper()
 	if !strings.Contains(strings.Join(strings.Fields(string(config)), " "), want) {
-		t.Errorf("%s: the config lacks %s", why, want)
+		t.Errorf("%s: the config lacks %s", reason, want)
 	}
 	back, err := SecretsFromConfig(config, time.Unix(1_700_000_000, 0))
 	if err != nil || !bytes.Equal(back, bundle) {
-		t.Errorf("%s: the config gives other secrets, %v", why, err)
+		t.Errorf("%s: the config gives other secrets, %v", reason, err)
 	}
 	if hidden, err := Redact(config); err != nil || aescbc != "" && bytes.Contains(hidden, []byte(aescbc)) {
-		t.Errorf("%s: the key is shown, %v", why, err)
+		t.Errorf("%s: the key is shown, %v", reason, err)
 	}
 }
 
-// Keys that a bundle has no place for are not left out in silence.
+// Keys that a bundle cannot hold must not be dropped silently.
 func TestAConfigWithOtherKeysGivesNoSecrets(t *testing.T) {
-	files, err := Generate(GenerateOptions{ClusterName: "c", Endpoint: "https://203.0.113.1:6443", Secrets: born(t, "Ym94", "")})
+	files, err := Generate(GenerateOptions{ClusterName: "c", Endpoint: "https://203.0.113.1:6443", Secrets: secretsWithKeys(t, "Ym94", "")})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// WithEndpoint is the machine config of a node with another endpoint of its cluster and nothing else changed: Talos makes the
-// certificates that it needs. same: it has that one already, and text is as it was.
+// WithEndpoint returns a node's machine config with only the cluster endpoint changed. Talos issues the necessary certificates
+// itself. If the config already has the endpoint, same is true and text is returned unchanged.
 func WithEndpoint(text []byte, endpoint string) (out []byte, same bool, err error) {
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	c, err := loadConfig(text)
@@ -31,7 +31,7 @@ func WithEndpoint(text []byte, endpoint string) (out []byte, same bool, err erro
 	}
 
 	patch := fmt.Sprintf("cluster:\n  controlPlane:\n    endpoint: %q\n", endpoint)
-	if hasDocument(c, k8s.KubeClusterConfig) { // from Talos 1.14 on it may stand in a document of its own
+	if hasDocument(c, k8s.KubeClusterConfig) { // since Talos 1.14 the endpoint may have its own document
 		patch = fmt.Sprintf("apiVersion: v1alpha1\nkind: %s\nendpoint: %q\n", k8s.KubeClusterConfig, endpoint)
 	}
 	change, err := configpatcher.LoadPatch([]byte(patch))
@@ -51,9 +51,10 @@ func hasDocument(c config.Provider, kind string) bool {
 	return slices.ContainsFunc(c.Documents(), func(d coreconfig.Document) bool { return d.Kind() == kind })
 }
 
-// IssuerOf is who issues the tokens of service accounts by the config of a control plane. "": its endpoint does, whatever that
-// is, as always before Talos 1.14: with another endpoint, the tokens that pods have are refused.
-func IssuerOf(text []byte) (string, error) {
+// ServiceAccountIssuer returns the issuer of service account tokens in a control plane's config. It returns "" if the issuer
+// follows the endpoint, as it always does before Talos 1.14. In that case, changing the endpoint invalidates the tokens of
+// running pods.
+func ServiceAccountIssuer(text []byte) (string, error) {
 	c, err := loadConfig(text)
 	if err != nil || !hasDocument(c, k8s.KubeServiceAccountConfig) {
 		return "", err

@@ -9,10 +9,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A node gets another endpoint and nothing else: what a person set by hand stays.
+// Manual changes to the node's config must survive.
 func TestOnlyTheEndpointOfAConfigChanges(t *testing.T) {
-	for talos, kubernetes := range map[string]string{"v1.14.1": "v1.36.3", "v1.13.0": "v1.35.0"} { // it stands in a document of its own from 1.14 on
-		in := input(t, talos, kubernetes, fleet.ControlPlane, Patch{Text: "machine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n"})
+	for talos, kubernetes := range map[string]string{"v1.14.1": "v1.36.3", "v1.13.0": "v1.35.0"} { // the endpoint has its own document since 1.14
+		in := newInput(t, talos, kubernetes, fleet.ControlPlane, Patch{Text: "machine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n"})
 		text, err := Render(in)
 		if err != nil {
 			t.Fatal(err)
@@ -33,7 +33,7 @@ func TestOnlyTheEndpointOfAConfigChanges(t *testing.T) {
 			t.Errorf("%s: once more: %v, %v", talos, same, err)
 		}
 		in.Endpoint = other
-		if in.Issuer, err = IssuerOf(text); err != nil || (in.Issuer == "") != (talos == "v1.13.0") {
+		if in.Issuer, err = ServiceAccountIssuer(text); err != nil || (in.Issuer == "") != (talos == "v1.13.0") {
 			t.Errorf("%s: tokens are issued by %q, %v", talos, in.Issuer, err)
 		}
 		if text, err = Render(in); err != nil {

@@ -10,11 +10,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// What guides of older Talos versions say, on the versions that know better: each error names the server, the patch,
-// the line and the field, and says what to write instead. "" is no error.
+// Each error names the server, patch, line and field, and suggests a fix. An empty outcome means no error.
 func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 	type outcome struct{ text, hint string }
-	fine := outcome{}
+	passes := outcome{}
 	for _, tc := range []struct {
 		why, patch string
 		role       fleet.Role
@@ -25,15 +24,15 @@ func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 		{"hostname by its document", "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: off\nhostname: x\n", fleet.Worker, [4]outcome{{"HostnameConfig is known since Talos v1.12", "machine.network.hostname"}}},
 		{"hostname made by Talos", "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n", fleet.Worker, [4]outcome{{"HostnameConfig is known since Talos v1.12", "machine.features.stableHostname"}}},
 		{"hostname deleted, then by its field", "apiVersion: v1alpha1\nkind: HostnameConfig\n$patch: delete\n---\nmachine: {network: {hostname: x}}\n", fleet.Worker, [4]outcome{}},
-		{"kernel arguments", "machine:\n  install:\n    extraKernelArgs: [a=b]\n", fleet.Worker, [4]outcome{fine, fine, fine, {"line 2, column 3: machine.install: either install disk or diskSelector", "schematic"}}},
-		{"kernel arguments of GRUB", "machine:\n  install:\n    extraKernelArgs: [a=b]\n    grubUseUKICmdline: false\n", fleet.Worker, [4]outcome{{"line 4, column 5: machine.install.grubUseUKICmdline is known since Talos v1.12", ""}, fine, fine, {"line 2, column 3: machine.install", "schematic"}}},
-		{"install options", "machine: {install: {wipe: true}}", fleet.Worker, [4]outcome{fine, fine, fine, {"machine.install: ", "UnattendedInstallConfig"}}},
+		{"kernel arguments", "machine:\n  install:\n    extraKernelArgs: [a=b]\n", fleet.Worker, [4]outcome{passes, passes, passes, {"line 2, column 3: machine.install: either install disk or diskSelector", "schematic"}}},
+		{"kernel arguments of GRUB", "machine:\n  install:\n    extraKernelArgs: [a=b]\n    grubUseUKICmdline: false\n", fleet.Worker, [4]outcome{{"line 4, column 5: machine.install.grubUseUKICmdline is known since Talos v1.12", ""}, passes, passes, {"line 2, column 3: machine.install", "schematic"}}},
+		{"install options", "machine: {install: {wipe: true}}", fleet.Worker, [4]outcome{passes, passes, passes, {"machine.install: ", "UnattendedInstallConfig"}}},
 		{"install document", "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\nprovisioning: {diskSelector: {match: 'disk.size > 1u'}}\n", fleet.Worker, [4]outcome{{"known since Talos v1.14", "machine.install"}, {"known since Talos v1.14", "machine.install"}, {"known since Talos v1.14", "machine.install"}}},
-		{"node labels", "machine:\n  sysctls: {c: d}\n  nodeLabels: {a: b}\n", fleet.Worker, [4]outcome{fine, fine, fine, {"line 3, column 3: .machine.nodeLabels is already set", "KubeNodeConfig"}}},
+		{"node labels", "machine:\n  sysctls: {c: d}\n  nodeLabels: {a: b}\n", fleet.Worker, [4]outcome{passes, passes, passes, {"line 3, column 3: .machine.nodeLabels is already set", "KubeNodeConfig"}}},
 		{"node document", "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n", fleet.ControlPlane, [4]outcome{{"known since Talos v1.14", "machine.nodeLabels"}, {"known since Talos v1.14", "machine.nodeLabels"}, {"known since Talos v1.14", "machine.nodeLabels"}}},
-		{"kubelet mounts", "machine: {kubelet: {extraMounts: [{destination: /var/local, source: /var/local, type: bind, options: [bind]}]}}", fleet.Worker, [4]outcome{fine, fine, fine, {"machine.kubelet: kubelet config is already set", "KubeletConfig"}}},
-		{"no CNI", "cluster:\n  network:\n    cni: {name: none}\n", fleet.ControlPlane, [4]outcome{fine, fine, fine, {"line 2, column 3: cluster.network: ", "KubeNetworkConfig"}}},
-		{"no kube-proxy", "cluster:\n  proxy:\n    disabled: true\n", fleet.ControlPlane, [4]outcome{fine, fine, fine, {"line 2, column 3: cluster.proxy: ", "enabled: false"}}},
+		{"kubelet mounts", "machine: {kubelet: {extraMounts: [{destination: /var/local, source: /var/local, type: bind, options: [bind]}]}}", fleet.Worker, [4]outcome{passes, passes, passes, {"machine.kubelet: kubelet config is already set", "KubeletConfig"}}},
+		{"no CNI", "cluster:\n  network:\n    cni: {name: none}\n", fleet.ControlPlane, [4]outcome{passes, passes, passes, {"line 2, column 3: cluster.network: ", "KubeNetworkConfig"}}},
+		{"no kube-proxy", "cluster:\n  proxy:\n    disabled: true\n", fleet.ControlPlane, [4]outcome{passes, passes, passes, {"line 2, column 3: cluster.proxy: ", "enabled: false"}}},
 		{"encryption by its field", "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}}}", fleet.Worker, [4]outcome{}},
 		{
 			"encryption twice", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}\n---\nmachine:\n  systemDiskEncryption:\n    state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}\n", fleet.Worker,
@@ -43,31 +42,31 @@ func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 		{"files of containerd", "machine:\n  files: [{content: a, path: /etc/cri/conf.d/20-customization.part, op: create}]\n", fleet.Worker, [4]outcome{}},
 		{"registries", "machine: {registries: {mirrors: {docker.io: {endpoints: ['https://mirror.example.org']}}}}", fleet.Worker, [4]outcome{}},
 		{"JSON patch", "- op: add\n  path: /machine/sysctls\n  value: {a: b}\n", fleet.Worker, [4]outcome{}},
-		{"JSON patch of the guide", "- op: add\n  path: /machine/network/hostname\n  value: x\n", fleet.Worker, [4]outcome{fine, fine, {"line 1, column 3: /machine/network/hostname: /machine/network does not exist", "machine: {network: {hostname: x}}"}, {"/machine/network does not exist", "{op: add, path: /machine/network, value: {}}"}}},
+		{"JSON patch of the guide", "- op: add\n  path: /machine/network/hostname\n  value: x\n", fleet.Worker, [4]outcome{passes, passes, {"line 1, column 3: /machine/network/hostname: /machine/network does not exist", "machine: {network: {hostname: x}}"}, {"/machine/network does not exist", "{op: add, path: /machine/network, value: {}}"}}},
 		{"KubeSpan by its field", "machine: {network: {kubespan: {enabled: true, mtu: 1320}}}", fleet.Worker, [4]outcome{}},
 	} {
 		for i, v := range []struct{ talos, kubernetes string }{{"v1.11.6", "v1.34.1"}, {"v1.12.4", "v1.35.0"}, {"v1.13.9", "v1.36.3"}, {"v1.14.1", "v1.36.3"}} {
-			in := input(t, v.talos, v.kubernetes, tc.role, Patch{"before", "machine: {sysctls: {x: y}}"}, Patch{`config prod, patch "all"`, tc.patch}, Patch{"after", "machine: {sysctls: {x: z}}"})
+			in := newInput(t, v.talos, v.kubernetes, tc.role, Patch{"before", "machine: {sysctls: {x: y}}"}, Patch{`config prod, patch "all"`, tc.patch}, Patch{"after", "machine: {sysctls: {x: z}}"})
 			in.KubeSpan = strings.HasPrefix(tc.why, "KubeSpan")
 			expectError(t, tc.why+" on "+v.talos, in, tc.on[i].text, tc.on[i].hint)
 		}
 	}
 }
 
-// expectError renders: text "" is for no error.
-func expectError(t *testing.T, why string, in Input, text, hint string) {
+// expectError renders in and checks the error. An empty text means no error.
+func expectError(t *testing.T, reason string, in Input, text, hint string) {
 	t.Helper()
 	_, err := Render(in)
 	switch {
 	case text == "" && err != nil:
-		t.Errorf("%s: %v (%s)", why, err, fleet.HintOf(err))
+		t.Errorf("%s: %v (%s)", reason, err, fleet.HintOf(err))
 	case text == "":
 	case err == nil:
-		t.Errorf("%s: no error, want %q", why, text)
+		t.Errorf("%s: no error, want %q", reason, text)
 	case fleet.KindOf(err) != fleet.Invalid || !strings.HasPrefix(err.Error(), `server worker-1: config prod, patch "all": line `) || !strings.Contains(err.Error(), text):
-		t.Errorf("%s: got %v (%s), want %q", why, err, fleet.KindOf(err), text)
+		t.Errorf("%s: got %v (%s), want %q", reason, err, fleet.KindOf(err), text)
 	case !strings.Contains(fleet.HintOf(err), hint) || fleet.HintOf(err) == "":
-		t.Errorf("%s: hint %q lacks %q", why, fleet.HintOf(err), hint)
+		t.Errorf("%s: hint %q lacks %q", reason, fleet.HintOf(err), hint)
 	}
 }
 
@@ -97,12 +96,12 @@ func TestErrorsNameLineAndField(t *testing.T) {
 		{"operation in JSON", `[{"op": "add", "path": "/machine/nosuch/a", "value": 1}]`, "line 1"},
 		{"what a node needs to boot", "machine:\n  $patch: delete\n", "line 2, column 3: machine"},
 	} {
-		expectError(t, tc.why, input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, tc.patch}), tc.text, "")
+		expectError(t, tc.why, newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, tc.patch}), tc.text, "")
 	}
 }
 
-// Each try to find a fault reads the patch anew: one try for each of 10,000 keys took hours. Who holds a lock does not wait for it, who
-// went away ends it, and for the next server it is known.
+// Each attempt to locate a fault parses the whole patch, so one attempt for each of 10,000 keys took hours. A caller that holds
+// a lock skips the search, cancellation ends it, and the result is cached for the next server.
 func TestTheFaultOfAGiantPatchIsNamed(t *testing.T) {
 	var labels strings.Builder
 	for i := range 3_000 {
@@ -113,24 +112,24 @@ func TestTheFaultOfAGiantPatchIsNamed(t *testing.T) {
 		fmt.Fprintf(&labels, "    example.com/label-%d: %s\n", i, value)
 	}
 
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, "machine:\n  nodeLabels:\n" + labels.String()})
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, "machine:\n  nodeLabels:\n" + labels.String()})
 	c := NewCache(0)
-	if _, err := c.RenderQuick(in); !errors.Is(err, ErrUnexplained) {
+	if _, err := c.RenderQuick(in); !errors.Is(err, ErrNotDiagnosed) {
 		t.Errorf("somebody in a hurry is told %v", err)
 	}
 
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := c.RenderFor(gone, in); !errors.Is(err, context.Canceled) {
+	if _, err := c.RenderContext(gone, in); !errors.Is(err, context.Canceled) {
 		t.Errorf("somebody who went away is told %v", err)
 	}
 
-	c.maker.effort = 10 * len(in.Patches[0].Text) // not enough to find it
-	if _, err := c.RenderFor(t.Context(), in); err == nil || !strings.Contains(err.Error(), "line 2, column 3: ") || !strings.Contains(fleet.HintOf(err), "save it in parts") {
+	c.renderer.searchLimit = 10 * len(in.Patches[0].Text) // too little to find the fault
+	if _, err := c.RenderContext(t.Context(), in); err == nil || !strings.Contains(err.Error(), "line 2, column 3: ") || !strings.Contains(fleet.HintOf(err), "save it in parts") {
 		t.Errorf("a search that was given up: %.300v (%s)", err, fleet.HintOf(err))
 	}
-	c.maker.effort, in.Server = effort, "worker-2"
-	_, found := c.RenderFor(t.Context(), in)
+	c.renderer.searchLimit, in.Server = maxSearchBytes, "worker-2"
+	_, found := c.RenderContext(t.Context(), in)
 	if found == nil || !strings.Contains(found.Error(), "line 2003, column 5: ") {
 		t.Errorf("one of 3,000 labels: %.300v", found)
 	}
@@ -138,14 +137,14 @@ func TestTheFaultOfAGiantPatchIsNamed(t *testing.T) {
 	if _, err := c.RenderQuick(in); err != found {
 		t.Errorf("what was found is not known: %v", err)
 	}
-	c.maker.effort, in.Server = 4*len(in.Patches[0].Text), "worker-3" // enough to see that it is the same
-	if _, err := c.RenderFor(t.Context(), in); err == nil || strings.ReplaceAll(err.Error(), "worker-3", "worker-2") != found.Error() {
+	c.renderer.searchLimit, in.Server = 4*len(in.Patches[0].Text), "worker-3" // enough to confirm the cached result
+	if _, err := c.RenderContext(t.Context(), in); err == nil || strings.ReplaceAll(err.Error(), "worker-3", "worker-2") != found.Error() {
 		t.Errorf("for the next server it is searched anew: %.300v", err)
 	}
 }
 
 func TestEphemeralDiskNeedsAVersionThatHasIt(t *testing.T) {
-	in := input(t, "v1.7.7", "v1.30.5", fleet.Worker)
+	in := newInput(t, "v1.7.7", "v1.30.5", fleet.Worker)
 	in.EphemeralDisk = "wwid:naa.5002"
 	if _, err := Render(in); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "server worker-1: Talos v1.7.7") || !strings.Contains(fleet.HintOf(err), "v1.8") {
 		t.Errorf("got %v (%s)", err, fleet.HintOf(err))

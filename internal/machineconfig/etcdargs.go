@@ -11,13 +11,13 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// etcdArgumentProblems lists the flags that etcd ends over because its version lacks them, or cannot read their values.
+// etcdArgumentProblems reports the flags that make etcd exit: flags that its version lacks, and values that it cannot parse.
 func etcdArgumentProblems(c config.Provider, talos string) (out []problem) {
 	old := c.RawV1Alpha1()
 	if old == nil || old.ClusterConfig == nil || old.ClusterConfig.EtcdConfig == nil || !c.Machine().Type().IsControlPlane() {
 		return nil
 	}
-	etcd, version := old.ClusterConfig.EtcdConfig, EtcdOf(talos)
+	etcd, version := old.ClusterConfig.EtcdConfig, EtcdMinorFor(talos)
 	if etcd.ContainerImage != "" {
 		version = ImageVersion(etcd.ContainerImage)
 	}
@@ -25,17 +25,17 @@ func etcdArgumentProblems(c config.Provider, talos string) (out []problem) {
 	args, minor := etcd.ExtraArgs(), Minor(version)
 	for _, key := range slices.Sorted(maps.Keys(args)) {
 		flags := kubeNames()["etcd"]
-		if !flags.has("name", minor) || ReservedSince("etcd", key, talos) > 0 {
+		if !flags.has("name", minor) || ArgReservedSince("etcd", key, talos) > 0 {
 			continue
 		}
 		for _, value := range args[key] {
 			name, value, _ := strings.Cut(key+"="+value, "=")
-			why, instead := flags.checkValue(name, value, minor)
+			reason, hint := flags.checkValue(name, value, minor)
 			if !flags.has(name, minor) {
-				why, instead = flags.explain(name, etcdV3, minor)
+				reason, hint = flags.explainMissing(name, etcdV3, minor)
 			}
-			if why != "" {
-				out = append(out, problem{fmt.Sprintf("argument %s of etcd: %s: with it etcd would never start", name, why), instead})
+			if reason != "" {
+				out = append(out, problem{fmt.Sprintf("argument %s of etcd: %s: with it etcd would never start", name, reason), hint})
 			}
 		}
 	}

@@ -13,15 +13,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Expand fills in every ${name} of a patch. `$${` stands for a plain `${`. A name that is unknown, or known but
-// empty for this server, is an error with its line and column; in comments it is none. Whatever the values hold, the
-// result is YAML with the same structure. A patch without variables is given back as it is.
+// Expand substitutes every ${name} in a patch; `$${` stands for a literal `${`. Outside comments, an unknown or empty variable
+// is an error with line and column. Values never change the structure of the YAML. A patch without variables is returned
+// unchanged.
 func (v Variables) Expand(text string) (string, error) {
 	t, err := parseTemplate(text)
-	if err != nil || len(t.places) == 0 {
+	if err != nil || len(t.refs) == 0 {
 		return text, err
 	}
-	nodes, err := t.fill(v)
+	nodes, err := t.substitute(v)
 	if err != nil {
 		return "", err
 	}
@@ -42,13 +42,13 @@ func encodeNodes(nodes []*yaml.Node) (string, error) {
 	return out.String(), nil
 }
 
-// hint lists the variables there are, those first that somebody may have meant.
-func (v Variables) hint(name string) string {
+// missingVariableHint returns the hint for an unknown or empty variable. It suggests similar names, or else lists all variables.
+func (v Variables) missingVariableHint(name string) string {
 	const escape = "write $${ for a plain ${, as in scripts (or --no-variables, which takes all of them as they are)"
 	if value, known := v[name]; known && value == "" {
-		return whereFrom(name) + "; or limit the patch to servers that have it, or " + escape
+		return emptyVariableHint(name) + "; or limit the patch to servers that have it, or " + escape
 	}
-	if builtIn(name) { // a manager knows all of them
+	if isBuiltInVariable(name) { // a manager always defines these
 		return "give it a value: --variable " + name + "=VALUE; or " + escape
 	}
 	if strings.Contains(name, "(") {
@@ -61,8 +61,8 @@ func (v Variables) hint(name string) string {
 	return "the variables are ${" + strings.Join(names, "}, ${") + "}; " + escape
 }
 
-// whereFrom says how a server gets a value that it has none of.
-func whereFrom(name string) string {
+// emptyVariableHint explains how to give a server a value for the variable.
+func emptyVariableHint(name string) string {
 	switch name {
 	case "private_ip":
 		return "give the server a private address"
@@ -78,10 +78,10 @@ func whereFrom(name string) string {
 	return "give the server what it stands for"
 }
 
-// wrongAt is an error at a place of a text.
-func wrongAt(text string, offset int, why string) *fleet.Error {
+// errorAtOffset returns an error with the line and column of a byte offset in text.
+func errorAtOffset(text string, offset int, reason string) *fleet.Error {
 	before := text[:offset]
 	line := strings.Count(before, "\n") + 1
 	column := utf8.RuneCountInString(before[strings.LastIndex(before, "\n")+1:]) + 1
-	return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: column, Reason: why})
+	return fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: column, Reason: reason})
 }

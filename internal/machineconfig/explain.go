@@ -7,111 +7,110 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Explained is a rendered config and where each of its values comes from. By is always the name of a patch, of one of
-// our own ("talos-manager: hostname"), or "" for what Talos generates.
-type Explained struct {
-	YAML    []byte   // what Render gives; holds secrets
-	Lines   []string // who set line i+1 of it
-	Values  []Origin // every scalar, and every empty list and map, in the order of the text
-	Removed []Origin // what patches took away; Line is 0
-	Idle    []string // patches that changed nothing
-	// Warnings name deprecated fields. Cache.Judge returns all other warnings.
+// Explanation is a rendered config with the origin of each value. An origin is the name of a user's patch, the name of a
+// built-in patch ("talos-manager: hostname"), or "" for values that Talos generates.
+type Explanation struct {
+	YAML        []byte   // the output of Render; contains secrets
+	LineOrigins []string // element i is the origin of line i+1
+	Values      []Origin // all scalars, empty lists and empty maps, in text order
+	Removed     []Origin // values that patches removed; Line is 0
+	NoOpPatches []string
+	// Warnings lists deprecated fields. Cache.CheckForNode returns all other warnings.
 	Warnings []string
 }
 
-// Origin is a value and who set it.
+// Origin locates a value and names the patch that set it.
 type Origin struct {
-	Kind, Name string // of the document; Kind is "v1alpha1" for the one with machine: and cluster:
+	Kind, Name string // identify the document; Kind is "v1alpha1" for machine: and cluster:
 	Path       string // machine.network.interfaces[0].addresses; map keys with dots as mirrors["docker.io"]
 	Line       int
-	By         string
+	SetBy      string
 }
 
-// Explain renders a config and says of each value which patch set it: the last one that changed it. It takes several
-// times as long as Render.
-func Explain(in Input) (Explained, error) { return newMaker().explain(&in) }
+// Explain renders a config and attributes each value to the last patch that changed it. It takes several times as long as Render.
+func Explain(in Input) (Explanation, error) { return newRenderer().explain(&in) }
 
-func (m *maker) explain(in *Input) (Explained, error) {
+func (m *renderer) explain(in *Input) (Explanation, error) {
 	secrets := sha256.Sum256(in.Secrets)
 	text, err := m.render(in, secrets)
 	if err != nil {
-		return Explained{}, err
+		return Explanation{}, err
 	}
 
-	k, err := m.begin(in, secrets)
+	k, err := m.newRendering(in, secrets)
 	if err != nil {
-		return Explained{}, err
+		return Explanation{}, err
 	}
-	out := Explained{YAML: text}
-	t := tracer{by: map[*yaml.Node]string{}, removed: &out.Removed}
-	d := k.start()
-	d.memory = nil
+	out := Explanation{YAML: text}
+	t := originTracer{setBy: map[*yaml.Node]string{}, removed: &out.Removed}
+	d := k.baseDocuments()
+	d.memo = nil
 
-	if _, err := t.look("", d); err != nil {
-		return Explained{}, err
+	if _, err := t.recordPatch("", d); err != nil {
+		return Explanation{}, err
 	}
 	for _, s := range k.steps {
 		if err := s.apply(d); err != nil {
-			return Explained{}, err
+			return Explanation{}, err
 		}
-		changed, err := t.look(s.name, d)
+		changed, err := t.recordPatch(s.name, d)
 		if err != nil {
-			return Explained{}, err
+			return Explanation{}, err
 		}
 		if !changed && s.user != nil {
-			out.Idle = append(out.Idle, s.name)
+			out.NoOpPatches = append(out.NoOpPatches, s.name)
 		}
 	}
 
-	t.report(&out)
-	c, err := d.container()
+	t.fillOrigins(&out)
+	c, err := d.toProvider()
 	if err == nil {
 		_, out.Warnings = validate(c, in.TalosVersion)
 	}
 	return out, err
 }
 
-// tracer follows values from patch to patch.
-type tracer struct {
-	docs    []*parsed
-	by      map[*yaml.Node]string // of every node of docs but aliases
+// originTracer tracks the origin of each value from patch to patch.
+type originTracer struct {
+	docs    []*parsedDocument
+	setBy   map[*yaml.Node]string // covers every node of docs except aliases
 	removed *[]Origin
 }
 
-// parsed is one document of a config in the state after some patch.
-type parsed struct {
+// parsedDocument is one document of a config, as of some patch.
+type parsedDocument struct {
 	kind, name string
 	root       *yaml.Node // a mapping
-	line       int        // of the root in the whole text
+	line       int        // line of the root in the whole text
 }
 
-// look compares the config after a patch with what it was before.
-func (t *tracer) look(name string, d *documents) (changed bool, err error) {
-	docs, err := parse(d)
+// recordPatch compares d with the previous state and attributes the differences to the named patch.
+func (t *originTracer) recordPatch(name string, d *documents) (changed bool, err error) {
+	docs, err := encodeAndParse(d)
 	if err != nil {
 		return false, err
 	}
-	c := comparison{tracer: t, patch: name}
+	c := comparison{originTracer: t, patch: name}
 	for _, d := range docs {
 		c.document = d
-		old := find(t.docs, d)
+		old := findParsed(t.docs, d)
 		if old == nil {
-			c.all(d.root)
+			c.markAll(d.root)
 			continue
 		}
-		c.node("", old.root, d.root)
+		c.compareNode("", old.root, d.root)
 	}
 	for _, old := range t.docs {
-		if find(docs, old) == nil {
+		if findParsed(docs, old) == nil {
 			c.document = old
-			c.gone("", old.root)
+			c.markRemoved("", old.root)
 		}
 	}
 	t.docs = docs
 	return c.changed, nil
 }
 
-func find(docs []*parsed, like *parsed) *parsed {
+func findParsed(docs []*parsedDocument, like *parsedDocument) *parsedDocument {
 	for _, d := range docs {
 		if d.kind == like.kind && d.name == like.name {
 			return d
@@ -120,23 +119,23 @@ func find(docs []*parsed, like *parsed) *parsed {
 	return nil
 }
 
-// parse parses the text of a config: what people see is what is compared.
-func parse(d *documents) ([]*parsed, error) {
+// encodeAndParse goes through the text, so that the comparison covers exactly what users see.
+func encodeAndParse(d *documents) ([]*parsedDocument, error) {
 	text, err := d.encode()
 	if err != nil {
 		return nil, err
 	}
-	return parseText(text)
+	return parseConfigText(text)
 }
 
-func parseText(text []byte) ([]*parsed, error) {
+func parseConfigText(text []byte) ([]*parsedDocument, error) {
 	roots, err := parseDocuments(string(text))
 	if err != nil {
 		return nil, err
 	}
-	var out []*parsed
+	var out []*parsedDocument
 	for _, root := range roots {
-		p := &parsed{kind: scalarAt(root, "kind"), root: root, line: root.Line}
+		p := &parsedDocument{kind: scalarAt(root, "kind"), root: root, line: root.Line}
 		if p.kind == "" {
 			p.kind = "v1alpha1"
 		} else {
@@ -163,20 +162,20 @@ func valueAt(mapping *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// report writes the origin of every value and line.
-func (t *tracer) report(out *Explained) {
+// fillOrigins stores the origin of every value and line in out.
+func (t *originTracer) fillOrigins(out *Explanation) {
 	lines := strings.Count(string(out.YAML), "\n")
 	set := make([]bool, lines+1)
-	out.Lines = make([]string, lines)
+	out.LineOrigins = make([]string, lines)
 	mark := func(line int, by string) {
 		if line >= 1 && line <= lines && !set[line-1] {
-			out.Lines[line-1], set[line-1] = by, true
+			out.LineOrigins[line-1], set[line-1] = by, true
 		}
 	}
 	for _, d := range t.docs {
-		mark(d.line-1, t.by[d.root]) // its ---
-		t.values(d, "", d.root, func(path string, key, value *yaml.Node) {
-			by := t.by[value]
+		mark(d.line-1, t.setBy[d.root]) // the --- separator
+		t.walkValues(d, "", d.root, func(path string, key, value *yaml.Node) {
+			by := t.setBy[value]
 			if key != nil {
 				mark(key.Line, by)
 			}
@@ -187,25 +186,25 @@ func (t *tracer) report(out *Explained) {
 		})
 	}
 
-	for i := 1; i < lines; i++ { // the rest of a text of several lines
+	for i := 1; i < lines; i++ { // continuation lines of multi-line scalars
 		if !set[i] {
-			out.Lines[i] = out.Lines[i-1]
+			out.LineOrigins[i] = out.LineOrigins[i-1]
 		}
 	}
 }
 
-// values visits everything below a node, in the order of the text.
-func (t *tracer) values(d *parsed, path string, n *yaml.Node, visit func(path string, key, value *yaml.Node)) {
+// walkValues visits all descendants of n in text order.
+func (t *originTracer) walkValues(d *parsedDocument, path string, n *yaml.Node, visit func(path string, key, value *yaml.Node)) {
 	for i, child := range n.Content {
 		switch {
 		case n.Kind == yaml.SequenceNode:
 			at := elementPath(path, i)
 			visit(at, nil, child)
-			t.values(d, at, child, visit)
+			t.walkValues(d, at, child, visit)
 		case i%2 == 1:
 			at := keyPath(path, n.Content[i-1].Value)
 			visit(at, n.Content[i-1], child)
-			t.values(d, at, child, visit)
+			t.walkValues(d, at, child, visit)
 		}
 	}
 }

@@ -21,48 +21,48 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// This file is for plain files: what talosctl gen config, machineconfig patch, validate and gen secrets do, with the
-// same results. Nothing in it knows of servers or variables.
+// This file works on plain files and produces the same results as talosctl gen config, machineconfig patch, validate and gen
+// secrets. It knows nothing of servers or variables.
 
 // GenerateOptions are the flags of `talosctl gen config`.
 type GenerateOptions struct {
 	ClusterName, Endpoint string
-	TalosVersion          string // "": the newest
-	KubernetesVersion     string // "": what this Talos version brings
-	Secrets               []byte // secrets bundle, YAML; nil: a new one
-	InstallDisk           string // "": /dev/sda
-	InstallImage          string // "": Siderolabs' of this Talos version
-	DNSDomain             string // "": cluster.local
+	TalosVersion          string // default: the newest
+	KubernetesVersion     string // default: that Talos version's default
+	Secrets               []byte // secrets bundle as YAML; nil generates one
+	InstallDisk           string // default: /dev/sda
+	InstallImage          string // default: Siderolabs' installer for TalosVersion
+	DNSDomain             string // default: cluster.local
 	SANs                  []string
 	RegistryMirrors       []string // host=URL
 	NoDiscovery           bool
 	KubeSpan              bool
-	Docs, Examples        bool // as comments
+	Docs, Examples        bool // include them as comments
 
-	Patches, ControlPlanePatches, WorkerPatches []Patch // in order; errors call them by their names
+	Patches, ControlPlanePatches, WorkerPatches []Patch // applied in order; errors use their names
 }
 
-// Files are what `talosctl gen config` writes.
+// Files holds the output of `talosctl gen config`.
 type Files struct{ ControlPlane, Worker, Talosconfig []byte }
 
-// Generate makes the files of a cluster.
+// Generate is the equivalent of `talosctl gen config`.
 func Generate(o GenerateOptions) (Files, error) {
 	version := cmp.Or(o.TalosVersion, NewestTalos())
-	contract, err := contractOf(version)
+	contract, err := parseContract(version)
 	if err != nil {
 		return Files{}, err
 	}
 
-	o.KubernetesVersion = cmp.Or(o.KubernetesVersion, KubernetesOf(version))
-	if err := readVersions(version, o.KubernetesVersion); err != nil {
+	o.KubernetesVersion = cmp.Or(o.KubernetesVersion, DefaultKubernetesFor(version))
+	if err := checkVersionFormats(version, o.KubernetesVersion); err != nil {
 		return Files{}, err
 	}
-	plain, err := o.plain(version, contract)
+	plain, err := o.generateUnpatched(version, contract)
 	if err != nil {
 		return Files{}, err
 	}
 
-	b, err := o.patched(plain)
+	b, err := o.applyPatches(plain)
 	if err != nil {
 		return Files{}, err
 	}
@@ -86,9 +86,8 @@ func Generate(o GenerateOptions) (Files, error) {
 	return files, err
 }
 
-// plain makes the configs without any patch.
-func (o *GenerateOptions) plain(version string, contract *config.VersionContract) (*bundle.Bundle, error) {
-	made := []generate.Option{
+func (o *GenerateOptions) generateUnpatched(version string, contract *config.VersionContract) (*bundle.Bundle, error) {
+	opts := []generate.Option{
 		generate.WithVersionContract(contract),
 		generate.WithInstallDisk(cmp.Or(o.InstallDisk, "/dev/sda")),
 		generate.WithInstallImage(cmp.Or(o.InstallImage, InstallImage(version))),
@@ -101,11 +100,11 @@ func (o *GenerateOptions) plain(version string, contract *config.VersionContract
 		if !ok {
 			return nil, fleet.Errorf(fleet.Invalid, "registry mirror %q has no URL", m).WithHint("write docker.io=https://mirror.example.com")
 		}
-		made = append(made, generate.WithRegistryMirror(host, url))
+		opts = append(opts, generate.WithRegistryMirror(host, url))
 	}
 
 	if o.KubeSpan {
-		made = append(made, generate.WithKubeSpanEnabled(true))
+		opts = append(opts, generate.WithKubeSpanEnabled(true))
 	}
 	own := &secrets.Bundle{Secrets: &secrets.Secrets{}}
 	if o.Secrets != nil {
@@ -116,41 +115,40 @@ func (o *GenerateOptions) plain(version string, contract *config.VersionContract
 		if own, err = loadBundle(o.Secrets); err != nil {
 			return nil, err
 		}
-		made = append(made, generate.WithSecretsBundle(own))
+		opts = append(opts, generate.WithSecretsBundle(own))
 	}
 
 	b, err := bundle.NewBundle(bundle.WithVerbose(false), bundle.WithInputOptions(&bundle.InputOptions{
 		ClusterName: o.ClusterName, Endpoint: o.Endpoint,
-		KubeVersion: strings.TrimPrefix(o.KubernetesVersion, "v"), GenOptions: made,
+		KubeVersion: strings.TrimPrefix(o.KubernetesVersion, "v"), GenOptions: opts,
 	}))
 	if err != nil {
-		return nil, o.whyNot(err)
+		return nil, o.diagnose(err)
 	}
 
-	keepAESCBC(b.InitCfg, own)
-	keepAESCBC(b.ControlPlaneCfg, own)
+	restoreAESCBCKey(b.InitCfg, own)
+	restoreAESCBCKey(b.ControlPlaneCfg, own)
 	return b, nil
 }
 
-// patched applies the patches.
-func (o *GenerateOptions) patched(b *bundle.Bundle) (*bundle.Bundle, error) {
+func (o *GenerateOptions) applyPatches(b *bundle.Bundle) (*bundle.Bundle, error) {
 	for _, p := range []struct {
 		texts           []Patch
 		planes, workers bool
 	}{{o.Patches, true, true}, {o.ControlPlanePatches, true, false}, {o.WorkerPatches, false, true}} {
-		patches, err := loadAll(slices.DeleteFunc(slices.Clone(p.texts), blank))
+		patches, err := loadPatchFiles(slices.DeleteFunc(slices.Clone(p.texts), isBlank))
 		if err != nil {
 			return nil, err
 		}
-		if err := guarded(func() error { return b.ApplyPatches(patches, p.planes, p.workers) }); err != nil {
-			return nil, o.whyNot(err)
+		if err := runMergeSafely(func() error { return b.ApplyPatches(patches, p.planes, p.workers) }); err != nil {
+			return nil, o.diagnose(err)
 		}
 	}
 	return b, nil
 }
 
-// whyNot says which patch the library could not apply.
-func (o GenerateOptions) whyNot(cause error) error {
+// diagnose replaces the library's error with an error that names the failing patch, if it can find one.
+func (o GenerateOptions) diagnose(cause error) error {
 	all, planes, workers := o.Patches, o.ControlPlanePatches, o.WorkerPatches
 	o.Patches, o.ControlPlanePatches, o.WorkerPatches = nil, nil, nil
 	o.Docs, o.Examples = false, false
@@ -166,13 +164,13 @@ func (o GenerateOptions) whyNot(cause error) error {
 			}
 		}
 	}
-	return fleet.Errorf(fleet.Invalid, "generate %s: %s", o.ClusterName, withoutValues(cause.Error()))
+	return fleet.Errorf(fleet.Invalid, "generate %s: %s", o.ClusterName, stripYAMLValues(cause.Error()))
 }
 
-// PatchFile applies patches to a config, as `talosctl machineconfig patch` does: without any validation.
+// PatchFile applies patches to a config. Like `talosctl machineconfig patch`, it does not validate the result.
 func PatchFile(text []byte, patches []Patch) ([]byte, error) {
-	patches = slices.DeleteFunc(slices.Clone(patches), blank)
-	loaded, err := loadAll(patches)
+	patches = slices.DeleteFunc(slices.Clone(patches), isBlank)
+	loaded, err := loadPatchFiles(patches)
 	if err != nil {
 		return nil, err
 	}
@@ -182,29 +180,29 @@ func PatchFile(text []byte, patches []Patch) ([]byte, error) {
 	out, err := apply(loaded)
 	if err != nil {
 		if _, err := configloader.NewFromBytes(text); err != nil {
-			return nil, refused(err, string(text))
+			return nil, diagnoseRejectedText(err, string(text))
 		}
-		return nil, unapplied(err, patches, func(first []configpatcher.Patch) error { _, err := apply(first); return err })
+		return nil, findFailingPatch(err, patches, func(first []configpatcher.Patch) error { _, err := apply(first); return err })
 	}
 	return out.Bytes()
 }
 
-// blank says that a patch holds no more than comments, as templates leave it where there is nothing to change.
-func blank(p Patch) bool {
+// isBlank reports whether a patch contains only comments. Templates produce such patches when they have nothing to change.
+func isBlank(p Patch) bool {
 	docs, err := parseDocuments(p.Text)
 	return err == nil && len(docs) == 0
 }
 
 // ValidateFile checks a config as `talosctl validate` does. The mode is metal, cloud or container.
 func ValidateFile(text []byte, modeName string, strict bool) (warnings []string, err error) {
-	modes := map[string]validation.RuntimeMode{"metal": metal{}, "cloud": mode{"cloud", false, false}, "container": mode{"container", false, true}}
+	modes := map[string]validation.RuntimeMode{"metal": metalMode{}, "cloud": runtimeMode{"cloud", false, false}, "container": runtimeMode{"container", false, true}}
 	m, ok := modes[modeName]
 	if !ok {
 		return nil, fleet.Errorf(fleet.Invalid, "unknown mode %q", modeName).WithHint("use metal, cloud or container")
 	}
 	c, err := configloader.NewFromBytes(text)
 	if err != nil {
-		return nil, refused(err, string(text))
+		return nil, diagnoseRejectedText(err, string(text))
 	}
 	options := []validation.Option{validation.WithLocal()}
 	if strict {
@@ -217,22 +215,21 @@ func ValidateFile(text []byte, modeName string, strict bool) (warnings []string,
 	return warnings, nil
 }
 
-// mode is one of Talos' runtime modes, as validation sees it.
-type mode struct {
+// runtimeMode implements validation.RuntimeMode.
+type runtimeMode struct {
 	name               string
 	install, container bool
 }
 
-func (m mode) String() string        { return m.name }
-func (m mode) RequiresInstall() bool { return m.install }
-func (m mode) InContainer() bool     { return m.container }
+func (m runtimeMode) String() string        { return m.name }
+func (m runtimeMode) RequiresInstall() bool { return m.install }
+func (m runtimeMode) InContainer() bool     { return m.container }
 
-// SecretsFromConfig takes the secrets bundle out of a control plane's config, as `talosctl gen secrets
-// --from-controlplane-config` does.
+// SecretsFromConfig extracts the secrets bundle from a control plane's config, like `talosctl gen secrets --from-controlplane-config`.
 func SecretsFromConfig(text []byte, now time.Time) ([]byte, error) {
 	c, err := configloader.NewFromBytes(text)
 	if err != nil {
-		return nil, refused(err, string(text))
+		return nil, diagnoseRejectedText(err, string(text))
 	}
 	if c.Machine() == nil || c.Cluster() == nil || c.Machine().Type() != machine.TypeControlPlane && c.Machine().Type() != machine.TypeInit {
 		return nil, fleet.Errorf(fleet.Invalid, "it is not the config of a control plane").WithHint("a worker's config lacks most of the secrets")
@@ -245,33 +242,33 @@ func SecretsFromConfig(text []byte, now time.Time) ([]byte, error) {
 		return nil, fleet.Errorf(fleet.Invalid, "it is the config of a control plane without its secrets").
 			WithHint("name the secrets bundle (secrets.yaml) of the tool that wrote it, or what a control plane runs: talosctl --nodes NODE get machineconfig v1alpha1 -o yaml")
 	}
-	if err := readEncryption(c, b); err != nil {
+	if err := copyEncryptionKeys(c, b); err != nil {
 		return nil, err
 	}
 	return yaml.Marshal(b)
 }
 
-// brought lists the Kubernetes version that the last release of each Talos minor brings (constants.go of its tag).
-var brought = []string{"v1.6 v1.29.7", "v1.7 v1.30.5", "v1.8 v1.31.4", "v1.9 v1.32.4", "v1.10 v1.33.6", "v1.11 v1.34.1", "v1.12 v1.35.4", "v1.13 v1.36.3"}
+// defaultKubernetesVersions lists the default Kubernetes version of the last release of each Talos minor (constants.go at its tag).
+var defaultKubernetesVersions = []string{"v1.6 v1.29.7", "v1.7 v1.30.5", "v1.8 v1.31.4", "v1.9 v1.32.4", "v1.10 v1.33.6", "v1.11 v1.34.1", "v1.12 v1.35.4", "v1.13 v1.36.3"}
 
-// KubernetesOf is the Kubernetes version that a Talos version brings.
-func KubernetesOf(talosVersion string) string {
-	c, err := contractOf(talosVersion)
+// DefaultKubernetesFor returns the default Kubernetes version of a Talos version.
+func DefaultKubernetesFor(talosVersion string) string {
+	c, err := parseContract(talosVersion)
 	if err != nil {
 		return DefaultKubernetes()
 	}
-	i := slices.IndexFunc(brought, func(s string) bool { return strings.HasPrefix(s, c.String()+" ") })
+	i := slices.IndexFunc(defaultKubernetesVersions, func(s string) bool { return strings.HasPrefix(s, c.String()+" ") })
 	if i < 0 {
 		return DefaultKubernetes()
 	}
-	_, version, _ := strings.Cut(brought[i], " ")
+	_, version, _ := strings.Cut(defaultKubernetesVersions[i], " ")
 	return version
 }
 
-// InstallImage is the installer of a Talos version without extensions: the factory's since 1.14, where
-// ghcr.io/siderolabs/installer is no longer published.
+// InstallImage returns the installer image of a Talos version, without extensions. Since 1.14 it comes from the image factory,
+// because ghcr.io/siderolabs/installer is no longer published.
 func InstallImage(talosVersion string) string {
-	c, err := contractOf(talosVersion)
+	c, err := parseContract(talosVersion)
 	tag := "v" + strings.TrimPrefix(talosVersion, "v")
 	if strings.Count(tag, ".") < 2 {
 		tag += ".0"

@@ -12,7 +12,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 )
 
-// The manager does not know from which address it comes to a node. It knows only that the address is public if the node's is.
+// The manager does not know the source address of its connections to a node. It only knows that the address is public if the
+// node's address is.
 
 // privateRanges are the networks that the Internet does not route (RFC 1918, 3927, 4193, 4291, 6598).
 var privateRanges = sync.OnceValue(func() (all []netip.Prefix) {
@@ -22,24 +23,24 @@ var privateRanges = sync.OnceValue(func() (all []netip.Prefix) {
 	return all
 })
 
-func isPrivate(a netip.Addr) bool { return within(a, privateRanges()) }
+func isPrivate(a netip.Addr) bool { return inAnySubnet(a, privateRanges()) }
 
-// judgeFirewall finds the ports that the ingress rules close to the manager or to the other nodes.
-func (n *Node) judgeFirewall(c config.Provider) (j judgement) {
+// checkFirewall reports ports that the ingress rules close to the manager or to other nodes.
+func (n *Node) checkFirewall(c config.Provider) (j checkOutcome) {
 	rules := c.NetworkRules()
 	if rules.DefaultAction() == nethelpers.DefaultActionAccept && len(rules.Rules()) == 0 {
 		return j
 	}
-	tunnel := c.NetworkKubeSpanConfig() != nil && c.NetworkKubeSpanConfig().Enabled() // its peers pass all rules
+	tunnel := c.NetworkKubeSpanConfig() != nil && c.NetworkKubeSpanConfig().Enabled() // KubeSpan peers bypass all rules
 
-	sources := admitted(rules, constants.ApidPort)
-	switch p, closed := n.closedToManager(sources, constants.ApidPort, "Talos' API"); {
+	sources := sampleAllowedSources(rules, constants.ApidPort)
+	switch p, closed := n.checkManagerAccess(sources, constants.ApidPort, "Talos' API"); {
 	case len(sources) == 0 && !tunnel:
 		j.refusals = append(j.refusals, p)
 	case closed:
 		j.warnings = append(j.warnings, p)
 	}
-	if n.Address == "" || !c.Machine().Type().IsControlPlane() { // a patch that is linted may be for workers
+	if n.Address == "" || !c.Machine().Type().IsControlPlane() { // a linted patch may be meant for workers
 		return j
 	}
 
@@ -47,21 +48,21 @@ func (n *Node) judgeFirewall(c config.Provider) (j judgement) {
 	if api := c.K8sAPIServerConfig(); api != nil && api.APIPort() != 0 {
 		apiPort = uint16(api.APIPort())
 	}
-	if p, closed := n.closedToManager(admitted(rules, apiPort), apiPort, "the Kubernetes API"); closed {
+	if p, closed := n.checkManagerAccess(sampleAllowedSources(rules, apiPort), apiPort, "the Kubernetes API"); closed {
 		j.warnings = append(j.warnings, p)
 	}
-	j.warnings = append(j.warnings, n.closedToNodes(c, constants.TrustdPort, "trustd", "workers would get no certificate for Talos' API")...)
+	j.warnings = append(j.warnings, n.checkPeerAccess(c, constants.TrustdPort, "trustd", "workers would get no certificate for Talos' API")...)
 	if !tunnel { // trustd is needed before the tunnel is up
-		j.warnings = append(j.warnings, n.closedToNodes(c, constants.EtcdClientPort, "etcd's clients", "no other control plane could join")...)
-		j.warnings = append(j.warnings, n.closedToNodes(c, constants.EtcdPeerPort, "etcd's peers", "etcd would lose this member after a reboot")...)
+		j.warnings = append(j.warnings, n.checkPeerAccess(c, constants.EtcdClientPort, "etcd's clients", "no other control plane could join")...)
+		j.warnings = append(j.warnings, n.checkPeerAccess(c, constants.EtcdPeerPort, "etcd's peers", "etcd would lose this member after a reboot")...)
 	}
 	return j
 }
 
-// closedToManager reports whether none of the sources that a port lets in can be the manager.
-func (n *Node) closedToManager(sources []netip.Addr, port uint16, what string) (p problem, closed bool) {
-	p.instead = fmt.Sprintf("add the manager's address to ingress of the NetworkRuleConfig for tcp port %d, as {subnet: 203.0.113.9/32}", port)
-	closes := fmt.Sprintf("the ingress rules close port %d (%s) to ", port, what)
+// checkManagerAccess returns a problem and true if none of the port's allowed sources can be the manager.
+func (n *Node) checkManagerAccess(sources []netip.Addr, port uint16, service string) (p problem, closed bool) {
+	p.hint = fmt.Sprintf("add the manager's address to ingress of the NetworkRuleConfig for tcp port %d, as {subnet: 203.0.113.9/32}", port)
+	closes := fmt.Sprintf("the ingress rules close port %d (%s) to ", port, service)
 	if len(sources) == 0 {
 		p.text = closes + "everybody, the manager included"
 		return p, true
@@ -74,7 +75,7 @@ func (n *Node) closedToManager(sources []netip.Addr, port uint16, what string) (
 	switch {
 	case len(sources) == 0:
 		p.text = closes + "the address family in which the manager reaches the node"
-	case n.reachedPrivately() || slices.ContainsFunc(sources, isPublic):
+	case n.isReachedPrivately() || slices.ContainsFunc(sources, isPublic):
 		return p, false
 	default:
 		p.text = closes + "public addresses, and the manager reaches the node at its public address"
@@ -84,30 +85,32 @@ func (n *Node) closedToManager(sources []netip.Addr, port uint16, what string) (
 
 func isPublic(a netip.Addr) bool { return !isPrivate(a) }
 
-// reachedPrivately reports whether the manager is in a private network with the node.
-func (n *Node) reachedPrivately() bool {
+// isReachedPrivately reports whether the manager shares a private network with the node.
+func (n *Node) isReachedPrivately() bool {
 	at, err := netip.ParseAddr(n.Address)
 	return err == nil && (n.Address == n.PrivateIP || isPrivate(at))
 }
 
-// closedToNodes finds a port of a control plane that no other node can use: it lets in nobody, or only private networks while the node is in none.
-func (n *Node) closedToNodes(c config.Provider, port uint16, what, outcome string) []problem {
-	sources, whom := admitted(c.NetworkRules(), port), "everybody"
+// checkPeerAccess reports a control plane port that no other node can reach. Such a port allows no source, or only private
+// networks while the node has no private address.
+func (n *Node) checkPeerAccess(c config.Provider, port uint16, service, consequence string) []problem {
+	sources, whom := sampleAllowedSources(c.NetworkRules(), port), "everybody"
 	if len(sources) > 0 {
-		if slices.ContainsFunc(sources, isPublic) || !n.knowsAddresses(c) || slices.ContainsFunc(n.addresses(c), isPrivate) {
+		if slices.ContainsFunc(sources, isPublic) || !n.allAddressesKnown(c) || slices.ContainsFunc(n.knownAddresses(c), isPrivate) {
 			return nil
 		}
 		whom = "public addresses, and the node has no private one"
 	}
 	return []problem{{
-		fmt.Sprintf("the ingress rules close port %d (%s) to %s: %s", port, what, whom, outcome),
+		fmt.Sprintf("the ingress rules close port %d (%s) to %s: %s", port, service, whom, consequence),
 		fmt.Sprintf("add the addresses of the other nodes to ingress of the NetworkRuleConfig for tcp port %d", port),
 	}}
 }
 
-// admitted returns samples of the sources that a TCP port lets in: the first address of each such range, and of its public parts. Under the
-// default action "block", any rule of the port lets a source in; under "accept", all of them must. Source: Talos' nftables_chain_config.go.
-func admitted(firewall talos.NetworkRuleConfig, port uint16) []netip.Addr {
+// sampleAllowedSources returns samples of the sources that may reach a TCP port: the first address of each allowed range and of
+// its public parts. With the default action "block", any rule for the port admits a source; with "accept", all rules must.
+// Source: Talos' nftables_chain_config.go.
+func sampleAllowedSources(firewall talos.NetworkRuleConfig, port uint16) []netip.Addr {
 	rules := slices.DeleteFunc(slices.Clone(firewall.Rules()), func(r talos.NetworkRule) bool {
 		return r.Protocol() != nethelpers.ProtocolTCP || !slices.ContainsFunc(r.PortRanges(), func(p [2]uint16) bool { return p[0] <= port && port <= p[1] })
 	})
@@ -130,7 +133,7 @@ func admitted(firewall talos.NetworkRuleConfig, port uint16) []netip.Addr {
 	blocks := firewall.DefaultAction() == nethelpers.DefaultActionBlock
 	return slices.DeleteFunc(samples, func(a netip.Addr) bool {
 		for i := range rules {
-			if listed := !within(a, excepted[i]) && within(a, subnets[i]); listed == blocks {
+			if listed := !inAnySubnet(a, excepted[i]) && inAnySubnet(a, subnets[i]); listed == blocks {
 				return !listed
 			}
 		}

@@ -19,13 +19,13 @@ func TestIngressRulesThatShutSomebodyOutAreFound(t *testing.T) {
 		all      = "{subnet: 0.0.0.0/0}"
 		lan      = "{subnet: 10.0.0.0/16}"
 	)
-	worker := func(why, patch string, want ...string) judged {
-		return judged{why: why, role: fleet.Worker, runs: []string{}, patches: []string{patch}, want: want}
+	worker := func(reason, patch string, want ...string) nodeCheckCase {
+		return nodeCheckCase{name: reason, role: fleet.Worker, runningPatches: []string{}, patches: []string{patch}, want: want}
 	}
-	plane := func(why, has, open, patch string, want ...string) judged {
-		return judged{why: why, role: fleet.ControlPlane, runs: []string{}, has: has, patches: []string{block + ingressRule("open", open, all) + patch}, want: want}
+	isControlPlane := func(reason, has, open, patch string, want ...string) nodeCheckCase {
+		return nodeCheckCase{name: reason, role: fleet.ControlPlane, runningPatches: []string{}, dhcpAddress: has, patches: []string{block + ingressRule("open", open, all) + patch}, want: want}
 	}
-	checkVerdicts(t, []judged{
+	runNodeCheckCases(t, []nodeCheckCase{
 		worker("all is closed", block, "refused: patch 1: line 3", "port 50000 (Talos' API) to everybody", "{subnet: 203.0.113.9/32}"),
 		worker("the manager may be a peer", block+kubeSpan, "warning:", "to everybody"),
 		worker("a private network only", block+ingressRule("a", "50000", lan), "warning: patch 1", "to public addresses"),
@@ -38,16 +38,16 @@ func TestIngressRulesThatShutSomebodyOutAreFound(t *testing.T) {
 		worker("one public address", block+ingressRule("a", "50000", lan)+ingressRule("b", "50000", "{subnet: 192.0.2.1/32}")),
 		worker("another port without block", ingressRule("a", "10250", lan)),
 
-		plane("all that is needed", "", "2379-2380, 6443, 50000-50001", ""),
-		plane("the Kubernetes API", "", "2379-2380, 50000-50001", ingressRule("a", "6443", lan), "port 6443 (the Kubernetes API) to public addresses"),
-		plane("trustd", "", "2379-2380, 6443, 50000", "", "port 50001 (trustd) to everybody"),
-		plane("etcd in a network that is not there", "", "2379, 6443, 50000-50001", ingressRule("a", "2380", lan), "port 2380", "the node has no private one"),
-		plane("etcd in its network", "10.0.0.2", "6443, 50000-50001", ingressRule("a", "2379-2380", lan)),
-		plane("etcd in KubeSpan", "", "6443, 50000-50001", kubeSpan),
+		isControlPlane("all that is needed", "", "2379-2380, 6443, 50000-50001", ""),
+		isControlPlane("the Kubernetes API", "", "2379-2380, 50000-50001", ingressRule("a", "6443", lan), "port 6443 (the Kubernetes API) to public addresses"),
+		isControlPlane("trustd", "", "2379-2380, 6443, 50000", "", "port 50001 (trustd) to everybody"),
+		isControlPlane("etcd in a network that is not there", "", "2379, 6443, 50000-50001", ingressRule("a", "2380", lan), "port 2380", "the node has no private one"),
+		isControlPlane("etcd in its network", "10.0.0.2", "6443, 50000-50001", ingressRule("a", "2379-2380", lan)),
+		isControlPlane("etcd in KubeSpan", "", "6443, 50000-50001", kubeSpan),
 	})
 
-	in := input(t, newerTalos, KubernetesOf(newerTalos), fleet.Worker, Patch{"firewall", block + ingressRule("a", "50000", lan)})
-	if v, err := NewCache(1<<20).Judge(t.Context(), in, Node{Address: "10.0.0.5"}); err != nil || len(v.Warnings)+len(v.Refusals) > 0 {
+	in := newInput(t, newerTalos, DefaultKubernetesFor(newerTalos), fleet.Worker, Patch{"firewall", block + ingressRule("a", "50000", lan)})
+	if v, err := NewCache(1<<20).CheckForNode(t.Context(), in, Node{Address: "10.0.0.5"}); err != nil || len(v.Warnings)+len(v.Refusals) > 0 {
 		t.Errorf("a node that is reached in its private network: %v, %v, %v", v.Refusals, v.Warnings, err)
 	}
 }
@@ -62,11 +62,11 @@ func TestAddressesAndRoutesThatCutANodeOffAreFound(t *testing.T) {
 		return "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: " + address + "}]\nroutes: [" + routes + "]\n"
 	}
 	device := func(text string) string { return "machine: {network: {interfaces: [{" + text + "}]}}" }
-	node := func(why, patch string, want ...string) judged {
-		return judged{why: why, role: fleet.Worker, provider: fleet.HetznerCloud, patches: []string{patch}, want: want}
+	node := func(reason, patch string, want ...string) nodeCheckCase {
+		return nodeCheckCase{name: reason, role: fleet.Worker, provider: fleet.HetznerCloud, patches: []string{patch}, want: want}
 	}
 	vlan := "apiVersion: v1alpha1\nkind: VLANConfig\nname: lan\nvlanID: 4000\nparent: eth0\n"
-	checkVerdicts(t, []judged{
+	runNodeCheckCases(t, []nodeCheckCase{
 		node("a VLAN ends DHCP", vlan, "warning: patch 1", lost, "DHCPv4Config"),
 		node("a VLAN beside DHCP", vlan+dhcp+"eth0"),
 		node("DHCP on the private card only", dhcp+"enp7s0", lost),
@@ -82,9 +82,9 @@ func TestAddressesAndRoutesThatCutANodeOffAreFound(t *testing.T) {
 		node("the old form, static", device("interface: eth0, addresses: [203.0.113.11/24], routes: [{network: 0.0.0.0/0, gateway: 203.0.113.1}]")),
 	})
 
-	in := input(t, newerTalos, KubernetesOf(newerTalos), fleet.Worker, Patch{"static", link("203.0.113.11/24", "{gateway: 203.0.113.2}")})
+	in := newInput(t, newerTalos, DefaultKubernetesFor(newerTalos), fleet.Worker, Patch{"static", link("203.0.113.11/24", "{gateway: 203.0.113.2}")})
 	in.Variables["gateway"] = "203.0.113.1"
-	v, err := NewCache(1<<20).Judge(t.Context(), in, Node{Address: "203.0.113.11"})
+	v, err := NewCache(1<<20).CheckForNode(t.Context(), in, Node{Address: "203.0.113.11"})
 	if err != nil || !strings.Contains(fmt.Sprint(v.Warnings), "203.0.113.2, which is not the gateway") {
 		t.Errorf("another gateway: %v, %v", v.Warnings, err)
 	}

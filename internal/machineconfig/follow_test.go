@@ -13,12 +13,12 @@ import (
 )
 
 var (
-	placeOf = regexp.MustCompile(`line (\d+), column (\d+)`)
-	meant   = regexp.MustCompile(`^did you mean ([\w.]+)\?`)
+	positionPattern   = regexp.MustCompile(`line (\d+), column (\d+)`)
+	didYouMeanPattern = regexp.MustCompile(`^did you mean ([\w.]+)\?`)
 )
 
-// follow does to a patch what a refusal says, to the letter; "" where that takes a person.
-func follow(text string, refusal error) string {
+// followHint edits a patch exactly as the error's hint says. It returns "" if that takes human judgement.
+func followHint(text string, refusal error) string {
 	hint := fleet.HintOf(refusal)
 	for _, before := range []string{"which makes what is missing: ", "or a strategic merge patch: "} {
 		if _, merge, found := strings.Cut(hint, before); found && !strings.Contains(merge, "…") {
@@ -34,17 +34,17 @@ func follow(text string, refusal error) string {
 			return section + ":\n  " + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n  ") + "\n"
 		}
 	}
-	at, name := placeOf.FindStringSubmatch(refusal.Error()), meant.FindStringSubmatch(hint)
+	at, name := positionPattern.FindStringSubmatch(refusal.Error()), didYouMeanPattern.FindStringSubmatch(hint)
 	if at == nil || name == nil {
 		return ""
 	}
 	fmt.Sscan(at[1], &line)
 	fmt.Sscan(at[2], &column)
-	return moved(text, line, column, strings.Split(name[1], "."))
+	return moveField(text, line, column, strings.Split(name[1], "."))
 }
 
-// moved gives the field at a place another name, or puts it where a path leads.
-func moved(text string, line, column int, to []string) string {
+// moveField renames the field at a position, or moves it to another path.
+func moveField(text string, line, column int, to []string) string {
 	var root yaml.Node
 	if err := yaml.Unmarshal([]byte(text), &root); err != nil || len(root.Content) != 1 {
 		return ""
@@ -75,7 +75,7 @@ func moved(text string, line, column int, to []string) string {
 	if len(to) > 1 {
 		in := root.Content[0]
 		for _, step := range to[:len(to)-1] {
-			in = section(in, step)
+			in = ensureSection(in, step)
 		}
 		in.Content = append(in.Content, key, value)
 	}
@@ -87,8 +87,7 @@ func moved(text string, line, column int, to []string) string {
 	return out.String()
 }
 
-// section is a map in a map, made if there is none.
-func section(in *yaml.Node, name string) *yaml.Node {
+func ensureSection(in *yaml.Node, name string) *yaml.Node {
 	for i := 0; i+1 < len(in.Content); i += 2 {
 		if in.Content[i].Value == name {
 			return in.Content[i+1]

@@ -8,14 +8,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A cluster that was upgraded keeps the form of its configs: a later Talos gets, byte for byte, what the earlier one had. It is checked
-// for the Talos that takes it.
+// After an upgrade, the newer Talos gets the same bytes as the older one, validated for the newer version.
 func TestAnUpgradeKeepsTheFormOfConfigs(t *testing.T) {
 	t.Parallel()
 	versions := []string{"v1.10.5", "v1.11.6", "v1.12.4", "v1.13.9", "v1.14.1"}
-	m := newMaker()
+	m := newRenderer()
 	render := func(talos, form string, patches ...Patch) ([]byte, error) {
-		in := input(t, talos, "v1.33.1", fleet.ControlPlane, patches...) // that all of them support
+		in := newInput(t, talos, "v1.33.1", fleet.ControlPlane, patches...) // supported by all these Talos versions
 		in.Form, in.InstallImage = form, "factory.talos.dev/metal-installer/abc:v1"
 		return m.render(&in, Key{1})
 	}
@@ -45,7 +44,8 @@ func TestAnUpgradeKeepsTheFormOfConfigs(t *testing.T) {
 	}
 }
 
-// Guides write documents that the form of an upgraded cluster does not take. The way on is the newer form, not the document that was just written.
+// Guides use documents that the form of an upgraded cluster does not accept. The hint must point to the newer form, not to the
+// document that the user just wrote.
 func TestDocumentsOfTheNextFormSayHowToGetIt(t *testing.T) {
 	t.Parallel()
 	for document, older := range map[string]string{
@@ -57,7 +57,7 @@ func TestDocumentsOfTheNextFormSayHowToGetIt(t *testing.T) {
 		"kind: KubeClusterConfig\nclusterName: prod\nendpoint: https://203.0.113.8:6443\n":                                 "write cluster.clusterName",
 		"kind: KubeletConfig\nextraArgs: {v: \"3\"}\n":                                                                     "write machine.kubelet.extraArgs",
 	} {
-		in := input(t, "v1.14.1", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, "apiVersion: v1alpha1\n" + document})
+		in := newInput(t, "v1.14.1", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, "apiVersion: v1alpha1\n" + document})
 		in.Form = "v1.13.9"
 		expectError(t, document, in, "v1alpha1", "cluster update CLUSTER --config-form")
 		expectError(t, document, in, "v1alpha1", older)

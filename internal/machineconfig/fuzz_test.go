@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// seeds adds every patch of the guide and of the corpus.
-func seeds(f *testing.F, add func(text string)) {
+// addSeeds calls add for every patch of the guide and the corpus.
+func addSeeds(f *testing.F, add func(text string)) {
 	f.Helper()
 	files, err := filepath.Glob("testdata/guide/*.txtar")
 	if err != nil {
@@ -42,28 +42,28 @@ func seeds(f *testing.F, add func(text string)) {
 	}
 }
 
-// Whatever a patch is, it is applied or refused; what comes out, Talos can read.
+// Any patch is either applied or rejected, and Talos can parse the result.
 func FuzzPatch(f *testing.F) {
-	seeds(f, func(text string) { f.Add(text) })
-	in := input(f, "v1.13.9", "v1.36.3", fleet.Worker)
-	m := newMaker()
+	addSeeds(f, func(text string) { f.Add(text) })
+	in := newInput(f, "v1.13.9", "v1.36.3", fleet.Worker)
+	m := newRenderer()
 	variables := in.Variables.withInput(&in)
 	f.Fuzz(func(t *testing.T, text string) {
-		k, err := m.begin(&in, Key{})
+		k, err := m.newRendering(&in, Key{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, err := prepare(text)
+		p, err := parsePatch(text)
 		if err != nil {
 			return
 		}
-		for range 2 { // the second time without the library's reader
-			filled, err := p.with(variables)
+		for range 2 { // the second pass bypasses the library's loader
+			filled, err := p.expand(variables)
 			if err != nil {
 				return
 			}
-			d := k.start()
-			d.memory = nil
+			d := k.baseDocuments()
+			d.memo = nil
 			if err := filled.apply(d); err != nil {
 				return
 			}
@@ -78,10 +78,10 @@ func FuzzPatch(f *testing.F) {
 	})
 }
 
-// Whatever a variable holds, the YAML around it stays what it was.
+// No variable value changes the surrounding YAML.
 func FuzzExpand(f *testing.F) {
 	values, n := []string{"worker-1", "a: b", "- x\n", "'\"", "4000", "null", "\x00", "\xff", "${hostname}", "# a", " \t\n", "|\n a", "\u2028", "{", "<<"}, 0
-	seeds(f, func(text string) { f.Add(text, values[n%len(values)]); n++ })
+	addSeeds(f, func(text string) { f.Add(text, values[n%len(values)]); n++ })
 	for _, value := range values {
 		f.Add("a: ${hostname}\n'${vlan}': \"${private_ip}\"\nb: |\n  x ${vlan}\n", value)
 	}
@@ -95,7 +95,7 @@ func FuzzExpand(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%q was expanded, but cannot be read: %v", text, err)
 		}
-		if len(before.places) == 0 {
+		if len(before.refs) == 0 {
 			if out != text {
 				t.Errorf("%q has no variables, and became %q", text, out)
 			}
@@ -106,15 +106,15 @@ func FuzzExpand(f *testing.F) {
 			t.Fatalf("%q with %q: %d documents became %d: %v\n%s", text, value, len(before.docs), len(after), err, out)
 		}
 		for i := range after {
-			if where := differs(before.docs[i], after[i]); where != "" {
+			if where := describeMismatch(before.docs[i], after[i]); where != "" {
 				t.Errorf("%q with %q: %s\n%s", text, value, where, out)
 			}
 		}
 	})
 }
 
-// differs says where the structure, or a value without variables, is not the same.
-func differs(before, after *yaml.Node) string {
+// describeMismatch describes a difference in structure or in a value without variables, or returns "".
+func describeMismatch(before, after *yaml.Node) string {
 	masked := strings.ContainsFunc(before.Value, func(r rune) bool { return r >= firstMark })
 	switch {
 	case before.Kind != after.Kind:
@@ -125,7 +125,7 @@ func differs(before, after *yaml.Node) string {
 		return "another value: " + after.Value + " instead of " + before.Value
 	}
 	for i := range before.Content {
-		if where := differs(before.Content[i], after.Content[i]); where != "" {
+		if where := describeMismatch(before.Content[i], after.Content[i]); where != "" {
 			return where
 		}
 	}

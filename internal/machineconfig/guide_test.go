@@ -11,8 +11,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 )
 
-// Every rule and example of the guide "Configuration Patches". Files named alt-… give the same result each alone,
-// those named seq-… together, in their order.
+// The guide is "Configuration Patches". Files named alt-… each give the result alone; files named seq-… give it together, in order.
 func TestEveryRuleAndExampleOfTheGuide(t *testing.T) {
 	files, err := filepath.Glob("testdata/guide/*.txtar")
 	if err != nil || len(files) < 14 {
@@ -31,7 +30,7 @@ func TestEveryRuleAndExampleOfTheGuide(t *testing.T) {
 			case f.Name == "base.yaml":
 				base = string(f.Data)
 			case f.Name == "want.yaml":
-				want = normal(t, string(f.Data))
+				want = normalizeConfig(t, string(f.Data))
 			case kind == "alt":
 				runs[f.Name] = []string{string(f.Data)}
 			default:
@@ -41,11 +40,11 @@ func TestEveryRuleAndExampleOfTheGuide(t *testing.T) {
 		}
 		for which, patches := range runs {
 			t.Run(filepath.Base(name)+"/"+which, func(t *testing.T) {
-				got := string(patched(t, base, patches))
+				got := string(applyPatchTexts(t, base, patches))
 				if got != want {
 					t.Errorf("%s\ngot\n%s\nwant\n%s", a.Comment, got, want)
 				}
-				if library := librarys(base, patches); library != "" && normal(t, library) != got {
+				if library := patchWithLibrary(base, patches); library != "" && normalizeConfig(t, library) != got {
 					t.Errorf("the library gives something else:\n%s", library)
 				}
 			})
@@ -53,16 +52,16 @@ func TestEveryRuleAndExampleOfTheGuide(t *testing.T) {
 	}
 }
 
-// patched applies patches to a config of any completeness.
-func patched(t *testing.T, base string, patches []string) []byte {
+// applyPatchTexts applies patches to a config, which may be incomplete.
+func applyPatchTexts(t *testing.T, base string, patches []string) []byte {
 	t.Helper()
-	d := documentsOf(t, base)
+	d := loadDocuments(t, base)
 	for _, text := range patches {
-		p, err := prepare(text)
+		p, err := parsePatch(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		f, err := p.with(nil)
+		f, err := p.expand(nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +76,7 @@ func patched(t *testing.T, base string, patches []string) []byte {
 	return out
 }
 
-func documentsOf(t *testing.T, text string) *documents {
+func loadDocuments(t *testing.T, text string) *documents {
 	t.Helper()
 	p, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
@@ -85,13 +84,13 @@ func documentsOf(t *testing.T, text string) *documents {
 	}
 	d := &documents{}
 	for _, doc := range p.Documents() {
-		d.list = append(d.list, document{Document: doc, shared: &encoded{document: doc}})
+		d.list = append(d.list, document{Document: doc, shared: &sharedDocument{document: doc}})
 	}
 	return d
 }
 
-// normal is a config as the library writes it.
-func normal(t *testing.T, text string) string {
+// normalizeConfig re-encodes a config with the library.
+func normalizeConfig(t *testing.T, text string) string {
 	t.Helper()
 	p, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
@@ -104,8 +103,8 @@ func normal(t *testing.T, text string) string {
 	return string(out)
 }
 
-// librarys is what the library makes of it alone; "" where it refuses.
-func librarys(base string, patches []string) string {
+// patchWithLibrary applies patches with the plain library. It returns "" if the library rejects them.
+func patchWithLibrary(base string, patches []string) string {
 	out := configpatcher.WithBytes([]byte(base))
 	for _, text := range patches {
 		p, err := configpatcher.LoadPatch([]byte(text))

@@ -7,13 +7,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Refusals of the guides' examples end in a patch that works when it is written as the hint has it.
+// When an example from the guides is rejected, following the hint gives a working patch.
 func TestHintsForTheGuidesWorkAsWritten(t *testing.T) {
 	for _, tc := range []struct{ why, patch, want string }{
 		{"a virtual address", "- op: add\n  path: /machine/network/interfaces/0/vip\n  value: {ip: 192.168.10.50}\n", "interfaces: [{interface: eth0, vip: {ip: 192.168.10.50}}]"},
 		{"one more interface", "- op: add\n  path: /machine/network/interfaces/-\n  value: {interface: eth1, dhcp: true}\n", "interfaces: [{interface: eth1, dhcp: true}]"},
 	} {
-		in := input(t, "v1.13.9", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, tc.patch})
+		in := newInput(t, "v1.13.9", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, tc.patch})
 		_, err := Render(in)
 		_, merge, found := strings.Cut(fleet.HintOf(err), "what is missing: ")
 		if !found || !strings.Contains(merge, tc.want) {
@@ -26,13 +26,13 @@ func TestHintsForTheGuidesWorkAsWritten(t *testing.T) {
 		}
 	}
 	for _, dots := range []string{"machine:\n  ...\n  sysctls: {a: b}\n", "machine:\n  sysctls: {a: b}\n  …\n"} {
-		in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, dots})
+		in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{`config prod, patch "all"`, dots})
 		expectError(t, "the line of what is left out", in, "stands for what a guide leaves out", "remove line")
 	}
 }
 
 func TestAPatchOfCommentsChangesNothing(t *testing.T) {
-	config, err := Render(input(t, "v1.14.1", "v1.37.0", fleet.Worker, Patch{"empty", "# nothing for this node yet\n---\n"}))
+	config, err := Render(newInput(t, "v1.14.1", "v1.37.0", fleet.Worker, Patch{"empty", "# nothing for this node yet\n---\n"}))
 	if err != nil {
 		t.Fatal(err)
 	}

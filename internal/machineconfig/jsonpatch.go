@@ -12,24 +12,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A JSON patch (RFC 6902) reaches the document with machine: and cluster: and nothing else: the library refuses one
-// for a config of several documents, which since Talos 1.12 is every config, though the paths of the guides are all
-// in that document. For a config of one document it is the same as the library's.
+// A JSON patch (RFC 6902) applies only to the document with machine: and cluster:. The library rejects JSON patches for
+// multi-document configs, which means every config since Talos 1.12, although all paths in the guides point into that one
+// document. For a single-document config, the result equals the library's.
 
-// operation is one of a JSON patch.
-type operation struct {
+// jsonPatchOp is one operation of a JSON patch.
+type jsonPatchOp struct {
 	node  *yaml.Node
 	op    string
 	path  string
 	from  string
-	patch configpatcher.Patch // this operation alone, for the library
+	patch configpatcher.Patch // only this operation, in the library's form
 }
 
-// operations reads a JSON patch.
-func operations(list *yaml.Node) ([]operation, error) {
-	ops := make([]operation, 0, len(list.Content))
+func parseJSONPatch(list *yaml.Node) ([]jsonPatchOp, error) {
+	ops := make([]jsonPatchOp, 0, len(list.Content))
 	for _, n := range list.Content {
-		o, err := operationOf(n)
+		o, err := parseJSONPatchOp(n)
 		if err != nil {
 			return nil, err
 		}
@@ -38,66 +37,66 @@ func operations(list *yaml.Node) ([]operation, error) {
 	return ops, nil
 }
 
-func operationOf(n *yaml.Node) (operation, error) {
-	o := operation{node: n, op: scalarAt(n, "op"), path: scalarAt(n, "path"), from: scalarAt(n, "from")}
+func parseJSONPatchOp(n *yaml.Node) (jsonPatchOp, error) {
+	o := jsonPatchOp{node: n, op: scalarAt(n, "op"), path: scalarAt(n, "path"), from: scalarAt(n, "from")}
 	if n.Kind != yaml.MappingNode {
-		return o, at(n, "", "an operation of a JSON patch is a map").WithHint("write {op: add, path: /machine/…, value: …}")
+		return o, errorAtNode(n, "", "an operation of a JSON patch is a map").WithHint("write {op: add, path: /machine/…, value: …}")
 	}
-	if err := o.check(); err != nil {
+	if err := o.validate(); err != nil {
 		return o, err
 	}
 	var fields map[string]any
 	if err := n.Decode(&fields); err != nil {
-		return o, at(n, o.path, "a JSON patch holds what JSON can: no key twice, no keys but text")
+		return o, errorAtNode(n, o.path, "a JSON patch holds what JSON can: no key twice, no keys but text")
 	}
 	text, err := json.Marshal([]any{fields})
 	if err != nil {
-		return o, at(n, o.path, "a JSON patch holds what JSON can: %v", err)
+		return o, errorAtNode(n, o.path, "a JSON patch holds what JSON can: %v", err)
 	}
 	o.patch, err = configpatcher.LoadPatch(text)
 	if err != nil {
-		return o, at(n, o.path, "%v", err)
+		return o, errorAtNode(n, o.path, "%v", err)
 	}
 	return o, nil
 }
 
-// check refuses what RFC 6902 does.
-func (o *operation) check() error {
+// validate rejects operations that violate RFC 6902 or point outside the v1alpha1 document.
+func (o *jsonPatchOp) validate() error {
 	value := valueAt(o.node, "value") != nil
 	switch {
 	case !slices.Contains([]string{"add", "remove", "replace", "move", "copy", "test"}, o.op):
-		return at(o.node, "", "a JSON patch has no operation %q", o.op).WithHint("op is add, replace, remove, move, copy or test")
+		return errorAtNode(o.node, "", "a JSON patch has no operation %q", o.op).WithHint("op is add, replace, remove, move, copy or test")
 	case valueAt(o.node, "path") == nil:
-		return at(o.node, "", "operation %s without a path", o.op).WithHint("write path: /machine/…")
+		return errorAtNode(o.node, "", "operation %s without a path", o.op).WithHint("write path: /machine/…")
 	case !value && slices.Contains([]string{"add", "replace", "test"}, o.op):
-		return at(o.node, o.path, "operation %s without a value", o.op).WithHint("write value: beside it, or op: remove")
+		return errorAtNode(o.node, o.path, "operation %s without a value", o.op).WithHint("write value: beside it, or op: remove")
 	}
 	for _, p := range o.paths() {
 		if root, _, _ := strings.Cut(strings.TrimPrefix(p, "/"), "/"); !strings.HasPrefix(p, "/") || !slices.Contains(v1alpha1Keys(), root) {
-			return at(o.node, p, "a JSON patch reaches only /%s", strings.Join(v1alpha1Keys(), ", /")).
+			return errorAtNode(o.node, p, "a JSON patch reaches only /%s", strings.Join(v1alpha1Keys(), ", /")).
 				WithHint("for other documents, such as HostnameConfig, write a strategic merge patch: a map with apiVersion, kind and what is to change")
 		}
 	}
 	return nil
 }
 
-func (o *operation) paths() []string {
+func (o *jsonPatchOp) paths() []string {
 	if o.op == "move" || o.op == "copy" {
 		return []string{o.path, o.from}
 	}
 	return []string{o.path}
 }
 
-// v1alpha1Keys are the keys of the document that has no kind.
+// v1alpha1Keys returns the top-level keys of the v1alpha1 document, which has no kind.
 func v1alpha1Keys() []string { return []string{"machine", "cluster", "version", "debug", "persist"} }
 
-// applyOperations changes the v1alpha1 document, by one operation after the other.
-func (d *documents) applyOperations(ops []operation) error {
-	i := d.v1alpha1()
+// applyJSONPatch applies the operations in order to the v1alpha1 document.
+func (d *documents) applyJSONPatch(ops []jsonPatchOp) error {
+	i := d.v1alpha1Index()
 	if i < 0 {
 		return fleet.Errorf(fleet.Invalid, "the config has no machine: and cluster:, which is all that a JSON patch can change")
 	}
-	text, err := encodeDocument(d.list[i].Document) // it may change after it: nothing to remember
+	text, err := encodeDocument(d.list[i].Document) // not memoized: the document may still change
 	if err != nil {
 		return err
 	}
@@ -105,16 +104,16 @@ func (d *documents) applyOperations(ops []operation) error {
 	for _, o := range ops {
 		out, err := Apply(configpatcher.WithBytes(text), []configpatcher.Patch{o.patch})
 		if err != nil {
-			return o.explain(text, err)
+			return o.diagnose(text, err)
 		}
 		if text, err = out.Bytes(); err != nil {
-			return o.explain(text, err)
+			return o.diagnose(text, err)
 		}
 	}
 
 	out, err := configpatcher.WithBytes(text).Config()
 	if err != nil {
-		return explainResult(ops, err)
+		return diagnoseUnloadableResult(ops, err)
 	}
 	if c := out.RawV1Alpha1(); c != nil {
 		d.list[i] = document{Document: c}
@@ -123,31 +122,31 @@ func (d *documents) applyOperations(ops []operation) error {
 	return fleet.Errorf(fleet.Invalid, "the JSON patch leaves nothing of machine: and cluster:")
 }
 
-// explain says why an operation cannot be done.
-func (o *operation) explain(text []byte, cause error) error {
+// diagnose returns an error that explains why the operation failed on the config text.
+func (o *jsonPatchOp) diagnose(text []byte, cause error) error {
 	var config any
 	if err := yaml.Unmarshal(text, &config); err != nil {
 		return err
 	}
 	if o.op == "test" {
-		return at(o.node, o.path, "the config does not have the value this operation tests for").WithHint("test what the config has, or leave the operation out")
+		return errorAtNode(o.node, o.path, "the config does not have the value this operation tests for").WithHint("test what the config has, or leave the operation out")
 	}
 
 	for _, p := range o.paths()[:] {
 		needed := p
 		if (o.op == "add" || o.op == "move" || o.op == "copy") && p == o.path {
-			needed = p[:strings.LastIndexByte(p, '/')] // its parent must be there
+			needed = p[:strings.LastIndexByte(p, '/')] // the parent must exist
 		}
-		have := existing(config, needed)
+		have := longestExistingPrefix(config, needed)
 		if have == needed {
 			continue
 		}
 		missing := needed[:len(have)+1+strings.IndexByte(needed[len(have)+1:]+"/", '/')]
-		e := at(o.node, p, "%s does not exist in this config, which operation %s needs", missing, o.op)
-		if o.op == "add" && inList(p) { // what would be added first has lists again
-			return e.WithHint("write a strategic merge patch instead, which makes what is missing: %s", AsMerge(p, valueAt(o.node, "value")))
+		e := errorAtNode(o.node, p, "%s does not exist in this config, which operation %s needs", missing, o.op)
+		if o.op == "add" && hasListIndex(p) { // the missing parent would contain lists too
+			return e.WithHint("write a strategic merge patch instead, which makes what is missing: %s", FormatAsMergePatch(p, valueAt(o.node, "value")))
 		}
-		merge := AsMerge(p, valueAt(o.node, "value"))
+		merge := FormatAsMergePatch(p, valueAt(o.node, "value"))
 		if o.op == "add" {
 			return e.WithHint("add it first, {op: add, path: %s, value: {}}, or write a strategic merge patch, which makes what is missing: %s", missing, merge)
 		}
@@ -157,12 +156,12 @@ func (o *operation) explain(text []byte, cause error) error {
 		}[o.op])
 	}
 
-	return at(o.node, o.path, "operation %s cannot be done here", o.op).
+	return errorAtNode(o.node, o.path, "operation %s cannot be done here", o.op).
 		WithHint("a list takes an index that it has, or /- for its end; only maps have names")
 }
 
-// existing is the longest part of a path that a config has.
-func existing(config any, path string) string {
+// longestExistingPrefix returns the longest prefix of a JSON pointer that exists in config.
+func longestExistingPrefix(config any, path string) string {
 	have := ""
 	for part := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
 		if path == "" {
@@ -191,8 +190,7 @@ func existing(config any, path string) string {
 	return have
 }
 
-// inList says whether a path leads into a list.
-func inList(path string) bool {
+func hasListIndex(path string) bool {
 	return slices.ContainsFunc(strings.Split(path, "/"), isIndex)
 }
 
@@ -200,9 +198,9 @@ func isIndex(part string) bool {
 	return part == "-" || part != "" && strings.Trim(part, "0123456789") == ""
 }
 
-// AsMerge writes an operation as a strategic merge patch on one line. An element of a list is named by what it is merged by: as
-// the guides have it, which is the first network card.
-func AsMerge(path string, value *yaml.Node) string {
+// FormatAsMergePatch formats a JSON patch path and value as a one-line strategic merge patch. It replaces a list index with the
+// merge key that the guides use, such as eth0 for the first network interface.
+func FormatAsMergePatch(path string, value *yaml.Node) string {
 	out := "…"
 	if value != nil {
 		flow := *value
@@ -231,19 +229,19 @@ func AsMerge(path string, value *yaml.Node) string {
 	return out
 }
 
-// explainResult names the operation that made the config one the library cannot read.
-func explainResult(ops []operation, cause error) error {
-	unknown := unknownKeys(cause)
+// diagnoseUnloadableResult names the operation after which the library cannot load the config.
+func diagnoseUnloadableResult(ops []jsonPatchOp, cause error) error {
+	unknown := parseUnknownKeys(cause)
 	for _, o := range ops {
-		path := dotted(strings.Split(strings.TrimPrefix(o.path, "/"), "/"))
+		path := joinPath(strings.Split(strings.TrimPrefix(o.path, "/"), "/"))
 		for _, key := range unknown {
 			if strings.HasPrefix(key, path) {
-				return at(o.node, key, "no such field").WithHint("%s", noAdvice)
+				return errorAtNode(o.node, key, "no such field").WithHint("%s", genericHint)
 			}
 		}
 	}
 	if len(ops) == 1 || len(unknown) == 0 {
-		return at(ops[len(ops)-1].node, ops[len(ops)-1].path, "the result is no machine config: %s", withoutValues(cause.Error()))
+		return errorAtNode(ops[len(ops)-1].node, ops[len(ops)-1].path, "the result is no machine config: %s", stripYAMLValues(cause.Error()))
 	}
-	return at(ops[0].node, unknown[0], "no such field")
+	return errorAtNode(ops[0].node, unknown[0], "no such field")
 }

@@ -14,161 +14,166 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talos passes any argument on to the programs of Kubernetes. They end at once over a flag, a feature gate or an admission plugin that
-// their version lacks.
+// Talos passes any argument on to the Kubernetes components. A component exits at once if its version lacks a flag, feature gate
+// or admission plugin.
 
-// kubeProgram is a part of Kubernetes with the settings that a config gives it.
-type kubeProgram struct {
-	name       string
-	minor      int
-	extraArgs  map[string][]string
-	configured map[string]any // featureGates of its config file
-	// fileOnly is set for a kube-proxy with a config file. It parses --feature-gates, and then drops them (Options.Complete in its app).
-	fileOnly bool
+// kubeComponent is a Kubernetes component with its settings from a config.
+type kubeComponent struct {
+	name      string
+	minor     int
+	extraArgs map[string][]string
+	fileGates map[string]any // featureGates in its config file
+	// ignoresGateFlag is set for a kube-proxy with a config file. It parses --feature-gates and then discards them
+	// (Options.Complete in its app package).
+	ignoresGateFlag bool
 }
 
-// kubePrograms lists the parts of Kubernetes that a config runs with arguments or gates, if the tables cover their versions.
-func kubePrograms(c config.Provider, talos string) (all []kubeProgram) {
-	add := func(p kubeProgram, file map[string]any) {
-		p.configured, _ = file["featureGates"].(map[string]any)
-		if len(p.extraArgs)+len(p.configured) == 0 {
+// listKubeComponents returns the components that have extra arguments or feature gates. It skips versions that kubenames.txt
+// does not cover.
+func listKubeComponents(c config.Provider, talos string) (all []kubeComponent) {
+	add := func(p kubeComponent, file map[string]any) {
+		p.fileGates, _ = file["featureGates"].(map[string]any)
+		if len(p.extraArgs)+len(p.fileGates) == 0 {
 			return
 		}
-		if p.minor = minorOf(c, p.name, talos); knownMinor(p.minor) {
+		if p.minor = componentMinor(c, p.name, talos); isKnownMinor(p.minor) {
 			all = append(all, p)
 		}
 	}
 
-	planes := c.Machine() != nil && c.Machine().Type().IsControlPlane() && c.Cluster() != nil
-	for _, k := range kubernetesIn(c) {
+	isControlPlane := c.Machine() != nil && c.Machine().Type().IsControlPlane() && c.Cluster() != nil
+	for _, k := range kubeSettingsSources(c) {
 		if l := k.K8sKubeletConfig(); l != nil {
-			add(kubeProgram{name: fleet.Kubelet, extraArgs: l.ExtraArgs()}, l.ExtraConfig())
+			add(kubeComponent{name: fleet.Kubelet, extraArgs: l.ExtraArgs()}, l.ExtraConfig())
 		}
-		if !planes {
+		if !isControlPlane {
 			continue
 		}
 		if a := k.K8sAPIServerConfig(); a != nil {
-			add(kubeProgram{name: fleet.APIServer, extraArgs: a.ExtraArgs()}, nil)
+			add(kubeComponent{name: fleet.APIServer, extraArgs: a.ExtraArgs()}, nil)
 		}
 		if m := k.K8sControllerManagerConfig(); m != nil && m.Enabled() {
-			add(kubeProgram{name: fleet.ControllerManager, extraArgs: m.ExtraArgs()}, nil)
+			add(kubeComponent{name: fleet.ControllerManager, extraArgs: m.ExtraArgs()}, nil)
 		}
 		if s := k.K8sSchedulerConfig(); s != nil && s.Enabled() {
-			add(kubeProgram{name: fleet.Scheduler, extraArgs: s.ExtraArgs()}, nil)
+			add(kubeComponent{name: fleet.Scheduler, extraArgs: s.ExtraArgs()}, nil)
 		}
 		if p := k.K8sProxyConfig(); p != nil && p.Enabled() {
-			add(kubeProgram{name: fleet.Proxy, extraArgs: p.ExtraArgs(), fileOnly: p.UseConfigFile() || p.ExtraArgs()["config"] != nil}, p.Config())
+			add(kubeComponent{name: fleet.Proxy, extraArgs: p.ExtraArgs(), ignoresGateFlag: p.UseConfigFile() || p.ExtraArgs()["config"] != nil}, p.Config())
 		}
 	}
 	return all
 }
 
-// minorOf returns the minor of Kubernetes in the tag of a part's image, 0 if there is none. Without an image, Talos takes its own.
-func minorOf(c config.Provider, part, talos string) int {
+// componentMinor returns the Kubernetes minor version in a component's image tag, or 0 if the tag has none. Without an image, it
+// returns the default of the Talos version.
+func componentMinor(c config.Provider, part, talos string) int {
 	ref := ""
 	if old := c.RawV1Alpha1(); part == fleet.Proxy && old != nil && old.ClusterConfig != nil && old.ClusterConfig.ProxyConfig != nil {
 		ref = old.ClusterConfig.ProxyConfig.ContainerImage
 	}
-	for _, i := range images(c) {
-		if i.of == part {
+	for _, i := range listComponentImages(c) {
+		if i.component == part {
 			ref = cmp.Or(i.ref, ref)
 		}
 	}
 	if ref == "" {
-		return Minor(KubernetesOf(talos))
+		return Minor(DefaultKubernetesFor(talos))
 	}
-	if version := Tag(ImageVersion(ref)); strings.HasPrefix(version, "v1.") {
+	if version := NormalizeVersion(ImageVersion(ref)); strings.HasPrefix(version, "v1.") {
 		return Minor(version)
 	}
 	return 0
 }
 
-// kubeArgumentProblems lists the flags, feature gates and admission plugins that keep a part of Kubernetes from starting.
+// kubeArgumentProblems reports the flags, feature gates and admission plugins that prevent a Kubernetes component from starting.
 func kubeArgumentProblems(c config.Provider, talos string) []problem {
-	return programProblems(kubePrograms(c, talos), talos)
+	return componentProblems(listKubeComponents(c, talos), talos)
 }
 
-// upgradeProblems lists what would keep the parts that follow the cluster's version from starting with NextKubernetes.
+// upgradeProblems reports settings that would prevent a component from starting with in.NextKubernetes. It skips components that
+// are pinned to another version than the cluster's.
 func (in *Input) upgradeProblems(c config.Provider) []problem {
-	if in.NextKubernetes == "" || !knownMinor(Minor(in.NextKubernetes)) {
+	if in.NextKubernetes == "" || !isKnownMinor(Minor(in.NextKubernetes)) {
 		return nil
 	}
-	var upgraded []kubeProgram
-	for _, p := range kubePrograms(c, in.TalosVersion) {
+	var upgraded []kubeComponent
+	for _, p := range listKubeComponents(c, in.TalosVersion) {
 		if p.minor == Minor(in.KubernetesVersion) || p.minor == Minor(in.Ahead.Version) {
 			p.minor = Minor(in.NextKubernetes)
 			upgraded = append(upgraded, p)
 		}
 	}
-	return programProblems(upgraded, in.TalosVersion)
+	return componentProblems(upgraded, in.TalosVersion)
 }
 
-// MayHaveArguments reports whether a patch may give a part of Kubernetes flags or gates. Only then does NextKubernetes matter.
-func (in *Input) MayHaveArguments() bool {
+// MayHaveKubeArgs reports whether a patch may set flags or feature gates of a Kubernetes component. Otherwise NextKubernetes has
+// no effect.
+func (in *Input) MayHaveKubeArgs() bool {
 	return slices.ContainsFunc(in.Patches, func(p Patch) bool {
 		return strings.Contains(p.Text, "extraArgs") || strings.Contains(p.Text, "featureGates")
 	})
 }
 
-func programProblems(programs []kubeProgram, talos string) (out []problem) {
-	for _, p := range programs {
+func componentProblems(components []kubeComponent, talos string) (out []problem) {
+	for _, p := range components {
 		out = append(out, p.problems(talos)...)
 	}
 	slices.SortStableFunc(out, func(a, b problem) int { return strings.Compare(a.text, b.text) })
 	return slices.Compact(out)
 }
 
-func (p *kubeProgram) problems(talos string) (out []problem) {
+func (c *kubeComponent) problems(talos string) (out []problem) {
 	flags := map[string][]string{}
-	for _, key := range slices.Sorted(maps.Keys(p.extraArgs)) {
-		for _, value := range p.extraArgs[key] {
-			// Talos writes --key=value, so the name ends at the first "=" of both. The programs read "_" as "-".
+	for _, key := range slices.Sorted(maps.Keys(c.extraArgs)) {
+		for _, value := range c.extraArgs[key] {
+			// Talos writes --key=value, so the name ends at the first "=" of the joined string. The components treat "_" as "-".
 			written, value, _ := strings.Cut(key+"="+value, "=")
 			name := strings.ReplaceAll(written, "_", "-")
-			if p.hasFlag(name) {
+			if c.hasFlag(name) {
 				flags[name] = append(flags[name], value)
-				if why, instead := kubeNames()[p.name].checkValue(name, value, p.minor); why != "" {
-					out = append(out, p.problem("argument "+written, why, instead))
+				if reason, hint := kubeNames()[c.name].checkValue(name, value, c.minor); reason != "" {
+					out = append(out, c.newProblem("argument "+written, reason, hint))
 				}
-			} else if ReservedSince(p.name, key, talos) == 0 { // argumentProblems has the reserved ones
-				why, instead := p.explainFlag(name)
-				out = append(out, p.problem("argument "+written, why, instead))
+			} else if ArgReservedSince(c.name, key, talos) == 0 { // argumentProblems reports reserved arguments
+				reason, hint := c.explainUnknownFlag(name)
+				out = append(out, c.newProblem("argument "+written, reason, hint))
 			}
 		}
 	}
-	return slices.Concat(out, p.gateProblems(flags), p.pluginProblems(flags))
+	return slices.Concat(out, c.gateProblems(flags), c.pluginProblems(flags))
 }
 
-func (p *kubeProgram) problem(what, why, instead string) problem {
-	return problem{fmt.Sprintf("%s of %s: %s: with it %s would never start", what, p.name, why, p.name), instead}
+func (c *kubeComponent) newProblem(subject, reason, hint string) problem {
+	return problem{fmt.Sprintf("%s of %s: %s: with it %s would never start", subject, c.name, reason, c.name), hint}
 }
 
-func (p *kubeProgram) hasFlag(name string) bool { return kubeNames()[p.name].has(name, p.minor) }
+func (c *kubeComponent) hasFlag(name string) bool { return kubeNames()[c.name].has(name, c.minor) }
 
-func (p *kubeProgram) explainFlag(name string) (why, instead string) {
-	own := kubeNames()[p.name]
-	why, instead = own.explain(name, kubernetesV1, p.minor)
+func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint string) {
+	own := kubeNames()[c.name]
+	reason, hint = own.explainMissing(name, kubernetesV1, c.minor)
 	if own[name] != nil {
-		return why, instead
+		return reason, hint
 	}
 	for _, other := range fleet.KubernetesComponents() {
-		if kubeNames()[other].has(name, p.minor) {
-			return "it belongs to another program", instead + ", or move it to the extraArgs of " + other
+		if kubeNames()[other].has(name, c.minor) {
+			return "it belongs to another program", hint + ", or move it to the extraArgs of " + other
 		}
 	}
-	return why, instead
+	return reason, hint
 }
 
-// pluginProblems follows AdmissionOptions.Validate of kube-apiserver.
-func (p *kubeProgram) pluginProblems(flags map[string][]string) (out []problem) {
+// pluginProblems checks the admission plugin flags like AdmissionOptions.Validate in kube-apiserver.
+func (c *kubeComponent) pluginProblems(flags map[string][]string) (out []problem) {
 	if flags["admission-control"] != nil {
-		out = append(out, p.problem("argument admission-control", "it excludes enable-admission-plugins, which Talos sets",
+		out = append(out, c.newProblem("argument admission-control", "it excludes enable-admission-plugins, which Talos sets",
 			"write enable-admission-plugins and disable-admission-plugins instead"))
 	}
 
-	// Talos merges the enabled plugins with its own, and trims them. The disabled ones stay as they are written.
-	enabled, disabled := []string{"NodeRestriction"}, listItems(flags["disable-admission-plugins"])
-	for _, name := range listItems(flags["enable-admission-plugins"]) {
+	// Talos trims the enabled plugins and merges them with its own. It passes the disabled plugins on unchanged.
+	enabled, disabled := []string{"NodeRestriction"}, splitListFlag(flags["disable-admission-plugins"])
+	for _, name := range splitListFlag(flags["enable-admission-plugins"]) {
 		if name = strings.TrimSpace(name); name != "" {
 			enabled = append(enabled, name)
 		}
@@ -178,19 +183,19 @@ func (p *kubeProgram) pluginProblems(flags map[string][]string) (out []problem) 
 	for _, name := range slices.Concat(enabled, disabled) {
 		switch what := "admission plugin " + name; {
 		case name == "" || name != strings.TrimSpace(name):
-			out = append(out, p.problem("argument disable-admission-plugins", "its list has a space or an empty item", "write the names with only a comma between them"))
-		case !plugins.has(name, p.minor):
-			why, instead := plugins.explain(name, kubernetesV1, p.minor)
-			out = append(out, p.problem(what, why, instead))
+			out = append(out, c.newProblem("argument disable-admission-plugins", "its list has a space or an empty item", "write the names with only a comma between them"))
+		case !plugins.has(name, c.minor):
+			reason, hint := plugins.explainMissing(name, kubernetesV1, c.minor)
+			out = append(out, c.newProblem(what, reason, hint))
 		case slices.Contains(enabled, name) && slices.Contains(disabled, name):
-			out = append(out, p.problem(what, "it is both enabled and disabled", "take it out of one list; Talos itself always enables NodeRestriction"))
+			out = append(out, c.newProblem(what, "it is both enabled and disabled", "take it out of one list; Talos itself always enables NodeRestriction"))
 		}
 	}
 	return out
 }
 
-// listItems returns the items of a flag that may be repeated and takes a list with commas.
-func listItems(values []string) (items []string) {
+// splitListFlag returns the items of a repeatable, comma-separated flag.
+func splitListFlag(values []string) (items []string) {
 	for _, value := range values {
 		if value != "" {
 			items = append(items, strings.Split(value, ",")...)
@@ -199,7 +204,7 @@ func listItems(values []string) (items []string) {
 	return items
 }
 
-// kubeArgumentWarnings lists the gates and the settings of plugins that have no effect.
+// kubeArgumentWarnings reports feature gates and plugin settings that have no effect.
 func kubeArgumentWarnings(c config.Provider, talos string) []problem {
 	out := unusedPluginSettings(c, talos)
 	if p := c.K8sProxyConfig(); p != nil && p.Enabled() && p.UseConfigFile() && len(p.ExtraArgs()["feature-gates"]) > 0 {
@@ -208,20 +213,20 @@ func kubeArgumentWarnings(c config.Provider, talos string) []problem {
 	return out
 }
 
-// unusedPluginSettings finds settings for admission plugins that kube-apiserver lacks. It only reads the settings of the plugins that it
-// starts (ConfigFor in k8s.io/apiserver/pkg/admission).
+// unusedPluginSettings reports settings for admission plugins that kube-apiserver lacks. The server reads only the settings of
+// the plugins it starts (ConfigFor in k8s.io/apiserver/pkg/admission).
 func unusedPluginSettings(c config.Provider, talos string) (out []problem) {
 	if c.Machine() == nil || !c.Machine().Type().IsControlPlane() {
 		return nil
 	}
 	for _, plugin := range c.K8sAdmissionControlPluginConfigs() {
-		if plugin.Name() == "PodSecurity" { // every config has it
+		if plugin.Name() == "PodSecurity" { // present in every config
 			continue
 		}
-		plugins, minor := kubeNames()[pluginKind], minorOf(c, fleet.APIServer, talos)
-		if knownMinor(minor) && !plugins.has(plugin.Name(), minor) {
-			why, instead := plugins.explain(plugin.Name(), kubernetesV1, minor)
-			out = append(out, problem{fmt.Sprintf("admission plugin %s: %s: kube-apiserver ignores its settings", plugin.Name(), why), instead})
+		plugins, minor := kubeNames()[pluginKind], componentMinor(c, fleet.APIServer, talos)
+		if isKnownMinor(minor) && !plugins.has(plugin.Name(), minor) {
+			reason, hint := plugins.explainMissing(plugin.Name(), kubernetesV1, minor)
+			out = append(out, problem{fmt.Sprintf("admission plugin %s: %s: kube-apiserver ignores its settings", plugin.Name(), reason), hint})
 		}
 	}
 	return out

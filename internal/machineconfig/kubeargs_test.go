@@ -71,7 +71,7 @@ func TestNamesThatAVersionLacksAreRefused(t *testing.T) {
 		{"the old flag for plugins", "v1.36.3", api("admission-control: Priority"), "excludes enable-admission-plugins", ""},
 		{"settings of an unknown plugin are only ignored", "v1.36.3", "cluster: {apiServer: {admissionControl: [{name: Nothing, configuration: {a: b}}]}}", "", ""},
 	} {
-		in := input(t, talosFor[tc.kubernetes], tc.kubernetes, fleet.ControlPlane, Patch{`config prod, patch "all"`, tc.patch})
+		in := newInput(t, talosFor[tc.kubernetes], tc.kubernetes, fleet.ControlPlane, Patch{`config prod, patch "all"`, tc.patch})
 		expectError(t, tc.why, in, tc.want, tc.instead)
 	}
 }
@@ -81,29 +81,29 @@ func TestGatesAndPluginSettingsWithoutEffectAreWarnedAbout(t *testing.T) {
 		return []string{"apiVersion: v1alpha1\nkind: KubeAdmissionControlConfig\nname: " + name + "\nconfiguration: {a: b}\n"}
 	}
 	proxy := []string{"apiVersion: v1alpha1\nkind: KubeProxyConfig\nextraArgs: {feature-gates: WatchList=true}\n"}
-	checkVerdicts(t, []judged{
-		{why: "a plugin", role: fleet.ControlPlane, patches: plugin("PodNodeSelector")},
-		{why: "a misspelt plugin", role: fleet.ControlPlane, patches: plugin("PodSecurty"), want: []string{"warning: patch 1", "ignores its settings", "write PodSecurity"}},
-		{why: "kube-proxy's flag", role: fleet.ControlPlane, patches: proxy, want: []string{"warning: patch 1: line 3", "config.featureGates"}},
+	runNodeCheckCases(t, []nodeCheckCase{
+		{name: "a plugin", role: fleet.ControlPlane, patches: plugin("PodNodeSelector")},
+		{name: "a misspelt plugin", role: fleet.ControlPlane, patches: plugin("PodSecurty"), want: []string{"warning: patch 1", "ignores its settings", "write PodSecurity"}},
+		{name: "kube-proxy's flag", role: fleet.ControlPlane, patches: proxy, want: []string{"warning: patch 1: line 3", "config.featureGates"}},
 	})
 }
 
 func TestAWorkerIgnoresTheArgumentsOfControlPlanes(t *testing.T) {
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"all", "cluster: {apiServer: {extraArgs: {nothing: x}}}"})
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"all", "cluster: {apiServer: {extraArgs: {nothing: x}}}"})
 	expectError(t, "a worker", in, "", "")
 }
 
 func TestTheNamesOfEachSupportedKubernetesAreKnown(t *testing.T) {
 	oldest, _ := KubernetesRange("v1.6.0")
 	_, newest := KubernetesRange(NewestTalos())
-	if !kubeNames()["etcd"].has("name", Minor(EtcdOf(NewestTalos()))) {
-		t.Errorf("kubenames.txt lacks etcd %s: see docs/how-to-add/talos-version.md", EtcdOf(NewestTalos()))
+	if !kubeNames()["etcd"].has("name", Minor(EtcdMinorFor(NewestTalos()))) {
+		t.Errorf("kubenames.txt lacks etcd %s: see docs/how-to-add/talos-version.md", EtcdMinorFor(NewestTalos()))
 	}
 	for minor := Minor(oldest); minor <= Minor(newest); minor++ {
-		if !knownMinor(minor) {
+		if !isKnownMinor(minor) {
 			t.Errorf("kubenames.txt lacks Kubernetes v1.%d: see docs/how-to-add/talos-version.md", minor)
 		}
-		p := kubeProgram{name: fleet.APIServer, minor: minor}
+		p := kubeComponent{name: fleet.APIServer, minor: minor}
 		for _, found := range p.dependencyProblems(nil) {
 			t.Errorf("with the defaults: %s", found.text)
 		}

@@ -10,17 +10,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// kubeFileProblems lists what keeps Talos or a part of Kubernetes from reading a configuration file in the config.
+// kubeFileProblems reports errors that prevent Talos or a Kubernetes component from reading an embedded configuration file.
 func kubeFileProblems(c config.Provider, talos string) []problem {
-	return kubeFileFaults(c, talos, false)
+	return checkKubeFiles(c, talos, false)
 }
 
-// kubeFileWarnings lists what they read and ignore.
+// kubeFileWarnings reports settings in embedded configuration files that are accepted but ignored.
 func kubeFileWarnings(c config.Provider, talos string) []problem {
-	return kubeFileFaults(c, talos, true)
+	return checkKubeFiles(c, talos, true)
 }
 
-func kubeFileFaults(c config.Provider, talos string, warnings bool) (out []problem) {
+func checkKubeFiles(c config.Provider, talos string, warnings bool) (out []problem) {
 	for _, f := range kubeschema.Check(c, talos) {
 		if f.Warning == warnings {
 			out = append(out, problem{f.Text, f.Instead})
@@ -29,21 +29,22 @@ func kubeFileFaults(c config.Provider, talos string, warnings bool) (out []probl
 	return out
 }
 
-// aboutUnknown reports whether a problem quotes the mark that findingsDespiteGuesses gives a variable.
-func aboutUnknown(p problem) bool { return strings.Contains(p.text, kubeschema.Unknown) }
+// mentionsUnknownValue reports whether a problem quotes the placeholder that lintWithGuessedVariables substitutes for a variable.
+func mentionsUnknownValue(p problem) bool { return strings.Contains(p.text, kubeschema.Unknown) }
 
-// findingsDespiteGuesses lists the findings of an input in which some variables have guessed values. A value in a file of Kubernetes
-// cannot be guessed from its name, so a finding is dropped if it goes away when the variable is marked as unknown.
-func findingsDespiteGuesses(in *Input, guessed []string) []schema.Finding {
-	found := newMaker().findings(in)
+// lintWithGuessedVariables lints an input in which the guessed variables have sample values. A variable's name does not reveal a
+// valid value for a Kubernetes configuration file, so a finding is dropped if it disappears when the variable is marked as
+// unknown.
+func lintWithGuessedVariables(in *Input, guessed []string) []schema.Finding {
+	found := newRenderer().lint(in)
 	for _, name := range guessed {
 		guess, ok := in.Variables[name]
 		if !ok || len(found) == 0 {
 			continue
 		}
 		in.Variables[name] = kubeschema.Unknown
-		left := newMaker().findings(in)
-		if len(missingFrom(left, found)) > 0 && !slices.ContainsFunc(missingFrom(found, left), refuses) {
+		left := newRenderer().lint(in)
+		if len(findingsNotIn(left, found)) > 0 && !slices.ContainsFunc(findingsNotIn(found, left), isError) {
 			found = left
 			continue
 		}
@@ -52,8 +53,8 @@ func findingsDespiteGuesses(in *Input, guessed []string) []schema.Finding {
 	return found
 }
 
-// missingFrom returns the findings whose message is not in a list.
-func missingFrom(list, findings []schema.Finding) []schema.Finding {
+// findingsNotIn returns the findings whose message does not occur in list.
+func findingsNotIn(list, findings []schema.Finding) []schema.Finding {
 	return slices.DeleteFunc(slices.Clone(findings), func(f schema.Finding) bool {
 		return slices.ContainsFunc(list, func(l schema.Finding) bool { return l.Message == f.Message })
 	})

@@ -13,44 +13,44 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// The rules for feature gates are those of featuregate/feature_gate.go and compatibility/registry.go in k8s.io/component-base.
+// The rules for feature gates follow featuregate/feature_gate.go and compatibility/registry.go in k8s.io/component-base.
 
-// gateProblems checks the gates of a program's config file and of its flags, which win.
-func (p *kubeProgram) gateProblems(flags map[string][]string) []problem {
-	given, out := p.parseGates(flags["feature-gates"])
+// gateProblems checks the feature gates in a component's config file and flags. Flags take precedence.
+func (c *kubeComponent) gateProblems(flags map[string][]string) []problem {
+	given, out := c.parseGates(flags["feature-gates"])
 	gates := map[string]bool{}
-	for name, value := range p.configured {
+	for name, value := range c.fileGates {
 		on, ok := value.(bool)
 		if ok || value == nil {
 			gates[name] = on
-		} else if p.name == fleet.Proxy { // Talos itself refuses to decode such a config of the kubelet
-			out = append(out, p.notBoolean(name))
+		} else if c.name == fleet.Proxy { // for the kubelet, Talos itself fails to decode this
+			out = append(out, c.nonBooleanGateProblem(name))
 		}
 	}
-	if !p.fileOnly {
+	if !c.ignoresGateFlag {
 		maps.Copy(gates, given)
 	}
 
-	emulated, wrong := p.emulatedMinor(flags["emulated-version"])
+	emulated, wrong := c.emulatedMinor(flags["emulated-version"])
 	out = append(out, wrong...)
 	for name, on := range gates {
-		if why, instead := p.checkGate(name, on, emulated); why != "" {
-			out = append(out, p.problem("feature gate "+name, why, instead))
+		if reason, hint := c.checkGate(name, on, emulated); reason != "" {
+			out = append(out, c.newProblem("feature gate "+name, reason, hint))
 		}
 	}
-	// Other versions change the defaults in ways that the table does not have.
-	if len(out) > 0 || len(gates) == 0 || emulated != p.minor || flags["min-compatibility-version"] != nil {
+	// Emulated and compatibility versions change defaults in ways that the table does not record.
+	if len(out) > 0 || len(gates) == 0 || emulated != c.minor || flags["min-compatibility-version"] != nil {
 		return out
 	}
-	return p.dependencyProblems(gates)
+	return c.dependencyProblems(gates)
 }
 
-// parseGates reads the values of --feature-gates. A program that can emulate a version takes "kube:" before the gates.
-func (p *kubeProgram) parseGates(values []string) (gates map[string]bool, out []problem) {
+// parseGates parses the values of --feature-gates. Components that support --emulated-version accept the prefix "kube:" on a gate.
+func (c *kubeComponent) parseGates(values []string) (gates map[string]bool, out []problem) {
 	gates = map[string]bool{}
-	prefixed, plain, takesPrefix := false, false, p.hasFlag("emulated-version")
-	for _, item := range listItems(values) {
-		if item == "" || strings.TrimSpace(item) == "" && (takesPrefix || p.name == fleet.APIServer) {
+	prefixed, plain, takesPrefix := false, false, c.hasFlag("emulated-version")
+	for _, item := range splitListFlag(values) {
+		if item == "" || strings.TrimSpace(item) == "" && (takesPrefix || c.name == fleet.APIServer) {
 			continue
 		}
 		name, value, _ := strings.Cut(item, "=")
@@ -62,86 +62,87 @@ func (p *kubeProgram) parseGates(values []string) (gates map[string]bool, out []
 		case takesPrefix && (prefix == "kube" || prefix == ""):
 			name, prefixed, plain = strings.TrimSpace(bare), prefixed || prefix != "", plain || prefix == ""
 		case prefix == "kube":
-			out = append(out, p.problem("feature gate "+name, "this program takes no component before a gate", "write "+bare))
+			out = append(out, c.newProblem("feature gate "+name, "this program takes no component before a gate", "write "+bare))
 			continue
 		case takesPrefix:
-			out = append(out, p.problem("feature gate "+name, "the only component is kube", "write each gate as NAME=true or NAME=false"))
+			out = append(out, c.newProblem("feature gate "+name, "the only component is kube", "write each gate as NAME=true or NAME=false"))
 			continue
 		}
 
 		if on, err := strconv.ParseBool(strings.TrimSpace(value)); err == nil {
 			gates[name] = on
 		} else {
-			out = append(out, p.notBoolean(name))
+			out = append(out, c.nonBooleanGateProblem(name))
 		}
 	}
 	if prefixed && plain {
-		out = append(out, p.problem("argument feature-gates", "only some of its gates begin with kube:", "leave kube: out everywhere"))
+		out = append(out, c.newProblem("argument feature-gates", "only some of its gates begin with kube:", "leave kube: out everywhere"))
 	}
 	return gates, out
 }
 
-func (p *kubeProgram) notBoolean(name string) problem {
-	return p.problem("feature gate "+cmp.Or(name, "without a name"), "its value is neither true nor false",
+func (c *kubeComponent) nonBooleanGateProblem(name string) problem {
+	return c.newProblem("feature gate "+cmp.Or(name, "without a name"), "its value is neither true nor false",
 		"write NAME=true or NAME=false in feature-gates, with commas between the gates; in featureGates, NAME: true or NAME: false")
 }
 
-// emulatedMinor returns the minor whose gates apply. A program emulates up to three minors before its own, and none before 1.31.
-func (p *kubeProgram) emulatedMinor(values []string) (int, []problem) {
-	items := listItems(values)
+// emulatedMinor returns the minor version whose gates apply. A component can emulate up to three earlier minor versions, but
+// none before 1.31.
+func (c *kubeComponent) emulatedMinor(values []string) (int, []problem) {
+	items := splitListFlag(values)
 	if len(items) == 0 {
-		return p.minor, nil
+		return c.minor, nil
 	}
-	oldest := max(31, p.minor-3)
+	oldest := max(31, c.minor-3)
 	v, err := semver.ParseTolerant(strings.TrimPrefix(strings.ReplaceAll(items[0], " ", ""), "kube="))
-	if minor := int(v.Minor); err == nil && len(items) == 1 && v.Major == 1 && v.Patch == 0 && oldest <= minor && minor <= p.minor {
+	if minor := int(v.Minor); err == nil && len(items) == 1 && v.Major == 1 && v.Patch == 0 && oldest <= minor && minor <= c.minor {
 		return minor, nil
 	}
-	why := fmt.Sprintf("Kubernetes v1.%d emulates one version from 1.%d to 1.%d", p.minor, oldest, p.minor)
-	return p.minor, []problem{p.problem("argument emulated-version", why, "write one of these versions in quotes, or leave it out")}
+	reason := fmt.Sprintf("Kubernetes v1.%d emulates one version from 1.%d to 1.%d", c.minor, oldest, c.minor)
+	return c.minor, []problem{c.newProblem("argument emulated-version", reason, "write one of these versions in quotes, or leave it out")}
 }
 
-// checkGate says why a program refuses a gate with this value, "" if it takes it.
-func (p *kubeProgram) checkGate(name string, on bool, emulated int) (why, instead string) {
+// checkGate returns why the component rejects this value of a gate and how to fix it, or empty strings.
+func (c *kubeComponent) checkGate(name string, on bool, emulated int) (reason, hint string) {
 	table := kubeNames()[gateKind]
-	if !table.has(name, p.minor) {
-		return table.explain(name, kubernetesV1, p.minor)
+	if !table.has(name, c.minor) {
+		return table.explainMissing(name, kubernetesV1, c.minor)
 	}
-	spec, existed := table.at(name, emulated)
+	spec, existed := table.lookup(name, emulated)
 	switch first := table[name][0]; {
-	case !existed && first.stage == "alpha": // a gate that begins at a later stage may be dated back
+	case !existed && first.stage == "alpha": // a gate that starts at a later stage may be backdated
 		return fmt.Sprintf("it only comes with Kubernetes v1.%d, which is later than emulated-version", first.first), "leave it out, or emulate a later version"
-	case spec.locked && spec.on != on:
-		since := table[name][slices.IndexFunc(table[name], func(l lifespan) bool { return l.locked })].first
-		return fmt.Sprintf("it is locked to %t in Kubernetes v1.%d and later", spec.on, since), "leave it out: the feature cannot be switched any more"
+	case spec.locked && spec.enabled != on:
+		since := table[name][slices.IndexFunc(table[name], func(l nameSpec) bool { return l.locked })].first
+		return fmt.Sprintf("it is locked to %t in Kubernetes v1.%d and later", spec.enabled, since), "leave it out: the feature cannot be switched any more"
 	}
 	return "", ""
 }
 
-// dependencyProblems lists the gates that are on while a gate that they need is off.
-func (p *kubeProgram) dependencyProblems(gates map[string]bool) (out []problem) {
+// dependencyProblems reports enabled gates that depend on a disabled gate.
+func (c *kubeComponent) dependencyProblems(gates map[string]bool) (out []problem) {
 	table := kubeNames()[gateKind]
 	isOn := func(name string) bool {
 		if on, ok := gates[name]; ok {
 			return on
 		}
-		spec, _ := table.at(name, p.minor)
-		if on, ok := gates[gatesOfStage[spec.stage]]; ok {
+		spec, _ := table.lookup(name, c.minor)
+		if on, ok := gates[stageGates[spec.stage]]; ok {
 			return on
 		}
-		return spec.on
+		return spec.enabled
 	}
 	for name := range table {
-		spec, _ := table.at(name, p.minor)
-		for _, needed := range spec.needs {
+		spec, _ := table.lookup(name, c.minor)
+		for _, needed := range spec.dependsOn {
 			if isOn(name) && !isOn(needed) {
-				why := fmt.Sprintf("it is on, and in Kubernetes v1.%d it needs %s, which is off", p.minor, needed)
-				out = append(out, p.problem("feature gate "+name, why, fmt.Sprintf("set %s to true, or %s to false", needed, name)))
+				reason := fmt.Sprintf("it is on, and in Kubernetes v1.%d it needs %s, which is off", c.minor, needed)
+				out = append(out, c.newProblem("feature gate "+name, reason, fmt.Sprintf("set %s to true, or %s to false", needed, name)))
 			}
 		}
 	}
 	return out
 }
 
-// gatesOfStage switch all gates of a stage that are not set by name.
-var gatesOfStage = map[string]string{"alpha": "AllAlpha", "beta": "AllBeta"}
+// stageGates maps a stage to the gate that switches all gates of that stage, except those set by name.
+var stageGates = map[string]string{"alpha": "AllAlpha", "beta": "AllBeta"}

@@ -18,27 +18,28 @@ import (
 //go:embed kubenames.txt
 var kubeNamesText string
 
-// The kinds of names besides flags, whose kind is the name of their program.
+// Kinds of names other than flags. The kind of a flag is the name of its program.
 const (
 	gateKind   = "gate"
 	pluginKind = "plugin"
 )
 
-// lifespan is a range of minors of Kubernetes or etcd in which a flag, a feature gate or an admission plugin exists unchanged.
-type lifespan struct {
+// nameSpec describes a flag, feature gate or admission plugin over a range of Kubernetes or etcd minor versions in which it does
+// not change.
+type nameSpec struct {
 	first, last int
-	valueType   string // of a flag: bool, int, uint, float or duration; "" for any other
+	valueType   string // flags only: bool, int, uint, float, duration, or "" for others
 
-	// Only gates have the rest.
-	stage      string // alpha, beta, ga or deprecated
-	on, locked bool
-	needs      []string // gates that must be on if this one is
+	// The remaining fields apply only to gates.
+	stage           string // alpha, beta, ga or deprecated
+	enabled, locked bool
+	dependsOn       []string // gates that must be enabled with this gate
 }
 
-// nameTable has the lifespans of all names of one kind, oldest first.
-type nameTable map[string][]lifespan
+// nameTable maps each name of one kind to its specs, oldest first.
+type nameTable map[string][]nameSpec
 
-// kubeNames has a table for each kind.
+// kubeNames returns the table of each kind.
 var kubeNames = sync.OnceValue(func() map[string]nameTable {
 	all := map[string]nameTable{}
 	for line := range strings.Lines(kubeNamesText) {
@@ -47,11 +48,11 @@ var kubeNames = sync.OnceValue(func() map[string]nameTable {
 		}
 		f := strings.Fields(strings.ReplaceAll(line, ",", " "))
 		kind, name := f[0], f[1]
-		var l lifespan
+		var l nameSpec
 		l.first, _ = strconv.Atoi(f[2])
 		l.last, _ = strconv.Atoi(f[3])
 		if kind == gateKind {
-			l.stage, l.on, l.locked, l.needs = f[4], f[5] == "true", f[6] == "locked", f[7:]
+			l.stage, l.enabled, l.locked, l.dependsOn = f[4], f[5] == "true", f[6] == "locked", f[7:]
 		} else if len(f) > 4 {
 			l.valueType = f[4]
 		}
@@ -63,53 +64,53 @@ var kubeNames = sync.OnceValue(func() map[string]nameTable {
 	return all
 })
 
-// knownMinor reports whether the tables cover a minor of Kubernetes.
-func knownMinor(minor int) bool { return kubeNames()[fleet.Kubelet].has("help", minor) }
+// isKnownMinor reports whether the tables cover a Kubernetes minor version.
+func isKnownMinor(minor int) bool { return kubeNames()[fleet.Kubelet].has("help", minor) }
 
-func (t nameTable) at(name string, minor int) (lifespan, bool) {
+func (t nameTable) lookup(name string, minor int) (nameSpec, bool) {
 	for _, l := range t[name] {
 		if l.first <= minor && minor <= l.last {
 			return l, true
 		}
 	}
-	return lifespan{}, false
+	return nameSpec{}, false
 }
 
 func (t nameTable) has(name string, minor int) bool {
-	_, ok := t.at(name, minor)
+	_, ok := t.lookup(name, minor)
 	return ok
 }
 
-// names lists what a minor has, sorted.
+// names returns the sorted names that exist in a minor version.
 func (t nameTable) names(minor int) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t)), func(name string) bool { return !t.has(name, minor) })
 }
 
-// checkValue says why a flag cannot take a value, and what to write instead; "" if it can.
-func (t nameTable) checkValue(name, value string, minor int) (why, instead string) {
+// checkValue returns why a flag rejects a value and how to fix it, or empty strings.
+func (t nameTable) checkValue(name, value string, minor int) (reason, hint string) {
 	var err error
 	var want string
-	switch l, _ := t.at(name, minor); l.valueType {
+	switch l, _ := t.lookup(name, minor); l.valueType {
 	case "bool":
 		_, err = strconv.ParseBool(value)
-		want, instead = "a boolean", `write "true" or "false"`
+		want, hint = "a boolean", `write "true" or "false"`
 	case "int":
 		_, err = strconv.ParseInt(value, 0, 64)
-		want, instead = "a whole number", "write digits only, without a unit"
+		want, hint = "a whole number", "write digits only, without a unit"
 	case "uint":
 		_, err = strconv.ParseUint(value, 0, 64)
-		want, instead = "a whole number from 0", "write digits only, without a unit"
+		want, hint = "a whole number from 0", "write digits only, without a unit"
 	case "float":
 		_, err = strconv.ParseFloat(value, 64)
-		want, instead = "a number", "write it with a point, and without a unit"
+		want, hint = "a number", "write it with a point, and without a unit"
 	case "duration":
 		_, err = time.ParseDuration(value)
-		want, instead = "a duration", "write it with the units h, m, s or ms, as in 1h30m"
+		want, hint = "a duration", "write it with the units h, m, s or ms, as in 1h30m"
 	}
 	if err == nil {
 		return "", ""
 	}
-	return fmt.Sprintf("%q is not %s", value, want), instead
+	return fmt.Sprintf("%q is not %s", value, want), hint
 }
 
 // product is Kubernetes or etcd, with its major version.
@@ -122,20 +123,20 @@ var kubernetesV1, etcdV3 = product{"Kubernetes", 1}, product{"etcd", 3}
 
 func (p product) version(minor int) string { return fmt.Sprintf("%s v%d.%d", p.name, p.major, minor) }
 
-// explain says why a minor lacks a name, and what to write instead.
-func (t nameTable) explain(name string, of product, minor int) (why, instead string) {
+// explainMissing returns why a minor version lacks a name and what to use instead.
+func (t nameTable) explainMissing(name string, of product, minor int) (reason, hint string) {
 	for _, l := range slices.Backward(t[name]) {
 		if l.last >= minor {
 			continue
 		}
-		why = of.version(l.last+1) + " has removed it"
-		if l.on && l.stage == "ga" {
-			return why, "leave it out: the feature is on without it"
+		reason = of.version(l.last+1) + " has removed it"
+		if l.enabled && l.stage == "ga" {
+			return reason, "leave it out: the feature is on without it"
 		}
 		if stable := strings.TrimPrefix(name, "experimental-"); t.has(stable, minor) {
-			return why, "write " + stable
+			return reason, "write " + stable
 		}
-		return why, "leave it out"
+		return reason, "leave it out"
 	}
 	if spans := t[name]; len(spans) > 0 {
 		version := of.version(spans[0].first)

@@ -12,10 +12,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// KubernetesImages gives the image that a machine config has for each part of Kubernetes, by fleet.KubernetesParts. Those that it does not run
-// are missing.
-func KubernetesImages(text []byte) (map[string]string, error) {
-	c, err := loadConfig(text)
+// KubernetesImages returns the image of each component that a machine config runs, keyed by the names in fleet.KubernetesComponents.
+func KubernetesImages(machineConfig []byte) (map[string]string, error) {
+	c, err := loadConfig(machineConfig)
 	if err != nil {
 		return nil, err
 	}
@@ -41,18 +40,18 @@ func KubernetesImages(text []byte) (map[string]string, error) {
 	return all, nil
 }
 
-// ImageVersion is the version in the tag of an image of Kubernetes: v1.36.3 of registry.k8s.io/kube-apiserver:v1.36.3, and of
-// ghcr.io/siderolabs/kubelet:v1.36.3-slim; "" if there is none.
+// ImageVersion returns the version in an image tag, or "" if it has none. Both registry.k8s.io/kube-apiserver:v1.36.3 and
+// ghcr.io/siderolabs/kubelet:v1.36.3-slim yield v1.36.3.
 func ImageVersion(image string) string {
 	image, _, _ = strings.Cut(image, "@")
 	version, _, _ := strings.Cut(image[strings.LastIndex(image, ":")+1:], "-")
-	if !Older("v0.0.1", version) {
+	if !IsOlder("v0.0.1", version) {
 		return ""
 	}
 	return version
 }
 
-// Minor is that of a version: 36 of v1.36.3; 0 of what is none.
+// Minor returns the minor number of a version (36 for v1.36.3), or 0 if the version is invalid.
 func Minor(version string) int {
 	v, err := semver.ParseTolerant(version)
 	if err != nil {
@@ -61,14 +60,14 @@ func Minor(version string) int {
 	return int(v.Minor)
 }
 
-// NextKubernetes is the version on the way from one Kubernetes to a later one: that itself, or if it is more than one minor away, the one of the next
-// minor that a Talos brings.
+// NextKubernetes returns the next step of a Kubernetes upgrade. That is the target itself if it is at most one minor version
+// away, and otherwise the release of the next minor that Talos ships by default.
 func NextKubernetes(from, to string) string {
-	minors := Minors(from, to)
+	minors := UpgradeMinors(from, to)
 	if len(minors) < 2 {
 		return to
 	}
-	for _, line := range brought {
+	for _, line := range defaultKubernetesVersions {
 		if _, version, _ := strings.Cut(line, " "); strings.HasPrefix(version, minors[0]+".") {
 			return version
 		}
@@ -79,65 +78,65 @@ func NextKubernetes(from, to string) string {
 	return minors[0] + ".0"
 }
 
-// OldestFor is the Kubernetes with which a cluster can go to a Talos version: its own, or if that is too old, the first one on its way that the Talos
-// runs. It is "" if its own is too new.
-func OldestFor(talos, kubernetes string) string {
-	newest := KubernetesOf(talos)
-	for at := kubernetes; ; at = NextKubernetes(at, newest) {
-		if CheckVersions(talos, at) == nil {
+// MinKubernetesForTalos returns the first Kubernetes version on the upgrade path from current, inclusive, that a Talos version
+// supports. It returns "" if current is too new.
+func MinKubernetesForTalos(talosVersion, current string) string {
+	newest := DefaultKubernetesFor(talosVersion)
+	for at := current; ; at = NextKubernetes(at, newest) {
+		if CheckVersions(talosVersion, at) == nil {
 			return at
 		}
-		if !Older(at, newest) {
+		if !IsOlder(at, newest) {
 			return ""
 		}
 	}
 }
 
-// CheckWayBack refuses an older minor once an upgrade has started to move the API servers to a newer one.
-func CheckWayBack(c fleet.Cluster, version string) error {
-	if begun := c.KubernetesUpgrade.Version; Later(begun, version) {
+// CheckKubernetesRollback rejects an older minor version once an upgrade has started to move the API servers to a newer one.
+func CheckKubernetesRollback(c fleet.Cluster, version string) error {
+	if begun := c.KubernetesUpgrade.Version; IsNewerMinor(begun, version) {
 		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, begun).
 			WithHint("go on: %s", fleet.Command("cluster kubernetes", c.Name))
 	}
 	return nil
 }
 
-// goAhead gives parts of Kubernetes the later version that an upgrade has come to. It comes after the patches of people: their images keep their
-// names, whoever serves them.
-func (in *Input) goAhead(d *documents) {
-	later := func(part string, image *string) {
+// applyAheadVersion sets the image tags of the components that an upgrade has already moved to in.Ahead.Version. It runs after
+// the user's patches, so images keep their registry and name.
+func (in *Input) applyAheadVersion(d *documents) {
+	bump := func(part string, image *string) {
 		if in.Ahead.Has(part) && ImageVersion(*image) == in.KubernetesVersion {
 			*image = strings.Replace(*image, ":"+in.KubernetesVersion, ":"+in.Ahead.Version, 1)
 		}
 	}
-	if doc := owned[*k8s.KubeAPIServerConfigV1Alpha1](d); doc != nil {
-		later(fleet.APIServer, &doc.PodImage)
+	if doc := mutableDocument[*k8s.KubeAPIServerConfigV1Alpha1](d); doc != nil {
+		bump(fleet.APIServer, &doc.PodImage)
 	}
-	if doc := owned[*k8s.KubeControllerManagerConfigV1Alpha1](d); doc != nil {
-		later(fleet.ControllerManager, &doc.PodImage)
+	if doc := mutableDocument[*k8s.KubeControllerManagerConfigV1Alpha1](d); doc != nil {
+		bump(fleet.ControllerManager, &doc.PodImage)
 	}
-	if doc := owned[*k8s.KubeSchedulerConfigV1Alpha1](d); doc != nil {
-		later(fleet.Scheduler, &doc.PodImage)
+	if doc := mutableDocument[*k8s.KubeSchedulerConfigV1Alpha1](d); doc != nil {
+		bump(fleet.Scheduler, &doc.PodImage)
 	}
-	if doc := owned[*k8s.KubeProxyConfigV1Alpha1](d); doc != nil {
-		later(fleet.Proxy, &doc.ProxyImage)
+	if doc := mutableDocument[*k8s.KubeProxyConfigV1Alpha1](d); doc != nil {
+		bump(fleet.Proxy, &doc.ProxyImage)
 	}
 
-	old := owned[*v1alpha1.Config](d)
+	old := mutableDocument[*v1alpha1.Config](d)
 	if old == nil || old.ClusterConfig == nil {
 		return
 	}
 	c := old.ClusterConfig
 	if c.APIServerConfig != nil {
-		later(fleet.APIServer, &c.APIServerConfig.ContainerImage)
+		bump(fleet.APIServer, &c.APIServerConfig.ContainerImage)
 	}
 	if c.ControllerManagerConfig != nil {
-		later(fleet.ControllerManager, &c.ControllerManagerConfig.ContainerImage)
+		bump(fleet.ControllerManager, &c.ControllerManagerConfig.ContainerImage)
 	}
 	if c.SchedulerConfig != nil {
-		later(fleet.Scheduler, &c.SchedulerConfig.ContainerImage)
+		bump(fleet.Scheduler, &c.SchedulerConfig.ContainerImage)
 	}
 	if c.ProxyConfig != nil {
-		later(fleet.Proxy, &c.ProxyConfig.ContainerImage)
+		bump(fleet.Proxy, &c.ProxyConfig.ContainerImage)
 	}
 }

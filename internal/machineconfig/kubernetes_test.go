@@ -34,8 +34,8 @@ func TestTheWayToALaterKubernetesIsMinorByMinor(t *testing.T) {
 	}
 }
 
-// Parts that an upgrade has brought further have their new version, whoever serves their image, in configs of every form.
-func TestPartsOfKubernetesGoAhead(t *testing.T) {
+// Upgraded components get the new version in every config form, whichever registry serves their image.
+func TestUpgradedComponentsGetTheNewVersion(t *testing.T) {
 	secrets, err := QuickSecrets("v1.14.1", time.Now())
 	if err != nil {
 		t.Fatal(err)

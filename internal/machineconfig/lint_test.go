@@ -7,9 +7,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// An upgrade of Talos keeps Kubernetes, so a gate that only a later Kubernetes lacks is none of its findings.
+// A Talos upgrade keeps the Kubernetes version, so lint must not report a gate that only a later Kubernetes lacks.
 func TestLintOfAnUpgradeKeepsKubernetes(t *testing.T) {
-	patch := []byte("machine: {kubelet: {extraArgs: {pod-infra-container-image: pause}}}") // gone with Kubernetes 1.35
+	patch := []byte("machine: {kubelet: {extraArgs: {pod-infra-container-image: pause}}}") // removed in Kubernetes 1.35
 	if found := LintUpgrade(patch, "v1.11.6", "v1.12.11", ""); len(found) > 0 {
 		t.Errorf("with the Kubernetes of the present Talos: %v", found)
 	}
@@ -18,12 +18,12 @@ func TestLintOfAnUpgradeKeepsKubernetes(t *testing.T) {
 	}
 }
 
-// What a save refuses is an error of the lint, at its line; what a save takes is none.
+// Lint reports an error, on the right line, exactly when a save rejects the patch.
 func TestTheLintRefusesWhatASaveRefuses(t *testing.T) {
 	const volume = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning:\n  diskSelector:\n    match: "
 	for _, tc := range []struct {
 		why, talos, text, want string
-		line                   int // 0: no error
+		line                   int // 0 means no error
 	}{
 		{"an expression that does not parse", "v1.14.1", volume + "disk.size > 100GB\n  minSize: 10GB\n", "100u * GB", 6},
 		{"one that does", "v1.14.1", volume + "disk.size > 100u * GB\n  minSize: 10GB\n", "", 0},
@@ -56,7 +56,7 @@ func TestTheLintRefusesWhatASaveRefuses(t *testing.T) {
 	}
 }
 
-// Half a document is an error by itself, and none beside the other half.
+// Half a document is an error alone, but not together with the other half.
 func TestPatchesThatBelongTogetherAreJudgedTogether(t *testing.T) {
 	half := Patch{Name: "encryption", Text: "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nencryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n"}
 	other := Patch{Name: "disk", Text: "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: '!system_disk'}, minSize: 10GB}\n"}
@@ -69,7 +69,7 @@ func TestPatchesThatBelongTogetherAreJudgedTogether(t *testing.T) {
 }
 
 func TestAWholeConfigIsJudgedForItsTalos(t *testing.T) {
-	config, err := Render(input(t, "v1.13.9", "v1.36.3", "worker"))
+	config, err := Render(newInput(t, "v1.13.9", "v1.36.3", "worker"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,45 +14,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// explainLoading says in which line of a patch, as it was written, the library found what it does not take. text is
-// what the library read, nodes the same with the positions of the original.
-func explainLoading(cause error, text string, nodes []*yaml.Node) error {
-	lines := originalLines(text, nodes)
+// diagnoseLoadError maps an error of the library's loader to a line of the original patch. text is the YAML that the library
+// parsed; nodes is the same content with the original positions.
+func diagnoseLoadError(cause error, text string, nodes []*yaml.Node) error {
+	lines := newLineMap(text, nodes)
 	message := cause.Error()
 	doc := nodes[0]
 	if m := documentLine.FindStringSubmatch(message); m != nil {
-		doc = documentAt(nodes, lines.of(m[1]))
+		doc = documentAt(nodes, lines.original(m[1]))
 	}
 
 	kind := scalarAt(doc, "kind")
 	switch {
 	case errors.Is(cause, configloader.ErrNoConfig):
-		return at(doc, "", "a document with nothing but its kind changes nothing").WithHint("write apiVersion: v1alpha1 and what is to change, or leave the document out")
+		return errorAtNode(doc, "", "a document with nothing but its kind changes nothing").WithHint("write apiVersion: v1alpha1 and what is to change, or leave the document out")
 	case strings.HasSuffix(message, "missing kind"):
-		return at(doc, "", "a document with neither kind nor machine: or cluster:").
-			WithHint("%s", kindless)
+		return errorAtNode(doc, "", "a document with neither kind nor machine: or cluster:").
+			WithHint("%s", missingKindHint)
 	case strings.HasSuffix(message, "missing apiVersion"):
-		return at(doc, "", "document %s without apiVersion", kind).WithHint("write apiVersion: v1alpha1")
+		return errorAtNode(doc, "", "document %s without apiVersion", kind).WithHint("write apiVersion: v1alpha1")
 	case strings.HasSuffix(message, "not registered"):
-		return at(doc, "", "there is no document %s %s", scalarAt(doc, "apiVersion"), kind).WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
+		return errorAtNode(doc, "", "there is no document %s %s", scalarAt(doc, "apiVersion"), kind).WithHint("apiVersion is v1alpha1; compare kind with the reference of this Talos version")
 	case strings.Contains(message, unknownKeysFound):
-		return explainUnknown(cause, doc)
+		return diagnoseUnknownKey(cause, doc)
 	case strings.Contains(message, "null value is not allowed"):
-		return explainNull(message, lines)
+		return diagnoseNullError(message, lines)
 	case strings.Contains(message, "patch delete statements"):
-		return explainDelete(message, doc)
+		return diagnoseDeleteError(message, doc)
 	}
 
 	if m := constructErrors.FindStringSubmatch(message); m != nil {
-		return explainTypes(m[1], doc, lines)
+		return diagnoseTypeError(m[1], doc, lines)
 	}
-	return at(doc, "", "%s", withoutValues(message))
+	return errorAtNode(doc, "", "%s", stripYAMLValues(message))
 }
 
 var (
 	documentLine    = regexp.MustCompile(`\(line (\d+)\)|statements at line (\d+)`)
 	constructErrors = regexp.MustCompile(`(?s)construct errors: (.*)`)
-	oneError        = regexp.MustCompile(`(?s)^(?:line (\d+)|<unknown position>): (.*)$`)
+	constructError  = regexp.MustCompile(`(?s)^(?:line (\d+)|<unknown position>): (.*)$`)
 	cannotConstruct = regexp.MustCompile("(?s)cannot construct !!(\\w+)(?: `.*`)? into (.+)")
 	nullValue       = regexp.MustCompile(`null value is not allowed at "([^"]*)" \(line (\d+)\)`)
 	quotedValue     = regexp.MustCompile("`[^`]*`")
@@ -60,14 +60,16 @@ var (
 
 const unknownKeysFound = "unknown keys found during decoding:\n"
 
-// withoutValues takes the values out of a message of the YAML library, which cuts them short: half a secret could
-// not be recognised as one.
-func withoutValues(message string) string { return quotedValue.ReplaceAllString(message, "the value") }
+// stripYAMLValues removes quoted values from an error message of the YAML library. The library truncates values, and redaction
+// would not recognize half a secret.
+func stripYAMLValues(message string) string {
+	return quotedValue.ReplaceAllString(message, "the value")
+}
 
-// lineMap is the line as it was written of each line that was read.
+// lineMap maps lines of the text that the library parsed to lines of the original patch.
 type lineMap map[int]int
 
-func (m lineMap) of(line string) int {
+func (m lineMap) original(line string) int {
 	n, _ := strconv.Atoi(line)
 	for ; n > 0; n-- {
 		if original, ok := m[n]; ok {
@@ -77,28 +79,28 @@ func (m lineMap) of(line string) int {
 	return 1
 }
 
-func originalLines(text string, nodes []*yaml.Node) lineMap {
+func newLineMap(text string, nodes []*yaml.Node) lineMap {
 	m := lineMap{}
 	read, err := parseDocuments(text)
 	if err != nil || len(read) != len(nodes) {
 		return m
 	}
 	for i := range read {
-		m.pair(read[i], nodes[i])
+		m.addNodes(read[i], nodes[i])
 	}
 	return m
 }
 
-func (m lineMap) pair(read, original *yaml.Node) {
+func (m lineMap) addNodes(read, original *yaml.Node) {
 	if _, ok := m[read.Line]; !ok {
 		m[read.Line] = original.Line
 	}
 	for i := range min(len(read.Content), len(original.Content)) {
-		m.pair(read.Content[i], original.Content[i])
+		m.addNodes(read.Content[i], original.Content[i])
 	}
 }
 
-// documentAt is the last document that begins at a line or before it.
+// documentAt returns the last document that starts at or before line.
 func documentAt(nodes []*yaml.Node, line int) *yaml.Node {
 	doc := nodes[0]
 	for _, n := range nodes {
@@ -109,30 +111,29 @@ func documentAt(nodes []*yaml.Node, line int) *yaml.Node {
 	return doc
 }
 
-// explainTypes is for values of a wrong type.
-func explainTypes(list string, doc *yaml.Node, lines lineMap) error {
+func diagnoseTypeError(list string, doc *yaml.Node, lines lineMap) error {
 	first, more, _ := strings.Cut(list, "; line ")
-	m := oneError.FindStringSubmatch(first)
+	m := constructError.FindStringSubmatch(first)
 	if m == nil {
-		return at(doc, "", "%s", withoutValues(first))
+		return errorAtNode(doc, "", "%s", stripYAMLValues(first))
 	}
-	line, message, hint := lines.of(m[1]), m[2], ""
+	line, message, hint := lines.original(m[1]), m[2], ""
 	if c := cannotConstruct.FindStringSubmatch(message); c != nil {
-		message, hint = fmt.Sprintf("%s where %s is wanted", yamlWord(c[1]), goWord(c[2])), noAdvice
+		message, hint = fmt.Sprintf("%s where %s is wanted", describeYAMLTag(c[1]), describeGoType(c[2])), genericHint
 	}
-	n, path := valueOn(doc, "", line)
+	n, path := findValueOnLine(doc, "", line)
 	if n == nil {
 		n = &yaml.Node{Line: line, Column: 1}
 	}
-	e := at(n, path, "%s", withoutValues(message))
+	e := errorAtNode(n, path, "%s", stripYAMLValues(message))
 	if more != "" {
 		hint = strings.TrimPrefix(hint+"; there is more after it", "; ")
 	}
 	return e.WithHint("%s", hint)
 }
 
-// valueOn finds the first value that begins on a line.
-func valueOn(n *yaml.Node, path string, line int) (*yaml.Node, string) {
+// findValueOnLine returns the first value that starts on a line, and its path.
+func findValueOnLine(n *yaml.Node, path string, line int) (*yaml.Node, string) {
 	for i, child := range n.Content {
 		p := path
 		switch {
@@ -149,7 +150,7 @@ func valueOn(n *yaml.Node, path string, line int) (*yaml.Node, string) {
 			}
 			continue
 		}
-		if found, at := valueOn(child, p, line); found != nil {
+		if found, at := findValueOnLine(child, p, line); found != nil {
 			return found, at
 		}
 		if child.Line == line {
@@ -160,14 +161,14 @@ func valueOn(n *yaml.Node, path string, line int) (*yaml.Node, string) {
 	return nil, ""
 }
 
-func yamlWord(tag string) string {
+func describeYAMLTag(tag string) string {
 	if w, ok := map[string]string{"str": "text", "int": "a number", "float": "a number", "bool": "true or false", "seq": "a list", "map": "a map", "null": "nothing"}[tag]; ok {
 		return w
 	}
 	return tag
 }
 
-func goWord(typ string) string {
+func describeGoType(typ string) string {
 	switch {
 	case strings.HasPrefix(typ, "int"), strings.HasPrefix(typ, "uint"):
 		return "a whole number"
@@ -185,51 +186,51 @@ func goWord(typ string) string {
 	return typ[strings.LastIndexByte(typ, '.')+1:]
 }
 
-func explainNull(message string, lines lineMap) error {
+func diagnoseNullError(message string, lines lineMap) error {
 	m := nullValue.FindStringSubmatch(message)
 	if m == nil {
-		return fleet.Errorf(fleet.Invalid, "%s", withoutValues(message))
+		return fleet.Errorf(fleet.Invalid, "%s", stripYAMLValues(message))
 	}
-	return at(&yaml.Node{Line: lines.of(m[2]), Column: 1}, m[1], "nothing where a value is wanted").WithHint("remove the line, or write a value")
+	return errorAtNode(&yaml.Node{Line: lines.original(m[2]), Column: 1}, m[1], "nothing where a value is wanted").WithHint("remove the line, or write a value")
 }
 
-func explainDelete(message string, doc *yaml.Node) error {
-	n := keyNamed(doc, "$patch")
+func diagnoseDeleteError(message string, doc *yaml.Node) error {
+	n := findKey(doc, "$patch")
 	if n == nil {
 		n = doc
 	}
-	why := message[strings.LastIndex(message, ": ")+2:]
-	return at(n, "", "$patch: delete: %s", why).
+	reason := message[strings.LastIndex(message, ": ")+2:]
+	return errorAtNode(n, "", "$patch: delete: %s", reason).
 		WithHint("a document is deleted with apiVersion, kind and, where it has one, name; a list element by its first key beside $patch; a key by its path")
 }
 
-// keyNamed finds a key in a document.
-func keyNamed(n *yaml.Node, key string) *yaml.Node {
+// findKey searches n recursively for a mapping key.
+func findKey(n *yaml.Node, key string) *yaml.Node {
 	for i, child := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 && child.Value == key {
 			return child
 		}
-		if found := keyNamed(child, key); found != nil {
+		if found := findKey(child, key); found != nil {
 			return found
 		}
 	}
 	return nil
 }
 
-// explainUnknown names the first key that no document has.
-func explainUnknown(cause error, doc *yaml.Node) error {
+// diagnoseUnknownKey returns an error that points to the first unknown key in doc.
+func diagnoseUnknownKey(cause error, doc *yaml.Node) error {
 	var tree yaml.Node
 	_, list, _ := strings.Cut(cause.Error(), unknownKeysFound)
 	if err := yaml.Unmarshal([]byte(list), &tree); err == nil && len(tree.Content) == 1 {
-		if n, path := firstUnknown(tree.Content[0], doc, ""); n != nil {
-			return at(n, path, "no such field").WithHint("%s", noAdvice)
+		if n, path := findFirstUnknownKey(tree.Content[0], doc, ""); n != nil {
+			return errorAtNode(n, path, "no such field").WithHint("%s", genericHint)
 		}
 	}
-	return at(doc, "", "a field that Talos does not know")
+	return errorAtNode(doc, "", "a field that Talos does not know")
 }
 
-// firstUnknown follows a tree of unknown keys, in which known siblings and list elements are left out.
-func firstUnknown(unknown, n *yaml.Node, path string) (*yaml.Node, string) {
+// findFirstUnknownKey walks n along the library's tree of unknown keys. That tree omits known siblings and list elements.
+func findFirstUnknownKey(unknown, n *yaml.Node, path string) (*yaml.Node, string) {
 	switch {
 	case unknown.Kind == yaml.MappingNode && n.Kind == yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
@@ -241,14 +242,14 @@ func firstUnknown(unknown, n *yaml.Node, path string) (*yaml.Node, string) {
 			if equalShape(below, n.Content[i+1]) && (path != "" || !slices.Contains(v1alpha1Keys(), key.Value)) {
 				return key, keyPath(path, key.Value)
 			}
-			if found, at := firstUnknown(below, n.Content[i+1], keyPath(path, key.Value)); found != nil {
+			if found, at := findFirstUnknownKey(below, n.Content[i+1], keyPath(path, key.Value)); found != nil {
 				return found, at
 			}
 		}
 	case unknown.Kind == yaml.SequenceNode && n.Kind == yaml.SequenceNode:
 		for i, e := range n.Content {
 			for _, u := range unknown.Content {
-				if found, at := firstUnknown(u, e, elementPath(path, i)); found != nil {
+				if found, at := findFirstUnknownKey(u, e, elementPath(path, i)); found != nil {
 					return found, at
 				}
 			}
@@ -258,7 +259,7 @@ func firstUnknown(unknown, n *yaml.Node, path string) (*yaml.Node, string) {
 	return nil, ""
 }
 
-// equalShape says whether everything below a key is in the tree of unknown keys: then the key itself is unknown.
+// equalShape reports whether the tree of unknown keys contains all of n. If so, the key of n itself is unknown.
 func equalShape(unknown, n *yaml.Node) bool {
 	if unknown.Kind != n.Kind || len(unknown.Content) != len(n.Content) {
 		return unknown.Kind != yaml.MappingNode && unknown.Kind != yaml.SequenceNode || n.Kind == yaml.AliasNode
@@ -280,8 +281,8 @@ func equalShape(unknown, n *yaml.Node) bool {
 	return true
 }
 
-// unknownKeys lists the paths of the unknown keys an error of the library names, without the places in lists.
-func unknownKeys(cause error) []string {
+// parseUnknownKeys returns the paths of the unknown keys in a library error, without list indexes.
+func parseUnknownKeys(cause error) []string {
 	_, list, found := strings.Cut(cause.Error(), unknownKeysFound)
 	var tree yaml.Node
 	if !found || yaml.Unmarshal([]byte(list), &tree) != nil || len(tree.Content) != 1 {

@@ -5,18 +5,18 @@ import (
 	"sync"
 )
 
-// lru keeps values until their weights exceed the limit; those used least recently go first. It is safe for
-// concurrent use; values are shared, so they must not be changed.
+// lru is a cache that evicts the least recently used values when their total weight exceeds the limit. It is safe for concurrent
+// use. Values are shared and must not be modified.
 type lru[K comparable, V any] struct {
 	limit int64
 
 	mu     sync.Mutex
 	weight int64
 	byKey  map[K]*list.Element
-	recent *list.List // of *weighed[K, V], the one used last in front
+	recent *list.List // *lruEntry[K, V] values, most recently used first
 }
 
-type weighed[K comparable, V any] struct {
+type lruEntry[K comparable, V any] struct {
 	key    K
 	value  V
 	weight int64
@@ -34,10 +34,10 @@ func (l *lru[K, V]) get(key K) (value V, ok bool) {
 		return value, false
 	}
 	l.recent.MoveToFront(e)
-	return e.Value.(*weighed[K, V]).value, true
+	return e.Value.(*lruEntry[K, V]).value, true
 }
 
-// put keeps a value, unless it is heavier than everything may be. The first value of a key stays.
+// put stores a value unless its weight exceeds the limit. It does not replace an existing key.
 func (l *lru[K, V]) put(key K, value V, weight int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,14 +45,14 @@ func (l *lru[K, V]) put(key K, value V, weight int64) {
 		return
 	}
 	for l.weight+weight > l.limit {
-		l.drop(l.recent.Back())
+		l.evict(l.recent.Back())
 	}
-	l.byKey[key] = l.recent.PushFront(&weighed[K, V]{key, value, weight})
+	l.byKey[key] = l.recent.PushFront(&lruEntry[K, V]{key, value, weight})
 	l.weight += weight
 }
 
-func (l *lru[K, V]) drop(e *list.Element) {
-	w := l.recent.Remove(e).(*weighed[K, V])
+func (l *lru[K, V]) evict(e *list.Element) {
+	w := l.recent.Remove(e).(*lruEntry[K, V])
 	delete(l.byKey, w.key)
 	l.weight -= w.weight
 }

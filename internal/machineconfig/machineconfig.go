@@ -1,6 +1,6 @@
-// Package machineconfig turns secrets, versions, ordered patches and variables into the one machine config of
-// one server, with Siderolabs' own machinery and nothing executed. The same input gives the same bytes. It
-// refuses what Talos would refuse (strict validation for metal), and does no I/O.
+// Package machineconfig renders the machine config of one server from secrets, versions, ordered patches and variables. It uses
+// Siderolabs' machinery library, runs no programs and does no I/O. The same input always yields the same bytes. It rejects the
+// configs that Talos would reject (strict validation in metal mode).
 package machineconfig
 
 import (
@@ -14,47 +14,47 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
-// Input is all that a machine config is made of.
+// Input holds everything that determines a machine config.
 type Input struct {
-	Server            string // its name, for errors
+	Server            string // server name, used in errors
 	ClusterName       string
 	Endpoint          string                  // https://host:port
-	Issuer            string                  // of the tokens of service accounts; "" is Endpoint. Talos before 1.14 knows no other
+	Issuer            string                  // service account token issuer; defaults to Endpoint, the only choice before Talos 1.14
 	Secrets           []byte                  // secrets bundle, YAML
-	Accepts           []byte                  // see fleet.Cluster
-	TalosVersion      string                  // v1.14.1; that takes the config: everything is checked for it
-	Form              string                  // Talos version that decides which documents are generated; "" is TalosVersion. An upgraded cluster keeps its own
-	KubernetesVersion string                  // v1.36.3
-	Ahead             fleet.KubernetesUpgrade // parts of Kubernetes with a later version
-	NextKubernetes    string                  // the arguments must also suit this later version; it changes nothing in the config
+	AcceptedCAs       []byte                  // see fleet.Cluster
+	TalosVersion      string                  // such as v1.14.1; the config is validated for this version
+	Form              string                  // Talos version whose documents are generated; defaults to TalosVersion and survives upgrades
+	KubernetesVersion string                  // such as v1.36.3
+	Ahead             fleet.KubernetesUpgrade // Kubernetes components already at a later version
+	NextKubernetes    string                  // later version that the arguments must also suit; does not affect the output
 	Role              fleet.Role
 	InstallImage      string // installer image, kept for upgrades
-	InstallDisk       string // see fleet.Assignment; "" where the disk has no identity
+	InstallDisk       string // see fleet.Assignment; empty if the disk has no stable identity
 	EphemeralDisk     string // see fleet.Assignment
-	// InstallsItself: no image is written for it. Talos is started in memory, and the config says where to install it.
-	InstallsItself bool
-	FixedName      bool // patches may not give the node another name than the variable hostname has
-	Unchecked      bool // the config is made even if a node would refuse it or die of it
+	// SelfInstall means that the manager writes no image. Talos boots in memory and installs itself to the disk named in the config.
+	SelfInstall    bool
+	FixedName      bool // the node name must equal the variable hostname
+	SkipValidation bool // render even if a node would reject the config or fail with it
 	KubeSpan       bool
-	Patches        []Patch                        // in order; later ones win
-	From           map[string]fleet.PatchLocation // of the patches by their names: which patch of which layer each is; may lack some
+	Patches        []Patch                        // applied in order; later patches win
+	PatchSources   map[string]fleet.PatchLocation // layer and patch for each patch name; may be incomplete
 	Variables      Variables
 }
 
-// Patch is a named patch: a strategic merge or RFC 6902, in YAML or JSON.
+// Patch is a named strategic merge or RFC 6902 patch, in YAML or JSON.
 type Patch struct {
-	Name string // "config prod, worker"
+	Name string // such as "config prod, worker"
 	Text string
 }
 
-// Render makes the machine config. Errors are fleet.Invalid, name the server, the patch, its line and the field, and
-// say what to write instead where that is known. Who renders more than one config keeps a Cache.
-func Render(in Input) ([]byte, error) { return newMaker().render(&in, sha256.Sum256(in.Secrets)) }
+// Render renders a machine config. Errors are of kind fleet.Invalid; they name the server, patch, line and field, and suggest a
+// fix if one is known. Use a Cache to render more than one config.
+func Render(in Input) ([]byte, error) { return newRenderer().render(&in, sha256.Sum256(in.Secrets)) }
 
 func loadConfig(text []byte) (config.Provider, error) {
 	p, err := configloader.NewFromBytes(text)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "machine config: %s", withoutValues(err.Error()))
+		return nil, fleet.Errorf(fleet.Invalid, "machine config: %s", stripYAMLValues(err.Error()))
 	}
 	return p, nil
 }
@@ -65,7 +65,7 @@ func loadBundle(text []byte) (*secrets.Bundle, error) {
 		if is := incoming.NotSecrets(text); is != nil {
 			return nil, is
 		}
-		return nil, fleet.Errorf(fleet.Invalid, "secrets bundle: %s", withoutValues(err.Error())).
+		return nil, fleet.Errorf(fleet.Invalid, "secrets bundle: %s", stripYAMLValues(err.Error())).
 			WithHint("it must be what `talosctl gen secrets` writes")
 	}
 	return bundle, nil

@@ -15,10 +15,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// secretsOnce makes the secrets of all tests: RSA keys take their time.
+// secretsOnce generates the secrets for all tests once, because RSA keys are slow.
 var secretsOnce = sync.OnceValues(func() ([]byte, error) { return NewSecrets(NewestTalos(), time.Now()) })
 
-func input(tb testing.TB, talos, kubernetes string, role fleet.Role, patches ...Patch) Input {
+func newInput(tb testing.TB, talos, kubernetes string, role fleet.Role, patches ...Patch) Input {
 	tb.Helper()
 	secrets, err := secretsOnce()
 	if err != nil {
@@ -36,8 +36,8 @@ func input(tb testing.TB, talos, kubernetes string, role fleet.Role, patches ...
 	}
 }
 
-// readme is a server with the patches of the reference README, in the form its Talos version wants.
-func readme(tb testing.TB, talos, kubernetes string, role fleet.Role) Input {
+// readmeInput returns an input with the patches of the reference README, in the form for the Talos version.
+func readmeInput(tb testing.TB, talos, kubernetes string, role fleet.Role) Input {
 	tb.Helper()
 	patches := []Patch{
 		{`config prod, patch "all"`, "machine:\n  sysctls:\n    vm.max_map_count: 262144\n    net.core.somaxconn: 65535\n  kernel:\n    modules:\n      - name: br_netfilter\n"},
@@ -62,10 +62,10 @@ func readme(tb testing.TB, talos, kubernetes string, role fleet.Role) Input {
 	if role == fleet.ControlPlane {
 		patches = append(patches, Patch{`config prod, patch "control-plane"`, "machine:\n  files:\n    - content: |\n        [metrics]\n          address = \"0.0.0.0:11234\"\n      path: /etc/cri/conf.d/20-customization.part\n      op: create\n"})
 	}
-	return input(tb, talos, kubernetes, role, patches...)
+	return newInput(tb, talos, kubernetes, role, patches...)
 }
 
-func numbered(in Input, i int64) Input {
+func withServerNumber(in Input, i int64) Input {
 	v := Variables{}
 	for name, value := range in.Variables {
 		v[name] = value
@@ -84,7 +84,7 @@ var versions = []struct{ talos, kubernetes string }{
 func TestRenderIsDeterministicAndStrictlyValidForEveryVersion(t *testing.T) {
 	for _, v := range versions {
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			in := input(t, v.talos, v.kubernetes, role)
+			in := newInput(t, v.talos, v.kubernetes, role)
 			first, err := Render(in)
 			if err != nil {
 				t.Fatalf("%s %s: %v", v.talos, role, err)
@@ -109,7 +109,7 @@ func TestRenderIsDeterministicAndStrictlyValidForEveryVersion(t *testing.T) {
 	}
 }
 
-// The patches of the reference README, on each version where Talos itself still takes them.
+// The patches run on each version where Talos itself still accepts them.
 func TestPatchesOfTheReferenceReadme(t *testing.T) {
 	basic := `machine:
   network:
@@ -143,7 +143,7 @@ func TestPatchesOfTheReferenceReadme(t *testing.T) {
 	for _, tc := range []struct {
 		why, patch string
 		want       string
-		from, to   int // indexes of versions
+		from, to   int // indexes into versions
 	}{
 		{"hostname by the old field works on every version", basic, "hostname: worker-1", 0, 5},
 		{"kernel arguments by the old field, until 1.14 has a document", kernel, "cpufreq.default_governor=performance", 0, 4},
@@ -152,7 +152,7 @@ func TestPatchesOfTheReferenceReadme(t *testing.T) {
 		{"KubeSpan", kubespan, "1320", 0, 5},
 	} {
 		for _, v := range versions[tc.from : tc.to+1] {
-			out, err := Render(input(t, v.talos, v.kubernetes, fleet.Worker, Patch{"readme", tc.patch}))
+			out, err := Render(newInput(t, v.talos, v.kubernetes, fleet.Worker, Patch{"readme", tc.patch}))
 			if err != nil {
 				t.Errorf("%s, Talos %s: %v", tc.why, v.talos, err)
 			} else if !strings.Contains(string(out), tc.want) {
@@ -178,7 +178,7 @@ func TestRenderRefusesAndSaysWhatToDo(t *testing.T) {
 		{why: "no version", text: "Talos version", hint: "v1.14.1", change: func(in *Input) { in.TalosVersion = "latest" }},
 		{why: "secrets of something else", text: "secrets bundle", hint: "talosctl gen secrets", change: func(in *Input) { in.Secrets = []byte("a: 1") }},
 	} {
-		in := input(t, "v1.14.1", "v1.36.3", fleet.Worker, Patch{"p", tc.patch})
+		in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker, Patch{"p", tc.patch})
 		if tc.change != nil {
 			tc.change(&in)
 		}
@@ -196,7 +196,7 @@ func TestEphemeralDisk(t *testing.T) {
 		{"by WWID", "wwid:naa.5002", "disk.wwid == 'naa.5002'"},
 		{"md array, UUID regrouped as udev writes it", "uuid:0a1b2c3d-4e5f-6071-8293-a4b5c6d7e8f9", "/dev/disk/by-id/md-uuid-0a1b2c3d:4e5f6071:8293a4b5:c6d7e8f9"},
 	} {
-		in := input(t, "v1.13.9", "v1.36.3", fleet.Worker)
+		in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker)
 		in.EphemeralDisk = tc.disk
 		out, err := Render(in)
 		if err != nil || !strings.Contains(string(out), tc.want) || !strings.Contains(string(out), "minSize: 10GB") {
@@ -206,7 +206,7 @@ func TestEphemeralDisk(t *testing.T) {
 }
 
 func TestRedactHidesEverySecret(t *testing.T) {
-	in := input(t, "v1.14.1", "v1.36.3", fleet.ControlPlane)
+	in := newInput(t, "v1.14.1", "v1.36.3", fleet.ControlPlane)
 	out, err := Render(in)
 	if err != nil {
 		t.Fatal(err)
@@ -227,7 +227,7 @@ func TestRedactHidesEverySecret(t *testing.T) {
 }
 
 func TestTalosconfigIsReadByTheOfficialClient(t *testing.T) {
-	in := input(t, "v1.14.1", "v1.36.3", fleet.ControlPlane)
+	in := newInput(t, "v1.14.1", "v1.36.3", fleet.ControlPlane)
 	text, err := Talosconfig(&fleet.Cluster{Name: "prod", Endpoint: in.Endpoint, TalosVersion: "v1.14.1", Secrets: in.Secrets}, []string{"203.0.113.10", "203.0.113.11"})
 	if err != nil {
 		t.Fatal(err)

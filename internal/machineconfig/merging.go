@@ -10,15 +10,15 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/merge"
 )
 
-// errNull is what the library panics over: a patch has null where a section of any form, like the settings of an admission
-// plugin, has a value already.
+// errNull replaces a panic of the library. It occurs when a patch sets null in a free-form section, such as admission plugin
+// settings, that already has a value.
 var errNull = errors.New("null cannot take the place of what the config has there")
 
-// errNotJSON is for what YAML has and JSON lacks, in a section of any form. The library panics when it copies such a section.
+// errNotJSON reports a YAML value without a JSON equivalent in a free-form section. The library panics when it copies such a section.
 var errNotJSON = errors.New("a date, or a key that is not a string, cannot be used here")
 
-// recoverCopy turns that panic into an error. It has to be deferred.
-func recoverCopy(err *error) {
+// recoverCopyPanic turns the library's deep copy panic into errNotJSON. It must be deferred.
+func recoverCopyPanic(err *error) {
 	switch r := recover(); {
 	case r == nil:
 	case strings.HasPrefix(fmt.Sprint(r), "cannot deep copy "):
@@ -28,7 +28,7 @@ func recoverCopy(err *error) {
 	}
 }
 
-func guarded(do func() error) (err error) {
+func runMergeSafely(do func() error) (err error) {
 	defer func() {
 		if recover() != nil {
 			err = errNull
@@ -38,16 +38,16 @@ func guarded(do func() error) (err error) {
 	if err == nil {
 		return nil
 	}
-	if m := mismatch.FindStringSubmatch(err.Error()); m != nil {
-		return fmt.Errorf("the config has %s there, and the patch has %s", shapeOf(m[1]), shapeOf(m[2]))
+	if m := typeMismatch.FindStringSubmatch(err.Error()); m != nil {
+		return fmt.Errorf("the config has %s there, and the patch has %s", describeMergeType(m[1]), describeMergeType(m[2]))
 	}
 	return err
 }
 
-// mismatch is the end of what the library says of values of two forms, after the names of its own types.
-var mismatch = regexp.MustCompile(`merge type mismatch left (\S+ ?\S*) right (.*)`)
+// typeMismatch matches the end of the library's error for values of different types, after the names of its own types.
+var typeMismatch = regexp.MustCompile(`merge type mismatch left (\S+ ?\S*) right (.*)`)
 
-func shapeOf(goType string) string {
+func describeMergeType(goType string) string {
 	switch {
 	case strings.HasPrefix(goType, "map"):
 		return "a map"
@@ -61,14 +61,14 @@ func shapeOf(goType string) string {
 	return "a number"
 }
 
-// mergeInto merges a document of a patch into that of a config.
+// mergeInto merges the patch document right into the config document left.
 func mergeInto(left, right any) error {
-	return guarded(func() error { return merge.Merge(left, right) })
+	return runMergeSafely(func() error { return merge.Merge(left, right) })
 }
 
-// Apply applies patches with the library alone. Where it would panic, the patches are refused.
+// Apply calls configpatcher.Apply and turns its panics into errors.
 func Apply(to configpatcher.Input, patches []configpatcher.Patch) (out configpatcher.Output, err error) {
-	err = guarded(func() (err error) {
+	err = runMergeSafely(func() (err error) {
 		out, err = configpatcher.Apply(to, patches)
 		return err
 	})

@@ -16,7 +16,7 @@ func TestPatchesLeaveANodeItsName(t *testing.T) {
 		why, talos string
 		role       fleet.Role
 		patch      string
-		refusal    string // "": none
+		refusal    string // empty if accepted
 	}{
 		{"the variable", now, fleet.Worker, "machine: {network: {hostname: '${hostname}'}}", ""},
 		{"the same name", now, fleet.Worker, document + "hostname: worker-1", ""},
@@ -33,7 +33,7 @@ func TestPatchesLeaveANodeItsName(t *testing.T) {
 		{"the kubelet's argument", old, fleet.Worker, "machine: {kubelet: {extraArgs: {hostname-override: db-3}}}", `called "db-3"`},
 		{"an FQDN", old, fleet.Worker, "machine: {network: {hostname: worker-1.example.com}, kubelet: {registerWithFQDN: true}}", "registerWithFQDN"},
 	} {
-		in := input(t, tc.talos, KubernetesOf(tc.talos), tc.role)
+		in := newInput(t, tc.talos, DefaultKubernetesFor(tc.talos), tc.role)
 		in.FixedName, in.Patches = true, []Patch{{"name", tc.patch}}
 		_, err := Render(in)
 		if (err == nil) != (tc.refusal == "") || err != nil && (!strings.Contains(err.Error(), tc.refusal) || !strings.Contains(err.Error(), "name: line")) {

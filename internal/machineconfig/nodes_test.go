@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Files that a node cannot write stop each of its boots; the library takes them all. want "" is a file that works.
+// The library accepts all these files, but a file that a node cannot write blocks every boot. An empty want marks a valid file.
 func TestFilesThatStopEachBootAreRefused(t *testing.T) {
 	const cri = "path: /etc/cri/conf.d/20-customization.part, op: create"
 	for _, tc := range []struct{ why, talos, files, want, instead string }{
@@ -34,21 +34,21 @@ func TestFilesThatStopEachBootAreRefused(t *testing.T) {
 		{"containerd's own is not there before", "v1.14.1", "path: /etc/cri/conf.d/20-customization.part, op: append", "no such file", "op: create"},
 	} {
 		text := "machine:\n  files: [{" + strings.ReplaceAll(tc.files, "path:", "content: x, permissions: 0o644, path:") + "}]\n"
-		in := input(t, tc.talos, KubernetesOf(tc.talos), fleet.Worker, Patch{`config prod, patch "all"`, text})
+		in := newInput(t, tc.talos, DefaultKubernetesFor(tc.talos), fleet.Worker, Patch{`config prod, patch "all"`, text})
 		expectError(t, tc.why, in, tc.want, tc.instead)
 	}
 }
 
-// Two patches that are right by themselves: the second is named.
+// Each patch is valid alone; the error names the second.
 func TestTwoPatchesForOneFileOfContainerdAreSaid(t *testing.T) {
 	file := func(text string) string {
 		return "machine:\n  files:\n    - {content: '" + text + "', path: /etc/cri/conf.d/20-customization.part, op: create}\n"
 	}
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"metrics", file("[metrics]")}, Patch{`config prod, patch "all"`, file("[plugins]")})
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"metrics", file("[metrics]")}, Patch{`config prod, patch "all"`, file("[plugins]")})
 	expectError(t, "two patches", in, "there twice", "into one")
 }
 
-// A node compares the tags of Kubernetes' images with what it supports, since v1.11; the library only with the newest.
+// Since v1.11 a node checks Kubernetes image tags against the versions it supports. The library checks only against the newest Talos.
 func TestImagesOfKubernetesFitTheTalosVersion(t *testing.T) {
 	image := func(section, name, tag string) string {
 		return strings.NewReplacer("SECTION", section, "NAME", name, "TAG", tag).Replace("cluster: {SECTION: {image: 'registry.k8s.io/NAME:TAG'}}\n")
@@ -75,12 +75,12 @@ func TestImagesOfKubernetesFitTheTalosVersion(t *testing.T) {
 		{"before nodes looked", "v1.10.7", "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:latest'}}\n", "", fleet.Worker},
 		{"old, and right for its Talos", "v1.11.6", "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.29.3'}}\n", "", fleet.Worker},
 	} {
-		in := input(t, tc.talos, KubernetesOf(tc.talos), tc.role, Patch{`config prod, patch "all"`, tc.patch})
+		in := newInput(t, tc.talos, DefaultKubernetesFor(tc.talos), tc.role, Patch{`config prod, patch "all"`, tc.patch})
 		expectError(t, tc.why, in, tc.want, "leave the image out")
 	}
 }
 
-// The library reads what the newest Talos reads. Older nodes cannot, and neither does it matter how a value came there.
+// The library accepts every value that the newest Talos does. Older nodes do not, wherever the value comes from.
 func TestValuesNewerThanTheNodeAreRefused(t *testing.T) {
 	const volume = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning:\n  diskSelector: {match: '!system_disk'}\n  minSize: 10GB\n  maxSize: "
 	for _, tc := range []struct{ why, talos, patch, want, instead string }{
@@ -90,14 +90,14 @@ func TestValuesNewerThanTheNodeAreRefused(t *testing.T) {
 		{"a percentage by a variable", "v1.11.6", volume + "${size}\n", "line 7, column 12: UserVolumeConfig provisioning.maxSize", ""},
 		{"a percentage where it is known", "v1.13.9", volume + "${size}\n", "", ""},
 	} {
-		in := input(t, tc.talos, KubernetesOf(tc.talos), fleet.Worker, Patch{`config prod, patch "all"`, tc.patch})
+		in := newInput(t, tc.talos, DefaultKubernetesFor(tc.talos), fleet.Worker, Patch{`config prod, patch "all"`, tc.patch})
 		in.Variables["size"] = "50%"
 		expectError(t, tc.why, in, tc.want, tc.instead)
 	}
 }
 
-// What only the older section knows is written there, in place of the document; the settings of other patches must not be
-// lost with it, in whichever order they come.
+// A patch may replace a document with its v1alpha1 section to use settings that only the section has. The settings of other
+// patches must survive that, in any order.
 func TestSettingsOfAReplacedDocumentAreKept(t *testing.T) {
 	mounts := Patch{"mounts", `machine:
   kubelet:
@@ -110,7 +110,7 @@ $patch: delete
 `}
 	args := Patch{"args", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {max-pods: '200'}\nconfig: {maxPods: 200}\n"}
 	for _, patches := range [][]Patch{{args, mounts}, {mounts, args}} {
-		text, err := Render(input(t, "v1.14.1", "v1.37.0", fleet.Worker, patches...))
+		text, err := Render(newInput(t, "v1.14.1", "v1.37.0", fleet.Worker, patches...))
 		if err != nil {
 			t.Fatalf("%s first: %v (%s)", patches[0].Name, err, fleet.HintOf(err))
 		}
@@ -125,13 +125,13 @@ $patch: delete
 	}
 
 	volumes := Patch{"audit", "cluster:\n  apiServer:\n    image: registry.k8s.io/kube-apiserver:${kubernetes_version}\n---\napiVersion: v1alpha1\nkind: KubeAPIServerConfig\n$patch: delete\n"}
-	in := input(t, "v1.14.1", "v1.37.0", fleet.ControlPlane, volumes, Patch{`config prod, patch "all"`, "apiVersion: v1alpha1\nkind: KubeAPIServerConfig\napiPort: 7443\n"})
+	in := newInput(t, "v1.14.1", "v1.37.0", fleet.ControlPlane, volumes, Patch{`config prod, patch "all"`, "apiVersion: v1alpha1\nkind: KubeAPIServerConfig\napiPort: 7443\n"})
 	if _, err := Render(in); err == nil || !strings.Contains(err.Error(), `patch "all": `) || !strings.Contains(err.Error(), "audit keeps cluster.apiServer") {
 		t.Errorf("what the older section does not know: %v", err)
 	}
 }
 
-// containerd 2 reads what older guides say of it elsewhere: it is written there, from Talos 1.8 on.
+// From Talos 1.8 on, settings from older guides are moved to where containerd 2 reads them.
 func TestSettingsOfOlderContainerdHaveTheirEffect(t *testing.T) {
 	const pause = "[plugins]\n  [plugins.\"io.containerd.grpc.v1.cri\"]\n    sandbox_image = \"registry.k8s.io/pause:3.8\"\n"
 	for _, tc := range []struct{ why, toml, want string }{
@@ -141,13 +141,13 @@ func TestSettingsOfOlderContainerdHaveTheirEffect(t *testing.T) {
 		{"several of several", "[plugins.\"io.containerd.grpc.v1.cri\"]\n  enable_selinux = true\n  max_concurrent_downloads = 5\n  stream_server_port = \"1\"\n[metrics]\n  address = \"a\"\n", "[plugins.\"io.containerd.cri.v1.runtime\"]\n  enable_selinux = true\n[plugins.\"io.containerd.cri.v1.images\"]\n  max_concurrent_downloads = 5\n[plugins.\"io.containerd.grpc.v1.cri\"]\n  stream_server_port = \"1\"\n[metrics]\n  address = \"a\"\n"},
 		{"a list of several lines", "[plugins.\"io.containerd.grpc.v1.cri\"]\n  cdi_spec_dirs = [\n    \"/a\",\n  ]\n", "[plugins.\"io.containerd.cri.v1.runtime\"]\n  cdi_spec_dirs = [\n  \"/a\",\n  ]\n"},
 	} {
-		if got, changed := Containerd2(tc.toml); got != tc.want || !changed {
+		if got, changed := ConvertToContainerd2(tc.toml); got != tc.want || !changed {
 			t.Errorf("%s:\n%s", tc.why, got)
 		}
 	}
 	file := Patch{"pause", "machine:\n  files:\n    - path: /etc/cri/conf.d/20-customization.part\n      op: create\n      content: |\n        " + strings.ReplaceAll(pause, "\n", "\n        ") + "\n"}
 	for talos, want := range map[string]string{"v1.7.6": "sandbox_image =", "v1.8.4": "pinned_images]", "v1.14.1": "pinned_images]"} {
-		text, err := Render(input(t, talos, KubernetesOf(talos), fleet.Worker, file))
+		text, err := Render(newInput(t, talos, DefaultKubernetesFor(talos), fleet.Worker, file))
 		if err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s: %v\n%s", talos, err, text)
 		}

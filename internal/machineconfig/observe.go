@@ -14,27 +14,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Observe combines a node's addresses and taints with the config and Talos version that it runs. ownedTaints are the keys of the taints that
-// Talos has set in Kubernetes; if it is nil, all taints of the config count as set.
+// Observe combines a node's addresses and taints with its running config and Talos version. ownedTaints holds the keys of the
+// taints that Talos has set in Kubernetes; if it is nil, all taints in the config count as set.
 func Observe(running []byte, version string, addresses []netip.Addr, ownedTaints []string) (o fleet.Observed) {
 	var written []netip.Addr
-	if c, err := loadConfig(running); err == nil && c.Machine() != nil { // a newer Talos may run documents that the library lacks
-		o = fleet.Observed{AddressSources: addressSources(c), Taints: taintsOf(c), JoinTaints: slices.Sorted(maps.Keys(registeredTaints(c, version)))}
-		written = writtenAddresses(c)
+	if c, err := loadConfig(running); err == nil && c.Machine() != nil { // a newer Talos may run documents unknown to the library
+		o = fleet.Observed{AddressSources: addressSources(c), Taints: configuredTaints(c), JoinTaints: slices.Sorted(maps.Keys(registeredTaints(c, version)))}
+		written = staticAddresses(c)
 	}
 	for _, a := range addresses {
 		if !slices.Contains(written, a) {
 			o.Addresses = append(o.Addresses, a.String())
 		}
 	}
-	if ownedTaints != nil { // Talos goes on owning a taint that somebody has removed, so the list may be longer
+	if ownedTaints != nil { // Talos still owns taints that a user removed, so the list may be longer
 		maps.DeleteFunc(o.Taints, func(key, _ string) bool { return !slices.Contains(ownedTaints, key) })
 	}
 	return o
 }
 
-// writtenAddresses lists the static addresses of a config, in both of its forms.
-func writtenAddresses(c config.Provider) (all []netip.Addr) {
+// staticAddresses returns the static addresses in link documents and in the v1alpha1 document.
+func staticAddresses(c config.Provider) (all []netip.Addr) {
 	links := c.NetworkCommonLinkConfigs()
 	for _, link := range links {
 		if more, ok := link.(talos.NetworkAdditionalLinkConfigs); ok {
@@ -62,7 +62,7 @@ func writtenAddresses(c config.Provider) (all []netip.Addr) {
 	return all
 }
 
-// addressSources lists the parts of a config that can give a node addresses which are not written in it.
+// addressSources names the parts of a config that can assign addresses dynamically.
 func addressSources(c config.Provider) (all []string) {
 	for _, dhcp := range c.NetworkDHCPConfigs() {
 		all = append(all, "DHCP on "+dhcp.Name())

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// patches draws patches that can be applied, and what they leave of each sysctl and of the list of certSANs.
+// drawPatches generates valid patches, and returns the sysctls and certSANs that they should produce.
 func drawPatches(rt *rapid.T) (patches []Patch, sysctls map[string]string, sans []string) {
 	sysctls = map[string]string{}
 	for i := range rapid.IntRange(0, 6).Draw(rt, "patches") {
@@ -43,7 +43,7 @@ func drawPatches(rt *rapid.T) (patches []Patch, sysctls map[string]string, sans 
 }
 
 func TestLaterPatchesWinAndRenderingIsDeterministic(t *testing.T) {
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker)
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker)
 	warm := NewCache(0)
 	rapid.Check(t, func(rt *rapid.T) {
 		in := in
@@ -72,15 +72,15 @@ func TestLaterPatchesWinAndRenderingIsDeterministic(t *testing.T) {
 	})
 }
 
-// Patches that hold secrets of the cluster where they do not belong: the error must not.
+// The patches contain cluster secrets in the wrong fields.
 func TestNoErrorHoldsASecret(t *testing.T) {
-	in := input(t, "v1.13.9", "v1.36.3", fleet.ControlPlane)
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.ControlPlane)
 	bundle, err := loadBundle(in.Secrets)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	secrets := secretsIn(bundle)
+	secrets := listSecretValues(bundle)
 	if len(secrets) < 20 {
 		t.Fatalf("only %d secrets", len(secrets))
 	}

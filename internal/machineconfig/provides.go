@@ -4,14 +4,14 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
 )
 
-// Provides is what a machine config gives to services of extensions, which wait for it.
-type Provides struct {
-	Services []string // that have an ExtensionServiceConfig
-	Modules  []string // of the kernel, that are loaded
+// ExtensionSupport lists the parts of a machine config that extension services wait for.
+type ExtensionSupport struct {
+	Services []string // services with an ExtensionServiceConfig
+	Modules  []string // kernel modules that the config loads
 }
 
-// ProvidedBy reads it from a config; one that cannot be read gives nothing.
-func ProvidedBy(config []byte) (p Provides) {
+// ReadExtensionSupport returns the zero value if the config cannot be parsed.
+func ReadExtensionSupport(config []byte) (p ExtensionSupport) {
 	c, err := configloader.NewFromBytes(config)
 	if err != nil {
 		return p

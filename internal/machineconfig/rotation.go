@@ -21,149 +21,149 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// NewAuthorities is the secrets bundle of a cluster with new certificate authorities for some of its APIs. All else in it stays.
-func NewAuthorities(cluster *fleet.Cluster, of []fleet.API, now time.Time) ([]byte, error) {
+// SecretsWithNewCAs returns the cluster's secrets bundle with new CAs for the given APIs. Everything else is unchanged.
+func SecretsWithNewCAs(cluster *fleet.Cluster, apis []fleet.API, now time.Time) ([]byte, error) {
 	bundle, err := loadBundle(cluster.Secrets)
 	if err != nil {
 		return nil, err
 	}
-	contract, err := contractOf(cluster.TalosVersion)
+	contract, err := parseContract(cluster.TalosVersion)
 	if err != nil {
 		return nil, err
 	}
-	next, certs := *bundle, *bundle.Certs // what is parsed may be shared
+	next, certs := *bundle, *bundle.Certs // parsed bundles may be shared
 	next.Certs = &certs
-	for _, api := range of {
-		make, at := secrets.NewTalosCA, &certs.OS
+	for _, api := range apis {
+		newCA, at := secrets.NewTalosCA, &certs.OS
 		if api == fleet.KubernetesAPI {
-			make, at = func(now time.Time) (*x509.CertificateAuthority, error) { return secrets.NewKubernetesCA(now, contract) }, &certs.K8s
+			newCA, at = func(now time.Time) (*x509.CertificateAuthority, error) { return secrets.NewKubernetesCA(now, contract) }, &certs.K8s
 		}
-		authority, err := make(now)
+		ca, err := newCA(now)
 		if err != nil {
 			return nil, fmt.Errorf("make an authority for %s: %w", api, err)
 		}
-		*at = x509.NewCertificateAndKeyFromCertificateAuthority(authority)
+		*at = x509.NewCertificateAndKeyFromCertificateAuthority(ca)
 	}
 	return yaml.Marshal(&next)
 }
 
-// Exchanged says which authorities of a cluster are being exchanged, and whether the new ones issue certificates already.
-func Exchanged(cluster *fleet.Cluster) (of []fleet.API, issues bool, err error) {
-	t, err := trustOf(cluster)
-	for api, too := range map[fleet.API][]byte{fleet.TalosAPI: t.talosToo, fleet.KubernetesAPI: t.kubernetesToo} {
-		if too != nil {
-			of, issues = append(of, api), t.had(too)
+// CARotationState returns the APIs whose CAs are being rotated, and whether the new CAs already issue certificates.
+func CARotationState(cluster *fleet.Cluster) (rotating []fleet.API, newIssues bool, err error) {
+	t, err := loadTrustedCAs(cluster)
+	for api, extra := range map[fleet.API][]byte{fleet.TalosAPI: t.talosExtra, fleet.KubernetesAPI: t.kubernetesExtra} {
+		if extra != nil {
+			rotating, newIssues = append(rotating, api), t.isFormerCA(extra)
 		}
 	}
-	slices.Sort(of)
-	return of, issues, err
+	slices.Sort(rotating)
+	return rotating, newIssues, err
 }
 
-// Issue has the new authorities of a cluster issue certificates: until now its nodes only believed them.
-func Issue(cluster *fleet.Cluster) error {
-	t, err := trustOf(cluster)
+// PromoteNewCAs updates the cluster record so that the new CAs issue certificates. Until then, the nodes only trust them.
+func PromoteNewCAs(cluster *fleet.Cluster) error {
+	t, err := loadTrustedCAs(cluster)
 	if err != nil {
 		return err
 	}
-	if t.talosToo != nil {
-		cluster.FormerCAs += string(pemOf(t.talos.Crt))
+	if t.talosExtra != nil {
+		cluster.FormerCAs += string(normalizePEM(t.talos.Crt))
 	}
-	if t.kubernetesToo != nil {
-		cluster.FormerCAs += string(pemOf(t.kubernetes.Crt))
+	if t.kubernetesExtra != nil {
+		cluster.FormerCAs += string(normalizePEM(t.kubernetes.Crt))
 	}
 	cluster.Secrets, cluster.AcceptedSecrets = cluster.AcceptedSecrets, cluster.Secrets
 	return nil
 }
 
-// accepted is the list of accepted authorities of a config, as it is to be: what others have put there stays.
-func (t trust) accepted(have [][]byte, issues, too []byte) (out [][]byte) {
-	for _, crt := range have {
-		if !bytes.Equal(crt, issues) && !bytes.Equal(crt, too) && !t.had(crt) {
+// mergeAcceptedCAs returns the new list of accepted CAs for a config. It keeps CAs that users added.
+func (t trustedCAs) mergeAcceptedCAs(current [][]byte, issuer, extra []byte) (out [][]byte) {
+	for _, crt := range current {
+		if !bytes.Equal(crt, issuer) && !bytes.Equal(crt, extra) && !t.isFormerCA(crt) {
 			out = append(out, crt)
 		}
 	}
-	if too != nil {
-		out = append(out, too)
+	if extra != nil {
+		out = append(out, extra)
 	}
 	return out
 }
 
-// write puts the authorities into the document that every config has. With a document of its own for those of Kubernetes, it leaves these out.
-func (t trust) write(c *v1alpha1.Config, several bool) {
-	plane := c.Machine().Type().IsControlPlane()
-	c.MachineConfig.MachineCA = issuing(c.MachineConfig.MachineCA, t.talos, plane)
-	c.MachineConfig.MachineAcceptedCAs = encode(t.accepted(decode(c.MachineConfig.MachineAcceptedCAs), t.talos.Crt, t.talosToo))
-	if several || c.ClusterConfig == nil {
+// setV1Alpha1CAs writes the CAs into the v1alpha1 document. It skips the Kubernetes CAs if they have their own document.
+func (t trustedCAs) setV1Alpha1CAs(c *v1alpha1.Config, hasKubernetesCADoc bool) {
+	isControlPlane := c.Machine().Type().IsControlPlane()
+	c.MachineConfig.MachineCA = issuingCAForRole(c.MachineConfig.MachineCA, t.talos, isControlPlane)
+	c.MachineConfig.MachineAcceptedCAs = wrapCerts(t.mergeAcceptedCAs(unwrapCerts(c.MachineConfig.MachineAcceptedCAs), t.talos.Crt, t.talosExtra))
+	if hasKubernetesCADoc || c.ClusterConfig == nil {
 		return
 	}
-	c.ClusterConfig.ClusterCA = issuing(c.ClusterConfig.ClusterCA, t.kubernetes, plane)
-	c.ClusterConfig.ClusterAcceptedCAs = encode(t.accepted(decode(c.ClusterConfig.ClusterAcceptedCAs), t.kubernetes.Crt, t.kubernetesToo))
+	c.ClusterConfig.ClusterCA = issuingCAForRole(c.ClusterConfig.ClusterCA, t.kubernetes, isControlPlane)
+	c.ClusterConfig.ClusterAcceptedCAs = wrapCerts(t.mergeAcceptedCAs(unwrapCerts(c.ClusterConfig.ClusterAcceptedCAs), t.kubernetes.Crt, t.kubernetesExtra))
 }
 
-// writeKubernetes puts those of Kubernetes into the document that has them since Talos 1.14. A worker accepts them all, and issues nothing.
-func (t trust) writeKubernetes(d *k8s.KubeAPIServerCAConfigV1Alpha1, plane bool) {
+// setKubernetesCAs writes the Kubernetes CAs into their document (Talos 1.14 and later). A worker accepts all of them and issues nothing.
+func (t trustedCAs) setKubernetesCAs(d *k8s.KubeAPIServerCAConfigV1Alpha1, isControlPlane bool) {
 	var have [][]byte
 	for _, crt := range d.APIAcceptedCAs {
 		have = append(have, []byte(crt))
 	}
 	d.APIIssuingCA, d.APIAcceptedCAs = nil, nil
-	if plane {
+	if isControlPlane {
 		d.APIIssuingCA = &meta.CertificateAndKey{Cert: string(t.kubernetes.Crt), Key: string(t.kubernetes.Key)}
 	} else {
 		d.APIAcceptedCAs = []string{string(t.kubernetes.Crt)}
 	}
-	for _, crt := range t.accepted(have, t.kubernetes.Crt, t.kubernetesToo) {
+	for _, crt := range t.mergeAcceptedCAs(have, t.kubernetes.Crt, t.kubernetesExtra) {
 		d.APIAcceptedCAs = append(d.APIAcceptedCAs, string(crt))
 	}
 }
 
-// issuing is an authority as a config has it: only control planes have its key. One that is so already stays the same.
-func issuing(have, ca *x509.PEMEncodedCertificateAndKey, plane bool) *x509.PEMEncodedCertificateAndKey {
-	if !plane {
+// issuingCAForRole returns ca as it appears in a config; only control planes get the key. It returns current if that is already equal.
+func issuingCAForRole(current, ca *x509.PEMEncodedCertificateAndKey, isControlPlane bool) *x509.PEMEncodedCertificateAndKey {
+	if !isControlPlane {
 		ca = &x509.PEMEncodedCertificateAndKey{Crt: ca.Crt}
 	}
-	if have != nil && bytes.Equal(have.Crt, ca.Crt) && bytes.Equal(have.Key, ca.Key) {
-		return have
+	if current != nil && bytes.Equal(current.Crt, ca.Crt) && bytes.Equal(current.Key, ca.Key) {
+		return current
 	}
 	return ca
 }
 
-func decode(all []*x509.PEMEncodedCertificate) (out [][]byte) {
+func unwrapCerts(all []*x509.PEMEncodedCertificate) (out [][]byte) {
 	for _, ca := range all {
 		out = append(out, ca.Crt)
 	}
 	return out
 }
 
-func encode(all [][]byte) (out []*x509.PEMEncodedCertificate) {
+func wrapCerts(all [][]byte) (out []*x509.PEMEncodedCertificate) {
 	for _, crt := range all {
 		out = append(out, &x509.PEMEncodedCertificate{Crt: crt})
 	}
 	return out
 }
 
-// setAccepted has a config that is made accept both authorities of a cluster while they are exchanged.
-func (in *Input) setAccepted(d *documents) error {
-	t, err := trustOf(&fleet.Cluster{Secrets: in.Secrets, AcceptedSecrets: in.Accepts})
+// setAcceptedCAs makes the config trust both the old and the new CAs during a rotation.
+func (in *Input) setAcceptedCAs(d *documents) error {
+	t, err := loadTrustedCAs(&fleet.Cluster{Secrets: in.Secrets, AcceptedSecrets: in.AcceptedCAs})
 	if err != nil {
 		return err
 	}
-	kubernetes := owned[*k8s.KubeAPIServerCAConfigV1Alpha1](d)
-	t.write(owned[*v1alpha1.Config](d), kubernetes != nil)
+	kubernetes := mutableDocument[*k8s.KubeAPIServerCAConfigV1Alpha1](d)
+	t.setV1Alpha1CAs(mutableDocument[*v1alpha1.Config](d), kubernetes != nil)
 	if kubernetes != nil {
-		t.writeKubernetes(kubernetes, in.Role == fleet.ControlPlane)
+		t.setKubernetesCAs(kubernetes, in.Role == fleet.ControlPlane)
 	}
 	return nil
 }
 
-// WithAuthorities is the machine config of a node that runs, with the authorities of its cluster's record and nothing else changed. same: it has them
-// already, and text is as it was.
-func WithAuthorities(text []byte, cluster *fleet.Cluster) (out []byte, same bool, err error) {
+// WithCAs returns a running node's machine config with only its CAs changed to match the cluster record. If they already match,
+// same is true and text is returned unchanged.
+func WithCAs(text []byte, cluster *fleet.Cluster) (out []byte, same bool, err error) {
 	c, err := loadConfig(text)
 	if err != nil {
 		return nil, false, err
 	}
-	t, err := trustOf(cluster)
+	t, err := loadTrustedCAs(cluster)
 	if err != nil {
 		return nil, false, err
 	}
@@ -173,9 +173,9 @@ func WithAuthorities(text []byte, cluster *fleet.Cluster) (out []byte, same bool
 		is := was.Clone()
 		switch d := is.(type) {
 		case *v1alpha1.Config:
-			t.write(d, several)
+			t.setV1Alpha1CAs(d, several)
 		case *k8s.KubeAPIServerCAConfigV1Alpha1:
-			t.writeKubernetes(d, c.Machine().Type().IsControlPlane())
+			t.setKubernetesCAs(d, c.Machine().Type().IsControlPlane())
 		default:
 			documents = append(documents, was)
 			continue

@@ -7,10 +7,10 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 )
 
-// A patch by itself is judged with likely values for its variables.
+// A patch without a server is checked with sample values for its variables.
 
-// likelyValues are those of the variables that every server has, so that the library can read a patch.
-func likelyValues() map[string]string {
+// builtinSamples returns plausible values for the built-in variables, so that the library can load a patch.
+func builtinSamples() map[string]string {
 	return map[string]string{
 		"hostname": "node-1", "private_ip": "10.0.1.5", "public_ip": "203.0.113.7", "vlan": "4000",
 		"bootstrap_disk_wwid": "naa.5002538e40000001", "public_ipv6": "2001:db8::2", "gateway": "203.0.113.1",
@@ -22,12 +22,12 @@ func likelyValues() map[string]string {
 	}
 }
 
-// guesses are tried for variables whose meaning is not known.
-func guesses() []string {
+// fallbackSamples returns the values to try for variables of unknown meaning.
+func fallbackSamples() []string {
 	return []string{"example", "10.0.9.9", "1500", "10.9.0.0/16", "true", "https://example.com/", "02:00:5e:10:00:09", "1h0m0s", "aGVsbG8="}
 }
 
-var likely = []struct {
+var samplesByName = []struct {
 	name  *regexp.Regexp
 	value string
 }{
@@ -39,42 +39,42 @@ var likely = []struct {
 	{regexp.MustCompile(`enable|disable`), "true"},
 }
 
-var prefixLength = regexp.MustCompile(`bits|prefix_?len|netmask|^mask`)
+var prefixLengthName = regexp.MustCompile(`bits|prefix_?len|netmask|^mask`)
 
-// placeholder is a variable in a text, or what stands for a plain ${.
+// placeholder matches a variable reference or the escape $${.
 var placeholder = regexp.MustCompile(`\$\$\{|\$\{[^}\n]*\}`)
 
-// Samples gives every variable of a text a value with which the library can read it as a patch, if there is one. Open
-// are the variables whose value had to be guessed.
-func Samples(text string, given map[string]string, kubernetes string) (vars map[string]string, open []string) {
+// SampleValues assigns each variable in text a value with which the library can load the patch, if it finds one. guessed lists
+// the variables that are neither given nor built in.
+func SampleValues(text string, given map[string]string, kubernetesVersion string) (vars map[string]string, guessed []string) {
 	vars = map[string]string{}
 	for _, s := range placeholder.FindAllString(text, -1) {
 		name := strings.TrimSuffix(strings.TrimPrefix(s, "${"), "}")
 		if _, done := vars[name]; done || s == "$${" {
 			continue
 		}
-		if v, ok := valueOf(name, given); ok {
+		if v, ok := knownSample(name, given); ok {
 			vars[name] = v
 			continue
 		}
-		vars[name] = guess(name)
-		if strings.Contains(text, "}/"+s) || prefixLength.MatchString(name) {
-			vars[name] = "24" // the length of a prefix
+		vars[name] = guessSample(name)
+		if strings.Contains(text, "}/"+s) || prefixLengthName.MatchString(name) {
+			vars[name] = "24" // a prefix length
 		}
-		open = append(open, name)
+		guessed = append(guessed, name)
 	}
 
-	vars["kubernetes_version"] = kubernetes
+	vars["kubernetes_version"] = kubernetesVersion
 	readable := func() bool {
-		_, err := configpatcher.LoadPatch([]byte(FillIn(text, vars)))
+		_, err := configpatcher.LoadPatch([]byte(SubstituteText(text, vars)))
 		return err == nil
 	}
 	for range 2 {
-		for _, name := range open {
+		for _, name := range guessed {
 			was := vars[name]
-			for _, g := range guesses() {
+			for _, g := range fallbackSamples() {
 				if readable() {
-					return vars, open
+					return vars, guessed
 				}
 				vars[name] = g
 			}
@@ -84,19 +84,19 @@ func Samples(text string, given map[string]string, kubernetes string) (vars map[
 		}
 	}
 
-	return vars, open
+	return vars, guessed
 }
 
-func valueOf(name string, given map[string]string) (string, bool) {
+func knownSample(name string, given map[string]string) (string, bool) {
 	if v := given[name]; v != "" {
 		return v, true
 	}
-	v, ok := likelyValues()[name]
+	v, ok := builtinSamples()[name]
 	return v, ok
 }
 
-func guess(name string) string {
-	for _, l := range likely {
+func guessSample(name string) string {
+	for _, l := range samplesByName {
 		if l.name.MatchString(strings.ToLower(name)) {
 			return l.value
 		}
@@ -104,8 +104,8 @@ func guess(name string) string {
 	return "example"
 }
 
-// FillIn puts values in the place of variables, letter by letter.
-func FillIn(text string, vars map[string]string) string {
+// SubstituteText replaces variables by plain text substitution, without regard to YAML structure.
+func SubstituteText(text string, vars map[string]string) string {
 	return placeholder.ReplaceAllStringFunc(text, func(s string) string {
 		if s == "$${" {
 			return "${"

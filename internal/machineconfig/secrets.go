@@ -16,19 +16,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
-// NewSecrets makes the secrets bundle of a new cluster, as YAML that `talosctl gen secrets` could have written.
+// NewSecrets generates the secrets bundle of a new cluster, in the format of `talosctl gen secrets`.
 func NewSecrets(talosVersion string, now time.Time) ([]byte, error) {
 	return newSecrets(talosVersion, now)
 }
 
-// QuickSecrets makes secrets in a millisecond, for clusters that nobody runs. Their key for service accounts is an ECDSA
-// one; NewSecrets looks for the primes of an RSA key for a second, since some clouds trust no other.
+// QuickSecrets generates secrets in about a millisecond, for clusters that never run. It uses an ECDSA service account key.
+// NewSecrets takes about a second to generate an RSA key, because some clouds trust no other type.
 func QuickSecrets(talosVersion string, now time.Time) ([]byte, error) {
 	return newSecrets(talosVersion, now, secrets.WithECDSAServiceAccountKey())
 }
 
 func newSecrets(talosVersion string, now time.Time, options ...secrets.Option) ([]byte, error) {
-	contract, err := contractOf(talosVersion)
+	contract, err := parseContract(talosVersion)
 	if err != nil {
 		return nil, err
 	}
@@ -39,9 +39,9 @@ func newSecrets(talosVersion string, now time.Time, options ...secrets.Option) (
 	return yaml.Marshal(bundle)
 }
 
-// CheckSecrets refuses a bundle that was pasted but is none, or lacks what this Talos version needs.
+// CheckSecrets rejects text that is not a secrets bundle or lacks secrets that the Talos version needs.
 func CheckSecrets(text []byte, talosVersion string) error {
-	contract, err := contractOf(talosVersion)
+	contract, err := parseContract(talosVersion)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func CheckSecrets(text []byte, talosVersion string) error {
 		return err
 	}
 	if bundle.Secrets.SecretboxEncryptionSecret != "" {
-		bundle.Secrets.AESCBCEncryptionSecret = "" // clusters older than Talos 1.3 have both, which the library takes for a mistake
+		bundle.Secrets.AESCBCEncryptionSecret = "" // clusters older than Talos 1.3 have both keys, which the library rejects
 	}
 	if err := bundle.Validate(contract); err != nil {
 		return fleet.Errorf(fleet.Invalid, "secrets bundle: %w", err)
@@ -58,9 +58,9 @@ func CheckSecrets(text []byte, talosVersion string) error {
 	return nil
 }
 
-// SecretsOf makes a secrets bundle of what somebody has of a cluster that exists: the bundle itself, in the form of any tool that writes
-// one, or the machine config of one of its control planes. What is neither is refused with what it is.
-func SecretsOf(raw []byte, now time.Time) ([]byte, error) {
+// ExtractSecrets returns the secrets bundle of an existing cluster. raw is a bundle in the format of any known tool, or the
+// machine config of a control plane. For other input, the error names the type of file.
+func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
 	bundles, configs := incoming.Secrets(raw)
 	var worker error
 	for _, c := range configs {
@@ -108,7 +108,7 @@ func parseBundle(text []byte) (*secrets.Bundle, error) {
 	return bundle, nil
 }
 
-// SameCluster says whether two secrets bundles are of one cluster.
+// SameCluster reports whether two secrets bundles have the same cluster ID.
 func SameCluster(a, b []byte) (bool, error) {
 	one, err := loadBundle(a)
 	if err != nil {
@@ -118,13 +118,12 @@ func SameCluster(a, b []byte) (bool, error) {
 	return err == nil && one.Cluster.ID == other.Cluster.ID, err
 }
 
-// Talosconfig makes the admin client configuration of a cluster, valid for a year, with these endpoints. The nodes are those
-// that talosctl asks when nobody names one.
+// Talosconfig issues an admin talosconfig that is valid for a year. nodes are the default targets of talosctl.
 func Talosconfig(cluster *fleet.Cluster, endpoints []string, nodes ...string) ([]byte, error) {
-	return TalosconfigAs(cluster, TalosRoles()[:1], Yearly, endpoints, nodes)
+	return TalosconfigWithRoles(cluster, TalosRoles()[:1], DefaultCredentialTTL, endpoints, nodes)
 }
 
-func contractOf(version string) (*config.VersionContract, error) {
+func parseContract(version string) (*config.VersionContract, error) {
 	contract, err := config.ParseContractFromVersion(version)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "Talos version %q: %w", version, err).WithHint("write it as v1.14.1")
@@ -132,8 +131,9 @@ func contractOf(version string) (*config.VersionContract, error) {
 	return contract, nil
 }
 
-// secretsIn lists the secrets of a bundle as they may stand in a config: tokens, and keys as PEM and in base64.
-func secretsIn(b *secrets.Bundle) []string {
+// listSecretValues returns the secrets of a bundle in the forms in which they can appear in a config: tokens, PEM lines and
+// base64-encoded keys.
+func listSecretValues(b *secrets.Bundle) []string {
 	out := []string{b.Cluster.Secret, b.Secrets.BootstrapToken, b.Secrets.AESCBCEncryptionSecret, b.Secrets.SecretboxEncryptionSecret}
 	if b.TrustdInfo != nil {
 		out = append(out, b.TrustdInfo.Token)

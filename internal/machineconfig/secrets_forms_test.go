@@ -14,8 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// respell writes a bundle's keys as another tool does.
-func respell(t *testing.T, bundle []byte, names ...string) string {
+// renameBundleKeys converts a bundle to JSON with the key names of another tool. names holds old and new names in pairs.
+func renameBundleKeys(t *testing.T, bundle []byte, names ...string) string {
 	t.Helper()
 	var tree any
 	if err := yaml.Unmarshal(bundle, &tree); err != nil {
@@ -31,10 +31,9 @@ func respell(t *testing.T, bundle []byte, names ...string) string {
 	return strings.NewReplacer(names...).Replace(string(text))
 }
 
-// The secrets of a running cluster are taken from whatever holds them.
 func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
-	bundle := born(t, "Ym94Ym94Ym94Ym94", "Y2JjY2JjY2JjY2Jj")
+	bundle := secretsWithKeys(t, "Ym94Ym94Ym94Ym94", "Y2JjY2JjY2JjY2Jj")
 	made, err := Generate(GenerateOptions{ClusterName: "old", Endpoint: "https://203.0.113.1:6443", TalosVersion: "v1.13.9", Secrets: bundle})
 	if err != nil {
 		t.Fatal(err)
@@ -42,14 +41,14 @@ func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 
 	quote := func(text string) string { b, _ := json.Marshal(text); return string(b) }
 	planes, worker := string(made.ControlPlane), string(made.Worker)
-	terraform := respell(t, bundle, "crt", "cert", "k8saggregator", "k8s_aggregator", "k8sserviceaccount", "k8s_serviceaccount",
+	terraform := renameBundleKeys(t, bundle, "crt", "cert", "k8saggregator", "k8s_aggregator", "k8sserviceaccount", "k8s_serviceaccount",
 		"bootstraptoken", "bootstrap_token", "aescbcencryptionsecret", "aescbc_encryption_secret", "secretboxencryptionsecret", "secretbox_encryption_secret")
-	pulumi := respell(t, bundle, "crt", "cert", "k8saggregator", "k8sAggregator", "k8sserviceaccount", "k8sServiceaccount",
+	pulumi := renameBundleKeys(t, bundle, "crt", "cert", "k8saggregator", "k8sAggregator", "k8sserviceaccount", "k8sServiceaccount",
 		"bootstraptoken", "bootstrapToken", "aescbcencryptionsecret", "aescbcEncryptionSecret", "secretboxencryptionsecret", "secretboxEncryptionSecret")
 	resource := func(node, config string) string {
 		return fmt.Sprintf("node: %s\nmetadata:\n    type: MachineConfigs.config.talos.dev\n    id: v1alpha1\nspec: %s\n", node, quote(config))
 	}
-	for why, text := range map[string]string{
+	for reason, text := range map[string]string{
 		"talosctl gen secrets":                      string(bundle),
 		"the same, saved on Windows":                "\ufeff" + strings.ReplaceAll(string(bundle), "\n", "\r\n"),
 		"terraform output -json machine_secrets":    terraform,
@@ -65,36 +64,36 @@ func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 		"the same without its frame":                planes + planes + worker,
 		"a control plane's config, from a chat":     "```yaml\n" + planes + "```\n",
 	} {
-		got, err := SecretsOf([]byte(text), now)
+		got, err := ExtractSecrets([]byte(text), now)
 		if err != nil {
-			t.Errorf("%s: %v (%s)", why, err, fleet.HintOf(err))
+			t.Errorf("%s: %v (%s)", reason, err, fleet.HintOf(err))
 			continue
 		}
 		if err := CheckSecrets(got, "v1.14.1"); err != nil {
-			t.Errorf("%s: %v", why, err)
+			t.Errorf("%s: %v", reason, err)
 		}
 		b, err := parseBundle(got)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if again, err := yaml.Marshal(b); err != nil || !bytes.Equal(again, bundle) {
-			t.Errorf("%s gives other secrets, %v", why, err)
+			t.Errorf("%s gives other secrets, %v", reason, err)
 		}
 	}
 
-	other := born(t, "b3RoZXJvdGhlcm90", "")
+	other := secretsWithKeys(t, "b3RoZXJvdGhlcm90", "")
 	for _, tc := range []struct{ why, text, what string }{
 		{"nothing", " \n", "it is empty"},
 		{"a worker's config", worker, "not the config of a control plane"},
 		{"what talm writes for a node", "machine: {type: controlplane}\ncluster: {clusterName: home, controlPlane: {endpoint: 'https://203.0.113.10:6443'}}\n", "without its secrets"},
-		{"two clusters", `{"a": ` + terraform + `, "b": ` + respell(t, other) + `}`, "2 secrets bundles that differ"},
+		{"two clusters", `{"a": ` + terraform + `, "b": ` + renameBundleKeys(t, other) + `}`, "2 secrets bundles that differ"},
 		{"encrypted", strings.ReplaceAll(string(bundle), "token: ", "token: ENC[AES256_GCM,data:"), "encrypted with SOPS"},
 		{"a config as it is shown", strings.ReplaceAll(planes, "key: ", "key: W3NlY3JldF0= # "), "the secrets were taken out of it"},
 		{"a talosconfig", string(made.Talosconfig), "it is a talosconfig"},
 		{"broken", "cluster:\n\tid: x\n certs: {}\n", "line 2, column 1: no YAML"},
 		{"something else", "a: b\n", "secrets bundle: it lacks certificates"},
 	} {
-		_, err := SecretsOf([]byte(tc.text), now)
+		_, err := ExtractSecrets([]byte(tc.text), now)
 		if err == nil || fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), tc.what) {
 			t.Errorf("%s: %v, want %s", tc.why, err, tc.what)
 		}

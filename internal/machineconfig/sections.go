@@ -10,31 +10,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Since Talos 1.14 each component of Kubernetes has a document, but what only the older section knows, as extra mounts of the
-// kubelet, still works when a patch deletes the document and writes the section. Then the settings of all other patches
-// belong there too: beside the deleted document they would be lost, or make half of a new one.
+// Since Talos 1.14 each Kubernetes component has its own document. Settings that exist only in the v1alpha1 section, such as the
+// kubelet's extra mounts, still work if a patch deletes the document and writes the section. The settings of all other patches
+// must then move to the section too. Otherwise they would be lost, or would create an incomplete new document.
 
-// section is a document and the part of machine: or cluster: that it took over.
-type section struct {
-	kind, in, name string
-	older          map[string]string // fields that had another name
+// legacySection pairs a document kind with the section of machine: or cluster: that it replaced.
+type legacySection struct {
+	kind, parent, name string
+	renamedFields      map[string]string // document field to section field
 }
 
-var sections = []section{
+var legacySections = []legacySection{
 	{"KubeletConfig", "machine", "kubelet", map[string]string{"config": "extraConfig"}},
 	{"KubeAPIServerConfig", "cluster", "apiServer", map[string]string{"certExtraSANs": "certSANs"}},
 	{"KubeControllerManagerConfig", "cluster", "controllerManager", nil},
 	{"KubeSchedulerConfig", "cluster", "scheduler", nil},
 }
 
-// keepers finds the patches that keep an older section in place of its document.
-func keepers(steps []step) map[string]string {
+// findLegacyOverrides maps each document kind that a patch replaces with its v1alpha1 section to the name of that patch.
+func findLegacyOverrides(steps []step) map[string]string {
 	var out map[string]string
 	for _, s := range steps {
-		if s.user == nil || s.user.read.prepared == nil {
+		if s.user == nil || s.user.parsed.parsedPatch == nil {
 			continue
 		}
-		for _, kind := range s.user.read.keeps {
+		for _, kind := range s.user.parsed.replacedKinds {
 			if out == nil {
 				out = map[string]string{}
 			}
@@ -44,14 +44,14 @@ func keepers(steps []step) map[string]string {
 	return out
 }
 
-// keeps lists the documents that a patch replaces by their older sections.
-func keeps(docs []*yaml.Node) (kinds []string) {
-	for _, s := range sections {
+// kindsReplacedBySections returns the kinds of the documents that a patch deletes while writing their v1alpha1 sections.
+func kindsReplacedBySections(docs []*yaml.Node) (kinds []string) {
+	for _, s := range legacySections {
 		deletes := slices.ContainsFunc(docs, func(d *yaml.Node) bool {
 			return scalarAt(d, "kind") == s.kind && scalarAt(d, "$patch") == "delete"
 		})
 		writes := slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-			in := valueAt(d, s.in)
+			in := valueAt(d, s.parent)
 			return in != nil && valueAt(in, s.name) != nil
 		})
 		if deletes && writes {
@@ -61,19 +61,19 @@ func keeps(docs []*yaml.Node) (kinds []string) {
 	return kinds
 }
 
-// apply applies a patch; documents whose older sections are kept by a patch go there.
-func (k *making) apply(f *filled, d *documents) error {
-	if len(k.kept) == 0 || f.ops != nil {
+// applyPatch applies f. It first converts documents to v1alpha1 sections where some patch has switched to the section.
+func (r *rendering) applyPatch(f *expandedPatch, d *documents) error {
+	if len(r.legacyOverrides) == 0 || f.ops != nil {
 		return f.apply(d)
 	}
-	moved := &filled{nodes: f.nodes}
+	moved := &expandedPatch{nodes: f.nodes}
 	for _, doc := range f.merge {
-		i := slices.IndexFunc(sections, func(s section) bool { return s.kind == doc.Kind() && k.kept[s.kind] != "" })
+		i := slices.IndexFunc(legacySections, func(s legacySection) bool { return s.kind == doc.Kind() && r.legacyOverrides[s.kind] != "" })
 		if _, deletes := doc.(configloader.Selector); i >= 0 && !deletes {
-			old, err := sections[i].of(doc)
+			old, err := legacySections[i].fromDocument(doc)
 			if err != nil {
-				return fleet.Errorf(fleet.Invalid, "%s: %s keeps %s.%s instead of this document: %w", doc.Kind(), k.kept[doc.Kind()], sections[i].in, sections[i].name, err).
-					WithHint("write this in %s.%s, too, or take what that patch says out of it", sections[i].in, sections[i].name)
+				return fleet.Errorf(fleet.Invalid, "%s: %s keeps %s.%s instead of this document: %w", doc.Kind(), r.legacyOverrides[doc.Kind()], legacySections[i].parent, legacySections[i].name, err).
+					WithHint("write this in %s.%s, too, or take what that patch says out of it", legacySections[i].parent, legacySections[i].name)
 			}
 			doc = old
 		}
@@ -82,8 +82,8 @@ func (k *making) apply(f *filled, d *documents) error {
 	return moved.apply(d)
 }
 
-// of writes a document as the older section.
-func (s section) of(doc config.Document) (config.Document, error) {
+// fromDocument converts doc to a v1alpha1 document that contains only the section.
+func (s legacySection) fromDocument(doc config.Document) (config.Document, error) {
 	text, err := encodeDocument(doc)
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func (s section) of(doc config.Document) (config.Document, error) {
 		if key.Value == "apiVersion" || key.Value == "kind" || value.Value == "" && len(value.Content) == 0 {
 			continue
 		}
-		if name := s.older[key.Value]; name != "" {
+		if name := s.renamedFields[key.Value]; name != "" {
 			key.Value = name
 		}
 		fields.Content = append(fields.Content, key, value)
@@ -107,14 +107,14 @@ func (s section) of(doc config.Document) (config.Document, error) {
 
 	word := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text} }
 	section := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{word(s.name), fields}}
-	old, err := encodeNodes([]*yaml.Node{{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{word(s.in), section}}})
+	old, err := encodeNodes([]*yaml.Node{{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{word(s.parent), section}}})
 	if err != nil {
 		return nil, err
 	}
 
 	p, err := configloader.NewFromBytes([]byte(old), configloader.WithNoValidation())
 	if err != nil {
-		if unknown := unknownKeys(err); len(unknown) > 0 {
+		if unknown := parseUnknownKeys(err); len(unknown) > 0 {
 			return nil, fleet.Errorf(fleet.Invalid, "there is no %s", unknown[0])
 		}
 		return nil, err

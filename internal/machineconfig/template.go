@@ -14,32 +14,33 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// A template is a patch as YAML nodes, in which every ${name} is found but not filled in. Substitution works on the
-// values of scalars, so that nothing a variable holds can change the structure of a document: before the text is
-// parsed, each ${name} is replaced, letter for letter, by private characters, which YAML takes as part of a plain,
-// quoted or block scalar, wherever it stands, and which leave lines and columns alone.
+// A template is a parsed patch whose ${name} references are located but not yet substituted. Substitution changes only scalar
+// values, so a variable cannot alter the structure of a document.
+//
+// Before parsing, each reference is replaced with the same number of private-use characters. YAML accepts them in plain, quoted
+// and block scalars, and lines and columns stay the same.
 type template struct {
-	text   string
-	places []place      // every ${, in the order of the text
-	docs   []*yaml.Node // what is in its documents; empty ones are left out
+	text string
+	refs []varRef     // every ${, in text order
+	docs []*yaml.Node // root of each non-empty document
 }
 
-// place is where a ${ stands.
-type place struct {
-	offset  int // of the first $
-	runes   int // the private characters that stand for it
-	name    string
-	escaped bool // $${: it stands for a plain ${
-	open    bool // the } is missing
+// varRef is one occurrence of ${ in a patch.
+type varRef struct {
+	offset   int // byte offset of the first $
+	runes    int // number of private-use characters that replace it
+	name     string
+	escaped  bool // written as $${, a literal ${
+	unclosed bool // the } is missing
 }
 
 const (
-	firstMark = '\U000F0000' // the first character of a place says which it is
+	firstMark = '\U000F0000' // a masked reference starts with firstMark plus its index
 	lastMark  = '\U000FFFEF'
-	filler    = '\U00100000' // the others
+	filler    = '\U00100000' // pads the rest of a masked reference
 )
 
-// parseTemplate finds the variables of a patch and parses it. JSON is YAML, too.
+// parseTemplate locates the variables in a patch and parses it as YAML, which includes JSON.
 func parseTemplate(text string) (*template, error) {
 	t := &template{text: text}
 	masked, err := t.mask()
@@ -50,13 +51,13 @@ func parseTemplate(text string) (*template, error) {
 	return t, err
 }
 
-// mask notes the places and gives the text with private characters instead of them.
+// mask records the references in t.refs and returns the text with private-use characters in their place.
 func (t *template) mask() (string, error) {
 	if !strings.Contains(t.text, "${") {
 		return t.text, nil
 	}
 	if i := strings.IndexFunc(t.text, func(r rune) bool { return r >= firstMark }); i >= 0 {
-		return "", wrongAt(t.text, i, "a character for private use, which cannot stand beside variables")
+		return "", errorAtOffset(t.text, i, "a character for private use, which cannot stand beside variables")
 	}
 
 	var out strings.Builder
@@ -66,54 +67,54 @@ func (t *template) mask() (string, error) {
 			out.WriteString(t.text[at:])
 			return out.String(), nil
 		}
-		p, end := placeAt(t.text, at, at+i)
-		if firstMark+rune(len(t.places)) > lastMark {
-			return "", wrongAt(t.text, p.offset, "too many variables in one patch")
+		p, end := parseVarRef(t.text, at, at+i)
+		if firstMark+rune(len(t.refs)) > lastMark {
+			return "", errorAtOffset(t.text, p.offset, "too many variables in one patch")
 		}
 		out.WriteString(t.text[at:p.offset])
-		out.WriteRune(firstMark + rune(len(t.places)))
+		out.WriteRune(firstMark + rune(len(t.refs)))
 		out.WriteString(strings.Repeat(string(filler), p.runes-1))
-		t.places = append(t.places, p)
+		t.refs = append(t.refs, p)
 		at = end
 	}
 }
 
-// placeAt reads the place whose ${ is at i, and where it ends. Text before from belongs to another one.
-func placeAt(text string, from, i int) (p place, end int) {
+// parseVarRef parses the reference whose ${ is at offset i and returns its end. The text before from belongs to the previous reference.
+func parseVarRef(text string, from, i int) (p varRef, end int) {
 	inside := text[i+2:]
 	if n := strings.IndexAny(inside, "}\n"); n >= 0 && inside[n] == '}' {
 		p.name, end = inside[:n], i+2+n+1
 	} else {
-		p.open, end = true, i+2
+		p.unclosed, end = true, i+2
 	}
 	p.offset = i
 	if i > from && text[i-1] == '$' {
 		p.offset, p.escaped = i-1, true
-		if p.open || !simple(p.name) {
-			end = i + 2 // only $${ itself: what follows may be any text
-			p.name, p.open = "", true
+		if p.unclosed || !isPlainName(p.name) {
+			end = i + 2 // mask only the $${; any text may follow
+			p.name, p.unclosed = "", true
 		}
 	}
 	p.runes = utf8.RuneCountInString(text[p.offset:end])
 	return p, end
 }
 
-// simple says whether an escaped name is one that YAML takes as it is.
-func simple(name string) bool {
+// isPlainName reports whether an escaped name is free of characters that YAML treats specially.
+func isPlainName(name string) bool {
 	return strings.Trim(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-") == ""
 }
 
-// plain is what an escaped place stands for.
-func (p place) plain() string {
-	if p.open {
+// literal returns the text that an escaped reference stands for.
+func (r varRef) literal() string {
+	if r.unclosed {
 		return "${"
 	}
-	return "${" + p.name + "}"
+	return "${" + r.name + "}"
 }
 
-// parseDocuments parses YAML and gives what is in each document, without comments.
+// parseDocuments parses YAML and returns the root node of each non-empty document.
 func parseDocuments(text string) (docs []*yaml.Node, err error) {
-	defer func() { // the library does the same: a parser that panics must not take the program with it
+	defer func() { // like the library, do not let a parser panic crash the program
 		if r := recover(); r != nil {
 			docs, err = nil, fleet.Errorf(fleet.Invalid, "no YAML: %v", r)
 		}
@@ -139,76 +140,75 @@ func parseDocuments(text string) (docs []*yaml.Node, err error) {
 	}
 }
 
-// syntaxError says where YAML is broken.
+// syntaxError converts a YAML parser error to an error with a position and a hint.
 func syntaxError(text string, err error) error {
 	e, ok := errors.AsType[*yaml.LoadError](err)
 	if !ok || e.Mark.Line == 0 {
-		_, why, found := strings.Cut(err.Error(), "<unknown position>: ")
+		_, reason, found := strings.Cut(err.Error(), "<unknown position>: ")
 		if !found {
-			why = err.Error()
+			reason = err.Error()
 		}
-		return fleet.Errorf(fleet.Invalid, "no YAML: %s", why).WithHint("it must be plain text in UTF-8")
+		return fleet.Errorf(fleet.Invalid, "no YAML: %s", reason).WithHint("it must be plain text in UTF-8")
 	}
 	where := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "no YAML: " + e.Message}
-	if message, instead := schema.Template(text, e.Mark.Line); message != "" {
+	if message, hint := schema.Template(text, e.Mark.Line); message != "" {
 		where.Reason = "no YAML: " + message
-		return fleet.ErrorAt(where).WithHint("%s", instead)
+		return fleet.ErrorAt(where).WithHint("%s", hint)
 	}
 	return fleet.ErrorAt(where).
 		WithHint("look at the indentation and the quotes there and on the line before; YAML wants spaces, no tabs")
 }
 
-// fill gives a copy of the documents in which every variable has its value. Nodes keep the positions of the text as
-// it was written.
-func (t *template) fill(v Variables) ([]*yaml.Node, error) {
-	f := filling{template: t, variables: v, copies: map[*yaml.Node]*yaml.Node{}}
+// substitute returns a copy of the documents with all variables replaced. Nodes keep their positions in the original text.
+func (t *template) substitute(v Variables) ([]*yaml.Node, error) {
+	f := substitution{template: t, variables: v, copies: map[*yaml.Node]*yaml.Node{}}
 	out := make([]*yaml.Node, len(t.docs))
 	for i, doc := range t.docs {
-		out[i] = f.copy(doc, false)
+		out[i] = f.copyNode(doc, false)
 	}
-	return out, f.all()
+	return out, f.combinedError()
 }
 
-type filling struct {
+type substitution struct {
 	*template
-	variables Variables
-	copies    map[*yaml.Node]*yaml.Node // of anchors
-	err       error                     // the first one
-	named     string                    // the variable that it is about
-	unknown   []string                  // names that are no variables
+	variables   Variables
+	copies      map[*yaml.Node]*yaml.Node // copies of anchored nodes
+	err         error                     // the first error
+	errVariable string                    // the variable that caused err
+	unknown     []string                  // names of undefined variables
 }
 
-// copy copies a node in the plainest style that says the same.
-func (f *filling) copy(n *yaml.Node, key bool) *yaml.Node {
+// copyNode copies a node in the plainest style that preserves its meaning.
+func (s *substitution) copyNode(n *yaml.Node, isKey bool) *yaml.Node {
 	c := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Anchor: n.Anchor, Line: n.Line, Column: n.Column, Style: n.Style & yaml.TaggedStyle}
 	switch n.Kind {
 	case yaml.AliasNode:
-		c.Alias = f.copies[n.Alias]
+		c.Alias = s.copies[n.Alias]
 	case yaml.ScalarNode:
-		f.scalar(c, n, key)
+		s.expandScalar(c, n, isKey)
 	default:
 		c.Content = make([]*yaml.Node, len(n.Content))
 	}
 	if n.Anchor != "" {
-		f.copies[n] = c
+		s.copies[n] = c
 	}
 	for i, child := range n.Content {
-		c.Content[i] = f.copy(child, n.Kind == yaml.MappingNode && i%2 == 0)
+		c.Content[i] = s.copyNode(child, n.Kind == yaml.MappingNode && i%2 == 0)
 	}
 	return c
 }
 
 const quotedStyles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
 
-// scalar fills in the variables of a scalar. A plain one that is a number or a truth value afterwards is one; all
-// else that contains a variable is text.
-func (f *filling) scalar(c, n *yaml.Node, key bool) {
-	value, filled := f.expand(n.Value)
+// expandScalar substitutes the variables of scalar n into its copy c. An unquoted result that parses as a number or boolean gets
+// that type; any other scalar with a variable is a string.
+func (s *substitution) expandScalar(c, n *yaml.Node, isKey bool) {
+	value, filled := s.expandString(n.Value)
 	c.Value = value
 	if filled && n.Style&yaml.TaggedStyle == 0 {
 		c.Tag = "!!str"
-		if n.Style&quotedStyles == 0 && !key {
-			c.Tag = plainTag(value)
+		if n.Style&quotedStyles == 0 && !isKey {
+			c.Tag = resolvePlainTag(value)
 		}
 	}
 	if c.Tag == "!!str" || c.Tag == "" {
@@ -218,12 +218,12 @@ func (f *filling) scalar(c, n *yaml.Node, key bool) {
 	}
 }
 
-// plainTag is what YAML takes a plain scalar for: a number, a truth value, or else text. Nothing is null.
-func plainTag(value string) string {
+// resolvePlainTag returns the YAML tag of an unquoted scalar: a number, a boolean or a string, but never null.
+func resolvePlainTag(value string) string {
 	const digits = "0123456789"
 	switch {
 	case value == "" || len(value) > 64, !strings.ContainsRune(digits+"+-.tTfFyYnNoO", rune(value[0])),
-		strings.Count(value, ".") > 1, strings.ContainsAny(value, "/ "): // most of the variables there are
+		strings.Count(value, ".") > 1, strings.ContainsAny(value, "/ "): // fast path for most variables
 		return "!!str"
 	case value[0] != '0' && strings.Trim(value, digits) == "":
 		return "!!int"
@@ -239,9 +239,9 @@ func plainTag(value string) string {
 	return "!!str"
 }
 
-// expand fills in the places of one value.
-func (f *filling) expand(value string) (_ string, filled bool) {
-	if len(f.places) == 0 || !strings.ContainsFunc(value, func(r rune) bool { return r >= firstMark }) {
+// expandString replaces the masked references in one value.
+func (s *substitution) expandString(value string) (_ string, filled bool) {
+	if len(s.refs) == 0 || !strings.ContainsFunc(value, func(r rune) bool { return r >= firstMark }) {
 		return value, false
 	}
 	var out strings.Builder
@@ -250,10 +250,10 @@ func (f *filling) expand(value string) (_ string, filled bool) {
 		switch {
 		case skip > 0:
 			skip--
-		case r >= firstMark && int(r-firstMark) < len(f.places):
-			p := f.places[r-firstMark]
+		case r >= firstMark && int(r-firstMark) < len(s.refs):
+			p := s.refs[r-firstMark]
 			skip = p.runes - 1
-			out.WriteString(f.value(p))
+			out.WriteString(s.resolve(p))
 		default:
 			out.WriteRune(r)
 		}
@@ -261,30 +261,30 @@ func (f *filling) expand(value string) (_ string, filled bool) {
 	return out.String(), true
 }
 
-func (f *filling) value(p place) string {
+func (s *substitution) resolve(p varRef) string {
 	if p.escaped {
-		return p.plain()
+		return p.literal()
 	}
-	value, known := f.variables[p.name]
+	value, known := s.variables[p.name]
 	switch {
-	case p.open:
-		f.wrong(p, "${ without }")
+	case p.unclosed:
+		s.fail(p, "${ without }")
 	case !known:
-		if !slices.Contains(f.unknown, p.name) {
-			f.unknown = append(f.unknown, p.name)
+		if !slices.Contains(s.unknown, p.name) {
+			s.unknown = append(s.unknown, p.name)
 		}
-		f.wrong(p, fmt.Sprintf("unknown variable ${%s}", p.name))
+		s.fail(p, fmt.Sprintf("unknown variable ${%s}", p.name))
 	case value == "":
-		f.wrong(p, fmt.Sprintf("variable ${%s} has no value for this server", p.name))
+		s.fail(p, fmt.Sprintf("variable ${%s} has no value for this server", p.name))
 	case !utf8.ValidString(value):
-		f.wrong(p, fmt.Sprintf("variable ${%s} is no text", p.name))
+		s.fail(p, fmt.Sprintf("variable ${%s} is no text", p.name))
 	}
 	return value
 }
 
-// all is the first error, with the names of all that are unknown.
-func (f *filling) all() error {
-	first, more := f.err, slices.DeleteFunc(f.unknown, func(name string) bool { return name == f.named })
+// combinedError returns the first error, extended with the names of the other unknown variables.
+func (s *substitution) combinedError() error {
+	first, more := s.err, slices.DeleteFunc(s.unknown, func(name string) bool { return name == s.errVariable })
 	if len(more) == 0 {
 		return first
 	}
@@ -296,9 +296,9 @@ func (f *filling) all() error {
 	return fleet.Errorf(fleet.Invalid, "%w%s", first, further).WithHint("%s", fleet.AdviceOf(first)).WithLocations(places...)
 }
 
-func (f *filling) wrong(p place, why string) {
-	if f.err != nil {
+func (s *substitution) fail(p varRef, reason string) {
+	if s.err != nil {
 		return
 	}
-	f.named, f.err = p.name, wrongAt(f.text, p.offset, why).WithHint("%s", f.variables.hint(p.name))
+	s.errVariable, s.err = p.name, errorAtOffset(s.text, p.offset, reason).WithHint("%s", s.variables.missingVariableHint(p.name))
 }

@@ -68,14 +68,13 @@ func TestVariablesFillInValuesNeverStructure(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(tc.want), &want); err != nil {
 			t.Fatal(err)
 		}
-		if !equal(resolved(got.Content[0]), want.Content[0]) {
+		if !equalNodes(resolveAliases(got.Content[0]), want.Content[0]) {
 			t.Errorf("%s: got %s want %s", tc.why, out, tc.want)
 		}
 	}
 }
 
-// resolved puts what aliases stand for in their place.
-func resolved(n *yaml.Node) *yaml.Node {
+func resolveAliases(n *yaml.Node) *yaml.Node {
 	for i, child := range n.Content {
 		if child.Kind == yaml.AliasNode {
 			n.Content[i] = child.Alias
@@ -104,12 +103,12 @@ func TestVariablesThatAreWrongAreErrorsWithTheirPlace(t *testing.T) {
 	}
 }
 
-// The same patch for every server: what is a number for Talos becomes one, what is text stays text.
+// With the same patch on every server, a value becomes a number if the field is numeric, and stays a string otherwise.
 func TestVariablesHaveTheTypeOfTheirField(t *testing.T) {
 	for _, tc := range []struct{ hostname, want string }{
 		{"007", `hostname: "007"`}, {"true", `hostname: "true"`}, {"1e3", `hostname: "1e3"`}, {"null", `hostname: "null"`}, {"db-1", "hostname: db-1"},
 	} {
-		in := input(t, "v1.11.6", "v1.34.1", fleet.Worker, Patch{"p", `machine:
+		in := newInput(t, "v1.11.6", "v1.34.1", fleet.Worker, Patch{"p", `machine:
   network:
     hostname: ${hostname}
     interfaces:
@@ -119,7 +118,7 @@ func TestVariablesHaveTheTypeOfTheirField(t *testing.T) {
     kernel.hostname: ${hostname}
 `})
 		in.Variables["hostname"], in.Variables["private_mtu"], in.Variables["private_prefix"] = tc.hostname, "1400", "21"
-		for range 2 { // the second time without the library's reader
+		for range 2 { // the second pass bypasses the library's loader
 			out, err := Render(in)
 			if err != nil {
 				t.Errorf("%s: %v", tc.hostname, err)
@@ -141,7 +140,7 @@ func TestVariablesOfAServer(t *testing.T) {
 		Assignment: fleet.Assignment{Hostname: "database-1", PrivateIP: "10.0.2.1", InstallDisk: "eui.0025", Role: fleet.Worker},
 	}
 	c := &fleet.Cluster{Name: "prod", Endpoint: "https://203.0.113.10:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.36.3"}
-	v, err := VariablesFor(About{Server: s, Cluster: c, VLAN: 4000, PrivatePrefix: 21, Own: []map[string]string{{"zone": "a", "ntp": "b"}, {"zone": "c"}}})
+	v, err := VariablesFor(VariableSource{Server: s, Cluster: c, VLAN: 4000, PrivatePrefix: 21, Custom: []map[string]string{{"zone": "a", "ntp": "b"}, {"zone": "c"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,24 +158,24 @@ func TestVariablesOfAServer(t *testing.T) {
 	}
 
 	for _, b := range BuiltInVariables() {
-		if _, ok := v[b.Name]; !ok || b.Means == "" {
+		if _, ok := v[b.Name]; !ok || b.Description == "" {
 			t.Errorf("%s: no value, or not explained", b.Name)
 		}
 	}
 
-	cloud, _ := VariablesFor(About{Server: &fleet.Server{Provider: fleet.HetznerCloud, IPv4: "203.0.113.12"}})
+	cloud, _ := VariablesFor(VariableSource{Server: &fleet.Server{Provider: fleet.HetznerCloud, IPv4: "203.0.113.12"}})
 	if cloud["gateway"] != "172.31.1.1" || cloud["private_mtu"] != "1450" || cloud["mac"] != "" || cloud["vlan"] != "" {
 		t.Errorf("Cloud: %v", cloud)
 	}
 	for _, own := range []string{"hostname", "Zone", "1a", "", "a b", "a}"} {
-		if _, err := VariablesFor(About{Server: s, Own: []map[string]string{{own: "x"}}}); fleet.KindOf(err) != fleet.Invalid {
+		if _, err := VariablesFor(VariableSource{Server: s, Custom: []map[string]string{{own: "x"}}}); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("own variable %q: %v", own, err)
 		}
 	}
 }
 
 func TestTheVersionsOfARenderingWinOverThoseOfTheRecords(t *testing.T) {
-	in := input(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine: {sysctls: {a: '${talos_version} ${kubernetes_version} ${cluster_name} ${role}'}}"})
+	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine: {sysctls: {a: '${talos_version} ${kubernetes_version} ${cluster_name} ${role}'}}"})
 	in.Variables["talos_version"], in.Variables["cluster_name"] = "v1.6.0", "old"
 	out, err := Render(in)
 	if err != nil || !strings.Contains(string(out), "a: v1.13.9 v1.36.3 prod worker") {

@@ -13,20 +13,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// trust is who signs the certificates of a cluster, and whom its nodes believe besides.
-type trust struct {
-	talos, kubernetes       *x509.PEMEncodedCertificateAndKey
-	talosToo, kubernetesToo []byte   // accepted as well while authorities are exchanged; nil: nobody
-	former                  [][]byte // that the cluster had earlier
+// trustedCAs holds the CAs that issue a cluster's certificates, and the other CAs that its nodes trust.
+type trustedCAs struct {
+	talos, kubernetes           *x509.PEMEncodedCertificateAndKey
+	talosExtra, kubernetesExtra []byte   // also trusted during a CA rotation; otherwise nil
+	former                      [][]byte // the cluster's previous CAs
 }
 
-func trustOf(cluster *fleet.Cluster) (t trust, err error) {
+func loadTrustedCAs(cluster *fleet.Cluster) (t trustedCAs, err error) {
 	bundle, err := loadBundle(cluster.Secrets)
 	if err != nil {
 		return t, err
 	}
 	t.talos, t.kubernetes = bundle.Certs.OS, bundle.Certs.K8s
-	t.former = certificates([]byte(cluster.FormerCAs))
+	t.former = splitPEM([]byte(cluster.FormerCAs))
 	if len(cluster.AcceptedSecrets) == 0 {
 		return t, nil
 	}
@@ -35,21 +35,20 @@ func trustOf(cluster *fleet.Cluster) (t trust, err error) {
 		return t, err
 	}
 	if crt := other.Certs.OS.Crt; !bytes.Equal(crt, t.talos.Crt) {
-		t.talosToo = crt
+		t.talosExtra = crt
 	}
 	if crt := other.Certs.K8s.Crt; !bytes.Equal(crt, t.kubernetes.Crt) {
-		t.kubernetesToo = crt
+		t.kubernetesExtra = crt
 	}
 	return t, nil
 }
 
-// had says whether an authority is one of an earlier time.
-func (t trust) had(crt []byte) bool {
-	return slices.ContainsFunc(t.former, func(f []byte) bool { return bytes.Equal(pemOf(f), pemOf(crt)) })
+func (t trustedCAs) isFormerCA(crt []byte) bool {
+	return slices.ContainsFunc(t.former, func(f []byte) bool { return bytes.Equal(normalizePEM(f), normalizePEM(crt)) })
 }
 
-// certificates are the texts in a PEM file, one by one.
-func certificates(text []byte) (all [][]byte) {
+// splitPEM returns each block of a PEM file, PEM-encoded.
+func splitPEM(text []byte) (all [][]byte) {
 	for {
 		block, rest := pem.Decode(text)
 		if block == nil {
@@ -59,20 +58,21 @@ func certificates(text []byte) (all [][]byte) {
 	}
 }
 
-// believed are the authorities in PEM that a client of a cluster believes: there are two while they are exchanged.
-func believed(issues *x509.PEMEncodedCertificateAndKey, too []byte) []byte {
-	if too == nil {
-		return issues.Crt
+// caBundle returns the PEM certificates that a client must trust. There are two during a CA rotation.
+func caBundle(issuer *x509.PEMEncodedCertificateAndKey, extra []byte) []byte {
+	if extra == nil {
+		return issuer.Crt
 	}
-	return slices.Concat(pemOf(issues.Crt), pemOf(too))
+	return slices.Concat(normalizePEM(issuer.Crt), normalizePEM(extra))
 }
 
-// pemOf is a certificate as a file of several has it. It is a copy: what is parsed is shared.
-func pemOf(crt []byte) []byte { return slices.Concat(bytes.TrimSpace(crt), []byte("\n")) }
+// normalizePEM returns crt with exactly one trailing newline. It copies, because parsed bundles are shared.
+func normalizePEM(crt []byte) []byte { return slices.Concat(bytes.TrimSpace(crt), []byte("\n")) }
 
-// Unrenewed says what is not as the record of a cluster has its authorities in a kubeconfig that a control plane has made for itself; "" if all is.
-func Unrenewed(kubeconfig []byte, cluster *fleet.Cluster) (string, error) {
-	t, err := trustOf(cluster)
+// KubeconfigStaleReason compares a kubeconfig that a control plane generated for itself with the CAs in the cluster record. It
+// describes the first mismatch, or returns "" if there is none.
+func KubeconfigStaleReason(kubeconfig []byte, cluster *fleet.Cluster) (string, error) {
+	t, err := loadTrustedCAs(cluster)
 	if err != nil {
 		return "", err
 	}
@@ -81,28 +81,28 @@ func Unrenewed(kubeconfig []byte, cluster *fleet.Cluster) (string, error) {
 		return "", fmt.Errorf("kubeconfig of a control plane: %w", err)
 	}
 	for _, user := range c.AuthInfos {
-		if !signedBy(user.ClientCertificateData, t.kubernetes.Crt) {
+		if !isSignedBy(user.ClientCertificateData, t.kubernetes.Crt) {
 			return "it has no certificates of the new authority yet", nil
 		}
 	}
 	for _, of := range c.Clusters {
-		believes := certificates(of.CertificateAuthorityData)
-		if t.kubernetesToo != nil && !slices.ContainsFunc(believes, func(crt []byte) bool { return bytes.Equal(crt, pemOf(t.kubernetesToo)) }) {
+		trusted := splitPEM(of.CertificateAuthorityData)
+		if t.kubernetesExtra != nil && !slices.ContainsFunc(trusted, func(crt []byte) bool { return bytes.Equal(crt, normalizePEM(t.kubernetesExtra)) }) {
 			return "it does not believe both authorities yet", nil
 		}
-		if t.kubernetesToo == nil && slices.ContainsFunc(believes, t.had) {
+		if t.kubernetesExtra == nil && slices.ContainsFunc(trusted, t.isFormerCA) {
 			return "it still believes the old authority", nil
 		}
 	}
 	return "", nil
 }
 
-func signedBy(crt, authority []byte) bool {
-	child, parent := certificateIn(crt), certificateIn(authority)
+func isSignedBy(crt, ca []byte) bool {
+	child, parent := parseCertificate(crt), parseCertificate(ca)
 	return child != nil && parent != nil && child.CheckSignatureFrom(parent) == nil
 }
 
-func certificateIn(text []byte) *stdx509.Certificate {
+func parseCertificate(text []byte) *stdx509.Certificate {
 	block, _ := pem.Decode(text)
 	if block == nil {
 		return nil
@@ -114,8 +114,8 @@ func certificateIn(text []byte) *stdx509.Certificate {
 	return crt
 }
 
-// Names says whether the authority that issues the certificates of Kubernetes is in a text in PEM.
-func Names(text []byte, cluster *fleet.Cluster) (bool, error) {
-	t, err := trustOf(cluster)
-	return err == nil && slices.ContainsFunc(certificates(text), func(crt []byte) bool { return bytes.Equal(crt, pemOf(t.kubernetes.Crt)) }), err
+// ContainsKubernetesCA reports whether pemText contains the CA that issues the cluster's Kubernetes certificates.
+func ContainsKubernetesCA(pemText []byte, cluster *fleet.Cluster) (bool, error) {
+	t, err := loadTrustedCAs(cluster)
+	return err == nil && slices.ContainsFunc(splitPEM(pemText), func(crt []byte) bool { return bytes.Equal(crt, normalizePEM(t.kubernetes.Crt)) }), err
 }

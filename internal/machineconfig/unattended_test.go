@@ -9,14 +9,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A Talos that was started in memory installs itself on the disk that its config names, in the form of its version.
+// A Talos that booted in memory installs itself to the disk in its config, in the form for its version.
 func TestATalosThatInstallsItselfIsToldWhere(t *testing.T) {
 	for _, try := range []struct{ version, disk, field, value string }{
 		{"v1.14.1", "eui.002538b321c5527c", "disk.wwid", "eui.002538b321c5527c"},
 		{"v1.14.1", `serial:A"B\`, "disk.serial", `A\"B\\`},
 	} {
-		in := input(t, "v1.14.1", "v1.36.3", fleet.Worker)
-		in.TalosVersion, in.InstallDisk, in.InstallImage, in.InstallsItself = try.version, try.disk, "factory.talos.dev/metal-installer/x:v1.14.1", true
+		in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker)
+		in.TalosVersion, in.InstallDisk, in.InstallImage, in.SelfInstall = try.version, try.disk, "factory.talos.dev/metal-installer/x:v1.14.1", true
 		text, err := Render(in)
 		if err != nil {
 			t.Fatal(err)
@@ -36,7 +36,7 @@ func TestATalosThatInstallsItselfIsToldWhere(t *testing.T) {
 		}
 	}
 
-	in := input(t, "v1.14.1", "v1.36.3", fleet.Worker)
+	in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker)
 	in.TalosVersion, in.InstallDisk = "v1.14.1", "eui.002538b321c5527c"
 	text, err := Render(in)
 	if err != nil || strings.Contains(string(text), "UnattendedInstall") {
@@ -44,15 +44,15 @@ func TestATalosThatInstallsItselfIsToldWhere(t *testing.T) {
 	}
 
 	key := in.Key()
-	if in.InstallsItself = true; in.Key() == key {
+	if in.SelfInstall = true; in.Key() == key {
 		t.Error("both configs have one key")
 	}
 }
 
-// Before 1.14 the section machine.install says it, for every node.
+// Before 1.14, machine.install names the disk on every node.
 func TestOlderVersionsSayItInTheirInstallSection(t *testing.T) {
-	in := input(t, "v1.14.1", "v1.36.3", fleet.Worker)
-	in.TalosVersion, in.KubernetesVersion, in.InstallDisk, in.InstallsItself = "v1.12.3", "v1.34.1", "eui.002538b321c5527c", true
+	in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker)
+	in.TalosVersion, in.KubernetesVersion, in.InstallDisk, in.SelfInstall = "v1.12.3", "v1.34.1", "eui.002538b321c5527c", true
 	text, err := Render(in)
 	if err != nil {
 		t.Fatal(err)

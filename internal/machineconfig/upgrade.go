@@ -12,40 +12,40 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// NextUpgrade chooses the release that a node which runs one Talos is upgraded to next, on its way to another; to "" is to the newest. Siderolabs
-// test upgrades between minors that follow each other, and advise to take the last release of each. releases are those that there are.
-func NextUpgrade(runs, to string, releases []string) (string, error) {
-	from, err := semver.ParseTolerant(runs)
+// NextUpgrade picks from releases the next Talos version on the way from current to target; an empty target means the newest.
+// Siderolabs test upgrades only between consecutive minor versions, and recommend the last release of each.
+func NextUpgrade(current, target string, releases []string) (string, error) {
+	from, err := semver.ParseTolerant(current)
 	if err != nil {
-		return "", readVersions(runs, DefaultKubernetes())
+		return "", checkVersionFormats(current, DefaultKubernetes())
 	}
-	if to != "" {
-		if err := CheckTalos(to); err != nil {
+	if target != "" {
+		if err := CheckTalosVersion(target); err != nil {
 			return "", err
 		}
-		switch wanted, err := semver.ParseTolerant(to); {
+		switch wanted, err := semver.ParseTolerant(target); {
 		case err != nil:
 			return "", err
 		case wanted.Major == from.Major && wanted.Minor <= from.Minor+1:
-			return "v" + wanted.String(), nil // as nodes call it, however it was written
+			return "v" + wanted.String(), nil // the spelling that nodes report
 		}
 	}
 
 	var next semver.Version
 	for _, text := range releases {
 		v, err := semver.ParseTolerant(text)
-		if err == nil && len(v.Pre) == 0 && v.Major == from.Major && v.Minor <= from.Minor+1 && v.GTE(from) && v.GT(next) && !Later(text, NewestTalos()) {
+		if err == nil && len(v.Pre) == 0 && v.Major == from.Major && v.Minor <= from.Minor+1 && v.GTE(from) && v.GT(next) && !IsNewerMinor(text, NewestTalos()) {
 			next = v
 		}
 	}
 	if next.EQ(semver.Version{}) {
-		return "", fleet.Errorf(fleet.NotFound, "the image factory lists no release that Talos %s can be upgraded to", runs)
+		return "", fleet.Errorf(fleet.NotFound, "the image factory lists no release that Talos %s can be upgraded to", current)
 	}
 	return "v" + next.String(), nil
 }
 
-// Older says whether Talos version a is older than b, patch releases included; false where one is no version.
-func Older(a, b string) bool {
+// IsOlder reports whether version a is older than b, including the patch level. It returns false if either is invalid.
+func IsOlder(a, b string) bool {
 	x, err := semver.ParseTolerant(a)
 	if err != nil {
 		return false
@@ -54,8 +54,9 @@ func Older(a, b string) bool {
 	return err == nil && x.LT(y)
 }
 
-// Minors are those that an upgrade comes to, oldest first: "v1.13", "v1.14". Within one minor, it is that one.
-func Minors(from, to string) []string {
+// UpgradeMinors returns the minor versions that an upgrade reaches, oldest first, such as "v1.13", "v1.14". For an upgrade
+// within one minor version, it returns that version.
+func UpgradeMinors(from, to string) []string {
 	a, errA := semver.ParseTolerant(from)
 	b, errB := semver.ParseTolerant(to)
 	if errA != nil || errB != nil {
@@ -68,26 +69,27 @@ func Minors(from, to string) []string {
 	return all
 }
 
-// RefusedAfter says why another Talos, later or earlier, would refuse the machine config that a node runs with, or would not start all of it; "" if it
-// takes it. What was found is kept: the plan of a roll-out asks for each node, and so does each step of its upgrade.
-func RefusedAfter(config []byte, from, to string) string {
-	key := upgradeKey{sha256.Sum256(config), from, to}
-	if why, ok := refusedAfter.get(key); ok {
-		return why
+// IncompatibilityReason returns why toTalos, newer or older, would reject a node's running config or fail to start part of it.
+// It returns "" if the config is compatible. Results are cached, because a roll-out plan and each upgrade step check every node.
+func IncompatibilityReason(config []byte, fromTalos, toTalos string) string {
+	key := upgradeKey{sha256.Sum256(config), fromTalos, toTalos}
+	if reason, ok := incompatibilityCache.get(key); ok {
+		return reason
 	}
-	why := findRefusal(config, from, to)
-	refusedAfter.put(key, why, int64(len(why))+overhead)
-	return why
+	reason := findIncompatibility(config, fromTalos, toTalos)
+	incompatibilityCache.put(key, reason, int64(len(reason))+entryOverhead)
+	return reason
 }
 
-// RefusedByInstaller says why the installer of another Talos cannot read the machine config that a node runs; "" if it can. Talos hands the installer
-// that one, not the one on the disk (Upgrade in its lifecycle.go). What only stops the next boot is no reason here: see RefusedAfter.
-func RefusedByInstaller(running []byte, from, to string) string {
-	if slices.ContainsFunc(schema.Lint(running, from), refuses) { // it runs with that: our tables do not know this build
+// InstallerRejectionReason returns why the installer of toTalos cannot parse a node's running config, or "" if it can. Talos
+// passes the running config to the installer, not the config on disk (Upgrade in its lifecycle.go). For problems that only block
+// the next boot, see IncompatibilityReason.
+func InstallerRejectionReason(running []byte, fromTalos, toTalos string) string {
+	if slices.ContainsFunc(schema.Lint(running, fromTalos), isError) { // the node runs this config, so our tables do not cover its build
 		return ""
 	}
-	for _, f := range schema.Lint(running, to) {
-		if refuses(f) {
+	for _, f := range schema.Lint(running, toTalos) {
+		if isError(f) {
 			return f.Message
 		}
 	}
@@ -99,20 +101,20 @@ type upgradeKey struct {
 	from, to string
 }
 
-var refusedAfter = newLRU[upgradeKey, string](4 << 20)
+var incompatibilityCache = newLRU[upgradeKey, string](4 << 20)
 
-func findRefusal(config []byte, from, to string) string {
+func findIncompatibility(config []byte, from, to string) string {
 	for _, f := range LintUpgrade(config, from, to, "") {
-		if refuses(f) {
+		if isError(f) {
 			return f.Message
 		}
 	}
 	c, err := loadConfig(config)
 	if err != nil {
-		return "" // it runs with that
+		return "" // the node runs this config
 	}
-	before := stopping(c, from)
-	for _, p := range stopping(c, to) {
+	before := startupProblems(c, from)
+	for _, p := range startupProblems(c, to) {
 		if !slices.Contains(before, p) {
 			return p.text
 		}
@@ -120,8 +122,8 @@ func findRefusal(config []byte, from, to string) string {
 	return ""
 }
 
-// stopping are the settings for which a Talos takes a config, and then does not start what they are for.
-func stopping(c config.Provider, talos string) []problem {
+// startupProblems reports settings that a Talos version accepts, but that prevent a service from starting.
+func startupProblems(c config.Provider, talos string) []problem {
 	all := argumentProblems(c, talos)
 	if old := c.RawV1Alpha1(); old != nil && old.MachineConfig != nil {
 		//lint:ignore SA1019 older configs have no other
@@ -130,13 +132,13 @@ func stopping(c config.Provider, talos string) []problem {
 	return all
 }
 
-// EtcdOf is the minor of etcd that comes with a Talos version. An etcd does not read what a later minor has written. Source: DefaultEtcdVersion in
-// talos pkg/machinery/constants of each release.
-func EtcdOf(talos string) string {
+// EtcdMinorFor returns the etcd minor version, such as "3.6", that ships with a Talos version. etcd cannot read data written by
+// a later minor version. Source: DefaultEtcdVersion in pkg/machinery/constants of each Talos release.
+func EtcdMinorFor(talosVersion string) string {
 	switch {
-	case Later("v1.11.0", talos):
+	case IsNewerMinor("v1.11.0", talosVersion):
 		return "3.5"
-	case Later("v1.14.0", talos):
+	case IsNewerMinor("v1.14.0", talosVersion):
 		return "3.6"
 	}
 	return "3.7"

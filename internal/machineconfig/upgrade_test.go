@@ -26,10 +26,10 @@ func TestTalosIsUpgradedMinorByMinor(t *testing.T) {
 	if _, err := NextUpgrade("v1.13.9", "v1.99.0", releases); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("a Talos that nobody knows: %v", err)
 	}
-	if got := Minors("v1.12.4", "v1.14.1"); !slices.Equal(got, []string{"v1.13", "v1.14"}) {
+	if got := UpgradeMinors("v1.12.4", "v1.14.1"); !slices.Equal(got, []string{"v1.13", "v1.14"}) {
 		t.Errorf("minors on the way: %v", got)
 	}
-	if got := Minors("v1.14.0", "v1.14.1"); !slices.Equal(got, []string{"v1.14"}) {
+	if got := UpgradeMinors("v1.14.0", "v1.14.1"); !slices.Equal(got, []string{"v1.14"}) {
 		t.Errorf("minors of a patch release: %v", got)
 	}
 }
@@ -47,7 +47,7 @@ func TestAnotherTalosMayNotTakeTheConfigOfANode(t *testing.T) {
 			"v1.13.9", "v1.14.1", "20-customization.part",
 		},
 	} {
-		if got := RefusedAfter([]byte(c.config), c.from, c.to); !strings.Contains(got, c.says) || c.says == "" && got != "" {
+		if got := IncompatibilityReason([]byte(c.config), c.from, c.to); !strings.Contains(got, c.says) || c.says == "" && got != "" {
 			t.Errorf("%s: from %s to %s it says %q, not %q", c.why, c.from, c.to, got, c.says)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// notRemoved has the names that go-kubernetes v0.2.41 lists as removed in a minor whose sources still have them.
+// notRemoved lists names that go-kubernetes v0.2.41 reports as removed in a minor version whose sources still contain them.
 var notRemoved = map[int][]string{
 	26: {"master-service-namespace"},         // removed in 1.27
 	32: {"AllowServiceLBStatusOnNonLB"},      // locked in 1.32, removed in 1.35
@@ -27,15 +27,16 @@ var notRemoved = map[int][]string{
 	37: {"DeclarativeValidationTakeover"},    // locked in 1.37
 }
 
-// talosctl upgrade-k8s takes its lists from siderolabs/go-kubernetes. They are private, so the test hands it every name of every minor.
+// talosctl upgrade-k8s takes its lists from siderolabs/go-kubernetes. They are unexported, so the test passes it every name of
+// every minor version.
 func TestWhatTalosctlRefusesToUpgradeIsRefused(t *testing.T) {
 	refused := 0
-	for minor := 25; knownMinor(minor); minor++ {
+	for minor := 25; isKnownMinor(minor); minor++ {
 		removed := removedByTalosctl(t, minor)
 		var taken []string
 		check := func(items []upgrade.ComponentItem, args func(name string) map[string][]string) {
 			for _, item := range items {
-				p := kubeProgram{name: item.Component, minor: minor, extraArgs: args(item.Value)}
+				p := kubeComponent{name: item.Component, minor: minor, extraArgs: args(item.Value)}
 				if slices.ContainsFunc(p.problems(""), func(found problem) bool { return strings.Contains(found.text, "has removed it") }) {
 					refused++
 				} else {
@@ -57,7 +58,7 @@ func TestWhatTalosctlRefusesToUpgradeIsRefused(t *testing.T) {
 	}
 }
 
-// removedByTalosctl runs the checks for the upgrade to a minor on a control plane that has all flags, gates and plugins.
+// removedByTalosctl runs talosctl's upgrade checks for a minor version against a control plane that sets every flag, gate and plugin.
 func removedByTalosctl(t *testing.T, minor int) upgrade.ComponentRemovedItemsError {
 	t.Helper()
 	all := func(kind string) []string { return slices.Collect(maps.Keys(kubeNames()[kind])) }
@@ -99,7 +100,7 @@ func removedByTalosctl(t *testing.T, minor int) upgrade.ComponentRemovedItemsErr
 		t.Fatal(err)
 	}
 
-	// It does not look at the kubelet's gates, which are those of the scheduler.
+	// talosctl does not check the kubelet's gates, which are the same as the scheduler's.
 	for _, gate := range removed.FeatureGates {
 		if gate.Component == fleet.Scheduler {
 			removed.FeatureGates = append(removed.FeatureGates, upgrade.ComponentItem{Component: fleet.Kubelet, Value: gate.Value})

@@ -12,20 +12,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// metal is the validation mode of a machine with disks: neither a container nor without install.
-type metal struct{}
+// metalMode is the validation mode of a server with disks: it requires an install and is not a container.
+type metalMode struct{}
 
-func (metal) String() string        { return "metal" }
-func (metal) RequiresInstall() bool { return true }
-func (metal) InContainer() bool     { return false }
+func (metalMode) String() string        { return "metal" }
+func (metalMode) RequiresInstall() bool { return true }
+func (metalMode) InContainer() bool     { return false }
 
-// problem is what a node has against a config, and what to write instead where that is known.
-type problem struct{ text, instead string }
+// problem describes a fault in a config, with a suggested fix if one is known.
+type problem struct{ text, hint string }
 
-// problemsOf is what a node of a Talos version would refuse, or die of: strict validation for metal, and what the library
-// does not see. What is only deprecated is none: the library knows no version, and calls fields deprecated which older
-// nodes have no other for.
-func problemsOf(c config.Provider, talos string) []problem {
+// validationProblems returns the settings that a node would reject or fail with: the library's strict validation for metal, plus
+// checks that the library lacks. Deprecated fields are not problems. The library ignores the Talos version, and deprecates
+// fields that have no alternative on older nodes.
+func validationProblems(c config.Provider, talos string) []problem {
 	problems, _ := validate(c, talos)
 	return problems
 }
@@ -35,10 +35,10 @@ func validate(c config.Provider, talos string) (problems []problem, warnings []s
 	if !c.CompleteForBoot() {
 		return []problem{{text: "the config is incomplete: a patch deleted what a node needs to boot"}}, nil
 	}
-	// Local: the library would compare Kubernetes with the newest Talos, nodeProblems does it with the right one.
-	warnings, err := c.ValidateAsClient(metal{}, validation.WithStrict(), validation.WithLocal())
+	// WithLocal stops the library from checking Kubernetes against the newest Talos; runtimeProblems uses the right version.
+	warnings, err := c.ValidateAsClient(metalMode{}, validation.WithStrict(), validation.WithLocal())
 	if err != nil {
-		for _, p := range flatten(err, "") {
+		for _, p := range flattenErrors(err, "") {
 			text, warning := strings.CutPrefix(p, "warning: ")
 			found := problem{text: p}
 			switch {
@@ -49,11 +49,11 @@ func validate(c config.Provider, talos string) (problems []problem, warnings []s
 			}
 		}
 	}
-	return append(problems, nodeProblems(c, talos)...), warnings
+	return append(problems, runtimeProblems(c, talos)...), warnings
 }
 
-// flatten makes a list of the library's nested lists of errors.
-func flatten(err error, prefix string) []string {
+// flattenErrors returns the messages of the library's nested error lists.
+func flattenErrors(err error, prefix string) []string {
 	list, ok := err.(interface{ WrappedErrors() []error })
 	if !ok {
 		for inner := err; inner != nil; {
@@ -64,56 +64,58 @@ func flatten(err error, prefix string) []string {
 			inner = u.Unwrap()
 			if _, ok := inner.(interface{ WrappedErrors() []error }); ok {
 				before := strings.TrimPrefix(strings.TrimSuffix(err.Error(), inner.Error()), "v1alpha1.Config: ")
-				return flatten(inner, prefix+before)
+				return flattenErrors(inner, prefix+before)
 			}
 		}
-		return []string{prefix + strings.TrimPrefix(tidy(err.Error()), "v1alpha1.Config: ")}
+		return []string{prefix + strings.TrimPrefix(cleanMessage(err.Error()), "v1alpha1.Config: ")}
 	}
 	var out []string
 	for _, e := range list.WrappedErrors() {
-		out = append(out, flatten(e, prefix)...)
+		out = append(out, flattenErrors(e, prefix)...)
 	}
 	return out
 }
 
-// tidy makes one line of a message.
-func tidy(text string) string { return strings.Join(strings.Fields(withoutValues(text)), " ") }
+// cleanMessage joins a message into one line and strips quoted values.
+func cleanMessage(text string) string {
+	return strings.Join(strings.Fields(stripYAMLValues(text)), " ")
+}
 
-// undecodable are the problems for which a node cannot read a config at all.
-var undecodable = []schema.Problem{schema.UnknownKind, schema.UnknownField, schema.TooNew, schema.Gone, schema.WrongType, schema.WrongValue}
+// decodeProblems are the schema problems that prevent a node from parsing a config.
+var decodeProblems = []schema.Problem{schema.UnknownKind, schema.UnknownField, schema.TooNew, schema.Gone, schema.WrongType, schema.WrongValue}
 
-// refuse makes an error of the first finding that a node cannot read: the library takes every document, field and value of the newest Talos.
-// Where the library refused a patch, cause, a finding may know better why. It returns cause if there is no such finding.
-func refuse(found []schema.Finding, cause error) error {
+// firstFatalFinding returns the first finding that prevents a node from parsing the patch, as an error. The library misses
+// these, because it accepts everything that the newest Talos does. If cause, the library's error, is not nil, any error finding
+// qualifies, since it may be more precise. Without such a finding, the result is cause.
+func firstFatalFinding(found []schema.Finding, cause error) error {
 	for _, f := range found {
-		if f.Severity == schema.Error && (slices.Contains(undecodable, f.Problem) || cause != nil) {
-			return errorOf(f, cause)
+		if f.Severity == schema.Error && (slices.Contains(decodeProblems, f.Problem) || cause != nil) {
+			return findingToError(f, cause)
 		}
 	}
 	return cause
 }
 
-// errorOf is a finding as an error about its place.
-func errorOf(f schema.Finding, cause error) *fleet.Error {
+func findingToError(f schema.Finding, cause error) *fleet.Error {
 	path := f.Path
 	if f.Kind != "" && f.Kind != schema.V1Alpha1 {
 		path = strings.TrimSuffix(f.Kind+" "+f.Path, " ")
 	}
 	if strings.Contains(f.Message, path) {
-		path = "" // it is said already
+		path = "" // the message already has the path
 	}
-	return fleet.ErrorAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path, Reason: f.Message}).WithHint("%s", cmp.Or(f.Instead, fleet.HintOf(cause), insteadOf[f.Problem], noAdvice))
+	return fleet.ErrorAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path, Reason: f.Message}).WithHint("%s", cmp.Or(f.Instead, fleet.HintOf(cause), defaultHints[f.Problem], genericHint))
 }
 
-// insteadOf is for findings that do not know better.
-var insteadOf = map[schema.Problem]string{
+// defaultHints applies to findings without a hint of their own.
+var defaultHints = map[schema.Problem]string{
 	schema.Gone:         "leave it out for this version",
 	schema.DuplicateKey: "keep one of the two",
 }
 
-// lintAdvice is what the schema says to write instead of what is on a line of a patch.
-func (k *making) lintAdvice(text string, line int) string {
-	for _, f := range schema.Lint([]byte(text), k.in.TalosVersion) {
+// schemaHint returns the schema's suggested fix for a line of a patch, or "".
+func (r *rendering) schemaHint(text string, line int) string {
+	for _, f := range schema.Lint([]byte(text), r.in.TalosVersion) {
 		if f.Line == line && f.Instead != "" {
 			return f.Instead
 		}
@@ -121,45 +123,45 @@ func (k *making) lintAdvice(text string, line int) string {
 	return ""
 }
 
-// withoutSecrets takes every secret of the cluster out of an error: a patch may hold one where it does not belong.
-func (k *making) withoutSecrets(e *fleet.Error) *fleet.Error {
-	bundle, err := loadBundle(k.in.Secrets)
+// redactError removes the cluster's secrets from an error. A patch may contain a secret in the wrong field.
+func (r *rendering) redactError(e *fleet.Error) *fleet.Error {
+	bundle, err := loadBundle(r.in.Secrets)
 	if err != nil {
 		return e
 	}
-	secrets := secretsIn(bundle)
-	hidden := fleet.RedactError(e, func(text string) string { return without(text, secrets) })
+	secrets := listSecretValues(bundle)
+	hidden := fleet.RedactError(e, func(text string) string { return redactSecrets(text, secrets) })
 	return &hidden
 }
 
-// without takes secrets out of a text, and what they begin with: messages cut long values short.
-func without(text string, secrets []string) string {
-	const recognised = 8
+// redactSecrets replaces secrets in text. It also matches their prefixes, because messages truncate long values.
+func redactSecrets(text string, secrets []string) string {
+	const minPrefix = 8
 	for _, s := range secrets {
 		for from := 0; ; {
-			i := strings.Index(text[from:], s[:recognised])
+			i := strings.Index(text[from:], s[:minPrefix])
 			if i < 0 {
 				break
 			}
 			i += from
-			n := recognised
+			n := minPrefix
 			for n < len(s) && i+n < len(text) && text[i+n] == s[n] {
 				n++
 			}
-			text = text[:i] + redacted + text[i+n:]
-			from = i + len(redacted)
+			text = text[:i] + secretPlaceholder + text[i+n:]
+			from = i + len(secretPlaceholder)
 		}
 	}
 	return text
 }
 
-const redacted = "[secret]" // as everywhere: diff.Secret
+const secretPlaceholder = "[secret]" // same as diff.Secret
 
-// Redact gives the config with every secret replaced, for people and logs.
+// Redact returns the config with every secret replaced, for display and logs.
 func Redact(text []byte) ([]byte, error) {
 	p, err := loadConfig(text)
 	if err != nil {
 		return nil, err
 	}
-	return encodeConfig(p.RedactSecrets(redacted))
+	return encodeConfig(p.RedactSecrets(secretPlaceholder))
 }

@@ -11,15 +11,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Variables are what `${name}` in a patch stands for. A known name with an empty value is one that this server
-// does not have.
+// Variables holds the values of `${name}` references in patches. An empty value means that the variable exists but this server
+// has no value for it.
 type Variables map[string]string
 
-// VariableInfo is a built-in variable, for pages and completion.
-type VariableInfo struct{ Name, Means string }
+// VariableInfo describes a built-in variable, for pages and completion.
+type VariableInfo struct{ Name, Description string }
 
-// BuiltInVariables lists the variables that every server has, or has where the fact is known. The first five are
-// those of the reference application.
+// BuiltInVariables lists the variables that every server has, provided the value is known. The first five come from the
+// reference application.
 func BuiltInVariables() []VariableInfo {
 	return []VariableInfo{
 		{"hostname", "name of the node"},
@@ -47,51 +47,51 @@ func BuiltInVariables() []VariableInfo {
 	}
 }
 
-func builtIn(name string) bool {
+func isBuiltInVariable(name string) bool {
 	return slices.ContainsFunc(BuiltInVariables(), func(v VariableInfo) bool { return v.Name == name })
 }
 
 var variableName = regexp.MustCompile(`^` + fleet.VariableNamePattern + `$`)
 
-// CheckVariables refuses own variables whose name cannot be one, or is taken.
-func CheckVariables(own map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(own)) {
+// CheckVariables rejects user-defined variables with an invalid or built-in name.
+func CheckVariables(custom map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(custom)) {
 		if !variableName.MatchString(name) {
 			return fleet.Errorf(fleet.Invalid, "variable name %q", name).
 				WithHint("use a letter of a-z first, then a-z, 0-9, '_', '.' and '-', 63 in all at most")
 		}
-		if builtIn(name) {
+		if isBuiltInVariable(name) {
 			return fleet.Errorf(fleet.Invalid, "variable %q is built in", name).WithHint("choose another name")
 		}
 	}
 	return nil
 }
 
-// About is what the variables of a server are taken from.
-type About struct {
+// VariableSource holds the records from which a server's variables are derived.
+type VariableSource struct {
 	Server        *fleet.Server
-	Cluster       *fleet.Cluster // nil: not known
-	VLAN          int            // 0: no vSwitch
-	PrivatePrefix int            // length of the private network's prefix; 0: not known
-	PrivateMTU    int            // 0: what the provider has
-	// Own variables; later ones win: of the cluster, then of the server.
-	Own []map[string]string
+	Cluster       *fleet.Cluster // nil if unknown
+	VLAN          int            // 0 without a vSwitch
+	PrivatePrefix int            // prefix length of the private network; 0 if unknown
+	PrivateMTU    int            // 0 selects the provider's default
+	// Custom holds user-defined variables, first the cluster's and then the server's. Later maps win.
+	Custom []map[string]string
 }
 
-// VariablesFor gives the variables of a server.
-func VariablesFor(a About) (Variables, error) {
+// VariablesFor returns the built-in and user-defined variables of a server.
+func VariablesFor(a VariableSource) (Variables, error) {
 	s := a.Server
 	v := Variables{
 		"hostname":            s.Hostname(),
 		"private_ip":          s.Assignment.PrivateIP,
 		"public_ip":           s.Address(),
-		"vlan":                number(a.VLAN),
+		"vlan":                formatNonZero(a.VLAN),
 		"bootstrap_disk_wwid": "",
 		"public_ipv6":         s.IPv6,
-		"gateway":             gatewayOf(s),
+		"gateway":             serverGateway(s),
 		"mac":                 primaryMAC(s),
-		"private_prefix":      number(a.PrivatePrefix),
-		"private_mtu":         number(privateMTU(a)),
+		"private_prefix":      formatNonZero(a.PrivatePrefix),
+		"private_mtu":         formatNonZero(privateMTU(a)),
 		"server_name":         s.Name,
 		"server_id":           s.ProviderID,
 		"product":             s.Product,
@@ -110,7 +110,7 @@ func VariablesFor(a About) (Variables, error) {
 		v["talos_version"], v["kubernetes_version"] = c.TalosVersion, c.KubernetesVersion
 	}
 
-	for _, own := range a.Own {
+	for _, own := range a.Custom {
 		if err := CheckVariables(own); err != nil {
 			return nil, err
 		}
@@ -119,22 +119,22 @@ func VariablesFor(a About) (Variables, error) {
 	return v, nil
 }
 
-func number(n int) string {
+func formatNonZero(n int) string {
 	if n == 0 {
 		return ""
 	}
 	return strconv.Itoa(n)
 }
 
-// gatewayOf is what the rescue system saw; for Cloud servers it is the same everywhere.
-func gatewayOf(s *fleet.Server) string {
+// serverGateway returns the gateway seen in the rescue system. All Cloud servers have the same gateway.
+func serverGateway(s *fleet.Server) string {
 	if s.Facts.Gateway == "" && s.Provider == fleet.HetznerCloud && s.IPv4 != "" {
 		return "172.31.1.1"
 	}
 	return s.Facts.Gateway
 }
 
-// primaryMAC is the MAC address of the card that has the public address, or of the only one that is up.
+// primaryMAC returns the MAC address of the interface with the public address, or else of the only interface that is up.
 func primaryMAC(s *fleet.Server) string {
 	var up []string
 	for _, nic := range s.Facts.NICs {
@@ -154,7 +154,7 @@ func primaryMAC(s *fleet.Server) string {
 	return ""
 }
 
-func privateMTU(a About) int {
+func privateMTU(a VariableSource) int {
 	switch {
 	case a.PrivateMTU != 0:
 		return a.PrivateMTU
@@ -166,7 +166,7 @@ func privateMTU(a About) int {
 	return 0
 }
 
-// withInput adds what the input itself says: the versions it is rendered for win over those of the records.
+// withInput returns a copy of v with the variables that in defines. The versions being rendered override the versions in the records.
 func (v Variables) withInput(in *Input) Variables {
 	out := maps.Clone(v)
 	if out == nil {

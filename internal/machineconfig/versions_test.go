@@ -12,20 +12,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// everyVersion lists a release of each supported minor, with the Kubernetes it brings.
-func everyVersion() (all []struct{ talos, kubernetes string }) {
+// allVersions returns one release of each supported minor version, with its default Kubernetes.
+func allVersions() (all []struct{ talos, kubernetes string }) {
 	for minor := 6; minor <= 14; minor++ {
 		talos := fmt.Sprintf("v1.%d.1", minor)
-		all = append(all, struct{ talos, kubernetes string }{talos, KubernetesOf(talos)})
+		all = append(all, struct{ talos, kubernetes string }{talos, DefaultKubernetesFor(talos)})
 	}
 	return all
 }
 
-func TestWhatEveryMinorBringsIsKnown(t *testing.T) {
+func TestEveryMinorHasADefaultKubernetes(t *testing.T) {
 	older := schema.Versions()
 	older = older[:len(older)-1]
 	for _, minor := range older {
-		brings := KubernetesOf(minor + ".0")
+		brings := DefaultKubernetesFor(minor + ".0")
 		if brings == DefaultKubernetes() {
 			t.Errorf("which Kubernetes %s brings is not in the list", minor)
 		}
@@ -37,11 +37,11 @@ func TestWhatEveryMinorBringsIsKnown(t *testing.T) {
 
 func TestEveryTalosVersionRendersAndValidates(t *testing.T) {
 	c := NewCache(0)
-	for _, v := range everyVersion() {
+	for _, v := range allVersions() {
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			in := readme(t, v.talos, v.kubernetes, role)
+			in := readmeInput(t, v.talos, v.kubernetes, role)
 			in.KubeSpan = true
-			if v.talos != "v1.6.1" && v.talos != "v1.7.1" { // they have no VolumeConfig
+			if v.talos != "v1.6.1" && v.talos != "v1.7.1" { // these versions have no VolumeConfig
 				in.EphemeralDisk = "wwid:naa.5002"
 			}
 			out, err := c.Render(in)
@@ -76,7 +76,7 @@ func TestNoVersionGetsWhatItDoesNotKnow(t *testing.T) {
 		{"field of no version", "v1.14.1", "v1.36.3", "machine:\n  netwrok: {}\n", "line 2, column 3: no Talos version has machine.netwrok", "network"},
 		{"kind of no version", "v1.14.1", "v1.36.3", "apiVersion: v1alpha1\nkind: HostnameConf\nhostname: a\n", "line 2, column 7: no Talos version has a kind HostnameConf", "HostnameConfig"},
 	} {
-		_, err := Render(input(t, tc.talos, tc.kubernetes, fleet.Worker, Patch{`config prod, patch "x"`, tc.patch}))
+		_, err := Render(newInput(t, tc.talos, tc.kubernetes, fleet.Worker, Patch{`config prod, patch "x"`, tc.patch}))
 		if err == nil || fleet.KindOf(err) != fleet.Invalid || !strings.HasPrefix(err.Error(), `server worker-1: config prod, patch "x": line `) ||
 			!strings.Contains(err.Error(), tc.text) || !strings.Contains(fleet.HintOf(err), tc.hint) {
 			t.Errorf("%s on %s: got %v (hint %q), want %q and hint %q", tc.why, tc.talos, err, fleet.HintOf(err), tc.text, tc.hint)
@@ -102,20 +102,20 @@ func TestKubernetesIsCheckedBySiderolabsTable(t *testing.T) {
 		{"v1.5.5", "v1.28.0", false},
 		{"v1.15.0", "v1.36.3", false},
 	} {
-		_, err := Render(input(t, tc.talos, tc.kubernetes, fleet.Worker))
+		_, err := Render(newInput(t, tc.talos, tc.kubernetes, fleet.Worker))
 		if (err == nil) != tc.ok {
 			t.Errorf("Kubernetes %s with Talos %s: %v", tc.kubernetes, tc.talos, err)
 		}
 	}
 }
 
-// Our short cuts (copies on write, remembered texts, documents made from nodes) give what the library gives.
+// The optimizations (copy on write, memoized encoding, decoding from nodes) must not change the result.
 func TestResultIsTheLibrarysByteForByte(t *testing.T) {
-	m := newMaker()
-	for _, v := range everyVersion() {
+	m := newRenderer()
+	for _, v := range allVersions() {
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			for i := range int64(3) { // remembered texts are used from the second on
-				in := numbered(readme(t, v.talos, v.kubernetes, role), i)
+			for i := range int64(3) { // memoized text is used from the second pass on
+				in := withServerNumber(readmeInput(t, v.talos, v.kubernetes, role), i)
 				in.Patches = append(in.Patches, Patch{"x", "machine:\n  env: {a: b}\n---\napiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: ${hostname}\nenvironment: [A=${private_ip}, 'B=it''s']\n"})
 				if v.talos == "v1.6.1" {
 					in.Patches = in.Patches[:len(in.Patches)-1]
@@ -124,7 +124,7 @@ func TestResultIsTheLibrarysByteForByte(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s %s: %v", v.talos, role, err)
 				}
-				if want := slowly(t, m, &in); string(out) != want {
+				if want := renderWithLibrary(t, m, &in); string(out) != want {
 					t.Errorf("%s %s: got\n%s\nwant\n%s", v.talos, role, out, want)
 				}
 			}
@@ -132,22 +132,22 @@ func TestResultIsTheLibrarysByteForByte(t *testing.T) {
 	}
 }
 
-// slowly has the library apply the user's patches to what Talos generates and our own patches.
-func slowly(t *testing.T, m *maker, in *Input) string {
+// renderWithLibrary applies the built-in steps, then lets the plain library apply the user's patches.
+func renderWithLibrary(t *testing.T, m *renderer, in *Input) string {
 	t.Helper()
-	k, err := m.begin(in, Key{byte(in.TalosVersion[3]), byte(in.TalosVersion[4])})
+	k, err := m.newRendering(in, Key{byte(in.TalosVersion[3]), byte(in.TalosVersion[4])})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	d := k.start()
-	for _, s := range k.steps[:k.own] {
+	d := k.baseDocuments()
+	for _, s := range k.steps[:k.builtinSteps] {
 		if err := s.apply(d); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	c, err := d.container()
+	c, err := d.toProvider()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,21 +14,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talos accepts a volume that has no disk or no room, and says so in its VolumeStatus only.
+// Talos accepts a volume that has no disk or no space, and reports the failure only in its VolumeStatus.
 
-// storage is what is known of the disks of a server.
-type storage struct {
-	disks  []fleet.Disk
-	system string // name of the disk with Talos; "": it may be any
-	seen   bool   // disks and their partitions are what the running node has
-	arrays bool   // the config makes or names an array, which Talos lists as one more disk
+// serverDisks holds the known disks of a server.
+type serverDisks struct {
+	disks     []fleet.Disk
+	system    string // name of the Talos system disk; empty if not chosen yet
+	observed  bool   // disks and partitions come from the running node
+	usesArray bool   // the config creates or names an array, which Talos lists as another disk
 }
 
-func (n *Node) storage(installDisk string) storage {
-	s := storage{disks: n.Disks}
+func (n *Node) knownDisks(installDisk string) serverDisks {
+	s := serverDisks{disks: n.Disks}
 	isSystem := func(d fleet.Disk) bool { return d.MatchesID(installDisk) }
-	if n.Runs && n.Observed != nil && len(n.Observed.Disks) > 0 {
-		s = storage{disks: n.Observed.Disks, seen: true}
+	if n.Joined && n.Observed != nil && len(n.Observed.Disks) > 0 {
+		s = serverDisks{disks: n.Observed.Disks, observed: true}
 		isSystem = func(d fleet.Disk) bool {
 			return slices.ContainsFunc(d.Partitions, func(p fleet.Partition) bool { return p.Label == constants.MetaPartitionLabel })
 		}
@@ -39,20 +39,20 @@ func (n *Node) storage(installDisk string) storage {
 	return s
 }
 
-// judgeVolumes finds volumes that cannot be created. It refuses the config if the node needs the volume to boot, and warns otherwise.
-func (n *Node) judgeVolumes(c config.Config, in *Input) (j judgement) {
-	s, volumes := n.storage(in.InstallDisk), wantedVolumes(c)
+// checkVolumes reports volumes that cannot be created. It rejects the config if the node needs the volume to boot, and warns otherwise.
+func (n *Node) checkVolumes(c config.Config, in *Input) (j checkOutcome) {
+	s, volumes := n.knownDisks(in.InstallDisk), requestedVolumes(c)
 	j.warnings = s.arrayWarnings(c)
-	if v := volumes[0]; len(volumes) == 1 && v.selector == onSystemDisk && v.MinSize <= 2*gib && !v.NegativeMaxSize {
-		return j // only EPHEMERAL, which fits on every disk that Talos is installed on
+	if v := volumes[0]; len(volumes) == 1 && v.selector == systemDiskSelector && v.MinSize <= 2*gib && !v.NegativeMaxSize {
+		return j // only EPHEMERAL, which fits on any system disk
 	}
-	s.arrays = len(c.RAIDArrayConfigs())+len(c.LVMLogicalVolumeConfigs()) > 0 ||
-		slices.ContainsFunc(volumes, func(v volume) bool { return namesArray.MatchString(v.selector) })
+	s.usesArray = len(c.RAIDArrayConfigs())+len(c.LVMLogicalVolumeConfigs()) > 0 ||
+		slices.ContainsFunc(volumes, func(v volume) bool { return arrayDevicePath.MatchString(v.selector) })
 
-	for _, f := range s.faults(volumes, in.TalosVersion) {
-		// A node that runs has its system volumes. Whether it has the partitions of machine.disks, only a look at it tells.
-		stops := f.vital && f.sure && (!n.Runs || s.seen && f.number > 0)
-		switch p := f.problem(); {
+	for _, f := range s.findFaults(volumes, in.TalosVersion) {
+		// A running node already has its system volumes. Only its observed disks show whether it has the partitions of machine.disks.
+		stops := f.blocksBoot && f.certain && (!n.Joined || s.observed && f.partitionNumber > 0)
+		switch p := f.toProblem(); {
 		case slices.Contains(j.all(), p):
 		case stops:
 			j.refusals = append(j.refusals, p)
@@ -63,81 +63,83 @@ func (n *Node) judgeVolumes(c config.Config, in *Input) (j judgement) {
 	return j
 }
 
-var namesArray = regexp.MustCompile(`/dev/(md|dm-|mapper)|/by-id/(md|dm|lvm)-`)
+var arrayDevicePath = regexp.MustCompile(`/dev/(md|dm-|mapper)|/by-id/(md|dm|lvm)-`)
 
-func (f fault) problem() problem {
+func (f volumeFault) toProblem() problem {
 	outcome := "is never made"
 	switch {
-	case f.number > 0:
+	case f.partitionNumber > 0:
 		outcome = "cannot be used, so the node does not finish its boot"
-	case f.vital:
+	case f.blocksBoot:
 		outcome = "cannot be made, so a new or reset node does not start"
 	}
-	return problem{fmt.Sprintf("%s %s: %s", f.name, outcome, f.why), f.instead}
+	return problem{fmt.Sprintf("%s %s: %s", f.name, outcome, f.reason), f.hint}
 }
 
-// faults lays the volumes out on a server. If its system disk is not chosen yet, a fault must show with each of its disks.
-func (s storage) faults(volumes []volume, talos string) []fault {
-	if s.seen {
-		// A reset makes the system volumes anew, and then the config counts.
-		fresh := slices.DeleteFunc(s.layout(talos, s.system, false).place(volumes), func(f fault) bool { return f.wave != block.WaveSystemDisk || !f.vital })
-		return append(fresh, s.layout(talos, s.system, true).place(volumes)...)
+// findFaults simulates the placement of volumes on the server. If the system disk is not chosen yet, it reports only faults that
+// occur with every candidate.
+func (s serverDisks) findFaults(volumes []volume, talos string) []volumeFault {
+	if s.observed {
+		// A reset recreates the system volumes from the config.
+		fresh := slices.DeleteFunc(s.newLayout(talos, s.system, false).placeAll(volumes), func(f volumeFault) bool { return f.wave != block.WaveSystemDisk || !f.blocksBoot })
+		return append(fresh, s.newLayout(talos, s.system, true).placeAll(volumes)...)
 	}
 	if s.system != "" || len(s.disks) == 0 {
-		return s.layout(talos, s.system, false).place(volumes)
+		return s.newLayout(talos, s.system, false).placeAll(volumes)
 	}
 
-	var common []fault
+	var common []volumeFault
 	first := true
 	for _, d := range s.disks {
 		if d.SizeBytes < fleet.MinDiskBytes {
 			continue
 		}
-		found := s.layout(talos, d.Name, false).place(volumes)
+		found := s.newLayout(talos, d.Name, false).placeAll(volumes)
 		if first {
 			common, first = found, false
 		}
-		common = slices.DeleteFunc(slices.Clone(common), func(f fault) bool { return !slices.Contains(found, f) })
+		common = slices.DeleteFunc(slices.Clone(common), func(f volumeFault) bool { return !slices.Contains(found, f) })
 	}
 	return common
 }
 
-// layout returns the disks in the order in which Talos tries them: as the node has them if it runs, else blank but for Talos itself.
-func (s storage) layout(talos, system string, runs bool) *layout {
-	l := &layout{talos: talos, runs: runs}
+// newLayout returns the disks in the order in which Talos tries them. If running is set, they keep their current partitions;
+// otherwise they are blank except for Talos itself.
+func (s serverDisks) newLayout(talos, system string, running bool) *diskLayout {
+	l := &diskLayout{talosVersion: talos, running: running}
 	unsized := func(view diskView) {
-		l.disks = append(l.disks, &layoutDisk{diskView: view, capacity: anySize, free: anySize})
+		l.disks = append(l.disks, &layoutDisk{diskView: view, capacity: unknownDiskSize, free: unknownDiskSize})
 	}
 	if len(s.disks) == 0 {
-		unsized(viewOfAnyDisk(true))
-		unsized(viewOfAnyDisk(false))
+		unsized(unknownDiskView(true))
+		unsized(unknownDiskView(false))
 		return l
 	}
 
 	sizes := quirks.New(talos).PartitionSizes()
 	ofTalos := sizes.UKIEFISize() + sizes.METASize() + sizes.StateSize()
 	for _, d := range slices.SortedFunc(slices.Values(s.disks), func(a, b fleet.Disk) int { return strings.Compare(a.Name, b.Name) }) {
-		disk := &layoutDisk{diskView: viewOf(&d, d.Name == system), capacity: uint64(d.SizeBytes)}
+		disk := &layoutDisk{diskView: newDiskView(&d, d.Name == system), capacity: uint64(d.SizeBytes)}
 		if disk.system {
 			disk.capacity -= min(ofTalos, disk.capacity)
 		}
 		disk.free = disk.capacity
-		if runs {
-			disk.has, disk.free = &d, freeBytes(d)
+		if running {
+			disk.existing, disk.free = &d, freeBytes(d)
 		}
-		if disk.unpartitioned() {
+		if disk.hasUnpartitionedData() {
 			disk.free = 0
 		}
 		l.disks = append(l.disks, disk)
 	}
-	if s.arrays || s.hasArray(system) {
-		unsized(viewOfArray())
+	if s.usesArray || s.hasArray(system) {
+		unsized(arrayDiskView())
 	}
 	return l
 }
 
-// hasArray reports whether an md array outlasts an install: two disks beside the system disk are members of one.
-func (s storage) hasArray(system string) bool {
+// hasArray reports whether an md array survives an install, which takes two members other than the system disk.
+func (s serverDisks) hasArray(system string) bool {
 	const member = "linux_raid_member"
 	members := 0
 	for _, d := range s.disks {
@@ -157,18 +159,18 @@ func freeBytes(d fleet.Disk) uint64 {
 	return uint64(max(free, 0))
 }
 
-// arrayWarnings lists the RAID arrays that lack members. Talos never takes the system disk for one.
-func (s storage) arrayWarnings(c config.Config) (warnings []problem) {
+// arrayWarnings reports RAID arrays with too few members. Talos never uses the system disk as a member.
+func (s serverDisks) arrayWarnings(c config.Config) (warnings []problem) {
 	for _, array := range c.RAIDArrayConfigs() {
 		selector, members := array.Provisioning().VolumeSelector().String(), 0
 		for _, d := range s.disks {
-			if m, err := viewOf(&d, false).matches(selector); d.Name != s.system && (m != matchNo || err != nil) {
+			if m, err := newDiskView(&d, false).matches(selector); d.Name != s.system && (m != matchNo || err != nil) {
 				members += max(len(d.Partitions), 1)
 			}
 		}
 		if len(s.disks) > 0 && members < 2 {
 			text := fmt.Sprintf("RAIDArrayConfig %s is never made: beside the system disk, fewer than two disks of the server match %s", array.Name(), selector)
-			warnings = append(warnings, problem{text, chooseAnotherDisk})
+			warnings = append(warnings, problem{text, otherDiskHint})
 		}
 	}
 	return warnings

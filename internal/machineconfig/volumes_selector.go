@@ -11,38 +11,38 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// match is whether a selector matches a disk. It is maybe if that depends on something that we do not know of the disk.
-type match int
+// selectorMatch is the result of evaluating a selector. It is matchMaybe if the result depends on an unknown property of the disk.
+type selectorMatch int
 
 const (
-	matchNo match = iota
+	matchNo selectorMatch = iota
 	matchMaybe
 	matchYes
 )
 
-// selectors keeps compiled selectors by their text: all servers of a plan have the same few.
-var selectors = newLRU[string, cel.Program](1024)
+// selectorCache holds compiled selectors by their text. All servers of a plan share the same few.
+var selectorCache = newLRU[string, cel.Program](1024)
 
-// selectorCost ends the evaluation of an expression that would take long.
-const selectorCost = 100_000
+// maxSelectorCost limits the CEL cost of evaluating a selector.
+const maxSelectorCost = 100_000
 
-// compileSelector returns nil for an expression that is invalid. Validation reports that.
+// compileSelector returns nil for an invalid expression, which validation reports.
 func compileSelector(text string) cel.Program {
-	if program, ok := selectors.get(text); ok {
+	if program, ok := selectorCache.get(text); ok {
 		return program
 	}
 	var program cel.Program
-	env := celenv.MemberVolumeLocator() // has all names that selectors of volumes and of arrays may use
+	env := celenv.MemberVolumeLocator() // declares all variables of volume and array selectors
 	if ast, issues := env.Compile(text); issues.Err() == nil {
-		program, _ = env.Program(ast, cel.EvalOptions(cel.OptPartialEval), cel.CostLimit(selectorCost))
+		program, _ = env.Program(ast, cel.EvalOptions(cel.OptPartialEval), cel.CostLimit(maxSelectorCost))
 	}
-	selectors.put(text, program, 1)
+	selectorCache.put(text, program, 1)
 	return program
 }
 
-// diskView is a disk as selectors see it.
+// diskView holds the properties of a disk that selectors can test.
 type diskView struct {
-	readings []*blockpb.DiskSpec // what Talos may read of it
+	variants []*blockpb.DiskSpec // the ways in which Talos may report the disk
 	unknown  []*cel.AttributePatternType
 	system   bool
 }
@@ -56,21 +56,22 @@ func unknownFields(names ...string) []*cel.AttributePatternType {
 }
 
 var (
-	unknownOfDisks = unknownFields("bus_path", "firmware_version", "io_size", "modalias", "pretty_size", "secondary_disks", "sub_system", "symlinks", "uuid")
-	// An array has no transport or model. Its size and names depend on how it is made.
-	unknownOfArrays = append(unknownFields("dev_path", "rotational", "sector_size", "size", "wwid"), unknownOfDisks...)
+	unknownDiskFields = unknownFields("bus_path", "firmware_version", "io_size", "modalias", "pretty_size", "secondary_disks", "sub_system", "symlinks", "uuid")
+	// An array has no transport or model. Its size and names depend on how it is created.
+	unknownArrayFields = append(unknownFields("dev_path", "rotational", "sector_size", "size", "wwid"), unknownDiskFields...)
 )
 
-// viewOf returns the view of a disk that is known. Talos reads sysfs, and the rescue system asks udev. They agree on NVMe disks. Of others,
-// sysfs may lack the serial number, has 16 letters of the model, and names the transport after the driver.
-func viewOf(d *fleet.Disk, system bool) diskView {
+// newDiskView returns the view of a known disk. Talos reads sysfs, while the rescue system queries udev, and they agree only on
+// NVMe disks. For other disks, sysfs may lack the serial number, truncates the model to 16 characters, and names the transport
+// after the driver.
+func newDiskView(d *fleet.Disk, system bool) diskView {
 	reading := func(transport, model, serial string) *blockpb.DiskSpec {
 		return &blockpb.DiskSpec{
 			DevPath: "/dev/" + d.Name, Size: uint64(d.SizeBytes), SectorSize: uint64(max(d.SectorBytes, 512)), Wwid: d.WWID, Rotational: d.Rotational,
 			Transport: transport, Model: model, Serial: serial,
 		}
 	}
-	view := diskView{readings: []*blockpb.DiskSpec{reading(d.Transport, d.Model, d.Serial)}, unknown: unknownOfDisks, system: system}
+	view := diskView{variants: []*blockpb.DiskSpec{reading(d.Transport, d.Model, d.Serial)}, unknown: unknownDiskFields, system: system}
 	if d.Transport == "nvme" {
 		return view
 	}
@@ -78,21 +79,21 @@ func viewOf(d *fleet.Disk, system bool) diskView {
 	if transport == "" || transport == "scsi" {
 		transport = "virtio"
 	}
-	view.readings = append(view.readings, reading(transport, strings.TrimSpace(d.Model[:min(16, len(d.Model))]), ""))
+	view.variants = append(view.variants, reading(transport, strings.TrimSpace(d.Model[:min(16, len(d.Model))]), ""))
 	return view
 }
 
-func viewOfAnyDisk(system bool) diskView {
-	return diskView{readings: []*blockpb.DiskSpec{{}}, unknown: append(unknownFields(), cel.AttributePattern("disk")), system: system}
+func unknownDiskView(system bool) diskView {
+	return diskView{variants: []*blockpb.DiskSpec{{}}, unknown: append(unknownFields(), cel.AttributePattern("disk")), system: system}
 }
 
-func viewOfArray() diskView {
-	return diskView{readings: []*blockpb.DiskSpec{{}}, unknown: unknownOfArrays}
+func arrayDiskView() diskView {
+	return diskView{variants: []*blockpb.DiskSpec{{}}, unknown: unknownArrayFields}
 }
 
-// matches evaluates a selector. Talos would fail with the same error.
-func (d diskView) matches(selector string) (match, error) {
-	if selector == onSystemDisk { // most configs have no other, and need no CEL
+// matches evaluates a selector against the disk. If it fails, Talos fails with the same error.
+func (d diskView) matches(selector string) (selectorMatch, error) {
+	if selector == systemDiskSelector { // the only selector in most configs; skip CEL
 		if d.system {
 			return matchYes, nil
 		}
@@ -104,8 +105,8 @@ func (d diskView) matches(selector string) (match, error) {
 	}
 
 	yes := 0
-	for i, reading := range d.readings {
-		values, err := cel.PartialVars(map[string]any{"disk": reading, onSystemDisk: d.system}, d.unknown...)
+	for i, reading := range d.variants {
+		values, err := cel.PartialVars(map[string]any{"disk": reading, systemDiskSelector: d.system}, d.unknown...)
 		if err != nil {
 			return matchMaybe, nil
 		}
@@ -121,7 +122,7 @@ func (d diskView) matches(selector string) (match, error) {
 	switch yes {
 	case 0:
 		return matchNo, nil
-	case len(d.readings):
+	case len(d.variants):
 		return matchYes, nil
 	}
 	return matchMaybe, nil

@@ -8,20 +8,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func volumeOn(kind, name, match, sizes string) string {
+func volumePatch(kind, name, match, sizes string) string {
 	return fmt.Sprintf("---\napiVersion: v1alpha1\nkind: %sVolumeConfig\nname: %s\nprovisioning: {diskSelector: {match: '%s'}, %s}\n", kind, name, match, sizes)
 }
 
-func wholeDisk(name, match string) string {
-	return volumeOn("User", name, match, "") + "volumeType: disk\n"
+func wholeDiskPatch(name, match string) string {
+	return volumePatch("User", name, match, "") + "volumeType: disk\n"
 }
 
-func machineDisk(device string) string {
+func machineDiskPatch(device string) string {
 	return "---\nmachine: {disks: [{device: " + device + ", partitions: [{mountpoint: /var/mnt/a}]}]}\n"
 }
 
-// running returns a node whose disks have partitions of these sizes in GiB, as "0:EPHEMERAL:70" for the first disk.
-func running(n Node, partitions ...string) Node {
+// runningNode returns a running node with the given partitions. "0:EPHEMERAL:70" is a partition of 70 GiB on the first disk.
+func runningNode(n Node, partitions ...string) Node {
 	disks := append([]fleet.Disk(nil), n.Disks...)
 	for _, text := range append([]string{"0:META:2"}, partitions...) {
 		var i int
@@ -30,7 +30,7 @@ func running(n Node, partitions ...string) Node {
 		p.Number, p.SizeBytes = len(disks[i].Partitions)+1, p.SizeBytes*gib
 		disks[i].Partitions, disks[i].Signatures = append(disks[i].Partitions, p), []string{"gpt"}
 	}
-	n.Runs, n.Observed = true, &fleet.Observed{Disks: disks}
+	n.Joined, n.Observed = true, &fleet.Observed{Disks: disks}
 	return n
 }
 
@@ -42,10 +42,10 @@ func TestVolumesAreJudgedByTheDisksOfTheirServer(t *testing.T) {
 		unknown = Node{}
 		cloud   = Node{Disks: []fleet.Disk{{Name: "sda", Transport: "scsi", SizeBytes: 76 * gib}}}
 		metal   = Node{Disks: []fleet.Disk{nvme("nvme0n1", "eui.002538b321c5527c"), nvme("nvme1n1", "eui.2")}}
-		open    = Node{Disks: []fleet.Disk{nvme("nvme0n1", "eui.1"), nvme("nvme1n1", "eui.2")}} // its install disk is not chosen
+		open    = Node{Disks: []fleet.Disk{nvme("nvme0n1", "eui.1"), nvme("nvme1n1", "eui.2")}} // no install disk chosen
 
-		small  = volumeOn("", "EPHEMERAL", "system_disk", "maxSize: 40GiB")
-		data   = volumeOn("User", "data", "system_disk", "minSize: 20GiB, maxSize: 20GiB")
+		small  = volumePatch("", "EPHEMERAL", "system_disk", "maxSize: 40GiB")
+		data   = volumePatch("User", "data", "system_disk", "minSize: 20GiB, maxSize: 20GiB")
 		second = `disk.wwid == "eui.2"`
 		raid   = "---\napiVersion: v1alpha1\nkind: RAIDArrayConfig\nname: a\nlevel: raid1\nprovisioning: {volumeSelector: {match: '" + second + "'}}\n"
 	)
@@ -54,62 +54,62 @@ func TestVolumesAreJudgedByTheDisksOfTheirServer(t *testing.T) {
 		why   string
 		node  Node
 		patch string
-		want  string // a part of each finding, in order; | between them
+		want  string // a substring of each finding, in order, separated by |
 	}{
 		{"EPHEMERAL has all room", unknown, data, full},
-		{"on a node, too", running(cloud, "0:EPHEMERAL:74"), data, full},
-		{"the selector implies the system disk", unknown, volumeOn("Swap", "a", "system_disk && !disk.rotational", "maxSize: 1GiB"), "takes all room"},
+		{"on a node, too", runningNode(cloud, "0:EPHEMERAL:74"), data, full},
+		{"the selector implies the system disk", unknown, volumePatch("Swap", "a", "system_disk && !disk.rotational", "maxSize: 1GiB"), "takes all room"},
 		{"EPHEMERAL has a size", cloud, small + data, ""},
-		{"EPHEMERAL leaves a share", cloud, volumeOn("", "EPHEMERAL", "system_disk", "maxSize: 50%") + data, ""},
-		{"EPHEMERAL leaves too little", cloud, volumeOn("", "EPHEMERAL", "system_disk", "maxSize: -10GiB") + data, "the other volumes on the system disk leave less"},
-		{"its size is beyond the disk", cloud, volumeOn("", "EPHEMERAL", "system_disk", "maxSize: 100GiB") + data, "smaller than its maxSize"},
-		{"EPHEMERAL is elsewhere", metal, volumeOn("", "EPHEMERAL", second, "") + data, ""},
-		{"EPHEMERAL may be elsewhere", unknown, volumeOn("", "EPHEMERAL", second, "") + data, ""},
-		{"the size came after the partition", running(cloud, "0:EPHEMERAL:74"), small + data, "EPHEMERAL was made without its maxSize"},
-		{"the node was reset since", running(cloud, "0:EPHEMERAL:40"), small + data, ""},
-		{"the volume exists", running(cloud, "0:EPHEMERAL:54", "0:u-data:20"), data, ""},
-		{"the disk is too small, and full", cloud, volumeOn("Raw", "a", "system_disk", "minSize: 96GiB"), "it needs 96 GiB (minSize), and no disk|takes all room"},
-		{"two do not fit together", cloud, small + data + volumeOn("Raw", "b", "system_disk", "minSize: 21GiB"), "RawVolumeConfig b is never made: it needs 21 GiB"},
-		{"the first takes all", metal, volumeOn("User", "a", second, "minSize: 1GiB") + volumeOn("User", "b", second, "minSize: 1GiB"), "UserVolumeConfig a is made first"},
-		{"no second disk", cloud, volumeOn("User", "a", "!system_disk", "minSize: 1GiB"), "warning: UserVolumeConfig a is never made: no disk of the server matches"},
-		{"no facts", unknown, volumeOn("User", "a", "!system_disk", "minSize: 9TiB"), ""},
-		{"a field that we do not know", metal, volumeOn("User", "a", `disk.bus_path == "x"`, "minSize: 1GiB"), ""},
-		{"a field that Talos reads differently", cloud, small + volumeOn("User", "a", `disk.transport == "virtio"`, "minSize: 1GiB"), ""},
-		{"a known field decides", metal, volumeOn("User", "a", `disk.bus_path == "x" && disk.rotational`, "minSize: 1GiB"), "no disk of the server matches"},
-		{"the selector fails", metal, volumeOn("User", "a", "int(disk.model) > 1", "minSize: 1GiB"), "its disk selector fails"},
-		{"a failed volume holds back the next", metal, data + volumeOn("Raw", "b", second, "minSize: 1GiB"), full + "|Talos makes it after UserVolumeConfig data"},
-		{"any install disk leaves the other", open, volumeOn("User", "a", "!system_disk", "minSize: 400GiB"), ""},
-		{"no install disk leaves that much", open, volumeOn("User", "a", "!system_disk", "minSize: 500GiB"), "it needs 500 GiB"},
+		{"EPHEMERAL leaves a share", cloud, volumePatch("", "EPHEMERAL", "system_disk", "maxSize: 50%") + data, ""},
+		{"EPHEMERAL leaves too little", cloud, volumePatch("", "EPHEMERAL", "system_disk", "maxSize: -10GiB") + data, "the other volumes on the system disk leave less"},
+		{"its size is beyond the disk", cloud, volumePatch("", "EPHEMERAL", "system_disk", "maxSize: 100GiB") + data, "smaller than its maxSize"},
+		{"EPHEMERAL is elsewhere", metal, volumePatch("", "EPHEMERAL", second, "") + data, ""},
+		{"EPHEMERAL may be elsewhere", unknown, volumePatch("", "EPHEMERAL", second, "") + data, ""},
+		{"the size came after the partition", runningNode(cloud, "0:EPHEMERAL:74"), small + data, "EPHEMERAL was made without its maxSize"},
+		{"the node was reset since", runningNode(cloud, "0:EPHEMERAL:40"), small + data, ""},
+		{"the volume exists", runningNode(cloud, "0:EPHEMERAL:54", "0:u-data:20"), data, ""},
+		{"the disk is too small, and full", cloud, volumePatch("Raw", "a", "system_disk", "minSize: 96GiB"), "it needs 96 GiB (minSize), and no disk|takes all room"},
+		{"two do not fit together", cloud, small + data + volumePatch("Raw", "b", "system_disk", "minSize: 21GiB"), "RawVolumeConfig b is never made: it needs 21 GiB"},
+		{"the first takes all", metal, volumePatch("User", "a", second, "minSize: 1GiB") + volumePatch("User", "b", second, "minSize: 1GiB"), "UserVolumeConfig a is made first"},
+		{"no second disk", cloud, volumePatch("User", "a", "!system_disk", "minSize: 1GiB"), "warning: UserVolumeConfig a is never made: no disk of the server matches"},
+		{"no facts", unknown, volumePatch("User", "a", "!system_disk", "minSize: 9TiB"), ""},
+		{"a field that we do not know", metal, volumePatch("User", "a", `disk.bus_path == "x"`, "minSize: 1GiB"), ""},
+		{"a field that Talos reads differently", cloud, small + volumePatch("User", "a", `disk.transport == "virtio"`, "minSize: 1GiB"), ""},
+		{"a known field decides", metal, volumePatch("User", "a", `disk.bus_path == "x" && disk.rotational`, "minSize: 1GiB"), "no disk of the server matches"},
+		{"the selector fails", metal, volumePatch("User", "a", "int(disk.model) > 1", "minSize: 1GiB"), "its disk selector fails"},
+		{"a failed volume holds back the next", metal, data + volumePatch("Raw", "b", second, "minSize: 1GiB"), full + "|Talos makes it after UserVolumeConfig data"},
+		{"any install disk leaves the other", open, volumePatch("User", "a", "!system_disk", "minSize: 400GiB"), ""},
+		{"no install disk leaves that much", open, volumePatch("User", "a", "!system_disk", "minSize: 500GiB"), "it needs 500 GiB"},
 
-		{"a whole disk", metal, wholeDisk("a", second), ""},
-		{"a whole disk by system_disk", unknown, wholeDisk("a", "!system_disk"), "cannot evaluate system_disk"},
-		{"the whole system disk", cloud, wholeDisk("a", "disk.size > 1u"), "matches the system disk"},
-		{"several whole disks", metal, wholeDisk("a", `disk.transport == "nvme"`), "several disks match"},
-		{"a whole disk twice", metal, wholeDisk("a", second) + wholeDisk("b", second), "UserVolumeConfig a wants the same one"},
-		{"a whole disk with a partition", metal, wholeDisk("a", second) + volumeOn("Raw", "b", second, "maxSize: 1GiB"), "RawVolumeConfig b wants the same one"},
+		{"a whole disk", metal, wholeDiskPatch("a", second), ""},
+		{"a whole disk by system_disk", unknown, wholeDiskPatch("a", "!system_disk"), "cannot evaluate system_disk"},
+		{"the whole system disk", cloud, wholeDiskPatch("a", "disk.size > 1u"), "matches the system disk"},
+		{"several whole disks", metal, wholeDiskPatch("a", `disk.transport == "nvme"`), "several disks match"},
+		{"a whole disk twice", metal, wholeDiskPatch("a", second) + wholeDiskPatch("b", second), "UserVolumeConfig a wants the same one"},
+		{"a whole disk with a partition", metal, wholeDiskPatch("a", second) + volumePatch("Raw", "b", second, "maxSize: 1GiB"), "RawVolumeConfig b wants the same one"},
 
-		{"EPHEMERAL has no disk", cloud, volumeOn("", "EPHEMERAL", second, ""), "refused: EPHEMERAL cannot be made"},
-		{"EPHEMERAL is too large", cloud, volumeOn("", "EPHEMERAL", "system_disk", "minSize: 100GiB"), "refused: EPHEMERAL cannot be made"},
-		{"a node has it until a reset", running(cloud, "0:EPHEMERAL:74"), volumeOn("", "EPHEMERAL", second, ""), "warning: EPHEMERAL cannot be made"},
-		{"EPHEMERAL on an array", cloud, volumeOn("", "EPHEMERAL", `disk.dev_path == "/dev/md0"`, ""), ""},
-		{"ETCD takes all", unknown, volumeOn("", "ETCD", "system_disk", "minSize: 8GiB"), "refused: EPHEMERAL cannot be made, so a new or reset node does not start: ETCD is made first"},
-		{"ETCD has a size", cloud, volumeOn("", "ETCD", "system_disk", "maxSize: 8GiB"), ""},
+		{"EPHEMERAL has no disk", cloud, volumePatch("", "EPHEMERAL", second, ""), "refused: EPHEMERAL cannot be made"},
+		{"EPHEMERAL is too large", cloud, volumePatch("", "EPHEMERAL", "system_disk", "minSize: 100GiB"), "refused: EPHEMERAL cannot be made"},
+		{"a node has it until a reset", runningNode(cloud, "0:EPHEMERAL:74"), volumePatch("", "EPHEMERAL", second, ""), "warning: EPHEMERAL cannot be made"},
+		{"EPHEMERAL on an array", cloud, volumePatch("", "EPHEMERAL", `disk.dev_path == "/dev/md0"`, ""), ""},
+		{"ETCD takes all", unknown, volumePatch("", "ETCD", "system_disk", "minSize: 8GiB"), "refused: EPHEMERAL cannot be made, so a new or reset node does not start: ETCD is made first"},
+		{"ETCD has a size", cloud, volumePatch("", "ETCD", "system_disk", "maxSize: 8GiB"), ""},
 		{"an array lacks a member", metal, raid, "RAIDArrayConfig a is never made"},
 
-		{"machine.disks", metal, machineDisk("/dev/nvme1n1"), ""},
-		{"machine.disks that exist", running(metal, "0:EPHEMERAL:478", "1:x:480"), machineDisk("/dev/disk/by-id/nvme-eui.2"), ""},
-		{"machine.disks without the disk", running(cloud, "0:EPHEMERAL:74"), machineDisk("/dev/sdb"), "refused: /dev/sdb of machine.disks cannot be used"},
-		{"machine.disks on the system disk", cloud, machineDisk("/dev/sda"), "refused: /dev/sda of machine.disks cannot be used"},
-		{"names may be swapped", metal, machineDisk("/dev/nvme0n1"), "warning: /dev/nvme0n1 of machine.disks"},
-		{"machine.disks behind a failed volume", running(metal, "0:EPHEMERAL:478"), data + machineDisk("/dev/nvme1n1"), "refused: /dev/nvme1n1 of machine.disks|" + full},
+		{"machine.disks", metal, machineDiskPatch("/dev/nvme1n1"), ""},
+		{"machine.disks that exist", runningNode(metal, "0:EPHEMERAL:478", "1:x:480"), machineDiskPatch("/dev/disk/by-id/nvme-eui.2"), ""},
+		{"machine.disks without the disk", runningNode(cloud, "0:EPHEMERAL:74"), machineDiskPatch("/dev/sdb"), "refused: /dev/sdb of machine.disks cannot be used"},
+		{"machine.disks on the system disk", cloud, machineDiskPatch("/dev/sda"), "refused: /dev/sda of machine.disks cannot be used"},
+		{"names may be swapped", metal, machineDiskPatch("/dev/nvme0n1"), "warning: /dev/nvme0n1 of machine.disks"},
+		{"machine.disks behind a failed volume", runningNode(metal, "0:EPHEMERAL:478"), data + machineDiskPatch("/dev/nvme1n1"), "refused: /dev/nvme1n1 of machine.disks|" + full},
 	} {
-		in := input(t, "v1.14.1", "v1.36.3", fleet.Worker, Patch{"volumes", c.patch})
-		config, err := newMaker().assemble(&in)
+		in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker, Patch{"volumes", c.patch})
+		config, err := newRenderer().assemble(&in)
 		if err != nil {
 			t.Fatalf("%s: %v", c.why, err)
 		}
 		var got []string
-		j := c.node.judgeVolumes(config, &in)
+		j := c.node.checkVolumes(config, &in)
 		for _, p := range j.refusals {
 			got = append(got, "refused: "+p.text)
 		}
@@ -129,7 +129,7 @@ func TestVolumesAreJudgedByTheDisksOfTheirServer(t *testing.T) {
 
 func TestOnlyANewerTalosShrinksEphemeralInAReset(t *testing.T) {
 	for version, want := range map[string]string{"v1.11.6": "must be installed again", "v1.12.4": "server reset NAME --volumes EPHEMERAL"} {
-		found := Lint([]byte(volumeOn("Swap", "a", "system_disk", "maxSize: 1GiB")), version)
+		found := Lint([]byte(volumePatch("Swap", "a", "system_disk", "maxSize: 1GiB")), version)
 		if len(found) != 1 || !strings.Contains(found[0].Instead, want) {
 			t.Errorf("%s: %v", version, found)
 		}

@@ -19,26 +19,26 @@ const (
 	mib = 1 << 20
 	gib = 1 << 30
 
-	ephemeralLabel = constants.EphemeralPartitionLabel
-	onSystemDisk   = "system_disk"
+	ephemeralLabel     = constants.EphemeralPartitionLabel
+	systemDiskSelector = "system_disk"
 )
 
-// volume is a partition or a whole disk that a config asks for.
+// volume is a partition or whole disk that a config requests.
 type volume struct {
 	block.PartitionSpec
 
-	name     string // for people: "RawVolumeConfig blocks"
-	selector string
-	wave     int
-	vital    bool // the boot waits for it
-	whole    bool // it is a disk, not a partition
-	number   int  // of a partition of machine.disks, from 1; others are found by their label
+	name            string // for messages, such as "RawVolumeConfig blocks"
+	selector        string
+	wave            int
+	blocksBoot      bool
+	wholeDisk       bool
+	partitionNumber int // 1-based, for machine.disks; other volumes are found by label
 }
 
-// wantedVolumes lists the volumes of a config in the order in which Talos makes them. Source: CompareVolumeConfigs and
+// requestedVolumes returns the volumes of a config in the order in which Talos creates them. Source: CompareVolumeConfigs and
 // volumeconfig in talos internal/app/machined/pkg/controllers/block/internal/volumes.
-func wantedVolumes(c config.Config) []volume {
-	all := slices.Concat(systemVolumes(c), userVolumes(c), diskPartitions(c))
+func requestedVolumes(c config.Config) []volume {
+	all := slices.Concat(systemVolumes(c), userVolumes(c), machineDiskVolumes(c))
 	late := func(v volume) int {
 		if v.Grow {
 			return 1
@@ -53,7 +53,7 @@ func wantedVolumes(c config.Config) []volume {
 }
 
 func newVolume(name, label string, wave int, p config.VolumeProvisioningConfig, minSize uint64) volume {
-	v := volume{name: name, selector: onSystemDisk, wave: wave, PartitionSpec: block.PartitionSpec{
+	v := volume{name: name, selector: systemDiskSelector, wave: wave, PartitionSpec: block.PartitionSpec{
 		Label: label, MinSize: p.MinSize().ValueOr(minSize), Grow: p.Grow().ValueOr(label == ephemeralLabel),
 		MaxSize: p.MaxSize().ValueOrZero(), RelativeMaxSize: p.RelativeMaxSize().ValueOrZero(), NegativeMaxSize: p.MaxSizeNegative(),
 	}}
@@ -68,7 +68,7 @@ func systemVolumes(c config.Config) (all []volume) {
 		doc, _ := c.Volumes().ByName(label)
 		if label == ephemeralLabel || blockconfig.ProvisioningRequested(doc.Provisioning()) {
 			v := newVolume(label, label, block.WaveSystemDisk, doc.Provisioning(), 2*gib)
-			v.vital = label != constants.EtcdDataVolumeID || c.Machine().Type().IsControlPlane()
+			v.blocksBoot = label != constants.EtcdDataVolumeID || c.Machine().Type().IsControlPlane()
 			all = append(all, v)
 		}
 	}
@@ -91,8 +91,8 @@ func userVolumes(c config.Config) (all []volume) {
 	for _, doc := range c.UserVolumeConfigs() {
 		if kind := doc.Type().ValueOrZero(); kind != block.VolumeTypeDirectory {
 			v := add(blockconfig.UserVolumeConfigKind, constants.UserVolumePrefix, doc.Name(), doc.Provisioning())
-			v.whole = kind == block.VolumeTypeDisk
-			v.Grow = v.Grow || v.whole
+			v.wholeDisk = kind == block.VolumeTypeDisk
+			v.Grow = v.Grow || v.wholeDisk
 		}
 	}
 	for _, doc := range c.RawVolumeConfigs() {
@@ -105,19 +105,20 @@ func userVolumes(c config.Config) (all []volume) {
 	return all
 }
 
-// kernelName matches the device paths that we know of a server's disks. Links and arrays have others.
-var kernelName = regexp.MustCompile(`^/dev/(sd|vd|xvd|nvme)[a-z0-9]+$`)
+// kernelDevicePath matches the device paths that the manager knows for a server's disks. It excludes symlinks and arrays.
+var kernelDevicePath = regexp.MustCompile(`^/dev/(sd|vd|xvd|nvme)[a-z0-9]+$`)
 
-// diskPartitions lists the partitions of machine.disks. Source: talos internal/app/machined/pkg/controllers/block/user_disk_config.go.
-func diskPartitions(c config.Config) (all []volume) {
+// machineDiskVolumes returns the partitions in machine.disks. Source: talos
+// internal/app/machined/pkg/controllers/block/user_disk_config.go.
+func machineDiskVolumes(c config.Config) (all []volume) {
 	for _, d := range c.Machine().Disks() {
 		selector := fmt.Sprintf("%q in disk.symlinks", d.Device())
-		if kernelName.MatchString(d.Device()) {
+		if kernelDevicePath.MatchString(d.Device()) {
 			selector = fmt.Sprintf("disk.dev_path == %q", d.Device())
 		}
 		for i, p := range d.Partitions() {
 			all = append(all, volume{
-				name: d.Device() + " of machine.disks", selector: selector, wave: block.WaveLegacyUserDisks + i, vital: true, number: i + 1,
+				name: d.Device() + " of machine.disks", selector: selector, wave: block.WaveLegacyUserDisks + i, blocksBoot: true, partitionNumber: i + 1,
 				PartitionSpec: block.PartitionSpec{MinSize: max(p.Size(), mib), MaxSize: p.Size()},
 			})
 		}

@@ -10,25 +10,27 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/labels"
 )
 
-// On a worker, Talos sends labels, annotations and taints in one request with the rights of the kubelet (syncOnce in node_apply.go of its
-// controllers). Kubernetes refuses the whole request if it changes a taint or sets a label that is reserved (NodeRestriction).
+// On a worker, Talos sends labels, annotations and taints in one request with the kubelet's credentials (syncOnce in
+// node_apply.go of its controllers). Kubernetes rejects the whole request if it changes a taint or sets a reserved label
+// (NodeRestriction).
 
-// joinsWithTaints is the first Talos whose kubelet registers with the taints of its machine config (kubelet_config.go of its controllers).
-const joinsWithTaints = "v1.14"
+// registersTaintsSince is the first Talos version whose kubelet registers with the taints in its machine config
+// (kubelet_config.go of its controllers).
+const registersTaintsSince = "v1.14"
 
-const blocksTheRest = "Talos sets none of its labels and annotations then"
+const blockedUpdateNote = "Talos sets none of its labels and annotations then"
 
-// workerWarnings finds labels and taints that a worker may not give itself.
+// workerWarnings reports labels and taints that a worker may not set on itself.
 func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
 	node := c.K8sNodeConfig()
 	if c.Machine().Type().IsControlPlane() || node == nil || node.SkipNodeRegistration() {
 		return nil
 	}
 	for _, label := range slices.Sorted(maps.Keys(node.Labels())) {
-		if !kubeletMaySet(label) {
+		if !kubeletCanSetLabel(label) {
 			out = append(out, problem{
-				fmt.Sprintf("a worker may not give itself the label %s: %s", label, blocksTheRest),
-				"leave it out, and have a rule set it: " + ruleFor(label) + node.Labels()[label],
+				fmt.Sprintf("a worker may not give itself the label %s: %s", label, blockedUpdateNote),
+				"leave it out, and have a rule set it: " + labelRuleCommand(label) + node.Labels()[label],
 			})
 		}
 	}
@@ -36,9 +38,9 @@ func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
 }
 
 func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
-	wanted, registered := taintsOf(c), registeredTaints(c, talos)
-	has, who := registered, "before Talos "+joinsWithTaints+", a worker"
-	if n.Runs {
+	wanted, registered := configuredTaints(c), registeredTaints(c, talos)
+	has, who := registered, "before Talos "+registersTaintsSince+", a worker"
+	if n.Joined {
 		has, who = nil, "a worker that has joined"
 	}
 	if n.Observed != nil {
@@ -48,18 +50,18 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		if has[key] != wanted[key] {
 			out = append(out, problem{
-				fmt.Sprintf("%s may not give itself the taint %s: it is never set, and %s", who, key, blocksTheRest),
-				"leave it out, and have a rule set it: talos-manager rule create --match NAME --taint " + taintText(key, wanted[key]),
+				fmt.Sprintf("%s may not give itself the taint %s: it is never set, and %s", who, key, blockedUpdateNote),
+				"leave it out, and have a rule set it: talos-manager rule create --match NAME --taint " + formatTaint(key, wanted[key]),
 			})
 		}
 	}
-	if !n.Runs {
+	if !n.Joined {
 		return out
 	}
 	for _, key := range slices.Sorted(maps.Keys(has)) {
 		if _, stays := wanted[key]; !stays {
 			out = append(out, problem{
-				fmt.Sprintf("%s may not take its taint %s away: it stays, and %s", who, key, blocksTheRest),
+				fmt.Sprintf("%s may not take its taint %s away: it stays, and %s", who, key, blockedUpdateNote),
 				fmt.Sprintf("remove it after the apply: kubectl taint node NAME %s-", key),
 			})
 		}
@@ -68,15 +70,15 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 		if _, covered := wanted[key]; !covered && n.Observed != nil && !slices.Contains(n.Observed.JoinTaints, key) {
 			out = append(out, problem{
 				fmt.Sprintf("the kubelet sets the taint %s only when it registers, and this worker has joined already", key),
-				"have a rule set it: talos-manager rule create --match NAME --taint " + taintText(key, registered[key]),
+				"have a rule set it: talos-manager rule create --match NAME --taint " + formatTaint(key, registered[key]),
 			})
 		}
 	}
 	return out
 }
 
-// taintsOf returns the taints that Talos keeps on the node, as "value:Effect" by key.
-func taintsOf(c config.Provider) map[string]string {
+// configuredTaints returns the taints that Talos maintains on the node, as a map from key to "value:Effect".
+func configuredTaints(c config.Provider) map[string]string {
 	all := map[string]string{}
 	if node := c.K8sNodeConfig(); node != nil {
 		for key, text := range node.Taints() {
@@ -87,7 +89,7 @@ func taintsOf(c config.Provider) map[string]string {
 	return all
 }
 
-// registeredTaints returns the taints with which the kubelet registers a new node. Its argument wins over its config.
+// registeredTaints returns the taints with which the kubelet registers a new node. The command-line argument overrides its config file.
 func registeredTaints(c config.Provider, talos string) map[string]string {
 	all, kubelet := map[string]string{}, c.K8sKubeletConfig()
 	if kubelet == nil {
@@ -102,8 +104,8 @@ func registeredTaints(c config.Provider, talos string) map[string]string {
 		return all
 	}
 
-	if !Later(joinsWithTaints, talos) {
-		all = taintsOf(c)
+	if !IsNewerMinor(registersTaintsSince, talos) {
+		all = configuredTaints(c)
 	}
 	list, _ := kubelet.ExtraConfig()["registerWithTaints"].([]any)
 	for _, item := range list {
@@ -116,8 +118,8 @@ func registeredTaints(c config.Provider, talos string) map[string]string {
 	return all
 }
 
-// taintText writes a taint as kubectl does.
-func taintText(key, valueAndEffect string) string {
+// formatTaint formats a taint in kubectl's syntax.
+func formatTaint(key, valueAndEffect string) string {
 	if strings.HasPrefix(valueAndEffect, ":") {
 		return key + valueAndEffect
 	}

@@ -88,7 +88,7 @@ func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, 
 
 func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
 	if change.KubernetesVersion != nil {
-		if err := mayWantKubernetes(c, cmp.Or(machineconfig.Release(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
+		if err := mayWantKubernetes(c, cmp.Or(machineconfig.ReleaseTag(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
 			return c, err
 		}
 	}
@@ -104,11 +104,11 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 	}
 	for _, f := range []struct{ to, from *string }{{talos, change.TalosVersion}, {kubernetes, change.KubernetesVersion}} {
 		if f.from != nil {
-			*f.to = machineconfig.Release(*f.from)
+			*f.to = machineconfig.ReleaseTag(*f.from)
 		}
 	}
 	if change.ConfigForm != nil {
-		c.ConfigForm = machineconfig.Tag(*change.ConfigForm)
+		c.ConfigForm = machineconfig.NormalizeVersion(*change.ConfigForm)
 	}
 	if c.WantedTalos == c.TalosVersion {
 		c.WantedTalos = ""
@@ -152,7 +152,7 @@ func mayWantKubernetes(c fleet.Cluster, version string) error {
 	if begun == "" || version == begun || version == c.NextKubernetes() {
 		return nil
 	}
-	if err := machineconfig.CheckWayBack(c, version); err != nil {
+	if err := machineconfig.CheckKubernetesRollback(c, version); err != nil {
 		return err
 	}
 	if version == c.KubernetesVersion {

@@ -11,7 +11,7 @@ import (
 
 // BundleOf makes a secrets bundle of what somebody has of a cluster that exists: see machineconfig.SecretsOf.
 func (m *Manager) BundleOf(text []byte) ([]byte, error) {
-	return machineconfig.SecretsOf(text, m.Now())
+	return machineconfig.ExtractSecrets(text, m.Now())
 }
 
 // ReplaceSecrets gives a cluster other secrets than those it was made with. It is refused as soon as a machine may have the

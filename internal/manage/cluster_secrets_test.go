@@ -67,7 +67,7 @@ func TestVersionsAreOfferedWithAndWithoutTheFactory(t *testing.T) {
 		t.Errorf("with the factory: %+v", with)
 	}
 	for _, v := range with.Talos {
-		if err := machineconfig.CheckTalos(v); err != nil {
+		if err := machineconfig.CheckTalosVersion(v); err != nil {
 			t.Errorf("offered, but refused: %v", err)
 		}
 	}

@@ -35,8 +35,8 @@ func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrap
 	if n.TalosVersion == "" {
 		n.TalosVersion = m.DefaultTalos(ctx)
 	}
-	c.TalosVersion = machineconfig.Release(n.TalosVersion)
-	c.KubernetesVersion = machineconfig.Release(cmp.Or(n.KubernetesVersion, machineconfig.KubernetesOf(c.TalosVersion)))
+	c.TalosVersion = machineconfig.ReleaseTag(n.TalosVersion)
+	c.KubernetesVersion = machineconfig.ReleaseTag(cmp.Or(n.KubernetesVersion, machineconfig.DefaultKubernetesFor(c.TalosVersion)))
 	if err := checkCluster(c); err != nil {
 		return c, err
 	}
@@ -70,7 +70,7 @@ func (m *Manager) DefaultTalos(ctx context.Context) string {
 		if m.Images[arch] == "" {
 			continue
 		}
-		if version := m.Factory.ImageVersion(ctx, m.Images[arch]); machineconfig.CheckTalos(version) == nil {
+		if version := m.Factory.ImageVersion(ctx, m.Images[arch]); machineconfig.CheckTalosVersion(version) == nil {
 			return version
 		}
 	}
@@ -98,7 +98,7 @@ func checkCluster(c fleet.Cluster) error {
 	if err := machineconfig.CheckVersions(c.TalosVersion, c.KubernetesVersion); err != nil || c.WantedTalos+c.WantedKubernetes == "" {
 		return err
 	}
-	return machineconfig.CheckWanted(c.TalosVersion, c.NextTalos(), c.KubernetesVersion, c.NextKubernetes())
+	return machineconfig.CheckUpgradeTarget(c.TalosVersion, c.NextTalos(), c.KubernetesVersion, c.NextKubernetes())
 }
 
 // withPort is the endpoint of a cluster. Where somebody else made the cluster, a load balancer may take its requests at the port of all web pages;

@@ -25,7 +25,7 @@ type NewGrant struct {
 func TalosRoles() []string { return machineconfig.TalosRoles() }
 
 // longest is how long a file may open a cluster: its authorities live for ten years.
-const longest = 5 * machineconfig.Yearly
+const longest = 5 * machineconfig.DefaultCredentialTTL
 
 // Grant makes a file that opens a cluster, and writes down who has it.
 func (m *Manager) Grant(ctx context.Context, actor, ref string, n NewGrant) ([]byte, error) {
@@ -33,7 +33,7 @@ func (m *Manager) Grant(ctx context.Context, actor, ref string, n NewGrant) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if n.Lasts = cmp.Or(n.Lasts, machineconfig.Yearly); n.Lasts < 0 || n.Lasts > longest {
+	if n.Lasts = cmp.Or(n.Lasts, machineconfig.DefaultCredentialTTL); n.Lasts < 0 || n.Lasts > longest {
 		return nil, fleet.Errorf(fleet.Invalid, "access can last for five years at most").WithHint("short is safe: nobody can take it back alone")
 	}
 	var config []byte
@@ -46,7 +46,7 @@ func (m *Manager) Grant(ctx context.Context, actor, ref string, n NewGrant) ([]b
 			return nil, err
 		}
 	case fleet.KubernetesAPI:
-		if config, err = machineconfig.KubeconfigAs(&c, n.For, n.As, n.Lasts); err != nil {
+		if config, err = machineconfig.UserKubeconfig(&c, n.For, n.As, n.Lasts); err != nil {
 			return nil, err
 		}
 	default:
@@ -76,7 +76,7 @@ func (m *Manager) talosconfig(ctx context.Context, c *fleet.Cluster, n NewGrant)
 	if len(n.Nodes) > 0 {
 		node = n.Nodes
 	}
-	return machineconfig.TalosconfigAs(c, n.As, n.Lasts, endpoints, node)
+	return machineconfig.TalosconfigWithRoles(c, n.As, n.Lasts, endpoints, node)
 }
 
 // NoteKubeconfig writes down who has a kubeconfig that a control plane has made for an administrator.
@@ -85,11 +85,11 @@ func (m *Manager) NoteKubeconfig(ctx context.Context, actor string, c fleet.Clus
 }
 
 func (m *Manager) noteGrant(ctx context.Context, actor string, c fleet.Cluster, n NewGrant, config []byte) error {
-	all, err := machineconfig.Holders(config)
+	all, err := machineconfig.ParseIdentities(config)
 	if err != nil {
 		return err
 	}
-	g := fleet.Grant{ID: fleet.NewID(), ClusterID: c.ID, ExpiresAt: all[0].Until, API: n.Opens, Holder: cmp.Or(n.For, actor), IssuedBy: actor, Roles: n.As, Certificate: all[0].Certificate}
+	g := fleet.Grant{ID: fleet.NewID(), ClusterID: c.ID, ExpiresAt: all[0].NotAfter, API: n.Opens, Holder: cmp.Or(n.For, actor), IssuedBy: actor, Roles: n.As, Certificate: all[0].Certificate}
 	if err := m.Store.AddGrant(ctx, g); err != nil {
 		return err
 	}

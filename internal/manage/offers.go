@@ -49,7 +49,7 @@ func (m *Manager) Offers(ctx context.Context) Offers {
 		o.Talos = []string{newest}
 	}
 	for _, v := range o.Talos {
-		if k := machineconfig.KubernetesOf(v); !slices.Contains(o.Kubernetes, k) {
+		if k := machineconfig.DefaultKubernetesFor(v); !slices.Contains(o.Kubernetes, k) {
 			o.Kubernetes = append(o.Kubernetes, k)
 		}
 	}

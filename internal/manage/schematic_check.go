@@ -187,7 +187,7 @@ func (m *Manager) offeredToCluster(ctx context.Context, ref string, change clien
 		schematics = map[string]string{*change.Schematic: "cluster " + c.Name}
 	}
 	if change.TalosVersion != nil {
-		c.TalosVersion = machineconfig.Release(*change.TalosVersion)
+		c.TalosVersion = machineconfig.ReleaseTag(*change.TalosVersion)
 		servers, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, WithoutFacts: true})
 		if err != nil {
 			return err

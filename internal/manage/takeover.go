@@ -66,7 +66,7 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 		}
 	}
 
-	if talos := machineconfig.TalosFor(n.TalosVersion, n.KubernetesVersion); is.Talos == n.TalosVersion && talos != n.TalosVersion {
+	if talos := machineconfig.MinTalosForKubernetes(n.TalosVersion, n.KubernetesVersion); is.Talos == n.TalosVersion && talos != n.TalosVersion {
 		taken.Left = append(taken.Left, fmt.Sprintf("Talos: the config names an installer of %s, which cannot run Kubernetes %s. The nodes say what they run when you take them over", n.TalosVersion, n.KubernetesVersion))
 		n.TalosVersion = talos
 	}

@@ -14,9 +14,9 @@ import (
 // AccessTo makes an admin talosconfig for a cluster that somebody else made, of what they have: a talosconfig, with the context to use, or the
 // machine config of a control plane, or a secrets bundle. addresses are those at which its nodes may answer.
 func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config []byte, addresses []string, err error) {
-	var a machineconfig.Access
+	var a machineconfig.TalosContext
 	if talosconfig != "" {
-		if a, err = machineconfig.ReadAccess([]byte(talosconfig), context, m.Now()); err != nil && (secrets == "" || fleet.KindOf(err) != fleet.Refused) {
+		if a, err = machineconfig.ParseAdminContext([]byte(talosconfig), context, m.Now()); err != nil && (secrets == "" || fleet.KindOf(err) != fleet.Refused) {
 			return nil, nil, err
 		}
 	}
@@ -24,7 +24,7 @@ func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config [
 		return a.Config, a.Addresses, nil
 	}
 	if talosconfig == "" { // a state of Terraform holds both
-		a, _ = machineconfig.ReadAccess([]byte(secrets), context, m.Now())
+		a, _ = machineconfig.ParseAdminContext([]byte(secrets), context, m.Now())
 	}
 
 	bundle, err := m.BundleOf([]byte(secrets))
@@ -57,6 +57,6 @@ func Settled(address string, running, boots []byte) ([]byte, error) {
 
 // IsTalosconfig says whether a text is a talosconfig; else it may be the machine config of a control plane, or a secrets bundle.
 func (m *Manager) IsTalosconfig(text []byte) bool {
-	a, _ := machineconfig.ReadAccess(text, "", m.Now()) // whether it does is asked later
-	return a.Known
+	a, _ := machineconfig.ParseAdminContext(text, "", m.Now()) // whether it does is asked later
+	return a.IsTalosconfig
 }

@@ -21,7 +21,7 @@ func plainInput(c *fleet.Cluster) machineconfig.Input {
 func inFormOf(c *fleet.Cluster, config []byte) error {
 	c.ConfigForm = ""
 	form, err := takeover.FormOf(config, plainInput(c))
-	if err == nil && machineconfig.Later(c.TalosVersion, form) {
+	if err == nil && machineconfig.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
 	}
 	return err
@@ -65,10 +65,10 @@ func (w *whole) readForms() error {
 		earliest := w.Cluster.ConfigFormVersion()
 		for i, form := range forms {
 			w.Servers[i].ConfigForm = ""
-			if machineconfig.Later(form, w.Cluster.ConfigFormVersion()) {
+			if machineconfig.IsNewerMinor(form, w.Cluster.ConfigFormVersion()) {
 				w.Servers[i].ConfigForm = form
 			}
-			if machineconfig.Later(earliest, form) {
+			if machineconfig.IsNewerMinor(earliest, form) {
 				earliest = form
 			}
 		}

@@ -122,7 +122,7 @@ func (m *Manager) takeForms(ctx context.Context, c fleet.Cluster, nodes []Runnin
 	}
 	nodes = slices.Clone(nodes)
 	for i, form := range forms {
-		if !machineconfig.Later(form, c.ConfigFormVersion()) {
+		if !machineconfig.IsNewerMinor(form, c.ConfigFormVersion()) {
 			form = ""
 		}
 		s := &nodes[i].Server

@@ -144,7 +144,7 @@ func (w *whole) readCluster(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	issuer, err := machineconfig.IssuerOf(first.Config)
+	issuer, err := machineconfig.ServiceAccountIssuer(first.Config)
 	if err != nil {
 		return err
 	}

@@ -95,16 +95,16 @@ func (l ClusterLook) memberCautions(m etcd.Member) (all []fleet.Fault) {
 
 // authorityEnds says which certificate authorities of a cluster end soon. Talos renews what they sign by itself, but not them.
 func authorityEnds(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, err error) {
-	authorities, err := machineconfig.Authorities(&cluster)
+	authorities, err := machineconfig.ListCAs(&cluster)
 	if err != nil {
 		return nil, err
 	}
 	for _, a := range authorities {
-		if left := a.Ends.Sub(now); left < endsSoon {
+		if left := a.NotAfter.Sub(now); left < endsSoon {
 			all = append(all, fleet.Fault{
-				Check: fleet.FaultCertificate + " " + a.Of, Urgent: left < endsNow,
-				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", a.Of, a.Ends.UTC().Format(time.DateOnly)),
-				Hint:   renewing(cluster, a.Of),
+				Check: fleet.FaultCertificate + " " + a.Component, Urgent: left < endsNow,
+				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", a.Component, a.NotAfter.UTC().Format(time.DateOnly)),
+				Hint:   renewing(cluster, a.Component),
 			})
 		}
 	}

@@ -166,7 +166,7 @@ func (o *Runner) RunsKubernetes(ctx context.Context, clusterID, version string) 
 // machine configs stays, unless an older Talos does not know it. A version that is newer than this program is left out of the record.
 func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
-	if err != nil || cluster.TalosVersion == version || machineconfig.CheckTalos(version) != nil {
+	if err != nil || cluster.TalosVersion == version || machineconfig.CheckTalosVersion(version) != nil {
 		return err
 	}
 	installing, err := o.Store.CountServers(ctx, store.ServerFilter{ClusterID: clusterID, States: []fleet.State{fleet.Installing}, IncludeMissing: true})
@@ -176,7 +176,7 @@ func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error
 
 	was, form := cluster, cluster.ConfigFormVersion()
 	cluster.TalosVersion, cluster.ConfigForm = version, ""
-	if machineconfig.Later(version, form) {
+	if machineconfig.IsNewerMinor(version, form) {
 		cluster.ConfigForm = form
 	}
 	cluster.WantedTalos = unmet(cluster.WantedTalos, version)
@@ -188,7 +188,7 @@ func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error
 
 // unmet is what is still wanted of a cluster that runs a version: nothing once it has that, or a later minor.
 func unmet(wanted, runs string) string {
-	if wanted == runs || machineconfig.Later(runs, wanted) {
+	if wanted == runs || machineconfig.IsNewerMinor(runs, wanted) {
 		return ""
 	}
 	return wanted

@@ -40,7 +40,7 @@ func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 	}
 	cluster := fleet.Cluster{Name: "prod", Endpoint: api.URL, TalosVersion: operationtest.SmallTalos, Secrets: text}
 	who := func(lasts time.Duration) (*authenticationv1.SelfSubjectReview, error) {
-		config, err := machineconfig.KubeconfigAs(&cluster, "anna", []string{"developers"}, lasts)
+		config, err := machineconfig.UserKubeconfig(&cluster, "anna", []string{"developers"}, lasts)
 		if err != nil {
 			t.Fatal(err)
 		}

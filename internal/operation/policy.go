@@ -119,7 +119,7 @@ func runsItsKubernetes(c fleet.Cluster) func(talos string) bool {
 func (o *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, fits func(talos string) bool) (string, error) {
 	releases, err := o.Factory.Releases(ctx, c.TalosVersion, upTo)
 	for _, v := range releases { // the newest first
-		if machineconfig.Older(c.TalosVersion, v) && fits(v) {
+		if machineconfig.IsOlder(c.TalosVersion, v) && fits(v) {
 			return v, nil
 		}
 	}
@@ -157,7 +157,7 @@ func outlook(c fleet.Cluster, p fleet.Policy, k known, now time.Time) (l Outlook
 	l.Talos = k.newest
 	on, ready := "all nodes", now
 	if p.CanaryCluster != "" {
-		if machineconfig.Older(k.other.TalosVersion, k.newest) {
+		if machineconfig.IsOlder(k.other.TalosVersion, k.newest) {
 			l.Says = fmt.Sprintf("Waits until cluster %s runs Talos %s.", k.other.Name, k.newest)
 			return l
 		}

@@ -11,7 +11,7 @@ import (
 
 // halfExchanged says whether a cluster was left between two authorities.
 func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fleet.Fault, error) {
-	half, _, err := machineconfig.Exchanged(&cluster)
+	half, _, err := machineconfig.CARotationState(&cluster)
 	if err != nil || len(half) == 0 {
 		return nil, err
 	}

@@ -68,12 +68,12 @@ func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explained, e
 	out.TalosVersion, out.KubernetesVersion, out.InstallImage = made.Input.TalosVersion, made.Input.KubernetesVersion, made.Input.InstallImage
 	layers := now.layersOf(&made, s)
 	for _, l := range layers {
-		out.Patches = append(out.Patches, explainedPatches(l, s, e.Idle)...)
+		out.Patches = append(out.Patches, explainedPatches(l, s, e.NoOpPatches)...)
 	}
 
 	r := now.redactorFor(&made, s)
 	for _, o := range e.Removed {
-		out.Removed = append(out.Removed, r.String(o.By+": "+o.Kind+" "+o.Path))
+		out.Removed = append(out.Removed, r.String(o.SetBy+": "+o.Kind+" "+o.Path))
 	}
 	out.Warnings = now.allWarnings(ctx, ls.Renderer, &s, e, r)
 	out.Variables = now.shownVariables(made.Input.Variables, layers, r)
@@ -81,7 +81,7 @@ func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explained, e
 }
 
 // allWarnings lists what speaks against the config of a server, and what Talos calls deprecated in it.
-func (n *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server, e machineconfig.Explained, hidden *diff.Redactor) (all []error) {
+func (n *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server, e machineconfig.Explanation, hidden *diff.Redactor) (all []error) {
 	o := n.judge(ctx, r, s)
 	for _, err := range o.objections() {
 		all = append(all, hidden.Error(err))
@@ -106,7 +106,7 @@ func explainedPatches(l named, s fleet.Server, idle []string) (all []ExplainedPa
 func (n *snapshot) shownVariables(values machineconfig.Variables, layers []named, hidden *diff.Redactor) (all []ShownVariable) {
 	means := map[string]string{}
 	for _, v := range machineconfig.BuiltInVariables() {
-		means[v.Name] = v.Means
+		means[v.Name] = v.Description
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		v := ShownVariable{Name: name, Value: hidden.String(values[name]), Means: means[name]}

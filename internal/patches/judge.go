@@ -82,16 +82,16 @@ func (n *snapshot) judge(ctx context.Context, r *Renderer, s *fleet.Server) outc
 	if err != nil {
 		return outcome{Made: made, err: err}
 	}
-	return n.judgeFor(ctx, r, made, machineconfig.NodeOf(s))
+	return n.judgeFor(ctx, r, made, machineconfig.NodeFromServer(s))
 }
 
 func (n *snapshot) judgeFor(ctx context.Context, r *Renderer, made Made, node machineconfig.Node) outcome {
-	var v machineconfig.Verdict
+	var v machineconfig.CheckResult
 	var err error
 	if n.inHurry {
-		v, err = r.Cache.JudgeQuick(made.Input, node)
+		v, err = r.Cache.CheckForNodeQuick(made.Input, node)
 	} else {
-		v, err = r.Cache.Judge(ctx, made.Input, node)
+		v, err = r.Cache.CheckForNode(ctx, made.Input, node)
 	}
 	made.YAML = v.YAML
 	return outcome{made, v.Refusals, v.Warnings, err}

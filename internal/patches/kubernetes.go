@@ -83,11 +83,11 @@ func (n *snapshot) obstaclesToWanted(ctx context.Context, r *Renderer, s fleet.S
 // obstaclesTo finds none for a server whose config cannot be made anyway: other checks report that.
 func (n *snapshot) obstaclesTo(ctx context.Context, r *Renderer, s fleet.Server, version string) obstacles {
 	found := obstacles{server: s.Name, version: version}
-	if c, ok := n.cluster(s.Assignment.ClusterID); !ok || !machineconfig.Later(version, c.KubernetesVersion) {
+	if c, ok := n.cluster(s.Assignment.ClusterID); !ok || !machineconfig.IsNewerMinor(version, c.KubernetesVersion) {
 		return found
 	}
 	made, err := n.compose(s)
-	if err != nil || !made.Input.MayHaveArguments() {
+	if err != nil || !made.Input.MayHaveKubeArgs() {
 		return found
 	}
 

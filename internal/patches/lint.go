@@ -70,7 +70,7 @@ func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string)
 	if !l.Cluster.BootstrappedAt.IsZero() {
 		upgraded.ConfigForm = l.Cluster.ConfigFormVersion() // which an upgrade keeps
 	}
-	if machineconfig.Later(l.To, upgraded.ConfigFormVersion()) {
+	if machineconfig.IsNewerMinor(l.To, upgraded.ConfigFormVersion()) {
 		l.Form = upgraded.ConfigFormVersion()
 	}
 	t.setCluster(upgraded)

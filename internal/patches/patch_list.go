@@ -127,7 +127,7 @@ func (n *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
 	oldest := map[layerKey]string{}
 	add := func(scope fleet.Scope, owner, version string) {
 		k := layerKey{scope, owner}
-		if had := oldest[k]; owner != "" && (had == "" || machineconfig.Later(had, version)) {
+		if had := oldest[k]; owner != "" && (had == "" || machineconfig.IsNewerMinor(had, version)) {
 			oldest[k] = version
 		}
 	}

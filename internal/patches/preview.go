@@ -53,7 +53,7 @@ func (ls *Layers) Preview(ctx context.Context, c Change, server string) (p Previ
 	}
 
 	hidden := t.redactor(made.Cluster)
-	p.Cluster, p.TalosVersion, p.Lines, p.Idle, p.Removed = made.Cluster, made.Input.TalosVersion, lines, e.Idle, e.Removed
+	p.Cluster, p.TalosVersion, p.Lines, p.Idle, p.Removed = made.Cluster, made.Input.TalosVersion, lines, e.NoOpPatches, e.Removed
 	p.YAML = redact.Text(hidden, string(redact.Config(e.YAML, text)))
 	p.Warnings = t.after.allWarnings(ctx, ls.Renderer, &p.Server, e, hidden)
 	return p, nil
@@ -85,7 +85,7 @@ func (ls *Layers) Variables(ctx context.Context, server string) ([]VariableValue
 	now.hide(&shown)
 	var all []VariableValue
 	for _, v := range machineconfig.BuiltInVariables() {
-		all = append(all, VariableValue{Name: v.Name, Value: shown.Variables[v.Name], Means: v.Means})
+		all = append(all, VariableValue{Name: v.Name, Value: shown.Variables[v.Name], Means: v.Description})
 	}
 
 	by := map[string]string{}
@@ -144,9 +144,9 @@ func (n *snapshot) versionsOf(of target, users []fleet.Server) []string {
 	}
 	return slices.SortedFunc(maps.Keys(used), func(a, b string) int {
 		switch {
-		case machineconfig.Later(a, b):
+		case machineconfig.IsNewerMinor(a, b):
 			return 1
-		case machineconfig.Later(b, a):
+		case machineconfig.IsNewerMinor(b, a):
 			return -1
 		}
 		return cmp.Compare(a, b)

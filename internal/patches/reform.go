@@ -20,7 +20,7 @@ import (
 func (t *Trial) changeCluster(ctx context.Context, c fleet.Cluster) error {
 	t.setCluster(c)
 	was := t.before.Clusters[c.ID]
-	if was.TalosVersion != c.TalosVersion || !machineconfig.Later(c.ConfigFormVersion(), was.ConfigFormVersion()) {
+	if was.TalosVersion != c.TalosVersion || !machineconfig.IsNewerMinor(c.ConfigFormVersion(), was.ConfigFormVersion()) {
 		return nil
 	}
 	layers, err := t.layersIn(ctx, c)
@@ -177,7 +177,7 @@ func proven(made *modernise.Result) bool {
 // keepsForm refuses a new form for a patch that another cluster needs in the old one.
 func (t *Trial) keepsForm(of target, p fleet.Patch, servers []fleet.Server, c fleet.Cluster) error {
 	for _, s := range servers {
-		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && machineconfig.Later(c.ConfigFormVersion(), other.ConfigFormVersion()) {
+		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && machineconfig.IsNewerMinor(c.ConfigFormVersion(), other.ConfigFormVersion()) {
 			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s needs it in the form of Talos %s, and %s in that of %s", of.what, p.Name, other.Name, other.ConfigFormVersion(), c.Name, c.ConfigFormVersion()).
 				WithHint("give the servers of one of them a config of their own first")
 		}

@@ -79,7 +79,7 @@ func (r *Renderer) MachineConfigUnchecked(ctx context.Context, s fleet.Server) (
 	if err != nil {
 		return made, err
 	}
-	made.Input.Unchecked = true
+	made.Input.SkipValidation = true
 	made.YAML, err = r.render(ctx, made.Input)
 	return made, err
 }
@@ -104,7 +104,7 @@ func (r *Renderer) NewestTalos(ctx context.Context) string {
 }
 
 func (r *Renderer) render(ctx context.Context, in machineconfig.Input) ([]byte, error) {
-	return r.Cache.RenderFor(ctx, in)
+	return r.Cache.RenderContext(ctx, in)
 }
 
 // render is that of the renderer, for a trial on these records.
@@ -264,30 +264,30 @@ func gone(s fleet.Server, what, id string) error {
 func (n *snapshot) fill(made *Made, s fleet.Server) error {
 	c := made.Cluster
 	in := machineconfig.Input{
-		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, Accepts: c.AcceptedSecrets,
+		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, AcceptedCAs: c.AcceptedSecrets,
 		TalosVersion: talosOf(c, &s), Form: formOf(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
 		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
-		InstallsItself: s.Installed.Boot == fleet.BootKexec,
-		InstallImage:   made.Config.InstallImage, KubeSpan: made.Config.KubeSpan,
-		From: map[string]fleet.PatchLocation{},
+		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
+		InstallImage: made.Config.InstallImage, KubeSpan: made.Config.KubeSpan,
+		PatchSources: map[string]fleet.PatchLocation{},
 	}
 
 	// What a running cluster runs wins: a node of another version could not join it, or would break it.
 	if v := made.Config.KubernetesVersion; v != "" && c.BootstrappedAt.IsZero() {
-		in.KubernetesVersion = machineconfig.Release(v)
+		in.KubernetesVersion = machineconfig.ReleaseTag(v)
 	}
 	own := []map[string]string{n.defaults}
 	for _, l := range n.layersOf(made, s) {
 		for _, p := range l.contents.Patches {
 			if p.AppliesTo(&s) {
 				name := patchName(l.ref, p.Name)
-				in.Patches, in.From[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.PatchLocation{Layer: l.ref, Patch: p.Name}
+				in.Patches, in.PatchSources[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.PatchLocation{Layer: l.ref, Patch: p.Name}
 			}
 		}
 		own = append(own, l.contents.Variables)
 	}
 
-	about := machineconfig.About{Server: &s, Cluster: &c, PrivateMTU: c.PrivateMTU, Own: own}
+	about := machineconfig.VariableSource{Server: &s, Cluster: &c, PrivateMTU: c.PrivateMTU, Custom: own}
 	if s.Provider == fleet.HetznerRobot {
 		about.VLAN = cmp.Or(n.vlan, n.VSwitches[c.VSwitchID].VLAN)
 	}
@@ -307,7 +307,7 @@ func talosOf(c fleet.Cluster, s *fleet.Server) string {
 	switch {
 	case !s.IsNode():
 		return c.NextTalos()
-	case s.TalosVersion == "" || machineconfig.CheckTalos(s.TalosVersion) != nil:
+	case s.TalosVersion == "" || machineconfig.CheckTalosVersion(s.TalosVersion) != nil:
 		return c.TalosVersion
 	}
 	return s.TalosVersion
@@ -316,7 +316,7 @@ func talosOf(c fleet.Cluster, s *fleet.Server) string {
 // formOf is the Talos version in whose form the machine config of a server is written. A node may have a later one than its cluster, until the
 // cluster has it, too.
 func formOf(c fleet.Cluster, s *fleet.Server) string {
-	if s.IsNode() && machineconfig.Later(s.ConfigForm, c.ConfigFormVersion()) {
+	if s.IsNode() && machineconfig.IsNewerMinor(s.ConfigForm, c.ConfigFormVersion()) {
 		return s.ConfigForm
 	}
 	return c.ConfigFormVersion()

@@ -15,7 +15,7 @@ import (
 const OnlyOnNode = "only on the node"
 
 // sayWho notes who set what each change leads to, where a config is compared with what a node runs.
-func sayWho(d *diff.Diff, e machineconfig.Explained) {
+func sayWho(d *diff.Diff, e machineconfig.Explanation) {
 	for i := range d.Documents {
 		doc := &d.Documents[i]
 		for j := range doc.Changes {
@@ -43,7 +43,7 @@ func (ls *Layers) SetBy(ctx context.Context, s fleet.Server, d *diff.Diff) (name
 	if err != nil {
 		return nil, err
 	}
-	origins := slices.DeleteFunc(slices.Concat(e.Values, e.Removed), func(o machineconfig.Origin) bool { return o.By == "" })
+	origins := slices.DeleteFunc(slices.Concat(e.Values, e.Removed), func(o machineconfig.Origin) bool { return o.SetBy == "" })
 	for _, doc := range d.Documents {
 		for _, c := range doc.Changes {
 			names = append(names, whoIn(origins, &doc, c.Path)...)
@@ -67,7 +67,7 @@ func whoIn(all []machineconfig.Origin, doc *diff.Document, path string) (names [
 		if !within || rest != "" && rest[0] != '.' && rest[0] != '[' {
 			continue
 		}
-		by := o.By
+		by := o.SetBy
 		if by == "" {
 			by = "Talos"
 		}

@@ -42,7 +42,7 @@ func Lint(text, talosVersion, kubernetes, from string) ([]schema.Finding, error)
 		}
 	}
 	text = string(incoming.Config([]byte(text)))
-	found := machineconfig.LintFor([]byte(text), talosVersion, kubernetes)
+	found := machineconfig.LintWithKubernetes([]byte(text), talosVersion, kubernetes)
 	if from != "" {
 		found = machineconfig.LintUpgrade([]byte(text), from, talosVersion, kubernetes)
 	}
@@ -55,7 +55,7 @@ func LintText(text, talosVersion string) ([]schema.Finding, error) {
 		return nil, err
 	}
 	text = string(incoming.Config([]byte(text)))
-	if is := machineconfig.Foreign([]byte(text)); is != nil {
+	if is := machineconfig.LintFileType([]byte(text)); is != nil {
 		return is, nil
 	}
 	return hideFindings(text, schema.Lint([]byte(text), talosVersion)), nil

@@ -210,7 +210,7 @@ func (t *Trial) Check(ctx context.Context) error {
 	}
 
 	if len(refused) > 0 && t.after.inHurry {
-		return machineconfig.ErrUnexplained // nodes are not asked while others wait
+		return machineconfig.ErrNotDiagnosed // nodes are not asked while others wait
 	}
 	t.observeAgain(ctx, refused)
 	for _, s := range refused {
@@ -239,7 +239,7 @@ func (t *Trial) brokenBefore(ctx context.Context, s tried, now error) (bool, err
 	switch {
 	case err == nil:
 		return false, nil
-	case errors.Is(err, machineconfig.ErrUnexplained), ctx.Err() != nil:
+	case errors.Is(err, machineconfig.ErrNotDiagnosed), ctx.Err() != nil:
 		return false, err
 	case err.Error() == now.Error():
 		return true, nil
@@ -272,7 +272,7 @@ func (t *Trial) checkExamples(ctx context.Context, of target) error {
 				continue
 			}
 			_, was := t.by.renderExample(ctx, *t.before, of, s)
-			if unexplained := errors.Join(err, was); errors.Is(unexplained, machineconfig.ErrUnexplained) || ctx.Err() != nil {
+			if unexplained := errors.Join(err, was); errors.Is(unexplained, machineconfig.ErrNotDiagnosed) || ctx.Err() != nil {
 				return unexplained
 			}
 			if was != nil && was.Error() == err.Error() {

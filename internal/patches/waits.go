@@ -40,7 +40,7 @@ func (r *Renderer) Waits(ctx context.Context, s fleet.Server) (all []Waiting) {
 		return nil
 	}
 
-	has := machineconfig.ProvidedBy(made.YAML)
+	has := machineconfig.ReadExtensionSupport(made.YAML)
 	for _, extension := range c.Extensions {
 		name := path.Base(extension)
 		never := func(what, hint string, args ...any) {

@@ -37,7 +37,7 @@ func (ls *Layers) save(ctx context.Context, check func(now *snapshot) (*Checked,
 	const rounds = 8
 	for range rounds {
 		now, err := ls.saveInHurry(ctx, check)
-		if !errors.Is(err, machineconfig.ErrUnexplained) {
+		if !errors.Is(err, machineconfig.ErrNotDiagnosed) {
 			return err
 		}
 		if _, err := check(now); err != nil {

@@ -138,9 +138,9 @@ func (r *records) cluster(ctx context.Context, c fleet.Cluster, set gauge) error
 	if len(c.Secrets) == 0 {
 		return nil
 	}
-	ends, err := machineconfig.Authorities(&c)
+	ends, err := machineconfig.ListCAs(&c)
 	for _, a := range ends {
-		set(authorities, float64(a.Ends.Unix()), c.Name, a.Of)
+		set(authorities, float64(a.NotAfter.Unix()), c.Name, a.Component)
 	}
 	return err
 }

@@ -103,7 +103,7 @@ func TestAClustersRecordIsChangedAfterALook(t *testing.T) {
 	p = l.submit(t, p, at+"/change", url.Values{"talos": {"v1.2"}}, http.StatusUnprocessableEntity)
 	p.has(t, "v1.2")
 	older := "v1.13.0"
-	p = l.submit(t, p, at+"/change", url.Values{"talos": {older}, "kubernetes": {machineconfig.KubernetesOf(older)}, "why": {"as the others"}}, http.StatusOK)
+	p = l.submit(t, p, at+"/change", url.Values{"talos": {older}, "kubernetes": {machineconfig.DefaultKubernetesFor(older)}, "why": {"as the others"}}, http.StatusOK)
 	if p.has(t, "Saved prod", older); p.path != at+"/versions" {
 		t.Errorf("led to %s", p.path)
 	}

@@ -61,7 +61,7 @@ func (w *rewriter) moveFile(f field, n *yaml.Node) bool {
 		done = true
 	case w.minor < kubernetesDocs:
 	case file == criPart:
-		if toml, changed := machineconfig.Containerd2(w.vars.show(content.Value)); changed && !w.vars.has(content.Value) {
+		if toml, changed := machineconfig.ConvertToContainerd2(w.vars.show(content.Value)); changed && !w.vars.has(content.Value) {
 			content.Value = toml
 			w.note(Hint, f, `containerd 2 has split the plugin "io.containerd.grpc.v1.cri", and reads these settings elsewhere: they are written there`)
 		}

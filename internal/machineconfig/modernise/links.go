@@ -201,8 +201,8 @@ func (d *device) address(n *yaml.Node) *yaml.Node {
 	text := n.Value
 	if d.w.vars.has(text) {
 		text = d.w.vars.show(text)
-		vars, _ := machineconfig.Samples(text, d.w.o.Variables, kubernetesVersion)
-		text = machineconfig.FillIn(text, vars)
+		vars, _ := machineconfig.SampleValues(text, d.w.o.Variables, kubernetesVersion)
+		text = machineconfig.SubstituteText(text, vars)
 		if strings.Contains(text, "/") {
 			return n
 		}

@@ -52,7 +52,7 @@ func (w *rewriter) fromOperation(d *document, op, base *yaml.Node) {
 	if why != "" {
 		w.note(ByHand, f, "%s: %s", what, why)
 		if what != "remove" {
-			w.notes[len(w.notes)-1].Text += ": " + w.vars.show(machineconfig.AsMerge(path, val))
+			w.notes[len(w.notes)-1].Text += ": " + w.vars.show(machineconfig.FormatAsMergePatch(path, val))
 		}
 		return
 	}

@@ -101,10 +101,10 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 	if kubernetes == "" {
 		kubernetes = kubernetesVersion
 	}
-	vars, open := machineconfig.Samples(old, o.Variables, kubernetes)
-	p := &prover{minor: minor, o: o, old: machineconfig.FillIn(old, vars), kubernetes: kubernetes}
+	vars, open := machineconfig.SampleValues(old, o.Variables, kubernetes)
+	p := &prover{minor: minor, o: o, old: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
 	filled := *res
-	filled.Text, filled.ControlPlane = machineconfig.FillIn(res.Text, vars), machineconfig.FillIn(res.ControlPlane, vars)
+	filled.Text, filled.ControlPlane = machineconfig.SubstituteText(res.Text, vars), machineconfig.SubstituteText(res.ControlPlane, vars)
 	p.res = &filled
 
 	roles := []fleet.Role{fleet.ControlPlane, fleet.Worker}

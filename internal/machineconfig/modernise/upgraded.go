@@ -60,7 +60,7 @@ func (w *rewriter) leaveReserved(version string) {
 		}
 		for _, pair := range pairs(arguments) {
 			name := pair[0].Value
-			since := machineconfig.ReservedSince(s.of, name, version)
+			since := machineconfig.ArgReservedSince(s.of, name, version)
 			if since == 0 {
 				continue
 			}

@@ -179,7 +179,7 @@ func (viewer) files(out map[string]any, p config.Provider) {
 		roots = append(roots, certificates(r)...)
 	}
 	for _, c := range p.CRICustomizationConfigs() {
-		toml, _ := machineconfig.Containerd2(c.Content()) // what the old patch meant, where nodes have not read it since
+		toml, _ := machineconfig.ConvertToContainerd2(c.Content()) // what the old patch meant, where nodes have not read it since
 		customizations = append(customizations, trimmed(toml))
 	}
 

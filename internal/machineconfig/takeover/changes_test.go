@@ -69,7 +69,7 @@ func TestWithThePatchesOfAChangeBothSayTheSame(t *testing.T) {
 				continue // of these, control planes have some only
 			}
 			in := machineconfig.Input{
-				Server: "cp-1", ClusterName: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: tc.talos, KubernetesVersion: machineconfig.KubernetesOf(tc.talos),
+				Server: "cp-1", ClusterName: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: tc.talos, KubernetesVersion: machineconfig.DefaultKubernetesFor(tc.talos),
 				Role: role, InstallImage: machineconfig.InstallImage(tc.talos), Variables: machineconfig.Variables{"hostname": "cp-1"},
 			}
 			a, b := fleet.Patch{Name: "a", Text: tc.a}, fleet.Patch{Name: "b", Text: tc.b}

@@ -74,7 +74,7 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 		}
 		for role, config := range map[fleet.Role][]byte{fleet.ControlPlane: files.ControlPlane, fleet.Worker: files.Worker} {
 			in := machineconfig.Input{
-				Server: "cp-1", ClusterName: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: tc.runs, KubernetesVersion: machineconfig.KubernetesOf(tc.runs),
+				Server: "cp-1", ClusterName: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: tc.runs, KubernetesVersion: machineconfig.DefaultKubernetesFor(tc.runs),
 				Role: role, InstallImage: machineconfig.InstallImage(tc.runs), Variables: machineconfig.Variables{"hostname": "cp-1"},
 			}
 			writtenIn(t, files.ControlPlane, &in)
@@ -139,13 +139,13 @@ func TestAnOldEncryptionKeyIsTakenOverWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	secrets, err := machineconfig.SecretsOf(files.ControlPlane, time.Now())
+	secrets, err := machineconfig.ExtractSecrets(files.ControlPlane, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, runs := range []string{"v1.11.6", "v1.14.1"} {
 		in := machineconfig.Input{
-			Server: "cp-1", ClusterName: "home", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: runs, KubernetesVersion: machineconfig.KubernetesOf(runs),
+			Server: "cp-1", ClusterName: "home", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: runs, KubernetesVersion: machineconfig.DefaultKubernetesFor(runs),
 			Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(runs),
 		}
 		writtenIn(t, files.ControlPlane, &in)
@@ -170,7 +170,7 @@ func TestAConfigSaysOfWhichClusterItIs(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := takeover.Read(files.ControlPlane)
-		want := takeover.Cluster{Name: "home", Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.KubernetesOf(version), Role: fleet.ControlPlane}
+		want := takeover.Cluster{Name: "home", Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
 		if err != nil || got != want || !takeover.IsConfig(files.Worker) {
 			t.Errorf("%s: %+v, %v", version, got, err)
 		}

@@ -151,7 +151,7 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 	if err != nil {
 		return nil, facts, err
 	}
-	access, err := machineconfig.TalosconfigAs(&c, []string{"os:etcd:backup"}, backupAccess, []string{server.Address()}, nil)
+	access, err := machineconfig.TalosconfigWithRoles(&c, []string{"os:etcd:backup"}, backupAccess, []string{server.Address()}, nil)
 	if err != nil {
 		return nil, facts, err
 	}
@@ -173,7 +173,7 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 	}
 	if err == nil {
 		var authorities []byte
-		if authorities, err = machineconfig.KubernetesAuthorities(&c); err == nil && len(facts.Authorities) > 0 && !facts.Of(authorities) {
+		if authorities, err = machineconfig.KubernetesCABundle(&c); err == nil && len(facts.Authorities) > 0 && !facts.Of(authorities) {
 			err = fleet.Errorf(fleet.Invalid, "the snapshot is of another cluster")
 		}
 	}

@@ -135,7 +135,7 @@ func (o *Operations) writeEndpoint(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	issuer := cmp.Or(cluster.Issuer, cluster.Endpoint) // control planes that are being installed may have it already
-	if machineconfig.Later("v1.14.0", cluster.ConfigFormVersion()) {
+	if machineconfig.IsNewerMinor("v1.14.0", cluster.ConfigFormVersion()) {
 		issuer = "" // it is the endpoint, always
 	}
 	if _, err := run.Get(issuerKey, &issuer); err != nil {

@@ -108,7 +108,7 @@ func (o *Operations) checkSettled(ctx context.Context, cluster fleet.Cluster) ([
 // checkIssuer returns the issuer of tokens in the config of a control plane. If that is the endpoint itself, it returns "", and refuses unless
 // pods may lose their tokens.
 func checkIssuer(cluster fleet.Cluster, running []byte, options EndpointOptions) (string, error) {
-	issuer, err := machineconfig.IssuerOf(running)
+	issuer, err := machineconfig.ServiceAccountIssuer(running)
 	if err != nil || issuer != "" || options.InvalidateTokens {
 		return issuer, err
 	}

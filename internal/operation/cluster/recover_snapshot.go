@@ -173,7 +173,7 @@ func (o *Operations) TakeSnapshot(ctx context.Context, actor, clusterRef, name s
 	if err != nil {
 		return kept, err
 	}
-	authority, err := machineconfig.KubernetesAuthorities(&cluster)
+	authority, err := machineconfig.KubernetesCABundle(&cluster)
 	if err != nil {
 		return kept, err
 	}

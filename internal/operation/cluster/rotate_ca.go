@@ -60,10 +60,10 @@ func (o *Operations) mayRotate(ctx context.Context, in operation.Order) error {
 	if c.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("when it does, it can get other authorities")
 	}
-	if machineconfig.Later("v1.7.0", c.TalosVersion) {
+	if machineconfig.IsNewerMinor("v1.7.0", c.TalosVersion) {
 		return fleet.Errorf(fleet.Refused, "Talos %s cannot believe two authorities at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
 	}
-	half, _, err := machineconfig.Exchanged(&c)
+	half, _, err := machineconfig.CARotationState(&c)
 	if err != nil {
 		return err
 	}
@@ -218,7 +218,7 @@ func (o *Operations) makeAuthorities(ctx context.Context, run *workflow.Run) err
 		run.Log(ctx, "it goes on with the authorities that were made for it before")
 		return nil
 	}
-	if in.Cluster.AcceptedSecrets, err = machineconfig.NewAuthorities(&was, in.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
+	if in.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, in.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
 		return err
 	}
 	return o.Store.SetAuthorities(ctx, was, in.Cluster)
@@ -245,7 +245,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if knows, err := machineconfig.Names(told, &in.Cluster); err != nil {
+	if knows, err := machineconfig.ContainsKubernetesCA(told, &in.Cluster); err != nil {
 		return err
 	} else if !knows {
 		return o.await(run, "Kubernetes to tell pods of the new authority", publishTime).Because(fleet.Cause{Code: fleet.CodePods}).
@@ -285,11 +285,11 @@ func (o *Operations) issueAnew(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if _, issues, err := machineconfig.Exchanged(&in.Cluster); err != nil {
+	if _, issues, err := machineconfig.CARotationState(&in.Cluster); err != nil {
 		return err
 	} else if !issues {
 		was := in.Cluster
-		if err := machineconfig.Issue(&in.Cluster); err != nil {
+		if err := machineconfig.PromoteNewCAs(&in.Cluster); err != nil {
 			return err
 		}
 		if err := o.Store.SetSetting(ctx, issuedAt(was), o.Now().UTC().Format(time.RFC3339Nano)); err != nil {
@@ -310,7 +310,7 @@ func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	was := in.Cluster
-	if half, issues, err := machineconfig.Exchanged(&was); err != nil {
+	if half, issues, err := machineconfig.CARotationState(&was); err != nil {
 		return err
 	} else if len(half) > 0 && !issues {
 		return fleet.Errorf(fleet.Refused, "another exchange has begun since, and its authorities issue no certificates yet").

@@ -160,7 +160,7 @@ func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s f
 		if err != nil {
 			return err
 		}
-		config, same, err := machineconfig.WithAuthorities(running, c)
+		config, same, err := machineconfig.WithCAs(running, c)
 		if err != nil || same {
 			return err
 		}
@@ -180,7 +180,7 @@ func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s f
 
 // provesAuthorities logs in to a node as it will have to be done after the next round: so nobody is locked out by it.
 func (o *Operations) provesAuthorities(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
-	_, issues, err := machineconfig.Exchanged(&c)
+	_, issues, err := machineconfig.CARotationState(&c)
 	switch {
 	case err != nil || len(c.AcceptedSecrets) == 0:
 		return err
@@ -216,7 +216,7 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 	if err != nil {
 		return soft(err)
 	}
-	if why, err := machineconfig.Unrenewed(made.Manager, &c); why != "" || err != nil {
+	if why, err := machineconfig.KubeconfigStaleReason(made.Manager, &c); why != "" || err != nil {
 		return why, err
 	}
 

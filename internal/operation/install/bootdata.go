@@ -108,7 +108,7 @@ func (o *Operations) bootValuesFor(ctx context.Context, s fleet.Server, options 
 	if err != nil {
 		return nil, err
 	}
-	if machineconfig.Later("v1.9.0", c.NextTalos()) { // it does not know a link by its enx… name
+	if machineconfig.IsNewerMinor("v1.9.0", c.NextTalos()) { // it does not know a link by its enx… name
 		return nil, fleet.Errorf(fleet.Refused, "Talos %s of cluster %s cannot take a static network for server %s from META: Talos before v1.9 does not find the network card by its MAC address", c.NextTalos(), c.Name, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos, or have a DHCP server answer the machine")
 	}

@@ -54,15 +54,15 @@ func (p *plan) checkVersion(s fleet.Server, made patches.Made, maintenance bool)
 }
 
 func checkImageVersion(s fleet.Server, c fleet.Cluster, image, wanted string) error {
-	if wanted = machineconfig.Tag(wanted); image == "" || image == wanted {
+	if wanted = machineconfig.NormalizeVersion(wanted); image == "" || image == wanted {
 		return nil
 	}
 	variable := imageVariable(s)
 	hint := fleet.Advicef("set %s to an image of %s, or unset it to use the image factory, and restart the manager", variable, wanted)
-	if c.BootstrappedAt.IsZero() && machineconfig.CheckTalos(image) == nil {
+	if c.BootstrappedAt.IsZero() && machineconfig.CheckTalosVersion(image) == nil {
 		flags := []string{"--talos-version", image}
 		if machineconfig.CheckVersions(image, c.KubernetesVersion) != nil {
-			flags = append(flags, "--kubernetes-version", machineconfig.KubernetesOf(image))
+			flags = append(flags, "--kubernetes-version", machineconfig.DefaultKubernetesFor(image))
 		}
 		hint = fleet.Advicef("%s. Or give the cluster the version of the image: %s", hint, fleet.Command("cluster update", c.Name, flags...))
 	}
@@ -76,9 +76,9 @@ func imageVariable(s fleet.Server) string {
 
 func checkInstaller(s fleet.Server, made patches.Made) error {
 	name, _, _ := strings.Cut(made.Config.InstallImage, "@")
-	tag := machineconfig.Tag(name[strings.LastIndex(name, ":")+1:])
-	wanted := machineconfig.Tag(made.Input.TalosVersion)
-	isRelease := strings.Count(tag, ".") >= 2 && machineconfig.CheckTalos(tag) == nil
+	tag := machineconfig.NormalizeVersion(name[strings.LastIndex(name, ":")+1:])
+	wanted := machineconfig.NormalizeVersion(made.Input.TalosVersion)
+	isRelease := strings.Count(tag, ".") >= 2 && machineconfig.CheckTalosVersion(tag) == nil
 	if !isRelease || strings.HasPrefix(tag+"-", wanted+"-") { // people add their own suffixes
 		return nil
 	}

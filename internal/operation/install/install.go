@@ -213,7 +213,9 @@ type plan struct {
 const planKey = "plan"
 
 // installs says whether a node's Talos is the one that is installed. Plans of older releases have the version as somebody typed it.
-func (p *plan) installs(tag string) bool { return machineconfig.Tag(p.TalosVersion) == tag }
+func (p *plan) installs(tag string) bool {
+	return machineconfig.NormalizeVersion(p.TalosVersion) == tag
+}
 
 func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error {
 	s, driver, err := o.Server(ctx, run)

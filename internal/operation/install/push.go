@@ -186,7 +186,7 @@ func (o *Operations) recognise(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	if version.Tag == "" { // only Talos before 1.10 does not tell in maintenance mode
 		version.Tag = "older than v1.10"
-		if machineconfig.Later("v1.10.0", p.TalosVersion) {
+		if machineconfig.IsNewerMinor("v1.10.0", p.TalosVersion) {
 			version.Tag = p.TalosVersion
 		}
 	}

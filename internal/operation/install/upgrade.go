@@ -68,21 +68,21 @@ func checkUpgradable(s fleet.Server, made patches.Made, installed string) error 
 	wanted, why := made.Input.TalosVersion, ""
 	switch {
 	case installed == "": // only Talos before 1.10 does not tell in maintenance mode
-		if !machineconfig.Later(wanted, "v1.10.0") {
+		if !machineconfig.IsNewerMinor(wanted, "v1.10.0") {
 			return nil
 		}
 		installed, why = "older than v1.10", "Talos is upgraded minor by minor"
-	case machineconfig.Later(installed, wanted):
+	case machineconfig.IsNewerMinor(installed, wanted):
 		why = "nodes are never taken back to an older minor"
-	case !machineconfig.Later(wanted, installed):
+	case !machineconfig.IsNewerMinor(wanted, installed):
 		return nil
-	case len(machineconfig.Minors(installed, wanted)) > 1:
+	case len(machineconfig.UpgradeMinors(installed, wanted)) > 1:
 		why = "Talos is upgraded minor by minor"
 	case machineconfig.CheckVersions(installed, made.Input.KubernetesVersion) != nil:
 		why = "it does not run Kubernetes " + made.Input.KubernetesVersion
-	case s.Assignment.Role == fleet.ControlPlane && machineconfig.EtcdOf(installed) != machineconfig.EtcdOf(wanted):
+	case s.Assignment.Role == fleet.ControlPlane && machineconfig.EtcdMinorFor(installed) != machineconfig.EtcdMinorFor(wanted):
 		why = "its etcd is older than the cluster's"
-	case machineconfig.RefusedAfter(made.YAML, wanted, installed) != "":
+	case machineconfig.IncompatibilityReason(made.YAML, wanted, installed) != "":
 		why = "it does not take the machine config"
 	default:
 		return nil

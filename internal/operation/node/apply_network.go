@@ -39,7 +39,7 @@ func (l *outlook) changesNetwork() bool {
 
 // onProbation reports whether the node tries the config before it keeps it. Before 1.10, Talos does not tell what it boots with.
 func (l *outlook) onProbation() bool {
-	return l.changesNetwork() && l.how == talos.AtOnce && !machineconfig.Later("v1.10.0", l.Verdict.TalosVersion)
+	return l.changesNetwork() && l.how == talos.AtOnce && !machineconfig.IsNewerMinor("v1.10.0", l.Verdict.TalosVersion)
 }
 
 // networkNote says how a change of the network is guarded, "" if there is none.

@@ -33,7 +33,7 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 	u.From = c.KubernetesVersion
 	asked := in.Options.(verb.KubernetesOptions).To
 	if u.To = cmp.Or(asked, c.NextKubernetes()); asked+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
-		if next := machineconfig.KubernetesOf(c.TalosVersion); machineconfig.Older(u.From, next) {
+		if next := machineconfig.DefaultKubernetesFor(c.TalosVersion); machineconfig.IsOlder(u.From, next) {
 			u.To = next
 		}
 	}
@@ -41,10 +41,10 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 	if strings.Count(u.To, ".") < 2 {
 		return u, fleet.Errorf(fleet.Invalid, "%s is no release of Kubernetes", u.To).WithHint("write all of it: --to %s", machineconfig.DefaultKubernetes())
 	}
-	if err := machineconfig.CheckWayBack(c, u.To); err != nil {
+	if err := machineconfig.CheckKubernetesRollback(c, u.To); err != nil {
 		return u, err
 	}
-	return u, machineconfig.CheckWanted(c.TalosVersion, c.NextTalos(), u.From, u.To) // what each node runs is looked at later
+	return u, machineconfig.CheckUpgradeTarget(c.TalosVersion, c.NextTalos(), u.From, u.To) // what each node runs is looked at later
 }
 
 // mayUpgradeKubernetes refuses what a cluster cannot run, and a cluster that is not well.
@@ -80,13 +80,13 @@ func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Order, u k
 		return err
 	}
 	for _, s := range servers {
-		if s.TalosVersion != "" && machineconfig.CheckTalos(s.TalosVersion) == nil {
+		if s.TalosVersion != "" && machineconfig.CheckTalosVersion(s.TalosVersion) == nil {
 			if err := machineconfig.CheckVersions(s.TalosVersion, u.To); err != nil {
 				return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
 					WithHint("upgrade Talos first: %s", fleet.Command(verb.UpgradeCluster.Command(), in.Cluster.Name))
 			}
 		}
-		if behind := len(machineconfig.Minors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > oldestKubelet {
+		if behind := len(machineconfig.UpgradeMinors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > oldestKubelet {
 			return fleet.Errorf(fleet.Refused, "the kubelet of %s is %s, too old for API servers of %s", s.Name, s.KubernetesVersion, u.To).
 				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.GivesConfigs().Command(), s.Name))
 		}

@@ -58,7 +58,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 	if left != "" {
 		text = append(text, left)
 	}
-	if machineconfig.Later(u.To, u.From) {
+	if machineconfig.IsNewerMinor(u.To, u.From) {
 		text = append(text, "It cannot go back to the minor before.")
 	}
 	q.Text = strings.Join(text, " ")
@@ -67,7 +67,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Orde
 
 // kubernetesTitle asks whether to go to a version, forward or back.
 func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
-	if machineconfig.Older(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
+	if machineconfig.IsOlder(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
 		return fmt.Sprintf("Take Kubernetes of %s back to %s?", c.Name, u.To)
 	}
 	return fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", c.Name, u.From, u.To)

@@ -59,7 +59,7 @@ func (o *Operations) checkLegStillWanted(ctx context.Context, op fleet.Operation
 // checkTarget refuses a version that a cluster is not to run. The kubelets may finish with the recorded one while a later one is wanted.
 func checkTarget(c fleet.Cluster, version string) error {
 	next := c.NextKubernetes()
-	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && machineconfig.Older(version, next)
+	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && machineconfig.IsOlder(version, next)
 	if next == version || finishing {
 		return nil
 	}

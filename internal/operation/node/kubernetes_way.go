@@ -43,7 +43,7 @@ func (w way) stepOf(o *Operations) workflow.Step {
 // neededKubernetes is the Kubernetes that a cluster has to have before it goes to its next Talos, "" if it has it.
 func (o *Operations) neededKubernetes(ctx context.Context, in operation.Order) (string, error) {
 	talos, err := o.talosFor(ctx, in)
-	if needed := machineconfig.OldestFor(talos, in.Cluster.KubernetesVersion); err == nil && needed != in.Cluster.KubernetesVersion {
+	if needed := machineconfig.MinKubernetesForTalos(talos, in.Cluster.KubernetesVersion); err == nil && needed != in.Cluster.KubernetesVersion {
 		return needed, nil
 	}
 	return "", err
@@ -56,7 +56,7 @@ func fitsOnTheWay(in operation.Order) func(talos string) bool {
 		if to == "" {
 			return machineconfig.CheckVersions(talos, c.KubernetesVersion) == nil
 		}
-		needed := machineconfig.OldestFor(talos, c.KubernetesVersion)
+		needed := machineconfig.MinKubernetesForTalos(talos, c.KubernetesVersion)
 		return needed != "" && machineconfig.CheckVersions(c.TalosVersion, needed) == nil && (to == verb.Newest || machineconfig.CheckVersions(talos, to) == nil)
 	}
 }
@@ -69,7 +69,7 @@ func wantedKubernetes(in operation.Order) string {
 		return ""
 	case verb.Newest:
 		has := cmp.Or(in.Cluster.KubernetesUpgrade.Version, in.Cluster.KubernetesVersion)
-		if to := machineconfig.KubernetesOf(in.Cluster.NextTalos()); machineconfig.Older(has, to) {
+		if to := machineconfig.DefaultKubernetesFor(in.Cluster.NextTalos()); machineconfig.IsOlder(has, to) {
 			return to
 		}
 		return has
@@ -88,7 +88,7 @@ func legOf(in operation.Order, to string) operation.Order {
 // mayGoTheWay refuses a Kubernetes that the Talos does not run which the cluster has then.
 func (o *Operations) mayGoTheWay(ctx context.Context, in operation.Order, talos string) error {
 	to := wantedKubernetes(in)
-	if machineconfig.Later(in.Cluster.KubernetesVersion, to) {
+	if machineconfig.IsNewerMinor(in.Cluster.KubernetesVersion, to) {
 		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, in.Cluster.KubernetesVersion, in.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
 	}
 	if err := machineconfig.CheckVersions(talos, to); err != nil {
@@ -112,7 +112,7 @@ func (o *Operations) mayGoBefore(ctx context.Context, in operation.Order, needed
 	c := in.Cluster
 	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).
-			WithHint("go to a Talos between them first: --talos %s", machineconfig.TalosFor(c.TalosVersion, needed))
+			WithHint("go to a Talos between them first: --talos %s", machineconfig.MinTalosForKubernetes(c.TalosVersion, needed))
 	}
 	in.Cluster.WantedTalos = "" // that comes later
 	return o.mayUpgradeKubernetes(ctx, legOf(in, needed))
@@ -146,7 +146,7 @@ func (o *Operations) askTheWay(ctx context.Context, in operation.Order) (q fleet
 // laterLegs names the versions that follow on the way.
 func (o *Operations) laterLegs(from, to string) string {
 	var way []string
-	for at := from; machineconfig.Older(at, to); {
+	for at := from; machineconfig.IsOlder(at, to); {
 		at = machineconfig.NextKubernetes(at, to)
 		way = append(way, at)
 	}

@@ -125,7 +125,7 @@ func (o *Operations) readsConfig(ctx context.Context, s fleet.Server, w wayBack)
 	if err != nil {
 		return silentTalos(s, err)
 	}
-	why := machineconfig.RefusedAfter(boots, w.From, w.To)
+	why := machineconfig.IncompatibilityReason(boots, w.From, w.To)
 	if why == "" {
 		return nil
 	}
@@ -170,7 +170,7 @@ func (o *Operations) fallsOn(ctx context.Context, in operation.Order, runs strin
 	if err != nil || to == "" {
 		return err
 	}
-	why := machineconfig.RefusedAfter(config, runs, to)
+	why := machineconfig.IncompatibilityReason(config, runs, to)
 	if why == "" {
 		return nil
 	}
@@ -207,8 +207,8 @@ func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBac
 		return fleet.Errorf(fleet.Refused, "etcd of %s does not say in which form its data is: %s", s.Name, talos.ErrorText(err)).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", in.Cluster.Name))
 	}
-	reads := machineconfig.EtcdOf(w.To)
-	if !machineconfig.Older(reads+".0", status.Storage) {
+	reads := machineconfig.EtcdMinorFor(w.To)
+	if !machineconfig.IsOlder(reads+".0", status.Storage) {
 		return nil
 	}
 	minor, _, _ := strings.Cut(strings.TrimPrefix(status.Storage, "3."), ".")

@@ -108,7 +108,7 @@ func (u *upgrade) notes() (all []string) {
 	if u.From == u.To {
 		return all
 	}
-	for _, minor := range machineconfig.Minors(u.From, u.To) {
+	for _, minor := range machineconfig.UpgradeMinors(u.From, u.To) {
 		all = append(all, fmt.Sprintf("Read what is new in Talos %s: %s/%s/getting-started/what%%27s-new-in-talos and %s/%s/configure-your-talos-cluster/lifecycle-management/upgrading-talos",
 			minor, talosDocs, minor, talosDocs, minor))
 	}

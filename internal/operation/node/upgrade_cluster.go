@@ -95,7 +95,7 @@ func (o *Operations) talosFor(ctx context.Context, in operation.Order) (string, 
 		wanted = c.WantedTalos
 	}
 	if wanted != "" {
-		if err := machineconfig.CheckTalos(wanted); err != nil {
+		if err := machineconfig.CheckTalosVersion(wanted); err != nil {
 			return "", err
 		}
 		return release(wanted, "--talos")
@@ -145,7 +145,7 @@ func (o *Operations) noteMet(ctx context.Context, run *workflow.Run) error {
 
 // foreseeUpgraded says what the upgrade of one node would do. One that runs a later Talos already stays as it is.
 func (o *Operations) foreseeUpgraded(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
-	if g.Nothing = machineconfig.Older(in.Cluster.WantedTalos, in.Server.TalosVersion); g.Nothing {
+	if g.Nothing = machineconfig.IsOlder(in.Cluster.WantedTalos, in.Server.TalosVersion); g.Nothing {
 		return g, nil
 	}
 	u, err := o.foreseeUpgrade(ctx, in)

@@ -71,9 +71,9 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return o.notNow(in, err)
 	}
-	why, mode := machineconfig.RefusedByInstaller(running, u.From, u.To), verb.ApplyNoReboot
+	why, mode := machineconfig.InstallerRejectionReason(running, u.From, u.To), verb.ApplyNoReboot
 	if why == "" {
-		why, mode = machineconfig.RefusedAfter(boots, u.From, u.To), verb.ApplyStaged
+		why, mode = machineconfig.IncompatibilityReason(boots, u.From, u.To), verb.ApplyStaged
 	}
 	if why == "" {
 		return nil

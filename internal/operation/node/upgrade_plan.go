@@ -90,7 +90,7 @@ func (o *Operations) foreseeUpgrade(ctx context.Context, in operation.Order) (u 
 
 	// Only Talos' own way to upgrade takes the arguments along that the machine config adds to those of the image,
 	// as long as https://github.com/siderolabs/talos/issues/13967 is open.
-	u.Whole = machineconfig.Later("v1.13.0", u.From) || len(b.Own) > 0
+	u.Whole = machineconfig.IsNewerMinor("v1.13.0", u.From) || len(b.Own) > 0
 	u.Cold, err = o.firstOfKind(ctx, s, u.To)
 	return u, err
 }
@@ -127,7 +127,7 @@ func (o *Operations) chooseVersion(ctx context.Context, in operation.Order, u *u
 		}
 	}
 	to := cmp.Or(asked, in.Cluster.WantedTalos)
-	if machineconfig.Older(in.Cluster.WantedTalos, u.From) && asked == "" {
+	if machineconfig.IsOlder(in.Cluster.WantedTalos, u.From) && asked == "" {
 		to = ""
 	}
 
@@ -139,7 +139,7 @@ func (o *Operations) chooseVersion(ctx context.Context, in operation.Order, u *u
 	switch {
 	case err != nil:
 		return err
-	case machineconfig.Older(next, u.From):
+	case machineconfig.IsOlder(next, u.From):
 		return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, which is newer than %s", in.Server.Name, u.From, next).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", in.Server.Name))
 	case asked != "" && next != asked:
@@ -168,7 +168,7 @@ func named(image string) (name, version string) {
 	if i <= strings.LastIndex(name, "/") { // nothing is behind its last colon, or that is one of a port
 		return name, ""
 	}
-	if name, version = name[:i], name[i+1:]; !machineconfig.Older("v0.0.1", version) {
+	if name, version = name[:i], name[i+1:]; !machineconfig.IsOlder("v0.0.1", version) {
 		version = ""
 	}
 	return name, version
@@ -275,7 +275,7 @@ func (o *Operations) takesConfig(ctx context.Context, in operation.Order, u *upg
 	runs := cmp.Or(s.KubernetesVersion, in.Cluster.KubernetesVersion)
 	if err := machineconfig.CheckVersions(u.To, runs); err != nil {
 		refused := fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos})
-		if machineconfig.OldestFor(u.To, runs) == "" {
+		if machineconfig.MinKubernetesForTalos(u.To, runs) == "" {
 			return refused.WithHint("choose another version of Talos. %s", fleet.AdviceOf(err))
 		}
 		return refused.WithHint("have Kubernetes come along: %s", fleet.Command(verb.UpgradeCluster.Command(), in.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
@@ -312,11 +312,11 @@ func (o *Operations) takesConfig(ctx context.Context, in operation.Order, u *upg
 	if err != nil {
 		return err
 	}
-	if why := machineconfig.RefusedAfter(boots, u.From, u.To); why != "" {
+	if why := machineconfig.IncompatibilityReason(boots, u.From, u.To); why != "" {
 		return refusedOnNode(s, u.To, why)
 	}
 	if !bytes.Equal(running, boots) {
-		if why := machineconfig.RefusedByInstaller(running, u.From, u.To); why != "" {
+		if why := machineconfig.InstallerRejectionReason(running, u.From, u.To); why != "" {
 			return refusedRunning(s, u.To, why)
 		}
 	}

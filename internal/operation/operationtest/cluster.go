@@ -133,7 +133,7 @@ func (l *Lab) bootCluster(t *testing.T, versions client.ClusterChange, names []s
 	if err != nil {
 		t.Fatal(err)
 	}
-	if machineconfig.Older(c.TalosVersion, "v1.8.0") { // it cannot report its disks, which BootNodes needs
+	if machineconfig.IsOlder(c.TalosVersion, "v1.8.0") { // it cannot report its disks, which BootNodes needs
 		l.InstallNodes(t, names...)
 	} else {
 		l.BootNodes(t, names...)

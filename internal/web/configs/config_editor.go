@@ -144,7 +144,7 @@ func (s *Site) CompleteConfig(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) completeVariable(r *http.Request, word string) ([]completion, error) {
 	var all []patches.VariableValue
 	for _, v := range machineconfig.BuiltInVariables() {
-		all = append(all, patches.VariableValue{Name: v.Name, Means: v.Means})
+		all = append(all, patches.VariableValue{Name: v.Name, Means: v.Description})
 	}
 	h, err := s.layer(r.Context(), layerRef(r), "/edit")
 	if err != nil {

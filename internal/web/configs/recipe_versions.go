@@ -30,9 +30,9 @@ func (s *Site) talosVersions(ctx context.Context, first ...page.Option) ([]page.
 
 	slices.SortStableFunc(versions, func(a, b string) int {
 		switch {
-		case machineconfig.Later(a, b):
+		case machineconfig.IsNewerMinor(a, b):
 			return -1
-		case machineconfig.Later(b, a):
+		case machineconfig.IsNewerMinor(b, a):
 			return 1
 		}
 		return strings.Compare(b, a)
@@ -59,7 +59,7 @@ func talosMinors() []string {
 	}
 	for minor--; ; minor-- {
 		version := fmt.Sprintf("v%d.%d.0", major, minor)
-		if minor < 0 || machineconfig.CheckTalos(version) != nil {
+		if minor < 0 || machineconfig.CheckTalosVersion(version) != nil {
 			return out
 		}
 		out = append(out, version)

@@ -135,7 +135,7 @@ func (d *schematicData) report(ctx context.Context, m *manage.Manager) {
 func (d *schematicData) newestUsed() string {
 	newest := ""
 	for _, c := range d.Clusters {
-		if newest == "" || machineconfig.Later(c.TalosVersion, newest) {
+		if newest == "" || machineconfig.IsNewerMinor(c.TalosVersion, newest) {
 			newest = c.TalosVersion
 		}
 	}

@@ -52,7 +52,7 @@ const guideSteps = 6
 
 func (s *Site) guideOf(r *http.Request, briefs []store.ServerBrief, existing []fleet.Cluster, accounts []fleet.Account) (guide, error) {
 	g := guide{Accounts: len(accounts), Clusters: len(existing), Key: records.SSHKeyOf(s.Key), Talos: s.Manager.DefaultTalos(r.Context())}
-	g.Kubernetes = machineconfig.KubernetesOf(g.Talos)
+	g.Kubernetes = machineconfig.DefaultKubernetesFor(g.Talos)
 	install := url.Values{}
 	for _, v := range briefs {
 		if v.Missing {

@@ -111,7 +111,7 @@ func (s *Site) wizardClusters(ctx context.Context, d *wizardClusterData) error {
 		return err
 	}
 	d.New.Talos = s.Manager.DefaultTalos(ctx)
-	d.New.Kubernetes, d.New.Suggested = machineconfig.KubernetesOf(d.New.Talos), records.SuggestEndpoint(d.Servers)
+	d.New.Kubernetes, d.New.Suggested = machineconfig.DefaultKubernetesFor(d.New.Talos), records.SuggestEndpoint(d.Servers)
 	if d.New.Suggested == "" && d.Servers[0].IPv4 != "" {
 		d.New.Suggested = "https://" + d.Servers[0].IPv4 + ":6443"
 	}

@@ -10,25 +10,24 @@ import (
 func TestASharedTextIsTheText(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := []byte(rapid.StringOf(rapid.SampledFrom([]rune("ab:-    \n\n"))).Draw(t, "text"))
-		if got := share(text).text(); !bytes.Equal(got, text) {
+		if got := internText(text).text(); !bytes.Equal(got, text) {
 			t.Fatalf("%q became %q", text, got)
 		}
 	})
 }
 
-// What two servers of a cluster have in common is kept once.
 func TestTheConfigsOfAClusterShareMostOfTheirText(t *testing.T) {
-	in := readme(t, versions[len(versions)-1].talos, versions[len(versions)-1].kubernetes, "controlplane")
+	in := readmeInput(t, versions[len(versions)-1].talos, versions[len(versions)-1].kubernetes, "controlplane")
 	c := NewCache(1 << 20)
 	known := map[any]bool{}
 	var own int
 	for i := range int64(2) {
-		text, err := c.Render(numbered(in, i))
+		text, err := c.Render(withServerNumber(in, i))
 		if err != nil {
 			t.Fatal(err)
 		}
 		own = 0
-		for _, section := range share(text) {
+		for _, section := range internText(text) {
 			if !known[section] {
 				own += len(section.Value())
 			}

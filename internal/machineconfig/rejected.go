@@ -12,9 +12,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// refused says why the library does not take the text of a config or patch: where, and what to write instead. What the
-// library says holds values of the text, which may be secrets.
-func refused(cause error, text string) error {
+// diagnoseRejectedText replaces the library's error for a config or patch with an error that has a position and a hint. The
+// library's message may quote secrets from the text.
+func diagnoseRejectedText(cause error, text string) error {
 	if err := incoming.NotConfig([]byte(text)); err != nil {
 		return err
 	}
@@ -25,25 +25,25 @@ func refused(cause error, text string) error {
 	case len(docs) == 0:
 		return fleet.Errorf(fleet.Invalid, "it is empty").WithHint("a machine config starts with version: v1alpha1, or with apiVersion and kind")
 	}
-	if err := checkFormat(docs); err != nil {
+	if err := checkPatchFormat(docs); err != nil {
 		return err
 	}
 	if docs[0].Kind == yaml.SequenceNode {
-		_, err := operations(docs[0])
-		return orElse(err, cause)
+		_, err := parseJSONPatch(docs[0])
+		return errorOrCause(err, cause)
 	}
-	return refuse(schema.Lint([]byte(text), NewestTalos()), explainLoading(cause, text, docs))
+	return firstFatalFinding(schema.Lint([]byte(text), NewestTalos()), diagnoseLoadError(cause, text, docs))
 }
 
-func orElse(err, cause error) error {
+func errorOrCause(err, cause error) error {
 	if err == nil {
-		return fleet.Errorf(fleet.Invalid, "%s", withoutValues(cause.Error()))
+		return fleet.Errorf(fleet.Invalid, "%s", stripYAMLValues(cause.Error()))
 	}
 	return err
 }
 
-// CheckText refuses what can be neither a machine config nor a patch: broken YAML, a document of nothing Talos knows,
-// another file that lies beside them.
+// CheckText rejects text that is neither a machine config nor a patch: invalid YAML, a document unknown to Talos, or a file of
+// another tool.
 func CheckText(text []byte) error {
 	if err := incoming.NotConfig(text); err != nil {
 		return err
@@ -55,16 +55,16 @@ func CheckText(text []byte) error {
 	for _, d := range docs {
 		known := func(key string) bool { return valueAt(d, key) != nil }
 		if d.Kind == yaml.MappingNode && !known("kind") && !slices.ContainsFunc(v1alpha1Keys(), known) {
-			return at(d, "", "a document with neither kind nor machine: or cluster:").WithHint("%s", kindless)
+			return errorAtNode(d, "", "a document with neither kind nor machine: or cluster:").WithHint("%s", missingKindHint)
 		}
 	}
 	return nil
 }
 
-const kindless = "begin it with apiVersion: v1alpha1 and kind, or put the fields below machine: or cluster:"
+const missingKindHint = "begin it with apiVersion: v1alpha1 and kind, or put the fields below machine: or cluster:"
 
-// Whole says whether a text is a machine config with a cluster's secrets, and no patch.
-func Whole(text []byte) bool {
+// IsCompleteConfig reports whether text is a machine config with cluster secrets rather than a patch.
+func IsCompleteConfig(text []byte) bool {
 	docs, err := parseDocuments(string(text))
 	return err == nil && slices.ContainsFunc(docs, func(d *yaml.Node) bool {
 		m := valueAt(d, "machine")
@@ -72,12 +72,12 @@ func Whole(text []byte) bool {
 	})
 }
 
-// loadAll reads the texts of patches, as talosctl does: JSON patches that follow one another are one.
-func loadAll(patches []Patch) ([]configpatcher.Patch, error) {
+// loadPatchFiles loads patches as talosctl does, which combines consecutive JSON patches into one.
+func loadPatchFiles(patches []Patch) ([]configpatcher.Patch, error) {
 	texts := make([]string, len(patches))
 	for i, p := range patches {
 		if _, err := configpatcher.LoadPatch([]byte(p.Text)); err != nil {
-			err = refused(err, p.Text)
+			err = diagnoseRejectedText(err, p.Text)
 			hint := fleet.HintOf(err)
 			if strings.Contains(p.Text, "${") {
 				hint = strings.TrimPrefix(hint+"; talosctl knows no variables, and nor does this command: config render fills them in", "; ")
@@ -85,17 +85,17 @@ func loadAll(patches []Patch) ([]configpatcher.Patch, error) {
 			return nil, fleet.Errorf(fleet.Invalid, "%s: %w", p.Name, err).WithHint("%s", hint).WithLocations(fleet.PatchLocation{Patch: p.Name, Reason: err.Error()})
 		}
 		if texts[i] = p.Text; !strings.ContainsAny(p.Text, "\n ") {
-			texts[i] += "\n" // else it would be taken for the name of a file
+			texts[i] += "\n" // otherwise the library treats it as a file name
 		}
 	}
 	return configpatcher.LoadPatches(texts)
 }
 
-// unapplied says which patch a config does not take.
-func unapplied(cause error, patches []Patch, try func(first []configpatcher.Patch) error) error {
+// findFailingPatch applies growing prefixes of patches with try, and returns an error that names the first patch that fails.
+func findFailingPatch(cause error, patches []Patch, try func(first []configpatcher.Patch) error) error {
 	last := Patch{}
 	for i := range patches {
-		loaded, err := loadAll(patches[:i+1])
+		loaded, err := loadPatchFiles(patches[:i+1])
 		if err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func unapplied(cause error, patches []Patch, try func(first []configpatcher.Patc
 		}
 	}
 
-	message, hint := withoutValues(cause.Error()), ""
+	message, hint := stripYAMLValues(cause.Error()), ""
 	switch {
 	case last.Name == "":
 	case strings.Contains(message, "JSON6902 patches are not supported"):

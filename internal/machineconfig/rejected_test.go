@@ -8,15 +8,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// What is wrong with a plain file is said at its place, without the values that the library shows.
 func TestWhatIsWrongWithAFileIsSaidAtItsPlaceWithoutItsValues(t *testing.T) {
-	const fine = "machine:\n  sysctls: {a: b}\n"
+	const passes = "machine:\n  sysctls: {a: b}\n"
 	many := "version: v1alpha1\nmachine: {type: worker}\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nhostname: x\n"
 	for _, tc := range []struct{ why, config, patch, text, hint string }{
-		{"a secrets bundle for a config", "cluster: {id: hunter2}\ncerts: {os: hunter2}\nsecrets: {token: hunter2}\n", fine, "it is a secrets bundle", "config generate"},
-		{"a talosconfig for a config", "context: a\ncontexts: {a: {key: hunter2}}\n", fine, "it is a talosconfig", "worker.yaml"},
-		{"an empty config", "# nothing\n", fine, "it is empty", "version: v1alpha1"},
-		{"an unknown field in the config", "machine:\n  token: a\n  pass: hunter2\n", fine, "line 3, column 3: no Talos version has machine.pass", "reference"},
+		{"a secrets bundle for a config", "cluster: {id: hunter2}\ncerts: {os: hunter2}\nsecrets: {token: hunter2}\n", passes, "it is a secrets bundle", "config generate"},
+		{"a talosconfig for a config", "context: a\ncontexts: {a: {key: hunter2}}\n", passes, "it is a talosconfig", "worker.yaml"},
+		{"an empty config", "# nothing\n", passes, "it is empty", "version: v1alpha1"},
+		{"an unknown field in the config", "machine:\n  token: a\n  pass: hunter2\n", passes, "line 3, column 3: no Talos version has machine.pass", "reference"},
 		{"a kubeconfig for a patch", many, "clusters: []\ncontexts: []\nusers: [{token: hunter2}]\n", "p.yaml: it is a kubeconfig", "a patch"},
 		{"an unknown field", many, "machine:\n  pass: hunter2\n", "p.yaml: line 2, column 3: no Talos version has machine.pass", "reference"},
 		{"a wrong type", many, "machine:\n  sysctls: hunter2\n", "p.yaml: line 2, column 12: machine.sysctls wants a map", "reference"},
@@ -25,11 +24,11 @@ func TestWhatIsWrongWithAFileIsSaidAtItsPlaceWithoutItsValues(t *testing.T) {
 		{"no text", many, "machine: {sysctls: {a: \"\xff\"}}\n", "p.yaml: line 1 has a letter that is not in UTF-8", "iconv"},
 		{"a variable", many, "machine:\n  network:\n    interfaces: [{vlans: [{vlanId: \"${vlan}\"}]}]\n", "p.yaml: line 3, column 36: ", "config render"},
 		{"JSON operations on documents", many, "- {op: add, path: /machine/sysctls, value: {a: hunter2}}\n", "p.yaml: JSON6902 patches are not supported", "config modernise"},
-		{"an operation that is none", fine, "- {op: put, path: /machine}\n", "p.yaml: ", "compare the path"},
+		{"an operation that is none", passes, "- {op: put, path: /machine}\n", "p.yaml: ", "compare the path"},
 		{"nothing to delete", many, "machine:\n  sysctls:\n    b: {$patch: delete}\n", "p.yaml: ", "nothing there to delete"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
-			_, err := PatchFile([]byte(tc.config), []Patch{{Name: "p0.yaml", Text: fine}, {Name: "p.yaml", Text: tc.patch}})
+			_, err := PatchFile([]byte(tc.config), []Patch{{Name: "p0.yaml", Text: passes}, {Name: "p.yaml", Text: tc.patch}})
 			if err == nil || fleet.KindOf(err) != fleet.Invalid {
 				t.Fatal(err)
 			}
@@ -43,7 +42,7 @@ func TestWhatIsWrongWithAFileIsSaidAtItsPlaceWithoutItsValues(t *testing.T) {
 	}
 }
 
-// talosctl applies JSON patches that follow one another in one go: what the first breaks the second may mend.
+// talosctl applies consecutive JSON patches as one, so the second may repair what the first breaks.
 func TestJSONPatchesThatFollowOneAnotherAreOne(t *testing.T) {
 	out, err := PatchFile([]byte("machine: {type: worker}\n"), []Patch{
 		{Name: "a", Text: `[{"op": "add", "path": "/machine/unknown", "value": 1}]`}, {Name: "b", Text: "- {op: remove, path: /machine/unknown}\n"},
@@ -53,7 +52,7 @@ func TestJSONPatchesThatFollowOneAnotherAreOne(t *testing.T) {
 	}
 }
 
-// What stands before and after a patch in its file is no part of it.
+// Text before and after a patch in its file is not part of the patch.
 func TestPatchFilesKeepTheirEnds(t *testing.T) {
 	const ends = "version: \"\"\nmachine:\n    type: worker\n    token: \"\"\n    certSANs: []\n    files:\n        - content: |\n            a\n          permissions: 0o0\n          path: /a\n          op: \"\"\ncluster: null\n"
 	for _, text := range []string{"\ufeffmachine: {files: [{path: /a, content: \"a\\n\"}]}\n", "machine:\r\n  files:\r\n  - path: /a\r\n    content: |+\r\n      a\r\n", `{"machine":{"files":[{"path":"/a","content":"a\n"}]}}`} {
@@ -64,7 +63,7 @@ func TestPatchFilesKeepTheirEnds(t *testing.T) {
 	}
 }
 
-// A file that turned out empty must not give a cluster other secrets than it has.
+// An empty file must not cause new secrets to be generated for a cluster.
 func TestGenerateTakesNothingForSecretsOrVersions(t *testing.T) {
 	for _, tc := range []struct {
 		why, text, hint string
@@ -88,7 +87,7 @@ func TestGenerateTakesNothingForSecretsOrVersions(t *testing.T) {
 	}
 }
 
-func TestConfigsAndPatchesArePlacedWell(t *testing.T) {
+func TestCheckTextAcceptsOnlyConfigsAndPatches(t *testing.T) {
 	texts := []string{"", "# nothing\n", "machine: {}\n", "cluster: {id: a, secret: b}\n", "- {op: add, path: /machine, value: {}}\n", "apiVersion: v1alpha1\nkind: HostnameConfig\n", "version: v1alpha1\n", "debug: true\n"}
 	if i := slices.IndexFunc(texts, func(s string) bool { return CheckText([]byte(s)) != nil }); i >= 0 {
 		t.Errorf("%q: %v", texts[i], CheckText([]byte(texts[i])))

@@ -6,7 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Where several fields collide with one document, no single one is to blame, and Talos' message decides.
+// If several fields conflict with one document, no single field is the cause, so Talos' message decides.
 func TestTheLineIsThatOfTheFieldWhichTalosNames(t *testing.T) {
 	const (
 		scheduling = "cluster:\n  allowSchedulingOnControlPlanes: true\n"
@@ -19,6 +19,6 @@ func TestTheLineIsThatOfTheFieldWhichTalosNames(t *testing.T) {
 		{"the field is in a later document", sysctls + scheduling + nodeIP, "line 6, column 3: .cluster.allowSchedulingOnControlPlanes"},
 		{"a label is named like the field", "machine:\n  nodeLabels: {a: b}\n  nodeTaints: {nodeLabels: NoSchedule}\n", "line 2, column 3: .machine.nodeLabels"},
 	} {
-		expectError(t, c.why, input(t, "v1.14.1", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, c.patch}), c.want, "")
+		expectError(t, c.why, newInput(t, "v1.14.1", "v1.36.3", fleet.ControlPlane, Patch{`config prod, patch "all"`, c.patch}), c.want, "")
 	}
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/validation"
 )
 
-// Two checks of the library take longer than everything else of a rendering: that an RSA key is one, and that a disk
-// selector compiles. Both are of what is the same for every server: the key that Talos generated, which is checked
-// once, and the selector that we make ourselves from the id of a disk. The rest is checked for each config.
+// Two checks of the library take longer than the rest of a rendering: parsing an RSA key and compiling a disk selector. Neither
+// needs to run for each server. The key that Talos generated is checked once, and the manager builds the selector itself from a
+// disk ID. Everything else is checked for each config.
 
-// surelyValid checks a config without these two. False means that it has to be checked as a whole, to say why.
-func (k *making) surelyValid(d *documents) bool {
-	old := peek[*v1alpha1.Config](d)
+// passesFastValidation validates a config without these two checks. If it returns false, the caller must run the full validation
+// to get the reasons.
+func (r *rendering) passesFastValidation(d *documents) bool {
+	old := findDocument[*v1alpha1.Config](d)
 	if old == nil || old.MachineConfig == nil {
 		return false
 	}
@@ -27,7 +28,7 @@ func (k *making) surelyValid(d *documents) bool {
 	for _, doc := range d.list {
 		switch c := doc.Document.(type) {
 		case *v1alpha1.Config:
-			list = append(list, k.withoutOwnSelector(c))
+			list = append(list, r.withoutBuiltinSelector(c))
 		case *k8s.KubeServiceAccountConfigV1Alpha1:
 			if doc.shared == nil || !doc.shared.valid() || c.V1Alpha1ConflictValidate(old) != nil {
 				return false
@@ -37,25 +38,25 @@ func (k *making) surelyValid(d *documents) bool {
 		}
 	}
 	p, err := container.New(list...)
-	return err == nil && len(k.problems(p)) == 0
+	return err == nil && len(r.problems(p)) == 0
 }
 
-func validAlone(d config.Document) bool {
+func isValidDocument(d config.Document) bool {
 	v, ok := d.(config.Validator)
 	if !ok {
 		return true
 	}
-	_, err := v.Validate(metal{}, validation.WithStrict())
+	_, err := v.Validate(metalMode{}, validation.WithStrict())
 	return err == nil
 }
 
-// diskID is what can stand in a selector without being anything but text.
-var diskID = regexp.MustCompile(`^[A-Za-z0-9._:-]+$`)
+// safeDiskID matches the IDs that cannot alter the syntax of a selector.
+var safeDiskID = regexp.MustCompile(`^[A-Za-z0-9._:-]+$`)
 
-// withoutOwnSelector gives the same config with a disk by name instead of the selector that we made.
-func (k *making) withoutOwnSelector(c *v1alpha1.Config) *v1alpha1.Config {
+// withoutBuiltinSelector returns a copy of c that names a device instead of using the manager's disk selector.
+func (r *rendering) withoutBuiltinSelector(c *v1alpha1.Config) *v1alpha1.Config {
 	install := c.MachineConfig.MachineInstall
-	if install == nil || !diskID.MatchString(k.in.InstallDisk) || !reflect.DeepEqual(install.InstallDiskSelector, ownSelector(k.in.InstallDisk)) {
+	if install == nil || !safeDiskID.MatchString(r.in.InstallDisk) || !reflect.DeepEqual(install.InstallDiskSelector, installDiskSelector(r.in.InstallDisk)) {
 		return c
 	}
 	changed, machine, byName := *c, *c.MachineConfig, *install

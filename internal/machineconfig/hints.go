@@ -6,9 +6,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// adviceFor says what to write instead, for what the library says of patches that follow guides of another version;
-// "" if nothing is known. contract is the form that the config has.
-func adviceFor(text string, contract *config.VersionContract) string {
+// hintForError returns a fix for the library's error text, or "" if none is known. These errors typically come from patches
+// written for another Talos version. contract is the form of the config.
+func hintForError(text string, contract *config.VersionContract) string {
 	has := func(parts ...string) bool {
 		for _, p := range parts {
 			if strings.Contains(text, p) {
@@ -17,7 +17,7 @@ func adviceFor(text string, contract *config.VersionContract) string {
 		}
 		return false
 	}
-	documents := contract.Greater(config.TalosVersion1_13) // the form has those of Talos 1.14
+	hasKubeDocuments := contract.Greater(config.TalosVersion1_13) // the form has the documents of Talos 1.14
 	switch {
 	case has(errNull.Error()):
 		return "leave it out, or write the value that it is to have"
@@ -31,7 +31,7 @@ func adviceFor(text string, contract *config.VersionContract) string {
 		return "the expression is CEL, as in disk.transport == \"nvme\" && !system_disk"
 	case has("static hostname is already set", "'auto' and 'hostname'", "stable hostname"):
 		return "since Talos 1.12 the hostname is a document: kind: HostnameConfig with auto: \"off\" and hostname; or leave it out, the server's name is set for you"
-	case !documents && has("already set in v1alpha1", "already set in the v1alpha1", "of the v1alpha1 config", "can't be used with ", "image cannot be empty") && !has(".machine.network", "hostDNS"):
+	case !hasKubeDocuments && has("already set in v1alpha1", "already set in the v1alpha1", "of the v1alpha1 config", "can't be used with ", "image cannot be empty") && !has(".machine.network", "hostDNS"):
 		return "the machine configs have the form of Talos " + contract.String() + ", in which this belongs into machine: or cluster:. " +
 			"When all nodes of the cluster run a later Talos, it can have that form: talos-manager cluster update CLUSTER --config-form VERSION"
 	case has("UnattendedInstallConfig", ".machine.install") || contract.UnattendedInstallConfig() && has("install disk"):
@@ -40,13 +40,13 @@ func adviceFor(text string, contract *config.VersionContract) string {
 		return "put kernel arguments into the schematic (customization.extraKernelArgs)"
 	case has("system disk encryption"):
 		return "keep one of the two: since Talos 1.11 the encryption of a volume is in its VolumeConfig"
-	case documents && has("nodeLabels", "nodeTaints", "nodeAnnotations"):
+	case hasKubeDocuments && has("nodeLabels", "nodeTaints", "nodeAnnotations"):
 		return "since Talos 1.14 write the document KubeNodeConfig with labels, annotations and taints; on control planes keep the labels and the taint that Talos generates"
-	case documents && has("kubelet"):
+	case hasKubeDocuments && has("kubelet"):
 		return "since Talos 1.14 write the document KubeletConfig"
-	case documents && has("cni", "CNI", "Flannel", "flannel", "cluster network config"):
+	case hasKubeDocuments && has("cni", "CNI", "Flannel", "flannel", "cluster network config"):
 		return "since Talos 1.14 write the document KubeNetworkConfig; remove Flannel with the document kind: KubeFlannelCNIConfig and $patch: delete"
-	case documents && has("proxy"):
+	case hasKubeDocuments && has("proxy"):
 		return "since Talos 1.14 switch kube-proxy off with the document kind: KubeProxyConfig and enabled: false"
 	case has("control plane machines", "non-controlplane nodes"):
 		return "limit the patch to the role controlplane"
@@ -57,10 +57,10 @@ func adviceFor(text string, contract *config.VersionContract) string {
 	return ""
 }
 
-// lastAdvice is for what neither adviceFor nor the schema knows.
-func lastAdvice(text string) string {
+// fallbackHint returns the hint for errors that neither hintForError nor the schema recognizes.
+func fallbackHint(text string) string {
 	if strings.Contains(text, "already set") || strings.Contains(text, "conflict") || strings.Contains(text, "already configured") {
 		return "a field of the old config and a document say the same thing: keep the document"
 	}
-	return noAdvice
+	return genericHint
 }

@@ -10,23 +10,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// KubernetesAuthorities are the certificates, in PEM, of all authorities that Kubernetes of a cluster has and had.
-func KubernetesAuthorities(cluster *fleet.Cluster) ([]byte, error) {
-	t, err := trustOf(cluster)
+// KubernetesCABundle returns the PEM certificates of the cluster's current and former Kubernetes CAs.
+func KubernetesCABundle(cluster *fleet.Cluster) ([]byte, error) {
+	t, err := loadTrustedCAs(cluster)
 	if err != nil {
 		return nil, err
 	}
-	return slices.Concat(pemOf(believed(t.kubernetes, t.kubernetesToo)), []byte(cluster.FormerCAs)), nil
+	return slices.Concat(normalizePEM(caBundle(t.kubernetes, t.kubernetesExtra)), []byte(cluster.FormerCAs)), nil
 }
 
-// Authority is a certificate authority of a cluster.
-type Authority struct {
-	Of   string // Talos
-	Ends time.Time
+// CA describes one certificate authority of a cluster.
+type CA struct {
+	Component string // such as "Talos"
+	NotAfter  time.Time
 }
 
-// Authorities lists the certificate authorities of a cluster.
-func Authorities(cluster *fleet.Cluster) (all []Authority, err error) {
+func ListCAs(cluster *fleet.Cluster) (all []CA, err error) {
 	bundle, err := loadBundle(cluster.Secrets)
 	if err != nil {
 		return nil, err
@@ -43,7 +42,7 @@ func Authorities(cluster *fleet.Cluster) (all []Authority, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("the certificate authority of %s of cluster %s: %w", a.of, cluster.Name, err)
 		}
-		all = append(all, Authority{Of: a.of, Ends: crt.NotAfter})
+		all = append(all, CA{Component: a.of, NotAfter: crt.NotAfter})
 	}
 	return all, nil
 }

@@ -1,0 +1,26 @@
+package machineconfig
+
+import (
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
+)
+
+// hintForLine is like hintForError for one line of a patch. If the document at that line is newer than the config's form, the
+// hint names the older fields.
+func (r *rendering) hintForLine(problem, patch string, line int) string {
+	const sections = "this belongs into machine: or cluster:"
+	advice, older := hintForError(problem, r.contract), ""
+	if !strings.Contains(advice, sections) {
+		return advice
+	}
+	for _, f := range schema.Lint([]byte(patch), r.contract.String()) {
+		if f.Problem == schema.TooNew && f.Line <= line+1 { // a document starts at apiVersion, but the finding points to kind
+			older = f.Instead
+		}
+	}
+	if !strings.HasPrefix(older, "write ") {
+		return advice
+	}
+	return strings.Replace(advice, sections, sections+" ("+older+")", 1)
+}
