@@ -71,8 +71,8 @@ func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
 
 func convert[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }
 
-func toConfigDiff(d *diff.Diff, v *diff.Verdict) client.ConfigDiff {
-	out := client.ConfigDiff{Text: diff.Text(d, v), Documents: convert(d.Documents, func(doc diff.Document) client.DocumentDiff {
+func toConfigDiff(d *diff.Diff, v *diff.Prediction) client.ConfigDiff {
+	out := client.ConfigDiff{Text: diff.Format(d, v), Documents: convert(d.Documents, func(doc diff.Document) client.DocumentDiff {
 		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: convert(doc.Changes, toConfigChange)}
 	})}
 	if v != nil {

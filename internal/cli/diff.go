@@ -31,12 +31,12 @@ never shown. With --talos-version it also says whether a node of that version mu
 			if err != nil {
 				return attributeParseError(args, texts, err)
 			}
-			var v *diff.Verdict
+			var v *diff.Prediction
 			if version != "" {
 				if err := machineconfig.CheckTalosVersion(version); err != nil {
 					return err
 				}
-				if v, err = diff.Apply(d, version); err != nil {
+				if v, err = diff.Predict(d, version); err != nil {
 					return err
 				}
 			}
@@ -84,17 +84,17 @@ func attributeParseError(names []string, texts [2][]byte, err error) error {
 }
 
 // showDiff prints the differences and their effect on a node.
-func (p *program) showDiff(d *diff.Diff, v *diff.Verdict) error {
+func (p *program) showDiff(d *diff.Diff, v *diff.Prediction) error {
 	if p.output != "table" {
 		return p.show(struct {
 			*diff.Diff
-			Verdict *diff.Verdict `json:"verdict,omitempty"`
+			Verdict *diff.Prediction `json:"verdict,omitempty"`
 		}{d, v}, nil)
 	}
 	if d.Empty() && (v == nil || len(v.Outcomes) == 0) { // older Talos versions also reboot for changes of form only
 		p.notef("they mean the same")
 		return nil
 	}
-	_, err := fmt.Fprint(p.out, diff.Text(d, v))
+	_, err := fmt.Fprint(p.out, diff.Format(d, v))
 	return err
 }

@@ -272,7 +272,7 @@ func sameAsTheyRun(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
 	if err != nil || len(p.Unchanged) != len(nodes) {
 		t.Errorf("a plan changes nodes: %+v, %v", p, err)
 		for _, g := range p.Groups {
-			t.Errorf("%s\n%+v", diff.Text(g.Diff, nil), g.Verdict)
+			t.Errorf("%s\n%+v", diff.Format(g.Diff, nil), g.Verdict)
 		}
 	}
 }

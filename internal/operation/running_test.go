@@ -30,7 +30,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 			return p
 		}
 		if p := plan(); len(p.Groups) != 0 || len(p.Unchanged) != 1 {
-			t.Errorf("it runs something else than it was given: %s", diff.Text(p.Groups[0].Diff, p.Groups[0].Verdict))
+			t.Errorf("it runs something else than it was given: %s", diff.Format(p.Groups[0].Diff, p.Groups[0].Verdict))
 		}
 		cluster := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
 		patch := fleet.Patch{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"1\"}}"}
@@ -41,7 +41,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 		if len(p.Groups) != 1 || p.Groups[0].From != patches.FromRunning || !p.Groups[0].Servers[0].Node || p.Groups[0].Verdict.Reboots {
 			t.Fatalf("plan %+v", p)
 		}
-		if text := diff.Text(p.Groups[0].Diff, nil); strings.Count(text, "\n") != 3 || !strings.Contains(text, "vm.swappiness") || !strings.Contains(text, `set by cluster prod, patch "swap"`) {
+		if text := diff.Format(p.Groups[0].Diff, nil); strings.Count(text, "\n") != 3 || !strings.Contains(text, "vm.swappiness") || !strings.Contains(text, `set by cluster prod, patch "swap"`) {
 			t.Errorf("difference:\n%s", text)
 		}
 		// Nodes are never taken back to an older version.

@@ -34,7 +34,7 @@ func (t *Trial) Arrive(ctx context.Context, a Arrival, running [][]byte) ([][]by
 	for i, made := range t.by.Renderer.renderAll(ctx, &after, pointers(a.Nodes)) {
 		err := made.err
 		if err == nil {
-			wanted[i], err = diff.Installed(running[i], made.YAML, made.Input.Variables["hostname"])
+			wanted[i], err = diff.PreserveInstall(running[i], made.YAML, made.Input.Variables["hostname"])
 		}
 		if err != nil {
 			return nil, a.hide(&after, err)

@@ -13,7 +13,7 @@ type Difference struct {
 	Wanted  []byte // what the node is to be given; holds secrets
 	Whole   []byte // Wanted, and its disks as the records say: for a node whose disks are made anew
 	Diff    *diff.Diff
-	Verdict *diff.Verdict // what the node does with it
+	Verdict *diff.Prediction // what the node does with it
 
 	// Deadly is what the records say of the encryption of its disks, and the node would not survive: Wanted has that as it is. "": nothing.
 	Deadly string
@@ -49,17 +49,17 @@ func (ls *Layers) Difference(ctx context.Context, s fleet.Server, running []byte
 		s.Observed = seen
 		return now.verdict(ctx, ls.Renderer, s)
 	}
-	if d.Whole, err = diff.Installed(running, made.YAML, made.Input.Variables["hostname"]); err != nil {
+	if d.Whole, err = diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"]); err != nil {
 		return d, d.Hide(err)
 	}
-	if d.Wanted, d.Deadly, err = diff.Survivable(running, d.Whole); err != nil {
+	if d.Wanted, d.Deadly, err = diff.WithoutFatalChanges(running, d.Whole); err != nil {
 		return d, d.Hide(err)
 	}
 	if d.Diff, err = diff.Compare(running, d.Wanted, ls.Renderer.fingerprints); err != nil {
 		return d, d.Hide(err)
 	}
 	redact.Diff(d.hidden, d.Diff)
-	d.Verdict, err = diff.Apply(d.Diff, version)
+	d.Verdict, err = diff.Predict(d.Diff, version)
 	return d, err
 }
 
@@ -79,9 +79,9 @@ func (d *Difference) Is(config []byte) (bool, error) {
 
 // Differs counts the fields in which the config that a node runs differs from the one that it would be given.
 func (r *Renderer) Differs(made Made, running []byte) (fields int, err error) {
-	wanted, err := diff.Installed(running, made.YAML, made.Input.Variables["hostname"])
+	wanted, err := diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"])
 	if err == nil {
-		wanted, _, err = diff.Survivable(running, wanted)
+		wanted, _, err = diff.WithoutFatalChanges(running, wanted)
 	}
 	if err != nil {
 		return 0, err
@@ -115,7 +115,7 @@ func Between(a, b []byte) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.Names(), nil
+	return d.ChangeNames(), nil
 }
 
 // Same says whether two configs mean the same.

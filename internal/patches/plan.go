@@ -84,10 +84,10 @@ type PlanServer struct {
 
 // PlanGroup are servers whose configs change in the same way.
 type PlanGroup struct {
-	Servers []PlanServer  `json:"Servers"`
-	From    From          `json:"From"`
-	Diff    *diff.Diff    `json:"Diff"`
-	Verdict *diff.Verdict `json:"Verdict"` // what a node does when the change is applied; nil where there was nothing before
+	Servers []PlanServer     `json:"Servers"`
+	From    From             `json:"From"`
+	Diff    *diff.Diff       `json:"Diff"`
+	Verdict *diff.Prediction `json:"Verdict"` // what a node does when the change is applied; nil where there was nothing before
 }
 
 // Plan says what a change would do to the machine configs of servers.
@@ -218,7 +218,7 @@ type compared struct {
 	server  PlanServer
 	from    From
 	diff    *diff.Diff
-	verdict *diff.Verdict
+	verdict *diff.Prediction
 	silent  error // why the node could not be asked
 	broken  error
 	against []error
@@ -292,7 +292,7 @@ func (t *Trial) compare(ctx context.Context, s tried, node answer) (c compared) 
 	before, from := t.compareWith(ctx, s, node)
 	c.from, c.silent, c.against = from, node.err, after.objections()
 	if from == FromRunning {
-		if after.YAML, c.broken = diff.Installed(before, after.YAML, after.Input.Variables["hostname"]); c.broken != nil {
+		if after.YAML, c.broken = diff.PreserveInstall(before, after.YAML, after.Input.Variables["hostname"]); c.broken != nil {
 			return c
 		}
 	}
@@ -322,7 +322,7 @@ func (t *Trial) compare(ctx context.Context, s tried, node answer) (c compared) 
 	if c.diff.Fatal != "" && from == FromRecords && !t.nextInstall {
 		return compared{broken: deadly(*s.was, c.diff.Fatal)} // as a save would
 	}
-	c.verdict, c.broken = diff.Apply(c.diff, after.Input.TalosVersion)
+	c.verdict, c.broken = diff.Predict(c.diff, after.Input.TalosVersion)
 	return c
 }
 

@@ -51,7 +51,7 @@ func (t *Trial) fatal(ctx context.Context, s tried, now, after []byte) (string, 
 	if runs == nil {
 		runs = now
 	}
-	return diff.Fatal(runs, now, after)
+	return diff.FatalReason(runs, now, after)
 }
 
 // volumes are those of all nodes, read once.
@@ -66,11 +66,11 @@ func (t *Trial) volumes(ctx context.Context) (_ map[string][]byte, err error) {
 
 // VolumesOf is how a node has its volumes, for Store.SetVolumes: the part that says it of the config which it runs. nil: its next boot may change them.
 func VolumesOf(runs, boots []byte) ([]byte, error) {
-	has, err := diff.Volumes(runs)
+	has, err := diff.ExtractVolumes(runs)
 	if err != nil {
 		return nil, err
 	}
-	next, err := diff.Volumes(boots)
+	next, err := diff.ExtractVolumes(boots)
 	if err != nil || !bytes.Equal(has, next) {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func (ls *Layers) Wanted(ctx context.Context, c Change, nodes []fleet.Server, ru
 	wanted := make([][]byte, len(nodes))
 	for i, made := range ls.Renderer.renderAll(ctx, t.after, pointers(nodes)) {
 		if err = made.err; err == nil {
-			wanted[i], err = diff.Installed(running[i], made.YAML, made.Input.Variables["hostname"])
+			wanted[i], err = diff.PreserveInstall(running[i], made.YAML, made.Input.Variables["hostname"])
 		}
 		if err != nil {
 			return nil, t.hideAll(err)

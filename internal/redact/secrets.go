@@ -29,7 +29,7 @@ func With(names *Names) *Secrets { return &Secrets{names: names} }
 
 // add adds a text if its secrets can be found.
 func (k *Secrets) add(text []byte) bool {
-	found, err := diff.Gather(text)
+	found, err := diff.CollectSecrets(text)
 	k.found = append(k.found, found...)
 	return err == nil
 }
@@ -155,7 +155,7 @@ func (k *Secrets) operations(text string) bool {
 func (k *Secrets) Redactor() *diff.Redactor {
 	slices.Sort(k.found)
 	k.found = slices.Compact(k.found)
-	return diff.Hiding(k.found)
+	return diff.RedactorFor(k.found)
 }
 
 // Names are the variables that stand in a field for secrets somewhere: their values are secrets, whatever they

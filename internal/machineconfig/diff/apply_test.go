@@ -17,20 +17,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-func verdict(t testing.TB, a, b []byte, talos string) *diff.Verdict {
+func predict(t testing.TB, a, b []byte, talos string) *diff.Prediction {
 	t.Helper()
 	d, err := diff.Compare(a, b, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := diff.Apply(d, talos)
+	v, err := diff.Predict(d, talos)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return v
 }
 
-// recordedChanges are the changes of the recording, by its names of them.
+// recordedChanges maps the names of the changes in the recording to their patches.
 var recordedChanges = map[string]string{
 	"no change":                                              "machine: {type: controlplane}",
 	"no-reboot-able change (node label)":                     "machine: {nodeLabels: {rec: '1'}}",
@@ -41,7 +41,7 @@ var recordedChanges = map[string]string{
 }
 
 func TestTheVerdictIsWhatARealNodeAnswered(t *testing.T) {
-	running := controlPlane(t, "v1.13.9")
+	running := controlPlaneConfig(t, "v1.13.9")
 	file, err := os.Open(filepath.Join("testdata", "apply-dry-run.jsonl"))
 	if err != nil {
 		t.Fatal(err)
@@ -68,14 +68,14 @@ func TestTheVerdictIsWhatARealNodeAnswered(t *testing.T) {
 		checked++
 		desired := []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a\nauto: 'off'\n")
 		if patch, ok := recordedChanges[call.Case]; ok {
-			desired = patched(t, running, patch)
+			desired = applyPatch(t, running, patch)
 		}
-		v := verdict(t, running, desired, "v1.13.9")
+		v := predict(t, running, desired, "v1.13.9")
 		refused := strings.Contains(call.Message, "doesn't contain v1alpha1 config")
 		reboots := strings.Contains(call.Message, "can't be applied in immediate mode")
 		if call.Code == "OK" {
 			reboots = call.Response.Messages[0].Mode != "NO_REBOOT"
-			sameLines(t, call.Case, call.Response.Messages[0].Details, running, desired)
+			checkSameLines(t, call.Case, call.Response.Messages[0].Details, running, desired)
 		}
 		if v.Reboots != reboots && !refused || (v.Refused != "") != refused {
 			t.Errorf("%s in mode %s: the node reboots %v, refuses %v; the verdict is %v, %q", call.Case, call.Mode, reboots, refused, v.Reboots, v.Refused)
@@ -89,8 +89,8 @@ func TestTheVerdictIsWhatARealNodeAnswered(t *testing.T) {
 
 var changedLine = regexp.MustCompile(`(?m)^[+-] *([^+\- ].*)$`)
 
-// sameLines checks that our unified diff has the lines which the node's has.
-func sameLines(t *testing.T, what, details string, a, b []byte) {
+// checkSameLines checks that our unified diff contains the changed lines of the node's diff.
+func checkSameLines(t *testing.T, what, details string, a, b []byte) {
 	t.Helper()
 	unified, err := diff.Unified(a, b)
 	if err != nil {
@@ -115,7 +115,7 @@ func TestTheVerdictIsWhatTalosctlPatchWasAnswered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	running := controlPlane(t, "v1.13.9")
+	running := controlPlaneConfig(t, "v1.13.9")
 	checked := 0
 	for _, call := range strings.Split(string(text), "$ talosctl -n CP patch mc ")[1:] {
 		m := regexp.MustCompile(`--patch (\{.*\}\})`).FindStringSubmatch(call)
@@ -126,9 +126,9 @@ func TestTheVerdictIsWhatTalosctlPatchWasAnswered(t *testing.T) {
 		checked++
 		from := running
 		if strings.Contains(m[1], "$patch") {
-			from = patched(t, running, "machine: {nodeLabels: {rec: '4'}}")
+			from = applyPatch(t, running, "machine: {nodeLabels: {rec: '4'}}")
 		}
-		if v := verdict(t, from, patched(t, from, m[1]), "v1.13.9"); v.Reboots != refused {
+		if v := predict(t, from, applyPatch(t, from, m[1]), "v1.13.9"); v.Reboots != refused {
 			t.Errorf("%s: reboots %v", m[1], v.Reboots)
 		}
 	}
@@ -138,8 +138,8 @@ func TestTheVerdictIsWhatTalosctlPatchWasAnswered(t *testing.T) {
 	}
 }
 
-// TestTheTableIsTheSourceOfEachRelease holds the table to the fields that CanApplyImmediate of each release names: each
-// field of the v1alpha1 document is changed, and the verdict compared.
+// TestTheTableIsTheSourceOfEachRelease changes each field of the v1alpha1 document, and compares the prediction with the fields
+// that CanApplyImmediate names in each release.
 func TestTheTableIsTheSourceOfEachRelease(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "immediate.txt"))
 	if err != nil {
@@ -156,13 +156,13 @@ func TestTheTableIsTheSourceOfEachRelease(t *testing.T) {
 		t.Fatalf("%d releases", len(allowed))
 	}
 	allowed["v1.14.1"] = nil
-	for _, field := range unitsOfTheLibrary() {
+	for _, field := range allRebootCheckUnits() {
 		for version, fields := range allowed {
 			d := &diff.Diff{
 				Documents: []diff.Document{{Kind: "v1alpha1", Op: diff.Changed, Changes: []diff.Change{{Op: diff.Changed, Path: field, Field: field}}}},
 				V1Alpha1:  []string{field},
 			}
-			v, err := diff.Apply(d, version)
+			v, err := diff.Predict(d, version)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -173,7 +173,7 @@ func TestTheTableIsTheSourceOfEachRelease(t *testing.T) {
 	}
 }
 
-// yamlPath is the path of a Go field of v1alpha1.Config.
+// yamlPath converts the Go path of a v1alpha1.Config field to its YAML path.
 func yamlPath(t *testing.T, goPath string) string {
 	t.Helper()
 	typ, path := reflect.TypeFor[v1alpha1.Config](), ""
@@ -191,8 +191,7 @@ func yamlPath(t *testing.T, goPath string) string {
 	return path
 }
 
-// unitsOfTheLibrary are all fields that are compared on their own.
-func unitsOfTheLibrary() []string {
+func allRebootCheckUnits() []string {
 	var out []string
 	var walk func(typ reflect.Type, path string)
 	walk = func(typ reflect.Type, path string) {
@@ -254,9 +253,9 @@ func TestWhatANodeDoesWithAChange(t *testing.T) {
 	} {
 		a := tc.a
 		if a != "" {
-			a = head + a
+			a = versionLine + a
 		}
-		v := verdict(t, []byte(a), []byte(head+tc.b), tc.talos)
+		v := predict(t, []byte(a), []byte(versionLine+tc.b), tc.talos)
 		if v.Effect != tc.effect || v.Reboots != tc.reboots || v.Pending != tc.pending || strings.Join(v.Services, ",") != tc.services || v.Refused != "" {
 			t.Errorf("%s: %+v", tc.why, v)
 		}
@@ -264,13 +263,14 @@ func TestWhatANodeDoesWithAChange(t *testing.T) {
 }
 
 func TestANodeRefusesAConfigWithoutItsMainDocument(t *testing.T) {
-	v := verdict(t, []byte(head+"machine: {type: worker}"), []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a"), "v1.13.9")
+	v := predict(t, []byte(versionLine+"machine: {type: worker}"), []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a"), "v1.13.9")
 	if v.Refused == "" || !strings.HasPrefix(v.Summary(), "A node refuses it") {
 		t.Errorf("%+v", v)
 	}
 }
 
-// Talos encrypts a volume when it makes it. A node takes a config that says otherwise of one that is there, and is lost.
+// Talos encrypts a volume only when it creates it. A node accepts a config with other encryption for an existing volume, and
+// then fails to boot.
 func TestANodeThatRunsDoesNotSurviveOtherEncryption(t *testing.T) {
 	const (
 		keys     = "{provider: luks2, keys: [{slot: 0, nodeID: {}}]}"
@@ -297,16 +297,16 @@ func TestANodeThatRunsDoesNotSurviveOtherEncryption(t *testing.T) {
 	} {
 		a := tc.a
 		if a != "" {
-			a = head + a
+			a = versionLine + a
 		}
-		v := verdict(t, []byte(a), []byte(head+tc.b), "v1.14.1")
+		v := predict(t, []byte(a), []byte(versionLine+tc.b), "v1.14.1")
 		if (v.Fatal == "") != (tc.want == "") || !strings.Contains(v.Fatal, tc.want) || tc.want != "" && !strings.HasPrefix(v.Summary(), "Refused for nodes that run: ") {
 			t.Errorf("%s: %q, %s", tc.why, v.Fatal, v.Summary())
 		}
 	}
 }
 
-// A node that runs gets all of a new config but for the encryption that it would not survive.
+// A running node gets the whole new config, except for encryption changes that it would not survive.
 func TestOfANewConfigANodeGetsWhatItSurvives(t *testing.T) {
 	const (
 		keys   = "{provider: luks2, keys: [{slot: 0, nodeID: {}}]}"
@@ -326,8 +326,8 @@ func TestOfANewConfigANodeGetsWhatItSurvives(t *testing.T) {
 		{"other keys", state, strings.Replace(state, "nodeID", "tpm", 1), state},
 		{"one key more", state, strings.Replace(state, "nodeID: {}}", "nodeID: {}}, {slot: 1, tpm: {}}", 1), "all"},
 	} {
-		next := func(text string) []byte { return []byte(head + strings.Replace(text, `a: "1"`, `a: "2"`, 1)) }
-		got, why, err := diff.Survivable([]byte(head+tc.runs), next(tc.wanted))
+		next := func(text string) []byte { return []byte(versionLine + strings.Replace(text, `a: "1"`, `a: "2"`, 1)) }
+		got, why, err := diff.WithoutFatalChanges([]byte(versionLine+tc.runs), next(tc.wanted))
 		if err != nil {
 			t.Fatal(tc.why, err)
 		}
@@ -338,19 +338,19 @@ func TestOfANewConfigANodeGetsWhatItSurvives(t *testing.T) {
 			continue
 		}
 		if d, err := diff.Compare(next(tc.gets), got, nil); err != nil || !d.Empty() || why == "" {
-			t.Errorf("%s: %v, %s\n%s", tc.why, err, diff.Text(d, nil), got)
+			t.Errorf("%s: %v, %s\n%s", tc.why, err, diff.Format(d, nil), got)
 		}
 	}
 }
 
 func TestAnUnknownTalosVersionIsInvalid(t *testing.T) {
 	for _, version := range []string{"", "latest", "v2.0.0", "v1.5.5", "v0.14.0"} {
-		if _, err := diff.Apply(&diff.Diff{}, version); err == nil || fleet.KindOf(err) != fleet.Invalid {
+		if _, err := diff.Predict(&diff.Diff{}, version); err == nil || fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("%q: %v", version, err)
 		}
 	}
 	for _, version := range []string{"v1.6", "1.14.1", "v1.15.0-alpha.0"} {
-		if _, err := diff.Apply(&diff.Diff{}, version); err != nil {
+		if _, err := diff.Predict(&diff.Diff{}, version); err != nil {
 			t.Errorf("%q: %v", version, err)
 		}
 	}

@@ -10,12 +10,12 @@ import (
 )
 
 func BenchmarkCompare(b *testing.B) {
-	old := controlPlane(b, "v1.14.1")
+	old := controlPlaneConfig(b, "v1.14.1")
 	for name, new := range map[string][]byte{
 		"equal bytes":     old,
-		"equal meaning":   shuffled(b, old),
+		"equal meaning":   reverseOrder(b, old),
 		"one field":       bytes.Replace(old, []byte("port: 7445"), []byte("port: 7446"), 1),
-		"another version": controlPlane(b, "v1.13.9"),
+		"another version": controlPlaneConfig(b, "v1.13.9"),
 	} {
 		b.Run(name, func(b *testing.B) {
 			b.ReportAllocs()
@@ -37,25 +37,25 @@ func BenchmarkCompare(b *testing.B) {
 }
 
 func TestComparingTwoFullConfigsTakesMilliseconds(t *testing.T) {
-	old := controlPlane(t, "v1.14.1")
-	new := patched(t, old, "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7446\n")
-	if _, err := diff.Compare(old, new, nil); err != nil { // reads the library's types
+	old := controlPlaneConfig(t, "v1.14.1")
+	new := applyPatch(t, old, "apiVersion: v1alpha1\nkind: KubePrismConfig\nport: 7446\n")
+	if _, err := diff.Compare(old, new, nil); err != nil { // warm up the shape tables
 		t.Fatal(err)
 	}
 	const rounds = 20
-	before := used(t)
+	before := cpuTime(t)
 	for range rounds {
 		if _, err := diff.Compare(old, new, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if each := (used(t) - before) / rounds; each > 100*time.Millisecond { // it is 2; the race detector makes it fifteen times that
+	if each := (cpuTime(t) - before) / rounds; each > 100*time.Millisecond { // typically 2 ms, or 15 times that with the race detector
 		t.Errorf("it takes %v", each)
 	}
 }
 
-// used is the processor time of this process, which other work on the machine does not change.
-func used(t *testing.T) time.Duration {
+// cpuTime returns the CPU time of this process, which is independent of other load.
+func cpuTime(t *testing.T) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

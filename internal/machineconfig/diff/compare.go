@@ -9,28 +9,27 @@ import (
 	"strings"
 )
 
-// Compare says what a change from the old machine config to the new one changes. No text means no config. key, where
-// there is one, makes short fingerprints of secrets, by which one sees in two diffs whether it is the same one; it
-// must be secret itself. Errors are fleet.Invalid.
+// Compare returns the differences between two machine configs. Empty text means no config. If key is set, secrets appear as
+// short fingerprints that can be compared across diffs; the key itself must stay secret. Errors are of kind fleet.Invalid.
 func Compare(old, new, key []byte) (*Diff, error) {
 	if bytes.Equal(old, new) {
 		return &Diff{}, nil
 	}
-	a, err := parse(old)
+	a, err := parseDocuments(old)
 	if err != nil {
 		return nil, err
 	}
-	b, err := parse(new)
+	b, err := parseDocuments(new)
 	if err != nil {
 		return nil, err
 	}
 	d := &Diff{Documents: compareDocuments(a, b), MachineType: machineType(b), Incomplete: len(b) > 0 && !hasV1Alpha1(b)}
 	d.V1Alpha1 = differingUnits(a, b, d)
 	if len(a) > 0 && !d.Incomplete {
-		d.Fatal = fatal(a, b)
+		d.Fatal = describeVolumeLosses(a, b)
 	}
 	if len(d.Documents) > 0 {
-		newMask(key, a, b).diff(d)
+		newMasker(key, a, b).maskDiff(d)
 	}
 	return d, nil
 }
@@ -48,8 +47,7 @@ func machineType(docs []document) string {
 	return ""
 }
 
-// compareDocuments pairs the documents by what they are called, in the order of the new config; those it lost come
-// last.
+// compareDocuments pairs documents by their ID, in the order of the new config. Removed documents come last.
 func compareDocuments(a, b []document) []Document {
 	var out []Document
 	before := map[string][]document{}
@@ -74,26 +72,26 @@ func compareDocuments(a, b []document) []Document {
 		}
 	}
 
-	for _, kind := range orderedDocuments {
+	for _, kind := range orderedKinds {
 		out = appendMoved(out, kind, a, b)
 	}
-	slices.SortStableFunc(out, func(x, y Document) int { return cmp.Compare(rank(x), rank(y)) })
+	slices.SortStableFunc(out, func(x, y Document) int { return cmp.Compare(documentRank(x), documentRank(y)) })
 	return out
 }
 
-// appendMoved adds that documents of a kind stand in another order.
+// appendMoved appends a Moved entry if the documents of a kind changed their order.
 func appendMoved(out []Document, kind string, a, b []document) []Document {
-	before, after := namesOf(kind, a), namesOf(kind, b)
+	before, after := documentNames(kind, a), documentNames(kind, b)
 	stayed := slices.DeleteFunc(slices.Clone(before), func(n string) bool { return !slices.Contains(after, n) })
 	stay := slices.DeleteFunc(slices.Clone(after), func(n string) bool { return !slices.Contains(before, n) })
 	if slices.Equal(stayed, stay) {
 		return out
 	}
-	change := Change{Op: Moved, Old: texts(stayed), New: texts(stay)}
+	change := Change{Op: Moved, Old: toAnySlice(stayed), New: toAnySlice(stay)}
 	return append(out, Document{Kind: kind, APIVersion: "v1alpha1", Op: Moved, Changes: []Change{change}})
 }
 
-func namesOf(kind string, docs []document) []string {
+func documentNames(kind string, docs []document) []string {
 	var out []string
 	for _, d := range docs {
 		if d.kind == kind {
@@ -103,8 +101,8 @@ func namesOf(kind string, docs []document) []string {
 	return out
 }
 
-// rank puts the v1alpha1 document first.
-func rank(d Document) int {
+// documentRank sorts the v1alpha1 document first.
+func documentRank(d Document) int {
 	if d.Kind == v1alpha1Kind {
 		return 0
 	}
@@ -121,44 +119,44 @@ func appendDocument(out []Document, op Op, a, b *document) []Document {
 	if b != nil {
 		to = b.root
 	}
-	c.object(shapes()[d.kind], place{}, from, to)
+	c.compareObject(shapes()[d.kind], location{}, from, to)
 	if op == Changed && len(c.changes) == 0 {
 		return out
 	}
 	return append(out, Document{Kind: d.kind, APIVersion: d.apiVersion, Name: d.name, Op: op, Changes: c.changes})
 }
 
-// place is where a value is: as people and as the schema package name it.
-type place struct{ path, field string }
+// location is the position of a value: its path for display, and its field name in package schema.
+type location struct{ path, field string }
 
-func (p place) key(name string, s *shape) place {
+func (l location) child(name string, s *shape) location {
 	step := "." + name
-	if !plainKey(name) {
+	if !isPlainKey(name) {
 		step = "[" + strconv.Quote(name) + "]"
 	}
-	if p.path == "" {
+	if l.path == "" {
 		step = strings.TrimPrefix(step, ".")
 	}
-	field := join(p.field, name)
+	field := joinPath(l.field, name)
 	switch {
-	case s != nil && s.form == named:
-		field = join(p.field, "*")
-	case s == nil || s.form == free:
-		field = p.field // the schema knows nothing below
+	case s != nil && s.mode == modeMap:
+		field = joinPath(l.field, "*")
+	case s == nil || s.mode == modeFree:
+		field = l.field // the schema does not describe deeper fields
 	}
-	return place{p.path + step, field}
+	return location{l.path + step, field}
 }
 
-// item is an element of a list of this shape.
-func (p place) item(label string, s *shape) place {
-	field := p.field
-	if s != nil && s.form == listed {
+// item returns the location of an element in a list of shape s.
+func (l location) item(label string, s *shape) location {
+	field := l.field
+	if s != nil && s.mode == modeList {
 		field += "[]"
 	}
-	return place{p.path + "[" + label + "]", field}
+	return location{l.path + "[" + label + "]", field}
 }
 
-func plainKey(s string) bool {
+func isPlainKey(s string) bool {
 	if s == "" {
 		return false
 	}
@@ -171,82 +169,81 @@ func plainKey(s string) bool {
 	return true
 }
 
-// comparer collects changes. With probe set it stops at the first.
+// comparer collects changes.
 type comparer struct {
-	changes []Change
-	probe   bool
+	changes     []Change
+	stopAtFirst bool
 }
 
-func (c *comparer) done() bool { return c.probe && len(c.changes) > 0 }
+func (c *comparer) done() bool { return c.stopAtFirst && len(c.changes) > 0 }
 
-func (c *comparer) record(s *shape, p place, a, b *value) {
+func (c *comparer) record(s *shape, p location, a, b *value) {
 	change := Change{Op: Changed, Path: p.path, Field: p.field}
 	switch {
 	case b.isNull():
 		change.Op = Removed
-	case a.nothing():
+	case a.isEmpty():
 		change.Op = Added
-	case b.nothing():
+	case b.isEmpty():
 		change.Op = Removed
 	}
-	if !c.probe {
-		change.Old, change.New = hold(s, a), hold(s, b)
+	if !c.stopAtFirst {
+		change.Old, change.New = newUnmasked(s, a), newUnmasked(s, b)
 	}
 	c.changes = append(c.changes, change)
 }
 
-// value compares two values of one shape; nil is one that is not written.
-func (c *comparer) value(s *shape, p place, a, b *value) {
-	if c.done() || a == b || a.isNull() && b.isNull() || s.unsaid(a) && s.unsaid(b) {
+// compareValue compares two values of shape s. A nil value is absent.
+func (c *comparer) compareValue(s *shape, p location, a, b *value) {
+	if c.done() || a == b || a.isNull() && b.isNull() || s.isUnset(a) && s.isUnset(b) {
 		return
 	}
-	if !c.within(s, p, a, b) && !sameLeaf(s, a, b) {
+	if !c.compareChildren(s, p, a, b) && !sameLeaf(s, a, b) {
 		c.record(s, p, a, b)
 	}
 }
 
-// within descends into maps and lists, also where one side has none, so that each field and element is a change of
-// its own. It says whether it could.
-func (c *comparer) within(s *shape, p place, a, b *value) bool {
-	form := s.formOf()
-	alone := form == object || form == named || form == listed && s.list != listRule{}
+// compareChildren descends into maps and lists, even if one side is absent, so that each field and element becomes its own
+// change. It reports whether it could descend.
+func (c *comparer) compareChildren(s *shape, p location, a, b *value) bool {
+	form := s.modeOrFree()
+	alone := form == modeObject || form == modeMap || form == modeList && s.list != listRule{}
 	x, y := a, b
 	if alone && a.isNull() {
-		x = &value{nature: b.nature}
+		x = &value{kind: b.kind}
 	}
 	if alone && b.isNull() {
-		y = &value{nature: a.nature}
+		y = &value{kind: a.kind}
 	}
 	count := len(c.changes)
 	switch {
-	case form != leaf && form != listed && both(dict, x, y):
-		c.object(s, p, x, y)
-	case form != leaf && form != named && form != object && both(list, x, y):
-		c.list(s, p, x, y)
+	case form != modeLeaf && form != modeList && areKind(kindDict, x, y):
+		c.compareObject(s, p, x, y)
+	case form != modeLeaf && form != modeMap && form != modeObject && areKind(kindList, x, y):
+		c.compareList(s, p, x, y)
 	default:
 		return false
 	}
 	if (x != a || y != b) && len(c.changes) == count {
-		c.record(s, p, a, b) // that it is there is all it says, like nodeID: {}
+		c.record(s, p, a, b) // only its presence matters, as with nodeID: {}
 	}
 	return true
 }
 
-func only(of nature, v *value) bool { return v != nil && v.nature == of }
+func isKind(kind valueKind, v *value) bool { return v != nil && v.kind == kind }
 
-// both says whether neither value is of another nature than this.
-func both(of nature, a, b *value) bool { return only(of, a) && only(of, b) }
+func areKind(kind valueKind, a, b *value) bool { return isKind(kind, a) && isKind(kind, b) }
 
-// object compares key by key: the fields which the library knows in its order, then the others by name.
-func (c *comparer) object(s *shape, p place, a, b *value) {
-	for _, key := range keysOf(s, a, b) {
+// compareObject compares key by key: first the known fields in the library's order, then the others by name.
+func (c *comparer) compareObject(s *shape, p location, a, b *value) {
+	for _, key := range unionKeys(s, a, b) {
 		if p.path == "" && (key == "kind" || key == "apiVersion" || key == "name") && (s == nil || s.fields["kind"] != nil) {
-			continue // what the document is called
+			continue // these identify the document
 		}
-		if x, y := a.get(key), b.get(key); s != nil && s.form == named && (x == nil) != (y == nil) {
-			c.entry(s.elem, p.key(key, s), x, y)
+		if x, y := a.get(key), b.get(key); s != nil && s.mode == modeMap && (x == nil) != (y == nil) {
+			c.recordEntry(s.elem, p.child(key, s), x, y)
 		} else {
-			c.value(s.field(key), p.key(key, s), x, y)
+			c.compareValue(s.field(key), p.child(key, s), x, y)
 		}
 		if c.done() {
 			return
@@ -254,9 +251,9 @@ func (c *comparer) object(s *shape, p place, a, b *value) {
 	}
 }
 
-// entry records a key that only one map has. An entry is a change even where its value says nothing.
-func (c *comparer) entry(s *shape, p place, a, b *value) {
-	empty := &value{nature: dict}
+// recordEntry records a key that only one map has. That counts as a change even if its value is empty.
+func (c *comparer) recordEntry(s *shape, p location, a, b *value) {
+	empty := &value{kind: kindDict}
 	if a == nil && b.isNull() {
 		b = empty
 	} else if b == nil && a.isNull() {
@@ -265,10 +262,10 @@ func (c *comparer) entry(s *shape, p place, a, b *value) {
 	c.record(s, p, a, b)
 }
 
-func keysOf(s *shape, a, b *value) []string {
+func unionKeys(s *shape, a, b *value) []string {
 	var keys []string
 	known := map[string]bool{}
-	if s != nil && s.form == object {
+	if s != nil && s.mode == modeObject {
 		for _, key := range s.order {
 			if a.get(key) != nil || b.get(key) != nil {
 				keys, known[key] = append(keys, key), true
@@ -289,17 +286,17 @@ func keysOf(s *shape, a, b *value) []string {
 	return append(keys, slices.Sorted(maps.Keys(rest))...)
 }
 
-// formOf is how values of a shape are compared: those of an unknown one by what they are.
-func (s *shape) formOf() form {
+// modeOrFree returns s.mode. Values of an unknown (nil) shape are compared as plain YAML.
+func (s *shape) modeOrFree() compareMode {
 	if s == nil {
-		return free
+		return modeFree
 	}
-	return s.form
+	return s.mode
 }
 
-// equal compares deeply.
+// equal reports whether two values of shape s mean the same.
 func equal(s *shape, a, b *value) bool {
-	c := comparer{probe: true}
-	c.value(s, place{}, a, b)
+	c := comparer{stopAtFirst: true}
+	c.compareValue(s, location{}, a, b)
 	return len(c.changes) == 0
 }

@@ -18,12 +18,12 @@ import (
 func TestTheSameConfigWrittenInAnotherWayIsNoDifference(t *testing.T) {
 	for _, v := range versions {
 		for _, of := range []machine.Type{machine.TypeControlPlane, machine.TypeWorker} {
-			p := generated(t, v.talos, v.kubernetes, of)
+			p := generateConfig(t, v.talos, v.kubernetes, of)
 			text := encode(t, p, encoder.CommentsDisabled)
 			for how, other := range map[string][]byte{
 				"with comments and examples": encode(t, p, encoder.CommentsAll),
-				"written anew":               reload(t, text),
-				"keys and documents turned":  turnedButOrdered(t, text),
+				"written anew":               reencode(t, text),
+				"keys and documents turned":  reverseExceptAuthorizers(t, text),
 				"with Windows line ends":     []byte(strings.ReplaceAll(string(text), "\n", "\r\n")),
 			} {
 				d, err := diff.Compare(text, other, nil)
@@ -31,7 +31,7 @@ func TestTheSameConfigWrittenInAnotherWayIsNoDifference(t *testing.T) {
 					t.Fatal(err)
 				}
 				if !d.Empty() || len(d.V1Alpha1) > 0 {
-					t.Errorf("%s %s %s:\n%s%v", v.talos, of, how, diff.Text(d, nil), d.V1Alpha1)
+					t.Errorf("%s %s %s:\n%s%v", v.talos, of, how, diff.Format(d, nil), d.V1Alpha1)
 				}
 				if u, err := diff.Unified(text, other); u != "" || err != nil {
 					t.Errorf("%s %s %s: %v\n%s", v.talos, of, how, err, u)
@@ -41,8 +41,8 @@ func TestTheSameConfigWrittenInAnotherWayIsNoDifference(t *testing.T) {
 	}
 }
 
-// turnedButOrdered keeps the authorizers in their order, which counts.
-func turnedButOrdered(t *testing.T, text []byte) []byte {
+// reverseExceptAuthorizers preserves the order of the authorizers, because it matters.
+func reverseExceptAuthorizers(t *testing.T, text []byte) []byte {
 	var rest, authorizers []string
 	for _, doc := range strings.Split(string(text), "\n---\n") {
 		if strings.Contains(doc, "kind: KubeAuthorizerConfig") {
@@ -51,11 +51,11 @@ func turnedButOrdered(t *testing.T, text []byte) []byte {
 		}
 		rest = append(rest, doc)
 	}
-	out := string(shuffled(t, []byte(strings.Join(rest, "\n---\n"))))
+	out := string(reverseOrder(t, []byte(strings.Join(rest, "\n---\n"))))
 	return []byte(strings.Join(append([]string{out}, authorizers...), "\n---\n"))
 }
 
-const head = "version: v1alpha1\n"
+const versionLine = "version: v1alpha1\n"
 
 func TestWhatMeansTheSameIsNoDifference(t *testing.T) {
 	for _, tc := range []struct{ why, a, b string }{
@@ -89,10 +89,10 @@ func TestWhatMeansTheSameIsNoDifference(t *testing.T) {
 		{"an unknown document, its keys turned", "---\napiVersion: v9\nkind: FutureConfig\na: 1\nb: {c: 2, d: 3}", "---\nb: {d: 3, c: 2}\na: 1\nkind: FutureConfig\napiVersion: v9"},
 		{"the order of environment variables", "---\napiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: x\nenvironment: [A=1, B=2]", "---\napiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: x\nenvironment: [B=2, A=1]"},
 	} {
-		if d := compare(t, head+tc.a, head+tc.b); !d.Empty() {
-			t.Errorf("%s:\n%s", tc.why, diff.Text(d, nil))
+		if d := compare(t, versionLine+tc.a, versionLine+tc.b); !d.Empty() {
+			t.Errorf("%s:\n%s", tc.why, diff.Format(d, nil))
 		}
-		if u, err := diff.Unified([]byte(head+tc.a), []byte(head+tc.b)); err != nil {
+		if u, err := diff.Unified([]byte(versionLine+tc.a), []byte(versionLine+tc.b)); err != nil {
 			t.Errorf("%s: %v\n%s", tc.why, err, u)
 		}
 	}
@@ -125,14 +125,13 @@ func TestEachDifferenceIsItsField(t *testing.T) {
 		{"a document is renamed", "machine: {type: worker}\n---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0", "machine: {type: worker}\n---\napiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth1", "+ DHCPv4Config eth1:  | - DHCPv4Config eth0: "},
 		{"the order of authorizers", "---\napiVersion: v1alpha1\nkind: KubeAuthorizerConfig\nname: a\n---\napiVersion: v1alpha1\nkind: KubeAuthorizerConfig\nname: b", "---\napiVersion: v1alpha1\nkind: KubeAuthorizerConfig\nname: b\n---\napiVersion: v1alpha1\nkind: KubeAuthorizerConfig\nname: a", `moved KubeAuthorizerConfig: moved   ["a","b"] ["b","a"]`},
 	} {
-		if got := summary(compare(t, head+tc.a, head+tc.b)); !strings.HasSuffix(got, tc.want) || strings.Count(got, ";") != strings.Count(tc.want, ";") {
+		if got := formatOneLine(compare(t, versionLine+tc.a, versionLine+tc.b)); !strings.HasSuffix(got, tc.want) || strings.Count(got, ";") != strings.Count(tc.want, ";") {
 			t.Errorf("%s:\n got %s\nwant %s", tc.why, got, tc.want)
 		}
 	}
 }
 
-// summary writes a diff on one line.
-func summary(d *diff.Diff) string {
+func formatOneLine(d *diff.Diff) string {
 	sign := map[diff.Op]string{diff.Added: "+", diff.Removed: "-", diff.Changed: "~", diff.Moved: "moved"}
 	var docs []string
 	for _, doc := range d.Documents {
@@ -148,7 +147,7 @@ func summary(d *diff.Diff) string {
 }
 
 func TestNothingComparesAsNoDocuments(t *testing.T) {
-	all := controlPlane(t, "v1.14.1")
+	all := controlPlaneConfig(t, "v1.14.1")
 	d, err := diff.Compare(nil, all, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +172,7 @@ func TestWhatIsNoConfigIsInvalid(t *testing.T) {
 		"a list":             "- a",
 		"a map as a key":     "{{a: b}: c}",
 		"too deep":           strings.Repeat("a: {", 250) + strings.Repeat("}", 250),
-		"a billion laughs":   laughs(),
+		"a billion laughs":   billionLaughs(),
 		"an alias of itself": "a: &a [*a]",
 	} {
 		_, err := diff.Compare([]byte("a: b"), []byte(text), nil)
@@ -183,7 +182,7 @@ func TestWhatIsNoConfigIsInvalid(t *testing.T) {
 	}
 }
 
-func laughs() string {
+func billionLaughs() string {
 	var b strings.Builder
 	b.WriteString("a0: &a0 [x,x,x,x,x,x,x,x,x,x]\n")
 	for i := 1; i < 12; i++ {
@@ -205,15 +204,15 @@ func TestNoConfigTakesForever(t *testing.T) {
 	for why, sides := range map[string][2]string{
 		"lists in lists":    {"a: " + nest(190, "1"), "a: " + nest(190, "2")},
 		"other lists":       {"a: " + nest(190, "{b: 1}"), "a: " + nest(190, "{b: 2}")},
-		"many SANs":         {head + "machine: {certSANs: [" + many(20_000, "a%d, ") + "]}", head + "machine: {certSANs: [" + many(20_000, "b%d, ") + "]}"},
-		"many SANs, turned": {head + "machine: {certSANs: [" + many(20_000, "a%d, ") + "z]}", head + "machine: {certSANs: [z, " + many(20_000, "a%d, ") + "]}"},
-		"many files":        {head + "machine: {files: [" + many(5000, "{path: /a, content: x%d}, ") + "]}", head + "machine: {files: [" + many(5000, "{path: /a, content: y%d}, ") + "]}"},
+		"many SANs":         {versionLine + "machine: {certSANs: [" + many(20_000, "a%d, ") + "]}", versionLine + "machine: {certSANs: [" + many(20_000, "b%d, ") + "]}"},
+		"many SANs, turned": {versionLine + "machine: {certSANs: [" + many(20_000, "a%d, ") + "z]}", versionLine + "machine: {certSANs: [z, " + many(20_000, "a%d, ") + "]}"},
+		"many files":        {versionLine + "machine: {files: [" + many(5000, "{path: /a, content: x%d}, ") + "]}", versionLine + "machine: {files: [" + many(5000, "{path: /a, content: y%d}, ") + "]}"},
 		"many maps":         {"a: [" + many(5000, "{b: x%d}, ") + "]", "a: [" + many(5000, "{b: y%d}, ") + "]"},
-		"many lines":        {head + "machine: {nodeAnnotations: {a: \"" + many(20_000, "%d\\n") + "\"}}", head + "machine: {nodeAnnotations: {a: \"" + many(20_000, "%d.\\n") + "\"}}"},
+		"many lines":        {versionLine + "machine: {nodeAnnotations: {a: \"" + many(20_000, "%d\\n") + "\"}}", versionLine + "machine: {nodeAnnotations: {a: \"" + many(20_000, "%d.\\n") + "\"}}"},
 	} {
 		start := time.Now()
 		d := compare(t, sides[0], sides[1])
-		if diff.Text(d, nil) == "" || time.Since(start) > 20*time.Second {
+		if diff.Format(d, nil) == "" || time.Since(start) > 20*time.Second {
 			t.Errorf("%s: %v", why, time.Since(start))
 		}
 	}

@@ -12,155 +12,154 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Opened is how a node has opened a volume of its system at this boot.
-type Opened struct {
-	Told      bool   // it says so: Talos does since 1.8
-	Encrypted bool   // the volume is so on its disk
-	Slot      *int   // of the key that has opened it; Talos tells since 1.11
-	Whole     bool   // all keys of its config are on the disk, and no other one
-	Size      string // "107 GB"
+// VolumeStatus describes how a node opened a system volume at its current boot.
+type VolumeStatus struct {
+	Reported   bool   // the node reports this status, as Talos does since 1.8
+	Encrypted  bool   // the volume is encrypted on disk
+	Slot       *int   // slot of the key that opened it; reported since Talos 1.11
+	KeysInSync bool   // the disk has exactly the keys in the config
+	Size       string // such as "107 GB"
 }
 
-// Disk is what has to happen to a volume for it to be encrypted as another config says.
-type Disk struct {
-	Volume string // STATE or EPHEMERAL
-	Why    string // it cannot stay as it is, and is deleted and made anew: "is on its disk without encryption, …"
-	Keys   int    // how often the node gets other keys, and reboots with them, until it has those of the other config
-	By     string // how it is encrypted then: "nodeID in slot 0, kms in slot 1"; "" not at all
+// EncryptionChange describes the work needed to encrypt a volume as a new config specifies.
+type EncryptionChange struct {
+	Volume         string // STATE or EPHEMERAL
+	RecreateReason string // set if the volume must be deleted and recreated: "is on its disk without encryption, …"
+	KeyChanges     int    // number of key changes, each with a reboot, needed to reach the new keys
+	NewKeys        string // such as "nodeID in slot 0, kms in slot 1"; empty if unencrypted
 }
 
-// Disks says what has to happen to the volumes of a node that boots with one config, for them to be encrypted as another one says. Those to
-// which nothing happens are left out.
-func Disks(have, want []byte, opened map[string]Opened) (all []Disk, err error) {
-	before, after, err := volumesOf(have, want)
+// PlanEncryption returns the changes that bring a node's volumes from the encryption in have to the encryption in want. It omits
+// volumes that need no change.
+func PlanEncryption(have, want []byte, status map[string]VolumeStatus) (all []EncryptionChange, err error) {
+	before, after, err := parseEncryptionPair(have, want)
 	if err != nil {
 		return nil, err
 	}
-	for _, v := range volumes {
-		was, is, seen := before[v.name], after[v.name], opened[v.name]
-		d := Disk{Volume: v.name, Why: was.anew(is, seen), By: is.says()}
-		if d.Why == "" && is.by != "" {
-			if d.Keys, err = stages(v.name, was.list(), is.list(), seen); err != nil {
+	for _, v := range systemVolumes {
+		was, is, seen := before[v.name], after[v.name], status[v.name]
+		d := EncryptionChange{Volume: v.name, RecreateReason: was.recreateReason(is, seen), NewKeys: is.describeKeys()}
+		if d.RecreateReason == "" && is.provider != "" {
+			if d.KeyChanges, err = countKeyChanges(v.name, was.listKeys(), is.listKeys(), seen); err != nil {
 				return nil, err
 			}
 		}
-		if d.Why != "" || d.Keys > 0 {
+		if d.RecreateReason != "" || d.KeyChanges > 0 {
 			all = append(all, d)
 		}
 	}
 	return all, nil
 }
 
-// NextKeys is the config of a node, with the keys of its volumes one step nearer to those that another config names. At each step, a key stays as it
-// is that has opened the volume. drops says that another one goes. Volumes that have to be made anew stay as they are.
-func NextKeys(have, want []byte, opened map[string]Opened) (config []byte, drops bool, err error) {
-	before, after, err := volumesOf(have, want)
+// NextKeyStep returns have with the keys of its volumes one step closer to want. Each step preserves a key that has opened the
+// volume. dropsKey reports whether the step removes another key. Volumes that must be recreated are left unchanged.
+func NextKeyStep(have, want []byte, status map[string]VolumeStatus) (config []byte, dropsKey bool, err error) {
+	before, after, err := parseEncryptionPair(have, want)
 	if err != nil {
 		return nil, false, err
 	}
-	all := map[string][]key{}
-	for _, v := range volumes {
-		was, is, seen := before[v.name], after[v.name], opened[v.name]
-		if was.anew(is, seen) != "" || is.by == "" {
+	all := map[string][]volumeKey{}
+	for _, v := range systemVolumes {
+		was, is, seen := before[v.name], after[v.name], status[v.name]
+		if was.recreateReason(is, seen) != "" || is.provider == "" {
 			continue
 		}
-		old := was.list()
-		if all[v.name], err = next(v.name, old, is.list(), seen); err != nil {
+		old := was.listKeys()
+		if all[v.name], err = nextKeySet(v.name, old, is.listKeys(), seen); err != nil {
 			return nil, false, err
 		}
-		drops = drops || slices.ContainsFunc(old, func(k key) bool { return !k.in(all[v.name]) })
+		dropsKey = dropsKey || slices.ContainsFunc(old, func(k volumeKey) bool { return !k.isIn(all[v.name]) })
 	}
 
-	docs, err := encryptedAs(have, want, func(volume string) bool { return all[volume] != nil })
+	docs, err := copyEncryptionWhere(have, want, func(volume string) bool { return all[volume] != nil })
 	if err != nil {
 		return nil, false, err
 	}
 	for volume, keys := range all {
 		setKeys(volume, docs, keys)
 	}
-	config, err = write(docs)
-	return config, drops, err
+	config, err = encodeNodes(docs)
+	return config, dropsKey, err
 }
 
-// Encrypted is the config of a node, with its disks encrypted as another config says.
-func Encrypted(have, want []byte) ([]byte, error) {
-	docs, err := encryptedAs(have, want, func(string) bool { return true })
+// WithEncryptionOf returns have with the disk encryption settings of want.
+func WithEncryptionOf(have, want []byte) ([]byte, error) {
+	docs, err := copyEncryptionWhere(have, want, func(string) bool { return true })
 	if err != nil {
 		return nil, err
 	}
-	return write(docs)
+	return encodeNodes(docs)
 }
 
-// encryptedAs is a config with some volumes encrypted as another one says.
-func encryptedAs(config, as []byte, which func(volume string) bool) ([]*yaml.Node, error) {
-	docs, err := nodesOf(config)
+// copyEncryptionWhere returns the documents of config, with the encryption settings of source for the selected volumes.
+func copyEncryptionWhere(config, source []byte, include func(volume string) bool) ([]*yaml.Node, error) {
+	docs, err := parseNodes(config)
 	if err != nil {
 		return nil, err
 	}
-	from, err := nodesOf(as)
-	for _, v := range volumes {
-		if which(v.name) {
-			docs = encryptAs(v.name, from, docs)
+	from, err := parseNodes(source)
+	for _, v := range systemVolumes {
+		if include(v.name) {
+			docs = copyEncryption(v.name, from, docs)
 		}
 	}
 	return docs, err
 }
 
-func volumesOf(have, want []byte) (before, after map[string]encryption, err error) {
-	a, err := parse(have)
+func parseEncryptionPair(have, want []byte) (before, after map[string]encryption, err error) {
+	a, err := parseDocuments(have)
 	if err != nil {
 		return nil, nil, err
 	}
-	b, err := parse(want)
-	return encrypted(a), encrypted(b), err
+	b, err := parseDocuments(want)
+	return systemEncryption(a), systemEncryption(b), err
 }
 
-// anew says why a volume cannot go on as another config says; "" if it can, once it has the keys of that. What the node says of the volume
-// counts for more than its config, which may have come later.
-func (e encryption) anew(is encryption, seen Opened) string {
-	if seen.Told && seen.Encrypted != (e.by != "") {
-		if e.by = ""; seen.Encrypted {
-			e.by = is.by
+// recreateReason returns why a volume must be recreated to match target, or "" if changing its keys is enough. The node's status
+// overrides its config, which may be newer than the volume.
+func (e encryption) recreateReason(target encryption, seen VolumeStatus) string {
+	if seen.Reported && seen.Encrypted != (e.provider != "") {
+		if e.provider = ""; seen.Encrypted {
+			e.provider = target.provider
 		}
 	}
-	return e.differs(is)
+	return e.mismatchReason(target)
 }
 
-// key is one of a volume: what it is, and where on the disk it stands.
-type key struct {
-	slot int
-	is   any // without its slot
-	node *yaml.Node
+// volumeKey is an encryption key of a volume, with its slot.
+type volumeKey struct {
+	slot     int
+	settings any // everything except the slot
+	node     *yaml.Node
 }
 
-// list reads the keys of a volume.
-func (e encryption) list() (all []key) {
+func (e encryption) listKeys() (all []volumeKey) {
 	if e.keys == nil {
 		return nil
 	}
 	for _, v := range e.keys.items {
-		k := key{node: v.node}
+		k := volumeKey{node: v.node}
 		k.slot, _ = strconv.Atoi(v.get("slot").text())
 		var is map[string]any
 		if err := v.node.Decode(&is); err != nil {
 			continue
 		}
 		delete(is, "slot")
-		k.is = is
+		k.settings = is
 		all = append(all, k)
 	}
 	return all
 }
 
-func (k key) alike(o key) bool { return reflect.DeepEqual(k.is, o.is) }
-func (k key) same(o key) bool  { return k.slot == o.slot && k.alike(o) }
-func (k key) in(all []key) bool {
-	return slices.ContainsFunc(all, k.same)
+func (k volumeKey) sameSettings(o volumeKey) bool { return reflect.DeepEqual(k.settings, o.settings) }
+func (k volumeKey) equal(o volumeKey) bool        { return k.slot == o.slot && k.sameSettings(o) }
+func (k volumeKey) isIn(all []volumeKey) bool {
+	return slices.ContainsFunc(all, k.equal)
 }
 
-// kind is what opens a volume: "nodeID".
-func (k key) kind() string {
-	is, _ := k.is.(map[string]any)
+// kind returns the type of the key, such as "nodeID".
+func (k volumeKey) kind() string {
+	is, _ := k.settings.(map[string]any)
 	for _, kind := range []string{"nodeID", "static", "kms", "tpm", "recovery"} {
 		if _, ok := is[kind]; ok {
 			return kind
@@ -169,47 +168,47 @@ func (k key) kind() string {
 	return "another key"
 }
 
-// says names the keys of a volume, and none of their secrets.
-func (e encryption) says() string {
+// describeKeys lists the types and slots of the keys, without their secrets.
+func (e encryption) describeKeys() string {
 	var all []string
-	for _, k := range e.list() {
+	for _, k := range e.listKeys() {
 		all = append(all, k.kind()+" in slot "+strconv.Itoa(k.slot))
 	}
 	return strings.Join(all, ", ")
 }
 
-// firm are the keys of a config that are sure to open the volume at the next boot.
-func firm(keys []key, seen Opened) []key {
-	if seen.Whole {
+// workingKeys returns the keys that are certain to open the volume at the next boot.
+func workingKeys(keys []volumeKey, seen VolumeStatus) []volumeKey {
+	if seen.KeysInSync {
 		return keys
 	}
-	return slices.DeleteFunc(slices.Clone(keys), func(k key) bool { return seen.Slot == nil || *seen.Slot != k.slot })
+	return slices.DeleteFunc(slices.Clone(keys), func(k volumeKey) bool { return seen.Slot == nil || *seen.Slot != k.slot })
 }
 
-// next are the keys that a volume may have at its next boot, on its way from some keys to others. Talos opens the volume with one of them, and
-// then makes the others as they are listed.
-func next(volume string, have, want []key, seen Opened) ([]key, error) {
-	sure := firm(have, seen)
+// nextKeySet returns the keys for the volume's next boot, on the way from have to want. Talos opens the volume with one of them
+// and then updates the others to match the list.
+func nextKeySet(volume string, have, want []volumeKey, seen VolumeStatus) ([]volumeKey, error) {
+	sure := workingKeys(have, seen)
 	if len(sure) == 0 {
 		return nil, fleet.Errorf(fleet.Refused, "nobody knows which key opens volume %s", volume)
 	}
-	fits := slices.DeleteFunc(slices.Clone(want), func(k key) bool { return slices.ContainsFunc(have, k.blockedBy) })
-	if slices.ContainsFunc(sure, func(k key) bool { return k.in(want) }) {
+	fits := slices.DeleteFunc(slices.Clone(want), func(k volumeKey) bool { return slices.ContainsFunc(have, k.isBlockedBy) })
+	if slices.ContainsFunc(sure, func(k volumeKey) bool { return k.isIn(want) }) {
 		return fits, nil
 	}
 
-	// One stays: best one that is wanted, and only stands in another slot.
+	// One working key must stay. Prefer a wanted key that is merely in another slot.
 	stays, moved := sure[0], false
-	if i := slices.IndexFunc(sure, func(k key) bool { return slices.ContainsFunc(want, k.alike) }); i >= 0 {
+	if i := slices.IndexFunc(sure, func(k volumeKey) bool { return slices.ContainsFunc(want, k.sameSettings) }); i >= 0 {
 		stays, moved = sure[i], true
 	}
-	keys := []key{stays}
+	keys := []volumeKey{stays}
 	for _, k := range fits {
 		if k.slot != stays.slot {
 			keys = append(keys, k)
 		}
 	}
-	if len(keys) == 1 && !moved { // what is wanted has its slot: it waits in a free one
+	if len(keys) == 1 && !moved { // the wanted key's slot is taken, so park the key in a free slot
 		k := want[0]
 		k.slot = freeSlot(have)
 		keys = append(keys, k)
@@ -217,52 +216,52 @@ func next(volume string, have, want []key, seen Opened) ([]key, error) {
 	return keys, nil
 }
 
-// blockedBy says whether a key gets its slot only when that has been empty: what a server or a chip has sealed there stays if another of its kind
-// cannot read it (updateKey in internal/pkg/encryption of Talos).
-func (k key) blockedBy(old key) bool {
+// isBlockedBy reports whether the slot of old must be emptied before k can use it. Talos keeps a key sealed by a KMS or TPM if a
+// new key of the same type cannot unseal it (updateKey in its internal/pkg/encryption).
+func (k volumeKey) isBlockedBy(old volumeKey) bool {
 	kind := k.kind()
-	return k.slot == old.slot && !k.alike(old) && kind == old.kind() && (kind == "kms" || kind == "tpm")
+	return k.slot == old.slot && !k.sameSettings(old) && kind == old.kind() && (kind == "kms" || kind == "tpm")
 }
 
-func freeSlot(keys []key) int {
+func freeSlot(keys []volumeKey) int {
 	slot := 0
-	for slices.ContainsFunc(keys, func(k key) bool { return k.slot == slot }) {
+	for slices.ContainsFunc(keys, func(k volumeKey) bool { return k.slot == slot }) {
 		slot++
 	}
 	return slot
 }
 
-// stages counts how often a volume gets other keys until it has those that are wanted.
-func stages(volume string, have, want []key, seen Opened) (n int, err error) {
-	for !alike(have, want) {
-		if have, err = next(volume, have, want, seen); err != nil {
+// countKeyChanges returns the number of steps from the keys in have to the keys in want.
+func countKeyChanges(volume string, have, want []volumeKey, seen VolumeStatus) (n int, err error) {
+	for !sameKeys(have, want) {
+		if have, err = nextKeySet(volume, have, want, seen); err != nil {
 			return n, err
 		}
-		n, seen = n+1, Opened{Whole: true}
+		n, seen = n+1, VolumeStatus{KeysInSync: true}
 	}
 	return n, nil
 }
 
-func alike(a, b []key) bool {
-	return len(a) == len(b) && !slices.ContainsFunc(a, func(k key) bool { return !k.in(b) })
+func sameKeys(a, b []volumeKey) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(k volumeKey) bool { return !k.isIn(b) })
 }
 
-// setKeys writes the keys of a volume into a config that says otherwise how it is encrypted.
-func setKeys(volume string, docs []*yaml.Node, keys []key) {
+// setKeys replaces the keys of a volume in a config that already has its other encryption settings.
+func setKeys(volume string, docs []*yaml.Node, keys []volumeKey) {
 	list := &yaml.Node{Kind: yaml.SequenceNode}
 	for _, k := range keys {
 		n := *k.node
 		n.Content = slices.Clone(n.Content)
-		put(&n, "slot", &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.Itoa(k.slot)})
+		setKey(&n, "slot", &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.Itoa(k.slot)})
 		list.Content = append(list.Content, &n)
 	}
 	for _, d := range docs {
 		e := schema.At(d, "machine", "systemDiskEncryption", strings.ToLower(volume))
-		if isVolume(d, volume) {
+		if isVolumeDocument(d, volume) {
 			e = schema.At(d, "encryption")
 		}
 		if e != nil {
-			put(e, "keys", list)
+			setKey(e, "keys", list)
 		}
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// encrypted is a config whose EPHEMERAL has these keys: "0:old" is static, "1:nodeID" made of the UUID, "2:kms-a" sealed by a server.
-func encrypted(keys ...string) []byte {
+// systemEncryption returns a config with the given keys for EPHEMERAL: "0:old" is static, "1:nodeID" is derived from the UUID,
+// and "2:kms-a" is sealed by a KMS.
+func configWithKeys(keys ...string) []byte {
 	text := "version: v1alpha1\nmachine:\n  type: worker\n"
 	if len(keys) == 0 {
 		return []byte(text)
@@ -30,7 +31,7 @@ func encrypted(keys ...string) []byte {
 	return []byte(text)
 }
 
-// Whatever keys a volume is to get, Talos can open it at each boot on the way there: with a key that was on the disk before, in the same slot.
+// At every boot of a key change, Talos can open the volume with a key that was already on the disk in the same slot.
 func TestAKeyAlwaysOpensAVolume(t *testing.T) {
 	for _, c := range []struct {
 		have, want []string
@@ -51,24 +52,24 @@ func TestAKeyAlwaysOpensAVolume(t *testing.T) {
 		{[]string{"0:kms-a", "1:kms-b"}, []string{"0:kms-b", "1:kms-a"}, 4},
 	} {
 		t.Run(strings.Join(c.have, " ")+" to "+strings.Join(c.want, " "), func(t *testing.T) {
-			now, want, disk := encrypted(c.have...), encrypted(c.want...), c.have
-			seen := map[string]diff.Opened{"EPHEMERAL": {Told: true, Encrypted: true, Whole: true}}
-			planned, err := diff.Disks(now, want, seen)
+			now, want, disk := configWithKeys(c.have...), configWithKeys(c.want...), c.have
+			seen := map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, KeysInSync: true}}
+			planned, err := diff.PlanEncryption(now, want, seen)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if keys := planned; c.boots > 0 && (len(keys) != 1 || keys[0].Keys != c.boots || keys[0].Why != "") || c.boots == 0 && len(keys) > 0 {
+			if keys := planned; c.boots > 0 && (len(keys) != 1 || keys[0].KeyChanges != c.boots || keys[0].RecreateReason != "") || c.boots == 0 && len(keys) > 0 {
 				t.Fatalf("planned: %+v, want %d boots", planned, c.boots)
 			}
 			for range c.boots {
-				next, _, err := diff.NextKeys(now, want, seen)
+				next, _, err := diff.NextKeyStep(now, want, seen)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if why, err := diff.Fatal(now, now, next); err != nil || why != "" {
+				if why, err := diff.FatalReason(now, now, next); err != nil || why != "" {
 					t.Fatalf("deadly: %s, %v\n%s", why, err, next)
 				}
-				keys := keysOf(t, next)
+				keys := keysInConfig(t, next)
 				if !slices.ContainsFunc(keys, func(k string) bool { return slices.Contains(disk, k) }) {
 					t.Fatalf("with %v, nothing opens a volume that has %v", keys, disk)
 				}
@@ -89,25 +90,25 @@ func TestAKeyAlwaysOpensAVolume(t *testing.T) {
 	}
 }
 
-// A key that Talos could not write to the disk does not count: only the one that has opened the volume does.
+// Talos may have failed to write a key to the disk, so only the key that opened the volume counts.
 func TestOnlyAKeyThatOpensIsTrusted(t *testing.T) {
 	slot := 0
-	seen := map[string]diff.Opened{"EPHEMERAL": {Told: true, Encrypted: true, Slot: &slot}}
-	next, _, err := diff.NextKeys(encrypted("0:a", "1:b"), encrypted("1:b"), seen)
+	seen := map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, Slot: &slot}}
+	next, _, err := diff.NextKeyStep(configWithKeys("0:a", "1:b"), configWithKeys("1:b"), seen)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if keys := keysOf(t, next); !slices.Contains(keys, "0:a") {
+	if keys := keysInConfig(t, next); !slices.Contains(keys, "0:a") {
 		t.Errorf("it would boot with %v, and may not open", keys)
 	}
-	if _, _, err := diff.NextKeys(encrypted("0:a"), encrypted("1:b"), map[string]diff.Opened{"EPHEMERAL": {Told: true, Encrypted: true}}); err == nil {
+	if _, _, err := diff.NextKeyStep(configWithKeys("0:a"), configWithKeys("1:b"), map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true}}); err == nil {
 		t.Error("keys are changed though nobody knows which one opens")
 	}
 }
 
-// What is on the disk counts, not what a config says of it: somebody may have staged another one.
-func TestAVolumeIsMadeAnewIfItIsOtherwise(t *testing.T) {
-	plain, luks := encrypted(), encrypted("0:a")
+// The state of the disk overrides the config, because a different config may have been staged.
+func TestAVolumeIsRecreatedIfItsDiskDiffers(t *testing.T) {
+	plain, luks := configWithKeys(), configWithKeys("0:a")
 	cipher := []byte(strings.Replace(string(luks), "provider: luks2", "provider: luks2\n  cipher: xchacha20,aes-adiantum-plain64", 1))
 	for _, c := range []struct {
 		name       string
@@ -123,17 +124,17 @@ func TestAVolumeIsMadeAnewIfItIsOtherwise(t *testing.T) {
 		{"none", plain, plain, false, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			all, err := diff.Disks(c.have, c.want, map[string]diff.Opened{"EPHEMERAL": {Told: true, Encrypted: c.onDisk, Whole: true}})
-			if err != nil || (len(all) == 1 && all[0].Why != "") != c.anew || len(all) > 1 {
+			all, err := diff.PlanEncryption(c.have, c.want, map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: c.onDisk, KeysInSync: true}})
+			if err != nil || (len(all) == 1 && all[0].RecreateReason != "") != c.anew || len(all) > 1 {
 				t.Errorf("%+v, %v", all, err)
 			}
 		})
 	}
 }
 
-func keysOf(t *testing.T, config []byte) (keys []string) {
+func keysInConfig(t *testing.T, config []byte) (keys []string) {
 	t.Helper()
-	all, err := diff.Disks(encrypted("31:x"), config, map[string]diff.Opened{"EPHEMERAL": {Told: true}})
+	all, err := diff.PlanEncryption(configWithKeys("31:x"), config, map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true}})
 	if err != nil || len(all) != 1 {
 		t.Fatalf("%+v, %v", all, err)
 	}

@@ -6,96 +6,98 @@ import (
 	"strings"
 )
 
-// volumes are those of the system that may be encrypted, and what happens to a node that cannot open one.
-var volumes = []struct{ name, then string }{
+// systemVolumes lists the system volumes that can be encrypted, and the consequence if a node cannot open them.
+var systemVolumes = []struct{ name, then string }{
 	{"STATE", "the node would not find its machine config at its next boot, and never come back"},
 	{"EPHEMERAL", "at its next boot the node would not find its data, and Kubernetes would not start"},
 }
 
-// lost is a volume that a node could not open, and what that would do to it.
-type lost struct{ volume, says string }
+// volumeLoss is a volume that a node could not open, with the consequence.
+type volumeLoss struct{ volume, message string }
 
-// losses are the volumes that a node which runs would be without after its next boot with the new config, as far as is known.
+// findVolumeLosses returns the volumes that a running node is known to lose at its next boot with the new config.
 //
-// Talos encrypts a volume when it makes it, and never later. One that is there must be as the config says, else it is not
-// opened: "block dev type mismatch" and "volume is encrypted, but no encryption config provided" in encrypt.go and format.go of
-// internal/app/machined/pkg/controllers/block/internal/volumes. STATE holds the config itself, and what is said of its
-// encryption is kept outside of it at once.
-func losses(before, after []document) (all []lost) {
-	was, is := encrypted(before), encrypted(after)
-	for _, v := range volumes {
-		if why := was[v.name].against(is[v.name]); why != "" {
-			all = append(all, lost{v.name, v.name + " " + why + ": " + v.then})
+// Talos encrypts a volume only when it creates it. It does not open an existing volume that differs from the config: see "block
+// dev type mismatch" and "volume is encrypted, but no encryption config provided" in encrypt.go and format.go of
+// internal/app/machined/pkg/controllers/block/internal/volumes. STATE holds the config itself, so Talos immediately stores its
+// encryption settings outside the volume.
+func findVolumeLosses(before, after []document) (all []volumeLoss) {
+	was, is := systemEncryption(before), systemEncryption(after)
+	for _, v := range systemVolumes {
+		if why := was[v.name].cannotOpenReason(is[v.name]); why != "" {
+			all = append(all, volumeLoss{v.name, v.name + " " + why + ": " + v.then})
 		}
 	}
-	for _, v := range lostVolumes(before, after) {
-		all = append(all, lost{v.kind + " " + v.name, v.says()})
+	for _, v := range lostDataVolumes(before, after) {
+		all = append(all, volumeLoss{v.kind + " " + v.name, v.describeLoss()})
 	}
 	return all
 }
 
-// fatal says why a node that runs would not survive its next boot with the new config; "" where nothing is known.
-func fatal(before, after []document) string { return said(losses(before, after)) }
+// describeVolumeLosses returns why a running node would not survive its next boot with the new config, or "" if no reason is known.
+func describeVolumeLosses(before, after []document) string {
+	return joinLosses(findVolumeLosses(before, after))
+}
 
-func said(all []lost) string {
+func joinLosses(all []volumeLoss) string {
 	parts := make([]string, len(all))
 	for i, l := range all {
-		parts[i] = l.says
+		parts[i] = l.message
 	}
 	return strings.Join(parts, "; ")
 }
 
-// encryption is how a volume is encrypted; by is "" if it is not.
+// encryption holds the encryption settings of a volume. provider is empty if it is not encrypted.
 type encryption struct {
-	by, cipher string
-	keys       *value
+	provider, cipher string
+	keys             *value
 }
 
-// against says why a volume that is encrypted so cannot be opened as another config says; "" if it can.
-func (e encryption) against(is encryption) string {
-	if why := e.differs(is); why != "" || is.by == "" {
+// cannotOpenReason returns why a volume encrypted with e cannot be opened with target, or "" if it can.
+func (e encryption) cannotOpenReason(target encryption) string {
+	if why := e.mismatchReason(target); why != "" || target.provider == "" {
 		return why
 	}
-	if !e.opens(is) {
+	if !e.sharesKeyWith(target) {
 		return "is encrypted with other keys, and none of them would be left to open it"
 	}
 	return ""
 }
 
-// differs says why no key opens a volume as another config says; "" if one can. Talos opens none that has another cipher than it is told: see
-// validateLUKS2JSONMetadata of github.com/siderolabs/go-blockdevice.
-func (e encryption) differs(is encryption) string {
+// mismatchReason returns why target cannot open the volume with any key, or "". Talos does not open a volume whose cipher
+// differs from the config: see validateLUKS2JSONMetadata in github.com/siderolabs/go-blockdevice.
+func (e encryption) mismatchReason(target encryption) string {
 	switch {
-	case e.by == "" && is.by == "":
+	case e.provider == "" && target.provider == "":
 		return ""
-	case e.by == "":
+	case e.provider == "":
 		return "is on its disk without encryption, and Talos encrypts no volume that is there"
-	case is.by == "":
+	case target.provider == "":
 		return "is encrypted on its disk, and nothing would say how to open it"
-	case e.by != is.by:
-		return "is encrypted by " + e.by + ", not by " + is.by
-	case e.cipher != is.cipher:
-		return "is encrypted with the cipher " + e.cipher + ", not with " + is.cipher
+	case e.provider != target.provider:
+		return "is encrypted by " + e.provider + ", not by " + target.provider
+	case e.cipher != target.cipher:
+		return "is encrypted with the cipher " + e.cipher + ", not with " + target.cipher
 	}
 	return ""
 }
 
-// opens says whether one of the keys stays as it is: Talos replaces the others once it has opened the volume.
-func (e encryption) opens(is encryption) bool {
-	if e.keys == nil || is.keys == nil {
-		return true // nothing is known of them
+// sharesKeyWith reports whether at least one key is unchanged in target. Talos replaces the others after it opens the volume.
+func (e encryption) sharesKeyWith(target encryption) bool {
+	if e.keys == nil || target.keys == nil {
+		return true // the keys are unknown
 	}
 	key := shapes()["VolumeConfig"].field("encryption").field("keys").field("")
 	return slices.ContainsFunc(e.keys.items, func(a *value) bool {
-		return slices.ContainsFunc(is.keys.items, func(b *value) bool { return equal(key, a, b) })
+		return slices.ContainsFunc(target.keys.items, func(b *value) bool { return equal(key, a, b) })
 	})
 }
 
-// encrypted says how the system's volumes are encrypted. Their documents and the older field mean the same.
-func encrypted(docs []document) map[string]encryption {
+// systemEncryption returns the encryption of each system volume, from its document or from the equivalent v1alpha1 field.
+func systemEncryption(docs []document) map[string]encryption {
 	out := map[string]encryption{}
 	set := func(name string, by *value) {
-		if e := encryptedBy(by); e.by != "" {
+		if e := parseEncryption(by); e.provider != "" {
 			out[name] = e
 		}
 	}
@@ -112,12 +114,11 @@ func encrypted(docs []document) map[string]encryption {
 	return out
 }
 
-// encryptedBy reads how a config has a volume encrypted.
-func encryptedBy(by *value) encryption {
-	if by.nothing() {
+func parseEncryption(section *value) encryption {
+	if section.isEmpty() {
 		return encryption{}
 	}
-	return encryption{cmp.Or(by.get("provider").text(), "luks2"), cmp.Or(by.get("cipher").text(), "aes-xts-plain64"), by.get("keys")}
+	return encryption{cmp.Or(section.get("provider").text(), "luks2"), cmp.Or(section.get("cipher").text(), "aes-xts-plain64"), section.get("keys")}
 }
 
 const volumeKind = "VolumeConfig"

@@ -10,27 +10,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Fatal says why a node would not survive its next boot if its settings changed from now to next; "" if it would. runs is what the node runs, or the
-// part of it that Volumes gives. What it would not survive with the settings of now either is not said again.
-func Fatal(runs, now, next []byte) (string, error) {
+// FatalReason returns why a node would not survive its next boot if its settings changed from current to next, or "". running is
+// the node's config, or the result of ExtractVolumes for it. Losses that current already causes are not reported.
+func FatalReason(running, current, next []byte) (string, error) {
 	var docs [3][]document
-	for i, config := range [][]byte{runs, now, next} {
+	for i, config := range [][]byte{running, current, next} {
 		var err error
-		if docs[i], err = parse(ofVolumes(config)); err != nil {
+		if docs[i], err = parseDocuments(filterVolumeDocuments(config)); err != nil {
 			return "", err
 		}
 	}
-	known := losses(docs[0], docs[1])
-	return said(slices.DeleteFunc(losses(docs[0], docs[2]), func(l lost) bool {
-		return slices.ContainsFunc(known, func(k lost) bool { return k.volume == l.volume })
+	known := findVolumeLosses(docs[0], docs[1])
+	return joinLosses(slices.DeleteFunc(findVolumeLosses(docs[0], docs[2]), func(l volumeLoss) bool {
+		return slices.ContainsFunc(known, func(k volumeLoss) bool { return k.volume == l.volume })
 	})), nil
 }
 
-// SameVolumes says whether two configs say the same of volumes, letter by letter. It is quick.
-func SameVolumes(a, b []byte) bool { return bytes.Equal(ofVolumes(a), ofVolumes(b)) }
+// SameVolumes is a fast check of whether the volume documents of two configs are byte-identical.
+func SameVolumes(a, b []byte) bool {
+	return bytes.Equal(filterVolumeDocuments(a), filterVolumeDocuments(b))
+}
 
-// ofVolumes leaves the documents of a config that can say how volumes are made.
-func ofVolumes(config []byte) []byte {
+// filterVolumeDocuments returns only the documents that may define volumes.
+func filterVolumeDocuments(config []byte) []byte {
 	var out [][]byte
 	for d := range bytes.SplitSeq(config, []byte("\n---\n")) {
 		if bytes.Contains(d, []byte(volumeKind)) || bytes.Contains(d, []byte("systemDiskEncryption:")) {
@@ -40,25 +42,26 @@ func ofVolumes(config []byte) []byte {
 	return bytes.Join(out, []byte("\n---\n"))
 }
 
-// Volumes is the part of a whole config that says how volumes are made, for Fatal. It may hold passphrases of disks, but no other secret, and is never empty.
-func Volumes(config []byte) ([]byte, error) {
-	docs, err := nodesOf(config)
+// ExtractVolumes returns the part of a complete config that defines volumes, for FatalReason. The result is never empty. It may
+// contain disk passphrases, but no other secrets.
+func ExtractVolumes(config []byte) ([]byte, error) {
+	docs, err := parseNodes(config)
 	if err != nil {
 		return nil, err
 	}
 	var all []*yaml.Node
 	for _, d := range docs {
 		switch {
-		case strings.HasSuffix(kindOf(d), volumeKind):
+		case strings.HasSuffix(documentKind(d), volumeKind):
 			all = append(all, d)
 		case schema.At(d, "machine") != nil:
 			only := &yaml.Node{Kind: yaml.MappingNode}
-			machine := ensure(only, "machine")
+			machine := ensureMapping(only, "machine")
 			if e := schema.At(d, "machine", "systemDiskEncryption"); e != nil {
-				put(machine, "systemDiskEncryption", e)
+				setKey(machine, "systemDiskEncryption", e)
 			}
 			all = append(all, only)
 		}
 	}
-	return write(all)
+	return encodeNodes(all)
 }

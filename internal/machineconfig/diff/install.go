@@ -11,25 +11,26 @@ import (
 
 const installKind = "UnattendedInstallConfig"
 
-// Installed is the new config for a node that runs the old one, with what the old one says of the node's own install: the disk and the
-// installer. Talos reads it before it is installed, and never again: upgrades are told their image. So after an upgrade by other tools, the
-// installer in the config is one of another time, often with other extensions than the node has. Nor does it matter how a node got its
-// name, if both give it this one.
-func Installed(old, new []byte, name string) ([]byte, error) {
-	from, err := nodesOf(old)
+// PreserveInstall returns the new config with the old config's install disk and installer image. Talos reads them only before it
+// is installed; upgrades name their own image. After an upgrade by other tools, the installer in the config is therefore
+// outdated and often has other extensions than the node.
+//
+// If both configs give the node this host name, the old way of setting it is preserved too.
+func PreserveInstall(old, new []byte, hostName string) ([]byte, error) {
+	from, err := parseNodes(old)
 	if err != nil {
 		return nil, err
 	}
-	docs, err := nodesOf(new)
+	docs, err := parseNodes(new)
 	if err != nil {
 		return nil, err
 	}
 
-	docs, changed := namedAs(from, docs, name)
+	docs, changed := preserveHostname(from, docs, hostName)
 	for _, d := range docs {
-		changed = installedAs(from, d) || changed
+		changed = preserveMachineInstall(from, d) || changed
 	}
-	was, is := slices.IndexFunc(from, isInstall), slices.IndexFunc(docs, isInstall)
+	was, is := slices.IndexFunc(from, isInstallDocument), slices.IndexFunc(docs, isInstallDocument)
 	switch {
 	case was < 0 && is < 0:
 	case is < 0:
@@ -42,14 +43,14 @@ func Installed(old, new []byte, name string) ([]byte, error) {
 	if !changed {
 		return new, nil
 	}
-	return write(docs)
+	return encodeNodes(docs)
 }
 
-func isInstall(d *yaml.Node) bool { return kindOf(d) == installKind }
+func isInstallDocument(d *yaml.Node) bool { return documentKind(d) == installKind }
 
-func kindOf(d *yaml.Node) string { return valueOf(schema.At(d, "kind")) }
+func documentKind(d *yaml.Node) string { return nodeValue(schema.At(d, "kind")) }
 
-func valueOf(n *yaml.Node) string {
+func nodeValue(n *yaml.Node) string {
 	if n == nil {
 		return ""
 	}
@@ -58,16 +59,17 @@ func valueOf(n *yaml.Node) string {
 
 const hostnameKind = "HostnameConfig"
 
-// namedAs has a config name its node in the way of the old one, which may leave it to Talos.
-func namedAs(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
-	field, doc := hostname(from)
-	ourField, ourDoc := hostname(docs)
-	was, is := cmp.Or(valueOf(field), valueOf(schema.At(doc, "hostname"))), cmp.Or(valueOf(ourField), valueOf(schema.At(ourDoc, "hostname")))
-	inOneWay := valueOf(field) == valueOf(ourField) && (doc == nil) == (ourDoc == nil)
+// preserveHostname makes docs set the node's name the way from does, which may mean leaving it to Talos. It reports whether it
+// changed docs.
+func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
+	field, doc := findHostname(from)
+	ourField, ourDoc := findHostname(docs)
+	was, is := cmp.Or(nodeValue(field), nodeValue(schema.At(doc, "hostname"))), cmp.Or(nodeValue(ourField), nodeValue(schema.At(ourDoc, "hostname")))
+	inOneWay := nodeValue(field) == nodeValue(ourField) && (doc == nil) == (ourDoc == nil)
 	if is != name || was != "" && was != name || was != "" && inOneWay {
 		return docs, false
 	}
-	if registersFQDN(docs) && !registersFQDN(from) { // a name from DHCP may have a domain, and the node would be renamed
+	if registersFQDN(docs) && !registersFQDN(from) { // a name from DHCP may have a domain, which would rename the node
 		return docs, false
 	}
 
@@ -77,40 +79,40 @@ func namedAs(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
 	}
 	for _, d := range docs {
 		switch {
-		case kindOf(d) != "" || schema.At(d, "machine") == nil:
+		case documentKind(d) != "" || schema.At(d, "machine") == nil:
 		case field != nil:
-			put(ensure(ensure(d, "machine"), "network"), "hostname", field)
+			setKey(ensureMapping(ensureMapping(d, "machine"), "network"), "hostname", field)
 		case ourField != nil:
-			drop(schema.At(d, "machine", "network"), "hostname")
+			deleteKey(schema.At(d, "machine", "network"), "hostname")
 		}
 	}
 	return docs, true
 }
 
-// registersFQDN reports whether a config has the kubelet register under the hostname with its domain.
+// registersFQDN reports whether the kubelet registers with the fully qualified hostname.
 func registersFQDN(docs []*yaml.Node) bool {
 	return slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-		return valueOf(cmp.Or(schema.At(d, "registerWithFQDN"), schema.At(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
+		return nodeValue(cmp.Or(schema.At(d, "registerWithFQDN"), schema.At(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
 	})
 }
 
-// hostname finds where a config names its node: in a field, or in a document.
-func hostname(docs []*yaml.Node) (field, doc *yaml.Node) {
+// findHostname returns the v1alpha1 field and the document that set the hostname; either may be nil.
+func findHostname(docs []*yaml.Node) (field, doc *yaml.Node) {
 	for _, d := range docs {
-		if kindOf(d) == hostnameKind {
+		if documentKind(d) == hostnameKind {
 			doc = d
 		}
-		if kindOf(d) == "" && field == nil {
+		if documentKind(d) == "" && field == nil {
 			field = schema.At(d, "machine", "network", "hostname")
 		}
 	}
 	return field, doc
 }
 
-// installedAs has machine.install of a document say what it says on the node.
-func installedAs(from []*yaml.Node, d *yaml.Node) (changed bool) {
-	i := slices.IndexFunc(from, func(f *yaml.Node) bool { return kindOf(f) == "" })
-	if i < 0 || kindOf(d) != "" || schema.At(d, "machine") == nil {
+// preserveMachineInstall copies the disk, wipe and image settings of machine.install from the node's config into d.
+func preserveMachineInstall(from []*yaml.Node, d *yaml.Node) (changed bool) {
+	i := slices.IndexFunc(from, func(f *yaml.Node) bool { return documentKind(f) == "" })
+	if i < 0 || documentKind(d) != "" || schema.At(d, "machine") == nil {
 		return false
 	}
 	was, is := schema.At(from[i], "machine", "install"), schema.At(d, "machine", "install")
@@ -118,21 +120,21 @@ func installedAs(from []*yaml.Node, d *yaml.Node) (changed bool) {
 		return false
 	}
 
-	is = ensure(ensure(d, "machine"), "install")
+	is = ensureMapping(ensureMapping(d, "machine"), "install")
 	for _, key := range []string{"disk", "diskSelector", "wipe", "image"} {
 		a, b := schema.At(was, key), schema.At(is, key)
 		switch {
 		case a == nil && b == nil:
 			continue
 		case a == nil:
-			drop(is, key)
+			deleteKey(is, key)
 		default:
-			put(is, key, a)
+			setKey(is, key, a)
 		}
 		changed = true
 	}
 	if len(is.Content) == 0 {
-		drop(schema.At(d, "machine"), "install")
+		deleteKey(schema.At(d, "machine"), "install")
 	}
 	return changed
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// What an installed node says of its install is no difference: the node never looks there again.
+// An installed node never reads its install section again, so it does not count as a difference.
 func TestANodeKeepsWhatItSaysOfItsInstall(t *testing.T) {
 	const (
 		factory    = "factory.talos.dev/metal-installer/" + fleet.VanillaSchematic
@@ -21,7 +21,7 @@ func TestANodeKeepsWhatItSaysOfItsInstall(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		why, runs, made string
-		differs         string // "": in nothing
+		differs         string // empty if nothing differs
 	}{
 		{"the installer of another time", field("{disk: /dev/sda, image: 'ghcr.io/siderolabs/installer:v1.11.2', wipe: false}"), field("{image: '" + factory + ":v1.11.6'}"), ""},
 		{"ours knows the disk", field("{image: 'ghcr.io/siderolabs/installer:v1.11.2'}"), field("{diskSelector: {wwid: naa.5}, image: 'ghcr.io/siderolabs/installer:v1.11.2'}"), ""},
@@ -40,12 +40,12 @@ func TestANodeKeepsWhatItSaysOfItsInstall(t *testing.T) {
 		{"a patch renames it", "machine: {type: worker}" + hostname + "auto: stable", "machine: {type: worker}" + hostname + "auto: 'off'\nhostname: b", "hostname: b"},
 		{"with other extensions", document(factory + ":v1.14.0"), document(extensions + ":v1.14.0"), ""},
 	} {
-		got, err := diff.Installed([]byte(head+tc.runs), []byte(head+tc.made), "a")
+		got, err := diff.PreserveInstall([]byte(versionLine+tc.runs), []byte(versionLine+tc.made), "a")
 		if err != nil {
 			t.Fatal(tc.why, err)
 		}
-		d, err := diff.Compare([]byte(head+tc.runs), got, nil)
-		if text := diff.Text(d, nil); err != nil || d.Empty() != (tc.differs == "") || !strings.Contains(text, tc.differs) {
+		d, err := diff.Compare([]byte(versionLine+tc.runs), got, nil)
+		if text := diff.Format(d, nil); err != nil || d.Empty() != (tc.differs == "") || !strings.Contains(text, tc.differs) {
 			t.Errorf("%s: %v\n%s", tc.why, err, text)
 		}
 	}

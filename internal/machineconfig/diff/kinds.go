@@ -1,7 +1,7 @@
 package diff
 
-// kinds are the document kinds of the library; a test finds those that a newer library adds.
-var kinds = []string{
+// documentKinds lists the library's document kinds. A test detects kinds added by a newer library.
+var documentKinds = []string{
 	"BGPInstanceConfig", "BlackholeRouteConfig", "BondConfig", "BridgeConfig", "CRIBaseRuntimeSpecConfig",
 	"CRICustomizationConfig", "ContainerConfig", "DHCPv4Config", "DHCPv6Config", "DiscoveryIdentityConfig",
 	"DiscoveryServiceConfig", "DummyLinkConfig", "EnvironmentConfig", "EtcFileConfig", "EthernetConfig",

@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// versions are the minors that Talos Manager supports, with a Kubernetes version of each.
+// versions lists the supported Talos minor versions, each with a Kubernetes version.
 var versions = []struct{ talos, kubernetes string }{
 	{"v1.6.8", "1.29.0"},
 	{"v1.7.7", "1.30.0"},
@@ -31,8 +31,8 @@ var versions = []struct{ talos, kubernetes string }{
 	{"v1.14.1", "1.36.0"},
 }
 
-// bundle makes one secrets bundle for all tests, which takes a second.
-var bundle = sync.OnceValues(func() (*secrets.Bundle, error) {
+// bundleOnce generates one secrets bundle for all tests, because that takes a second.
+var bundleOnce = sync.OnceValues(func() (*secrets.Bundle, error) {
 	contract, err := config.ParseContractFromVersion("v1.14.1")
 	if err != nil {
 		return nil, err
@@ -40,24 +40,24 @@ var bundle = sync.OnceValues(func() (*secrets.Bundle, error) {
 	return secrets.NewBundle(secrets.NewFixedClock(time.Date(2026, 11, 20, 0, 0, 0, 0, time.UTC)), contract)
 })
 
-func secretsOf(t testing.TB) *secrets.Bundle {
+func testSecrets(t testing.TB) *secrets.Bundle {
 	t.Helper()
-	b, err := bundle()
+	b, err := bundleOnce()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-// generated is the config that `talosctl gen config` writes for a version.
-func generated(t testing.TB, talos, kubernetes string, of machine.Type) config.Provider {
+// generateConfig returns the config that `talosctl gen config` writes for a version.
+func generateConfig(t testing.TB, talos, kubernetes string, of machine.Type) config.Provider {
 	t.Helper()
 	contract, err := config.ParseContractFromVersion(talos)
 	if err != nil {
 		t.Fatal(err)
 	}
 	in, err := generate.NewInput("prod", "https://203.0.113.10:6443", kubernetes, generate.WithVersionContract(contract),
-		generate.WithSecretsBundle(secretsOf(t)), generate.WithInstallDisk("/dev/sda"), generate.WithInstallImage("factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:"+talos))
+		generate.WithSecretsBundle(testSecrets(t)), generate.WithInstallDisk("/dev/sda"), generate.WithInstallImage("factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:"+talos))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,20 +77,19 @@ func encode(t testing.TB, p config.Provider, comments encoder.CommentsFlags) []b
 	return out
 }
 
-// controlPlane is the plain text of a control plane's config.
-func controlPlane(t testing.TB, talos string) []byte {
+func controlPlaneConfig(t testing.TB, talos string) []byte {
 	t.Helper()
 	for _, v := range versions {
 		if v.talos == talos {
-			return encode(t, generated(t, v.talos, v.kubernetes, machine.TypeControlPlane), encoder.CommentsDisabled)
+			return encode(t, generateConfig(t, v.talos, v.kubernetes, machine.TypeControlPlane), encoder.CommentsDisabled)
 		}
 	}
 	t.Fatalf("no version %s", talos)
 	return nil
 }
 
-// patched applies a strategic merge patch with the library.
-func patched(t testing.TB, text []byte, patch string) []byte {
+// applyPatch applies a strategic merge patch with the library.
+func applyPatch(t testing.TB, text []byte, patch string) []byte {
 	t.Helper()
 	p, err := configpatcher.LoadPatch([]byte(patch))
 	if err != nil {
@@ -116,8 +115,8 @@ func compare(t testing.TB, a, b string) *diff.Diff {
 	return d
 }
 
-// reload writes a config anew as the library of today reads it.
-func reload(t testing.TB, text []byte) []byte {
+// reencode loads and encodes a config with the current library.
+func reencode(t testing.TB, text []byte) []byte {
 	t.Helper()
 	p, err := configloader.NewFromBytes(text)
 	if err != nil {
@@ -126,8 +125,8 @@ func reload(t testing.TB, text []byte) []byte {
 	return encode(t, p.Clone(), encoder.CommentsDisabled)
 }
 
-// shuffled turns documents and the keys of every map around.
-func shuffled(t testing.TB, text []byte) []byte {
+// reverseOrder reverses the order of the documents and of the keys in every map.
+func reverseOrder(t testing.TB, text []byte) []byte {
 	t.Helper()
 	docs := strings.Split(string(text), "\n---\n")
 	var out []string
@@ -136,7 +135,7 @@ func shuffled(t testing.TB, text []byte) []byte {
 		if err := yaml.Unmarshal([]byte(docs[i]), &node); err != nil {
 			t.Fatal(err)
 		}
-		turn(&node)
+		reverseKeys(&node)
 		b, err := yaml.Marshal(&node)
 		if err != nil {
 			t.Fatal(err)
@@ -146,9 +145,9 @@ func shuffled(t testing.TB, text []byte) []byte {
 	return []byte(strings.Join(out, "---\n"))
 }
 
-func turn(n *yaml.Node) {
+func reverseKeys(n *yaml.Node) {
 	for _, c := range n.Content {
-		turn(c)
+		reverseKeys(c)
 	}
 	if n.Kind != yaml.MappingNode {
 		return

@@ -9,10 +9,9 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// unsaid says whether Talos takes a value as if nothing was written. The library cannot tell an absent field from a
-// zero value where it keeps it without a pointer; where it keeps one, unsetValues has what Talos does then. Lists and
-// maps are the same empty and absent.
-func (s *shape) unsaid(v *value) bool {
+// isUnset reports whether Talos treats a value as absent. For non-pointer fields, the library cannot distinguish a zero value
+// from an absent field; for pointers, unsetValues holds Talos' default. Empty lists and maps count as absent.
+func (s *shape) isUnset(v *value) bool {
 	if v.isNull() {
 		return true
 	}
@@ -20,80 +19,80 @@ func (s *shape) unsaid(v *value) bool {
 		return false
 	}
 
-	if s.unset != "" {
+	if s.unsetValue != "" {
 		switch {
-		case s.unset == never:
+		case s.unsetValue == neverUnset:
 			return false
-		case v.nature == scalar && s.unset == "0":
-			return s.zero(v)
-		case v.nature == scalar:
-			return v.node.Value == s.unset || s.sameText(v, s.unset)
-		case s.unset != "{}":
+		case v.kind == kindScalar && s.unsetValue == "0":
+			return s.isZero(v)
+		case v.kind == kindScalar:
+			return v.node.Value == s.unsetValue || s.equalsText(v, s.unsetValue)
+		case s.unsetValue != "{}":
 			return false
 		}
 	}
 
-	switch s.form {
-	case listed:
-		return v.nature == list && len(v.items) == 0
-	case named, free:
-		return v.nature == dict && len(v.dict) == 0
-	case object:
-		return s.empty(v)
+	switch s.mode {
+	case modeList:
+		return v.kind == kindList && len(v.items) == 0
+	case modeMap, modeFree:
+		return v.kind == kindDict && len(v.dict) == 0
+	case modeObject:
+		return s.isEmptyObject(v)
 	}
-	return !s.pointer && v.nature == scalar && s.zero(v)
+	return !s.pointer && v.kind == kindScalar && s.isZero(v)
 }
 
-// empty says whether a map says nothing in any of its fields. A pointer to a struct that says nothing is something
-// (nodeID: {}) but where unsetValues has it.
-func (s *shape) empty(v *value) bool {
-	if v.nature != dict || s.pointer && s.unset != "{}" {
+// isEmptyObject reports whether all fields of a map are unset. A pointer to an empty struct (nodeID: {}) counts as set, unless
+// unsetValues says otherwise.
+func (s *shape) isEmptyObject(v *value) bool {
+	if v.kind != kindDict || s.pointer && s.unsetValue != "{}" {
 		return false
 	}
 	for key, item := range v.dict {
-		if field := s.fields[key]; field == nil || !field.unsaid(item) {
+		if field := s.fields[key]; field == nil || !field.isUnset(item) {
 			return false
 		}
 	}
 	return true
 }
 
-func (s *shape) zero(v *value) bool {
+func (s *shape) isZero(v *value) bool {
 	out := reflect.New(s.typ)
 	return v.node.Decode(out.Interface()) == nil && out.Elem().IsZero()
 }
 
-func (s *shape) sameText(v *value, text string) bool {
+func (s *shape) equalsText(v *value, text string) bool {
 	other := yaml.Node{Kind: yaml.ScalarNode, Value: text}
-	return sameLeaf(s, v, &value{nature: scalar, node: &other})
+	return sameLeaf(s, v, &value{kind: kindScalar, node: &other})
 }
 
-// sameLeaf says whether two values of one field mean the same, by the Go type which the library reads them into.
+// sameLeaf reports whether two values of one field are equal after decoding into the library's Go type.
 func sameLeaf(s *shape, a, b *value) bool {
 	if a.isNull() != b.isNull() {
 		return false
 	}
-	if both(scalar, a, b) && a.node.Value == b.node.Value && a.node.ShortTag() == b.node.ShortTag() {
+	if areKind(kindScalar, a, b) && a.node.Value == b.node.Value && a.node.ShortTag() == b.node.ShortTag() {
 		return true
 	}
 	typ := reflect.TypeFor[any]()
-	if s != nil && s.form == leaf {
+	if s != nil && s.mode == modeLeaf {
 		typ = s.typ
 	}
 	x, y := reflect.New(typ), reflect.New(typ)
 	if decode(a, x) != nil || decode(b, y) != nil {
 		return false
 	}
-	if s != nil && s.trimmed {
-		return trimmed(x.Elem().String()) == trimmed(y.Elem().String())
+	if s != nil && s.trimLeading {
+		return trimManifest(x.Elem().String()) == trimManifest(y.Elem().String())
 	}
-	return reflect.DeepEqual(meaning(x), meaning(y))
+	return reflect.DeepEqual(canonicalValue(x), canonicalValue(y))
 }
 
 var errUnreadable = errors.New("unreadable")
 
 func decode(v *value, into reflect.Value) (err error) {
-	defer func() { // the readers of the library are not all made for any text
+	defer func() { // some of the library's decoders panic on invalid text
 		if p := recover(); p != nil {
 			err = errUnreadable
 		}
@@ -104,11 +103,11 @@ func decode(v *value, into reflect.Value) (err error) {
 	return v.node.Decode(into.Interface())
 }
 
-// trimmed cuts what the library cuts from the start of an inline manifest of the v1alpha1 document.
-func trimmed(s string) string { return strings.TrimLeft(s, "\t\n\v\f\r") }
+// trimManifest strips the leading whitespace that the library strips from a v1alpha1 inline manifest.
+func trimManifest(s string) string { return strings.TrimLeft(s, "\t\n\v\f\r") }
 
-// meaning takes what was written off values that keep it: 1GiB is 1024MiB, and an argument is a list of one.
-func meaning(v reflect.Value) any {
+// canonicalValue drops the original spelling from types that retain it, so that 1GiB equals 1024MiB and an argument equals a list of one.
+func canonicalValue(v reflect.Value) any {
 	switch x := v.Interface().(type) {
 	case interface {
 		Value() uint64

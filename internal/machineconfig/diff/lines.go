@@ -11,20 +11,19 @@ import (
 
 func sortedKeys(m map[string]any) []string { return slices.Sorted(maps.Keys(m)) }
 
-// multiline writes two values that take several lines: what is on one side only line by line, what is on both as the
-// lines that differ.
-func multiline(before, after any) []string {
-	a, b := block(before), block(after)
+// formatMultiline formats a change of a multi-line value: all lines if it was added or removed, otherwise a line diff.
+func formatMultiline(before, after any) []string {
+	a, b := formatBlock(before), formatBlock(after)
 	switch {
 	case before == nil:
-		return prefixed("+ ", b)
+		return prefixLines("+ ", b)
 	case after == nil:
-		return prefixed("- ", a)
+		return prefixLines("- ", a)
 	}
 	return lineDiff(a, b)
 }
 
-func prefixed(mark string, lines []string) []string {
+func prefixLines(mark string, lines []string) []string {
 	out := make([]string, len(lines))
 	for i, line := range lines {
 		out[i] = mark + line
@@ -32,22 +31,22 @@ func prefixed(mark string, lines []string) []string {
 	return out
 }
 
-// block writes a value as lines: a text as it is, others as YAML, long texts in them cut.
-func block(v any) []string {
+// formatBlock returns the lines of a string, or of another value as YAML with long strings truncated.
+func formatBlock(v any) []string {
 	if v == nil {
 		return nil
 	}
 	text, ok := v.(string)
 	if !ok {
-		out, err := yaml.Marshal(cut(v))
+		out, err := yaml.Marshal(truncateStrings(v))
 		if err != nil {
-			return []string{short(v)}
+			return []string{formatInline(v)}
 		}
 		text = string(out)
 	}
 	lines := splitLines(text)
 	for i := range lines {
-		lines[i] = oneLine(strings.ReplaceAll(strings.TrimSuffix(lines[i], "\r"), "\t", "    "))
+		lines[i] = sanitizeLine(strings.ReplaceAll(strings.TrimSuffix(lines[i], "\r"), "\t", "    "))
 	}
 	return lines
 }
@@ -59,40 +58,40 @@ func splitLines(text string) []string {
 	return strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 }
 
-func cut(v any) any {
+func truncateStrings(v any) any {
 	switch v := v.(type) {
 	case []any:
 		out := make([]any, len(v))
 		for i, item := range v {
-			out[i] = cut(item)
+			out[i] = truncateStrings(item)
 		}
 		return out
 	case map[string]any:
 		out := make(map[string]any, len(v))
 		for key, item := range v {
-			out[key] = cut(item)
+			out[key] = truncateStrings(item)
 		}
 		return out
 	case string:
-		if len(v) > wide && !strings.Contains(v, "\n") {
+		if len(v) > maxInlineWidth && !strings.Contains(v, "\n") {
 			return quote(v)
 		}
 	}
 	return v
 }
 
-// around is how many equal lines are seen around those that differ.
-const around = 1
+// lineDiffContext is the number of unchanged lines shown around a change.
+const lineDiffContext = 1
 
-// lineDiff gives the lines that differ, each run with a line around it, and … for what is left out.
+// lineDiff returns the changed lines with their context, and … for omitted lines.
 func lineDiff(a, b []string) []string {
-	all := script(a, b)
+	all := editScript(a, b)
 	keep := make([]bool, len(all))
 	for i, line := range all {
 		if line[0] == ' ' {
 			continue
 		}
-		for j := max(0, i-around); j <= min(len(all)-1, i+around); j++ {
+		for j := max(0, i-lineDiffContext); j <= min(len(all)-1, i+lineDiffContext); j++ {
 			keep[j] = true
 		}
 	}
@@ -108,8 +107,8 @@ func lineDiff(a, b []string) []string {
 	return out
 }
 
-// script gives all lines of both, with what became of each.
-func script(a, b []string) []string {
+// editScript returns all lines of a and b, each marked as unchanged, removed or added.
+func editScript(a, b []string) []string {
 	start := 0
 	for start < len(a) && start < len(b) && a[start] == b[start] {
 		start++
@@ -120,33 +119,33 @@ func script(a, b []string) []string {
 	}
 
 	x, y := a[start:len(a)-end], b[start:len(b)-end]
-	out := prefixed("  ", a[:start])
+	out := prefixLines("  ", a[:start])
 	i, j := 0, 0
 	var pairs [][2]int
-	if len(x)*len(y) <= mostLines {
-		pairs = common(len(x), len(y), func(i, j int) bool { return x[i] == y[j] })
+	if len(x)*len(y) <= maxLinePairs {
+		pairs = longestCommonSubsequence(len(x), len(y), func(i, j int) bool { return x[i] == y[j] })
 	}
 
 	for _, p := range append(pairs, [2]int{len(x), len(y)}) {
-		out = append(out, prefixed("- ", x[i:p[0]])...)
-		out = append(out, prefixed("+ ", y[j:p[1]])...)
+		out = append(out, prefixLines("- ", x[i:p[0]])...)
+		out = append(out, prefixLines("+ ", y[j:p[1]])...)
 		if p[0] < len(x) {
 			out = append(out, "  "+x[p[0]])
 		}
 		i, j = p[0]+1, p[1]+1
 	}
-	return append(out, prefixed("  ", a[len(a)-end:])...)
+	return append(out, prefixLines("  ", a[len(a)-end:])...)
 }
 
-// mostLines is how many pairs of lines are compared to find what stayed.
-const mostLines = 1_000_000
+// maxLinePairs limits the pairs of lines compared in the search for common lines.
+const maxLinePairs = 1_000_000
 
-// context is how many equal lines diff -u shows around those that differ.
-const context = 3
+// unifiedContext is the number of context lines of diff -u.
+const unifiedContext = 3
 
-// hunks writes what diff -u writes.
-func hunks(a, b []string) string {
-	all := script(a, b)
+// formatUnified formats the differences like diff -u.
+func formatUnified(a, b []string) string {
+	all := editScript(a, b)
 	var out strings.Builder
 	out.WriteString("--- a\n+++ b\n")
 	changed := false
@@ -156,7 +155,7 @@ func hunks(a, b []string) string {
 			continue
 		}
 		changed = true
-		from := max(0, i-context)
+		from := max(0, i-unifiedContext)
 		to := hunkEnd(all, i)
 		x, y = x-(i-from), y-(i-from)
 		old, new := 0, 0
@@ -168,7 +167,7 @@ func hunks(a, b []string) string {
 				new++
 			}
 		}
-		fmt.Fprintf(&out, "@@ -%s +%s @@\n", span(x, old), span(y, new))
+		fmt.Fprintf(&out, "@@ -%s +%s @@\n", formatHunkRange(x, old), formatHunkRange(y, new))
 		for _, line := range all[from:to] {
 			out.WriteString(line[:1] + line[2:] + "\n")
 		}
@@ -181,18 +180,19 @@ func hunks(a, b []string) string {
 	return out.String()
 }
 
-// hunkEnd is where a hunk ends that begins to differ at i: where more equal lines follow than two contexts.
+// hunkEnd returns the end of the hunk whose first change is at i. A hunk ends before a run of unchanged lines longer than twice
+// the context.
 func hunkEnd(all []string, i int) int {
 	last := i
-	for j := i; j < len(all) && j-last <= 2*context+1; j++ {
+	for j := i; j < len(all) && j-last <= 2*unifiedContext+1; j++ {
 		if all[j][0] != ' ' {
 			last = j
 		}
 	}
-	return min(len(all), last+1+context)
+	return min(len(all), last+1+unifiedContext)
 }
 
-func span(start, count int) string {
+func formatHunkRange(start, count int) string {
 	if count == 0 {
 		return fmt.Sprintf("%d,0", start)
 	}

@@ -1,21 +1,20 @@
 package diff
 
-// listRuleOf says how Talos reads a list, by kind and path, or by path alone where several kinds have it.
-func listRuleOf(kind, path string) listRule {
+// findListRule looks up a list by kind and path, or by path alone for lists that several kinds share.
+func findListRule(kind, path string) listRule {
 	if rule, ok := listRules[kind+" "+path]; ok {
 		return rule
 	}
 	return listRules[path]
 }
 
-// orderedDocuments are the kinds whose documents are read in the order in which they are written: the authorizers of the
-// API server are asked in that order (k8s/control_plane.go of Talos). Documents of other kinds are sorted by Talos, or
-// are of their own.
-var orderedDocuments = []string{"KubeAuthorizerConfig"}
+// orderedKinds lists the kinds whose document order matters. The API server consults its authorizers in that order
+// (k8s/control_plane.go of Talos). Documents of other kinds are independent, or Talos sorts them.
+var orderedKinds = []string{"KubeAuthorizerConfig"}
 
-// listRules are the lists that are more than values in an order that counts. Each says why.
+// listRules covers the lists that are not plain ordered sequences.
 var listRules = map[string]listRule{
-	// Names and addresses of certificates, and bundles of authorities: sets by nature.
+	// Certificate names and addresses, and CA bundles, are sets.
 	"machine.certSANs":                   {set: true},
 	"machine.acceptedCAs":                {set: true},
 	"cluster.acceptedCAs":                {set: true},
@@ -24,15 +23,15 @@ var listRules = map[string]listRule{
 	"KubeAPIServerCAConfig acceptedCAs":  {set: true},
 	"KubeAggregatorCAConfig acceptedCAs": {set: true},
 
-	"KubeServiceAccountConfig accepted.publicKeys": {set: true}, // any of them verifies
+	"KubeServiceAccountConfig accepted.publicKeys": {set: true}, // any key may verify a token
 
-	// Roles and namespaces are looked up.
+	// Roles and namespaces are only tested for membership.
 	"machine.features.kubernetesTalosAPIAccess.allowedRoles":                {set: true},
 	"machine.features.kubernetesTalosAPIAccess.allowedKubernetesNamespaces": {set: true},
 	"KubeTalosAPIAccessConfig allowedRoles":                                 {set: true},
 	"KubeTalosAPIAccessConfig allowedKubernetesNamespaces":                  {set: true},
 
-	// The network controllers make a resource of each, named after it, and read those by name.
+	// The network controllers create a named resource for each element, and read them by name.
 	"machine.network.interfaces":                                {key: "interface|deviceSelector"},
 	"machine.network.interfaces[].addresses":                    {set: true},
 	"machine.network.interfaces[].routes":                       {key: "network", set: true},
@@ -49,34 +48,34 @@ var listRules = map[string]listRule{
 	"VethConfig peer.routes":                                    {key: "destination", set: true},
 	"WireguardConfig peers":                                     {key: "publicKey", set: true},
 	"WireguardConfig peers[].allowedIPs":                        {set: true},
-	"BridgeConfig links":                                        {set: true}, // unlike a bond's, where the first gives the MAC
+	"BridgeConfig links":                                        {set: true}, // unlike a bond, whose first link provides the MAC
 	"VRFConfig links":                                           {set: true},
 	"KubeSpanEndpointsConfig extraAnnouncedEndpoints":           {set: true},
 	"BGPInstanceConfig neighbors":                               {key: "address|link", ordered: true},
-	"ResolverConfig nameservers":                                {key: "address", ordered: true}, // asked in this order
+	"ResolverConfig nameservers":                                {key: "address", ordered: true}, // queried in this order
 	"NetworkRuleConfig ingress":                                 {key: "subnet", set: true},
 	"NetworkRuleConfig portSelector.ports":                      {set: true},
 	"EthernetConfig wakeOnLan":                                  {set: true},
 
-	// Found by name, path or place.
+	// Elements are identified by name, path or destination.
 	"machine.pods":                           {key: "metadata.name"},
 	"machine.disks":                          {key: "device"},
 	"machine.files":                          {key: "path"},
 	"machine.kernel.modules":                 {key: "name"},
 	"machine.seccompProfiles":                {key: "name"},
 	"machine.logging.destinations":           {key: "endpoint", set: true},
-	"machine.kubelet.extraMounts":            {key: "destination", ordered: true}, // one may be within another
+	"machine.kubelet.extraMounts":            {key: "destination", ordered: true}, // mounts may be nested
 	"cluster.apiServer.extraVolumes":         {key: "mountPath"},
 	"cluster.controllerManager.extraVolumes": {key: "mountPath"},
 	"cluster.scheduler.extraVolumes":         {key: "mountPath"},
 	"cluster.apiServer.admissionControl":     {key: "name"},
-	"cluster.apiServer.authorizationConfig":  {key: "name", ordered: true}, // asked in this order
+	"cluster.apiServer.authorizationConfig":  {key: "name", ordered: true}, // queried in this order
 	"cluster.inlineManifests":                {key: "name"},
 	"machine.install.extensions":             {key: "image", ordered: true},
 	"RegistryMirrorConfig endpoints":         {key: "url", ordered: true},   // tried in this order
-	"ImageVerificationConfig rules":          {key: "image", ordered: true}, // the first that matches decides
+	"ImageVerificationConfig rules":          {key: "image", ordered: true}, // the first match wins
 
-	// LUKS: a key is in its slot; options and PCRs are bits.
+	// In LUKS, the slot identifies a key; options and PCRs are bit sets.
 	"machine.systemDiskEncryption.state.keys":        {key: "slot"},
 	"machine.systemDiskEncryption.ephemeral.keys":    {key: "slot"},
 	"machine.systemDiskEncryption.state.options":     {set: true},
@@ -85,7 +84,7 @@ var listRules = map[string]listRule{
 	"encryption.keys[].tpm.options.pcrs": {set: true},
 	"encryption.options":                 {set: true},
 
-	// Environment and files of services of ours.
+	// Environment and files of extension services and containers.
 	"ExtensionServiceConfig configFiles":         {key: "mountPath"},
 	"ExtensionServiceConfig environment":         {key: "="},
 	"ContainerConfig environment":                {key: "="},

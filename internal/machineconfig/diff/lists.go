@@ -6,40 +6,40 @@ import (
 	"strings"
 )
 
-// listRule says what tells the elements of a list apart, and whether Talos sees their order. The zero rule is a list
-// of values in an order that counts.
+// listRule defines how the elements of a list are identified and whether their order matters to Talos. The zero value is a plain
+// ordered list.
 type listRule struct {
-	key     string // the field that names an element: "name", "metadata.name", "interface|deviceSelector"; "=" for NAME=value
-	set     bool   // in no order, also where several have one name
-	ordered bool   // named, but in an order that counts; with neither, the order counts where several have one name
+	key     string // identifying field: "name", "metadata.name", "interface|deviceSelector", or "=" for NAME=value
+	set     bool   // unordered, even if keys repeat
+	ordered bool   // keyed and ordered; with neither flag, order matters only if keys repeat
 }
 
-// list compares two lists, both there.
-func (c *comparer) list(s *shape, p place, a, b *value) {
+// compareList compares two non-nil lists.
+func (c *comparer) compareList(s *shape, p location, a, b *value) {
 	var rule listRule
 	var elem *shape
-	if s != nil && s.form == listed {
+	if s != nil && s.mode == modeList {
 		rule, elem = s.list, s.elem
 	} else {
-		rule = listRule{key: "name", ordered: true} // of plain YAML, as Kubernetes has it
+		rule = listRule{key: "name", ordered: true} // the Kubernetes convention, for plain YAML
 	}
 	switch {
-	case rule.key != "" && c.byKey(rule, s, elem, p, a, b):
+	case rule.key != "" && c.compareByKey(rule, s, elem, p, a, b):
 	case rule.set:
-		c.set(s, elem, p, a, b)
+		c.compareSet(s, elem, p, a, b)
 	default:
-		c.sequence(elem, s, p, a, b)
+		c.compareSequence(elem, s, p, a, b)
 	}
 }
 
-// set lists what came and went of values in no order.
-func (c *comparer) set(s, elem *shape, p place, a, b *value) {
+// compareSet records the elements added to and removed from an unordered list.
+func (c *comparer) compareSet(s, elem *shape, p location, a, b *value) {
 	p = p.item("", s)
-	left, came := apart(a.items, b.items)
+	left, came := dropCommonScalars(a.items, b.items)
 	pairs := len(left) * len(came)
 	for _, y := range came {
 		i := -1
-		if pairs <= most {
+		if pairs <= maxElementPairs {
 			i = slices.IndexFunc(left, func(x *value) bool { return equal(elem, x, y) })
 		}
 		if i < 0 {
@@ -53,17 +53,17 @@ func (c *comparer) set(s, elem *shape, p place, a, b *value) {
 	}
 }
 
-// apart leaves out the texts that both lists have, letter by letter; what is left may still mean the same.
-func apart(a, b []*value) (onlyA, onlyB []*value) {
+// dropCommonScalars removes the scalars that appear verbatim in both lists. The remaining elements may still be equivalent.
+func dropCommonScalars(a, b []*value) (onlyA, onlyB []*value) {
 	count := map[string]int{}
 	for _, x := range a {
-		if x.nature == scalar {
+		if x.kind == kindScalar {
 			count[x.node.ShortTag()+x.text()]++
 		}
 	}
 
 	for _, y := range b {
-		if key := ""; y.nature == scalar {
+		if key := ""; y.kind == kindScalar {
 			if key = y.node.ShortTag() + y.text(); count[key] > 0 {
 				count[key]--
 				continue
@@ -73,7 +73,7 @@ func apart(a, b []*value) (onlyA, onlyB []*value) {
 	}
 
 	for _, x := range slices.Backward(a) {
-		if key := ""; x.nature == scalar {
+		if key := ""; x.kind == kindScalar {
 			if key = x.node.ShortTag() + x.text(); count[key] == 0 {
 				continue
 			}
@@ -86,13 +86,13 @@ func apart(a, b []*value) (onlyA, onlyB []*value) {
 	return onlyA, onlyB
 }
 
-// byKey matches elements by what names them, where each has such a name and no two the same. It says whether it could.
-func (c *comparer) byKey(rule listRule, s, elem *shape, p place, a, b *value) bool {
-	before, ok := keyed(rule.key, a)
+// compareByKey matches elements by their key. It returns false, without recording anything, unless every element has a unique key.
+func (c *comparer) compareByKey(rule listRule, s, elem *shape, p location, a, b *value) bool {
+	before, ok := indexByKey(rule.key, a)
 	if !ok {
 		return false
 	}
-	after, ok := keyed(rule.key, b)
+	after, ok := indexByKey(rule.key, b)
 	if !ok {
 		return false
 	}
@@ -105,7 +105,7 @@ func (c *comparer) byKey(rule listRule, s, elem *shape, p place, a, b *value) bo
 			continue
 		}
 		stay = append(stay, key)
-		c.value(elem, p.item(key, s), x, y)
+		c.compareValue(elem, p.item(key, s), x, y)
 	}
 
 	for _, key := range before.keys {
@@ -117,12 +117,12 @@ func (c *comparer) byKey(rule listRule, s, elem *shape, p place, a, b *value) bo
 	}
 
 	if rule.ordered && !slices.Equal(stayed, stay) {
-		c.changes = append(c.changes, Change{Op: Moved, Path: p.path, Field: p.field, Old: texts(stayed), New: texts(stay)})
+		c.changes = append(c.changes, Change{Op: Moved, Path: p.path, Field: p.field, Old: toAnySlice(stayed), New: toAnySlice(stay)})
 	}
 	return true
 }
 
-func texts(in []string) []any {
+func toAnySlice(in []string) []any {
 	out := make([]any, len(in))
 	for i, s := range in {
 		out[i] = s
@@ -130,11 +130,11 @@ func texts(in []string) []any {
 	return out
 }
 
-// keyed makes a map of a list.
-func keyed(key string, v *value) (*value, bool) {
-	out := &value{nature: dict, dict: make(map[string]*value, len(v.items))}
+// indexByKey converts a list to a map. It fails if a key is missing or repeated.
+func indexByKey(key string, v *value) (*value, bool) {
+	out := &value{kind: kindDict, dict: make(map[string]*value, len(v.items))}
 	for _, item := range v.items {
-		name := item.name(key)
+		name := item.elementKey(key)
 		if _, twice := out.dict[name]; name == "" || twice {
 			return nil, false
 		}
@@ -144,13 +144,13 @@ func keyed(key string, v *value) (*value, bool) {
 	return out, true
 }
 
-// name is what tells an element from others, "" where it has nothing.
-func (v *value) name(key string) string {
+// elementKey returns the identifying value of a list element, or "".
+func (v *value) elementKey(key string) string {
 	if key == "=" {
 		name, _, _ := strings.Cut(v.text(), "=")
 		return name
 	}
-	if v.nature != dict {
+	if v.kind != kindDict {
 		return ""
 	}
 
@@ -162,10 +162,10 @@ func (v *value) name(key string) string {
 		if at == nil {
 			continue
 		}
-		if at.nature == scalar {
+		if at.kind == kindScalar {
 			return at.text()
 		}
-		if name := at.flat(); name != "" {
+		if name := at.joinScalarFields(); name != "" {
 			return name
 		}
 	}
@@ -173,37 +173,36 @@ func (v *value) name(key string) string {
 	return ""
 }
 
-// flat names an element by a map of texts, such as a deviceSelector: "driver=virtio,hardwareAddr=…".
-func (v *value) flat() string {
-	if v.nature != dict {
+// joinScalarFields formats a map such as a deviceSelector as "driver=virtio,hardwareAddr=…".
+func (v *value) joinScalarFields() string {
+	if v.kind != kindDict {
 		return ""
 	}
 	var parts []string
-	for _, key := range keysOf(nil, v, nil) {
-		if item := v.dict[key]; item.nature == scalar {
+	for _, key := range unionKeys(nil, v, nil) {
+		if item := v.dict[key]; item.kind == kindScalar {
 			parts = append(parts, key+"="+item.text())
 		}
 	}
 	return strings.Join(parts, ",")
 }
 
-// most is how many pairs of elements are compared to find what stayed; longer lists are compared by position.
-const most = 40_000
+// maxElementPairs limits the pairs compared in the search for common elements. Longer lists are compared by position.
+const maxElementPairs = 40_000
 
-// sequence compares lists in which the order counts. One of plain values is one change; of others, each element
-// that changed is one.
-func (c *comparer) sequence(elem, s *shape, p place, a, b *value) {
+// compareSequence compares ordered lists. A list of scalars yields one change; other lists yield one change per element.
+func (c *comparer) compareSequence(elem, s *shape, p location, a, b *value) {
 	if slices.EqualFunc(a.items, b.items, func(x, y *value) bool { return equal(elem, x, y) }) {
 		return
 	}
-	if c.probe || plain(a) && plain(b) {
+	if c.stopAtFirst || allScalars(a) && allScalars(b) {
 		c.record(s, p, a, b)
 		return
 	}
 	i, j := 0, 0
-	for _, pair := range append(stays(elem, a.items, b.items), [2]int{len(a.items), len(b.items)}) {
+	for _, pair := range append(commonElements(elem, a.items, b.items), [2]int{len(a.items), len(b.items)}) {
 		for ; i < pair[0] && j < pair[1]; i, j = i+1, j+1 {
-			c.value(elem, p.item(strconv.Itoa(j), s), a.items[i], b.items[j])
+			c.compareValue(elem, p.item(strconv.Itoa(j), s), a.items[i], b.items[j])
 		}
 		for ; i < pair[0]; i++ {
 			c.record(elem, p.item(strconv.Itoa(i), s), a.items[i], nil)
@@ -215,20 +214,20 @@ func (c *comparer) sequence(elem, s *shape, p place, a, b *value) {
 	}
 }
 
-func plain(v *value) bool {
-	return !slices.ContainsFunc(v.items, func(i *value) bool { return i.nature == dict || i.nature == list })
+func allScalars(v *value) bool {
+	return !slices.ContainsFunc(v.items, func(i *value) bool { return i.kind == kindDict || i.kind == kindList })
 }
 
-// stays finds the longest common subsequence: pairs of positions of equal elements.
-func stays(elem *shape, a, b []*value) [][2]int {
-	if len(a)*len(b) > most {
+// commonElements returns the index pairs of the longest common subsequence of a and b.
+func commonElements(elem *shape, a, b []*value) [][2]int {
+	if len(a)*len(b) > maxElementPairs {
 		return nil
 	}
-	return common(len(a), len(b), func(i, j int) bool { return equal(elem, a[i], b[j]) })
+	return longestCommonSubsequence(len(a), len(b), func(i, j int) bool { return equal(elem, a[i], b[j]) })
 }
 
-// common is the longest common subsequence of two sequences of n and m elements.
-func common(n, m int, same func(i, j int) bool) [][2]int {
+// longestCommonSubsequence returns the matching index pairs of two sequences of n and m elements.
+func longestCommonSubsequence(n, m int, same func(i, j int) bool) [][2]int {
 	eq := make([]bool, n*m)
 	length := make([]int32, (n+1)*(m+1))
 	for i := n - 1; i >= 0; i-- {

@@ -12,25 +12,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// luks is a file that is encrypted by cryptsetup, and gets its keys as Talos does it at each boot.
-type luks struct {
+// luksFile is a file encrypted with cryptsetup, whose keys are updated as Talos does at each boot.
+type luksFile struct {
 	t    *testing.T
 	file string
 }
 
-func (l luks) run(stdin string, args ...string) error {
+func (l luksFile) run(stdin string, args ...string) error {
 	cmd := exec.CommandContext(l.t.Context(), "cryptsetup", append(args, "--batch-mode", "--key-file=-")...)
 	cmd.Stdin = strings.NewReader(stdin)
 	return cmd.Run()
 }
 
-func (l luks) opens(key string) bool {
+func (l luksFile) canOpen(key string) bool {
 	slot, is, _ := strings.Cut(key, ":")
 	return l.run(is, "open", "--test-passphrase", "--key-slot", slot, l.file) == nil
 }
 
-// add puts a key into a slot, by one that opens.
-func (l luks) add(opener, key string) {
+// addKey adds key to its slot, using opener to unlock the file.
+func (l luksFile) addKey(opener, key string) {
 	l.t.Helper()
 	_, by, _ := strings.Cut(opener, ":")
 	slot, is, _ := strings.Cut(key, ":")
@@ -43,11 +43,11 @@ func (l luks) add(opener, key string) {
 	}
 }
 
-// boot opens the disk with the first of these keys that does, and makes the others as they are listed.
-func (l luks) boot(keys []string) {
+// boot opens the disk with the first key that works, and updates the other slots to match keys.
+func (l luksFile) boot(keys []string) {
 	l.t.Helper()
 	keys = slices.Sorted(slices.Values(keys))
-	i := slices.IndexFunc(keys, l.opens)
+	i := slices.IndexFunc(keys, l.canOpen)
 	if i < 0 {
 		l.t.Fatalf("none of %v opens the disk: the node would not come back", keys)
 	}
@@ -55,17 +55,17 @@ func (l luks) boot(keys []string) {
 	for slot := range 8 {
 		name := string(rune('0' + slot))
 		j := slices.IndexFunc(keys, func(k string) bool { return strings.HasPrefix(k, name+":") })
-		if j == i || j >= 0 && l.opens(keys[j]) {
+		if j == i || j >= 0 && l.canOpen(keys[j]) {
 			continue
 		}
-		_ = l.run(by, "luksKillSlot", l.file, name) // it may be empty
+		_ = l.run(by, "luksKillSlot", l.file, name) // the slot may be empty
 		if j >= 0 {
-			l.add(keys[i], keys[j])
+			l.addKey(keys[i], keys[j])
 		}
 	}
 }
 
-// A disk that cryptsetup has encrypted opens at each boot on the way to other keys, and in the end with those only.
+// A disk encrypted with cryptsetup opens at every boot of a key change, and finally only with the new keys.
 func TestARealDiskOpensWhileItsKeysChange(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("cryptsetup"); err != nil {
@@ -75,7 +75,7 @@ func TestARealDiskOpensWhileItsKeysChange(t *testing.T) {
 		{[]string{"0:old"}, []string{"0:new"}},
 		{[]string{"0:old", "1:way-back"}, []string{"1:old", "2:new"}},
 	} {
-		l := luks{t, filepath.Join(t.TempDir(), "disk")}
+		l := luksFile{t, filepath.Join(t.TempDir(), "disk")}
 		if err := os.WriteFile(l.file, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -88,22 +88,22 @@ func TestARealDiskOpensWhileItsKeysChange(t *testing.T) {
 		}
 		l.boot(c.have)
 
-		now, want := encrypted(c.have...), encrypted(c.want...)
-		for boots := 0; !slices.Equal(slices.Sorted(slices.Values(keysOf(t, now))), c.want); boots++ {
-			next, _, err := diff.NextKeys(now, want, map[string]diff.Opened{"EPHEMERAL": {Told: true, Encrypted: true, Whole: true}})
+		now, want := configWithKeys(c.have...), configWithKeys(c.want...)
+		for boots := 0; !slices.Equal(slices.Sorted(slices.Values(keysInConfig(t, now))), c.want); boots++ {
+			next, _, err := diff.NextKeyStep(now, want, map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, KeysInSync: true}})
 			if err != nil || boots > 4 {
 				t.Fatalf("after %d boots: %v", boots, err)
 			}
-			l.boot(keysOf(t, next))
+			l.boot(keysInConfig(t, next))
 			now = next
 		}
 		for _, k := range c.want {
-			if !l.opens(k) {
+			if !l.canOpen(k) {
 				t.Errorf("%s does not open it", k)
 			}
 		}
 		for _, k := range c.have {
-			if !slices.Contains(c.want, k) && l.opens(k) {
+			if !slices.Contains(c.want, k) && l.canOpen(k) {
 				t.Errorf("%s still opens it", k)
 			}
 		}

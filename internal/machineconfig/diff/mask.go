@@ -9,41 +9,41 @@ import (
 	"strings"
 )
 
-// held is a value of a change before secrets are taken out of it.
-type held struct {
+// unmaskedValue is the value of a change before its secrets are masked.
+type unmaskedValue struct {
 	shape *shape
 	value *value
 }
 
-func hold(s *shape, v *value) any {
+func newUnmasked(s *shape, v *value) any {
 	if v.isNull() {
 		return nil
 	}
-	return held{s, v}
+	return unmaskedValue{s, v}
 }
 
-// mask takes secrets out of what leaves the package: fields that are secrets as a whole, and any of them wherever else
-// they stand. Each gets a label, by which one that differs is seen to.
-type mask struct {
+// masker removes secrets from a diff: secret fields, and their values wherever else they appear. Each secret is replaced with a
+// label, so that changes remain visible.
+type masker struct {
 	key      []byte
-	numbers  map[string]int // without a key: in the order in which they are met
+	numbers  map[string]int // used without a key; numbered in order of appearance
 	redactor *Redactor
 }
 
-func newMask(key []byte, sides ...[]document) *mask {
-	var c collector
+func newMasker(key []byte, sides ...[]document) *masker {
+	var c secretCollector
 	for _, docs := range sides {
 		for _, d := range docs {
-			c.document(d)
+			c.collectDocument(d)
 		}
 	}
-	m := &mask{key: key, numbers: map[string]int{}}
+	m := &masker{key: key, numbers: map[string]int{}}
 	m.redactor = newRedactor(c.found, m.label)
 	return m
 }
 
-// label stands for a secret: its number within the diff, or by the key its fingerprint.
-func (m *mask) label(secret string) string {
+// label returns the placeholder of a secret: its fingerprint if m has a key, otherwise its number within the diff.
+func (m *masker) label(secret string) string {
 	name := ""
 	if len(m.key) > 0 {
 		mac := hmac.New(sha256.New, m.key)
@@ -57,33 +57,31 @@ func (m *mask) label(secret string) string {
 		}
 		name = strconv.Itoa(n)
 	}
-	return labelled + name + "]"
+	return labelPrefix + name + "]"
 }
 
-// labelled is how a label begins.
-const labelled = "[secret-"
+const labelPrefix = "[secret-"
 
 func isLabel(s string) bool {
-	return s == Secret || len(s) < 20 && strings.HasPrefix(s, labelled) && strings.HasSuffix(s, "]")
+	return s == Secret || len(s) < 20 && strings.HasPrefix(s, labelPrefix) && strings.HasSuffix(s, "]")
 }
 
-// diff masks every text of a diff.
-func (m *mask) diff(d *Diff) {
+func (m *masker) maskDiff(d *Diff) {
 	for i := range d.Documents {
 		doc := &d.Documents[i]
-		doc.Kind, doc.APIVersion, doc.Name = m.text(doc.Kind), m.text(doc.APIVersion), m.text(doc.Name)
+		doc.Kind, doc.APIVersion, doc.Name = m.maskText(doc.Kind), m.maskText(doc.APIVersion), m.maskText(doc.Name)
 		for j := range doc.Changes {
-			m.change(&doc.Changes[j])
+			m.maskChange(&doc.Changes[j])
 		}
 	}
 	for i, unit := range d.V1Alpha1 {
-		d.V1Alpha1[i] = m.text(unit)
+		d.V1Alpha1[i] = m.maskText(unit)
 	}
 }
 
-func (m *mask) change(c *Change) {
-	c.Path, c.Field = m.text(c.Path), m.text(c.Field)
-	c.Old, c.New = m.value(c.Old), m.value(c.New)
+func (m *masker) maskChange(c *Change) {
+	c.Path, c.Field = m.maskText(c.Path), m.maskText(c.Field)
+	c.Old, c.New = m.maskValue(c.Old), m.maskValue(c.New)
 	c.Secret = isMasked(c.Old) || isMasked(c.New)
 }
 
@@ -92,64 +90,64 @@ func isMasked(v any) bool {
 	return ok && isLabel(text)
 }
 
-func (m *mask) text(s string) string { return m.redactor.String(s) }
+func (m *masker) maskText(s string) string { return m.redactor.String(s) }
 
-// value makes a held value plain, without secrets.
-func (m *mask) value(v any) any {
+// maskValue converts an unmaskedValue to a plain value without secrets.
+func (m *masker) maskValue(v any) any {
 	switch v := v.(type) {
-	case held:
-		return m.shaped(v.shape, "", v.value)
+	case unmaskedValue:
+		return m.maskByShape(v.shape, "", v.value)
 	case []any:
 		for i, item := range v {
-			v[i] = m.value(item)
+			v[i] = m.maskValue(item)
 		}
 	case string:
-		return m.text(v)
+		return m.maskText(v)
 	}
 	return v
 }
 
-func (m *mask) shaped(s *shape, name string, v *value) any {
+func (m *masker) maskByShape(s *shape, name string, v *value) any {
 	switch {
 	case v.isNull():
 		return nil
-	case s != nil && s.secret && v.nature == scalar && v.text() == "":
+	case s != nil && s.secret && v.kind == kindScalar && v.text() == "":
 		return ""
 	case s != nil && s.secret:
-		return m.whole(v.plain())
-	case v.nature == list:
+		return m.labelValue(v.toPlain())
+	case v.kind == kindList:
 		out := make([]any, len(v.items))
 		for i, item := range v.items {
-			out[i] = m.shaped(s.field(""), name, item)
+			out[i] = m.maskByShape(s.field(""), name, item)
 		}
 		return out
-	case v.nature == dict:
+	case v.kind == kindDict:
 		out := make(map[string]any, len(v.dict))
 		for key, item := range v.dict {
-			out[m.text(key)] = m.shaped(s.field(key), key, item)
+			out[m.maskText(key)] = m.maskByShape(s.field(key), key, item)
 		}
 		return out
 	}
 
-	plain := v.plain()
-	if s.plain() && suspect(name) && !worthless[strings.ToLower(v.text())] {
-		return m.whole(plain)
+	plain := v.toPlain()
+	if s.isUntyped() && isSecretName(name) && !notSecret[strings.ToLower(v.text())] {
+		return m.labelValue(plain)
 	}
 	if text, ok := plain.(string); ok {
-		return m.text(text)
+		return m.maskText(text)
 	}
 
-	if m.text(v.text()) != v.text() {
-		return m.whole(plain) // a number that is a secret
+	if m.maskText(v.text()) != v.text() {
+		return m.labelValue(plain) // a numeric secret
 	}
 	return plain
 }
 
-// whole gives the label of a value that is a secret in all.
-func (m *mask) whole(v any) string {
+// labelValue returns one label for a value that is secret as a whole.
+func (m *masker) labelValue(v any) string {
 	if text, ok := v.(string); ok {
 		return m.label(text)
 	}
-	text, _ := json.Marshal(v) // plain values always can be; maps in the order of their keys
+	text, _ := json.Marshal(v) // cannot fail for plain values; sorts map keys
 	return m.label(string(text))
 }

@@ -1,6 +1,6 @@
 //go:build !race
 
-// The race detector finds nothing in one goroutine, and makes this take a minute.
+// This test uses one goroutine, and takes a minute with the race detector.
 
 package diff
 
@@ -20,85 +20,84 @@ import (
 	blockresource "github.com/siderolabs/talos/pkg/machinery/resources/block"
 )
 
-// What Talos does with a config it learns through the methods of the library's container. seen calls all of them that
-// take nothing, and those of what they return, and writes down the answers: two configs with the same answers are the
-// same to Talos.
+// readAccessors calls all parameterless methods of a document, recursively, and records the results. Talos reads a config
+// through these methods, so two configs with equal results are the same to Talos.
 //
-// The document is asked first, and the container, which takes longer, only where that is not enough to tell.
-func seen(doc config.Document, whole bool) (out string, err error) {
+// If whole is set, it also queries the container, which is slower.
+func readAccessors(doc config.Document, whole bool) (out string, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%v", p)
 		}
 	}()
-	q := questions{asked: map[any]string{}}
+	q := accessorLog{visited: map[any]string{}}
 	if !whole {
-		q.ask(reflect.ValueOf(doc), 0)
+		q.record(reflect.ValueOf(doc), 0)
 		return q.String(), nil
 	}
 	c, err := container.New(doc)
 	if err != nil {
 		return "", err
 	}
-	q.ask(reflect.ValueOf(c), 0)
-	q.ask(reflect.ValueOf(doc), 0)
+	q.record(reflect.ValueOf(c), 0)
+	q.record(reflect.ValueOf(doc), 0)
 	return q.String(), nil
 }
 
-// questions collects answers; of what was asked once the sum is kept.
-type questions struct {
+// accessorLog records accessor results. It caches a checksum for each value it has visited.
+type accessorLog struct {
 	strings.Builder
-	asked map[any]string
+	visited map[any]string
 }
 
-func (b *questions) ask(v reflect.Value, depth int) {
+func (l *accessorLog) record(v reflect.Value, depth int) {
 	for v.Kind() == reflect.Interface && !v.IsNil() {
 		v = v.Elem()
 	}
 	if !v.IsValid() || depth > 9 || (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) && v.IsNil() {
-		b.WriteString("none;")
+		l.WriteString("none;")
 		return
 	}
 	if v.Kind() == reflect.Pointer && v.Type().Elem().Kind() == reflect.Struct && v.Type().Elem().Size() > 0 {
-		if known, ok := b.asked[v.Interface()]; ok {
-			b.WriteString(known)
+		if known, ok := l.visited[v.Interface()]; ok {
+			l.WriteString(known)
 			return
 		}
-		b.asked[v.Interface()] = "itself;"
-		within := questions{asked: b.asked}
-		within.answer(v, depth)
-		b.asked[v.Interface()] = fmt.Sprintf("%x;", sha256.Sum256([]byte(within.String())))
-		b.WriteString(b.asked[v.Interface()])
+		l.visited[v.Interface()] = "itself;"
+		within := accessorLog{visited: l.visited}
+		within.recordValue(v, depth)
+		l.visited[v.Interface()] = fmt.Sprintf("%x;", sha256.Sum256([]byte(within.String())))
+		l.WriteString(l.visited[v.Interface()])
 		return
 	}
-	b.answer(v, depth)
+	l.recordValue(v, depth)
 }
 
-func (b *questions) answer(v reflect.Value, depth int) {
+func (l *accessorLog) recordValue(v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.Slice, reflect.Array:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
 			break
 		}
-		fmt.Fprintf(b, "[%d:", v.Len())
+		fmt.Fprintf(l, "[%d:", v.Len())
 		for i := range v.Len() {
-			b.ask(v.Index(i), depth+1)
+			l.record(v.Index(i), depth+1)
 		}
-		b.WriteString("]")
+		l.WriteString("]")
 		return
 	case reflect.Map:
 		keys := v.MapKeys()
 		slices.SortFunc(keys, func(x, y reflect.Value) int { return strings.Compare(fmt.Sprint(x), fmt.Sprint(y)) })
-		b.WriteString("{")
+		l.WriteString("{")
 		for _, key := range keys {
-			fmt.Fprintf(b, "%v=", key)
-			b.ask(v.MapIndex(key), depth+1)
+			fmt.Fprintf(l, "%v=", key)
+			l.record(v.MapIndex(key), depth+1)
 		}
-		b.WriteString("}")
+		l.WriteString("}")
 		return
 	}
 
-	if asked := b.askMethods(v, depth); asked {
+	if asked := l.recordMethods(v, depth); asked {
 		return
 	}
 	if v.Kind() == reflect.Pointer {
@@ -108,80 +107,80 @@ func (b *questions) answer(v reflect.Value, depth int) {
 	if v.Kind() == reflect.Struct && strings.Contains(v.Type().PkgPath(), "siderolabs") {
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
-				fmt.Fprintf(b, "%s:", v.Type().Field(i).Name)
-				b.ask(v.Field(i), depth+1)
+				fmt.Fprintf(l, "%s:", v.Type().Field(i).Name)
+				l.record(v.Field(i), depth+1)
 			}
 		}
 		return
 	}
-	fmt.Fprintf(b, "%+v;", v)
+	fmt.Fprintf(l, "%+v;", v)
 }
 
-func (b *questions) askMethods(v reflect.Value, depth int) bool {
-	list := methodsOf(v.Type())
+func (l *accessorLog) recordMethods(v reflect.Value, depth int) bool {
+	list := accessorNames(v.Type())
 	for i, name := range list {
 		if name == "" {
 			continue
 		}
-		b.WriteString(name + "(")
-		for _, result := range answers(v.Method(i)) {
-			b.ask(result, depth+1)
+		l.WriteString(name + "(")
+		for _, result := range callAccessor(v.Method(i)) {
+			l.record(result, depth+1)
 		}
-		b.WriteString(")")
+		l.WriteString(")")
 	}
 	return slices.ContainsFunc(list, func(name string) bool { return name != "" })
 }
 
-// methodsOf names the methods that can be asked, by their index.
-func methodsOf(t reflect.Type) []string {
-	if known, ok := methods.Load(t); ok {
+// accessorNames returns the names of the callable accessors of t, by method index.
+func accessorNames(t reflect.Type) []string {
+	if known, ok := accessorCache.Load(t); ok {
 		return known.([]string)
 	}
 	out := make([]string, t.NumMethod())
 	for i := range out {
 		if strings.HasSuffix(t.String(), ".DefaultOOMConfig") {
-			break // what every config has, and long to read
+			break // present in every config, and slow to read
 		}
-		if m := t.Method(i); m.Type.NumIn() == 1 && m.Type.NumOut() > 0 && !internalMethod(m.Name) {
+		if m := t.Method(i); m.Type.NumIn() == 1 && m.Type.NumOut() > 0 && !isInternalMethod(m.Name) {
 			out[i] = m.Name
 		}
 	}
-	methods.Store(t, out)
+	accessorCache.Store(t, out)
 	return out
 }
 
-var methods sync.Map
+var accessorCache sync.Map
 
-// answers calls a method; one that panics for a config that is no whole one answers nothing.
-func answers(method reflect.Value) (out []reflect.Value) {
+// callAccessor returns nil if the method panics, as some do for an incomplete config.
+func callAccessor(method reflect.Value) (out []reflect.Value) {
 	defer func() { _ = recover() }()
 	return method.Call(nil)
 }
 
-// internalMethod are those by which the library copies, checks and writes configs, not those by which Talos reads.
-func internalMethod(name string) bool {
+// isInternalMethod reports whether the library uses a method to copy, validate or encode configs. Talos does not read through these.
+func isInternalMethod(name string) bool {
 	return slices.Contains([]string{
 		"Clone", "DeepCopy", "EncodeString", "EncodeBytes", "Bytes", "Documents", "RawV1Alpha1", "MarshalYAML", "MarshalText",
 		"Readonly", "Doc", "CompleteForBoot", "Validate", "V1Alpha1Config", "GoString", "Format",
 	}, name) || strings.HasPrefix(name, "ConflictsWith") || strings.HasPrefix(name, "Marshal") || strings.HasPrefix(name, "Eval") || strings.HasPrefix(name, "Parse")
 }
 
-// spot is a field that the library keeps so that it can tell "not written".
-type spot struct {
+// optionalField is a field for which the library can distinguish absent from zero.
+type optionalField struct {
 	kind, path string
-	set        func(doc reflect.Value, v reflect.Value) // puts a value into an otherwise empty document
+	set        func(doc reflect.Value, v reflect.Value) // sets the field in an otherwise empty document
 	typ        reflect.Type
 }
 
-// spots finds all pointers, lists and maps of a document type, through structs, pointers and elements.
-func spots(kind, path string, typ reflect.Type, reach func(doc reflect.Value) reflect.Value, depth int) []spot {
-	var out []spot
+// findOptionalFields returns all pointers, lists and maps in a document type, recursively.
+func findOptionalFields(kind, path string, typ reflect.Type, reach func(doc reflect.Value) reflect.Value, depth int) []optionalField {
+	var out []optionalField
 	base := typ
 	if base.Kind() == reflect.Pointer {
 		base = base.Elem()
 	}
 
-	if depth > 12 || base.Kind() != reflect.Struct || ownReader(base) {
+	if depth > 12 || base.Kind() != reflect.Struct || hasUnmarshaler(base) {
 		return nil
 	}
 	for i := range base.NumField() {
@@ -190,22 +189,22 @@ func spots(kind, path string, typ reflect.Type, reach func(doc reflect.Value) re
 		if !f.IsExported() || name == "-" || f.Type.Kind() == reflect.Interface || strings.Contains(options, "inline") && f.Type.Kind() == reflect.Map {
 			continue
 		}
-		at := join(path, name)
+		at := joinPath(path, name)
 		if strings.Contains(options, "inline") {
 			at = path
 		} else if name == "" {
 			continue
 		}
-		field := func(doc reflect.Value) reflect.Value { return through(reach(doc)).Field(i) }
+		field := func(doc reflect.Value) reflect.Value { return derefOrAlloc(reach(doc)).Field(i) }
 		switch f.Type.Kind() {
 		case reflect.Pointer, reflect.Slice, reflect.Map:
-			out = append(out, spot{kind, at, func(doc, v reflect.Value) { field(doc).Set(v) }, f.Type})
+			out = append(out, optionalField{kind, at, func(doc, v reflect.Value) { field(doc).Set(v) }, f.Type})
 		}
 		switch f.Type.Kind() {
 		case reflect.Struct, reflect.Pointer:
-			out = append(out, spots(kind, at, f.Type, field, depth+1)...)
+			out = append(out, findOptionalFields(kind, at, f.Type, field, depth+1)...)
 		case reflect.Slice:
-			out = append(out, spots(kind, at+"[]", f.Type.Elem(), func(doc reflect.Value) reflect.Value {
+			out = append(out, findOptionalFields(kind, at+"[]", f.Type.Elem(), func(doc reflect.Value) reflect.Value {
 				list := field(doc)
 				if list.Len() == 0 {
 					list.Set(reflect.MakeSlice(list.Type(), 1, 1))
@@ -218,8 +217,7 @@ func spots(kind, path string, typ reflect.Type, reach func(doc reflect.Value) re
 	return out
 }
 
-// through makes what a pointer points to.
-func through(v reflect.Value) reflect.Value {
+func derefOrAlloc(v reflect.Value) reflect.Value {
 	if v.Kind() != reflect.Pointer {
 		return v
 	}
@@ -229,8 +227,8 @@ func through(v reflect.Value) reflect.Value {
 	return v.Elem()
 }
 
-// candidates are the values that may mean the same as none, by what the table calls them.
-func candidates(typ reflect.Type) map[string]reflect.Value {
+// unsetCandidates returns the values that may equal an absent field, keyed by their spelling in unsetValues.
+func unsetCandidates(typ reflect.Type) map[string]reflect.Value {
 	out := map[string]reflect.Value{}
 	switch typ.Kind() {
 	case reflect.Slice:
@@ -253,26 +251,26 @@ func candidates(typ reflect.Type) map[string]reflect.Value {
 	return out
 }
 
-// equivalents finds for a spot which of the candidates Talos cannot tell from none.
-func equivalents(typ reflect.Type, s spot) []string {
+// findUnsetEquivalents returns the candidates that Talos cannot distinguish from an absent field.
+func findUnsetEquivalents(typ reflect.Type, s optionalField) []string {
 	empty := func() (config.Document, reflect.Value) {
 		doc := reflect.New(typ)
 		if c := doc.Elem().FieldByName("MachineConfig"); c.IsValid() {
-			through(c)
-			through(doc.Elem().FieldByName("ClusterConfig"))
+			derefOrAlloc(c)
+			derefOrAlloc(doc.Elem().FieldByName("ClusterConfig"))
 		}
 		if peer := doc.Elem().FieldByName("VethPeer"); peer.IsValid() {
-			peer.FieldByName("VethPeerName").SetString("other") // both ends of one name are refused
+			peer.FieldByName("VethPeerName").SetString("other") // the two ends need different names
 		}
 		if e := doc.Elem().FieldByName("EncryptionSpec"); e.IsValid() {
-			e.FieldByName("EncryptionProvider").Set(reflect.ValueOf(blockresource.EncryptionProviderLUKS2)) // without it the rest is not read
+			e.FieldByName("EncryptionProvider").Set(reflect.ValueOf(blockresource.EncryptionProviderLUKS2)) // otherwise the other fields are not read
 		}
 		return doc.Interface().(config.Document), doc
 	}
 	answer := func(v reflect.Value, whole bool) string {
 		doc, at := empty()
 		s.set(at.Elem(), v)
-		out, err := seen(doc, whole)
+		out, err := readAccessors(doc, whole)
 		if err != nil {
 			return "? " + err.Error()
 		}
@@ -284,9 +282,9 @@ func equivalents(typ reflect.Type, s spot) []string {
 		none[0] = answer(reflect.Zero(s.typ), false)
 	}
 	var out []string
-	for _, name := range slices.Sorted(maps.Keys(candidates(s.typ))) {
-		v := candidates(s.typ)[name]
-		if typ != reflect.TypeFor[v1alpha1.Config]() && answer(v, false) != none[0] { // of which the container asks all
+	for _, name := range slices.Sorted(maps.Keys(unsetCandidates(s.typ))) {
+		v := unsetCandidates(s.typ)[name]
+		if typ != reflect.TypeFor[v1alpha1.Config]() && answer(v, false) != none[0] { // for v1alpha1, the container covers everything
 			continue
 		}
 		if none[1] == "" {
@@ -304,11 +302,11 @@ func TestWhatTalosTakesForNothing(t *testing.T) {
 	left := maps.Clone(unsetValues)
 	count := 0
 	for kind, typ := range documentTypes() {
-		for _, s := range spots(kind, "", typ, func(doc reflect.Value) reflect.Value { return doc }, 0) {
+		for _, s := range findOptionalFields(kind, "", typ, func(doc reflect.Value) reflect.Value { return doc }, 0) {
 			where := kind + " " + s.path
 			delete(left, where)
 			count++
-			if got := verdictOn(s.typ, equivalents(typ, s)); got != unsetValues[where] {
+			if got := expectedUnsetValue(s.typ, findUnsetEquivalents(typ, s)); got != unsetValues[where] {
 				t.Errorf("%s (%s): Talos takes %q for nothing, the table says %q", where, s.typ, got, unsetValues[where])
 			}
 		}
@@ -321,13 +319,13 @@ func TestWhatTalosTakesForNothing(t *testing.T) {
 	}
 }
 
-// verdictOn is what the table says: a pointer's one equivalent, or never for a list that is something when empty.
-func verdictOn(typ reflect.Type, same []string) string {
+// expectedUnsetValue returns the entry for unsetValues: a pointer's only equivalent, or neverUnset for a list that counts when empty.
+func expectedUnsetValue(typ reflect.Type, same []string) string {
 	switch {
 	case typ.Kind() == reflect.Pointer && len(same) == 1:
 		return same[0]
 	case typ.Kind() != reflect.Pointer && len(same) == 0:
-		return never
+		return neverUnset
 	}
 	return ""
 }

@@ -29,8 +29,8 @@ func TestChangesThatCanCutANodeOffAreKnown(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if d.Empty() || d.Network().Empty() == want {
-				t.Errorf("from %q to %q: changes %q, of the network %q", pair[0], pair[1], d.Names(), d.Network().Names())
+			if d.Empty() || d.NetworkChanges().Empty() == want {
+				t.Errorf("from %q to %q: changes %q, of the network %q", pair[0], pair[1], d.ChangeNames(), d.NetworkChanges().ChangeNames())
 			}
 		}
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// edit is a patch and the paths it changes, each of them in no other edit.
+// edit is a patch with the paths that it changes. No two edits share a path.
 type edit struct {
 	patch string
 	paths []string
 }
 
-// edits of a config of any version. %d is a number that differs in each use.
+// edits apply to a config of any version. %d is replaced with a random number.
 var edits = []edit{
 	{"machine: {sysctls: {net.core.somaxconn: '%d'}}", []string{`machine.sysctls["net.core.somaxconn"]`}},
 	{"machine: {sysctls: {vm.swappiness: '%d'}}", []string{`machine.sysctls["vm.swappiness"]`}},
@@ -55,8 +55,7 @@ var edits = []edit{
 	{"apiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\nmtu: %d", []string{"KubeSpanConfig"}},
 }
 
-// some picks edits and numbers them.
-func some(r *rand.Rand) (patch string, paths []string) {
+func randomEdits(r *rand.Rand) (patch string, paths []string) {
 	var patches []string
 	for _, i := range r.Perm(len(edits))[:1+r.IntN(6)] {
 		n := fmt.Sprint(100 + r.IntN(100))
@@ -68,16 +67,16 @@ func some(r *rand.Rand) (patch string, paths []string) {
 	return strings.Join(patches, "\n---\n"), paths
 }
 
-// apply applies the documents of a patch one by one: several for one document are not one patch.
-func apply(t *testing.T, text []byte, patch string) []byte {
+// applyEach applies the documents of a patch one by one, because one patch cannot target the same document twice.
+func applyEach(t *testing.T, text []byte, patch string) []byte {
 	for _, p := range strings.Split(patch, "\n---\n") {
-		text = patched(t, text, p)
+		text = applyPatch(t, text, p)
 	}
 	return text
 }
 
-// paths lists what a diff changes: for a document that came or went, its title.
-func paths(d *diff.Diff) []string {
+// changedPaths returns the paths in a diff, and the titles of added or removed documents.
+func changedPaths(d *diff.Diff) []string {
 	set := map[string]bool{}
 	for _, doc := range d.Documents {
 		if doc.Op != diff.Changed {
@@ -94,28 +93,28 @@ func paths(d *diff.Diff) []string {
 func TestADiffListsExactlyWhatAPatchChanged(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, version := range []string{"v1.6.8", "v1.11.6", "v1.13.9"} {
-		a := controlPlane(t, version)
+		a := controlPlaneConfig(t, version)
 		for range 25 {
-			patch, want := some(r)
-			b := apply(t, a, patch)
+			patch, want := randomEdits(r)
+			b := applyEach(t, a, patch)
 			slices.Sort(want)
-			d := compare(t, string(a), string(shuffled(t, b)))
-			if got := paths(d); !covers(got, want) {
+			d := compare(t, string(a), string(reverseOrder(t, b)))
+			if got := changedPaths(d); !pathsMatch(got, want) {
 				t.Fatalf("%s:\n%s\n got %q\nwant %q", version, patch, got, want)
 			}
 			back := compare(t, string(b), string(a))
-			if !slices.Equal(paths(back), paths(d)) {
-				t.Fatalf("back: %q, there: %q", paths(back), paths(d))
+			if !slices.Equal(changedPaths(back), changedPaths(d)) {
+				t.Fatalf("back: %q, there: %q", changedPaths(back), changedPaths(d))
 			}
-			if again := compare(t, string(b), string(reload(t, b))); !again.Empty() {
-				t.Fatalf("written anew:\n%s", diff.Text(again, nil))
+			if again := compare(t, string(b), string(reencode(t, b))); !again.Empty() {
+				t.Fatalf("written anew:\n%s", diff.Format(again, nil))
 			}
 		}
 	}
 }
 
-// covers says whether each path is of an expected one, and each expected one has a path.
-func covers(got, want []string) bool {
+// pathsMatch reports whether each path in got lies under a path in want, and each path in want is hit.
+func pathsMatch(got, want []string) bool {
 	of := func(path, field string) bool {
 		return path == field || strings.HasPrefix(path, field+".") || strings.HasPrefix(path, field+"[")
 	}
@@ -132,8 +131,8 @@ func covers(got, want []string) bool {
 	return true
 }
 
-// hiding are patches that put a secret where none is expected.
-var hiding = []string{
+// secretInjections are patches that put a secret in an unexpected place.
+var secretInjections = []string{
 	"machine: {nodeAnnotations: {note: 'it is %s'}}",
 	"machine: {nodeLabels: {'%s': x}}",
 	"machine: {files: [{path: '/etc/%s', op: create, content: 'a: %s', permissions: 0o600}]}",
@@ -146,20 +145,20 @@ var hiding = []string{
 
 func TestNoSecretOfTheBundleIsInAnyDiff(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	secrets := secretsIn(t)
-	configs := map[string][]byte{"v1.6.8": controlPlane(t, "v1.6.8"), "v1.13.9": controlPlane(t, "v1.13.9"), "v1.14.1": controlPlane(t, "v1.14.1")}
+	secrets := bundleSecrets(t)
+	configs := map[string][]byte{"v1.6.8": controlPlaneConfig(t, "v1.6.8"), "v1.13.9": controlPlaneConfig(t, "v1.13.9"), "v1.14.1": controlPlaneConfig(t, "v1.14.1")}
 	names := slices.Sorted(maps.Keys(configs))
 	own := []string{"pass-word-1", "token-number-1", "secret-of-ext-1", "phrase-1"} // all numbers begin with 1
 	for i := range 30 {
 		from, to := names[r.IntN(3)], names[r.IntN(3)]
 		a, b := configs[from], configs[to]
-		if to != "v1.14.1" { // there the edits of the old document conflict with new ones
-			patch, _ := some(r)
-			b = apply(t, b, patch)
+		if to != "v1.14.1" { // there, edits of the v1alpha1 document conflict with newer documents
+			patch, _ := randomEdits(r)
+			b = applyEach(t, b, patch)
 		}
-		hidden := strings.ReplaceAll(hiding[r.IntN(len(hiding))], "%s", secrets[r.IntN(5)])
+		hidden := strings.ReplaceAll(secretInjections[r.IntN(len(secretInjections))], "%s", secrets[r.IntN(5)])
 		if to != "v1.14.1" || strings.HasPrefix(hidden, "apiVersion") {
-			b = apply(t, b, hidden)
+			b = applyEach(t, b, hidden)
 		}
 		if i%7 == 0 {
 			a = nil
@@ -169,19 +168,19 @@ func TestNoSecretOfTheBundleIsInAnyDiff(t *testing.T) {
 			key = []byte("key")
 		}
 		for _, sides := range [][2][]byte{{a, b}, {b, a}} {
-			mustNotLeak(t, fmt.Sprintf("%d: %s to %s", i, from, to), all(t, sides[0], sides[1], key), append(own, secrets...))
+			mustNotLeak(t, fmt.Sprintf("%d: %s to %s", i, from, to), allOutputs(t, sides[0], sides[1], key), append(own, secrets...))
 		}
 	}
 }
 
-// all is everything that the package says of a change.
-func all(t *testing.T, a, b, key []byte) string {
+// allOutputs returns everything that the package prints about a change.
+func allOutputs(t *testing.T, a, b, key []byte) string {
 	t.Helper()
 	d, err := diff.Compare(a, b, key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := diff.Apply(d, "v1.13.9")
+	v, err := diff.Predict(d, "v1.13.9")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -197,5 +196,5 @@ func all(t *testing.T, a, b, key []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join([]string{diff.Text(d, v), string(asJSON), unified, redacted}, "\n")
+	return strings.Join([]string{diff.Format(d, v), string(asJSON), unified, redacted}, "\n")
 }

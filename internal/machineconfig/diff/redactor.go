@@ -16,74 +16,73 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Secret is what stands in place of a secret.
+// Secret is the placeholder for a redacted secret.
 const Secret = "[secret]"
 
-// Redactor takes secrets out of text: logs, errors, pages, answers of nodes. It knows those of the configs and secrets
-// bundles it was made of, in every form in which a text may hold them, and takes out what looks like one by its form
-// (private keys, passwords in URLs, authorization headers), of this program or not. The zero value does only the latter.
-// It may be used by several goroutines.
+// Redactor removes secrets from text such as logs, errors, pages and node responses. It finds the secrets of the configs and
+// bundles it was built from, in all their encodings. It also removes anything that looks like a secret: private keys, passwords
+// in URLs and authorization headers. The zero value does only the latter. A Redactor is safe for concurrent use.
 type Redactor struct {
-	whole  *strings.Replacer // nil without secrets
-	folded []folded          // those with blanks, which YAML folds, and those too short to be replaced within words
+	replacer *strings.Replacer // nil without secrets
+	patterns []secretPattern   // secrets with spaces, which YAML may fold, and secrets too short to replace inside words
 }
 
-type folded struct {
+type secretPattern struct {
 	secret *regexp.Regexp
 	label  string
 }
 
-// NewRedactor makes one of secrets bundles, machine configs, patches, talosconfigs and kubeconfigs. An error, a
-// fleet.Invalid, means that one of them could not be read, so that its secrets are not known.
+// NewRedactor returns a Redactor for the secrets in secrets bundles, machine configs, patches, talosconfigs and kubeconfigs. It
+// returns a fleet.Invalid error if a text cannot be parsed, because its secrets are then unknown.
 func NewRedactor(texts ...[]byte) (*Redactor, error) {
-	secrets, err := Gather(texts...)
+	secrets, err := CollectSecrets(texts...)
 	if err != nil {
 		return nil, err
 	}
-	return Hiding(secrets), nil
+	return RedactorFor(secrets), nil
 }
 
-// Hiding makes a redactor of secrets that were gathered.
-func Hiding(secrets []string) *Redactor {
+// RedactorFor returns a Redactor for the given secret values.
+func RedactorFor(secrets []string) *Redactor {
 	return newRedactor(secrets, func(string) string { return Secret })
 }
 
-// Gather lists the secrets that texts hold, as NewRedactor reads them.
-func Gather(texts ...[]byte) ([]string, error) {
-	var c collector
+// CollectSecrets returns the secrets in texts. It accepts the same input as NewRedactor.
+func CollectSecrets(texts ...[]byte) ([]string, error) {
+	var c secretCollector
 	for _, text := range texts {
-		docs, err := parse(text)
+		docs, err := parseDocuments(text)
 		if err != nil {
 			return nil, err
 		}
 		for _, d := range docs {
-			c.document(d)
+			c.collectDocument(d)
 		}
 	}
 	return c.found, nil
 }
 
-// shortest is the length up to which a secret is replaced as a word only: a password "a" must not empty the page.
-const shortest = 4
+// maxShortSecretLen is the length up to which a secret is replaced only as a whole word. The password "a" must not blank out a page.
+const maxShortSecretLen = 4
 
-// newRedactor replaces each secret by its label.
+// newRedactor returns a Redactor that replaces each secret with its label.
 func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 	known := map[string]string{}
 	r := &Redactor{}
 	for _, secret := range secrets {
-		if len(secret) <= shortest {
-			r.folded = append(r.folded, folded{regexp.MustCompile(edge(secret, true) + regexp.QuoteMeta(secret) + edge(secret, false)), label(secret)})
+		if len(secret) <= maxShortSecretLen {
+			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(wordBoundary(secret, true) + regexp.QuoteMeta(secret) + wordBoundary(secret, false)), label(secret)})
 			continue
 		}
-		if words := strings.Fields(secret); len(words) > 1 && !strings.HasPrefix(secret, "-----BEGIN ") { // of those each line is found
+		if words := strings.Fields(secret); len(words) > 1 && !strings.HasPrefix(secret, "-----BEGIN ") { // PEM blocks are matched line by line
 			for i, word := range words {
 				words[i] = regexp.QuoteMeta(word)
 			}
-			// folded, or in a block of YAML or a comment
-			r.folded = append(r.folded, folded{regexp.MustCompile(strings.Join(words, `(?:\s|\\n|\\r|#)+`)), label(secret)})
+			// matches across YAML folding, block scalars and comments
+			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(strings.Join(words, `(?:\s|\\n|\\r|#)+`)), label(secret)})
 		}
-		for _, form := range formsOf(secret) {
-			if _, twice := known[form]; len(form) > shortest && !twice {
+		for _, form := range secretVariants(secret) {
+			if _, twice := known[form]; len(form) > maxShortSecretLen && !twice {
 				known[form] = label(secret)
 			}
 		}
@@ -102,12 +101,12 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 	for _, form := range list {
 		pairs = append(pairs, form, known[form])
 	}
-	r.whole = strings.NewReplacer(pairs...)
+	r.replacer = strings.NewReplacer(pairs...)
 	return r
 }
 
-// edge is the end of a word, where the secret begins or ends with a letter.
-func edge(secret string, start bool) string {
+// wordBoundary returns `\b` if the secret starts (or ends) with a word character, and "" otherwise.
+func wordBoundary(secret string, start bool) string {
 	at := secret[len(secret)-1]
 	if start {
 		at = secret[0]
@@ -118,55 +117,55 @@ func edge(secret string, start bool) string {
 	return ""
 }
 
-// Lengths from which a part of a secret is one, and up to which more than its plain forms are looked for.
+// A part of a secret counts as a secret from minFragmentLen on. Secrets longer than maxEncodedSecretLen are not searched for
+// inside base64.
 const (
-	lineLength = 16
-	longest    = 16 << 10
+	minFragmentLen      = 16
+	maxEncodedSecretLen = 16 << 10
 )
 
-// formsOf lists how a text may hold a secret: as it is, decoded, encoded, escaped, and by line.
-func formsOf(secret string) []string {
-	out := escaped(secret)
-	if raw, err := base64.StdEncoding.DecodeString(secret); err == nil && len(raw) >= lineLength {
+// secretVariants returns the forms in which a secret may appear: verbatim, decoded, encoded, escaped and line by line.
+func secretVariants(secret string) []string {
+	out := escapedVariants(secret)
+	if raw, err := base64.StdEncoding.DecodeString(secret); err == nil && len(raw) >= minFragmentLen {
 		out = append(out, hex.EncodeToString(raw), base64.URLEncoding.EncodeToString(raw), base64.RawURLEncoding.EncodeToString(raw))
 		if text := string(raw); strings.Contains(text, "-----BEGIN ") {
-			out = append(out, lines(text)...)
+			out = append(out, multilineVariants(text)...)
 		} else {
 			out = append(out, text)
 		}
 	}
 	if strings.Contains(secret, "\n") {
-		out = append(out, lines(secret)...)
+		out = append(out, multilineVariants(secret)...)
 	}
-	return append(out, within(secret)...)
+	return append(out, base64Variants(secret)...)
 }
 
-// lines gives a text of several lines, each line of it that is a secret of its own, and what base64 it is without
-// them.
-func lines(text string) []string {
+// multilineVariants returns the forms of a multi-line secret: the whole text, each long line, the body without line breaks, and base64.
+func multilineVariants(text string) []string {
 	text = strings.TrimSpace(text)
-	out := escaped(text)
+	out := escapedVariants(text)
 	body := strings.Builder{}
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		if strings.HasPrefix(line, "-----") || len(line) < lineLength {
+		if strings.HasPrefix(line, "-----") || len(line) < minFragmentLen {
 			if !strings.HasPrefix(line, "-----") {
 				body.WriteString(line)
 			}
 			continue
 		}
 		body.WriteString(line)
-		out = append(out, line, url.QueryEscape(line), url.PathEscape(line), inPage(line))
-		out = append(out, within(line)...)
+		out = append(out, line, url.QueryEscape(line), url.PathEscape(line), templateEscape(line))
+		out = append(out, base64Variants(line)...)
 	}
-	if body.Len() >= lineLength {
+	if body.Len() >= minFragmentLen {
 		out = append(out, body.String())
 	}
 	return append(out, base64.StdEncoding.EncodeToString([]byte(text)), base64.StdEncoding.EncodeToString([]byte(text+"\n")))
 }
 
-// escaped gives a secret as texts of several kinds write it.
-func escaped(secret string) []string {
+// escapedVariants returns a secret as escaped in JSON, Go, YAML, URLs and HTML.
+func escapedVariants(secret string) []string {
 	out := []string{secret}
 	if quoted, err := json.Marshal(secret); err == nil {
 		out = append(out, unquote(string(quoted)))
@@ -175,19 +174,19 @@ func escaped(secret string) []string {
 		}
 	}
 	return append(out, unquote(strconv.Quote(secret)), strings.ReplaceAll(secret, "'", "''"),
-		strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\t", `\t`).Replace(secret), // JSON without escapes for HTML
-		url.QueryEscape(secret), url.PathEscape(secret), url.UserPassword("", secret).String()[1:], html.EscapeString(secret), inPage(secret))
+		strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\t", `\t`).Replace(secret), // JSON without HTML escaping
+		url.QueryEscape(secret), url.PathEscape(secret), url.UserPassword("", secret).String()[1:], html.EscapeString(secret), templateEscape(secret))
 }
 
-// inPage is a text as html/template writes it.
-func inPage(s string) string { return strings.ReplaceAll(html.EscapeString(s), "+", "&#43;") }
+// templateEscape escapes s like html/template.
+func templateEscape(s string) string { return strings.ReplaceAll(html.EscapeString(s), "+", "&#43;") }
 
 func unquote(s string) string { return s[1 : len(s)-1] }
 
-// within gives the secret as base64 of a longer text holds it: three ways, by where in the text it begins. What is at
-// its ends depends on its neighbours, so it is left out.
-func within(secret string) []string {
-	if len(secret) < 6 || len(secret) > longest {
+// base64Variants returns the forms of a secret inside a longer base64 text, one for each of the three alignments. It drops the
+// characters at both ends, which depend on the neighbouring bytes.
+func base64Variants(secret string) []string {
+	if len(secret) < 6 || len(secret) > maxEncodedSecretLen {
 		return nil
 	}
 	var out []string
@@ -195,44 +194,44 @@ func within(secret string) []string {
 		text := base64.RawStdEncoding.EncodeToString([]byte("\x00\x00"[:shift] + secret))
 		from, to := (shift*8+5)/6, len(text)
 		if (len(secret)+shift)%3 != 0 {
-			to-- // its last letter holds bits of what follows
+			to-- // the last character includes bits of the next byte
 		}
 		out = append(out, text[from:to], strings.NewReplacer("+", "-", "/", "_").Replace(text[from:to]))
 	}
 	return out
 }
 
-// reference is a variable of a patch: its value is the secret.
-var reference = regexp.MustCompile(`^\$\{` + fleet.VariableNamePattern + `\}$`)
+// variableRef matches a patch variable. Its value is the secret, not its name.
+var variableRef = regexp.MustCompile(`^\$\{` + fleet.VariableNamePattern + `\}$`)
 
-var anyLabel = regexp.MustCompile(`\[secret(?:-[0-9a-f]+)?\]`)
+var labelPattern = regexp.MustCompile(`\[secret(?:-[0-9a-f]+)?\]`)
 
-// String takes the secrets out of a text.
+// String returns text with its secrets redacted.
 func (r *Redactor) String(text string) string {
-	if r != nil && r.whole != nil {
-		text = r.whole.Replace(text)
+	if r != nil && r.replacer != nil {
+		text = r.replacer.Replace(text)
 	}
 	if r != nil {
-		for _, f := range r.folded {
+		for _, f := range r.patterns {
 			text = f.secret.ReplaceAllLiteralString(text, f.label)
 		}
 	}
-	for _, form := range formsIn(text) {
-		text = replaceGroup(form, text)
+	for _, form := range candidatePatterns(text) {
+		text = redactFirstGroup(form, text)
 	}
 	return text
 }
 
-// replaceGroup takes out what the first group of a form matches, where it stands.
-func replaceGroup(form *regexp.Regexp, text string) string {
+// redactFirstGroup redacts the first capture group of each match.
+func redactFirstGroup(pattern *regexp.Regexp, text string) string {
 	var out strings.Builder
 	end := 0
-	for _, m := range form.FindAllStringSubmatchIndex(text, -1) {
+	for _, m := range pattern.FindAllStringSubmatchIndex(text, -1) {
 		secret, label := text[m[2]:m[3]], Secret
-		if known := anyLabel.FindString(secret); known != "" {
-			label = known // part of it is taken out already
+		if known := labelPattern.FindString(secret); known != "" {
+			label = known // already partly redacted
 		}
-		if worthless[strings.ToLower(strings.TrimSpace(secret))] || reference.MatchString(secret) {
+		if notSecret[strings.ToLower(strings.TrimSpace(secret))] || variableRef.MatchString(secret) {
 			label = secret
 		}
 		out.WriteString(text[end:m[2]] + label)
@@ -244,11 +243,10 @@ func replaceGroup(form *regexp.Regexp, text string) string {
 	return out.String() + text[end:]
 }
 
-// Bytes takes the secrets out of a text.
+// Bytes is like String for a byte slice.
 func (r *Redactor) Bytes(text []byte) []byte { return []byte(r.String(string(text))) }
 
-// Error takes the secrets out of an error's text and hint. errors.Is, fleet.KindOf and fleet.HintOf still see what it
-// is.
+// Error redacts the message and hint of an error. errors.Is, fleet.KindOf and fleet.HintOf still work on the result.
 func (r *Redactor) Error(err error) error {
 	if err == nil {
 		return nil
@@ -257,19 +255,19 @@ func (r *Redactor) Error(err error) error {
 	if text == err.Error() && hint == fleet.HintOf(err) {
 		return err
 	}
-	return &redacted{fleet.RedactError(err, r.String), err}
+	return &redactedError{fleet.RedactError(err, r.String), err}
 }
 
-// redacted is an error without its secrets. Its cause holds them, so it is never handed out.
-type redacted struct {
+// redactedError is an error without its secrets. It has no Unwrap, because cause still contains them.
+type redactedError struct {
 	plain fleet.Error
 	cause error
 }
 
-func (e *redacted) Error() string        { return e.plain.Text }
-func (e *redacted) Is(target error) bool { return errors.Is(e.cause, target) }
+func (e *redactedError) Error() string        { return e.plain.Text }
+func (e *redactedError) Is(target error) bool { return errors.Is(e.cause, target) }
 
-func (e *redacted) As(target any) bool {
+func (e *redactedError) As(target any) bool {
 	if to, ok := target.(**fleet.Error); ok {
 		*to = &e.plain
 		return true

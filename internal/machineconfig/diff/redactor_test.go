@@ -17,20 +17,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// bundleText is the secrets bundle as `talosctl gen secrets` writes it.
+// bundleText returns the secrets bundle as `talosctl gen secrets` writes it.
 func bundleText(t testing.TB) []byte {
 	t.Helper()
-	text, err := yaml.Marshal(secretsOf(t))
+	text, err := yaml.Marshal(testSecrets(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	return text
 }
 
-// secretsIn lists the secrets of the bundle, and the lines of its keys.
-func secretsIn(t testing.TB) []string {
+// bundleSecrets returns the secrets of the bundle, including each line of its keys.
+func bundleSecrets(t testing.TB) []string {
 	t.Helper()
-	b := secretsOf(t)
+	b := testSecrets(t)
 	out := []string{
 		b.Cluster.ID, b.Cluster.Secret, b.Secrets.BootstrapToken, b.Secrets.SecretboxEncryptionSecret, b.TrustdInfo.Token,
 	}
@@ -63,7 +63,7 @@ func TestARedactorFindsTheSecretsOfABundleInEveryForm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	secrets := secretsIn(t)
+	secrets := bundleSecrets(t)
 	quoted := func(s string) string { b, _ := json.Marshal(s); return string(b) }
 	for form, write := range map[string]func(string) string{
 		"as it is":        func(s string) string { return s },
@@ -93,11 +93,11 @@ func TestARedactorFindsTheSecretsOfABundleInEveryForm(t *testing.T) {
 }
 
 func TestARedactorFindsDecodedKeysAndOneKeyLine(t *testing.T) {
-	r, err := diff.NewRedactor(controlPlane(t, "v1.13.9"))
+	r, err := diff.NewRedactor(controlPlaneConfig(t, "v1.13.9"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := string(secretsOf(t).Certs.K8s.Key)
+	key := string(testSecrets(t).Certs.K8s.Key)
 	lines := strings.Split(strings.TrimSpace(key), "\n")
 	for what, text := range map[string]string{
 		"the PEM":              key,
@@ -110,14 +110,14 @@ func TestARedactorFindsDecodedKeysAndOneKeyLine(t *testing.T) {
 		"base64 of base64":     base64.StdEncoding.EncodeToString([]byte(base64.StdEncoding.EncodeToString([]byte(key)))),
 		"in a YAML of another": "data:\n  ca.key: " + base64.StdEncoding.EncodeToString([]byte(key)),
 	} {
-		mustNotLeak(t, what, r.String(text), secretsIn(t))
+		mustNotLeak(t, what, r.String(text), bundleSecrets(t))
 		if r.String(text) == text {
 			t.Errorf("%s stays", what)
 		}
 	}
 }
 
-const leaky = `version: v1alpha1
+const configWithSecrets = `version: v1alpha1
 machine:
   type: worker
   token: abcdef.0123456789abcdef
@@ -228,8 +228,7 @@ kind: KubeEtcdEncryptionConfig
 config: {resources: [{providers: [{aescbc: {keys: [{name: k, secret: etcd-31}]}}]}]}
 `
 
-// leaked are the secrets of the config above.
-var leaked = []string{
+var secretsInConfig = []string{
 	"0123456789abcdef", "proxy-pass-1", "env-pass-2", "b3BlbnNzaC1rZXktdjEAAAAABG5vbmUAAAAEbm9uZQAAAAAAAAAB", "file-token-3", "file-pass-4",
 	"arg-key-5", "kernel-pass-6", "join-token-7", "pod-pass-8", "pass with", "wgprivate10", "a phrase of several", "long line 11", "header-12",
 	"inline-13", "aW5saW5lLTE0", "tskey-auth-15", "conf-16", "env-17", "proxy-18", "join-19", "unique-20", "kmsg-21", "volume-22", "wgkey-23",
@@ -237,24 +236,24 @@ var leaked = []string{
 }
 
 func TestNoSecretOfAnyDocumentLeaves(t *testing.T) {
-	changed := leaky
-	for _, s := range leaked {
+	changed := configWithSecrets
+	for _, s := range secretsInConfig {
 		changed = strings.ReplaceAll(changed, s, s[:len(s)/2]+"X"+s[len(s)/2:])
 	}
-	both := append([]string{}, leaked...)
-	for _, s := range leaked {
+	both := append([]string{}, secretsInConfig...)
+	for _, s := range secretsInConfig {
 		both = append(both, s[:len(s)/2]+"X"+s[len(s)/2:])
 	}
 
 	for _, key := range [][]byte{nil, []byte("k")} {
 		for what, sides := range map[string][2]string{
-			"added": {"", leaky}, "removed": {leaky, ""}, "changed": {leaky, changed}, "to another": {leaky, head + "machine: {type: worker}"},
+			"added": {"", configWithSecrets}, "removed": {configWithSecrets, ""}, "changed": {configWithSecrets, changed}, "to another": {configWithSecrets, versionLine + "machine: {type: worker}"},
 		} {
 			d, err := diff.Compare([]byte(sides[0]), []byte(sides[1]), key)
 			if err != nil {
 				t.Fatal(err)
 			}
-			v, err := diff.Apply(d, "v1.13.9")
+			v, err := diff.Predict(d, "v1.13.9")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -266,7 +265,7 @@ func TestNoSecretOfAnyDocumentLeaves(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for form, text := range map[string]string{"text": diff.Text(d, v), "JSON": string(asJSON), "unified": unified} {
+			for form, text := range map[string]string{"text": diff.Format(d, v), "JSON": string(asJSON), "unified": unified} {
 				mustNotLeak(t, what+" as "+form, text, both)
 				if text == "" {
 					t.Errorf("%s as %s is empty", what, form)
@@ -275,11 +274,11 @@ func TestNoSecretOfAnyDocumentLeaves(t *testing.T) {
 		}
 	}
 
-	text, err := diff.Redact([]byte(leaky))
+	text, err := diff.Redact([]byte(configWithSecrets))
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustNotLeak(t, "the redacted config", text, leaked)
+	mustNotLeak(t, "the redacted config", text, secretsInConfig)
 
 	for _, open := range []string{"TS_ROUTES=10.0.0.0/8", "listen: 0.0.0.0:80", "username: someone", "tcp://user:", "HTTPS_PROXY"} {
 		if !strings.Contains(text, open) {
@@ -287,28 +286,30 @@ func TestNoSecretOfAnyDocumentLeaves(t *testing.T) {
 		}
 	}
 
-	r, err := diff.NewRedactor([]byte(leaky))
+	r, err := diff.NewRedactor([]byte(configWithSecrets))
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustNotLeak(t, "a log", r.String(leaky), leaked)
+	mustNotLeak(t, "a log", r.String(configWithSecrets), secretsInConfig)
 }
 
 func TestEverySecretThatChangesIsSeenToChange(t *testing.T) {
-	for _, s := range leaked {
-		changed := strings.ReplaceAll(leaky, s, s[:len(s)/2]+"X"+s[len(s)/2:])
-		d := compare(t, leaky, changed)
+	for _, s := range secretsInConfig {
+		changed := strings.ReplaceAll(configWithSecrets, s, s[:len(s)/2]+"X"+s[len(s)/2:])
+		d := compare(t, configWithSecrets, changed)
 		if len(d.Documents) != 1 || len(d.Documents[0].Changes) != 1 || !d.Documents[0].Changes[0].Secret && !strings.Contains(fmt.Sprint(d.Documents[0].Changes[0].Old), "[secret-") {
-			t.Errorf("%s: %s", s, diff.Text(d, nil))
+			t.Errorf("%s: %s", s, diff.Format(d, nil))
 		}
-		if text, err := diff.Unified([]byte(leaky), []byte(changed)); err != nil || text == "" {
+		if text, err := diff.Unified([]byte(configWithSecrets), []byte(changed)); err != nil || text == "" {
 			t.Errorf("%s: unified %q, %v", s, text, err)
 		}
 	}
 }
 
 func TestAFingerprintTellsWhichSecretItIsToWhoHasTheKey(t *testing.T) {
-	config := func(token string) []byte { return []byte(head + "machine: {type: worker, token: " + token + "}") }
+	config := func(token string) []byte {
+		return []byte(versionLine + "machine: {type: worker, token: " + token + "}")
+	}
 	print := func(key, token string) string {
 		d, err := diff.Compare(config("old-token"), config(token), []byte(key))
 		if err != nil {
@@ -326,7 +327,7 @@ func TestAFingerprintTellsWhichSecretItIsToWhoHasTheKey(t *testing.T) {
 }
 
 func TestARedactorLeavesWordsThatOnlyHoldAShortSecret(t *testing.T) {
-	r, err := diff.NewRedactor([]byte(head + "machine: {registries: {config: {r: {auth: {password: abc}}}}}"))
+	r, err := diff.NewRedactor([]byte(versionLine + "machine: {registries: {config: {r: {auth: {password: abc}}}}}"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,7 +360,7 @@ func TestARedactedErrorKeepsItsKind(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, cause := secretsOf(t).TrustdInfo.Token, errors.New("no such host")
+	token, cause := testSecrets(t).TrustdInfo.Token, errors.New("no such host")
 	bad := fmt.Errorf("server a: %w", fleet.Errorf(fleet.Unavailable, "token %s: %w", token, cause).WithHint("try without %s", token))
 	got := r.Error(bad)
 	mustNotLeak(t, "the error", got.Error()+fleet.HintOf(got)+fmt.Sprintf("%+v %#v", got, got.Error()), []string{token})
@@ -377,7 +378,7 @@ func TestARedactorIsNotMadeOfWhatCannotBeRead(t *testing.T) {
 	}
 }
 
-// In a certificate, letters stand by chance that speak of a secret elsewhere. What is behind them is the end of base64.
+// The base64 of a certificate may contain a secret keyword by chance. The "=" after it is padding, not an assignment.
 func TestACertificateIsNoVariable(t *testing.T) {
 	r, err := diff.NewRedactor([]byte("machine:\n  ca: {crt: TUlJQpskRDCCAS==}\n"))
 	if err != nil {

@@ -7,25 +7,24 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// HoldsSecrets says whether secrets are in a config or patch, or may be: also if it cannot be read.
-func HoldsSecrets(text []byte) bool {
-	docs, err := parse(text)
-	var c collector
+// MayContainSecrets reports whether a config or patch contains secrets or cannot be parsed.
+func MayContainSecrets(text []byte) bool {
+	docs, err := parseDocuments(text)
+	var c secretCollector
 	for _, d := range docs {
-		c.document(d)
+		c.collectDocument(d)
 	}
 	return err != nil || len(c.found) > 0
 }
 
-// collector gathers the secrets of configs.
-type collector struct {
+type secretCollector struct {
 	seen  map[string]bool
 	found []string
 }
 
-func (c *collector) add(secret string) {
+func (c *secretCollector) add(secret string) {
 	secret = strings.TrimSpace(secret)
-	if worthless[strings.ToLower(secret)] || c.seen[secret] {
+	if notSecret[strings.ToLower(secret)] || c.seen[secret] {
 		return
 	}
 	if c.seen == nil {
@@ -35,67 +34,65 @@ func (c *collector) add(secret string) {
 	c.found = append(c.found, secret)
 }
 
-// worthless is what stands where a secret might: nothing, or one that was taken out already.
-var worthless = map[string]bool{
+// notSecret lists values that appear in place of a secret: empty values, keywords and redaction markers.
+var notSecret = map[string]bool{
 	"": true, "null": true, "true": true, "false": true, "~": true, "|": true, ">": true, "|-": true, ">-": true, "{}": true, "[]": true,
 	"authentication": true, "authorization": true, // as in "Basic authentication"
-	"=":        true, // the end of base64 in which a suspicious word stands by chance
+	"=":        true, // the padding of base64 that happens to contain a keyword
 	"redacted": true, "******": true, "** redacted **": true, "[redacted]": true, strings.ToLower(Secret): true,
 }
 
-// document gathers from one document, of any kind.
-func (c *collector) document(d document) { c.value(shapes()[d.kind], "", d.root) }
+func (c *secretCollector) collectDocument(d document) { c.collectValue(shapes()[d.kind], "", d.root) }
 
-// value gathers from a value that is called name.
-func (c *collector) value(s *shape, name string, v *value) {
+func (c *secretCollector) collectValue(s *shape, name string, v *value) {
 	if v.isNull() {
 		return
 	}
-	switch v.nature {
-	case list:
+	switch v.kind {
+	case kindList:
 		for _, item := range v.items {
-			c.value(s.field(""), name, item)
+			c.collectValue(s.field(""), name, item)
 		}
-	case dict:
-		c.registry(v)
-		if suspect(v.get("name").text()) {
-			c.add(v.get("value").text()) // the environment of a container
+	case kindDict:
+		c.collectBasicAuth(v)
+		if isSecretName(v.get("name").text()) {
+			c.add(v.get("value").text()) // a container's environment variable
 		}
 		for _, key := range v.keys {
-			c.value(s.field(key), key, v.dict[key])
+			c.collectValue(s.field(key), key, v.dict[key])
 		}
-	case scalar:
-		c.text(s, name, v.text())
+	case kindScalar:
+		c.collectText(s, name, v.text())
 	}
 }
 
-func (c *collector) text(s *shape, name, text string) {
-	if s != nil && s.secret || s.plain() && suspect(name) {
+func (c *secretCollector) collectText(s *shape, name, text string) {
+	if s != nil && s.secret || s.isUntyped() && isSecretName(name) {
 		c.add(text)
 		return
 	}
-	formed(text, c.add)
-	if variable, value, ok := strings.Cut(text, "="); ok && suspect(strings.TrimLeft(variable, "-")) && !strings.ContainsAny(variable, " \n") {
+	findSecretsByPattern(text, c.add)
+	if variable, value, ok := strings.Cut(text, "="); ok && isSecretName(strings.TrimLeft(variable, "-")) && !strings.ContainsAny(variable, " \n") {
 		c.add(value)
 	}
 	if strings.Contains(text, "\n") {
-		assigned(text, c.add)
+		findSecretAssignments(text, c.add)
 		if secretManifest.MatchString(text) {
-			c.manifests(text)
+			c.collectManifests(text)
 		}
 	}
 }
 
-// registry gathers what a user and password become in a header.
-func (c *collector) registry(v *value) {
+// collectBasicAuth adds the header encoding of a username and password.
+func (c *secretCollector) collectBasicAuth(v *value) {
 	user, password := v.get("username").text(), v.get("password").text()
 	if user != "" && password != "" {
 		c.add(base64.StdEncoding.EncodeToString([]byte(user + ":" + password)))
 	}
 }
 
-// manifests gathers the data of Kubernetes Secrets in an inline manifest.
-func (c *collector) manifests(text string) {
+// collectManifests adds the data of the Kubernetes Secrets in an inline manifest.
+func (c *secretCollector) collectManifests(text string) {
 	reader := yaml.NewDecoder(strings.NewReader(text))
 	for {
 		var manifest struct {

@@ -22,7 +22,7 @@ func TestEveryDocumentKindOfTheLibraryIsKnown(t *testing.T) {
 			t.Errorf("%s has no shape", kind.Kind)
 		}
 	}
-	for _, kind := range kinds {
+	for _, kind := range documentKinds {
 		if shapes()[kind] == nil {
 			t.Errorf("the library has no %s", kind)
 		}
@@ -34,15 +34,15 @@ func TestTheTablesNameFieldsThatExist(t *testing.T) {
 	var walk func(kind, path string, s *shape)
 	walk = func(kind, path string, s *shape) {
 		paths[kind+" "+path], paths[path] = true, true
-		if s.form == listed {
+		if s.mode == modeList {
 			lists[kind+" "+path], lists[path] = true, true
 			walk(kind, path+"[]", s.elem)
 		}
-		if s.form == named {
+		if s.mode == modeMap {
 			walk(kind, path+".*", s.elem)
 		}
 		for name, field := range s.fields {
-			walk(kind, join(path, name), field)
+			walk(kind, joinPath(path, name), field)
 		}
 	}
 	for kind, s := range shapes() {
@@ -68,7 +68,7 @@ func TestTheTablesNameFieldsThatExist(t *testing.T) {
 		}
 	}
 
-	for _, r := range rules {
+	for _, r := range effectRules {
 		if !paths[r.kind+" "+r.field] {
 			t.Errorf("rules: no field %s %s", r.kind, r.field)
 		}
@@ -81,11 +81,11 @@ func TestTheTablesNameFieldsThatExist(t *testing.T) {
 	}
 }
 
-const marker = "MarkerOfASecret"
+const secretMarker = "MarkerOfASecret"
 
-// fill puts a text into every field of a document that can hold one.
-func fill(v reflect.Value, depth int, next *int) {
-	if depth > 16 || ownReader(v.Type()) && !strings.HasPrefix(v.Type().String(), "x509.") && v.Kind() != reflect.Slice && v.Kind() != reflect.String {
+// fillStrings sets every field of a document that can hold text.
+func fillStrings(v reflect.Value, depth int, next *int) {
+	if depth > 16 || hasUnmarshaler(v.Type()) && !strings.HasPrefix(v.Type().String(), "x509.") && v.Kind() != reflect.Slice && v.Kind() != reflect.String {
 		return
 	}
 	switch v.Kind() {
@@ -94,26 +94,26 @@ func fill(v reflect.Value, depth int, next *int) {
 			return
 		}
 		v.Set(reflect.New(v.Type().Elem()))
-		fill(v.Elem(), depth+1, next)
+		fillStrings(v.Elem(), depth+1, next)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if v.Field(i).CanSet() {
-				fill(v.Field(i), depth+1, next)
+				fillStrings(v.Field(i), depth+1, next)
 			}
 		}
 	case reflect.String:
 		*next++
-		v.SetString(marker + strconv.Itoa(*next))
+		v.SetString(secretMarker + strconv.Itoa(*next))
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
-			v.SetBytes([]byte(marker))
+			v.SetBytes([]byte(secretMarker))
 			return
 		}
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-		fill(v.Index(0), depth+1, next)
+		fillStrings(v.Index(0), depth+1, next)
 	case reflect.Map:
 		elem := reflect.New(v.Type().Elem()).Elem()
-		fill(elem, depth+1, next)
+		fillStrings(elem, depth+1, next)
 		key := reflect.New(v.Type().Key()).Elem()
 		key.SetString("some")
 		v.Set(reflect.MakeMap(v.Type()))
@@ -125,12 +125,12 @@ func TestAllThatTheLibraryRedactsIsASecret(t *testing.T) {
 	found := 0
 	for kind, typ := range documentTypes() {
 		v := reflect.New(typ)
-		fill(v.Elem(), 0, new(int))
+		fillStrings(v.Elem(), 0, new(int))
 		c, err := container.New(v.Interface().(config.Document))
 		if err != nil {
 			t.Fatal(err)
 		}
-		open, hidden := written(t, c), written(t, c.RedactSecrets("gone"))
+		open, hidden := encodeToNode(t, c), encodeToNode(t, c.RedactSecrets("gone"))
 		var walk func(path string, s *shape, x, y *yaml.Node)
 		walk = func(path string, s *shape, x, y *yaml.Node) {
 			if x.Kind == yaml.ScalarNode && x.Value != y.Value {
@@ -143,7 +143,7 @@ func TestAllThatTheLibraryRedactsIsASecret(t *testing.T) {
 				switch x.Kind {
 				case yaml.MappingNode:
 					if i%2 == 1 {
-						walk(join(path, x.Content[i-1].Value), s.field(x.Content[i-1].Value), x.Content[i], y.Content[i])
+						walk(joinPath(path, x.Content[i-1].Value), s.field(x.Content[i-1].Value), x.Content[i], y.Content[i])
 					}
 				case yaml.SequenceNode:
 					walk(path+"[]", s.field(""), x.Content[i], y.Content[i])
@@ -160,7 +160,7 @@ func TestAllThatTheLibraryRedactsIsASecret(t *testing.T) {
 	}
 }
 
-func written(t *testing.T, p config.Encoder) *yaml.Node {
+func encodeToNode(t *testing.T, p config.Encoder) *yaml.Node {
 	t.Helper()
 	text, err := p.EncodeBytes(encoder.WithComments(encoder.CommentsDisabled))
 	if err != nil {
@@ -181,7 +181,7 @@ func TestNamesThatHoldSecrets(t *testing.T) {
 		"PATH": false, "TOKEN_FILE": false, "secretName": false, "service-account-key-file": false, "tokenTTL": false, "publicKey": false,
 		"authorization-mode": false, "event-ttl": false, "kernel.keys.root_maxkeys": false, "http_proxy": false, "hostname": false,
 	} {
-		if suspect(name) != want {
+		if isSecretName(name) != want {
 			t.Errorf("%s: %v", name, !want)
 		}
 	}

@@ -13,61 +13,60 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// form says how a value of a shape is compared.
-type form int8
+// compareMode selects how the values of a shape are compared.
+type compareMode int8
 
 const (
-	leaf   form = iota // as one value of its Go type
-	object             // field by field
-	named              // key by key: a map whose keys people choose
-	listed             // element by element, by its rule
-	free               // as plain YAML
+	modeLeaf   compareMode = iota // as one value of its Go type
+	modeObject                    // field by field
+	modeMap                       // key by key, for a map with user-defined keys
+	modeList                      // element by element, following its listRule
+	modeFree                      // as plain YAML
 )
 
-// shape is what the library's types say of a field, with what our tables say of it.
+// shape describes a field, based on the library's types and our tables.
 type shape struct {
-	form    form
-	typ     reflect.Type // pointers taken off
-	pointer bool         // the library can tell "not written" from a zero value
-	order   []string     // of an object: its fields, as the library orders them
-	fields  map[string]*shape
-	elem    *shape // of named and listed
-	list    listRule
-	secret  bool
-	byName  bool   // a value that people name: whether it is a secret is told by that
-	trimmed bool   // see trimmed
-	unset   string // a value that means the same as none, see unset.go
+	mode         compareMode
+	typ          reflect.Type // without pointers
+	pointer      bool         // the library can distinguish absent from zero
+	order        []string     // field names of an object, in the library's order
+	fields       map[string]*shape
+	elem         *shape // element shape of a map or list
+	list         listRule
+	secret       bool
+	secretByName bool   // a user-defined map entry, whose name decides whether it is secret
+	trimLeading  bool   // see trimManifest
+	unsetValue   string // the value that equals an absent field; see unset.go
 }
 
-// field finds the shape of a field, nil where it is unknown. s may be nil.
+// field returns the shape of a field, or nil if it is unknown. s may be nil.
 func (s *shape) field(name string) *shape {
 	if s == nil {
 		return nil
 	}
-	if s.form == named || s.form == listed {
+	if s.mode == modeMap || s.mode == modeList {
 		return s.elem
 	}
 	return s.fields[name]
 }
 
-// plain says whether no table tells what a value is, but its name only. s may be nil.
-func (s *shape) plain() bool { return s == nil || s.form == free || s.byName }
+// isUntyped reports whether only a value's name can show that it is secret. s may be nil.
+func (s *shape) isUntyped() bool { return s == nil || s.mode == modeFree || s.secretByName }
 
-// shapes holds the shape of every document kind of the library.
+// shapes returns the shape of each of the library's document kinds.
 var shapes = sync.OnceValue(func() map[string]*shape {
 	out := map[string]*shape{}
 	for kind, typ := range documentTypes() {
-		out[kind] = shapeOf(typ, kind, "")
+		out[kind] = newShape(typ, kind, "")
 	}
 	return out
 })
 
-// documentTypes asks the library for the Go type of each kind. Its registry is internal, so that an empty document of
-// the kind is loaded instead.
+// documentTypes returns the Go type of each kind. The library's registry is internal, so it loads an empty document of each kind.
 func documentTypes() map[string]reflect.Type {
 	out := map[string]reflect.Type{v1alpha1Kind: reflect.TypeFor[v1alpha1.Config]()}
-	for _, kind := range kinds {
-		for _, rest := range []string{"", "name: x\n"} { // some are refused without a name
+	for _, kind := range documentKinds {
+		for _, rest := range []string{"", "name: x\n"} { // some kinds need a name
 			p, err := configloader.NewFromBytes([]byte("apiVersion: v1alpha1\nkind: " + kind + "\n" + rest))
 			if err == nil {
 				out[kind] = reflect.TypeOf(p.Documents()[0]).Elem()
@@ -78,37 +77,37 @@ func documentTypes() map[string]reflect.Type {
 	return out
 }
 
-// shapeOf reads a Go type. kind and path are where it is, for the tables.
-func shapeOf(typ reflect.Type, kind, path string) *shape {
+// newShape builds the shape of a Go type. kind and path select its entries in the tables.
+func newShape(typ reflect.Type, kind, path string) *shape {
 	s := &shape{typ: typ}
 	for s.typ.Kind() == reflect.Pointer {
 		s.typ, s.pointer = s.typ.Elem(), true
 	}
-	s.trimmed = kind == v1alpha1Kind && path == "cluster.inlineManifests[].contents"
-	s.secret, s.unset = isSecret(kind, path), unsetValues[kind+" "+path]
+	s.trimLeading = kind == v1alpha1Kind && path == "cluster.inlineManifests[].contents"
+	s.secret, s.unsetValue = isSecretField(kind, path), unsetValues[kind+" "+path]
 
 	switch {
-	case s.certificate(kind, path), s.typ == reflect.TypeFor[v1alpha1.Base64Bytes]():
+	case s.initCertificate(kind, path), s.typ == reflect.TypeFor[v1alpha1.Base64Bytes]():
 	case s.typ == reflect.TypeFor[meta.Unstructured](), s.typ.Kind() == reflect.Interface:
-		s.form = free
+		s.mode = modeFree
 	//lint:ignore SA1019 older Talos versions have nothing else
-	case s.typ != reflect.TypeFor[v1alpha1.ClusterInlineManifests]() && ownReader(s.typ):
+	case s.typ != reflect.TypeFor[v1alpha1.ClusterInlineManifests]() && hasUnmarshaler(s.typ):
 	case s.typ.Kind() == reflect.Struct:
-		s.form, s.fields = object, map[string]*shape{}
-		s.readFields(s.typ, kind, path)
+		s.mode, s.fields = modeObject, map[string]*shape{}
+		s.addStructFields(s.typ, kind, path)
 	case s.typ.Kind() == reflect.Slice && s.typ.Elem().Kind() != reflect.Uint8:
-		s.form, s.list = listed, listRuleOf(kind, path)
-		s.elem = shapeOf(s.typ.Elem(), kind, path+"[]")
+		s.mode, s.list = modeList, findListRule(kind, path)
+		s.elem = newShape(s.typ.Elem(), kind, path+"[]")
 	case s.typ.Kind() == reflect.Map:
-		s.form = named
-		s.elem = shapeOf(s.typ.Elem(), kind, path+".*")
-		s.elem.byName = true
+		s.mode = modeMap
+		s.elem = newShape(s.typ.Elem(), kind, path+".*")
+		s.elem.secretByName = true
 	}
 
 	return s
 }
 
-func (s *shape) readFields(typ reflect.Type, kind, path string) {
+func (s *shape) addStructFields(typ reflect.Type, kind, path string) {
 	for i := range typ.NumField() {
 		f := typ.Field(i)
 		name, options, _ := strings.Cut(f.Tag.Get("yaml"), ",")
@@ -116,32 +115,32 @@ func (s *shape) readFields(typ reflect.Type, kind, path string) {
 			continue
 		}
 		if strings.Contains(options, "inline") && f.Type.Kind() == reflect.Struct {
-			s.readFields(f.Type, kind, path)
+			s.addStructFields(f.Type, kind, path)
 			continue
 		}
 		if name == "" {
 			name = strings.ToLower(f.Name)
 		}
-		field := shapeOf(f.Type, kind, join(path, name))
-		field.secret = field.secret || name == "key" && ownsKey(typ)
-		s.add(name, field)
+		field := newShape(f.Type, kind, joinPath(path, name))
+		field.secret = field.secret || name == "key" && hasPrivateKeyField(typ)
+		s.addField(name, field)
 	}
 }
 
-func (s *shape) add(name string, field *shape) {
+func (s *shape) addField(name string, field *shape) {
 	s.order = append(s.order, name)
 	s.fields[name] = field
 }
 
-func join(path, name string) string {
+func joinPath(path, name string) string {
 	if path == "" {
 		return name
 	}
 	return path + "." + name
 }
 
-// certificate handles the types of the crypto library, which have readers of their own for {crt, key} in base64.
-func (s *shape) certificate(kind, path string) bool {
+// initCertificate sets up s and returns true if it is a type of the crypto library. These types decode {crt, key} from base64 themselves.
+func (s *shape) initCertificate(kind, path string) bool {
 	var parts []string
 	switch s.typ {
 	case reflect.TypeFor[x509.PEMEncodedCertificateAndKey]():
@@ -153,19 +152,19 @@ func (s *shape) certificate(kind, path string) bool {
 	default:
 		return false
 	}
-	s.form, s.fields = object, map[string]*shape{}
+	s.mode, s.fields = modeObject, map[string]*shape{}
 	for _, name := range parts {
-		part := shapeOf(reflect.TypeFor[v1alpha1.Base64Bytes](), kind, join(path, name))
+		part := newShape(reflect.TypeFor[v1alpha1.Base64Bytes](), kind, joinPath(path, name))
 		part.secret = part.secret || name == "key"
-		s.add(name, part)
+		s.addField(name, part)
 	}
 	return true
 }
 
 type obsoleteUnmarshaler interface{ UnmarshalYAML(func(any) error) error }
 
-// ownReader says whether a type reads YAML itself, so that only it knows when two texts mean the same.
-func ownReader(t reflect.Type) bool {
+// hasUnmarshaler reports whether a type decodes YAML itself. Only decoding can then show whether two texts are equivalent.
+func hasUnmarshaler(t reflect.Type) bool {
 	p := reflect.PointerTo(t)
 	return p.Implements(reflect.TypeFor[yaml.Unmarshaler]()) || p.Implements(reflect.TypeFor[obsoleteUnmarshaler]()) ||
 		p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())

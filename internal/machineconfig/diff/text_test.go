@@ -108,7 +108,7 @@ cluster:
         metadata: {name: a}
 `
 
-func golden(t *testing.T, name, got string) {
+func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
@@ -130,32 +130,32 @@ func TestADiffForPeople(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := diff.Apply(d, "v1.13.9")
+	v, err := diff.Predict(d, "v1.13.9")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	golden(t, "people.txt", diff.Text(d, v))
+	checkGolden(t, "people.txt", diff.Format(d, v))
 	back, err := diff.Compare([]byte(after), []byte(before), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	golden(t, "back.txt", diff.Text(back, nil))
+	checkGolden(t, "back.txt", diff.Format(back, nil))
 	asJSON, err := json.MarshalIndent(struct {
-		Diff    *diff.Diff    `json:"diff"`
-		Verdict *diff.Verdict `json:"verdict"`
+		Diff    *diff.Diff       `json:"diff"`
+		Verdict *diff.Prediction `json:"verdict"`
 	}{d, v}, "", "  ")
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	golden(t, "api.json", string(asJSON)+"\n")
+	checkGolden(t, "api.json", string(asJSON)+"\n")
 	unified, err := diff.Unified([]byte(before), []byte(after))
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "unified.txt", unified)
+	checkGolden(t, "unified.txt", unified)
 }
 
 func TestADiffThatCameThroughTheAPIIsTheSame(t *testing.T) {
@@ -168,33 +168,33 @@ func TestADiffThatCameThroughTheAPIIsTheSame(t *testing.T) {
 	if err := json.Unmarshal(text, &again); err != nil {
 		t.Fatal(err)
 	}
-	x, err := diff.Apply(d, "v1.13.9")
+	x, err := diff.Predict(d, "v1.13.9")
 	if err != nil {
 		t.Fatal(err)
 	}
-	y, err := diff.Apply(&again, "v1.13.9")
+	y, err := diff.Predict(&again, "v1.13.9")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if diff.Text(d, x) != diff.Text(&again, y) {
-		t.Errorf("%s\n%s", diff.Text(d, x), diff.Text(&again, y))
+	if diff.Format(d, x) != diff.Format(&again, y) {
+		t.Errorf("%s\n%s", diff.Format(d, x), diff.Format(&again, y))
 	}
 }
 
 func TestNoChangesAreSaidInOneLine(t *testing.T) {
 	d := compare(t, before, "# a comment\n"+before)
-	v, err := diff.Apply(d, "v1.13.9")
+	v, err := diff.Predict(d, "v1.13.9")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := diff.Text(d, v); got != "No changes.\n" {
+	if got := diff.Format(d, v); got != "No changes.\n" {
 		t.Error(got)
 	}
 }
 
 func TestWhatIsWrittenCannotForgeALine(t *testing.T) {
-	d := compare(t, head+"machine: {type: worker}", head+"machine: {nodeAnnotations: {\"a\\n- machine.forged\": \"b\\r\\n+ c\\e[31m\"}, files: [{path: \"/a\\u2028b\", content: \"x\\u001b[2J\\n\\ty\"}]}")
-	for line := range strings.Lines(diff.Text(d, nil)) {
+	d := compare(t, versionLine+"machine: {type: worker}", versionLine+"machine: {nodeAnnotations: {\"a\\n- machine.forged\": \"b\\r\\n+ c\\e[31m\"}, files: [{path: \"/a\\u2028b\", content: \"x\\u001b[2J\\n\\ty\"}]}")
+	for line := range strings.Lines(diff.Format(d, nil)) {
 		if strings.HasPrefix(strings.TrimSpace(line), "- machine.forged") || strings.ContainsAny(line, "\r\x1b\u2028") {
 			t.Errorf("%q", line)
 		}
@@ -202,13 +202,13 @@ func TestWhatIsWrittenCannotForgeALine(t *testing.T) {
 }
 
 func TestALongLineIsCut(t *testing.T) {
-	d := compare(t, head+"machine: {nodeAnnotations: {a: "+strings.Repeat("x", 5000)+"}}", head+"machine: {nodeAnnotations: {a: "+strings.Repeat("x", 5000)+"y}}")
-	got := diff.Text(d, nil)
+	d := compare(t, versionLine+"machine: {nodeAnnotations: {a: "+strings.Repeat("x", 5000)+"}}", versionLine+"machine: {nodeAnnotations: {a: "+strings.Repeat("x", 5000)+"y}}")
+	got := diff.Format(d, nil)
 	if len(got) > 200 || !strings.Contains(got, "xxxxxxxxxxxx -> xxx") || !strings.HasSuffix(got, "xxxy\n") {
 		t.Error(got)
 	}
-	d = compare(t, head+"machine: {nodeAnnotations: {a: "+strings.Repeat("x", 5000)+"}}", head+"machine: {nodeAnnotations: {a: "+strings.Repeat("y", 5000)+"}}")
-	if got := diff.Text(d, nil); len(got) > 250 || strings.Count(got, "(5000 bytes, sha256 ") != 2 {
+	d = compare(t, versionLine+"machine: {nodeAnnotations: {a: "+strings.Repeat("x", 5000)+"}}", versionLine+"machine: {nodeAnnotations: {a: "+strings.Repeat("y", 5000)+"}}")
+	if got := diff.Format(d, nil); len(got) > 250 || strings.Count(got, "(5000 bytes, sha256 ") != 2 {
 		t.Error(got)
 	}
 }

@@ -11,40 +11,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Limits of what is compared. Full configs have some 2,000 values, 12 levels deep; YAML aliases can make a page of
-// text mean more values than there is memory.
+// Limits on input size. A full config has about 2,000 values and 12 levels, but YAML aliases can expand one page into more
+// values than fit in memory.
 const (
 	maxValues = 500_000
 	maxDepth  = 200
 )
 
-// nature of a value.
-type nature int8
+type valueKind int8
 
 const (
-	null nature = iota
-	scalar
-	list
-	dict
+	kindNull valueKind = iota
+	kindScalar
+	kindList
+	kindDict
 )
 
 // value is a YAML value with its aliases and merges resolved.
 type value struct {
-	nature nature
-	node   *yaml.Node        // what it was written as; nil for one made here
-	keys   []string          // of a dict, as written
-	dict   map[string]*value // of a dict
-	items  []*value          // of a list
+	kind  valueKind
+	node  *yaml.Node // source node; nil for a synthesized value
+	keys  []string   // dict keys in source order
+	dict  map[string]*value
+	items []*value // list elements
 }
 
-func (v *value) isNull() bool { return v == nil || v.nature == null }
+func (v *value) isNull() bool { return v == nil || v.kind == kindNull }
 
-// nothing is null and what holds nothing.
-func (v *value) nothing() bool {
+// isEmpty reports whether v is null, or an empty string, list or dict.
+func (v *value) isEmpty() bool {
 	return v.isNull() || len(v.items) == 0 && len(v.dict) == 0 && v.text() == ""
 }
 
-// get finds a key of a dict, nil where there is none or v is something else.
+// get returns the value of a key, or nil if it is missing or v is not a dict.
 func (v *value) get(key string) *value {
 	if v == nil {
 		return nil
@@ -52,15 +51,14 @@ func (v *value) get(key string) *value {
 	return v.dict[key]
 }
 
-// text is the text of a scalar, "" of anything else.
+// text returns the text of a scalar, or "" for other values.
 func (v *value) text() string {
-	if v == nil || v.nature != scalar {
+	if v == nil || v.kind != kindScalar {
 		return ""
 	}
 	return v.node.Value
 }
 
-// document is one config document.
 type document struct {
 	kind, apiVersion, name string
 	root                   *value
@@ -68,18 +66,18 @@ type document struct {
 
 func (d *document) id() string { return d.kind + "\x00" + d.apiVersion + "\x00" + d.name }
 
-// v1alpha1Kind stands for the kind of the document that has none.
+// v1alpha1Kind is the pseudo-kind of the document that has no kind field.
 const v1alpha1Kind = "v1alpha1"
 
-// parse reads the documents of a config. No text means no documents.
-func parse(text []byte) (docs []document, err error) {
-	defer func() { // as the library does around the same parser
+// parseDocuments parses a config. Empty text yields no documents.
+func parseDocuments(text []byte) (docs []document, err error) {
+	defer func() { // the library guards the same parser this way
 		if p := recover(); p != nil {
 			err = fleet.Errorf(fleet.Invalid, "machine config: the YAML cannot be read: %v", p)
 		}
 	}()
 	reader := yaml.NewDecoder(bytes.NewReader(text))
-	b := builder{}
+	b := treeBuilder{}
 	for {
 		var node yaml.Node
 		if err := reader.Decode(&node); errors.Is(err, io.EOF) {
@@ -94,16 +92,16 @@ func parse(text []byte) (docs []document, err error) {
 		if root.isNull() {
 			continue
 		}
-		if root.nature != dict {
+		if root.kind != kindDict {
 			return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: a document must be a map", node.Line).
 				WithHint("a machine config starts with `version: v1alpha1`, or with `apiVersion:` and `kind:`")
 		}
-		docs = append(docs, identify(root))
+		docs = append(docs, newDocument(root))
 	}
 }
 
-// identify finds what a document is called. Two of the same identity are told apart by their order later.
-func identify(root *value) document {
+// newDocument reads a document's kind, API version and name. Documents with the same identity are later paired by order.
+func newDocument(root *value) document {
 	d := document{kind: root.get("kind").text(), apiVersion: root.get("apiVersion").text(), root: root}
 	if d.kind == "" {
 		d.kind, d.apiVersion = v1alpha1Kind, ""
@@ -113,10 +111,10 @@ func identify(root *value) document {
 	return d
 }
 
-// builder makes values of nodes and counts them.
-type builder struct{ count int }
+// treeBuilder converts YAML nodes to values, and counts them to enforce maxValues.
+type treeBuilder struct{ count int }
 
-func (b *builder) build(n *yaml.Node, depth int) (*value, error) {
+func (b *treeBuilder) build(n *yaml.Node, depth int) (*value, error) {
 	if b.count++; b.count > maxValues || depth > maxDepth {
 		return nil, fleet.Errorf(fleet.Invalid, "machine config: line %d: too many values or levels for a machine config", n.Line)
 	}
@@ -129,7 +127,7 @@ func (b *builder) build(n *yaml.Node, depth int) (*value, error) {
 	case yaml.AliasNode:
 		return b.build(n.Alias, depth+1)
 	case yaml.SequenceNode:
-		v := &value{nature: list, node: n, items: make([]*value, 0, len(n.Content))}
+		v := &value{kind: kindList, node: n, items: make([]*value, 0, len(n.Content))}
 		for _, c := range n.Content {
 			item, err := b.build(c, depth+1)
 			if err != nil {
@@ -139,19 +137,19 @@ func (b *builder) build(n *yaml.Node, depth int) (*value, error) {
 		}
 		return v, nil
 	case yaml.MappingNode:
-		return b.mapping(n, depth)
+		return b.buildMapping(n, depth)
 	case yaml.ScalarNode:
 		if n.ShortTag() == "!!null" {
 			return &value{node: n}, nil
 		}
-		return &value{nature: scalar, node: n}, nil
+		return &value{kind: kindScalar, node: n}, nil
 	}
 
 	return &value{node: n}, nil
 }
 
-func (b *builder) mapping(n *yaml.Node, depth int) (*value, error) {
-	v := &value{nature: dict, node: n, dict: make(map[string]*value, len(n.Content)/2)}
+func (b *treeBuilder) buildMapping(n *yaml.Node, depth int) (*value, error) {
+	v := &value{kind: kindDict, node: n, dict: make(map[string]*value, len(n.Content)/2)}
 	var merges []*value
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, node := n.Content[i], n.Content[i+1]
@@ -181,7 +179,7 @@ func (b *builder) mapping(n *yaml.Node, depth int) (*value, error) {
 	return v, nil
 }
 
-// merge takes over what v has not itself, from a map or a list of maps (YAML's <<).
+// merge implements YAML's <<. It copies the keys that v lacks from a map or a list of maps.
 func (v *value) merge(from *value) {
 	for _, item := range from.items {
 		v.merge(item)
@@ -194,32 +192,32 @@ func (v *value) merge(from *value) {
 	}
 }
 
-// plain gives the value as encoding/json knows values. Redaction is the caller's.
-func (v *value) plain() any {
+// toPlain converts v to the types that encoding/json uses. It does not redact secrets.
+func (v *value) toPlain() any {
 	if v == nil {
 		return nil
 	}
-	switch v.nature {
-	case list:
+	switch v.kind {
+	case kindList:
 		out := make([]any, len(v.items))
 		for i, item := range v.items {
-			out[i] = item.plain()
+			out[i] = item.toPlain()
 		}
 		return out
-	case dict:
+	case kindDict:
 		out := make(map[string]any, len(v.dict))
 		for key, item := range v.dict {
-			out[key] = item.plain()
+			out[key] = item.toPlain()
 		}
 		return out
-	case scalar:
-		return v.scalar()
+	case kindScalar:
+		return v.scalarValue()
 	}
 	return nil
 }
 
-// scalar gives text, a bool or a number. What JSON cannot hold (dates, .inf, binary) stays text.
-func (v *value) scalar() any {
+// scalarValue returns a string, bool or number. Values that JSON cannot represent (dates, .inf, binary) stay strings.
+func (v *value) scalarValue() any {
 	switch v.node.ShortTag() {
 	case "!!bool", "!!int":
 		var out any

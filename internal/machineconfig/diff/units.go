@@ -8,13 +8,12 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 )
 
-// differingUnits names the fields of the v1alpha1 documents that differ for Talos' check, see Diff.V1Alpha1. Where the
-// library cannot read one of the documents, those with a change are named.
+// differingUnits computes Diff.V1Alpha1. If the library cannot decode one of the documents, it returns the units that have a change in d.
 func differingUnits(a, b []document, d *Diff) []string {
-	x, okX := typed(a)
-	y, okY := typed(b)
+	x, okX := decodeV1Alpha1(a)
+	y, okY := decodeV1Alpha1(b)
 	if okX && okY {
-		return unitsOf(x, y)
+		return compareUnits(x, y)
 	}
 	var out []string
 	for _, doc := range d.Documents {
@@ -22,15 +21,16 @@ func differingUnits(a, b []document, d *Diff) []string {
 			continue
 		}
 		for _, c := range doc.Changes {
-			out = append(out, unitOf(c.Field))
+			out = append(out, rebootCheckUnit(c.Field))
 		}
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
 
-// unitOf is the unit of a field: machine.network.interfaces[].mtu is of machine.network.
-func unitOf(field string) string {
+// rebootCheckUnit returns the enclosing field that Talos' reboot check compares as a whole: machine.network for
+// machine.network.interfaces[].mtu.
+func rebootCheckUnit(field string) string {
 	steps := strings.Split(strings.ReplaceAll(field, "[]", ""), ".")
 	depth := 1
 	if steps[0] == "machine" {
@@ -42,8 +42,8 @@ func unitOf(field string) string {
 	return strings.Join(steps[:min(depth, len(steps))], ".")
 }
 
-// typed reads the v1alpha1 document; none is read as nil.
-func typed(docs []document) (out *v1alpha1.Config, ok bool) {
+// decodeV1Alpha1 returns nil and true if there is no v1alpha1 document.
+func decodeV1Alpha1(docs []document) (out *v1alpha1.Config, ok bool) {
 	for _, d := range docs {
 		if d.kind == v1alpha1Kind {
 			out = &v1alpha1.Config{}
@@ -53,16 +53,16 @@ func typed(docs []document) (out *v1alpha1.Config, ok bool) {
 	return nil, true
 }
 
-// unitsOf compares as Talos does, with reflect.DeepEqual.
-func unitsOf(a, b *v1alpha1.Config) []string {
+// compareUnits returns the units that differ by reflect.DeepEqual, as in Talos.
+func compareUnits(a, b *v1alpha1.Config) []string {
 	if a == nil || b == nil {
-		return nil // a node without a config has no check, and one of none is refused
+		return nil // no check runs without an old config, and a missing new one is rejected
 	}
-	return differ(reflect.ValueOf(a), reflect.ValueOf(b), "")
+	return differingFields(reflect.ValueOf(a), reflect.ValueOf(b), "")
 }
 
-// differ names the fields of two structs that differ, those of machine and machine.features one by one.
-func differ(a, b reflect.Value, path string) []string {
+// differingFields returns the fields of two struct pointers that differ. It descends into machine and machine.features.
+func differingFields(a, b reflect.Value, path string) []string {
 	if a.IsNil() || b.IsNil() {
 		if a.IsNil() == b.IsNil() {
 			return nil
@@ -72,10 +72,10 @@ func differ(a, b reflect.Value, path string) []string {
 	var out []string
 	for i := range a.Elem().NumField() {
 		name, _, _ := strings.Cut(a.Elem().Type().Field(i).Tag.Get("yaml"), ",")
-		x, y, at := a.Elem().Field(i), b.Elem().Field(i), join(path, name)
+		x, y, at := a.Elem().Field(i), b.Elem().Field(i), joinPath(path, name)
 		switch {
 		case at == "machine" || at == "machine.features":
-			out = append(out, differ(x, y, at)...)
+			out = append(out, differingFields(x, y, at)...)
 		case !reflect.DeepEqual(x.Interface(), y.Interface()):
 			out = append(out, at)
 		}

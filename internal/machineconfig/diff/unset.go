@@ -1,21 +1,21 @@
 package diff
 
-// never marks a list or map that Talos tells from none when it is empty.
-const never = "\x00"
+// neverUnset marks a list or map for which Talos distinguishes empty from absent.
+const neverUnset = "\x00"
 
-// unsetValues has what means the same to Talos as no value at all, for the fields where the library can tell one from
-// the other: those it keeps with a pointer, and the lists and maps where an empty one is something else than none (of
-// all others it is the same). What is not here is told apart, though Talos may have a default for it.
+// unsetValues maps a field to the value that Talos treats as absent. It covers the fields that the library stores as pointers,
+// and the lists and maps for which empty differs from absent. A pointer field that is not listed differs from absent, even if
+// Talos has a default for it.
 //
-// It is measured, not judged: TestWhatTalosTakesForNothing asks the library's own accessors, by which Talos reads a
-// config, about each of them, and fails where this table says anything else.
+// The table is measured: TestWhatTalosTakesForNothing queries the library's accessors, through which Talos reads a config, and
+// fails on any mismatch.
 var unsetValues = map[string]string{
-	"ContainerConfig mounts[].hostPath.options":   never,
-	"ContainerConfig mounts[].tmpfs.options":      never,
-	"ContainerConfig mounts[].userVolume.options": never,
-	"ResolverConfig searchDomains.domains":        never,
-	"v1alpha1 cluster.acceptedCAs":                never,
-	"v1alpha1 machine.network.searchDomains":      never,
+	"ContainerConfig mounts[].hostPath.options":   neverUnset,
+	"ContainerConfig mounts[].tmpfs.options":      neverUnset,
+	"ContainerConfig mounts[].userVolume.options": neverUnset,
+	"ResolverConfig searchDomains.domains":        neverUnset,
+	"v1alpha1 cluster.acceptedCAs":                neverUnset,
+	"v1alpha1 machine.network.searchDomains":      neverUnset,
 
 	"BGPInstanceConfig installRoutes":                                                          "true",
 	"BGPInstanceConfig multipath":                                                              "false",

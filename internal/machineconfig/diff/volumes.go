@@ -9,42 +9,44 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// dataVolume is a volume that has a document of its own, beside STATE and EPHEMERAL, and what Talos makes it as.
+// dataVolume is a volume other than STATE and EPHEMERAL that has its own document.
 type dataVolume struct {
 	kind, name string
-	form       string // "xfs partition"
+	format     string // such as "xfs partition"
 	encryption
 
-	why, way string // it would be lost, and to have it as the new config says
+	lossReason, fix string // why it would be lost, and how to change it safely
 }
 
-// lostVolumes are those that a node would be without after its next boot with the new config. Talos makes a volume once, and then opens it
-// only as it was made: "block dev type mismatch" and "filesystem type mismatch" in encrypt.go and format.go of
-// internal/app/machined/pkg/controllers/block/internal/volumes. A raw one whose data it does not know, it would even encrypt anew. One
-// that is new, or gone, is no loss.
-func lostVolumes(before, after []document) (lost []dataVolume) {
-	next := dataVolumes(after)
-	for _, v := range dataVolumes(before) {
+// lostDataVolumes returns the data volumes that a node would lose at its next boot with the new config. Added and removed
+// volumes do not count.
+//
+// Talos opens a volume only with the settings it was created with: see "block dev type mismatch" and "filesystem type mismatch"
+// in encrypt.go and format.go of internal/app/machined/pkg/controllers/block/internal/volumes. It would even encrypt over a raw
+// volume whose data it does not recognize.
+func lostDataVolumes(before, after []document) (lost []dataVolume) {
+	next := listDataVolumes(after)
+	for _, v := range listDataVolumes(before) {
 		i := slices.IndexFunc(next, func(o dataVolume) bool { return o.kind == v.kind && o.name == v.name })
 		if i < 0 {
 			continue
 		}
 		is := next[i]
-		if v.why = v.against(is.encryption); v.form != is.form {
-			v.why = "was made as " + v.form + ", not as " + is.form
+		if v.lossReason = v.cannotOpenReason(is.encryption); v.format != is.format {
+			v.lossReason = "was made as " + v.format + ", not as " + is.format
 		}
-		if v.why != "" {
-			v.way = v.wayTo(is)
+		if v.lossReason != "" {
+			v.fix = v.migrationHint(is)
 			lost = append(lost, v)
 		}
 	}
 	return lost
 }
 
-// wayTo says how to have a volume as another config says. `server encrypt` changes only STATE and EPHEMERAL.
-func (v dataVolume) wayTo(is dataVolume) string {
+// migrationHint explains how to change the volume to match target. `server encrypt` handles only STATE and EPHEMERAL.
+func (v dataVolume) migrationHint(target dataVolume) string {
 	switch {
-	case v.form == is.form && v.differs(is.encryption) == "":
+	case v.format == target.format && v.mismatchReason(target.encryption) == "":
 		return "add the new keys in free slots, reboot the node, and then take out the old ones"
 	case v.kind == volumeKind:
 		return "reset the server, and install it again"
@@ -52,18 +54,18 @@ func (v dataVolume) wayTo(is dataVolume) string {
 	return "take the volume out of the settings and apply them, delete it on the node with talosctl wipe disk, and add it again"
 }
 
-func dataVolumes(docs []document) (all []dataVolume) {
+func listDataVolumes(docs []document) (all []dataVolume) {
 	for _, d := range docs {
-		v := dataVolume{kind: d.kind, name: d.name, form: "partition", encryption: encryptedBy(d.root.get("encryption"))}
+		v := dataVolume{kind: d.kind, name: d.name, format: "partition", encryption: parseEncryption(d.root.get("encryption"))}
 		switch d.kind {
 		case volumeKind:
-			// Without provisioning, the others are directories of EPHEMERAL. A node refuses to make one of the other.
-			if d.name == "STATE" || d.name == "EPHEMERAL" || d.name != "IMAGECACHE" && d.root.get("provisioning").nothing() {
+			// Without provisioning, the other system volumes are directories in EPHEMERAL. A node rejects a switch between the two.
+			if d.name == "STATE" || d.name == "EPHEMERAL" || d.name != "IMAGECACHE" && d.root.get("provisioning").isEmpty() {
 				continue
 			}
 		case "UserVolumeConfig":
-			if v.form = cmp.Or(d.root.get("volumeType").text(), v.form); v.form != "directory" {
-				v.form = cmp.Or(d.root.get("filesystem").get("type").text(), "xfs") + " " + v.form
+			if v.format = cmp.Or(d.root.get("volumeType").text(), v.format); v.format != "directory" {
+				v.format = cmp.Or(d.root.get("filesystem").get("type").text(), "xfs") + " " + v.format
 			}
 		case "RawVolumeConfig", "SwapVolumeConfig":
 		default:
@@ -74,11 +76,10 @@ func dataVolumes(docs []document) (all []dataVolume) {
 	return all
 }
 
-func (v dataVolume) says() string {
-	return v.kind + " " + v.name + " " + v.why + ": at its next boot the node would be without its data (to change it: " + v.way + ")"
+func (v dataVolume) describeLoss() string {
+	return v.kind + " " + v.name + " " + v.lossReason + ": at its next boot the node would be without its data (to change it: " + v.fix + ")"
 }
 
-// is says whether a document is that of the volume.
-func (v dataVolume) is(d *yaml.Node) bool {
-	return kindOf(d) == v.kind && valueOf(schema.At(d, "name")) == v.name
+func (v dataVolume) matchesDocument(d *yaml.Node) bool {
+	return documentKind(d) == v.kind && nodeValue(schema.At(d, "name")) == v.name
 }

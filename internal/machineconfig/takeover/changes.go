@@ -156,7 +156,7 @@ func (s *Setting) decided(c diff.Change, whole bool) string {
 		return ""
 	}
 	patches, err := PatchesAs("", []Setting{*s})
-	if err != nil || slices.ContainsFunc(patches, func(p fleet.Patch) bool { return diff.HoldsSecrets([]byte(p.Text)) }) {
+	if err != nil || slices.ContainsFunc(patches, func(p fleet.Patch) bool { return diff.MayContainSecrets([]byte(p.Text)) }) {
 		return "it holds a secret: write a patch for it yourself"
 	}
 	return ""

@@ -103,7 +103,7 @@ func becomes(t *testing.T, in machineconfig.Input, a, b fleet.Patch) {
 		t.Fatal(err)
 	}
 	if d, err := diff.Compare(made(append([]fleet.Patch{a}, patches...)...), theirs, nil); err != nil || !d.Empty() {
-		t.Errorf("with the patches there is still\n%s%v\n%+v", diff.Text(d, nil), err, patches)
+		t.Errorf("with the patches there is still\n%s%v\n%+v", diff.Format(d, nil), err, patches)
 	}
 }
 

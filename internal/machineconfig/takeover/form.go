@@ -90,5 +90,5 @@ func alike(config []byte, in machineconfig.Input) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return diff.Installed(config, ours, in.Variables["hostname"])
+	return diff.PreserveInstall(config, ours, in.Variables["hostname"])
 }

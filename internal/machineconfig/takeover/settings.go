@@ -50,7 +50,7 @@ func plain(n *yaml.Node) any {
 // textFor is how package diff writes changes of a document, without its title where that says nothing.
 func textFor(d diff.Document, changes ...diff.Change) string {
 	d.Changes = changes
-	text := strings.TrimRight(diff.Text(&diff.Diff{Documents: []diff.Document{d}}, nil), "\n")
+	text := strings.TrimRight(diff.Format(&diff.Diff{Documents: []diff.Document{d}}, nil), "\n")
 	title, rest, more := strings.Cut(text, "\n")
 	if !more || d.Op != diff.Changed {
 		return text

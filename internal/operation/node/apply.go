@@ -155,7 +155,7 @@ func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operatio
 	case l.reboots && !a.Reboots && l.how != "":
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", in.Server.Name).WithHint("%s", operation.Again(run))
 	case l.changesNetwork() && (l.reboots || l.how == talos.AtOnce):
-		err = o.AwaitFirst(ctx, run, in, l.Diff.Network().Names())
+		err = o.AwaitFirst(ctx, run, in, l.Diff.NetworkChanges().ChangeNames())
 	}
 	if err != nil || l.how == "" {
 		return err
@@ -166,7 +166,7 @@ func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operatio
 	}
 
 	a.Given, a.When, a.Services, a.Later = o.Now(), l.when(), l.Verdict.Services, l.inert()
-	a.Holds = l.how == talos.AtOnce && l.Verdict.Felt()
+	a.Holds = l.how == talos.AtOnce && l.Verdict.MayDisruptNow()
 	if a.Reboots || l.how == talos.AtOnce {
 		a.Parts = both(a.Parts, l.parts)
 	}

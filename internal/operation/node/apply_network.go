@@ -34,7 +34,7 @@ func checksum(config []byte) string { return fmt.Sprintf("%x", sha256.Sum256(con
 
 // changesNetwork reports whether the node gets a config for good that can cut it off.
 func (l *outlook) changesNetwork() bool {
-	return !l.nothing() && l.how != talos.OnTrial && !l.Diff.Network().Empty()
+	return !l.nothing() && l.how != talos.OnTrial && !l.Diff.NetworkChanges().Empty()
 }
 
 // onProbation reports whether the node tries the config before it keeps it. Before 1.10, Talos does not tell what it boots with.
@@ -63,7 +63,7 @@ func (l *outlook) networkNote() string {
 
 // beginProbation gives the node the config on trial.
 func (o *Operations) beginProbation(ctx context.Context, run *workflow.Run, in operation.Order, l outlook) error {
-	network := l.Diff.Network()
+	network := l.Diff.NetworkChanges()
 	by, err := o.layers.SetBy(ctx, in.Server, network)
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (o *Operations) beginProbation(ctx context.Context, run *workflow.Run, in o
 		return o.notNow(in, err)
 	}
 
-	p := probation{Ordered: o.Now(), Before: checksum(before), Changes: network.Names(), Patches: by}
+	p := probation{Ordered: o.Now(), Before: checksum(before), Changes: network.ChangeNames(), Patches: by}
 	if err := run.Set(ctx, probationKey, p); err != nil {
 		return err
 	}

@@ -153,9 +153,9 @@ func (l *outlook) when() string {
 	case l.runs:
 		return "The node runs this config already, and keeps it when it boots."
 	case len(l.warnings) > 0: // Talos takes it, but may not do it
-		return strings.Replace(l.Verdict.When(l.reboots), "In effect:", "Taken by Talos:", 1)
+		return strings.Replace(l.Verdict.DescribeTiming(l.reboots), "In effect:", "Taken by Talos:", 1)
 	}
-	return l.Verdict.When(l.reboots)
+	return l.Verdict.DescribeTiming(l.reboots)
 }
 
 func changes(n int) string {

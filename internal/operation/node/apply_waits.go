@@ -15,7 +15,7 @@ func (l *outlook) inert() []string {
 	if l.how != talos.AtOnce || !l.later() {
 		return nil
 	}
-	return l.Verdict.Later()
+	return l.Verdict.ChangesAfterReboot()
 }
 
 // noteWaiting notes what was inert when the node was given its config: nobody can see that on the node.

@@ -48,7 +48,7 @@ func TestAWipeLosesNothingThatNobodyNamed(t *testing.T) {
 		}
 	}
 
-	l := insight{volumes: volumes, changes: []diff.Disk{{Volume: "STATE", Why: "it is not encrypted"}}}
+	l := insight{volumes: volumes, changes: []diff.EncryptionChange{{Volume: "STATE", RecreateReason: "it is not encrypted"}}}
 	if err := (&Operations{}).mayBecome(t.Context(), operation.Order{}, l); err == nil || !strings.Contains(err.Error(), "it has the key of u-data") {
 		t.Errorf("encrypting STATE anew deletes %q: %v", l.anew(), err)
 	}

@@ -191,9 +191,11 @@ func (o *Operations) encryptAgain(ctx context.Context, op fleet.Operation, s fle
 }
 
 // grouped has together volumes to which the same happens.
-func grouped(changes []diff.Disk) (groups [][]diff.Disk) {
+func grouped(changes []diff.EncryptionChange) (groups [][]diff.EncryptionChange) {
 	for _, c := range changes {
-		i := slices.IndexFunc(groups, func(g []diff.Disk) bool { return g[0].Why == c.Why && g[0].By == c.By && g[0].Keys == c.Keys })
+		i := slices.IndexFunc(groups, func(g []diff.EncryptionChange) bool {
+			return g[0].RecreateReason == c.RecreateReason && g[0].NewKeys == c.NewKeys && g[0].KeyChanges == c.KeyChanges
+		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
 		}
@@ -203,7 +205,7 @@ func grouped(changes []diff.Disk) (groups [][]diff.Disk) {
 }
 
 // changeOf says in a sentence what happens to volumes that are alike.
-func changeOf(all ...diff.Disk) string {
+func changeOf(all ...diff.EncryptionChange) string {
 	names, c, who, is, gets := []string{}, all[0], "volume", "is", "gets"
 	for _, d := range all {
 		names = append(names, d.Volume)
@@ -213,10 +215,10 @@ func changeOf(all ...diff.Disk) string {
 	}
 	who += " " + strings.Join(names, " and ")
 	switch {
-	case c.Why != "" && c.By == "":
+	case c.RecreateReason != "" && c.NewKeys == "":
 		return fmt.Sprintf("%s %s deleted, and made anew without encryption", who, is)
-	case c.Why != "":
-		return fmt.Sprintf("%s %s deleted, and made anew with the keys %s", who, is, c.By)
+	case c.RecreateReason != "":
+		return fmt.Sprintf("%s %s deleted, and made anew with the keys %s", who, is, c.NewKeys)
 	}
-	return fmt.Sprintf("%s %s the keys %s, with at least %s", who, gets, c.By, reboots(c.Keys))
+	return fmt.Sprintf("%s %s the keys %s, with at least %s", who, gets, c.NewKeys, reboots(c.KeyChanges))
 }

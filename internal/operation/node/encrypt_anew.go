@@ -114,7 +114,7 @@ func (o *Operations) stageDisks(ctx context.Context, in operation.Order, node *t
 	if err != nil {
 		return nil, err
 	}
-	next, err := diff.Encrypted(has, to.Whole)
+	next, err := diff.WithEncryptionOf(has, to.Whole)
 	if err == nil {
 		err = node.Give(ctx, next, talos.NextBoot)
 	}

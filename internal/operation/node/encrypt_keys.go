@@ -42,7 +42,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return o.notNow(in, err)
 	}
-	next, drops, err := diff.NextKeys(l.has, l.Whole, l.opened)
+	next, drops, err := diff.NextKeyStep(l.has, l.Whole, l.opened)
 	if err != nil {
 		return l.Hide(err)
 	}

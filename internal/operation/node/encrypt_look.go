@@ -24,8 +24,8 @@ type insight struct {
 	patches.Difference
 	has     []byte // the machine config that it runs, and boots with; secrets included
 	volumes []talos.Volume
-	opened  map[string]diff.Opened
-	changes []diff.Disk
+	opened  map[string]diff.VolumeStatus
+	changes []diff.EncryptionChange
 	booted  bool // with that machine config, and not given it later
 	tpm     bool
 	source  string // where it gets its first machine config from, as its kernel arguments say; "": from whoever gives it one
@@ -67,11 +67,11 @@ func (o *Operations) lookInto(ctx context.Context, in operation.Order) (l insigh
 	if l.Difference, err = o.layers.Difference(ctx, in.Server, running, b.Tag); err != nil {
 		return l, err
 	}
-	l.opened = map[string]diff.Opened{}
+	l.opened = map[string]diff.VolumeStatus{}
 	for _, v := range l.volumes {
-		l.opened[v.Name] = diff.Opened{Told: v.Told, Encrypted: v.Encrypted, Slot: v.Slot, Whole: len(v.Failed) == 0}
+		l.opened[v.Name] = diff.VolumeStatus{Reported: v.Told, Encrypted: v.Encrypted, Slot: v.Slot, KeysInSync: len(v.Failed) == 0}
 	}
-	l.changes, err = diff.Disks(l.has, l.Whole, l.opened)
+	l.changes, err = diff.PlanEncryption(l.has, l.Whole, l.opened)
 	return l, l.Hide(err)
 }
 
@@ -95,7 +95,7 @@ func sourceOf(arguments []string) string {
 // anew are the volumes that have to be deleted.
 func (l *insight) anew() (all []string) {
 	for _, c := range l.changes {
-		if c.Why != "" {
+		if c.RecreateReason != "" {
 			all = append(all, c.Volume)
 		}
 	}
@@ -105,7 +105,7 @@ func (l *insight) anew() (all []string) {
 // keys is how often the node has to get other keys.
 func (l *insight) keys() (most int) {
 	for _, c := range l.changes {
-		most = max(most, c.Keys)
+		most = max(most, c.KeyChanges)
 	}
 	return most
 }
@@ -113,7 +113,7 @@ func (l *insight) keys() (most int) {
 // settled says whether the keys of its config are sure to be on the disks. Talos puts them there when it boots; on STATE those that it knew before it
 // had read its config.
 func (l *insight) settled() bool {
-	return l.booted && !slices.ContainsFunc(l.changes, func(c diff.Disk) bool { return c.Volume == stateful && c.Keys > 0 })
+	return l.booted && !slices.ContainsFunc(l.changes, func(c diff.EncryptionChange) bool { return c.Volume == stateful && c.KeyChanges > 0 })
 }
 
 // failed is what Talos says of keys that it could not put on a disk.
@@ -134,7 +134,7 @@ func (l *insight) says() string {
 		text = append(text, fleet.AsSentence(changeOf(group...)))
 	}
 	for _, v := range l.anew() {
-		if !slices.ContainsFunc(l.changes, func(c diff.Disk) bool { return c.Volume == v }) {
+		if !slices.ContainsFunc(l.changes, func(c diff.EncryptionChange) bool { return c.Volume == v }) {
 			text = append(text, fmt.Sprintf("Volume %s is deleted as well: its key is on STATE.", v))
 		}
 	}
@@ -152,16 +152,16 @@ func reboots(n int) string {
 func (o *Operations) mayBecome(ctx context.Context, in operation.Order, l insight) error {
 	s := in.Server
 	for _, c := range l.changes {
-		by := strings.Split(c.By, ", ")
+		by := strings.Split(c.NewKeys, ", ")
 		only := func(kind string) bool {
 			return !slices.ContainsFunc(by, func(k string) bool { return !strings.HasPrefix(k, kind+" ") })
 		}
-		if strings.Contains(c.By, "nodeID") {
+		if strings.Contains(c.NewKeys, "nodeID") {
 			if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
 				return err
 			}
 		}
-		if strings.Contains(c.By, "tpm") && !l.tpm && (c.Why != "" || only("tpm")) { // all keys are made with a volume, or it is not made
+		if strings.Contains(c.NewKeys, "tpm") && !l.tpm && (c.RecreateReason != "" || only("tpm")) { // all keys are made with a volume, or it is not made
 			return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be encrypted: its settings want a key of the kind tpm, and the server has no TPM", c.Volume, s.Hostname()).
 				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Command("machine-config explain", s.Name))
 		}
@@ -211,7 +211,7 @@ func (o *Operations) mayForget(in operation.Order, l insight) error {
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 	}
-	rest, err := diff.Encrypted(l.has, l.Whole)
+	rest, err := diff.WithEncryptionOf(l.has, l.Whole)
 	if err != nil {
 		return l.Hide(err)
 	}

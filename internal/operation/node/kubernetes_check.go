@@ -166,7 +166,7 @@ func (o *Operations) driftsFrom(ctx context.Context, in operation.Order) (silent
 	sr := o.kubernetesSeries()
 	sr.Preview = func(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
 		l, err := o.outlook(ctx, in)
-		if err != nil || l.runs || !slices.ContainsFunc(l.Diff.Names(), func(name string) bool { return !slices.Contains(imagesOfKubernetes, name) }) {
+		if err != nil || l.runs || !slices.ContainsFunc(l.Diff.ChangeNames(), func(name string) bool { return !slices.Contains(imagesOfKubernetes, name) }) {
 			return g, err
 		}
 		mu.Lock()

@@ -65,7 +65,7 @@ func (o *Operations) begin(ctx context.Context, run *workflow.Run, in operation.
 	if err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), Operation: run.ID(), Network: !l.Diff.Network().Empty()}
+	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), Operation: run.ID(), Network: !l.Diff.NetworkChanges().Empty()}
 	if t.Text != "" {
 		layer := t.Layer
 		if layer.Scope == fleet.ScopeServer {

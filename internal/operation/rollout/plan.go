@@ -315,5 +315,5 @@ func (c *Controller) bootsWithOtherNetwork(ctx context.Context, s fleet.Server) 
 		return true
 	}
 	d, err := diff.Compare(runs, boots, nil)
-	return err != nil || !d.Network().Empty()
+	return err != nil || !d.NetworkChanges().Empty()
 }

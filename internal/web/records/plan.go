@@ -83,7 +83,7 @@ type DiffLine struct{ Class, Text string }
 
 // planLines are the lines of what changes, without the summary at their end.
 func planLines(g patches.PlanGroup) []DiffLine {
-	text := strings.TrimRight(diff.Text(g.Diff, g.Verdict), "\n")
+	text := strings.TrimRight(diff.Format(g.Diff, g.Verdict), "\n")
 	if g.Verdict != nil {
 		text = strings.TrimSuffix(strings.TrimSuffix(text, g.Verdict.Summary()), "\n")
 	}
