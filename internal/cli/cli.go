@@ -253,7 +253,7 @@ func (p *program) readFlagText(flag, value string) (string, error) {
 		return "", &usageError{text: fmt.Sprintf("--%s: %v", flag, err), hint: cmp.Or(directoryHint(name), "write @FILE for a file, @- for stdin, or the text itself")}
 	}
 	if !slices.Contains(freeTextFlags, flag) {
-		text = incoming.Text(text)
+		text = incoming.Normalize(text)
 	}
 	return string(text), nil
 }

@@ -67,7 +67,7 @@ func (p *program) readPatches(flag string, values []string) ([]machineconfig.Pat
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, machineconfig.Patch{Name: name, Text: string(incoming.Config([]byte(text)))})
+		out = append(out, machineconfig.Patch{Name: name, Text: string(incoming.ExtractConfig([]byte(text)))})
 	}
 	return out, nil
 }

@@ -52,7 +52,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 				if err != nil {
 					return err
 				}
-				if err := incoming.NotConfig(text); err != nil {
+				if err := incoming.CheckConfigFileType(text); err != nil {
 					return withFileName(file, err)
 				}
 				texts[i] = machineconfig.Patch{Name: file, Text: string(text)}

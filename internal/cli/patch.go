@@ -26,7 +26,7 @@ func (p *program) readConfigText(name string) ([]byte, error) {
 	if err != nil {
 		return nil, &usageError{text: err.Error(), hint: cmp.Or(directoryHint(name), `name a file, or "-" for stdin`)}
 	}
-	return incoming.Config(text), nil
+	return incoming.ExtractConfig(text), nil
 }
 
 // readSecretsBundle reads a cluster's secrets in any supported format and returns them as a bundle.

@@ -30,9 +30,9 @@ const controlPlaneConfigHint = "give the machine config of a control plane, too:
 // ParseAdminContext parses one context of a talosconfig and checks that it may read the cluster's secrets, which takes an
 // os:admin certificate. An empty context selects the default of talosctl.
 func ParseAdminContext(raw []byte, context string, now time.Time) (a TalosContext, err error) {
-	c, err := config.FromBytes(incoming.Talosconfig(raw))
+	c, err := config.FromBytes(incoming.ExtractTalosconfig(raw))
 	if err != nil || len(c.Contexts) == 0 {
-		return a, incoming.NotTalosconfig(raw)
+		return a, incoming.NotTalosconfigError(raw)
 	}
 	a.IsTalosconfig = true
 	names := slices.Sorted(maps.Keys(c.Contexts))

@@ -55,7 +55,7 @@ func LintWithKubernetes(text []byte, talosVersion, kubernetesVersion string, all
 
 // LintFileType returns a finding that identifies text as a file of another tool. It returns nil for a config or patch.
 func LintFileType(text []byte) []schema.Finding {
-	if err := incoming.NotConfig(text); err != nil {
+	if err := incoming.CheckConfigFileType(text); err != nil {
 		return []schema.Finding{errorToFinding(err)}
 	}
 	return nil

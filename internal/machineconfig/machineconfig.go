@@ -62,7 +62,7 @@ func loadConfig(text []byte) (config.Provider, error) {
 func loadBundle(text []byte) (*secrets.Bundle, error) {
 	bundle, err := parseBundle(text)
 	if err != nil {
-		if is := incoming.NotSecrets(text); is != nil {
+		if is := incoming.CheckSecretsFileType(text); is != nil {
 			return nil, is
 		}
 		return nil, fleet.Errorf(fleet.Invalid, "secrets bundle: %s", stripYAMLValues(err.Error())).

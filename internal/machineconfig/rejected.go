@@ -15,7 +15,7 @@ import (
 // diagnoseRejectedText replaces the library's error for a config or patch with an error that has a position and a hint. The
 // library's message may quote secrets from the text.
 func diagnoseRejectedText(cause error, text string) error {
-	if err := incoming.NotConfig([]byte(text)); err != nil {
+	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
 		return err
 	}
 	docs, err := parseDocuments(text)
@@ -45,7 +45,7 @@ func errorOrCause(err, cause error) error {
 // CheckText rejects text that is neither a machine config nor a patch: invalid YAML, a document unknown to Talos, or a file of
 // another tool.
 func CheckText(text []byte) error {
-	if err := incoming.NotConfig(text); err != nil {
+	if err := incoming.CheckConfigFileType(text); err != nil {
 		return err
 	}
 	docs, err := parseDocuments(string(text))

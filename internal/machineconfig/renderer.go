@@ -224,7 +224,7 @@ func (r *rendering) loadPatch(text string) checkedPatch {
 			return isError(f) || f.Problem != schema.WrongValue && f.Problem != schema.WrongType
 		})
 	}
-	if err := incoming.NotConfig([]byte(text)); err != nil {
+	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
 		c.err = err
 	}
 	r.patches.put(key, c, int64(len(text))+entryOverhead)

@@ -61,7 +61,7 @@ func CheckSecrets(text []byte, talosVersion string) error {
 // ExtractSecrets returns the secrets bundle of an existing cluster. raw is a bundle in the format of any known tool, or the
 // machine config of a control plane. For other input, the error names the type of file.
 func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
-	bundles, configs := incoming.Secrets(raw)
+	bundles, configs := incoming.FindSecrets(raw)
 	var worker error
 	for _, c := range configs {
 		made, err := SecretsFromConfig(c, now)
@@ -82,8 +82,8 @@ func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
 		return nil, worker
 	}
 
-	text := append(bytes.TrimSpace(incoming.Text(raw)), '\n')
-	if err := incoming.NotSecrets(text); err != nil {
+	text := append(bytes.TrimSpace(incoming.Normalize(raw)), '\n')
+	if err := incoming.CheckSecretsFileType(text); err != nil {
 		return nil, err
 	}
 	if _, err := parseDocuments(string(text)); err != nil {

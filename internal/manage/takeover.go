@@ -28,7 +28,7 @@ func (t Taken) Empty() bool { return len(t.Over)+len(t.Left) == 0 }
 // (n.Secrets) it takes what the request leaves open: endpoint and versions. What else it says and ours would not becomes
 // patches of the cluster and of its control planes. An endpoint equal to suggested was not typed by anyone, so the config's endpoint wins.
 func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggested string) (fleet.Cluster, Taken, error) {
-	running := incoming.Config([]byte(n.Secrets))
+	running := incoming.ExtractConfig([]byte(n.Secrets))
 	if n.Secrets != "" {
 		bundle, err := m.BundleOf([]byte(n.Secrets))
 		if err != nil {

@@ -32,7 +32,7 @@ func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config [
 		return nil, nil, err
 	}
 	addresses = a.Addresses
-	if text := incoming.Config([]byte(secrets)); takeover.IsConfig(text) {
+	if text := incoming.ExtractConfig([]byte(secrets)); takeover.IsConfig(text) {
 		is, err := takeover.Read(text)
 		if err != nil {
 			return nil, nil, err

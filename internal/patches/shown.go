@@ -54,7 +54,7 @@ func readPatches(c *fleet.Contents, was ...fleet.Contents) {
 		if slices.ContainsFunc(was, func(old fleet.Contents) bool { return old.PatchText(p.Name) == p.Text }) {
 			continue
 		}
-		text := string(incoming.Config([]byte(p.Text)))
+		text := string(incoming.ExtractConfig([]byte(p.Text)))
 		if text == p.Text {
 			continue
 		}

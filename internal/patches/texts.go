@@ -41,7 +41,7 @@ func Lint(text, talosVersion, kubernetes, from string) ([]schema.Finding, error)
 			return nil, err
 		}
 	}
-	text = string(incoming.Config([]byte(text)))
+	text = string(incoming.ExtractConfig([]byte(text)))
 	found := machineconfig.LintWithKubernetes([]byte(text), talosVersion, kubernetes)
 	if from != "" {
 		found = machineconfig.LintUpgrade([]byte(text), from, talosVersion, kubernetes)
@@ -54,7 +54,7 @@ func LintText(text, talosVersion string) ([]schema.Finding, error) {
 	if err := CheckLintable(talosVersion); err != nil {
 		return nil, err
 	}
-	text = string(incoming.Config([]byte(text)))
+	text = string(incoming.ExtractConfig([]byte(text)))
 	if is := machineconfig.LintFileType([]byte(text)); is != nil {
 		return is, nil
 	}
@@ -71,8 +71,8 @@ func hideFindings(text string, found []schema.Finding) []schema.Finding {
 
 // Modern rewrites a text by itself. What it says about it holds no secret; the texts do, as the one given.
 func Modern(text, talosVersion string, o modernise.Options) (*modernise.Result, error) {
-	text = string(incoming.Config([]byte(text)))
-	if err := incoming.NotConfig([]byte(text)); err != nil {
+	text = string(incoming.ExtractConfig([]byte(text)))
+	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
 		return nil, err
 	}
 	hidden := textRedactor(text)

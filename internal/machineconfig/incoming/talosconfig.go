@@ -10,27 +10,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talosconfig finds what talosctl uses to log in to a cluster: a text itself, or the one that is in a state or an output of Terraform or Pulumi, or
-// in a Secret of Kubernetes. A text that holds none, or several, stays as it is.
-func Talosconfig(raw []byte) []byte {
-	text := Text(raw)
-	docs, err := documents(string(text))
-	if err != nil || len(docs) == 0 || contexts(docs[0]) {
+// ExtractTalosconfig returns the talosconfig in raw: the text itself, or a talosconfig embedded in Terraform or Pulumi state or
+// output, or in a Kubernetes Secret. If there is none, or more than one, it returns the normalized text.
+func ExtractTalosconfig(raw []byte) []byte {
+	text := Normalize(raw)
+	docs, err := parseDocuments(string(text))
+	if err != nil || len(docs) == 0 || isTalosconfig(docs[0]) {
 		return text
 	}
 
 	var texts, made []string
 	for _, d := range docs {
-		some(d, func(n *yaml.Node) bool {
-			if inside := hidden(n, scalar(d, "kind") == "Secret"); inside != "" {
+		anyNode(d, func(n *yaml.Node) bool {
+			if inside := embeddedTalosconfig(n, lookupScalar(d, "kind") == "Secret"); inside != "" {
 				texts = append(texts, inside)
-			} else if inside := madeOf(n); inside != "" {
+			} else if inside := talosconfigFromTerraform(n); inside != "" {
 				made = append(made, inside)
 			}
 			return false
 		})
 	}
-	for _, all := range [][]string{texts, made} { // a text has addresses, too
+	for _, all := range [][]string{texts, made} { // prefer an embedded text, which also has endpoints
 		slices.Sort(all)
 		if all = slices.Compact(all); len(all) == 1 {
 			return []byte(all[0])
@@ -39,19 +39,19 @@ func Talosconfig(raw []byte) []byte {
 	return text
 }
 
-// contexts says whether a document is a talosconfig. That of kubectl has a list there.
-func contexts(d *yaml.Node) bool {
-	of := at(d, "contexts")
+// isTalosconfig reports whether contexts is a map. In a kubeconfig it is a list.
+func isTalosconfig(d *yaml.Node) bool {
+	of := lookup(d, "contexts")
 	return of != nil && of.Kind == yaml.MappingNode
 }
 
-// hidden is the talosconfig that a value holds as a text.
-func hidden(n *yaml.Node, encoded bool) string {
+// embeddedTalosconfig returns the talosconfig in a string value, or "".
+func embeddedTalosconfig(n *yaml.Node, isBase64 bool) string {
 	if n.Kind != yaml.ScalarNode || len(n.Value) < 100 {
 		return ""
 	}
 	text := n.Value
-	if encoded {
+	if isBase64 {
 		if plain, err := base64.StdEncoding.DecodeString(text); err == nil {
 			text = string(plain)
 		}
@@ -59,15 +59,16 @@ func hidden(n *yaml.Node, encoded bool) string {
 	if !strings.Contains(text, "contexts:") {
 		return ""
 	}
-	if docs, err := documents(text); err != nil || len(docs) != 1 || !contexts(docs[0]) {
+	if docs, err := parseDocuments(text); err != nil || len(docs) != 1 || !isTalosconfig(docs[0]) {
 		return ""
 	}
 	return text
 }
 
-// madeOf makes a talosconfig of the three values that Terraform's provider has beside the secrets of a cluster.
-func madeOf(n *yaml.Node) string {
-	ca, crt, key := scalar(n, "ca_certificate"), scalar(n, "client_certificate"), scalar(n, "client_key")
+// talosconfigFromTerraform builds a talosconfig from the three client values that the Terraform provider stores with a cluster's
+// secrets. It returns "" if n lacks them.
+func talosconfigFromTerraform(n *yaml.Node) string {
+	ca, crt, key := lookupScalar(n, "ca_certificate"), lookupScalar(n, "client_certificate"), lookupScalar(n, "client_key")
 	if ca == "" || crt == "" || key == "" {
 		return ""
 	}
@@ -79,27 +80,27 @@ func madeOf(n *yaml.Node) string {
 	return string(text)
 }
 
-// NotTalosconfig says of a text that is no talosconfig what it is, and what to give instead.
-func NotTalosconfig(raw []byte) error {
+// NotTalosconfigError returns an error that identifies a text that is not a talosconfig, and names the file to use instead.
+func NotTalosconfigError(raw []byte) error {
 	const instead = "give the file that talosctl uses: ~/.talos/config, or what $TALOSCONFIG names"
-	text := string(Text(raw))
-	if err := lacking(text); err != nil {
+	text := string(Normalize(raw))
+	if err := checkSecretsReadable(text); err != nil {
 		return err
 	}
-	docs, err := documents(text)
+	docs, err := parseDocuments(text)
 	if err == nil && len(docs) > 0 && docs[0].Kind == yaml.MappingNode {
-		if bundles, configs := Secrets(raw); len(bundles)+len(configs) > 0 {
+		if bundles, configs := FindSecrets(raw); len(bundles)+len(configs) > 0 {
 			return fleet.Errorf(fleet.Invalid, "it holds the secrets of a cluster, and no talosconfig").WithHint("they do without one: --secrets @FILE in place of --talosconfig FILE")
 		}
-		for _, k := range documented {
-			if k.what != talosconfig && k.docs(docs) {
-				return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", k.what).WithHint(instead)
+		for _, k := range nonTalosYAMLTypes {
+			if k.description != talosconfigDescription && k.matchDocs(docs) {
+				return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", k.description).WithHint(instead)
 			}
 		}
 	}
-	for _, k := range foreign {
-		if k.text(text) {
-			return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", k.what).WithHint(instead)
+	for _, k := range nonTalosTextTypes {
+		if k.matchText(text) {
+			return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", k.description).WithHint(instead)
 		}
 	}
 	return fleet.Errorf(fleet.Invalid, "it is no talosconfig, or holds no cluster").WithHint(instead)

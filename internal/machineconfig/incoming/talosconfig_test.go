@@ -9,28 +9,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const login = "context: home\ncontexts:\n  home:\n    endpoints: [198.51.100.21]\n    ca: bWFkZS11cC1jYQ==\n    crt: bWFkZS11cC1jcnQ=\n    key: bWFkZS11cC1rZXk=\n"
+const testTalosconfig = "context: home\ncontexts:\n  home:\n    endpoints: [198.51.100.21]\n    ca: bWFkZS11cC1jYQ==\n    crt: bWFkZS11cC1jcnQ=\n    key: bWFkZS11cC1rZXk=\n"
 
-// What tools keep a talosconfig in is opened.
 func TestTalosconfigsAreFoundInWhatToolsWrite(t *testing.T) {
 	t.Parallel()
-	quoted, err := json.Marshal(login)
+	quoted, err := json.Marshal(testTalosconfig)
 	if err != nil {
 		t.Fatal(err)
 	}
 	client := `{"ca_certificate": "bWFkZS11cC1jYQ==", "client_certificate": "bWFkZS11cC1jcnQ=", "client_key": "bWFkZS11cC1rZXk="}`
 	for why, text := range map[string]string{
-		"itself":                    login,
-		"with line ends of Windows": strings.ReplaceAll(login, "\n", "\r\n"),
+		"itself":                    testTalosconfig,
+		"with line ends of Windows": strings.ReplaceAll(testTalosconfig, "\n", "\r\n"),
 		"all outputs of Terraform":  `{"kubeconfig": {"sensitive": true, "type": "string", "value": "apiVersion: v1\nkind: Config\n"}, "talosconfig": {"sensitive": true, "type": "string", "value": ` + string(quoted) + `}}`,
 		"one output of Terraform":   string(quoted),
 		"the state of Terraform": `{"version": 4, "terraform_version": "1.13.0", "resources": [
 			{"mode": "data", "type": "talos_client_configuration", "name": "this", "instances": [{"attributes": {"cluster_name": "home", "client_configuration": ` + client + `, "talos_config": ` + string(quoted) + `}}]},
 			{"mode": "managed", "type": "talos_machine_secrets", "name": "this", "instances": [{"attributes": {"client_configuration": ` + client + `}}]}]}`,
 		"only the secrets in the state": `{"version": 4, "resources": [{"mode": "managed", "type": "talos_machine_secrets", "name": "this", "instances": [{"attributes": {"client_configuration": ` + client + `}}]}]}`,
-		"a Secret of Cluster API":       "apiVersion: v1\nkind: Secret\nmetadata: {name: home-talosconfig}\ndata:\n  talosconfig: " + base64.StdEncoding.EncodeToString([]byte(login)) + "\n",
+		"a Secret of Cluster API":       "apiVersion: v1\nkind: Secret\nmetadata: {name: home-talosconfig}\ndata:\n  talosconfig: " + base64.StdEncoding.EncodeToString([]byte(testTalosconfig)) + "\n",
 	} {
-		if got := string(Talosconfig([]byte(text))); !strings.Contains(got, "contexts:") || !strings.Contains(got, "crt: bWFkZS11cC1jcnQ=") || !strings.HasPrefix(got, "context: ") {
+		if got := string(ExtractTalosconfig([]byte(text))); !strings.Contains(got, "contexts:") || !strings.Contains(got, "crt: bWFkZS11cC1jcnQ=") || !strings.HasPrefix(got, "context: ") {
 			t.Errorf("%s:\n%s", why, got)
 		}
 	}
@@ -48,7 +47,7 @@ func TestWhatIsNoTalosconfigIsNamed(t *testing.T) {
 		{"", "no talosconfig", "~/.talos/config"},
 		{"contexts: {}\n", "holds no cluster", "~/.talos/config"},
 	} {
-		if err := NotTalosconfig([]byte(tc.text)); err == nil || !strings.Contains(err.Error(), tc.what) || !strings.Contains(fleet.HintOf(err), tc.hint) {
+		if err := NotTalosconfigError([]byte(tc.text)); err == nil || !strings.Contains(err.Error(), tc.what) || !strings.Contains(fleet.HintOf(err), tc.hint) {
 			t.Errorf("%q: %v (%s)", tc.text, err, fleet.HintOf(err))
 		}
 	}

@@ -1,7 +1,7 @@
-// Package incoming reads texts as people bring them: as editors, terminals and other tools write them. A machine config, a patch or a
-// secrets bundle is taken out of what is around it where that is safe. Of all else it says what it is, and the step that helps.
+// Package incoming reads files as editors, terminals and other tools write them. It extracts a machine config, patch or secrets
+// bundle from its wrapper where that is safe. For any other file, it reports the type and the next step.
 //
-// It does no I/O, and nothing that it says holds a value of a text: it may be a secret.
+// The package does no I/O. Its errors never quote values from the input, which may be secret.
 package incoming
 
 import (
@@ -18,24 +18,24 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Text gives a text in UTF-8 with plain line ends and spaces, without what a terminal or a chat has around it. Lines stay where they are.
-// What cannot be mended safely is as it was.
-func Text(raw []byte) []byte {
-	text := strings.ReplaceAll(string(decode(raw)), "\r\n", "\n")
-	text = unquoted(text)
-	if !strings.ContainsAny(text, oddSpaces+"\t") || reads(text) {
+// Normalize converts raw to UTF-8 with LF line endings and plain spaces, and blanks the prompts and fences that a terminal or
+// chat adds. Line numbers are preserved. Anything that cannot be repaired safely is left unchanged.
+func Normalize(raw []byte) []byte {
+	text := strings.ReplaceAll(string(toUTF8(raw)), "\r\n", "\n")
+	text = stripCopyWrappers(text)
+	if !strings.ContainsAny(text, unicodeSpaces+"\t") || isCleanYAML(text) {
 		return []byte(text)
 	}
-	for _, mend := range []func(string) string{plainSpaces, plainIndents} {
-		if mended := mend(text); mended != text && reads(mended) {
+	for _, mend := range []func(string) string{replaceUnicodeSpaces, replaceTabIndents} {
+		if mended := mend(text); mended != text && isCleanYAML(mended) {
 			return []byte(mended)
 		}
 	}
 	return []byte(text)
 }
 
-// decode turns UTF-16 and UTF-32 into UTF-8, and drops the mark that editors of Windows begin a file with.
-func decode(raw []byte) []byte {
+// toUTF8 converts UTF-16 and UTF-32 to UTF-8, and drops the byte order mark that Windows editors write.
+func toUTF8(raw []byte) []byte {
 	for _, f := range []struct {
 		mark  string
 		width int
@@ -47,22 +47,22 @@ func decode(raw []byte) []byte {
 		{"\xfe\xff", 2, binary.BigEndian},
 	} {
 		if rest, found := bytes.CutPrefix(raw, []byte(f.mark)); found && len(rest)%f.width == 0 {
-			return wide(rest, f.width, f.order)
+			return decodeWide(rest, f.width, f.order)
 		}
 	}
 
-	if len(raw) >= 4 && len(raw)%2 == 0 { // without the mark: letters of configs are ASCII, so that every other byte is zero
+	if len(raw) >= 4 && len(raw)%2 == 0 { // no byte order mark: configs are ASCII, so every other byte is zero
 		switch {
 		case raw[0] != 0 && raw[1] == 0 && raw[2] != 0 && raw[3] == 0:
-			return wide(raw, 2, binary.LittleEndian)
+			return decodeWide(raw, 2, binary.LittleEndian)
 		case raw[0] == 0 && raw[1] != 0 && raw[2] == 0 && raw[3] != 0:
-			return wide(raw, 2, binary.BigEndian)
+			return decodeWide(raw, 2, binary.BigEndian)
 		}
 	}
 	return bytes.TrimPrefix(raw, []byte("\xef\xbb\xbf"))
 }
 
-func wide(raw []byte, width int, order binary.ByteOrder) []byte {
+func decodeWide(raw []byte, width int, order binary.ByteOrder) []byte {
 	out := make([]byte, 0, len(raw)/width)
 	if width == 4 {
 		for ; len(raw) > 0; raw = raw[4:] {
@@ -82,9 +82,9 @@ var (
 	prompt = regexp.MustCompile(`^\s*([\w.-]+@[\w.-]+[^$#%]*[$#%]|[$%❯➜]|PS [^>]*>)( |$)`)
 )
 
-// unquoted empties the lines that a text was copied with: the fences of Markdown, the prompts of a terminal, the marks of
-// `terraform output`. No YAML begins so.
-func unquoted(text string) string {
+// stripCopyWrappers blanks the first and last line if they are Markdown fences, shell prompts or the heredoc markers of
+// `terraform output`. No YAML starts like that.
+func stripCopyWrappers(text string) string {
 	lines := strings.Split(text, "\n")
 	first, last := 0, len(lines)-1
 	for first < last && strings.TrimSpace(lines[first]) == "" {
@@ -118,15 +118,15 @@ func unquoted(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// oddSpaces look like a space or like nothing, and are letters to YAML. Web pages and word processors have them.
-const oddSpaces = "\u00a0\u2002\u2003\u2007\u2009\u200a\u200b\u202f\u2060\u3000\ufeff"
+// unicodeSpaces are invisible or look like a space, but are ordinary characters to YAML. They come from web pages and word processors.
+const unicodeSpaces = "\u00a0\u2002\u2003\u2007\u2009\u200a\u200b\u202f\u2060\u3000\ufeff"
 
-func plainSpaces(text string) string {
+func replaceUnicodeSpaces(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '\u200b' || r == '\u2060' || r == '\ufeff':
 			return -1
-		case strings.ContainsRune(oddSpaces, r):
+		case strings.ContainsRune(unicodeSpaces, r):
 			return ' '
 		}
 		return r
@@ -134,27 +134,28 @@ func plainSpaces(text string) string {
 }
 
 var (
-	indent    = regexp.MustCompile(`(?m)^\t+`)
-	spaced    = regexp.MustCompile(`(?m)^(\t* +\t*)\S`)
-	blockText = regexp.MustCompile(`(?m)[|>][+-]?\d?\s*$`)
+	tabIndent        = regexp.MustCompile(`(?m)^\t+`)
+	spaceIndent      = regexp.MustCompile(`(?m)^(\t* +\t*)\S`)
+	blockScalarStart = regexp.MustCompile(`(?m)[|>][+-]?\d?\s*$`)
 )
 
-// plainIndents writes spaces for tabs where lines begin with nothing else, and no text is in the file whose own tabs might be meant.
-func plainIndents(text string) string {
-	if spaced.MatchString(text) || blockText.MatchString(text) {
+// replaceTabIndents converts tab indentation to spaces. It does nothing if the file also indents with spaces, or has a block
+// scalar whose tabs may be intended.
+func replaceTabIndents(text string) string {
+	if spaceIndent.MatchString(text) || blockScalarStart.MatchString(text) {
 		return text
 	}
-	return indent.ReplaceAllStringFunc(text, func(tabs string) string { return strings.Repeat("  ", len(tabs)) })
+	return tabIndent.ReplaceAllStringFunc(text, func(tabs string) string { return strings.Repeat("  ", len(tabs)) })
 }
 
-var reference = regexp.MustCompile(`\$\{[^}\n]*\}`)
+var variableRef = regexp.MustCompile(`\$\{[^}\n]*\}`)
 
-// reads says whether a text is YAML of maps and lists in which no plain word holds an odd space.
-func reads(text string) bool {
-	docs, err := documents(reference.ReplaceAllString(text, "x"))
+// isCleanYAML reports whether text parses to maps and lists, with none of unicodeSpaces in an unquoted scalar.
+func isCleanYAML(text string) bool {
+	docs, err := parseDocuments(variableRef.ReplaceAllString(text, "x"))
 	for _, d := range docs {
-		if d.Kind != yaml.MappingNode && d.Kind != yaml.SequenceNode || some(d, func(n *yaml.Node) bool {
-			return n.Kind == yaml.ScalarNode && n.Style&quoted == 0 && strings.ContainsAny(n.Value, oddSpaces)
+		if d.Kind != yaml.MappingNode && d.Kind != yaml.SequenceNode || anyNode(d, func(n *yaml.Node) bool {
+			return n.Kind == yaml.ScalarNode && n.Style&quotedStyles == 0 && strings.ContainsAny(n.Value, unicodeSpaces)
 		}) {
 			return false
 		}
@@ -162,10 +163,10 @@ func reads(text string) bool {
 	return err == nil
 }
 
-const quoted = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
+const quotedStyles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
 
-// documents parses YAML, or the JSON values that some tools write one after the other.
-func documents(text string) (docs []*yaml.Node, err error) {
+// parseDocuments parses YAML, or the concatenated JSON values that some tools write.
+func parseDocuments(text string) (docs []*yaml.Node, err error) {
 	defer func() {
 		if recover() != nil {
 			docs, err = nil, errors.New("no YAML")
@@ -173,7 +174,7 @@ func documents(text string) (docs []*yaml.Node, err error) {
 	}()
 
 	if trimmed := strings.TrimSpace(text); strings.HasPrefix(trimmed, "{") || strings.HasPrefix(trimmed, `"`) {
-		if docs := values(trimmed); docs != nil {
+		if docs := parseJSONStream(trimmed); docs != nil {
 			return docs, nil
 		}
 	}
@@ -193,8 +194,8 @@ func documents(text string) (docs []*yaml.Node, err error) {
 	}
 }
 
-// values reads JSON; nil if it is none.
-func values(text string) (docs []*yaml.Node) {
+// parseJSONStream returns nil if text is not JSON.
+func parseJSONStream(text string) (docs []*yaml.Node) {
 	for dec := json.NewDecoder(strings.NewReader(text)); ; {
 		var raw json.RawMessage
 		if err := dec.Decode(&raw); errors.Is(err, io.EOF) {
@@ -211,21 +212,21 @@ func values(text string) (docs []*yaml.Node) {
 	}
 }
 
-// some says whether a node or one below it is of some kind.
-func some(n *yaml.Node, is func(*yaml.Node) bool) bool {
-	if is(n) {
+// anyNode reports whether n or any of its descendants matches.
+func anyNode(n *yaml.Node, match func(*yaml.Node) bool) bool {
+	if match(n) {
 		return true
 	}
 	for _, child := range n.Content {
-		if some(child, is) {
+		if anyNode(child, match) {
 			return true
 		}
 	}
 	return false
 }
 
-// at follows keys down from a node; nil if one is missing.
-func at(n *yaml.Node, keys ...string) *yaml.Node {
+// lookup follows a path of keys from n. It returns nil if a key is missing.
+func lookup(n *yaml.Node, keys ...string) *yaml.Node {
 	for _, key := range keys {
 		if n == nil || n.Kind != yaml.MappingNode {
 			return nil
@@ -241,16 +242,16 @@ func at(n *yaml.Node, keys ...string) *yaml.Node {
 	return n
 }
 
-func scalar(n *yaml.Node, keys ...string) string {
-	if n = at(n, keys...); n == nil || n.Kind != yaml.ScalarNode {
+func lookupScalar(n *yaml.Node, keys ...string) string {
+	if n = lookup(n, keys...); n == nil || n.Kind != yaml.ScalarNode {
 		return ""
 	}
 	return n.Value
 }
 
-func has(n *yaml.Node, keys ...string) bool {
+func hasKeys(n *yaml.Node, keys ...string) bool {
 	for _, key := range keys {
-		if at(n, key) == nil {
+		if lookup(n, key) == nil {
 			return false
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 )
 
-func encoded(text, mark string, order binary.AppendByteOrder) string {
+func encodeUTF16(text, mark string, order binary.AppendByteOrder) string {
 	out := []byte(mark)
 	for _, unit := range utf16.Encode([]rune(text)) {
 		out = order.AppendUint16(out, unit)
@@ -15,17 +15,17 @@ func encoded(text, mark string, order binary.AppendByteOrder) string {
 	return string(out)
 }
 
-// What editors, terminals and chats do to a text is undone, and what somebody meant is left alone.
+// Changes made by editors, terminals and chats are undone, and intentional content is preserved.
 func TestTextsAreReadAsEditorsWriteThem(t *testing.T) {
 	const patch = "machine:\n  sysctls:\n    vm.nr_hugepages: \"1024\" # für Postgres\n"
 	for _, tc := range []struct{ why, raw, want string }{
 		{"as it should be", patch, patch},
 		{"nothing", "", ""},
 		{"UTF-8 with a mark", "\ufeff" + patch, patch},
-		{"UTF-16 of Windows", encoded(patch, "\xff\xfe", binary.LittleEndian), patch},
-		{"UTF-16 of others", encoded(patch, "\xfe\xff", binary.BigEndian), patch},
-		{"UTF-16 without a mark", encoded(patch, "", binary.LittleEndian), patch},
-		{"UTF-16 of others without a mark", encoded(patch, "", binary.BigEndian), patch},
+		{"UTF-16 of Windows", encodeUTF16(patch, "\xff\xfe", binary.LittleEndian), patch},
+		{"UTF-16 of others", encodeUTF16(patch, "\xfe\xff", binary.BigEndian), patch},
+		{"UTF-16 without a mark", encodeUTF16(patch, "", binary.LittleEndian), patch},
+		{"UTF-16 of others without a mark", encodeUTF16(patch, "", binary.BigEndian), patch},
 		{"line ends of Windows", strings.ReplaceAll(patch, "\n", "\r\n"), patch},
 		{"no line end at last", strings.TrimSuffix(patch, "\n"), strings.TrimSuffix(patch, "\n")},
 		{"tabs", "machine:\n\tsysctls:\n\t\ta: \"1\"\n", "machine:\n  sysctls:\n    a: \"1\"\n"},
@@ -41,10 +41,10 @@ func TestTextsAreReadAsEditorsWriteThem(t *testing.T) {
 		{"a prompt with a name", "ops@desk:~/talos$ cat patch.yaml\n" + patch + "ops@desk:~/talos$ ", "\n" + patch},
 		{"the end of a document", patch + "...\n", patch + "...\n"},
 	} {
-		if got := string(Text([]byte(tc.raw))); got != tc.want {
+		if got := string(Normalize([]byte(tc.raw))); got != tc.want {
 			t.Errorf("%s:\n%q, want\n%q", tc.why, got, tc.want)
 		}
-		if got := string(Text(Text([]byte(tc.raw)))); got != tc.want {
+		if got := string(Normalize(Normalize([]byte(tc.raw)))); got != tc.want {
 			t.Errorf("%s: read twice it is %q", tc.why, got)
 		}
 	}

@@ -10,70 +10,70 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// part is a machine config or a patch that was found in something else.
-type part struct {
+// embeddedConfig is a machine config or patch found inside another file.
+type embeddedConfig struct {
 	text     string
-	node, id string // of a resource of Talos
+	node, id string // set for a Talos resource
 }
 
-// Config gives the machine config or patch of a text: itself, or the one that is in a resource of Talos or Omni or in the output of
-// Terraform or Pulumi. Where it stands there as written, its lines keep their numbers.
-func Config(raw []byte) []byte {
-	text := Text(raw)
-	if found := parts(string(text)); len(found) == 1 {
+// ExtractConfig returns the machine config or patch in raw: the text itself, or the single one embedded in a Talos or Omni
+// resource or in Terraform or Pulumi output. A config embedded verbatim keeps its line numbers.
+func ExtractConfig(raw []byte) []byte {
+	text := Normalize(raw)
+	if found := findEmbeddedConfigs(string(text)); len(found) == 1 {
 		return []byte(found[0].text)
 	}
 	return text
 }
 
 const (
-	talosConfigs = "MachineConfigs.config.talos.dev"
-	omniPatches  = "ConfigPatches.omni.sidero.dev"
+	talosConfigType = "MachineConfigs.config.talos.dev"
+	omniPatchType   = "ConfigPatches.omni.sidero.dev"
 )
 
-// beginning is how each machine config begins, and nothing else does.
-var beginning = regexp.MustCompile(`(?m)^version: v1alpha1[ \t]*$`)
+// configStart matches the first line of a machine config, and nothing else.
+var configStart = regexp.MustCompile(`(?m)^version: v1alpha1[ \t]*$`)
 
-// parts lists what Config looks for, each once.
-func parts(text string) (found []part) {
-	if starts := beginning.FindAllStringIndex(text, -1); len(starts) > 1 { // as talosctl prints .spec of several, with nothing between them
+// findEmbeddedConfigs returns the distinct configs and patches embedded in text.
+func findEmbeddedConfigs(text string) (found []embeddedConfig) {
+	if starts := configStart.FindAllStringIndex(text, -1); len(starts) > 1 { // talosctl prints several .spec values without a separator
 		for i, s := range starts {
 			end := len(text)
 			if i+1 < len(starts) {
 				end = starts[i+1][0]
 			}
-			found = append(found, part{text: strings.TrimSuffix(strings.TrimSpace(text[s[0]:end]), "\n---") + "\n"})
+			found = append(found, embeddedConfig{text: strings.TrimSuffix(strings.TrimSpace(text[s[0]:end]), "\n---") + "\n"})
 		}
-		return once(found)
+		return dedupeConfigs(found)
 	}
 
 	json := strings.HasPrefix(strings.TrimSpace(text), "{") || strings.HasPrefix(strings.TrimSpace(text), `"`)
-	if !json && !strings.Contains(text, talosConfigs) && !strings.Contains(text, omniPatches) {
+	if !json && !strings.Contains(text, talosConfigType) && !strings.Contains(text, omniPatchType) {
 		return nil
 	}
-	docs, err := documents(text)
+	docs, err := parseDocuments(text)
 	if err != nil {
 		return nil
 	}
 
 	for _, d := range docs {
-		switch scalar(d, "metadata", "type") {
-		case talosConfigs:
-			found = append(found, part{written(at(d, "spec")), scalar(d, "node"), scalar(d, "metadata", "id")})
-		case omniPatches:
-			found = append(found, part{written(at(d, "spec", "data")), "", scalar(d, "metadata", "id")})
+		switch lookupScalar(d, "metadata", "type") {
+		case talosConfigType:
+			found = append(found, embeddedConfig{nodeText(lookup(d, "spec")), lookupScalar(d, "node"), lookupScalar(d, "metadata", "id")})
+		case omniPatchType:
+			found = append(found, embeddedConfig{nodeText(lookup(d, "spec", "data")), "", lookupScalar(d, "metadata", "id")})
 		default:
-			if json && !has(d, "machine") && !has(d, "cluster") && !has(d, "kind") {
-				found = append(found, within(d)...)
+			if json && !hasKeys(d, "machine") && !hasKeys(d, "cluster") && !hasKeys(d, "kind") {
+				found = append(found, findConfigStrings(d)...)
 			}
 		}
 	}
 
-	return once(found)
+	return dedupeConfigs(found)
 }
 
-// written gives the text of a value. One that begins below its key gets as many empty lines before it.
-func written(n *yaml.Node) string {
+// nodeText returns the text of a value. It pads a block scalar with empty lines to preserve line numbers.
+func nodeText(n *yaml.Node) string {
 	switch {
 	case n == nil:
 		return ""
@@ -86,19 +86,19 @@ func written(n *yaml.Node) string {
 	return string(text)
 }
 
-// within lists the machine configs that are values of something.
-func within(n *yaml.Node) (found []part) {
-	some(n, func(n *yaml.Node) bool {
+// findConfigStrings returns the string values under n that contain a machine config.
+func findConfigStrings(n *yaml.Node) (found []embeddedConfig) {
+	anyNode(n, func(n *yaml.Node) bool {
 		if n.Kind == yaml.ScalarNode && strings.Contains(n.Value, "\n") && strings.Contains("\n"+n.Value, "\nmachine:") {
-			found = append(found, part{text: n.Value})
+			found = append(found, embeddedConfig{text: n.Value})
 		}
 		return false
 	})
 	return found
 }
 
-// once leaves out what is there twice: the same text, and the config that a node keeps on its disk beside the one that it runs.
-func once(all []part) (found []part) {
+// dedupeConfigs drops identical texts, and a node's persisted config if its running config is also present.
+func dedupeConfigs(all []embeddedConfig) (found []embeddedConfig) {
 	runs := map[string]bool{}
 	for _, p := range all {
 		if p.id == "v1alpha1" {
@@ -106,7 +106,7 @@ func once(all []part) (found []part) {
 		}
 	}
 	for _, p := range all {
-		same := func(q part) bool { return strings.TrimLeft(q.text, "\n") == strings.TrimLeft(p.text, "\n") }
+		same := func(q embeddedConfig) bool { return strings.TrimLeft(q.text, "\n") == strings.TrimLeft(p.text, "\n") }
 		if p.id != "v1alpha1" && p.id != "" && runs[p.node] || slices.ContainsFunc(found, same) {
 			continue
 		}
@@ -115,37 +115,37 @@ func once(all []part) (found []part) {
 	return found
 }
 
-// Secrets finds the secrets of clusters in a text: bundles as `talosctl gen secrets` writes them, whatever they are in and however their
-// keys are spelt, and machine configs, which may hold them.
-func Secrets(raw []byte) (bundles, configs [][]byte) {
-	text := Text(raw)
-	if lacking(string(text)) != nil {
+// FindSecrets returns the secrets bundles in raw, in the format of `talosctl gen secrets`, whatever their wrapper or key
+// spelling. It also returns the machine configs in raw, which may contain secrets.
+func FindSecrets(raw []byte) (bundles, configs [][]byte) {
+	text := Normalize(raw)
+	if checkSecretsReadable(string(text)) != nil {
 		return nil, nil
 	}
-	for _, p := range parts(string(text)) {
+	for _, p := range findEmbeddedConfigs(string(text)) {
 		configs = append(configs, []byte(p.text))
 	}
 
-	docs, err := documents(string(text))
+	docs, err := parseDocuments(string(text))
 	switch {
 	case len(configs) > 0 && !strings.HasPrefix(strings.TrimSpace(string(text)), "{"):
 		return nil, configs
 	case err != nil || len(docs) == 0:
 		return nil, nil
-	case at(docs[0], "machine") != nil:
+	case lookup(docs[0], "machine") != nil:
 		return nil, [][]byte{text}
 	}
 
-	if _, plain := bundle(docs[0]); plain {
+	if _, plain := toSecretsBundle(docs[0]); plain {
 		return [][]byte{append(bytes.TrimSpace(text), '\n')}, nil
 	}
 	for _, d := range docs {
-		some(d, func(n *yaml.Node) bool {
-			if made, _ := bundle(n); made != nil {
+		anyNode(d, func(n *yaml.Node) bool {
+			if made, _ := toSecretsBundle(n); made != nil {
 				bundles = append(bundles, made)
 				return false
 			}
-			b, c := inside(n, scalar(d, "kind") == "Secret")
+			b, c := findSecretsInString(n, lookupScalar(d, "kind") == "Secret")
 			bundles, configs = append(bundles, b...), append(configs, c...)
 			return false
 		})
@@ -158,14 +158,14 @@ func Secrets(raw []byte) (bundles, configs [][]byte) {
 	return unique(bundles), unique(configs)
 }
 
-// inside looks into a value that is a text of its own: Terraform's older outputs, and Secrets of Kubernetes, which Cluster API keeps
-// them in.
-func inside(n *yaml.Node, encoded bool) (bundles, configs [][]byte) {
+// findSecretsInString searches a string value that is a file in itself, as in older Terraform outputs and in the Kubernetes
+// Secrets of Cluster API.
+func findSecretsInString(n *yaml.Node, isBase64 bool) (bundles, configs [][]byte) {
 	if n.Kind != yaml.ScalarNode || len(n.Value) < 200 {
 		return nil, nil
 	}
 	text := []byte(n.Value)
-	if encoded {
+	if isBase64 {
 		if plain, err := base64.StdEncoding.DecodeString(n.Value); err == nil {
 			text = plain
 		}
@@ -173,22 +173,23 @@ func inside(n *yaml.Node, encoded bool) (bundles, configs [][]byte) {
 	if !bytes.Contains(text, []byte("certs:")) && !bytes.Contains(text, []byte("machine:")) || len(text) == len(n.Value) && !strings.Contains(n.Value, "\n") {
 		return nil, nil
 	}
-	return Secrets(text)
+	return FindSecrets(text)
 }
 
-// bundle gives a node as a secrets bundle; nil if it is none. It is plain if it is spelt as talosctl does.
-func bundle(n *yaml.Node) (text []byte, plain bool) {
-	if at(n, "certs") == nil {
+// toSecretsBundle encodes n as a secrets bundle, or returns nil if it is not a bundle. canonical reports whether n already uses
+// the key names of talosctl.
+func toSecretsBundle(n *yaml.Node) (text []byte, canonical bool) {
+	if lookup(n, "certs") == nil {
 		return nil, false
 	}
-	same := respelt(n)
-	if !has(same, "certs", "cluster", "secrets") || at(same, "certs", "os") == nil || at(same, "machine") != nil {
+	same := normalizeKeys(n)
+	if !hasKeys(same, "certs", "cluster", "secrets") || lookup(same, "certs", "os") == nil || lookup(same, "machine") != nil {
 		return nil, false
 	}
-	plain = at(n, "certs", "os", "crt") != nil && scalar(n, "secrets", "bootstraptoken") != ""
+	canonical = lookup(n, "certs", "os", "crt") != nil && lookupScalar(n, "secrets", "bootstraptoken") != ""
 	kept := &yaml.Node{Kind: yaml.MappingNode}
 	for _, key := range []string{"cluster", "secrets", "trustdinfo", "certs"} {
-		if value := at(same, key); value != nil {
+		if value := lookup(same, key); value != nil {
 			kept.Content = append(kept.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
 		}
 	}
@@ -196,15 +197,16 @@ func bundle(n *yaml.Node) (text []byte, plain bool) {
 	if err != nil {
 		return nil, false
 	}
-	return text, plain
+	return text, canonical
 }
 
-// respelt writes the keys of a map as talosctl does: k8s_aggregator and k8sAggregator are k8saggregator, cert is crt.
-func respelt(n *yaml.Node) *yaml.Node {
+// normalizeKeys returns a copy of n with the key names of talosctl: k8s_aggregator and k8sAggregator become k8saggregator, and
+// cert becomes crt.
+func normalizeKeys(n *yaml.Node) *yaml.Node {
 	c := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Alias: n.Alias}
 	for i, child := range n.Content {
 		if n.Kind != yaml.MappingNode || i%2 == 1 {
-			c.Content = append(c.Content, respelt(child))
+			c.Content = append(c.Content, normalizeKeys(child))
 			continue
 		}
 		key := strings.ToLower(strings.NewReplacer("_", "", "-", "").Replace(child.Value))

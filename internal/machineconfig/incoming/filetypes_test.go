@@ -9,13 +9,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Each file is in the form of the tool that writes it. It is read, or named with the step that helps, and never quoted.
+// Each file has the format of the tool that writes it. It is either read, or identified with a hint, and its values are never quoted.
 func TestFilesOfOtherToolsAreKnownBySight(t *testing.T) {
 	worker := "version: v1alpha1\nmachine:\n"
 	files := map[string]struct {
-		read       string // what Config gives begins so, but for empty lines
-		what, hint string // or what NotConfig says
-		secrets    string // NotSecrets' hint, where it is another
+		read       string // prefix of the result of ExtractConfig, ignoring empty lines
+		what, hint string // or the error of CheckConfigFileType
+		secrets    string // hint of CheckSecretsFileType, if different
 	}{
 		"talconfig.yaml":         {what: "talconfig.yaml of talhelper", hint: "run talhelper genconfig", secrets: "talsecret.yaml"},
 		"topf.yaml":              {what: "a topf.yaml", hint: "topf render", secrets: "secrets.yaml"},
@@ -78,22 +78,22 @@ func TestFilesOfOtherToolsAreKnownBySight(t *testing.T) {
 			t.Error(err)
 			continue
 		}
-		text := Config(raw)
-		err = NotConfig(text)
+		text := ExtractConfig(raw)
+		err = CheckConfigFileType(text)
 		if want.read != "" {
 			if err != nil || !strings.HasPrefix(strings.ReplaceAll(strings.TrimLeft(string(text), "\n"), "    ", "  "), want.read) {
 				t.Errorf("%s: %v\n%s", name, err, text)
 			}
 			continue
 		}
-		checkNamed(t, name, err, want.what, want.hint)
+		checkIdentified(t, name, err, want.what, want.hint)
 		if want.secrets != "" {
-			checkNamed(t, name+" for secrets", NotSecrets(raw), want.what, want.secrets)
+			checkIdentified(t, name+" for secrets", CheckSecretsFileType(raw), want.what, want.secrets)
 		}
 	}
 }
 
-func checkNamed(t *testing.T, name string, err error, what, hint string) {
+func checkIdentified(t *testing.T, name string, err error, what, hint string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), what) || !strings.Contains(fleet.HintOf(err), hint) {
 		t.Errorf("%s: %v (%s)", name, err, fleet.HintOf(err))
@@ -102,13 +102,13 @@ func checkNamed(t *testing.T, name string, err error, what, hint string) {
 	}
 }
 
-// Where a config stands as written in a resource, findings name the lines of the file.
+// For a config embedded verbatim in a resource, findings refer to the lines of the file.
 func TestLinesOfAConfigInsideKeepTheirNumbers(t *testing.T) {
 	raw, err := os.ReadFile("testdata/get-mc.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines, inside := strings.Split(string(raw), "\n"), strings.Split(string(Config(raw)), "\n")
+	lines, inside := strings.Split(string(raw), "\n"), strings.Split(string(ExtractConfig(raw)), "\n")
 	for i, line := range inside {
 		if strings.TrimSpace(line) != "" && strings.TrimSpace(line) != strings.TrimSpace(lines[i]) {
 			t.Errorf("line %d: %q, in the file %q", i+1, line, lines[i])
