@@ -23,7 +23,7 @@ func kubeFileWarnings(c config.Provider, talos string) []problem {
 func checkKubeFiles(c config.Provider, talos string, warnings bool) (out []problem) {
 	for _, f := range kubeschema.Check(c, talos) {
 		if f.Warning == warnings {
-			out = append(out, problem{f.Text, f.Instead})
+			out = append(out, problem{f.Text, f.Hint})
 		}
 	}
 	return out

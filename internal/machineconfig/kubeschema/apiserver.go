@@ -11,8 +11,8 @@ import (
 
 const apiServerFailure = "kube-apiserver would never start"
 
-// checkAPIServer checks the files that Talos writes for kube-apiserver. An argument can name another file in the place of
-// each: then only what Talos decodes counts.
+// checkAPIServer checks the files that Talos writes for kube-apiserver. If an argument replaces one of these files, only Talos'
+// decoding of it is checked.
 func (k *checker) checkAPIServer() {
 	c := k.config.K8sAPIServerConfig()
 	if c == nil {
@@ -22,8 +22,8 @@ func (k *checker) checkAPIServer() {
 	program := k.programDecoder("kube-apiserver", c.Image(), apiServerFailure).strict()
 
 	if audit := k.config.K8sAuditPolicyConfig(); audit != nil {
-		top := k.open("audit policy", audit.Configuration(), apiServerFailure)
-		k.talosDecoder(noControlPlane).strict().decode(top, "audit.Policy")
+		top := k.newFile("audit policy", audit.Configuration(), apiServerFailure)
+		k.talosDecoder(controlPlaneFailure).strict().decode(top, "audit.Policy")
 		if args["audit-policy-file"] == nil {
 			checkAuditPolicy(top)
 		}
@@ -31,8 +31,8 @@ func (k *checker) checkAPIServer() {
 
 	podSecurity := args["admission-control-config-file"] == nil && !strings.Contains(strings.Join(args["disable-admission-plugins"], ","), "PodSecurity")
 	for _, plugin := range k.config.K8sAdmissionControlPluginConfigs() {
-		top := k.open("settings of the admission plugin PodSecurity", plugin.Configuration(), apiServerFailure)
-		typed := !top.get("apiVersion").empty() && !top.get("kind").empty() // machineconfig refuses other settings as a whole
+		top := k.newFile("settings of the admission plugin PodSecurity", plugin.Configuration(), apiServerFailure)
+		typed := !top.get("apiVersion").isEmpty() && !top.get("kind").isEmpty() // machineconfig rejects untyped settings as a whole
 		if podSecurity && plugin.Name() == "PodSecurity" && typed {
 			program.decode(top, "pod-security-admission.PodSecurityConfiguration")
 			checkPodSecurity(top)
@@ -40,21 +40,21 @@ func (k *checker) checkAPIServer() {
 	}
 
 	for _, authorizer := range k.config.K8sAuthorizerConfigs() {
-		top := k.open("webhook of the authorizer "+authorizer.Name(), authorizer.Webhook(), apiServerFailure)
-		k.talosDecoder(noControlPlane).decode(top, "apiserver.WebhookConfiguration")
-		if authorizer.Type() == "Webhook" && !top.empty() && args["authorization-mode"] == nil {
+		top := k.newFile("webhook of the authorizer "+authorizer.Name(), authorizer.Webhook(), apiServerFailure)
+		k.talosDecoder(controlPlaneFailure).decode(top, "apiserver.WebhookConfiguration")
+		if authorizer.Type() == "Webhook" && !top.isEmpty() && args["authorization-mode"] == nil {
 			checkWebhook(top)
 		}
 	}
 
 	if auth := k.config.K8sAuthenticationConfig(); auth != nil && c.UseAuthenticationConfig() && args["authentication-config"] == nil {
-		top := k.open("authentication configuration", auth.Configuration(), apiServerFailure)
+		top := k.newFile("authentication configuration", auth.Configuration(), apiServerFailure)
 		program.decode(top, "apiserver.AuthenticationConfiguration")
 		checkAuthentication(top)
 	}
 
 	if encryption := k.config.K8sEtcdEncryptionConfig(); encryption != nil {
-		top := k.open("encryption configuration", encryption.EtcdEncryptionConfig(), apiServerFailure)
+		top := k.newFile("encryption configuration", encryption.EtcdEncryptionConfig(), apiServerFailure)
 		k.talosDecoder(apiServerFailure).strict().decode(top, "apiserver.EncryptionConfiguration")
 	}
 }
@@ -63,12 +63,12 @@ func (k *checker) checkAPIServer() {
 func checkAuditPolicy(top value) {
 	stages := func(v value) {
 		for _, stage := range v.get("omitStages").items() {
-			stage.oneOf("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic")
+			stage.checkOneOf("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic")
 		}
 	}
 
 	top.get("apiVersion").requireOneOf("audit.k8s.io/v1")
-	top.get("kind").oneOf("Policy")
+	top.get("kind").checkOneOf("Policy")
 	top.get("rules").require("write rules: [{level: None}] to log nothing")
 	stages(top)
 	for _, rule := range top.get("rules").items() {
@@ -76,20 +76,20 @@ func checkAuditPolicy(top value) {
 		stages(rule)
 
 		urls := rule.get("nonResourceURLs")
-		if len(urls.items()) > 0 && (!rule.get("resources").empty() || !rule.get("namespaces").empty()) {
-			urls.refuse("is in one rule with resources or namespaces", "write two rules")
+		if len(urls.items()) > 0 && (!rule.get("resources").isEmpty() || !rule.get("namespaces").isEmpty()) {
+			urls.reject("is in one rule with resources or namespaces", "write two rules")
 		}
-		for _, url := range urls.texts() {
+		for _, url := range urls.stringItems() {
 			if url != "*" && (!strings.HasPrefix(url, "/") || strings.Contains(url[:len(url)-1], "*")) {
-				urls.refuse(fmt.Sprintf("cannot have %q", url), "write a path that begins with a slash, with a star only at its end")
+				urls.reject(fmt.Sprintf("cannot have %q", url), "write a path that begins with a slash, with a star only at its end")
 			}
 		}
 
 		for _, resources := range rule.get("resources").items() {
-			if group := resources.get("group"); !group.empty() && !group.is("*") {
-				group.valid(validation.IsDNS1123Subdomain, `write the API group without a version, such as apps, or "" for the core group`)
+			if group := resources.get("group"); !group.isEmpty() && !group.equals("*") {
+				group.checkWith(validation.IsDNS1123Subdomain, `write the API group without a version, such as apps, or "" for the core group`)
 			}
-			if !resources.get("resourceNames").empty() {
+			if !resources.get("resourceNames").isEmpty() {
 				resources.get("resources").require("name the resources that resourceNames is about")
 			}
 		}
@@ -101,51 +101,51 @@ var policyVersion = regexp.MustCompile(`^(latest|v1\.(0|[1-9]\d*))$`)
 // checkPodSecurity follows admission/api/validation in k8s.io/pod-security-admission.
 func checkPodSecurity(top value) {
 	const group = "pod-security.admission.config.k8s.io/"
-	top.get("apiVersion").oneOf(group+"v1", group+"v1beta1", group+"v1alpha1")
-	top.get("kind").oneOf("PodSecurityConfiguration")
+	top.get("apiVersion").checkOneOf(group+"v1", group+"v1beta1", group+"v1alpha1")
+	top.get("kind").checkOneOf("PodSecurityConfiguration")
 
 	for _, mode := range []string{"enforce", "audit", "warn"} {
-		top.get("defaults", mode).oneOf("privileged", "baseline", "restricted")
+		top.get("defaults", mode).checkOneOf("privileged", "baseline", "restricted")
 		version := top.get("defaults", mode+"-version")
 		if text, ok := version.text(); ok && text != "" && !policyVersion.MatchString(text) {
-			version.refuse(fmt.Sprintf("cannot be %q", text), "write latest, or a minor version such as v1.34")
+			version.reject(fmt.Sprintf("cannot be %q", text), "write latest, or a minor version such as v1.34")
 		}
 	}
 
 	exemptions := top.get("exemptions")
 	for _, list := range []string{"namespaces", "runtimeClasses", "usernames"} {
-		exemptions.get(list).unique()
+		exemptions.get(list).checkUnique()
 	}
 	for _, namespace := range exemptions.get("namespaces").items() {
-		namespace.valid(validation.IsDNS1123Label, "write the whole name of one namespace for each item")
+		namespace.checkWith(validation.IsDNS1123Label, "write the whole name of one namespace for each item")
 	}
 }
 
 // checkWebhook follows ValidateWebhookConfiguration in k8s.io/apiserver.
 func checkWebhook(top value) {
 	top.get("timeout").require("write timeout: 3s")
-	top.get("timeout").lastsBetween(time.Nanosecond, 30*time.Second)
+	top.get("timeout").checkDurationRange(time.Nanosecond, 30*time.Second)
 	top.get("subjectAccessReviewVersion").requireOneOf("v1", "v1beta1")
 	top.get("failurePolicy").requireOneOf("NoOpinion", "Deny")
-	if !top.get("matchConditions").empty() {
+	if !top.get("matchConditions").isEmpty() {
 		top.get("matchConditionSubjectAccessReviewVersion").requireOneOf("v1")
 	}
 
 	connection := top.get("connectionInfo")
 	connection.get("type").requireOneOf("InClusterConfig", "KubeConfigFile")
-	if connection.get("type").is("KubeConfigFile") {
+	if connection.get("type").equals("KubeConfigFile") {
 		connection.get("kubeConfigFile").require("write the absolute path of the file in the pod of kube-apiserver")
 	}
 }
 
 // checkAuthentication follows ValidateAuthenticationConfiguration in k8s.io/apiserver. It does not compile expressions.
 func checkAuthentication(top value) {
-	top.get("jwt").unique("issuer", "url")
+	top.get("jwt").checkUnique("issuer", "url")
 	for _, jwt := range top.get("jwt").items() {
 		url, audiences := jwt.get("issuer", "url"), jwt.get("issuer", "audiences")
 		url.require("write the https address of the issuer")
 		if text, ok := url.text(); ok && text != "" && !strings.HasPrefix(strings.ToLower(text), "https:") {
-			url.refuse("is not an https address", "write the issuer as its tokens name it, with https://")
+			url.reject("is not an https address", "write the issuer as its tokens name it, with https://")
 		}
 		audiences.require("write the client ID that the tokens are for")
 		if len(audiences.items()) > 1 {
@@ -153,16 +153,16 @@ func checkAuthentication(top value) {
 		}
 
 		username := jwt.get("claimMappings", "username")
-		if username.get("expression").empty() {
+		if username.get("expression").isEmpty() {
 			username.get("claim").require(`write claim: sub and prefix: "" below username, or an expression`)
 		}
 		for _, mapping := range []value{username, jwt.get("claimMappings", "groups")} {
 			switch claim := mapping.get("claim"); {
-			case !isString(claim) || claim.empty():
-			case !mapping.get("expression").empty():
-				mapping.refuse("has both claim and expression", "leave one of the two out")
+			case !isString(claim) || claim.isEmpty():
+			case !mapping.get("expression").isEmpty():
+				mapping.reject("has both claim and expression", "leave one of the two out")
 			case mapping.get("prefix").raw == nil:
-				claim.refuse("has no prefix", `write prefix: "" beside it if you want none`)
+				claim.reject("has no prefix", `write prefix: "" beside it if you want none`)
 			}
 		}
 	}

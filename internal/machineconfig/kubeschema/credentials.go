@@ -6,8 +6,8 @@ func (k *checker) checkCredentialProviders() {
 	if c == nil || len(c.Configuration()) == 0 {
 		return
 	}
-	failure := neverStarts("the kubelet")
-	top := k.open("configuration of the credential providers", c.Configuration(), failure)
+	failure := neverStartsMessage("the kubelet")
+	top := k.newFile("configuration of the credential providers", c.Configuration(), failure)
 	k.talosDecoder(failure).decode(top, "kubelet.CredentialProviderConfig")
 
 	versions := func(group string) []string { return []string{group + "/v1", group + "/v1beta1", group + "/v1alpha1"} }

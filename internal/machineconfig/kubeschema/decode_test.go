@@ -12,7 +12,7 @@ import (
 	kubelet "k8s.io/kubelet/config/v1beta1"
 )
 
-// linkedMinor is that of the k8s.io modules in go.mod.
+// linkedMinor is the minor version of the k8s.io modules in go.mod.
 const linkedMinor = 36
 
 var realTypes = map[string]reflect.Type{
@@ -23,7 +23,7 @@ var realTypes = map[string]reflect.Type{
 	"kube-scheduler.PodTopologySpreadArgs":      reflect.TypeFor[scheduler.PodTopologySpreadArgs](),
 }
 
-// The places come from the real types, so a field that the table lacks fails the test too.
+// The field paths come from the real types, so a field missing from the table also fails the test.
 func TestEveryFieldTakesWhatTheConverterOfTalosTakes(t *testing.T) {
 	samples := []any{
 		nil, "", "text", "250", "30s", "1d", "1Gi", " 1Gi", "1GB", "YQ==", "2026-01-31T12:00:00Z", 0, 250, -1, 250.0, 0.5, true,
@@ -37,17 +37,17 @@ func TestEveryFieldTakesWhatTheConverterOfTalosTakes(t *testing.T) {
 		map[string]any{"other": 1},
 	}
 	for root, typ := range realTypes {
-		places := placesIn(typ)
+		places := fieldPaths(typ)
 		if len(places) < 10 {
 			t.Fatalf("%s has only the places %v", root, places)
 		}
 		for _, place := range places {
 			for _, sample := range samples {
-				content := nest(place, sample).(map[string]any)
+				content := nestAtPath(place, sample).(map[string]any)
 				err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, reflect.New(typ).Interface(), true)
 
 				k := &checker{}
-				decoder{minor: linkedMinor, failure: "fails"}.strict().decode(k.open(root, content, ""), root)
+				decoder{minor: linkedMinor, onWrongType: "fails"}.strict().decode(k.newFile(root, content, ""), root)
 				if (err == nil) != (len(k.faults) == 0) {
 					t.Errorf("%s = %#v: the converter says %v, the table %v", strings.Join(place, "."), sample, err, k.faults)
 				}
@@ -56,10 +56,10 @@ func TestEveryFieldTakesWhatTheConverterOfTalosTakes(t *testing.T) {
 	}
 }
 
-func placesIn(typ reflect.Type) (places [][]string) {
+func fieldPaths(typ reflect.Type) (places [][]string) {
 	below := func(step string, inner reflect.Type) {
 		places = append(places, []string{step})
-		for _, p := range placesIn(inner) {
+		for _, p := range fieldPaths(inner) {
 			places = append(places, slices.Concat([]string{step}, p))
 		}
 	}
@@ -69,7 +69,7 @@ func placesIn(typ reflect.Type) (places [][]string) {
 
 	switch {
 	case typ.Kind() == reflect.Pointer:
-		return placesIn(typ.Elem())
+		return fieldPaths(typ.Elem())
 	case typ.Kind() == reflect.Slice && typ.Elem().Kind() != reflect.Uint8:
 		below("[]", typ.Elem())
 	case typ.Kind() == reflect.Map:
@@ -79,19 +79,19 @@ func placesIn(typ reflect.Type) (places [][]string) {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
 				below(name, f.Type)
 			} else {
-				places = append(places, placesIn(f.Type)...)
+				places = append(places, fieldPaths(f.Type)...)
 			}
 		}
 	}
 	return places
 }
 
-func nest(place []string, sample any) any {
+func nestAtPath(path []string, sample any) any {
 	switch {
-	case len(place) == 0:
+	case len(path) == 0:
 		return sample
-	case place[0] == "[]":
-		return []any{nest(place[1:], sample)}
+	case path[0] == "[]":
+		return []any{nestAtPath(path[1:], sample)}
 	}
-	return map[string]any{place[0]: nest(place[1:], sample)}
+	return map[string]any{path[0]: nestAtPath(path[1:], sample)}
 }

@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// The rules are those of ValidateKubeletConfiguration (pkg/kubelet/apis/config/validation) unless a comment names another
-// source. The defaults of Talos are in NewKubeletConfiguration (controllers/k8s/kubelet_spec.go).
+// The rules follow ValidateKubeletConfiguration (pkg/kubelet/apis/config/validation) unless a comment names another source. The
+// defaults of Talos are in NewKubeletConfiguration (controllers/k8s/kubelet_spec.go).
 
 const (
 	kubeletType    = "kubelet.KubeletConfiguration"
@@ -31,15 +31,15 @@ func (k *checker) checkKubelet() {
 		return
 	}
 
-	top := k.open(kubeletSubject, content, neverStarts("the kubelet"))
+	top := k.newFile(kubeletSubject, content, neverStartsMessage("the kubelet"))
 	before := len(k.faults)
 	k.talosDecoder("Talos cannot read it, and starts no kubelet on a new node or after a reboot").strict().decode(top, kubeletType)
 	program := k.programDecoder("the kubelet", c.Image(), "")
-	if len(k.faults) == before { // Talos passes on the fields that an older kubelet lacks
+	if len(k.faults) == before { // Talos passes on fields that an older kubelet lacks
 		program.decode(top, kubeletType)
 	}
 
-	if args["config-dir"] != nil { // the files in it may change any setting
+	if args["config-dir"] != nil { // files in that directory may override any setting
 		return
 	}
 	s := newKubeletSettings(top, args, program.minor)
@@ -59,10 +59,10 @@ func (k *checker) checkKubelet() {
 	s.checkAgainstTalos()
 }
 
-// checkAgainstTalos warns of settings that the kubelet takes, but that do not fit what Talos does.
+// checkAgainstTalos warns of settings that the kubelet accepts but that conflict with how Talos runs it.
 func (s kubeletSettings) checkAgainstTalos() {
 	for _, name := range []string{"staticPodURL", "containerRuntimeEndpoint"} {
-		if v := s.top.get(name); !v.empty() && !v.is("unix://"+constants.CRIContainerdAddress) {
+		if v := s.top.get(name); !v.isEmpty() && !v.equals("unix://"+constants.CRIContainerdAddress) {
 			v.warn("is overwritten by Talos", "leave it out")
 		}
 	}
@@ -71,13 +71,13 @@ func (s kubeletSettings) checkAgainstTalos() {
 	if n, ok := port.integer(); ok && n != 10248 { // HealthFunc in system/services/kubelet.go
 		port.report("is not 10248, where Talos checks the kubelet's health", "the node would never count as healthy", "leave it out", true)
 	}
-	if fail := s.get("failSwapOn"); fail.is(true) && len(s.top.file.config.SwapVolumeConfigs()) > 0 {
+	if fail := s.get("failSwapOn"); fail.equals(true) && len(s.top.file.config.SwapVolumeConfigs()) > 0 {
 		fail.report("is true beside a SwapVolumeConfig", "the kubelet does not start once swap is on", "leave it out: Talos sets it to false", true)
 	}
 }
 
-// outsideKubeletConfig has advice for settings that people expect in the kubelet's configuration, by their squashed names.
-var outsideKubeletConfig = map[string]string{
+// misplacedKubeletHints covers settings that users wrongly put in the kubelet's configuration. Keys are normalized names.
+var misplacedKubeletHints = map[string]string{
 	"extraargs":     "move it one level up, beside the configuration",
 	"extramounts":   "move it one level up, beside the configuration",
 	"image":         "move it one level up, beside the configuration",
@@ -91,53 +91,54 @@ func (s kubeletSettings) checkRanges() {
 		"eventBurst", "eventRecordQPS", "kubeAPIBurst", "kubeAPIQPS", "maxOpenFiles", "maxPods", "nodeLeaseDurationSeconds",
 		"podsPerCore", "registryBurst", "registryPullQPS",
 	} {
-		s.get(name).between(0, noLimit)
+		s.get(name).checkRange(0, noLimit)
 	}
-	s.get("healthzPort").between(0, 65535)
-	s.get("readOnlyPort").between(0, 65535)
-	s.get("iptablesDropBit").between(0, 31)
-	s.get("iptablesMasqueradeBit").between(0, 31)
-	s.get("nodeStatusMaxImages").between(-1, noLimit)
-	s.get("oomScoreAdj").between(-1000, 1000)
-	s.get("cpuCFSQuotaPeriod").lastsBetween(time.Millisecond, time.Second)
-	s.get("crashLoopBackOff").get("maxContainerRestartPeriod").lastsBetween(time.Second, 5*time.Minute)
+	s.get("healthzPort").checkRange(0, 65535)
+	s.get("readOnlyPort").checkRange(0, 65535)
+	s.get("iptablesDropBit").checkRange(0, 31)
+	s.get("iptablesMasqueradeBit").checkRange(0, 31)
+	s.get("nodeStatusMaxImages").checkRange(-1, noLimit)
+	s.get("oomScoreAdj").checkRange(-1000, 1000)
+	s.get("cpuCFSQuotaPeriod").checkDurationRange(time.Millisecond, time.Second)
+	s.get("crashLoopBackOff").get("maxContainerRestartPeriod").checkDurationRange(time.Second, 5*time.Minute)
 
 	factor := s.get("memoryThrottlingFactor")
 	if f, ok := factor.number(); ok && (f <= 0 || f > 1) {
-		factor.refuse(fmt.Sprintf("cannot be %v", f), "write a number above 0 and up to 1, such as 0.9")
+		factor.reject(fmt.Sprintf("cannot be %v", f), "write a number above 0 and up to 1, such as 0.9")
 	}
 	ids := s.get("userNamespaces").get("idsPerPod")
 	if n, ok := ids.integer(); ok && (n <= 0 || n%(1<<16) != 0 || n >= 1<<32) {
-		ids.refuse(fmt.Sprintf("cannot be %d", n), "write a multiple of 65536 that is below 4294967296")
+		ids.reject(fmt.Sprintf("cannot be %d", n), "write a multiple of 65536 that is below 4294967296")
 	}
 }
 
 func (s kubeletSettings) checkChoices() {
-	s.get("hairpinMode").oneOf("promiscuous-bridge", "hairpin-veth", "none")
-	s.get("topologyManagerPolicy").oneOf("none", "best-effort", "restricted", "single-numa-node")
-	s.get("topologyManagerScope").oneOf("container", "pod")
-	s.get("memoryReservationPolicy").oneOf("None", "TieredReservation")
-	s.get("configMapAndSecretChangeDetectionStrategy").oneOf("Watch", "Cache", "Get") // NewMainKubelet
-	s.get("logging").get("format").oneOf("json", "text")
+	s.get("hairpinMode").checkOneOf("promiscuous-bridge", "hairpin-veth", "none")
+	s.get("topologyManagerPolicy").checkOneOf("none", "best-effort", "restricted", "single-numa-node")
+	s.get("topologyManagerScope").checkOneOf("container", "pod")
+	s.get("memoryReservationPolicy").checkOneOf("None", "TieredReservation")
+	s.get("configMapAndSecretChangeDetectionStrategy").checkOneOf("Watch", "Cache", "Get") // NewMainKubelet
+	s.get("logging").get("format").checkOneOf("json", "text")
 
 	behaviors := []string{"LimitedSwap", "NoSwap"}
 	if s.minor < 30 {
 		behaviors = []string{"LimitedSwap", "UnlimitedSwap"}
 	}
-	s.get("memorySwap").get("swapBehavior").oneOf(behaviors...)
+	s.get("memorySwap").get("swapBehavior").checkOneOf(behaviors...)
 
-	if once := s.get("runOnce"); once.is(true) && s.minor >= 32 {
-		once.refuse("cannot be true since Kubernetes v1.32", "leave it out")
+	if once := s.get("runOnce"); once.equals(true) && s.minor >= 32 {
+		once.reject("cannot be true since Kubernetes v1.32", "leave it out")
 	}
 
 	// InitializeTLS in cmd/kubelet/app/server.go
-	s.get("tlsMinVersion").oneOf("VersionTLS13", "VersionTLS12", "VersionTLS11", "VersionTLS10")
+	s.get("tlsMinVersion").checkOneOf("VersionTLS13", "VersionTLS12", "VersionTLS11", "VersionTLS10")
 	for _, suite := range s.get("tlsCipherSuites").items() {
-		suite.oneOf(cipherSuites()...)
+		suite.checkOneOf(cipherSuites()...)
 	}
 }
 
-// cipherSuites are those of Go, and two older names that Kubernetes keeps (ciphersuites_flag.go in k8s.io/component-base).
+// cipherSuites returns Go's cipher suites, plus two older names that Kubernetes still accepts (ciphersuites_flag.go in
+// k8s.io/component-base).
 func cipherSuites() []string {
 	names := []string{"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305"}
 	for _, suite := range slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites()) {
@@ -146,13 +147,13 @@ func cipherSuites() []string {
 	return names
 }
 
-// checkGates refuses settings whose feature gate is off.
+// checkGates rejects settings whose feature gate is off.
 func (s kubeletSettings) checkGates() {
 	const never = 1000
 	lasts := func(v value, usual time.Duration) bool { d, ok := v.duration(); return ok && d != usual }
 	needs := func(v value, used bool, gate string, onSince int) {
-		if used && !v.empty() && !s.enabled(gate, onSince) {
-			v.refuse("needs the feature gate "+gate+", which is off", fmt.Sprintf("write featureGates: {%s: true} beside it, or leave it out", gate))
+		if used && !v.isEmpty() && !s.gateMayBeEnabled(gate, onSince) {
+			v.reject("needs the feature gate "+gate+", which is off", fmt.Sprintf("write featureGates: {%s: true} beside it, or leave it out", gate))
 		}
 	}
 
@@ -160,47 +161,47 @@ func (s kubeletSettings) checkGates() {
 	query, serving := s.get("enableSystemLogQuery"), s.get("serverTLSBootstrap")
 	needs(quota, lasts(quota, 100*time.Millisecond), "CustomCPUCFSQuotaPeriod", 36)
 	needs(age, lasts(age, 0), "ImageMaximumGCAge", 30)
-	needs(policy, policy.is("TieredReservation"), "MemoryQoS", 37)
-	needs(query, query.is(true), "NodeLogQuery", 36)
-	needs(serving, serving.is(true), "RotateKubeletServerCertificate", 0)
+	needs(policy, policy.equals("TieredReservation"), "MemoryQoS", 37)
+	needs(query, query.equals(true), "NodeLogQuery", 36)
+	needs(serving, serving.equals(true), "RotateKubeletServerCertificate", 0)
 	needs(s.get("memorySwap").get("swapBehavior"), true, "NodeSwap", 30)
 	needs(s.get("crashLoopBackOff").get("maxContainerRestartPeriod"), true, "KubeletCrashLoopBackOffMax", 35)
 	needs(s.get("imagePullCredentialsVerificationPolicy"), true, "KubeletEnsureSecretPulledImages", 35)
 	needs(s.get("defaultPodSysctls"), true, "DefaultPodSysctls", never)
 
-	if query.is(true) && s.get("enableSystemLogHandler").is(false) {
-		query.refuse("needs enableSystemLogHandler, which is false", "leave one of the two out")
+	if query.equals(true) && s.get("enableSystemLogHandler").equals(false) {
+		query.reject("needs enableSystemLogHandler, which is false", "leave one of the two out")
 	}
 }
 
 func (s kubeletSettings) checkImages() {
-	high, low := s.get("imageGCHighThresholdPercent").or(85), s.get("imageGCLowThresholdPercent").or(80)
-	high.between(0, 100)
-	low.between(0, 100)
+	high, low := s.get("imageGCHighThresholdPercent").orDefault(85), s.get("imageGCLowThresholdPercent").orDefault(80)
+	high.checkRange(0, 100)
+	low.checkRange(0, 100)
 	h, knownHigh := high.integer()
 	l, knownLow := low.integer()
 	if knownHigh && knownLow && 0 <= h && h <= l && l <= 100 {
-		low.refuse(fmt.Sprintf("(%d) is not below %s (%d)", l, high.path, h), "set both: without a value the low threshold is 80, and the high one 85")
+		low.reject(fmt.Sprintf("(%d) is not below %s (%d)", l, high.path, h), "set both: without a value the low threshold is 80, and the high one 85")
 	}
 
-	oldest, youngest := s.get("imageMaximumGCAge"), s.get("imageMinimumGCAge").or("2m")
-	oldest.lastsBetween(0, noLimit)
+	oldest, youngest := s.get("imageMaximumGCAge"), s.get("imageMinimumGCAge").orDefault("2m")
+	oldest.checkDurationRange(0, noLimit)
 	most, _ := oldest.duration()
 	if least, ok := youngest.duration(); ok && most > 0 && most <= cmp.Or(least, 2*time.Minute) {
-		oldest.refuse("is not above "+youngest.path, "write a longer time: without a value the minimum age is 2m")
+		oldest.reject("is not above "+youngest.path, "write a longer time: without a value the minimum age is 2m")
 	}
 
 	parallel := s.get("maxParallelImagePulls")
-	parallel.between(1, noLimit)
-	if n, _ := parallel.integer(); n > 1 && s.get("serializeImagePulls").is(true) {
-		parallel.refuse("is above 1 while serializeImagePulls is true", "leave serializeImagePulls out: Talos sets it to false")
+	parallel.checkRange(1, noLimit)
+	if n, _ := parallel.integer(); n > 1 && s.get("serializeImagePulls").equals(true) {
+		parallel.reject("is above 1 while serializeImagePulls is true", "leave serializeImagePulls out: Talos sets it to false")
 	}
 
 	const allowlisted = "NeverVerifyAllowlistedImages"
 	policy, allowlist := s.get("imagePullCredentialsVerificationPolicy"), s.get("preloadedImagesVerificationAllowlist")
-	policy.oneOf("NeverVerify", "NeverVerifyPreloadedImages", allowlisted, "AlwaysVerify")
-	if !allowlist.empty() && !policy.is(allowlisted) && !policy.unknown() {
-		allowlist.refuse("needs another policy", "write imagePullCredentialsVerificationPolicy: "+allowlisted+" beside it")
+	policy.checkOneOf("NeverVerify", "NeverVerifyPreloadedImages", allowlisted, "AlwaysVerify")
+	if !allowlist.isEmpty() && !policy.equals(allowlisted) && !policy.isUnknown() {
+		allowlist.reject("needs another policy", "write imagePullCredentialsVerificationPolicy: "+allowlisted+" beside it")
 	}
 }
 
@@ -211,9 +212,9 @@ func (s kubeletSettings) checkShutdown() {
 		if _, written := s.top.raw.(map[string]any)[name]; !written {
 			return usual, true
 		}
-		d, ok := v.or("0s").duration()
+		d, ok := v.orDefault("0s").duration()
 		if d != 0 && d < time.Second {
-			v.refuse(fmt.Sprintf("cannot be %s", v.raw), "write 0s, or 1s or more")
+			v.reject(fmt.Sprintf("cannot be %s", v.raw), "write 0s, or 1s or more")
 			return d, false
 		}
 		return d, ok
@@ -223,40 +224,40 @@ func (s kubeletSettings) checkShutdown() {
 
 	switch byPriority := s.get("shutdownGracePeriodByPodPriority"); {
 	case !knownAll || !knownCritical || all == 0 && critical == 0:
-	case !s.enabled("GracefulNodeShutdown", 0):
-		s.top.refuse("the feature gate GracefulNodeShutdown is off, but there is a shutdown grace period", withoutPeriods)
-	case !byPriority.empty():
-		byPriority.refuse("cannot be used with the other shutdown grace periods", withoutPeriods)
+	case !s.gateMayBeEnabled("GracefulNodeShutdown", 0):
+		s.top.reject("the feature gate GracefulNodeShutdown is off, but there is a shutdown grace period", withoutPeriods)
+	case !byPriority.isEmpty():
+		byPriority.reject("cannot be used with the other shutdown grace periods", withoutPeriods)
 	case critical > all:
-		s.get("shutdownGracePeriod").refuse(fmt.Sprintf("(%s) is shorter than shutdownGracePeriodCriticalPods (%s), which is a part of it", all, critical),
+		s.get("shutdownGracePeriod").reject(fmt.Sprintf("(%s) is shorter than shutdownGracePeriodCriticalPods (%s), which is a part of it", all, critical),
 			"set both: without a value Talos sets 30s, and 10s for critical pods")
 	}
 }
 
 func (s kubeletSettings) checkLogs() {
-	s.get("containerLogMaxFiles").between(2, noLimit)
-	s.get("containerLogMaxWorkers").between(1, noLimit)
-	s.get("containerLogMonitorInterval").lastsBetween(3*time.Second, noLimit)
+	s.get("containerLogMaxFiles").checkRange(2, noLimit)
+	s.get("containerLogMaxWorkers").checkRange(1, noLimit)
+	s.get("containerLogMonitorInterval").checkDurationRange(3*time.Second, noLimit)
 
 	size := s.get("containerLogMaxSize") // parseMaxSize in pkg/kubelet/logs
 	if text, ok := size.text(); ok && text != "" {
 		q, parsed := size.quantity()
 		if _, whole := q.AsInt64(); !parsed || !whole {
-			size.refuse(fmt.Sprintf("cannot be %q", text), "write a whole number with Ki, Mi or Gi, such as 50Mi")
+			size.reject(fmt.Sprintf("cannot be %q", text), "write a whole number with Ki, Mi or Gi, such as 50Mi")
 		}
 	}
 
 	dir := s.get("podLogsDir")
 	if text, ok := dir.text(); ok && text != "" && (!path.IsAbs(text) || path.Clean(text) != text) {
-		dir.refuse(fmt.Sprintf("cannot be %q", text), "write "+path.Clean("/"+text))
+		dir.reject(fmt.Sprintf("cannot be %q", text), "write "+path.Clean("/"+text))
 	}
 }
 
 var (
-	// sysctlPattern is the syntax of a name, which may end in a star (IsValidSysctlPattern in pkg/apis/policy/validation).
+	// sysctlPattern matches a sysctl name, which may end in a star (IsValidSysctlPattern in pkg/apis/policy/validation).
 	sysctlPattern = regexp.MustCompile(`^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[./])*([a-z0-9][-_a-z0-9]*)?[a-z0-9*]$`)
-	// namespacedSysctl matches what belongs to a pod (node/util/sysctl in k8s.io/component-helpers). Older kubelets take
-	// any name that begins with kernel.shm or kernel.msg.
+	// namespacedSysctl matches the sysctls that a pod can set for itself (node/util/sysctl in k8s.io/component-helpers). Older
+	// kubelets accept any name that starts with kernel.shm or kernel.msg.
 	namespacedSysctl = regexp.MustCompile(`^(net[./]|fs[./]mqueue[./]|kernel[./](shm|msg|sem\*?$))`)
 )
 
@@ -266,22 +267,22 @@ func (s kubeletSettings) checkSysctls() {
 		for _, name := range names {
 			switch {
 			case !sysctlPattern.MatchString(name):
-				v.refuse(fmt.Sprintf("has %q, which is not the name of a sysctl", name), "write one name for each item, such as net.core.somaxconn or net.*")
+				v.reject(fmt.Sprintf("has %q, which is not the name of a sysctl", name), "write one name for each item, such as net.core.somaxconn or net.*")
 			case !namespacedSysctl.MatchString(name):
-				v.refuse(fmt.Sprintf("has %q, which a pod cannot have for itself", name),
+				v.reject(fmt.Sprintf("has %q, which a pod cannot have for itself", name),
 					"pods can set net.*, fs.mqueue.*, kernel.shm*, kernel.msg* and kernel.sem; set others for the node in machine.sysctls, since Talos 1.14 in SysctlConfig")
 			}
 		}
 	}
 	allowed, defaults := s.get("allowedUnsafeSysctls"), s.get("defaultPodSysctls")
-	check(allowed, allowed.texts())
+	check(allowed, allowed.stringItems())
 	check(defaults, defaults.keys())
 }
 
 func (s kubeletSettings) checkTaints() {
 	for _, taint := range s.get("registerWithTaints").items() {
-		taint.get("effect").oneOf("NoSchedule", "PreferNoSchedule", "NoExecute")
-		taint.get("key").or("").valid(validation.IsQualifiedName, "write a key such as example.com/dedicated, with value and effect as fields of their own")
-		taint.get("value").valid(validation.IsValidLabelValue, "write at most 63 letters, digits, dashes, underscores and dots")
+		taint.get("effect").checkOneOf("NoSchedule", "PreferNoSchedule", "NoExecute")
+		taint.get("key").orDefault("").checkWith(validation.IsQualifiedName, "write a key such as example.com/dedicated, with value and effect as fields of their own")
+		taint.get("value").checkWith(validation.IsValidLabelValue, "write at most 63 letters, digits, dashes, underscores and dots")
 	}
 }

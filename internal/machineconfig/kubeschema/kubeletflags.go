@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// fieldOfFlag has the flags of the kubelet whose field has another name (AddKubeletConfigFlags in cmd/kubelet/app/options).
-// The names of the others differ from their fields only in dashes and case.
-var fieldOfFlag = map[string]string{
+// flagFields maps kubelet flags to fields with a different name (AddKubeletConfigFlags in cmd/kubelet/app/options). Other flags
+// differ from their fields only in dashes and case.
+var flagFields = map[string]string{
 	"event-qps":                  "eventRecordQPS",
 	"image-gc-high-threshold":    "imageGCHighThresholdPercent",
 	"image-gc-low-threshold":     "imageGCLowThresholdPercent",
@@ -19,25 +19,25 @@ var fieldOfFlag = map[string]string{
 	"rotate-server-certificates": "serverTLSBootstrap",
 }
 
-// kubeletSettings are what a kubelet runs with: its file, in which each flag replaces a field.
+// kubeletSettings holds a kubelet's effective settings: its config file, overridden by its flags.
 type kubeletSettings struct {
 	top   value
 	args  map[string][]string
-	flags map[string]string // by the squashed name of their field
+	flags map[string]string // flag names by the normalized name of their field
 	minor int
 }
 
 func newKubeletSettings(top value, args map[string][]string, minor int) kubeletSettings {
 	s := kubeletSettings{top: top, args: args, flags: map[string]string{}, minor: minor}
 	for flag := range args {
-		s.flags[squash(cmp.Or(fieldOfFlag[flag], flag))] = flag
+		s.flags[normalizeName(cmp.Or(flagFields[flag], flag))] = flag
 	}
 	return s
 }
 
-// get returns a setting. It is empty if this version of the kubelet does not have it.
+// get returns a setting. It is empty if this kubelet version lacks the setting.
 func (s kubeletSettings) get(name string) value {
-	v, typ := s.top.get(name), fields().typeOf(kubeletType, name, s.minor)
+	v, typ := s.top.get(name), loadFieldTable().typeOf(kubeletType, name, s.minor)
 	if typ == "" {
 		v.raw = nil
 		return v
@@ -45,27 +45,27 @@ func (s kubeletSettings) get(name string) value {
 	if len(s.flags) == 0 {
 		return v
 	}
-	if flag := s.flags[squash(name)]; len(s.args[flag]) > 0 {
+	if flag := s.flags[normalizeName(name)]; len(s.args[flag]) > 0 {
 		v.path, v.raw = "--"+flag, parseFlag(s.args[flag], typ)
 	}
 	return v
 }
 
-// enabled reports whether a feature gate may be on. It is on by default from the minor onSince.
-func (s kubeletSettings) enabled(gate string, onSince int) bool {
+// gateMayBeEnabled reports whether a feature gate may be on. It is on by default from minor version onSince.
+func (s kubeletSettings) gateMayBeEnabled(gate string, onSince int) bool {
 	state := func(name string) value {
-		return s.get("featureGates").get(name).or(s.top.get("featureGates", name).raw)
+		return s.get("featureGates").get(name).orDefault(s.top.get("featureGates", name).raw)
 	}
-	if v := state(gate); !v.empty() {
-		return !v.is(false)
+	if v := state(gate); !v.isEmpty() {
+		return !v.equals(false)
 	}
-	return s.minor >= onSince || state("AllAlpha").is(true) || state("AllBeta").is(true)
+	return s.minor >= onSince || state("AllAlpha").equals(true) || state("AllBeta").equals(true)
 }
 
-// parseFlag returns the values of a flag as YAML would have them for a field of the type, or Unknown if it cannot.
+// parseFlag converts the values of a flag to the YAML value of a field of type typ. It returns Unknown if it cannot.
 func parseFlag(values []string, typ string) any {
 	last, all := values[len(values)-1], strings.Join(values, ",")
-	if isUnknown(all) {
+	if containsUnknown(all) {
 		return Unknown
 	}
 
@@ -92,7 +92,7 @@ func parseFlag(values []string, typ string) any {
 	return Unknown
 }
 
-// parsePairs reads cpu=1,memory=1Gi, and memory.available<1Gi of the eviction thresholds.
+// parsePairs parses cpu=1,memory=1Gi, and eviction thresholds such as memory.available<1Gi.
 func parsePairs(text, typ string) any {
 	pairs := map[string]any{}
 	for pair := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' }) {

@@ -1,9 +1,9 @@
-// Package kubeschema checks the configuration files of Kubernetes that a machine config contains: those of the kubelet,
-// kube-scheduler, kube-proxy and kube-apiserver, and static pods.
+// Package kubeschema checks the Kubernetes configuration files embedded in a machine config: for the kubelet, kube-scheduler,
+// kube-proxy and kube-apiserver, and static pods.
 //
-// Talos accepts any YAML in these places. A controller decodes it later, and then the program validates it. The package
-// repeats both steps: it compares the text with a table of fields by version, and applies the programs' rules for values.
-// It reports only what follows from the config alone. It does not check the names of flags, feature gates and admission plugins.
+// Talos accepts any YAML in these places. A controller decodes it later, and then the program validates it. The package repeats
+// both steps: it compares the text with a table of fields by version, and applies the programs' rules for values. It reports
+// only faults that follow from the config alone. It does not check the names of flags, feature gates and admission plugins.
 package kubeschema
 
 import (
@@ -15,19 +15,19 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// Fault is something wrong in one of the files.
+// Fault is an error or warning in an embedded file.
 type Fault struct {
-	Text    string // names no position in a list, so it stays the same when other items are left out
-	Instead string
-	Warning bool // the program starts, but ignores what was written
+	Text    string // has no list indexes, so it is stable when other items are removed
+	Hint    string
+	Warning bool // the program starts but ignores the setting
 }
 
-// Unknown stands for a value that is not known yet. A key or value that contains it has no fault.
+// Unknown is a placeholder for a value that is not known yet. Keys and values that contain it are not checked.
 const Unknown = "<unknown>"
 
-// Check lists the faults of a config for the Talos version that is to run it.
-func Check(c config.Provider, talos string) []Fault {
-	version, err := semver.ParseTolerant(talos)
+// Check returns the faults of a config on the Talos version that will run it, sorted by text.
+func Check(c config.Provider, talosVersion string) []Fault {
+	version, err := semver.ParseTolerant(talosVersion)
 	if err != nil || c.Machine() == nil {
 		return nil
 	}
@@ -53,34 +53,34 @@ type checker struct {
 	faults []Fault
 }
 
-// talosOffset is the difference between a minor of Talos and the minor of the k8s.io modules in its go.mod: Talos v1.6 has
-// v0.29, and v1.14 has v0.37.
-const talosOffset = 23
+// talosToKubeMinorOffset is the difference between a Talos minor version and the k8s.io modules in its go.mod: Talos v1.6 uses
+// v0.29, and v1.14 uses v0.37.
+const talosToKubeMinorOffset = 23
 
-// firstTalosWith returns the first release of Talos that has the modules of a Kubernetes minor.
+// firstTalosWith returns the first Talos release that uses the modules of a Kubernetes minor version.
 func firstTalosWith(minor int) semver.Version {
-	if minor == 36 { // v1.13.0 came out with v0.35
+	if minor == 36 { // v1.13.0 shipped with v0.35
 		return semver.Version{Major: 1, Minor: 13, Patch: 1}
 	}
-	return semver.Version{Major: 1, Minor: uint64(minor - talosOffset)}
+	return semver.Version{Major: 1, Minor: uint64(minor - talosToKubeMinorOffset)}
 }
 
-// talosDecoder is Talos itself.
+// talosDecoder returns a decoder with the Kubernetes types built into Talos.
 func (k *checker) talosDecoder(failure string) decoder {
-	minor := int(k.talos.Minor) + talosOffset
+	minor := int(k.talos.Minor) + talosToKubeMinorOffset
 	if k.talos.LT(firstTalosWith(minor)) {
 		minor--
 	}
-	return decoder{program: talosName, minor: minor, failure: failure}
+	return decoder{program: talosProgram, minor: minor, onWrongType: failure}
 }
 
-// programDecoder is a part of Kubernetes in the version of its image.
+// programDecoder returns a decoder for a Kubernetes component at the version of its image.
 func (k *checker) programDecoder(program, image string, failure string) decoder {
-	return decoder{program: program, minor: cmp.Or(minorOf(image), int(k.talos.Minor)+talosOffset), failure: failure}
+	return decoder{program: program, minor: cmp.Or(imageMinor(image), int(k.talos.Minor)+talosToKubeMinorOffset), onWrongType: failure}
 }
 
-// minorOf returns the minor version in the tag of an image, or 0.
-func minorOf(image string) int {
+// imageMinor returns the minor version in an image tag, or 0.
+func imageMinor(image string) int {
 	image, _, _ = strings.Cut(image, "@")
 	version, err := semver.ParseTolerant(image[strings.LastIndex(image, ":")+1:])
 	if err != nil || version.Major != 1 {
@@ -89,13 +89,13 @@ func minorOf(image string) int {
 	return int(version.Minor)
 }
 
-// open returns the top of a file. failure says what follows from a value that the program refuses.
-func (k *checker) open(subject string, content map[string]any, failure string) value {
+// newFile returns the root value of a file. failure is the consequence of a value that the program rejects.
+func (k *checker) newFile(subject string, content map[string]any, failure string) value {
 	return value{file: &file{checker: k, subject: subject, failure: failure}, raw: content}
 }
 
-// noControlPlane follows from a file of the control plane that Talos cannot decode: it starts the pods only when it has
-// written all their files (controllers/k8s/render_config_static_pods.go).
-const noControlPlane = "Talos cannot read it, and starts no control plane on a new node or after a reboot"
+// controlPlaneFailure is the consequence of a control plane file that Talos cannot decode. Talos starts the pods only after it
+// has written all their files (controllers/k8s/render_config_static_pods.go).
+const controlPlaneFailure = "Talos cannot read it, and starts no control plane on a new node or after a reboot"
 
-func neverStarts(program string) string { return program + " would never start" }
+func neverStartsMessage(program string) string { return program + " would never start" }

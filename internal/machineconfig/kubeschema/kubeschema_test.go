@@ -17,14 +17,14 @@ import (
 var update = flag.Bool("update", false, "write the faults in testdata/cases.txt anew")
 
 func TestTheTableHasTheKubernetesOfTheNewestTalos(t *testing.T) {
-	want := minorOf(constants.DefaultKubernetesVersion)
-	if fields().newest != want || minorOf(strings.TrimSpace(gendata.VersionTag))+talosOffset != want {
-		t.Errorf("Talos %s has Kubernetes 1.%d, the table ends with 1.%d: see docs/how-to-add/talos-version.md", gendata.VersionTag, want, fields().newest)
+	want := imageMinor(constants.DefaultKubernetesVersion)
+	if loadFieldTable().newest != want || imageMinor(strings.TrimSpace(gendata.VersionTag))+talosToKubeMinorOffset != want {
+		t.Errorf("Talos %s has Kubernetes 1.%d, the table ends with 1.%d: see docs/how-to-add/talos-version.md", gendata.VersionTag, want, loadFieldTable().newest)
 	}
 }
 
-// forms put the YAML of a case into a config, by the first word of the case.
-var forms = map[string]string{
+// caseTemplates embed the YAML of a case in a config. The first word of the case selects one.
+var caseTemplates = map[string]string{
 	"kubelet":     "machine: {type: worker, kubelet: {image: 'kubelet:%s', extraConfig: %s}}",
 	"arguments":   "machine: {type: worker, kubelet: {image: 'kubelet:%s', %s}}",
 	"withswap":    "machine: {type: worker, kubelet: {image: 'kubelet:%s', extraConfig: %s}}\n---\n{apiVersion: v1alpha1, kind: SwapVolumeConfig, name: a}",
@@ -41,7 +41,7 @@ var forms = map[string]string{
 		"---\n{apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration: %s}",
 }
 
-// A case is a line "FORM[,TALOS[,KUBERNETES]] YAML", and below it its faults, indented.
+// A case is a line "FORM[,TALOS[,KUBERNETES]] YAML", followed by its faults, indented.
 func TestFaultsOfEachCase(t *testing.T) {
 	const name = "testdata/cases.txt"
 	want, err := os.ReadFile(name)
@@ -61,12 +61,12 @@ func TestFaultsOfEachCase(t *testing.T) {
 		}
 
 		words := strings.Split(head+",,", ",")
-		c, err := configloader.NewFromBytes(fmt.Appendf(nil, "version: v1alpha1\n"+forms[words[0]], cmp.Or(words[2], "v1.37.1"), yaml))
+		c, err := configloader.NewFromBytes(fmt.Appendf(nil, "version: v1alpha1\n"+caseTemplates[words[0]], cmp.Or(words[2], "v1.37.1"), yaml))
 		if err != nil {
 			t.Fatalf("%s%v", line, err)
 		}
 		for _, f := range Check(c, cmp.Or(words[1], "v1.14.1")) {
-			fmt.Fprintf(&got, "\t%s %s\n\t\t%s\n", map[bool]string{false: "error", true: "warning"}[f.Warning], f.Text, f.Instead)
+			fmt.Fprintf(&got, "\t%s %s\n\t\t%s\n", map[bool]string{false: "error", true: "warning"}[f.Warning], f.Text, f.Hint)
 		}
 	}
 

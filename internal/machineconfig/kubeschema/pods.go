@@ -2,8 +2,8 @@ package kubeschema
 
 import "k8s.io/apimachinery/pkg/util/validation"
 
-// checkStaticPods checks the fields and the names of pods. The kubelet gets all of them from Talos in one list, with those
-// of the control plane, and refuses the list as a whole (tryDecodePodList in pkg/kubelet/config).
+// checkStaticPods checks the fields and names of static pods. Talos passes all of them to the kubelet in one list, including the
+// control plane's, and the kubelet rejects the list as a whole (tryDecodePodList in pkg/kubelet/config).
 func (k *checker) checkStaticPods() {
 	const failure = "the kubelet would refuse all static pods of the node"
 	kubelet := k.config.K8sKubeletConfig()
@@ -12,8 +12,8 @@ func (k *checker) checkStaticPods() {
 	}
 
 	for _, pod := range k.config.K8sStaticPodConfigs() {
-		top := k.open("static pod", pod.Pod(), failure)
-		if top.empty() {
+		top := k.newFile("static pod", pod.Pod(), failure)
+		if top.isEmpty() {
 			continue
 		}
 		k.programDecoder("the kubelet", kubelet.Image(), failure).decode(top, "core.Pod")
@@ -21,9 +21,9 @@ func (k *checker) checkStaticPods() {
 		top.get("metadata", "name").require("give the pod a name in metadata")
 		containers := top.get("spec", "containers")
 		containers.require("list at least one container")
-		containers.unique("name")
+		containers.checkUnique("name")
 		for _, container := range containers.items() {
-			container.get("name").or("").valid(validation.IsDNS1123Label, "write a name of lower-case letters, digits and dashes")
+			container.get("name").orDefault("").checkWith(validation.IsDNS1123Label, "write a name of lower-case letters, digits and dashes")
 			container.get("image").require("write the image of the container")
 		}
 	}

@@ -6,10 +6,10 @@ func (k *checker) checkProxy() {
 	if c == nil || !c.Enabled() || !c.UseConfigFile() || len(c.Config()) == 0 {
 		return
 	}
-	failure := neverStarts("kube-proxy")
-	top := k.open("configuration of kube-proxy", c.Config(), failure)
+	failure := neverStartsMessage("kube-proxy")
+	top := k.newFile("configuration of kube-proxy", c.Config(), failure)
 	k.programDecoder("kube-proxy", c.Image(), failure).decode(top, "kube-proxy.KubeProxyConfiguration")
 	if c.ExtraArgs()["proxy-mode"] == nil {
-		top.get("mode").oneOf("nftables", "iptables", "ipvs")
+		top.get("mode").checkOneOf("nftables", "iptables", "ipvs")
 	}
 }

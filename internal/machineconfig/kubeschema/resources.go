@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// This file has the kubelet's rules for the resources of a node: when it evicts pods, and what it keeps from them.
+// This file has the kubelet's rules for node resources: eviction thresholds and reservations.
 
 var evictionSignals = []string{
 	"memory.available", "nodefs.available", "nodefs.inodesFree", "imagefs.available", "imagefs.inodesFree",
@@ -23,49 +23,49 @@ func (s kubeletSettings) checkEviction() {
 	hard, soft := s.get("evictionHard"), s.get("evictionSoft")
 	periods, reclaim := s.get("evictionSoftGracePeriod"), s.get("evictionMinimumReclaim")
 
-	for _, signal := range hard.keysOf(evictionSignals...) {
+	for _, signal := range hard.checkKeys(evictionSignals...) {
 		checkThreshold(hard.get(signal))
 	}
-	timed := periods.keysOf(evictionSignals...)
+	timed := periods.checkKeys(evictionSignals...)
 	mistyped := len(timed) < len(periods.keys())
-	for _, signal := range soft.keysOf(evictionSignals...) {
+	for _, signal := range soft.checkKeys(evictionSignals...) {
 		v := soft.get(signal)
 		checkThreshold(v)
-		if off := v.is("0%") || v.is("100%"); !off && !mistyped && periods.get(signal).raw == nil {
-			v.refuse("has no grace period", fmt.Sprintf("write evictionSoftGracePeriod: {%s: 1m30s} beside evictionSoft", signal))
+		if off := v.equals("0%") || v.equals("100%"); !off && !mistyped && periods.get(signal).raw == nil {
+			v.reject("has no grace period", fmt.Sprintf("write evictionSoftGracePeriod: {%s: 1m30s} beside evictionSoft", signal))
 		}
 	}
 
 	for _, signal := range timed {
-		v := periods.get(signal).or("")
+		v := periods.get(signal).orDefault("")
 		if text, ok := v.text(); ok && !isDuration(v) {
-			v.refuse(fmt.Sprintf("cannot be %q", text), adviseDuration(v))
+			v.reject(fmt.Sprintf("cannot be %q", text), durationHint(v))
 		}
-		v.lastsBetween(0, noLimit)
+		v.checkDurationRange(0, noLimit)
 	}
-	for _, signal := range reclaim.keysOf(evictionSignals...) {
-		v := reclaim.get(signal).or("")
+	for _, signal := range reclaim.checkKeys(evictionSignals...) {
+		v := reclaim.get(signal).orDefault("")
 		if text, ok := v.text(); ok {
 			if n, percent, ok := parseAmount(text); !ok || n < 0 || percent && n == 0 {
-				v.refuse(fmt.Sprintf("cannot be %q", text), adviceForAmounts)
+				v.reject(fmt.Sprintf("cannot be %q", text), amountHint)
 			}
 		}
 	}
 }
 
-const adviceForAmounts = "write a quantity above zero such as 500Mi or 1Gi, or a percentage such as 10%"
+const amountHint = "write a quantity above zero such as 500Mi or 1Gi, or a percentage such as 10%"
 
 func checkThreshold(v value) {
-	text, ok := v.or("").text()
+	text, ok := v.orDefault("").text()
 	if !ok {
 		return
 	}
 	if n, percent, ok := parseAmount(text); !ok || n < 0 || percent && n > 100 || !percent && n == 0 {
-		v.refuse(fmt.Sprintf("cannot be %q", text), adviceForAmounts+"; 0% turns the threshold off")
+		v.reject(fmt.Sprintf("cannot be %q", text), amountHint+"; 0% turns the threshold off")
 	}
 }
 
-// parseAmount reads a percentage or a quantity.
+// parseAmount parses a percentage or a quantity.
 func parseAmount(text string) (n float64, percent, ok bool) {
 	if strings.HasSuffix(text, "%") {
 		n, err := strconv.ParseFloat(strings.TrimRight(text, "%"), 32)
@@ -81,106 +81,106 @@ var cpuSet = regexp.MustCompile(`^\d+(-\d+)?(,\d+(-\d+)?)*$`)
 func (s kubeletSettings) checkReserved() {
 	cpus := s.get("reservedSystemCPUs")
 	for _, list := range []value{s.get("systemReserved"), s.get("kubeReserved")} {
-		for _, name := range list.keysOf("cpu", "memory", "ephemeral-storage", "pid") {
-			v := list.get(name).or("")
-			if name == "cpu" && !cpus.empty() { // the kubelet replaces it with the number of these CPUs
+		for _, name := range list.checkKeys("cpu", "memory", "ephemeral-storage", "pid") {
+			v := list.get(name).orDefault("")
+			if name == "cpu" && !cpus.isEmpty() { // the kubelet replaces it with the number of these CPUs
 				continue
 			}
 			if q, ok := v.quantity(); isString(v) && (!ok || q.Sign() < 0) {
-				v.refuse(fmt.Sprintf("cannot be %q", v.raw), adviseQuantity(v))
+				v.reject(fmt.Sprintf("cannot be %q", v.raw), quantityHint(v))
 			}
 		}
 	}
 
 	if text, ok := cpus.text(); ok && text != "" && !cpuSet.MatchString(text) {
-		cpus.refuse(fmt.Sprintf("cannot be %q", text), `write the numbers of the CPUs without spaces, such as "0-1,8"`)
+		cpus.reject(fmt.Sprintf("cannot be %q", text), `write the numbers of the CPUs without spaces, such as "0-1,8"`)
 	}
 	for _, name := range []string{"systemReservedCgroup", "kubeReservedCgroup"} {
-		if group := s.get(name); !cpus.empty() && !group.empty() {
-			cpus.refuse("cannot be used with "+group.path, "leave one of the two out")
+		if group := s.get(name); !cpus.isEmpty() && !group.isEmpty() {
+			cpus.reject("cannot be used with "+group.path, "leave one of the two out")
 		}
 	}
 }
 
 func (s kubeletSettings) checkEnforcement() {
-	list := s.get("enforceNodeAllocatable").or([]any{"pods"})
+	list := s.get("enforceNodeAllocatable").orDefault([]any{"pods"})
 	allowed := []string{"pods", "system-reserved", "kube-reserved", "none"}
 	if s.minor >= 32 {
 		allowed = append(allowed, "system-reserved-compressible", "kube-reserved-compressible")
 	}
 	for _, item := range list.items() {
-		item.oneOf(allowed...)
+		item.checkOneOf(allowed...)
 	}
 	if s.minor >= 31 {
-		list.unique()
+		list.checkUnique()
 	}
 
-	enforced := list.texts()
+	enforced := list.stringItems()
 	for _, owner := range []string{"system", "kube"} {
-		if slices.ContainsFunc(enforced, func(e string) bool { return strings.HasPrefix(e, owner+"-reserved") }) && s.get(owner+"ReservedCgroup").empty() {
-			list.refuse(fmt.Sprintf("has %s-reserved, but %[1]sReservedCgroup is missing", owner), "leave the item out, or name a cgroup that exists in "+owner+"ReservedCgroup")
+		if slices.ContainsFunc(enforced, func(e string) bool { return strings.HasPrefix(e, owner+"-reserved") }) && s.get(owner+"ReservedCgroup").isEmpty() {
+			list.reject(fmt.Sprintf("has %s-reserved, but %[1]sReservedCgroup is missing", owner), "leave the item out, or name a cgroup that exists in "+owner+"ReservedCgroup")
 		}
 	}
 	if slices.Contains(enforced, "none") && len(enforced) > 1 {
-		list.refuse("has none beside other items", "write none alone, or leave it out")
+		list.reject("has none beside other items", "write none alone, or leave it out")
 	}
 
 	perQOS := s.get("cgroupsPerQOS")
-	if _, byFlag := s.flags["enforcenodeallocatable"]; perQOS.is(false) && !byFlag && slices.Contains(enforced, "pods") {
-		perQOS.refuse("is false while enforceNodeAllocatable has pods", "leave it out")
+	if _, byFlag := s.flags["enforcenodeallocatable"]; perQOS.equals(false) && !byFlag && slices.Contains(enforced, "pods") {
+		perQOS.reject("is false while enforceNodeAllocatable has pods", "leave it out")
 	}
 }
 
 // checkCPUManager follows NewManager in pkg/kubelet/cm/cpumanager.
 func (s kubeletSettings) checkCPUManager() {
-	policy, options := s.get("cpuManagerPolicy").or("none"), s.get("cpuManagerPolicyOptions")
-	policy.oneOf("none", "static")
-	if policy.is("none") && !options.empty() {
-		options.refuse("needs the static policy", "write cpuManagerPolicy: static beside it")
+	policy, options := s.get("cpuManagerPolicy").orDefault("none"), s.get("cpuManagerPolicyOptions")
+	policy.checkOneOf("none", "static")
+	if policy.equals("none") && !options.isEmpty() {
+		options.reject("needs the static policy", "write cpuManagerPolicy: static beside it")
 	}
-	if !policy.is("static") {
+	if !policy.equals("static") {
 		return
 	}
 
-	for _, name := range options.keysOf("full-pcpus-only", "distribute-cpus-across-numa", "align-by-socket", "distribute-cpus-across-cores",
+	for _, name := range options.checkKeys("full-pcpus-only", "distribute-cpus-across-numa", "align-by-socket", "distribute-cpus-across-cores",
 		"strict-cpu-reservation", "prefer-align-cpus-by-uncorecache") {
 		if text, ok := options.get(name).text(); ok && parseFlag([]string{text}, "bool") == Unknown {
-			options.get(name).refuse(fmt.Sprintf("cannot be %q", text), `write "true" or "false"`)
+			options.get(name).reject(fmt.Sprintf("cannot be %q", text), `write "true" or "false"`)
 		}
 	}
-	if cpu, ok := s.reserved("cpu", constants.KubeletSystemReservedCPU); ok && cpu.IsZero() && s.get("reservedSystemCPUs").empty() {
-		policy.refuse("is static, but no CPU is reserved", "write cpu: 500m below systemReserved: Talos fills in its own reservations only if that map is empty")
+	if cpu, ok := s.totalReserved("cpu", constants.KubeletSystemReservedCPU); ok && cpu.IsZero() && s.get("reservedSystemCPUs").isEmpty() {
+		policy.reject("is static, but no CPU is reserved", "write cpu: 500m below systemReserved: Talos fills in its own reservations only if that map is empty")
 	}
 }
 
 // checkMemoryManager follows validateReservedMemory in pkg/kubelet/cm/memorymanager.
 func (s kubeletSettings) checkMemoryManager() {
 	policy, nodes := s.get("memoryManagerPolicy"), s.get("reservedMemory")
-	policy.oneOf("None", "Static")
-	if !policy.is("Static") || nodes.unknown() {
+	policy.checkOneOf("None", "Static")
+	if !policy.equals("Static") || nodes.isUnknown() {
 		return
 	}
-	const instead = "write reservedMemory: [{numaNode: 0, limits: {memory: SUM}}] with the sum of the memory in systemReserved, kubeReserved and evictionHard"
+	const hint = "write reservedMemory: [{numaNode: 0, limits: {memory: SUM}}] with the sum of the memory in systemReserved, kubeReserved and evictionHard"
 
 	var given []value
 	for _, node := range nodes.items() {
 		given = append(given, node.get("limits", "memory"))
 	}
-	have, knownHave := sum(given...)
-	reserved, knownReserved := s.reserved("memory", s.memoryOfTalos())
-	want, knownEvicted := sum(s.hardMemoryThreshold())
+	have, knownHave := sumQuantities(given...)
+	reserved, knownReserved := s.totalReserved("memory", s.talosReservedMemory())
+	want, knownEvicted := sumQuantities(s.hardMemoryThreshold())
 	want.Add(reserved)
 
 	switch {
-	case nodes.empty():
-		policy.refuse("is Static, but reservedMemory is missing", instead)
+	case nodes.isEmpty():
+		policy.reject("is Static, but reservedMemory is missing", hint)
 	case knownHave && knownReserved && knownEvicted && !have.Equal(want):
-		nodes.refuse(fmt.Sprintf("has %s of memory, but the node reserves %s", &have, &want), instead)
+		nodes.reject(fmt.Sprintf("has %s of memory, but the node reserves %s", &have, &want), hint)
 	}
 }
 
-// memoryOfTalos is what Talos reserves for the system if systemReserved is empty.
-func (s kubeletSettings) memoryOfTalos() string {
+// talosReservedMemory returns the memory that Talos reserves for the system if systemReserved is empty.
+func (s kubeletSettings) talosReservedMemory() string {
 	switch k := s.top.file; {
 	case k.talos.Minor < 8:
 		return "192Mi"
@@ -193,21 +193,21 @@ func (s kubeletSettings) memoryOfTalos() string {
 // hardMemoryThreshold follows loadConfigFile in cmd/kubelet/app/server.go.
 func (s kubeletSettings) hardMemoryThreshold() value {
 	hard := s.get("evictionHard")
-	if _, byFlag := s.flags["evictionhard"]; !byFlag && (hard.empty() || s.get("mergeDefaultEvictionSettings").is(true)) {
-		return hard.get("memory.available").or("100Mi")
+	if _, byFlag := s.flags["evictionhard"]; !byFlag && (hard.isEmpty() || s.get("mergeDefaultEvictionSettings").equals(true)) {
+		return hard.get("memory.available").orDefault("100Mi")
 	}
 	return hard.get("memory.available")
 }
 
-// reserved returns how much of a resource the kubelet keeps from pods.
-func (s kubeletSettings) reserved(name, ofTalos string) (resource.Quantity, bool) {
-	return sum(s.get("systemReserved").or(map[string]any{name: ofTalos}).get(name), s.get("kubeReserved").get(name))
+// totalReserved returns the amount of a resource that the kubelet withholds from pods.
+func (s kubeletSettings) totalReserved(name, talosDefault string) (resource.Quantity, bool) {
+	return sumQuantities(s.get("systemReserved").orDefault(map[string]any{name: talosDefault}).get(name), s.get("kubeReserved").get(name))
 }
 
-// sum adds quantities. It reports false if one of the values is something else, such as a percentage.
-func sum(values ...value) (total resource.Quantity, ok bool) {
+// sumQuantities returns false if a value is not a quantity, such as a percentage.
+func sumQuantities(values ...value) (total resource.Quantity, ok bool) {
 	for _, v := range values {
-		q, ok := v.or("0").quantity()
+		q, ok := v.orDefault("0").quantity()
 		if !ok {
 			return total, false
 		}

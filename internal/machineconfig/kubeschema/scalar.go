@@ -11,25 +11,25 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 )
 
-// scalar is a type of the table that has no parts.
-type scalar struct {
-	name   string
-	takes  func(value) bool
-	advise func(value) string // for a value that it does not take
+// scalarType is a non-composite type in the field table.
+type scalarType struct {
+	name    string
+	accepts func(value) bool
+	hint    func(value) string // for a value that it does not accept
 }
 
-var scalars = map[string]scalar{
-	"any":             {takes: func(value) bool { return true }},
-	"string":          {"a string", isString, adviseString},
-	"bool":            {"true or false", isBool, always("write true or false, without quotes")},
-	"int":             {"a whole number", isInteger, adviseNumber},
-	"float":           {"a number", isNumber, adviseNumber},
-	"duration":        {"a duration", isDuration, adviseDuration},
-	"quantity":        {"a quantity", isQuantity, adviseQuantity},
-	"time":            {"a time", isTime, always(`write a time such as "2026-01-31T12:00:00Z"`)},
-	"bytes":           {"Base64", isBytes, always("write the content in Base64")},
-	"int-or-string":   {"a whole number or a string", func(v value) bool { return isInteger(v) || isString(v) }, adviseNumber},
-	"int-or-duration": {"a duration", func(v value) bool { return isInteger(v) || isDuration(v) }, adviseDuration},
+var scalarTypes = map[string]scalarType{
+	"any":             {accepts: func(value) bool { return true }},
+	"string":          {"a string", isString, stringHint},
+	"bool":            {"true or false", isBool, fixedHint("write true or false, without quotes")},
+	"int":             {"a whole number", isInteger, numberHint},
+	"float":           {"a number", isNumber, numberHint},
+	"duration":        {"a duration", isDuration, durationHint},
+	"quantity":        {"a quantity", isQuantity, quantityHint},
+	"time":            {"a time", isTime, fixedHint(`write a time such as "2026-01-31T12:00:00Z"`)},
+	"bytes":           {"Base64", isBytes, fixedHint("write the content in Base64")},
+	"int-or-string":   {"a whole number or a string", func(v value) bool { return isInteger(v) || isString(v) }, numberHint},
+	"int-or-duration": {"a duration", func(v value) bool { return isInteger(v) || isDuration(v) }, durationHint},
 }
 
 func isString(v value) bool   { _, ok := v.text(); return ok }
@@ -59,40 +59,40 @@ func isBytes(v value) bool {
 	return ok && err == nil
 }
 
-func always(advice string) func(value) string { return func(value) string { return advice } }
+func fixedHint(advice string) func(value) string { return func(value) string { return advice } }
 
-// longestShown is the length up to which advice repeats a value. A longer one may be a password.
-const longestShown = 5
+// maxQuotedValueLen is the longest value that a hint repeats. A longer value may be a password.
+const maxQuotedValueLen = 5
 
-func adviseString(v value) string {
+func stringHint(v value) string {
 	_, isDate := v.raw.(time.Time)
 	switch s := fmt.Sprint(v.raw); {
 	case !isNumber(v) && !isBool(v) && !isDate:
 		return "write one string, on the line of the field"
-	case strings.HasPrefix(v.path, "evictionSoftGracePeriod."): // a duration that is declared as a string
-		return adviseDuration(v)
-	case len(s) > longestShown:
+	case strings.HasPrefix(v.path, "evictionSoftGracePeriod."): // a duration declared as a string
+		return durationHint(v)
+	case len(s) > maxQuotedValueLen:
 		return "write it in quotes"
 	default:
 		return fmt.Sprintf("write it in quotes: %q", s)
 	}
 }
 
-func adviseNumber(v value) string {
+func numberHint(v value) string {
 	s, _ := v.text()
-	if _, err := strconv.ParseFloat(s, 64); err == nil && len(s) <= longestShown {
+	if _, err := strconv.ParseFloat(s, 64); err == nil && len(s) <= maxQuotedValueLen {
 		return "write it without quotes: " + s
 	}
 	return "write it in digits, without quotes and without a unit"
 }
 
-func adviseDuration(v value) string {
+func durationHint(v value) string {
 	if n, err := strconv.Atoi(fmt.Sprint(v.raw)); err == nil {
 		return fmt.Sprintf("write it with a unit: %ds for seconds, %[1]dm for minutes", n)
 	}
 	return "write a duration such as 90s, 5m or 1h30m; there is no unit for days"
 }
 
-func adviseQuantity(value) string {
+func quantityHint(value) string {
 	return "write a number with one of the suffixes Ki, Mi, Gi, k, M, G and m, or with none: 512Mi, 250m"
 }

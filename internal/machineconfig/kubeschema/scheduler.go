@@ -8,16 +8,16 @@ import (
 	"github.com/blang/semver/v4"
 )
 
-// The rules are those of pkg/scheduler/apis/config/validation.
+// The rules follow pkg/scheduler/apis/config/validation.
 
-// schedulerPassedOn is the first Talos that gives kube-scheduler its configuration as it is written. Older ones write it
-// anew from their types, without the fields that these lack (controllers/k8s/render_config_static_pods.go).
-var schedulerPassedOn = semver.Version{Major: 1, Minor: 13, Patch: 3}
+// schedulerPassthroughSince is the first Talos version that passes the scheduler's configuration on unchanged. Older versions
+// re-encode it with their own types and drop unknown fields (controllers/k8s/render_config_static_pods.go).
+var schedulerPassthroughSince = semver.Version{Major: 1, Minor: 13, Patch: 3}
 
-// plainScheduler matches the image of Kubernetes' own scheduler in any registry. Another one may have more plugins.
-var plainScheduler = regexp.MustCompile(`/kube-scheduler:v1\.\d+\.\d+(@|$)`)
+// upstreamSchedulerImage matches the standard kube-scheduler in any registry. A custom scheduler may have more plugins.
+var upstreamSchedulerImage = regexp.MustCompile(`/kube-scheduler:v1\.\d+\.\d+(@|$)`)
 
-// schedulerPlugins are the plugins of any version (pkg/scheduler/framework/plugins/names).
+// schedulerPlugins lists the plugins across all versions (pkg/scheduler/framework/plugins/names).
 var schedulerPlugins = []string{
 	"DefaultBinder", "DefaultPreemption", "DeferredPodScheduling", "DynamicResources", "GangScheduling", "ImageLocality",
 	"InterPodAffinity", "NodeAffinity", "NodeDeclaredFeatures", "NodeName", "NodePorts", "NodeResourcesBalancedAllocation",
@@ -25,7 +25,7 @@ var schedulerPlugins = []string{
 	"SchedulingGates", "TaintToleration", "TopologyPlacementGenerator", "VolumeBinding", "VolumeRestrictions", "VolumeZone",
 }
 
-// removedPlugins went with Kubernetes 1.31.
+// removedPlugins were removed in Kubernetes 1.31.
 var removedPlugins = []string{"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"}
 
 func (k *checker) checkScheduler() {
@@ -35,38 +35,38 @@ func (k *checker) checkScheduler() {
 	}
 
 	const root = "kube-scheduler.KubeSchedulerConfiguration"
-	failure := neverStarts("kube-scheduler")
-	top := k.open("configuration of kube-scheduler", c.Config(), failure)
+	failure := neverStartsMessage("kube-scheduler")
+	top := k.newFile("configuration of kube-scheduler", c.Config(), failure)
 	program := k.programDecoder("kube-scheduler", c.Image(), failure).strict()
 	reader := program
-	if k.talos.LT(schedulerPassedOn) {
+	if k.talos.LT(schedulerPassthroughSince) {
 		reader = k.talosDecoder("")
 	}
-	reader.failure = noControlPlane // Talos checks the types in each version
+	reader.onWrongType = controlPlaneFailure // every Talos version checks the types
 	reader.decode(top, root)
 
-	top.get("parallelism").between(1, noLimit)
-	top.get("percentageOfNodesToScore").between(0, 100)
-	top.get("podInitialBackoffSeconds").between(1, noLimit)
-	if initial, ok := top.get("podInitialBackoffSeconds").or(1).integer(); ok {
-		top.get("podMaxBackoffSeconds").or(10).between(initial, noLimit)
+	top.get("parallelism").checkRange(1, noLimit)
+	top.get("percentageOfNodesToScore").checkRange(0, 100)
+	top.get("podInitialBackoffSeconds").checkRange(1, noLimit)
+	if initial, ok := top.get("podInitialBackoffSeconds").orDefault(1).integer(); ok {
+		top.get("podMaxBackoffSeconds").orDefault(10).checkRange(initial, noLimit)
 	}
-	top.get("clientConnection", "burst").between(0, noLimit)
+	top.get("clientConnection", "burst").checkRange(0, noLimit)
 	checkLeaderElection(top.get("leaderElection"))
 	for _, extender := range top.get("extenders").items() {
-		if !extender.get("prioritizeVerb").empty() {
-			extender.get("weight").or(0).between(1, noLimit)
+		if !extender.get("prioritizeVerb").isEmpty() {
+			extender.get("weight").orDefault(0).checkRange(1, noLimit)
 		}
 	}
 
 	profiles := top.get("profiles")
-	profiles.unique("schedulerName")
+	profiles.checkUnique("schedulerName")
 	for _, profile := range profiles.items() {
 		if len(profiles.items()) > 1 {
 			profile.get("schedulerName").require("give each profile a name: pods without one use default-scheduler")
 		}
-		profile.get("percentageOfNodesToScore").between(0, 100)
-		if plainScheduler.MatchString(c.Image()) {
+		profile.get("percentageOfNodesToScore").checkRange(0, 100)
+		if upstreamSchedulerImage.MatchString(c.Image()) {
 			checkPluginNames(profile, program.minor)
 		}
 		checkPluginArgs(profile.get("pluginConfig"), program)
@@ -75,14 +75,14 @@ func (k *checker) checkScheduler() {
 
 // checkLeaderElection follows config/validation in k8s.io/component-base.
 func checkLeaderElection(election value) {
-	if election.get("leaderElect").is(false) {
+	if election.get("leaderElect").equals(false) {
 		return
 	}
-	election.get("resourceLock").oneOf("leases")
-	lease, _ := election.get("leaseDuration").or("15s").duration()
-	renew, _ := election.get("renewDeadline").or("10s").duration()
+	election.get("resourceLock").checkOneOf("leases")
+	lease, _ := election.get("leaseDuration").orDefault("15s").duration()
+	renew, _ := election.get("renewDeadline").orDefault("10s").duration()
 	if lease > 0 && lease <= renew {
-		election.get("leaseDuration").refuse(fmt.Sprintf("(%s) is not above renewDeadline (%s)", lease, renew), "set both: without a value they are 15s and 10s")
+		election.get("leaseDuration").reject(fmt.Sprintf("(%s) is not above renewDeadline (%s)", lease, renew), "set both: without a value they are 15s and 10s")
 	}
 }
 
@@ -91,27 +91,27 @@ func checkPluginNames(profile value, minor int) {
 	if minor < 31 {
 		known = slices.Concat(known, removedPlugins)
 	}
-	unknown := func(plugin value, report func(v value, text, instead string)) {
+	unknown := func(plugin value, report func(v value, text, hint string)) {
 		v := plugin.get("name")
 		if name, ok := v.text(); ok && !slices.Contains(known, name) {
-			instead := "leave it out"
-			if near := nearest(name, known); near != "" {
-				instead = "write " + near
+			hint := "leave it out"
+			if near := closestName(name, known); near != "" {
+				hint = "write " + near
 			}
-			report(v, fmt.Sprintf("is %q, which kube-scheduler does not have", name), instead)
+			report(v, fmt.Sprintf("is %q, which kube-scheduler does not have", name), hint)
 		}
 	}
 
 	points := profile.get("plugins")
 	for _, point := range points.keys() {
-		if fields().typeOf("kube-scheduler.Plugins", point, minor) == "" {
+		if loadFieldTable().typeOf("kube-scheduler.Plugins", point, minor) == "" {
 			continue
 		}
 		for _, plugin := range points.get(point, "enabled").items() {
-			unknown(plugin, value.refuse)
+			unknown(plugin, value.reject)
 		}
 		for _, plugin := range points.get(point, "disabled").items() {
-			if !plugin.get("name").is("*") {
+			if !plugin.get("name").equals("*") {
 				unknown(plugin, value.warn)
 			}
 		}
@@ -121,13 +121,13 @@ func checkPluginNames(profile value, minor int) {
 	}
 }
 
-// checkPluginArgs checks the arguments of Kubernetes' own plugins. Every version of Talos passes them on as they are written.
+// checkPluginArgs checks the arguments of the built-in plugins. Every Talos version passes them on unchanged.
 func checkPluginArgs(configs value, program decoder) {
-	configs.unique("name")
+	configs.checkUnique("name")
 	for _, config := range configs.items() {
 		name, _ := config.get("name").text()
 		root := "kube-scheduler." + name + "Args"
-		if len(fields().names(root, program.minor)) == 0 {
+		if len(loadFieldTable().fieldNames(root, program.minor)) == 0 {
 			continue
 		}
 		args := config.get("args")
@@ -136,7 +136,7 @@ func checkPluginArgs(configs value, program decoder) {
 
 		switch name {
 		case "InterPodAffinity":
-			args.get("hardPodAffinityWeight").between(0, 100)
+			args.get("hardPodAffinityWeight").checkRange(0, 100)
 		case "NodeResourcesFit":
 			checkScoring(args.get("scoringStrategy"))
 		case "PodTopologySpread":
@@ -146,37 +146,37 @@ func checkPluginArgs(configs value, program decoder) {
 }
 
 func checkScoring(strategy value) {
-	if strategy.empty() {
+	if strategy.isEmpty() {
 		return
 	}
 	strategy.get("type").requireOneOf("LeastAllocated", "MostAllocated", "RequestedToCapacityRatio")
 	for _, resource := range strategy.get("resources").items() {
-		resource.get("weight").between(0, 100)
+		resource.get("weight").checkRange(0, 100)
 	}
-	if !strategy.get("type").is("RequestedToCapacityRatio") {
+	if !strategy.get("type").equals("RequestedToCapacityRatio") {
 		return
 	}
 
 	shape := strategy.get("requestedToCapacityRatio", "shape")
 	shape.require("write points such as [{utilization: 0, score: 0}, {utilization: 100, score: 10}]")
 	for _, point := range shape.items() {
-		point.get("utilization").between(0, 100)
-		point.get("score").between(0, 10)
+		point.get("utilization").checkRange(0, 100)
+		point.get("score").checkRange(0, 10)
 	}
 }
 
 func checkSpreading(args value) {
-	defaulting, constraints := args.get("defaultingType").or("System"), args.get("defaultConstraints")
-	defaulting.oneOf("List", "System")
-	if defaulting.is("System") && !constraints.empty() {
-		constraints.refuse("needs another defaultingType", "write defaultingType: List beside it")
+	defaulting, constraints := args.get("defaultingType").orDefault("System"), args.get("defaultConstraints")
+	defaulting.checkOneOf("List", "System")
+	if defaulting.equals("System") && !constraints.isEmpty() {
+		constraints.reject("needs another defaultingType", "write defaultingType: List beside it")
 	}
 	for _, c := range constraints.items() {
-		c.get("maxSkew").or(0).between(1, noLimit)
+		c.get("maxSkew").orDefault(0).checkRange(1, noLimit)
 		c.get("topologyKey").require("write a label of nodes, such as kubernetes.io/hostname")
 		c.get("whenUnsatisfiable").requireOneOf("DoNotSchedule", "ScheduleAnyway")
-		if selector := c.get("labelSelector"); selector.raw != nil && !selector.unknown() {
-			selector.refuse("cannot be set", "leave it out: kube-scheduler derives it from each pod")
+		if selector := c.get("labelSelector"); selector.raw != nil && !selector.isUnknown() {
+			selector.reject("cannot be set", "leave it out: kube-scheduler derives it from each pod")
 		}
 	}
 }

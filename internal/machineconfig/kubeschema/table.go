@@ -14,29 +14,29 @@ import (
 //go:embed fields.txt
 var fieldsText string
 
-// field is a field of a struct in a range of Kubernetes minors. Its type is the name of a struct, of a scalar (see scalars),
-// or another type after [] for a list and {} for a map.
-type field struct {
+// fieldSpec describes a struct field over a range of Kubernetes minor versions. typ names a struct or a scalar (see
+// scalarTypes), with the prefix [] for a list or {} for a map.
+type fieldSpec struct {
 	typ         string
 	first, last int
 }
 
-// table has the fields by struct and name. A name has several entries if its type has changed.
-type table struct {
-	structs        map[string]map[string][]field
+// fieldTable indexes fields by struct and name. A name has several entries if its type changed.
+type fieldTable struct {
+	structs        map[string]map[string][]fieldSpec
 	oldest, newest int
 }
 
-var fields = sync.OnceValue(func() *table {
-	t := &table{structs: map[string]map[string][]field{}, oldest: math.MaxInt}
+var loadFieldTable = sync.OnceValue(func() *fieldTable {
+	t := &fieldTable{structs: map[string]map[string][]fieldSpec{}, oldest: math.MaxInt}
 	for line := range strings.Lines(fieldsText) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
 		words := strings.Fields(line)
-		owner, name, f := words[0], words[1], field{words[2], mustAtoi(words[3]), mustAtoi(words[4])}
+		owner, name, f := words[0], words[1], fieldSpec{words[2], mustAtoi(words[3]), mustAtoi(words[4])}
 		if t.structs[owner] == nil {
-			t.structs[owner] = map[string][]field{}
+			t.structs[owner] = map[string][]fieldSpec{}
 		}
 		t.structs[owner][name] = append(t.structs[owner][name], f)
 		t.oldest, t.newest = min(t.oldest, f.first), max(t.newest, f.last)
@@ -52,8 +52,8 @@ func mustAtoi(s string) int {
 	return n
 }
 
-// typeOf returns the type of a field, or "" if the minor has no such field. A minor outside the table counts as the nearest in it.
-func (t *table) typeOf(owner, name string, minor int) string {
+// typeOf returns the type of a field, or "" if the minor version lacks it. A version outside the table is clamped to its range.
+func (t *fieldTable) typeOf(owner, name string, minor int) string {
 	minor = min(max(minor, t.oldest), t.newest)
 	for _, f := range t.structs[owner][name] {
 		if f.first <= minor && minor <= f.last {
@@ -63,18 +63,18 @@ func (t *table) typeOf(owner, name string, minor int) string {
 	return ""
 }
 
-// names lists the fields that a struct has in a minor, sorted.
-func (t *table) names(owner string, minor int) []string {
+// fieldNames returns the sorted fields of a struct in a minor version.
+func (t *fieldTable) fieldNames(owner string, minor int) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.structs[owner])), func(name string) bool { return t.typeOf(owner, name, minor) == "" })
 }
 
-// paths lists where fields of a name are below a struct. It enters each struct once, by its shortest path.
-func (t *table) paths(root, name string, minor int) (found []string) {
+// findPaths returns the paths under root of all fields with this name. It visits each struct once, by its shortest path.
+func (t *fieldTable) findPaths(root, name string, minor int) (found []string) {
 	prefixes := map[string]string{root: ""}
 	for queue := []string{root}; len(queue) > 0; queue = queue[1:] {
 		owner := queue[0]
-		for _, n := range t.names(owner, minor) {
-			if squash(n) == squash(name) {
+		for _, n := range t.fieldNames(owner, minor) {
+			if normalizeName(n) == normalizeName(name) {
 				found = append(found, prefixes[owner]+n)
 			}
 			inner, isList := strings.CutPrefix(t.typeOf(owner, n, minor), "[]")
@@ -92,5 +92,5 @@ func (t *table) paths(root, name string, minor int) (found []string) {
 
 var separators = strings.NewReplacer("-", "", "_", "")
 
-// squash makes maxPods, MaxPods, max_pods and --max-pods equal.
-func squash(name string) string { return strings.ToLower(separators.Replace(name)) }
+// normalizeName maps maxPods, MaxPods, max_pods and --max-pods to the same string.
+func normalizeName(name string) string { return strings.ToLower(separators.Replace(name)) }

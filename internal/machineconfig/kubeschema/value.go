@@ -13,15 +13,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// file is one configuration file under check.
+// file is a configuration file being checked.
 type file struct {
 	*checker
-	subject string // begins the text of each fault
-	failure string // what follows from a value that the program refuses
+	subject string // prefix of each fault's text
+	failure string // consequence of a value that the program rejects
 }
 
-// value is a place in a file with what is written there: nil for nothing. The methods that read it report false for a
-// value of another type, and rules skip such a value: the decoder has reported it.
+// value is a location in a file with its content, which is nil if absent. Accessors return false for a value of another type.
+// Rules skip such values, because the decoder has already reported them.
 type value struct {
 	file *file
 	path string
@@ -33,7 +33,7 @@ func (v value) get(names ...string) value {
 		m, isMap := v.raw.(map[string]any)
 		child := value{file: v.file, path: strings.TrimPrefix(v.path+"."+name, "."), raw: m[name]}
 		if !isMap && v.raw != nil {
-			child.raw = Unknown // the parent has a wrong type, so the field is not missing
+			child.raw = Unknown // the parent has the wrong type, so do not report the field as missing
 		}
 		v = child
 	}
@@ -43,7 +43,7 @@ func (v value) get(names ...string) value {
 // keys returns the keys of a map, sorted.
 func (v value) keys() []string {
 	m, _ := v.raw.(map[string]any)
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(m)), isUnknown)
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m)), containsUnknown)
 }
 
 func (v value) items() (items []value) {
@@ -54,8 +54,7 @@ func (v value) items() (items []value) {
 	return items
 }
 
-// texts returns the strings of a list.
-func (v value) texts() (texts []string) {
+func (v value) stringItems() (texts []string) {
 	for _, item := range v.items() {
 		if s, ok := item.text(); ok {
 			texts = append(texts, s)
@@ -64,8 +63,8 @@ func (v value) texts() (texts []string) {
 	return texts
 }
 
-// empty reports whether nothing is written, or an empty string, list or map.
-func (v value) empty() bool {
+// isEmpty reports whether v is absent, or an empty string, list or map.
+func (v value) isEmpty() bool {
 	switch raw := v.raw.(type) {
 	case string:
 		return raw == ""
@@ -77,26 +76,25 @@ func (v value) empty() bool {
 	return v.raw == nil
 }
 
-// or returns the value with a default.
-func (v value) or(raw any) value {
-	if v.empty() {
+func (v value) orDefault(raw any) value {
+	if v.isEmpty() {
 		v.raw = raw
 	}
 	return v
 }
 
-func (v value) is(raw any) bool { return v.raw == raw }
+func (v value) equals(raw any) bool { return v.raw == raw }
 
-func isUnknown(s string) bool { return strings.Contains(s, Unknown) }
+func containsUnknown(s string) bool { return strings.Contains(s, Unknown) }
 
-func (v value) unknown() bool {
+func (v value) isUnknown() bool {
 	s, _ := v.raw.(string)
-	return isUnknown(s)
+	return containsUnknown(s)
 }
 
 func (v value) text() (string, bool) {
 	s, ok := v.raw.(string)
-	return s, ok && !isUnknown(s)
+	return s, ok && !containsUnknown(s)
 }
 
 func (v value) number() (float64, bool) {
@@ -129,101 +127,101 @@ func (v value) quantity() (resource.Quantity, bool) {
 	return q, err == nil
 }
 
-// report adds a fault. The text follows the path.
-func (v value) report(text, consequence, instead string, warning bool) {
+// report adds a fault. Its message is the path followed by text.
+func (v value) report(text, consequence, hint string, warning bool) {
 	text = fmt.Sprintf("%s: %s: %s", v.file.subject, strings.TrimSpace(v.path+" "+text), consequence)
-	v.file.faults = append(v.file.faults, Fault{Text: text, Instead: instead, Warning: warning})
+	v.file.faults = append(v.file.faults, Fault{Text: text, Hint: hint, Warning: warning})
 }
 
-// refuse reports a value that the program ends over.
-func (v value) refuse(text, instead string) { v.report(text, v.file.failure, instead, false) }
+// reject reports a value that makes the program fail.
+func (v value) reject(text, hint string) { v.report(text, v.file.failure, hint, false) }
 
-// warn reports a value without effect.
-func (v value) warn(text, instead string) { v.report(text, "it has no effect", instead, true) }
+// warn reports a value that has no effect.
+func (v value) warn(text, hint string) { v.report(text, "it has no effect", hint, true) }
 
-func (v value) require(instead string) {
-	if v.empty() {
-		v.refuse("is missing", instead)
+func (v value) require(hint string) {
+	if v.isEmpty() {
+		v.reject("is missing", hint)
 	}
 }
 
-// oneOf refuses other strings than the given ones. It allows an empty one.
-func (v value) oneOf(allowed ...string) {
+// checkOneOf rejects a non-empty string that is not in allowed.
+func (v value) checkOneOf(allowed ...string) {
 	if s, ok := v.text(); ok && s != "" && !slices.Contains(allowed, s) {
-		v.refuse(fmt.Sprintf("cannot be %q", s), suggest(s, allowed))
+		v.reject(fmt.Sprintf("cannot be %q", s), suggestValue(s, allowed))
 	}
 }
 
 func (v value) requireOneOf(allowed ...string) {
-	v.require("set it to " + alternatives(allowed))
-	v.oneOf(allowed...)
+	v.require("set it to " + joinWithOr(allowed))
+	v.checkOneOf(allowed...)
 }
 
-// valid refuses a string that a function of k8s.io/apimachinery/pkg/util/validation has complaints about.
-func (v value) valid(complaints func(string) []string, instead string) {
-	if s, ok := v.text(); ok && len(complaints(s)) > 0 {
-		v.refuse(fmt.Sprintf("cannot be %q", s), instead)
+// checkWith rejects a string that fails a validator of k8s.io/apimachinery/pkg/util/validation.
+func (v value) checkWith(validate func(string) []string, hint string) {
+	if s, ok := v.text(); ok && len(validate(s)) > 0 {
+		v.reject(fmt.Sprintf("cannot be %q", s), hint)
 	}
 }
 
-// keysOf refuses other keys of a map than the given ones, and returns the allowed keys that it has.
-func (v value) keysOf(allowed ...string) (found []string) {
+// checkKeys rejects map keys that are not in allowed, and returns the valid keys.
+func (v value) checkKeys(allowed ...string) (found []string) {
 	for _, key := range v.keys() {
 		if slices.Contains(allowed, key) {
 			found = append(found, key)
 			continue
 		}
-		v.refuse(fmt.Sprintf("cannot have the key %q", key), suggest(key, allowed))
+		v.reject(fmt.Sprintf("cannot have the key %q", key), suggestValue(key, allowed))
 	}
 	return found
 }
 
 const noLimit = math.MaxInt64
 
-func (v value) between(least, most int64) {
+func (v value) checkRange(low, high int64) {
 	n, ok := v.integer()
 	switch {
-	case !ok || least <= n && n <= most:
-	case most == noLimit:
-		v.refuse(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("write %d or more", least))
+	case !ok || low <= n && n <= high:
+	case high == noLimit:
+		v.reject(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("write %d or more", low))
 	default:
-		v.refuse(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("write a number from %d to %d", least, most))
+		v.reject(fmt.Sprintf("cannot be %d", n), fmt.Sprintf("write a number from %d to %d", low, high))
 	}
 }
 
-func (v value) lastsBetween(least, most time.Duration) {
+func (v value) checkDurationRange(low, high time.Duration) {
 	d, ok := v.duration()
 	switch {
-	case !ok || least <= d && d <= most:
-	case most == noLimit:
-		v.refuse(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("write %s or more", least))
+	case !ok || low <= d && d <= high:
+	case high == noLimit:
+		v.reject(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("write %s or more", low))
 	default:
-		v.refuse(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("write a duration from %s to %s", least, most))
+		v.reject(fmt.Sprintf("cannot be %s", v.raw), fmt.Sprintf("write a duration from %s to %s", low, high))
 	}
 }
 
-// unique refuses a string that a list has twice: as an item, or in the named field of its items.
-func (v value) unique(names ...string) {
+// checkUnique rejects duplicate strings in a list. names selects a field of the items to compare.
+func (v value) checkUnique(names ...string) {
 	seen := map[string]bool{}
 	for _, item := range v.items() {
 		s, ok := item.get(names...).text()
 		if ok && seen[s] {
-			v.refuse(fmt.Sprintf("has %q twice", s), "leave it out here: a patch adds its items to the list that Talos and earlier patches have made")
+			v.reject(fmt.Sprintf("has %q twice", s), "leave it out here: a patch adds its items to the list that Talos and earlier patches have made")
 		}
 		seen[s] = ok
 	}
 }
 
-// suggest names the allowed word that is nearest to a wrong one, or else all of them.
-func suggest(word string, allowed []string) string {
-	if near := nearest(word, allowed); near != "" {
+// suggestValue returns a hint with the allowed word closest to word, or else all of them.
+func suggestValue(word string, allowed []string) string {
+	if near := closestName(word, allowed); near != "" {
 		return "write " + near
 	}
-	return "write " + alternatives(allowed)
+	return "write " + joinWithOr(allowed)
 }
 
-func nearest(word string, names []string) string {
-	if i := slices.IndexFunc(names, func(name string) bool { return squash(name) == squash(word) }); i >= 0 {
+func closestName(word string, names []string) string {
+	if i := slices.IndexFunc(names, func(name string) bool { return normalizeName(name) == normalizeName(word) }); i >= 0 {
 		return names[i]
 	}
 	if near := fleet.SimilarWords(word, names); len(near) > 0 {
@@ -232,7 +230,7 @@ func nearest(word string, names []string) string {
 	return ""
 }
 
-func alternatives(words []string) string {
+func joinWithOr(words []string) string {
 	last := len(words) - 1
 	if last == 0 {
 		return words[0]
