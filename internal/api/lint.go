@@ -84,7 +84,7 @@ func toRewriting(r *modernise.Result) client.Rewriting {
 			return client.RewriteNote{Kind: string(n.Kind), Line: n.Line, Path: n.Path, Text: n.Text}
 		}),
 		Differences: convert(r.Proof.Differences, func(d modernise.Difference) client.RewriteChange {
-			return client.RewriteChange{Role: string(d.Role), Path: d.Path, Old: d.Old, New: d.New, Why: d.Why}
+			return client.RewriteChange{Role: string(d.Role), Path: d.Path, Old: d.Old, New: d.New, Why: d.Reason}
 		}),
 	}
 }

@@ -88,7 +88,7 @@ func addModerniseFlag(cmd *cobra.Command, on *bool) {
 func (p *program) printSchematicParts(contents client.ConfigContents) {
 	for _, patch := range contents.Patches {
 		for line := range strings.Lines(patch.Text) {
-			if part, ok := strings.CutPrefix(strings.TrimSpace(line), modernise.PartsComment); ok {
+			if part, ok := strings.CutPrefix(strings.TrimSpace(line), modernise.SchematicCommentPrefix); ok {
 				p.notef("patch %s: %s belongs into the schematic: talos-manager schematic create --help", patch.Name, stripControlChars(part))
 			}
 		}

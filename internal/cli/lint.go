@@ -108,7 +108,7 @@ func lintError(found []fileFinding, version string, texts []machineconfig.Patch)
 
 // canModernise reports whether a rejected patch can be rewritten into an equivalent valid one.
 func canModernise(text, version string) bool {
-	made, err := modernise.Patch(text, version, modernise.Options{})
+	made, err := modernise.Rewrite(text, version, modernise.Options{})
 	if err != nil || !made.Changed || made.Proof.Verdict != modernise.Equal && made.Proof.Verdict != modernise.EqualOlder {
 		return false
 	}

@@ -37,7 +37,7 @@ nodes do the same with the old patch and the new one. A part that only control p
 			if r != "" && r != fleet.ControlPlane && r != fleet.Worker {
 				return &usageError{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker; none for both"}
 			}
-			made, err := modernise.Patch(string(text), version, modernise.Options{Role: r, All: all})
+			made, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, All: all})
 			if err != nil {
 				return withFileName(args[0], err)
 			}
@@ -167,7 +167,7 @@ func (p *program) printModerniseReport(file, version string, made *modernise.Res
 	}
 
 	for _, x := range made.Proof.Differences {
-		fmt.Fprintf(p.err, "differs for %s: %s: %s -> %s %s\n", x.Role, x.Path, orNone(x.Old), orNone(x.New), x.Why)
+		fmt.Fprintf(p.err, "differs for %s: %s: %s -> %s %s\n", x.Role, x.Path, orNone(x.Old), orNone(x.New), x.Reason)
 	}
 }
 

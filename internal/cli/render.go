@@ -101,7 +101,7 @@ line.`,
 func modernisePatches(in machineconfig.Input, onSchematicPart func(patch, part string)) []machineconfig.Patch {
 	out := slices.Clone(in.Patches)
 	for i, patch := range out {
-		made, err := modernise.Patch(patch.Text, in.TalosVersion, modernise.Options{Role: in.Role, KubernetesVersion: in.KubernetesVersion, Variables: in.Variables})
+		made, err := modernise.Rewrite(patch.Text, in.TalosVersion, modernise.Options{Role: in.Role, KubernetesVersion: in.KubernetesVersion, Variables: in.Variables})
 		if err == nil && made.Changed && (made.Proof.Verdict == modernise.Equal || made.Proof.Verdict == modernise.EqualOlder) {
 			out[i].Text = made.Text
 			for _, a := range made.Schematic.KernelArguments {

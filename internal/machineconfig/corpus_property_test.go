@@ -52,11 +52,11 @@ func TestLintSaveAndDiffAgreeOnEveryPatch(t *testing.T) {
 		if taken == slices.ContainsFunc(found, refuses) && !strings.Contains(p.text, "${") { // lint uses its own values for variables
 			t.Errorf("%s for Talos %s: taken: %t, but lint says %v", p.name, talos, taken, found)
 		}
-		made, err := modernise.Patch(p.text, talos, modernise.Options{})
+		made, err := modernise.Rewrite(p.text, talos, modernise.Options{})
 		if err != nil || made.Proof.Verdict == modernise.Refused {
 			continue
 		}
-		if again, err := modernise.NeedsWork(made.Text, talos, modernise.Options{}); err != nil || again {
+		if again, err := modernise.NeedsRewrite(made.Text, talos, modernise.Options{}); err != nil || again {
 			t.Errorf("%s for Talos %s would be modernised again (%v):\n%s", p.name, talos, err, made.Text)
 		}
 	}

@@ -140,7 +140,7 @@ func (f *fixture) applyAsUser(tb testing.TB, p corpusPatch, talos string, role f
 // renderModernised renders the output of config modernise, if that is proven equivalent.
 func (f *fixture) renderModernised(in machineconfig.Input) ([]byte, *modernise.Result) {
 	o := modernise.Options{Role: in.Role, Variables: in.Variables}
-	made, err := modernise.Patch(in.Patches[0].Text, in.TalosVersion, o)
+	made, err := modernise.Rewrite(in.Patches[0].Text, in.TalosVersion, o)
 	if err != nil || !made.Changed || made.Proof.Verdict != modernise.Equal && made.Proof.Verdict != modernise.EqualOlder {
 		return nil, nil
 	}

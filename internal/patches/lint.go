@@ -157,17 +157,17 @@ func (e *effective) lint(l *UpgradeLint, hidden *diff.Redactor) PatchLint {
 		p.Findings = append(p.Findings, PatchFinding{hideFinding(hidden, f), !slices.Contains(fresh, f)})
 	}
 	if l.Form != "" { // an upgrade changes only what the version refuses in any form
-		if _, changes, err := modernise.Upgraded(e.patch.Text, l.To); err == nil && len(changes) > 0 {
+		if _, changes, err := modernise.RewriteForUpgrade(e.patch.Text, l.To); err == nil && len(changes) > 0 {
 			p.Modernise = modernise.Differs
 		}
 		return p
 	}
 
 	o := modernise.Options{Role: patchRole(&e.layer, e.patch), Variables: filled(e.sample)}
-	needs, err := modernise.NeedsWork(e.patch.Text, l.To, o)
+	needs, err := modernise.NeedsRewrite(e.patch.Text, l.To, o)
 	if err == nil && needs {
 		var made *modernise.Result
-		if made, err = modernise.Patch(e.patch.Text, l.To, o); err == nil {
+		if made, err = modernise.Rewrite(e.patch.Text, l.To, o); err == nil {
 			p.Modernise, p.Problem = made.Proof.Verdict, hidden.String(made.Proof.Problem)
 		}
 	}

@@ -82,7 +82,7 @@ func rewrite(now *snapshot, of *target, p fleet.Patch, servers []fleet.Server, v
 			break
 		}
 	}
-	return modernise.Patch(p.Text, version, o)
+	return modernise.Rewrite(p.Text, version, o)
 }
 
 // editable are the contents that a change begins with: the draft's, if it is kept as a draft again.

@@ -85,11 +85,11 @@ func (ls *Layers) OldPatches(ctx context.Context, version string, alone bool) ([
 
 // look says whether there is a newer form of the text.
 func (p *OldPatch) look(text string, role fleet.Role) (bool, error) {
-	needs, err := modernise.NeedsWork(text, p.TalosVersion, modernise.Options{Role: role})
+	needs, err := modernise.NeedsRewrite(text, p.TalosVersion, modernise.Options{Role: role})
 	if needs || err != nil {
 		return needs, err
 	}
-	p.Deprecated, err = modernise.NeedsWork(text, p.TalosVersion, modernise.Options{Role: role, All: true})
+	p.Deprecated, err = modernise.NeedsRewrite(text, p.TalosVersion, modernise.Options{Role: role, All: true})
 	return p.Deprecated, err
 }
 

@@ -154,7 +154,7 @@ func (k keptPatch) refusal(layer LayerRef, form string) error {
 	}
 	if differences := k.made.Proof.Differences; len(places) == 0 && len(differences) > 0 {
 		d := differences[0]
-		add(0, d.Path, strings.TrimSpace(fmt.Sprintf("its new form has another effect: %s -> %s %s", cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"), d.Why)))
+		add(0, d.Path, strings.TrimSpace(fmt.Sprintf("its new form has another effect: %s -> %s %s", cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"), d.Reason)))
 	}
 	if len(places) == 0 {
 		return nil

@@ -74,7 +74,7 @@ func (t *Trial) renew(ctx context.Context, to string, refusal error) (r Renewal,
 	}
 	c := t.after.contents(of.scope, of.owner).Clone()
 	r.was = c.PatchText(r.Patch)
-	text, changes, err := modernise.Upgraded(r.was, to)
+	text, changes, err := modernise.RewriteForUpgrade(r.was, to)
 	if err != nil || len(changes) == 0 {
 		return r, t.hideAll(refusal)
 	}

@@ -76,7 +76,7 @@ func Modern(text, talosVersion string, o modernise.Options) (*modernise.Result, 
 		return nil, err
 	}
 	hidden := textRedactor(text)
-	made, err := modernise.Patch(text, talosVersion, o)
+	made, err := modernise.Rewrite(text, talosVersion, o)
 	if err != nil {
 		return nil, hidden.Error(err)
 	}
@@ -104,7 +104,7 @@ func hideResult(hidden *diff.Redactor, r *modernise.Result) {
 	}
 	for i := range r.Proof.Differences {
 		d := &r.Proof.Differences[i]
-		d.Path, d.Old, d.New, d.Why = hidden.String(d.Path), hidden.String(d.Old), hidden.String(d.New), hidden.String(d.Why)
+		d.Path, d.Old, d.New, d.Reason = hidden.String(d.Path), hidden.String(d.Old), hidden.String(d.New), hidden.String(d.Reason)
 	}
 	r.Proof.Problem = hidden.String(r.Proof.Problem)
 }

@@ -65,7 +65,7 @@ func (ls *Layers) rewriteSome(ctx context.Context, now *snapshot, of *target, ba
 			return false, err
 		}
 		some = true
-		if noteParts(made); blank(made.Text) && made.ControlPlane == "" && strings.Contains(made.Text, modernise.PartsComment) {
+		if noteParts(made); blank(made.Text) && made.ControlPlane == "" && strings.Contains(made.Text, modernise.SchematicCommentPrefix) {
 			c.Patches[i].Text = made.Text // all of it belongs into the schematic
 			continue
 		}
@@ -78,10 +78,10 @@ func (ls *Layers) rewriteSome(ctx context.Context, now *snapshot, of *target, ba
 func noteParts(made *modernise.Result) {
 	var lines strings.Builder
 	for _, a := range made.Schematic.KernelArguments {
-		lines.WriteString(modernise.PartsComment + "kernel argument " + a + "\n")
+		lines.WriteString(modernise.SchematicCommentPrefix + "kernel argument " + a + "\n")
 	}
 	for _, e := range made.Schematic.Extensions {
-		lines.WriteString(modernise.PartsComment + "extension " + e + "\n")
+		lines.WriteString(modernise.SchematicCommentPrefix + "extension " + e + "\n")
 	}
 	if blank(made.Text) && made.ControlPlane != "" {
 		made.ControlPlane = lines.String() + made.ControlPlane

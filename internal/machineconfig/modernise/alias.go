@@ -8,36 +8,36 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// alias names the card that a selector finds.
-func (w *rewriter) alias(f field, selector *yaml.Node) (string, bool) {
-	match, ok := w.linkMatch(f, selector)
+// ensureLinkAlias returns the name of a LinkAliasConfig for a device selector, and creates the document if necessary.
+func (w *rewriter) ensureLinkAlias(f legacyField, selector *yaml.Node) (string, bool) {
+	match, ok := w.linkSelectorCEL(f, selector)
 	if !ok {
 		return "", false
 	}
-	for _, d := range w.fresh { // two entries for one card
-		if d.kind == "LinkAliasConfig" && value(child(d.root, "selector"), "match") == match {
-			w.wrote(d)
+	for _, d := range w.newDocs { // two entries may select the same interface
+		if d.kind == "LinkAliasConfig" && childString(childNode(d.root, "selector"), "match") == match {
+			w.markWritten(d)
 			return d.name, true
 		}
 	}
-	named := w.aliasName()
-	w.doc("LinkAliasConfig", named, everyone).set(nil, scalar(match), "selector", "match")
-	w.note(Hint, f, "the card is called %s now; a selector must find one card, and the name must not be used by another patch", named)
+	named := w.nextAliasName()
+	w.ensureDocument("LinkAliasConfig", named, allNodes).set(nil, scalarNode(match), "selector", "match")
+	w.addNote(Hint, f, "the card is called %s now; a selector must find one card, and the name must not be used by another patch", named)
 	return named, true
 }
 
-// aliasName is the next free name for a card.
-func (w *rewriter) aliasName() string {
+// nextAliasName returns the first unused name of the form netN.
+func (w *rewriter) nextAliasName() string {
 	for n := 0; ; n++ {
 		named := fmt.Sprintf("net%d", n)
-		if !slices.ContainsFunc(slices.Concat(w.fresh, w.docs), func(d *document) bool { return d.kind == "LinkAliasConfig" && d.name == named }) {
+		if !slices.ContainsFunc(slices.Concat(w.newDocs, w.docs), func(d *document) bool { return d.kind == "LinkAliasConfig" && d.name == named }) {
 			return named
 		}
 	}
 }
 
-// linkMatch writes a device selector in CEL. The old one compares with globs; all of its fields must match.
-func (w *rewriter) linkMatch(f field, n *yaml.Node) (string, bool) {
+// linkSelectorCEL translates a device selector to CEL. The legacy selector uses globs, and all its fields must match.
+func (w *rewriter) linkSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	cel := []struct{ key, expression string }{
 		{"hardwareAddr", "mac(link.hardware_addr)"},
 		{"permanentAddr", "mac(link.permanent_addr)"},
@@ -47,21 +47,21 @@ func (w *rewriter) linkMatch(f field, n *yaml.Node) (string, bool) {
 	}
 	var terms []string
 	for _, c := range cel {
-		switch v := value(n, c.key); {
+		switch v := childString(n, c.key); {
 		case v == "":
 		case strings.Contains(v, "*"):
-			terms = append(terms, fmt.Sprintf("glob(%s, %s)", w.quote(v), c.expression))
+			terms = append(terms, fmt.Sprintf("glob(%s, %s)", w.quoteCEL(v), c.expression))
 		default:
-			terms = append(terms, fmt.Sprintf("%s == %s", c.expression, w.quote(v)))
+			terms = append(terms, fmt.Sprintf("%s == %s", c.expression, w.quoteCEL(v)))
 		}
 	}
 
-	if physical, known := isTrue(child(n, "physical")); known && !physical {
-		w.note(ByHand, f, "a selector of cards that are not physical has no counterpart; the interface stays as it is")
+	if physical, known := parseBool(childNode(n, "physical")); known && !physical {
+		w.addNote(ByHand, f, "a selector of cards that are not physical has no counterpart; the interface stays as it is")
 		return "", false
 	}
 	if len(terms) == 0 {
-		terms = []string{"true"} // aliases are for physical links only
+		terms = []string{"true"} // aliases match only physical links
 	}
 	return strings.Join(terms, " && "), true
 }

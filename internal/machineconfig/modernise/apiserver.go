@@ -6,128 +6,128 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// moveAPIServer moves the API server's section to the five documents that share it now.
-func moveAPIServer(w *rewriter, f field) {
+// moveAPIServer splits the API server's section into the five documents that replace it.
+func moveAPIServer(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		return // back to what is generated
+		return // restores the generated default
 	}
 	w.moveAdmission(f)
-	if key, policy := remove(f.val, "auditPolicy"); policy != nil {
+	if key, policy := removeKey(f.val, "auditPolicy"); policy != nil {
 		if isDelete(policy) {
-			w.delete("KubeAuditPolicyConfig", "", controlPlanes, key)
+			w.deleteGenerated("KubeAuditPolicyConfig", "", controlPlanes, key)
 		} else {
-			w.doc("KubeAuditPolicyConfig", "", controlPlanes).set(key, policy, "configuration")
+			w.ensureDocument("KubeAuditPolicyConfig", "", controlPlanes).set(key, policy, "configuration")
 		}
 	}
 
 	w.moveAuthorizers(f)
-	remove(f.val, "disablePodSecurityPolicy") // always so since Talos 1.12
-	if n := child(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
-		w.keepComponent(f, "KubeAPIServerConfig", "registry.k8s.io/kube-apiserver")
+	removeKey(f.val, "disablePodSecurityPolicy") // always disabled since Talos 1.12
+	if n := childNode(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
+		w.keepLegacySection(f, "KubeAPIServerConfig", "registry.k8s.io/kube-apiserver")
 		return
 	}
 
-	remove(f.val, "extraVolumes")
-	if args := child(f.val, "extraArgs"); args != nil {
+	removeKey(f.val, "extraVolumes")
+	if args := childNode(f.val, "extraArgs"); args != nil {
 		w.moveAuthentication(f, args)
 		if len(args.Content) == 0 {
-			remove(f.val, "extraArgs")
+			removeKey(f.val, "extraArgs")
 		}
 	}
 
-	if i := index(f.val, "certSANs"); i >= 0 {
-		f.val.Content[i] = renamed(f.val.Content[i], "certExtraSANs")
+	if i := keyIndex(f.val, "certSANs"); i >= 0 {
+		f.val.Content[i] = renamedKey(f.val.Content[i], "certExtraSANs")
 	}
 	if len(f.val.Content) > 0 {
-		w.spread(w.doc("KubeAPIServerConfig", "", controlPlanes), f)
+		w.copyToRoot(w.ensureDocument("KubeAPIServerConfig", "", controlPlanes), f)
 	}
 }
 
-func (w *rewriter) moveAdmission(f field) {
-	key, plugins := remove(f.val, "admissionControl")
+func (w *rewriter) moveAdmission(f legacyField) {
+	key, plugins := removeKey(f.val, "admissionControl")
 	if isDelete(plugins) {
-		w.delete("KubeAdmissionControlConfig", "PodSecurity", controlPlanes, key)
+		w.deleteGenerated("KubeAdmissionControlConfig", "PodSecurity", controlPlanes, key)
 		return
 	}
-	for _, p := range items(plugins) {
-		named := value(p, "name")
+	for _, p := range sequenceItems(plugins) {
+		named := childString(p, "name")
 		if isDelete(p) {
-			w.delete("KubeAdmissionControlConfig", named, controlPlanes, key)
+			w.deleteGenerated("KubeAdmissionControlConfig", named, controlPlanes, key)
 			continue
 		}
-		d := w.doc("KubeAdmissionControlConfig", named, controlPlanes)
-		d.comment(p, field{key: key, val: plugins})
-		if k, c := remove(p, "configuration"); c != nil {
+		d := w.ensureDocument("KubeAdmissionControlConfig", named, controlPlanes)
+		d.adoptComments(p, legacyField{key: key, val: plugins})
+		if k, c := removeKey(p, "configuration"); c != nil {
 			d.set(k, c, "configuration")
 		}
 	}
 }
 
-func (w *rewriter) moveAuthorizers(f field) {
-	key, list := remove(f.val, "authorizationConfig")
-	for _, p := range items(list) {
-		d := w.doc("KubeAuthorizerConfig", value(p, "name"), controlPlanes)
-		d.comment(p, field{key: key, val: list})
+func (w *rewriter) moveAuthorizers(f legacyField) {
+	key, list := removeKey(f.val, "authorizationConfig")
+	for _, p := range sequenceItems(list) {
+		d := w.ensureDocument("KubeAuthorizerConfig", childString(p, "name"), controlPlanes)
+		d.adoptComments(p, legacyField{key: key, val: list})
 		for _, name := range []string{"type", "webhook"} {
-			if k, v := remove(p, name); v != nil {
+			if k, v := removeKey(p, name); v != nil {
 				d.set(k, v, name)
 			}
 		}
 	}
 }
 
-// moveAuthentication turns the flags that the KubeAPIServerConfig refuses into the KubeAuthenticationConfig, which
-// replaces the generated one. What a flag means is from Kubernetes' own reference of kube-apiserver.
-func (w *rewriter) moveAuthentication(f field, args *yaml.Node) {
+// moveAuthentication converts the flags that KubeAPIServerConfig rejects into a KubeAuthenticationConfig, which replaces the
+// generated one. The meaning of the flags comes from the kube-apiserver reference.
+func (w *rewriter) moveAuthentication(f legacyField, args *yaml.Node) {
 	flags := map[string]string{}
-	for _, p := range pairs(args) {
+	for _, p := range keyValuePairs(args) {
 		switch name := p[0].Value; {
 		case strings.HasPrefix(name, "oidc-"), name == "anonymous-auth":
-			flags[name] = textOf(p[1])
+			flags[name] = firstScalar(p[1])
 		case name == "authentication-config", name == "authorization-config", name == "authorization-mode",
 			strings.HasPrefix(name, "authorization-webhook-"):
-			w.note(ByHand, f, "the argument %s is refused: write a KubeAuthenticationConfig or KubeAuthorizerConfig", name)
+			w.addNote(ByHand, f, "the argument %s is refused: write a KubeAuthenticationConfig or KubeAuthorizerConfig", name)
 		default:
 			continue
 		}
-		remove(args, p[0].Value)
+		removeKey(args, p[0].Value)
 	}
 
 	if len(flags) == 0 {
 		return
 	}
-	d := w.doc("KubeAuthenticationConfig", "", controlPlanes)
-	d.set(nil, anonymous(flags["anonymous-auth"]), "configuration", "anonymous")
+	d := w.ensureDocument("KubeAuthenticationConfig", "", controlPlanes)
+	d.set(nil, anonymousAuthNode(flags["anonymous-auth"]), "configuration", "anonymous")
 
-	jwt := sequence()
+	jwt := sequenceNode()
 	if flags["oidc-issuer-url"] != "" {
-		jwt.Content = append(jwt.Content, w.issuer(f, flags))
+		jwt.Content = append(jwt.Content, w.oidcIssuerNode(f, flags))
 	}
 	d.set(nil, jwt, "configuration", "jwt")
-	w.note(Hint, f, "the flags for authentication are a KubeAuthenticationConfig, which replaces the generated one: compare it")
+	w.addNote(Hint, f, "the flags for authentication are a KubeAuthenticationConfig, which replaces the generated one: compare it")
 }
 
-func textOf(n *yaml.Node) string {
-	if l := items(n); len(l) > 0 {
+func firstScalar(n *yaml.Node) string {
+	if l := sequenceItems(n); len(l) > 0 {
 		return l[0].Value
 	}
 	return n.Value
 }
 
-// anonymous is what is generated, unless the patch switched it.
-func anonymous(flag string) *yaml.Node {
+// anonymousAuthNode returns the generated default unless the patch sets the flag.
+func anonymousAuthNode(flag string) *yaml.Node {
 	if flag != "" {
-		yes, _ := isTrue(scalar(flag))
-		return mapping(scalar("enabled"), boolean(yes))
+		yes, _ := parseBool(scalarNode(flag))
+		return mappingNode(scalarNode("enabled"), boolNode(yes))
 	}
-	paths := sequence()
+	paths := sequenceNode()
 	for _, path := range []string{"/livez", "/readyz", "/healthz"} {
-		paths.Content = append(paths.Content, mapping(scalar("path"), scalar(path)))
+		paths.Content = append(paths.Content, mappingNode(scalarNode("path"), scalarNode(path)))
 	}
-	return mapping(scalar("enabled"), boolean(true), scalar("conditions"), paths)
+	return mappingNode(scalarNode("enabled"), boolNode(true), scalarNode("conditions"), paths)
 }
 
-func (w *rewriter) issuer(f field, flags map[string]string) *yaml.Node {
+func (w *rewriter) oidcIssuerNode(f legacyField, flags map[string]string) *yaml.Node {
 	url := flags["oidc-issuer-url"]
 	claim := flags["oidc-username-claim"]
 	if claim == "" {
@@ -142,31 +142,31 @@ func (w *rewriter) issuer(f field, flags map[string]string) *yaml.Node {
 		prefix = url + "#"
 	}
 
-	mappings := mapping(scalar("username"), mapping(scalar("claim"), scalar(claim), scalar("prefix"), scalar(prefix)))
+	mappings := mappingNode(scalarNode("username"), mappingNode(scalarNode("claim"), scalarNode(claim), scalarNode("prefix"), scalarNode(prefix)))
 	if groups := flags["oidc-groups-claim"]; groups != "" {
-		put(mappings, scalar("groups"), mapping(scalar("claim"), scalar(groups), scalar("prefix"), scalar(flags["oidc-groups-prefix"])))
+		mergeKey(mappings, scalarNode("groups"), mappingNode(scalarNode("claim"), scalarNode(groups), scalarNode("prefix"), scalarNode(flags["oidc-groups-prefix"])))
 	}
-	out := mapping(
-		scalar("issuer"), mapping(scalar("url"), scalar(url), scalar("audiences"), sequence(scalar(flags["oidc-client-id"]))),
-		scalar("claimMappings"), mappings,
+	out := mappingNode(
+		scalarNode("issuer"), mappingNode(scalarNode("url"), scalarNode(url), scalarNode("audiences"), sequenceNode(scalarNode(flags["oidc-client-id"]))),
+		scalarNode("claimMappings"), mappings,
 	)
 
 	if claim, want, ok := strings.Cut(flags["oidc-required-claim"], "="); ok {
-		put(out, scalar("claimValidationRules"), sequence(mapping(scalar("claim"), scalar(claim), scalar("requiredValue"), scalar(want))))
+		mergeKey(out, scalarNode("claimValidationRules"), sequenceNode(mappingNode(scalarNode("claim"), scalarNode(claim), scalarNode("requiredValue"), scalarNode(want))))
 	}
 	if file := flags["oidc-ca-file"]; file != "" {
-		w.note(ByHand, f, "write the certificate of %s into issuer.certificateAuthority of the KubeAuthenticationConfig", file)
+		w.addNote(ByHand, f, "write the certificate of %s into issuer.certificateAuthority of the KubeAuthenticationConfig", file)
 	}
 
 	if flags["oidc-signing-algs"] != "" {
-		w.note(Hint, f, "oidc-signing-algs has no counterpart: all asymmetric algorithms are accepted")
+		w.addNote(Hint, f, "oidc-signing-algs has no counterpart: all asymmetric algorithms are accepted")
 	}
 	return out
 }
 
-// proxyFlags are arguments of kube-proxy and the fields of its config file that mean the same: with a config file,
-// which Talos 1.14 gives it, kube-proxy does not look at the arguments. From Kubernetes' reference of kube-proxy.
-func proxyFlags() map[string][]string {
+// proxyFlagFields maps kube-proxy flags to the equivalent fields of its config file. Talos 1.14 gives kube-proxy a config file,
+// which makes it ignore the flags. Source: the kube-proxy reference.
+func proxyFlagFields() map[string][]string {
 	return map[string][]string{
 		"bind-address":                    {"bindAddress"},
 		"cluster-cidr":                    {"clusterCIDR"},
@@ -190,18 +190,18 @@ func proxyFlags() map[string][]string {
 	}
 }
 
-func moveProxy(w *rewriter, f field) {
+func moveProxy(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		return // back to what is generated
+		return // restores the generated default
 	}
-	d := w.doc("KubeProxyConfig", "", controlPlanes)
-	for i, p := range pairs(f.val) {
+	d := w.ensureDocument("KubeProxyConfig", "", controlPlanes)
+	for i, p := range keyValuePairs(f.val) {
 		if i == 0 {
 			p[0].HeadComment = joinComments(f.key.HeadComment, p[0].HeadComment)
 		}
 		switch p[0].Value {
 		case "disabled":
-			w.invert(d, f, p, "enabled")
+			w.writeInverted(d, f, p, "enabled")
 		case "extraArgs":
 			w.moveProxyArgs(d, f, p[1])
 		default:
@@ -210,30 +210,30 @@ func moveProxy(w *rewriter, f field) {
 	}
 }
 
-func (w *rewriter) moveProxyArgs(d *document, f field, args *yaml.Node) {
-	known := proxyFlags()
-	for _, p := range pairs(args) {
+func (w *rewriter) moveProxyArgs(d *document, f legacyField, args *yaml.Node) {
+	known := proxyFlagFields()
+	for _, p := range keyValuePairs(args) {
 		if name := p[0].Value; name == "nodeport-addresses" || name == "feature-gates" {
-			d.set(p[0], proxyList(name, textOf(p[1])), "config", map[string]string{"nodeport-addresses": "nodePortAddresses", "feature-gates": "featureGates"}[name])
+			d.set(p[0], proxyListFlagNode(name, firstScalar(p[1])), "config", map[string]string{"nodeport-addresses": "nodePortAddresses", "feature-gates": "featureGates"}[name])
 			continue
 		}
 		path, ok := known[p[0].Value]
 		if !ok {
 			d.set(p[0], p[1], "extraArgs", p[0].Value)
-			w.note(ByHand, f, "kube-proxy has a config file now and may ignore the argument %s: find its field and write it below config", p[0].Value)
+			w.addNote(ByHand, f, "kube-proxy has a config file now and may ignore the argument %s: find its field and write it below config", p[0].Value)
 			continue
 		}
-		d.set(p[0], natural(p[1]), append([]string{"config"}, path...)...)
+		d.set(p[0], inferScalarType(p[1]), append([]string{"config"}, path...)...)
 	}
 }
 
-// proxyList writes the two arguments that hold several values.
-func proxyList(name, text string) *yaml.Node {
-	list, gates := sequence(), mapping()
+// proxyListFlagNode converts the value of nodeport-addresses to a list, and of feature-gates to a map.
+func proxyListFlagNode(name, text string) *yaml.Node {
+	list, gates := sequenceNode(), mappingNode()
 	for part := range strings.SplitSeq(text, ",") {
-		list.Content = append(list.Content, scalar(part))
+		list.Content = append(list.Content, scalarNode(part))
 		gate, on, _ := strings.Cut(part, "=")
-		put(gates, scalar(gate), natural(scalar(on)))
+		mergeKey(gates, scalarNode(gate), inferScalarType(scalarNode(on)))
 	}
 	if name == "feature-gates" {
 		return gates
@@ -241,8 +241,8 @@ func proxyList(name, text string) *yaml.Node {
 	return list
 }
 
-// natural gives a value that was the text of an argument the type it looks like.
-func natural(n *yaml.Node) *yaml.Node {
+// inferScalarType clears the tag and style of a flag value, so that YAML infers its type.
+func inferScalarType(n *yaml.Node) *yaml.Node {
 	c := *n
 	if c.Kind == yaml.ScalarNode {
 		c.Style, c.Tag = 0, ""

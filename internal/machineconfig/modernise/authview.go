@@ -10,19 +10,19 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// authentication reads how the API server knows people, from its flags or from the KubeAuthenticationConfig, in the words of the flags:
-// Talos' reference of that document lists which of its fields are which flags.
-func authentication(p config.Provider) map[string]any {
+// viewAuthentication returns the API server's authentication settings as flags, whether they come from flags or from a
+// KubeAuthenticationConfig. Talos' reference of that document maps its fields to flags.
+func viewAuthentication(p config.Provider) map[string]any {
 	out := map[string]any{}
 	if a := p.K8sAPIServerConfig(); a != nil {
 		for name, values := range a.ExtraArgs() {
-			if isAuthentication(name) {
+			if isAuthenticationFlag(name) {
 				out[name] = strings.Join(values, ",")
 			}
 		}
 	}
 	if out["oidc-issuer-url"] != nil {
-		withDefaults(out)
+		addOIDCDefaults(out)
 	}
 
 	doc := p.K8sAuthenticationConfig()
@@ -31,15 +31,15 @@ func authentication(p config.Provider) map[string]any {
 	}
 	settings := doc.Configuration()
 	anonymous, _ := settings["anonymous"].(map[string]any)
-	if enabled, given := anonymous["enabled"].(bool); given && anonymous["conditions"] == nil { // with them, it is for health checks only
+	if enabled, given := anonymous["enabled"].(bool); given && anonymous["conditions"] == nil { // with conditions, it covers only health checks
 		out["anonymous-auth"] = fmt.Sprint(enabled)
 	}
 	issuers, _ := settings["jwt"].([]any)
 	for i, issuer := range issuers {
 		flags, rest := map[string]any{}, map[string]any{}
 		flatten("", asMap(issuer), rest)
-		toFlags(flags, rest, issuer)
-		if i > 0 || len(rest) > 0 { // flags cannot say it
+		moveIssuerSettingsToFlags(flags, rest, issuer)
+		if i > 0 || len(rest) > 0 { // no flag can express this
 			out[fmt.Sprintf("issuer %d", i)] = resolveAny(reflect.ValueOf(issuer))
 			continue
 		}
@@ -48,12 +48,12 @@ func authentication(p config.Provider) map[string]any {
 	return out
 }
 
-func isAuthentication(flag string) bool {
+func isAuthenticationFlag(flag string) bool {
 	return strings.HasPrefix(flag, "oidc-") || flag == "anonymous-auth"
 }
 
-// withDefaults adds what kube-apiserver does without a flag.
-func withDefaults(flags map[string]any) {
+// addOIDCDefaults fills in kube-apiserver's defaults for missing flags.
+func addOIDCDefaults(flags map[string]any) {
 	if flags["oidc-username-claim"] == nil {
 		flags["oidc-username-claim"] = "sub"
 	}
@@ -68,8 +68,7 @@ func withDefaults(flags map[string]any) {
 	}
 }
 
-// toFlags moves the settings of an issuer that have a flag.
-func toFlags(flags, settings map[string]any, issuer any) {
+func moveIssuerSettingsToFlags(flags, settings map[string]any, issuer any) {
 	for path, flag := range map[string]string{
 		"issuer.url": "oidc-issuer-url", "issuer.audiences": "oidc-client-id", "issuer.certificateAuthority": "oidc-ca-file",
 		"claimMappings.username.claim": "oidc-username-claim", "claimMappings.username.prefix": "oidc-username-prefix",

@@ -22,11 +22,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// base is what Talos generates for a role, to which a patch is applied.
-type base struct {
+// baseConfig is the config that Talos generates for a role, to which patches are applied.
+type baseConfig struct {
 	minor int
 	role  fleet.Role
-	text  []byte // never a provider: a merge can write through addresses (*url.URL) that the library's copies share
+	text  []byte // text, not a provider: a merge can write through pointers (*url.URL) that the library's clones share
 	view  map[string]any
 }
 
@@ -35,33 +35,33 @@ type baseKey struct {
 	role  fleet.Role
 }
 
-// bases are those of the library's own Kubernetes version, each made when it is first asked for.
-var bases = func() map[baseKey]func() (*base, error) {
-	out := map[baseKey]func() (*base, error){}
-	for minor := oldestSupported; minor <= newestMinor(); minor++ {
+// defaultBases lazily builds the base configs for the library's default Kubernetes version.
+var defaultBases = func() map[baseKey]func() (*baseConfig, error) {
+	out := map[baseKey]func() (*baseConfig, error){}
+	for minor := oldestMinor; minor <= newestMinor(); minor++ {
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			out[baseKey{minor, role}] = sync.OnceValues(func() (*base, error) { return newBase(minor, role, kubernetesVersion) })
+			out[baseKey{minor, role}] = sync.OnceValues(func() (*baseConfig, error) { return newBase(minor, role, defaultKubernetes) })
 		}
 	}
 	return out
 }()
 
-const kubernetesVersion = "v" + constants.DefaultKubernetesVersion
+const defaultKubernetes = "v" + constants.DefaultKubernetesVersion
 
-func baseOf(minor int, role fleet.Role, kubernetes string) (*base, error) {
-	if kept := bases[baseKey{minor, role}]; kept != nil && kubernetes == kubernetesVersion {
+func getBase(minor int, role fleet.Role, kubernetes string) (*baseConfig, error) {
+	if kept := defaultBases[baseKey{minor, role}]; kept != nil && kubernetes == defaultKubernetes {
 		return kept()
 	}
 	return newBase(minor, role, kubernetes)
 }
 
-// bundle holds throw-away secrets; the older contract keeps them small and quick to make.
-var bundle = sync.OnceValues(func() (*secrets.Bundle, error) {
+// throwawaySecrets uses an old contract, whose keys are small and fast to generate.
+var throwawaySecrets = sync.OnceValues(func() (*secrets.Bundle, error) {
 	return secrets.NewBundle(secrets.NewFixedClock(time.Unix(1_700_000_000, 0)), config.TalosVersion1_6)
 })
 
-func newBase(minor int, role fleet.Role, kubernetes string) (*base, error) {
-	b, err := bundle()
+func newBase(minor int, role fleet.Role, kubernetes string) (*baseConfig, error) {
+	b, err := throwawaySecrets()
 	if err != nil {
 		return nil, err
 	}
@@ -88,29 +88,29 @@ func newBase(minor int, role fleet.Role, kubernetes string) (*base, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &base{minor: minor, role: role, text: text, view: viewer{role, minor}.view(p)}, nil
+	return &baseConfig{minor: minor, role: role, text: text, view: viewer{role, minor}.view(p)}, nil
 }
 
-// metal is the validation mode of a machine with disks.
-type metal struct{}
+// metalMode is the validation mode of a server with disks.
+type metalMode struct{}
 
-func (metal) String() string        { return "metal" }
-func (metal) RequiresInstall() bool { return true }
-func (metal) InContainer() bool     { return false }
+func (metalMode) String() string        { return "metal" }
+func (metalMode) RequiresInstall() bool { return true }
+func (metalMode) InContainer() bool     { return false }
 
-// patched applies patches and checks the result as a node would.
-func (b *base) patched(strict bool, texts ...string) (config.Provider, error) {
+// applyAndValidate applies patches and validates the result as a node would.
+func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Provider, error) {
 	p, err := configloader.NewFromBytes(b.text)
 	if err != nil {
 		return nil, err
 	}
 	for _, text := range texts {
-		if blank(text) {
+		if isBlank(text) {
 			continue
 		}
 		patch, err := configpatcher.LoadPatch([]byte(text))
 		if err != nil {
-			return nil, b.unreadable(text, err)
+			return nil, b.safeLoadError(text, err)
 		}
 		out, err := machineconfig.Apply(configpatcher.WithConfig(p), []configpatcher.Patch{patch})
 		if err != nil {
@@ -129,22 +129,22 @@ func (b *base) patched(strict bool, texts ...string) (config.Provider, error) {
 		options = append(options, validation.WithStrict())
 	}
 
-	_, err = p.ValidateAsClient(metal{}, options...)
-	if text := complaints(err); text != "" {
+	_, err = p.ValidateAsClient(metalMode{}, options...)
+	if text := formatValidationErrors(err); text != "" {
 		return nil, fmt.Errorf("%s", text)
 	}
-	return p, machineconfig.CheckFiles(p, version(b.minor))
+	return p, machineconfig.CheckFiles(p, formatMinor(b.minor))
 }
 
-// unreadable says what is wrong with a patch without the values that the library shows, which may be secrets.
-func (b *base) unreadable(text string, cause error) error {
-	for _, f := range schema.Lint([]byte(text), version(b.minor)) {
+// safeLoadError explains why a patch does not load. It omits the values that the library quotes, which may be secrets.
+func (b *baseConfig) safeLoadError(text string, cause error) error {
+	for _, f := range schema.Lint([]byte(text), formatMinor(b.minor)) {
 		if f.Severity == schema.Error {
 			return fmt.Errorf("line %d: %s", f.Line, f.Message)
 		}
 	}
-	message, _, _ := strings.Cut(cause.Error(), ":\n") // what follows is the tree of the unknown keys
-	return fmt.Errorf("%s", shownValue.ReplaceAllString(message, "the value"))
+	message, _, _ := strings.Cut(cause.Error(), ":\n") // the rest is the tree of unknown keys
+	return fmt.Errorf("%s", quotedValue.ReplaceAllString(message, "the value"))
 }
 
-var shownValue = regexp.MustCompile("`[^`]*`")
+var quotedValue = regexp.MustCompile("`[^`]*`")

@@ -17,100 +17,100 @@ func clusterRules() []rule {
 		{"cluster.network", 0, 0, "KubeNetworkConfig", "the cluster's network is in documents that are generated", moveClusterNetwork},
 		{"cluster.proxy", 0, 0, "KubeProxyConfig", components, moveProxy},
 		{"cluster.apiServer", 0, 0, "KubeAPIServerConfig", components, moveAPIServer},
-		{"cluster.controllerManager", 0, 0, "KubeControllerManagerConfig", components, moveComponent("KubeControllerManagerConfig", "registry.k8s.io/kube-controller-manager")},
-		{"cluster.scheduler", 0, 0, "KubeSchedulerConfig", components, moveComponent("KubeSchedulerConfig", "registry.k8s.io/kube-scheduler")},
-		{"machine.controlPlane.controllerManager", 0, 0, "KubeControllerManagerConfig", components, moveSwitch("KubeControllerManagerConfig")},
-		{"machine.controlPlane.scheduler", 0, 0, "KubeSchedulerConfig", components, moveSwitch("KubeSchedulerConfig")},
-		{"cluster.coreDNS", 0, 0, "KubeCoreDNSConfig", components, moveSwitch("KubeCoreDNSConfig")},
+		{"cluster.controllerManager", 0, 0, "KubeControllerManagerConfig", components, moveComponentTo("KubeControllerManagerConfig", "registry.k8s.io/kube-controller-manager")},
+		{"cluster.scheduler", 0, 0, "KubeSchedulerConfig", components, moveComponentTo("KubeSchedulerConfig", "registry.k8s.io/kube-scheduler")},
+		{"machine.controlPlane.controllerManager", 0, 0, "KubeControllerManagerConfig", components, moveToggleTo("KubeControllerManagerConfig")},
+		{"machine.controlPlane.scheduler", 0, 0, "KubeSchedulerConfig", components, moveToggleTo("KubeSchedulerConfig")},
+		{"cluster.coreDNS", 0, 0, "KubeCoreDNSConfig", components, moveToggleTo("KubeCoreDNSConfig")},
 		{"cluster.discovery", 0, 0, "DiscoveryServiceConfig", discovery, moveDiscovery},
-		{"cluster.id", 0, 0, "DiscoveryIdentityConfig", discovery, to("DiscoveryIdentityConfig", "clusterID")},
-		{"cluster.secret", 0, 0, "DiscoveryIdentityConfig", discovery, to("DiscoveryIdentityConfig", "clusterSecret")},
-		{"cluster.clusterName", 0, 0, "KubeClusterConfig", cluster, to("KubeClusterConfig", "clusterName")},
+		{"cluster.id", 0, 0, "DiscoveryIdentityConfig", discovery, moveToPath("DiscoveryIdentityConfig", "clusterID")},
+		{"cluster.secret", 0, 0, "DiscoveryIdentityConfig", discovery, moveToPath("DiscoveryIdentityConfig", "clusterSecret")},
+		{"cluster.clusterName", 0, 0, "KubeClusterConfig", cluster, moveToPath("KubeClusterConfig", "clusterName")},
 		{"cluster.controlPlane.endpoint", 0, 0, "KubeClusterConfig", cluster, moveEndpoint},
 		{"cluster.controlPlane.localAPIServerPort", 0, 0, "KubeAPIServerConfig", components, moveAPIPort},
 		{"cluster.allowSchedulingOnControlPlanes", 0, 0, "KubeNodeConfig", "the control planes' taint is in the generated KubeNodeConfig", moveScheduling},
-		{"cluster.ca", 0, 0, "KubeAPIServerCAConfig", secret, moveSecret},
+		{"cluster.ca", 0, 0, "KubeAPIServerCAConfig", secret, dropBundleSecret},
 		{"cluster.acceptedCAs", 0, 0, "KubeAPIServerCAConfig", secret, moveAcceptedCAs},
-		{"cluster.aggregatorCA", 0, 0, "KubeAggregatorCAConfig", secret, moveSecret},
-		{"cluster.serviceAccount", 0, 0, "KubeServiceAccountConfig", secret, moveSecret},
-		{"cluster.aescbcEncryptionSecret", 0, 0, "KubeEtcdEncryptionConfig", secret, moveSecret},
-		{"cluster.secretboxEncryptionSecret", 0, 0, "KubeEtcdEncryptionConfig", secret, moveSecret},
+		{"cluster.aggregatorCA", 0, 0, "KubeAggregatorCAConfig", secret, dropBundleSecret},
+		{"cluster.serviceAccount", 0, 0, "KubeServiceAccountConfig", secret, dropBundleSecret},
+		{"cluster.aescbcEncryptionSecret", 0, 0, "KubeEtcdEncryptionConfig", secret, dropBundleSecret},
+		{"cluster.secretboxEncryptionSecret", 0, 0, "KubeEtcdEncryptionConfig", secret, dropBundleSecret},
 	}
 	for i := range old {
-		old[i].since, old[i].must = kubernetesDocs, kubernetesDocs
+		old[i].since, old[i].requiredSince = minorKubernetesDocs, minorKubernetesDocs
 	}
 
 	return append(old,
-		rule{"cluster.allowSchedulingOnMasters", oldestSupported, kubernetesDocs, "KubeNodeConfig", "it has another name since Talos 1.2, and the taint is in the generated KubeNodeConfig since 1.14", moveMasters},
-		rule{"machine.features.kubernetesTalosAPIAccess", kubernetesDocs, 0, "", "access to the Talos API is a document of its own", moveTalosAccess},
-		rule{"cluster.inlineManifests", kubernetesDocs, 0, "", "manifests are documents of their own", moveInlineManifests},
-		rule{"cluster.extraManifests", kubernetesDocs, 0, "", "manifests are documents of their own", moveExtraManifests},
+		rule{"cluster.allowSchedulingOnMasters", oldestMinor, minorKubernetesDocs, "KubeNodeConfig", "it has another name since Talos 1.2, and the taint is in the generated KubeNodeConfig since 1.14", moveSchedulingOnMasters},
+		rule{"machine.features.kubernetesTalosAPIAccess", minorKubernetesDocs, 0, "", "access to the Talos API is a document of its own", moveTalosAccess},
+		rule{"cluster.inlineManifests", minorKubernetesDocs, 0, "", "manifests are documents of their own", moveInlineManifests},
+		rule{"cluster.extraManifests", minorKubernetesDocs, 0, "", "manifests are documents of their own", moveExtraManifests},
 	)
 }
 
-func moveClusterNetwork(w *rewriter, f field) {
+func moveClusterNetwork(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		w.note(ByHand, f, "a deleted network section has no counterpart: write a KubeNetworkConfig")
+		w.addNote(ByHand, f, "a deleted network section has no counterpart: write a KubeNetworkConfig")
 		return
 	}
-	if _, cni := remove(f.val, "cni"); cni != nil {
+	if _, cni := removeKey(f.val, "cni"); cni != nil {
 		w.moveCNI(f, cni)
 	}
 	first := f.key
-	for _, p := range pairs(f.val) {
+	for _, p := range keyValuePairs(f.val) {
 		if first != nil {
 			p[0].HeadComment = joinComments(first.HeadComment, p[0].HeadComment)
 			first = nil
 		}
-		w.doc("KubeNetworkConfig", "", everyone).set(p[0], p[1], p[0].Value)
+		w.ensureDocument("KubeNetworkConfig", "", allNodes).set(p[0], p[1], p[0].Value)
 	}
 }
 
-func (w *rewriter) moveCNI(f field, cni *yaml.Node) {
+func (w *rewriter) moveCNI(f legacyField, cni *yaml.Node) {
 	f.path += ".cni"
 	if isDelete(cni) {
-		return // back to what is generated
+		return // restores the generated default
 	}
 	if len(cni.Content) > 0 {
 		f.line = cni.Content[0].Line
 	}
-	_, which := remove(cni, "name")
-	key, settings := remove(cni, "flannel")
-	urlsKey, urls := remove(cni, "urls")
+	_, which := removeKey(cni, "name")
+	key, settings := removeKey(cni, "flannel")
+	urlsKey, urls := removeKey(cni, "urls")
 	if which != nil && which.Value != "flannel" {
-		if w.vars.has(which.Value) {
-			w.note(ByHand, f, "which network plugin is a variable: keep the KubeFlannelCNIConfig for flannel, delete it for others")
+		if w.vars.hasVariable(which.Value) {
+			w.addNote(ByHand, f, "which network plugin is a variable: keep the KubeFlannelCNIConfig for flannel, delete it for others")
 		}
-		w.delete("KubeFlannelCNIConfig", "", controlPlanes, which)
+		w.deleteGenerated("KubeFlannelCNIConfig", "", controlPlanes, which)
 	} else {
-		for _, p := range pairs(settings) {
+		for _, p := range keyValuePairs(settings) {
 			key.HeadComment, p[0].HeadComment = "", joinComments(key.HeadComment, p[0].HeadComment)
-			w.doc("KubeFlannelCNIConfig", "", controlPlanes).set(p[0], p[1], p[0].Value)
+			w.ensureDocument("KubeFlannelCNIConfig", "", controlPlanes).set(p[0], p[1], p[0].Value)
 		}
 	}
-	w.manifests(field{path: f.path, key: keyOr(urlsKey), val: urls}, "custom-cni", at(w.old.root, "cluster", "extraManifestHeaders"))
+	w.addExternalManifests(legacyField{path: f.path, key: keyOrEmpty(urlsKey), val: urls}, "custom-cni", nodeAt(w.current.root, "cluster", "extraManifestHeaders"))
 }
 
-func keyOr(key *yaml.Node) *yaml.Node {
+func keyOrEmpty(key *yaml.Node) *yaml.Node {
 	if key == nil {
-		return scalar("")
+		return scalarNode("")
 	}
 	return key
 }
 
-// moveSwitch moves the sections that are little more than a switch.
-func moveSwitch(kind string) func(*rewriter, field) {
-	return func(w *rewriter, f field) {
+// moveToggleTo returns a mover for a section that is little more than an on/off switch.
+func moveToggleTo(kind string) func(*rewriter, legacyField) {
+	return func(w *rewriter, f legacyField) {
 		if isDelete(f.val) {
-			return // back to what is generated
+			return // restores the generated default
 		}
-		d := w.doc(kind, "", controlPlanes)
-		for i, p := range pairs(f.val) {
+		d := w.ensureDocument(kind, "", controlPlanes)
+		for i, p := range keyValuePairs(f.val) {
 			if i == 0 {
 				p[0].HeadComment = joinComments(f.key.HeadComment, p[0].HeadComment)
 			}
 			if p[0].Value == "disabled" {
-				w.invert(d, f, p, "enabled")
+				w.writeInverted(d, f, p, "enabled")
 				continue
 			}
 			d.set(p[0], p[1], p[0].Value)
@@ -118,145 +118,145 @@ func moveSwitch(kind string) func(*rewriter, field) {
 	}
 }
 
-// moveComponent moves a component whose fields are the same in its document, but for extra volumes, which it lacks.
-func moveComponent(kind, image string) func(*rewriter, field) {
-	return func(w *rewriter, f field) {
-		if n := child(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
-			w.keepComponent(f, kind, image)
+// moveComponentTo returns a mover for a component whose document has the same fields as its section, except for extraVolumes.
+func moveComponentTo(kind, image string) func(*rewriter, legacyField) {
+	return func(w *rewriter, f legacyField) {
+		if n := childNode(f.val, "extraVolumes"); n != nil && len(n.Content) > 0 {
+			w.keepLegacySection(f, kind, image)
 			return
 		}
-		remove(f.val, "extraVolumes")
+		removeKey(f.val, "extraVolumes")
 		if isDelete(f.val) {
-			return // back to what is generated
+			return // restores the generated default
 		}
-		w.spread(w.doc(kind, "", controlPlanes), f)
+		w.copyToRoot(w.ensureDocument(kind, "", controlPlanes), f)
 	}
 }
 
-// keepComponent keeps the older section, whole, because its document has no extra volumes; the generated one goes.
-func (w *rewriter) keepComponent(f field, kind, image string) {
-	if w.clash(f, kind) {
+// keepLegacySection keeps a component's whole v1alpha1 section and deletes the generated document, which does not support extra volumes.
+func (w *rewriter) keepLegacySection(f legacyField, kind, image string) {
+	if w.keepOnConflict(f, kind) {
 		return
 	}
-	w.delete(kind, "", controlPlanes, nil)
-	if child(f.val, "image") == nil {
-		f.val.Content = append([]*yaml.Node{scalar("image"), scalar(w.imageOf(image))}, f.val.Content...)
+	w.deleteGenerated(kind, "", controlPlanes, nil)
+	if childNode(f.val, "image") == nil {
+		f.val.Content = append([]*yaml.Node{scalarNode("image"), scalarNode(w.kubernetesImage(image))}, f.val.Content...)
 	}
-	w.doc("", "", controlPlanes).set(f.key, f.val, strings.Split(f.path, ".")...)
-	w.note(Hint, f, "extraVolumes has no document: the older section stays, in place of the generated %s; what other patches say in one, the manager writes there, too", kind)
+	w.ensureDocument("", "", controlPlanes).set(f.key, f.val, strings.Split(f.path, ".")...)
+	w.addNote(Hint, f, "extraVolumes has no document: the older section stays, in place of the generated %s; what other patches say in one, the manager writes there, too", kind)
 }
 
-// moveEndpoint also names the issuer of service accounts, which the old form takes from the endpoint.
-func moveEndpoint(w *rewriter, f field) {
-	w.doc("KubeClusterConfig", "", everyone).set(f.key, f.val, "endpoint")
-	w.doc("KubeServiceAccountConfig", "", controlPlanes).set(nil, clone(f.val), "issuer", "issuerURL")
+// moveEndpoint also sets the service account issuer, which the legacy form derives from the endpoint.
+func moveEndpoint(w *rewriter, f legacyField) {
+	w.ensureDocument("KubeClusterConfig", "", allNodes).set(f.key, f.val, "endpoint")
+	w.ensureDocument("KubeServiceAccountConfig", "", controlPlanes).set(nil, cloneNode(f.val), "issuer", "issuerURL")
 }
 
-func moveAPIPort(w *rewriter, f field) {
-	w.doc("KubeAPIServerConfig", "", controlPlanes).set(f.key, f.val, "apiPort")
+func moveAPIPort(w *rewriter, f legacyField) {
+	w.ensureDocument("KubeAPIServerConfig", "", controlPlanes).set(f.key, f.val, "apiPort")
 }
 
-func moveScheduling(w *rewriter, f field) {
-	yes, known := isTrue(f.val)
+func moveScheduling(w *rewriter, f legacyField) {
+	yes, known := parseBool(f.val)
 	if !known {
-		w.note(ByHand, f, "the taint of control planes is a KubeNodeConfig; a variable cannot delete it")
+		w.addNote(ByHand, f, "the taint of control planes is a KubeNodeConfig; a variable cannot delete it")
 		return
 	}
 	const taint = "node-role.kubernetes.io/control-plane"
 	if yes {
-		w.doc("KubeNodeConfig", "", controlPlanes).set(f.key, deleted(), "taints", taint)
+		w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, deleteDirective(), "taints", taint)
 		return
 	}
-	w.doc("KubeNodeConfig", "", controlPlanes).set(f.key, scalar("NoSchedule"), "taints", taint)
+	w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, scalarNode("NoSchedule"), "taints", taint)
 }
 
-func moveMasters(w *rewriter, f field) {
-	if w.minor >= kubernetesDocs {
+func moveSchedulingOnMasters(w *rewriter, f legacyField) {
+	if w.minor >= minorKubernetesDocs {
 		moveScheduling(w, f)
 		return
 	}
-	w.keep("cluster.allowSchedulingOnControlPlanes", f.key, f.val)
+	w.putBack("cluster.allowSchedulingOnControlPlanes", f.key, f.val)
 }
 
-func moveDiscovery(w *rewriter, f field) {
-	service, kubernetes := at(f.val, "registries", "service"), at(f.val, "registries", "kubernetes")
-	if off, known := isTrue(child(kubernetes, "disabled")); kubernetes != nil && known && !off {
-		w.note(ByHand, f, "discovery through Kubernetes has no document and does not work since Kubernetes 1.32: it is left out")
+func moveDiscovery(w *rewriter, f legacyField) {
+	service, kubernetes := nodeAt(f.val, "registries", "service"), nodeAt(f.val, "registries", "kubernetes")
+	if off, known := parseBool(childNode(kubernetes, "disabled")); kubernetes != nil && known && !off {
+		w.addNote(ByHand, f, "discovery through Kubernetes has no document and does not work since Kubernetes 1.32: it is left out")
 	}
-	enabled, known := isTrue(child(f.val, "enabled"))
-	disabled, _ := isTrue(child(service, "disabled"))
+	enabled, known := parseBool(childNode(f.val, "enabled"))
+	disabled, _ := parseBool(childNode(service, "disabled"))
 	if isDelete(f.val) || known && !enabled || disabled {
-		w.delete("DiscoveryServiceConfig", "default", everyone, f.key)
+		w.deleteGenerated("DiscoveryServiceConfig", "default", allNodes, f.key)
 		return
 	}
-	key, endpoint := scalar("endpoint"), scalar("https://discovery.talos.dev/")
-	if i := index(service, "endpoint"); i >= 0 {
+	key, endpoint := scalarNode("endpoint"), scalarNode("https://discovery.talos.dev/")
+	if i := keyIndex(service, "endpoint"); i >= 0 {
 		key, endpoint = service.Content[i], service.Content[i+1]
 	}
 	key.HeadComment = joinComments(f.key.HeadComment, key.HeadComment)
-	w.doc("DiscoveryServiceConfig", "default", everyone).set(key, endpoint, "endpoint")
+	w.ensureDocument("DiscoveryServiceConfig", "default", allNodes).set(key, endpoint, "endpoint")
 }
 
-func moveTalosAccess(w *rewriter, f field) {
-	yes, known := isTrue(child(f.val, "enabled"))
+func moveTalosAccess(w *rewriter, f legacyField) {
+	yes, known := parseBool(childNode(f.val, "enabled"))
 	if isDelete(f.val) || known && !yes {
-		return // what is generated has none
+		return // the generated config has no such document
 	}
 	if !known {
-		w.note(ByHand, f, "access to the Talos API is on where there is a KubeTalosAPIAccessConfig")
+		w.addNote(ByHand, f, "access to the Talos API is on where there is a KubeTalosAPIAccessConfig")
 	}
-	remove(f.val, "enabled")
-	w.spread(w.doc("KubeTalosAPIAccessConfig", "", controlPlanes), f)
+	removeKey(f.val, "enabled")
+	w.copyToRoot(w.ensureDocument("KubeTalosAPIAccessConfig", "", controlPlanes), f)
 }
 
-func moveInlineManifests(w *rewriter, f field) {
-	for _, n := range items(f.val) {
+func moveInlineManifests(w *rewriter, f legacyField) {
+	for _, n := range sequenceItems(f.val) {
 		if isDelete(n) {
-			w.delete("KubeInlineManifestConfig", value(n, "name"), controlPlanes, nil)
+			w.deleteGenerated("KubeInlineManifestConfig", childString(n, "name"), controlPlanes, nil)
 			continue
 		}
-		d := w.doc("KubeInlineManifestConfig", value(n, "name"), controlPlanes)
-		d.comment(n, f)
-		if key, contents := remove(n, "contents"); contents != nil {
+		d := w.ensureDocument("KubeInlineManifestConfig", childString(n, "name"), controlPlanes)
+		d.adoptComments(n, f)
+		if key, contents := removeKey(n, "contents"); contents != nil {
 			d.set(key, contents, "manifest")
 		}
 	}
 }
 
-func moveExtraManifests(w *rewriter, f field) {
-	_, headers := w.take([]string{"cluster", "extraManifestHeaders"})
-	w.manifests(f, "", headers)
+func moveExtraManifests(w *rewriter, f legacyField) {
+	_, headers := w.removeField([]string{"cluster", "extraManifestHeaders"})
+	w.addExternalManifests(f, "", headers)
 }
 
-// manifests makes a document of each address of a manifest.
-func (w *rewriter) manifests(f field, base string, headers *yaml.Node) {
-	for i, n := range items(f.val) {
-		called := name(base, i+1)
+// addExternalManifests creates one document for each manifest URL.
+func (w *rewriter) addExternalManifests(f legacyField, base string, headers *yaml.Node) {
+	for i, n := range sequenceItems(f.val) {
+		called := numberedName(base, i+1)
 		if base == "" {
 			called = w.manifestName(n.Value)
 		}
-		d := w.doc("KubeExternalManifestConfig", called, controlPlanes)
-		d.comment(n, f)
+		d := w.ensureDocument("KubeExternalManifestConfig", called, controlPlanes)
+		d.adoptComments(n, f)
 		d.set(nil, n, "url")
 		if headers != nil {
-			d.set(nil, clone(headers), "headers")
+			d.set(nil, cloneNode(headers), "headers")
 		}
 	}
 }
 
-var notInNames = regexp.MustCompile(`[^a-z0-9]+`)
+var invalidNameChars = regexp.MustCompile(`[^a-z0-9]+`)
 
-// manifestName makes a name of the end of an address, numbered where it is taken.
+// manifestName derives a document name from the end of a URL, and numbers it if it is taken.
 func (w *rewriter) manifestName(url string) string {
-	url = strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(w.vars.show(url), ".yaml"), ".yml"))
+	url = strings.ToLower(strings.TrimSuffix(strings.TrimSuffix(w.vars.unmask(url), ".yaml"), ".yml"))
 	parts := strings.Split(strings.Trim(url, "/"), "/")
-	base := strings.Trim(notInNames.ReplaceAllString(strings.Join(parts[max(0, len(parts)-1):], "-"), "-"), "-")
+	base := strings.Trim(invalidNameChars.ReplaceAllString(strings.Join(parts[max(0, len(parts)-1):], "-"), "-"), "-")
 	if base == "" {
 		base = "manifest"
 	}
 	for n := 1; ; n++ {
-		called, taken := name(base, n), false
-		for _, d := range w.fresh {
+		called, taken := numberedName(base, n), false
+		for _, d := range w.newDocs {
 			taken = taken || d.kind == "KubeExternalManifestConfig" && d.name == called
 		}
 		if !taken {
@@ -265,25 +265,24 @@ func (w *rewriter) manifestName(url string) string {
 	}
 }
 
-// moveSecret leaves out what the secrets bundle gives to every config.
-func moveSecret(w *rewriter, f field) {
-	w.note(ByHand, f, "%s comes from the cluster's secrets bundle: change it there", f.path)
+// dropBundleSecret drops a field that comes from the secrets bundle, and leaves a note.
+func dropBundleSecret(w *rewriter, f legacyField) {
+	w.addNote(ByHand, f, "%s comes from the cluster's secrets bundle: change it there", f.path)
 }
 
-func moveAcceptedCAs(w *rewriter, f field) {
-	list := sequence()
-	for _, n := range items(f.val) {
-		if pem, ok := decode(value(n, "crt")); ok {
+func moveAcceptedCAs(w *rewriter, f legacyField) {
+	list := sequenceNode()
+	for _, n := range sequenceItems(f.val) {
+		if pem, ok := decodeBase64PEM(childString(n, "crt")); ok {
 			list.Content = append(list.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: pem, Style: yaml.LiteralStyle})
 			continue
 		}
-		w.note(ByHand, f, "a certificate that is a variable must be PEM now, not base64 of it")
+		w.addNote(ByHand, f, "a certificate that is a variable must be PEM now, not base64 of it")
 	}
-	w.doc("KubeAPIServerCAConfig", "", everyone).set(f.key, list, "acceptedCAs")
+	w.ensureDocument("KubeAPIServerCAConfig", "", allNodes).set(f.key, list, "acceptedCAs")
 }
 
-// decode reads base64 of a PEM text.
-func decode(text string) (string, bool) {
+func decodeBase64PEM(text string) (string, bool) {
 	b, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
 	return string(b), err == nil && len(b) > 0
 }

@@ -1,10 +1,11 @@
-// Package modernise rewrites patches of older Talos versions into what a given version wants, and proves that the
-// result means the same, or says what differs.
+// Package modernise rewrites patches for older Talos versions into the form of a given version. It then proves that the result
+// is equivalent, or reports the differences.
 //
-//	text -> documents or operations (text, operations) -> rules, one for each old field (rules and what it lists)
-//	     -> new documents, lost comments at the top (output) -> both applied and compared (proof, base, view, effect)
+//	text -> documents or operations (text.go, operations.go) -> one rule per legacy field (rules.go)
+//	     -> new documents, orphaned comments at the top (output.go)
+//	     -> both patches applied and compared (proof.go, base.go, view.go, effect.go)
 //
-// It touches nothing that the version takes as it is, unless asked for all that is deprecated; keeps comments and
-// ${variables}; and never drops a value without a note. It refuses text that is no patch, but no patch that is wrong:
-// that is the lint's work. It does no I/O.
+// It leaves fields that the version accepts unchanged, unless Options.All asks to rewrite deprecated fields too. It preserves
+// comments and ${variables}, and never drops a value without a note. It rejects text that is not a patch, but leaves the
+// validation of patches to the linter. It does no I/O.
 package modernise

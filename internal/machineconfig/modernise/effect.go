@@ -9,15 +9,15 @@ import (
 	"strings"
 )
 
-// effect lists what a patch changed in a view: each path with what stands there now. The bases of two versions
-// differ, so only what a patch does can be compared, not what comes out.
-func effect(from, to map[string]any) map[string]any {
+// patchEffect maps each path that differs between two views to its new value. The base configs of two versions differ, so only
+// the effects of patches are comparable, not the results.
+func patchEffect(from, to map[string]any) map[string]any {
 	out := map[string]any{}
-	diff("", from, to, out)
+	collectChanges("", from, to, out)
 	return out
 }
 
-func diff(path string, from, to any, out map[string]any) {
+func collectChanges(path string, from, to any, out map[string]any) {
 	a, aMap := from.(map[string]any)
 	b, bMap := to.(map[string]any)
 	if aMap && bMap || aMap && to == nil || bMap && from == nil {
@@ -28,7 +28,7 @@ func diff(path string, from, to any, out map[string]any) {
 			}
 		}
 		for _, k := range keys {
-			diff(join(path, k), a[k], b[k], out)
+			collectChanges(joinPath(path, k), a[k], b[k], out)
 		}
 		return
 	}
@@ -36,7 +36,7 @@ func diff(path string, from, to any, out map[string]any) {
 	x, xList := from.([]any)
 	y, yList := to.([]any)
 	if xList && yList || xList && to == nil || yList && from == nil {
-		added, gone := without(y, x), without(x, y)
+		added, gone := subtract(y, x), subtract(x, y)
 		if len(added) > 0 {
 			out[path+"[]"] = added
 		}
@@ -46,28 +46,28 @@ func diff(path string, from, to any, out map[string]any) {
 		return
 	}
 
-	if text(from) != text(to) {
+	if stringify(from) != stringify(to) {
 		out[path] = to
 	}
 }
 
-func join(path, key string) string {
+func joinPath(path, key string) string {
 	if path == "" {
 		return key
 	}
 	return path + "." + key
 }
 
-// without lists the elements of a that are not in b, in order.
-func without(a, b []any) []any {
+// subtract returns the elements of a that are not in b, in order.
+func subtract(a, b []any) []any {
 	left := map[string]int{}
 	for _, e := range b {
-		left[text(e)]++
+		left[stringify(e)]++
 	}
 	var out []any
 	for _, e := range a {
-		if left[text(e)] > 0 {
-			left[text(e)]--
+		if left[stringify(e)] > 0 {
+			left[stringify(e)]--
 			continue
 		}
 		out = append(out, e)
@@ -75,7 +75,7 @@ func without(a, b []any) []any {
 	return out
 }
 
-func text(v any) string {
+func stringify(v any) string {
 	if v == nil {
 		return ""
 	}
@@ -89,9 +89,9 @@ func text(v any) string {
 	return string(b)
 }
 
-// differences compares two effects. What only one patch had to set, because the other's base has it already, is equal
-// when both end the same.
-func differences(old, new map[string]any, oldTo, newTo map[string]any) []Difference {
+// compareEffects returns the differences between two effects. A value that only one patch sets is no difference if the other's
+// base config already has it.
+func compareEffects(old, new map[string]any, oldTo, newTo map[string]any) []Difference {
 	var out []Difference
 	keys := slices.Sorted(maps.Keys(old))
 	for k := range new {
@@ -104,47 +104,47 @@ func differences(old, new map[string]any, oldTo, newTo map[string]any) []Differe
 	for _, k := range keys {
 		a, inOld := old[k]
 		b, inNew := new[k]
-		if inOld && inNew && text(a) == text(b) {
+		if inOld && inNew && stringify(a) == stringify(b) {
 			continue
 		}
-		if inOld != inNew && same(k, a, b, inOld, oldTo, newTo) {
+		if inOld != inNew && endsEqual(k, a, b, inOld, oldTo, newTo) {
 			continue
 		}
-		if inOld != inNew { // say what is there, not what was set
-			a, b = final(oldTo, k, a), final(newTo, k, b)
+		if inOld != inNew { // report the final values, not the changes
+			a, b = finalValue(oldTo, k, a), finalValue(newTo, k, b)
 		}
-		out = append(out, Difference{Path: k, Old: shown(k, a), New: shown(k, b), Why: why(k)})
+		out = append(out, Difference{Path: k, Old: displayValue(k, a), New: displayValue(k, b), Reason: knownReason(k)})
 	}
 
 	return out
 }
 
-// same says whether a path that one patch changed ends the same without the other changing it.
-func same(path string, a, b any, inOld bool, oldTo, newTo map[string]any) bool {
+// endsEqual reports whether a path that only one patch changed has the same final value in both results.
+func endsEqual(path string, a, b any, inOld bool, oldTo, newTo map[string]any) bool {
 	elements, other := b, oldTo
 	if inOld {
 		elements, other = a, newTo
 	}
 	if at, ok := strings.CutSuffix(path, "[]"); ok {
-		have, _ := lookup(other, at).([]any)
-		return len(without(elements.([]any), have)) == 0
+		have, _ := lookupPath(other, at).([]any)
+		return len(subtract(elements.([]any), have)) == 0
 	}
 	if at, ok := strings.CutSuffix(path, "[-]"); ok {
-		have, _ := lookup(other, at).([]any)
-		return len(without(elements.([]any), have)) == len(elements.([]any))
+		have, _ := lookupPath(other, at).([]any)
+		return len(subtract(elements.([]any), have)) == len(elements.([]any))
 	}
-	return text(lookup(other, path)) == text(elements)
+	return stringify(lookupPath(other, path)) == stringify(elements)
 }
 
-func final(view map[string]any, path string, v any) any {
+func finalValue(view map[string]any, path string, v any) any {
 	if strings.HasSuffix(path, "]") {
 		return v
 	}
-	return lookup(view, path)
+	return lookupPath(view, path)
 }
 
-// lookup finds a path. Keys may hold dots, so the longest one that fits is taken.
-func lookup(v any, path string) any {
+// lookupPath returns the value at a dotted path. Keys may contain dots, so the longest matching key wins.
+func lookupPath(v any, path string) any {
 	m, ok := v.(map[string]any)
 	if !ok {
 		return nil
@@ -157,7 +157,7 @@ func lookup(v any, path string) any {
 			continue
 		}
 		if e, ok := m[path[:i]]; ok {
-			return lookup(e, path[i+1:])
+			return lookupPath(e, path[i+1:])
 		}
 	}
 	return nil
@@ -166,17 +166,17 @@ func lookup(v any, path string) any {
 var secretPath = regexp.MustCompile(`(?i)(password|passphrase|secret|token|privatekey|presharedkey|issuingkey|\.auth$|RegistryAuth|Encryption\.Keys|IssuingCA|ClientIdentity|` +
 	`^Files|^Environment|ManifestConfigs|^K8sStaticPod|^CRICustomization|ExtensionService|wireguard)`)
 
-// shown is a value for people. What may be a secret is not shown.
-func shown(path string, v any) string {
-	s := text(v)
+// displayValue formats a value for display, and hides possible secrets.
+func displayValue(path string, v any) string {
+	s := stringify(v)
 	if s != "" && secretPath.MatchString(path) || strings.Contains(s, "PRIVATE KEY") {
 		return "(not shown)"
 	}
 	return s
 }
 
-// why explains the differences that are known.
-func why(path string) string {
+// knownReason returns the explanation of a known difference, or "".
+func knownReason(path string) string {
 	for prefix, reason := range map[string]string{
 		"network.defaultDHCP":                         "with link documents, cards that no document names no longer ask for DHCP",
 		"Cluster.SecretboxEncryptionSecret":           "it comes from the cluster's secrets bundle",

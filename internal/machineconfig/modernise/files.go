@@ -11,32 +11,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// Files that were written by path and have documents now.
+// Paths in machine.files that documents have replaced.
 const (
-	criPart     = "/etc/cri/conf.d/20-customization.part"
-	rootsPrefix = "/etc/ssl/certs/ca-certificates"
+	criCustomizationPath = "/etc/cri/conf.d/20-customization.part"
+	trustedRootsPrefix   = "/etc/ssl/certs/ca-certificates"
 )
 
 func fileRules() []rule {
 	return []rule{
-		{"machine.files", trustedRoots, kubernetesDocs, "", "", moveFiles},
-		{"machine.baseRuntimeSpecOverrides", kubernetesDocs, kubernetesDocs, "", "the runtime's base spec is a document of its own", to("CRIBaseRuntimeSpecConfig", "overrides")},
+		{"machine.files", minorTrustedRoots, minorKubernetesDocs, "", "", moveFiles},
+		{"machine.baseRuntimeSpecOverrides", minorKubernetesDocs, minorKubernetesDocs, "", "the runtime's base spec is a document of its own", moveToPath("CRIBaseRuntimeSpecConfig", "overrides")},
 	}
 }
 
-func moveFiles(w *rewriter, f field) {
-	rest := sequence()
-	for _, n := range items(f.val) {
+func moveFiles(w *rewriter, f legacyField) {
+	rest := sequenceNode()
+	for _, n := range sequenceItems(f.val) {
 		if !w.moveFile(f, n) {
 			rest.Content = append(rest.Content, n)
 			continue
 		}
-		at, since := f, kubernetesDocs
+		at, since := f, minorKubernetesDocs
 		at.line = n.Line
-		if strings.HasPrefix(value(n, "path"), rootsPrefix) {
-			since = trustedRoots
+		if strings.HasPrefix(childString(n, "path"), trustedRootsPrefix) {
+			since = minorTrustedRoots
 		}
-		w.change(at, "files below /etc are documents of their own", since)
+		w.recordChange(at, "files below /etc are documents of their own", since)
 	}
 	if len(rest.Content) == 0 && !isDelete(f.val) {
 		return
@@ -44,43 +44,43 @@ func moveFiles(w *rewriter, f field) {
 	if isDelete(f.val) {
 		rest = f.val
 	}
-	w.keep(f.path, f.key, rest)
+	w.putBack(f.path, f.key, rest)
 }
 
-func (w *rewriter) moveFile(f field, n *yaml.Node) bool {
-	file := value(n, "path")
-	key, content := remove(n, "content")
+func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
+	file := childString(n, "path")
+	key, content := removeKey(n, "content")
 	done := false
 	f.line = n.Line
 	switch {
 	case content == nil:
-	case strings.HasPrefix(file, rootsPrefix):
-		d := w.doc("TrustedRootsConfig", w.freeName("TrustedRootsConfig", "custom-ca"), everyone)
-		d.comment(n, f)
+	case strings.HasPrefix(file, trustedRootsPrefix):
+		d := w.ensureDocument("TrustedRootsConfig", w.uniqueName("TrustedRootsConfig", "custom-ca"), allNodes)
+		d.adoptComments(n, f)
 		d.set(key, content, "certificates")
 		done = true
-	case w.minor < kubernetesDocs:
-	case file == criPart:
-		if toml, changed := machineconfig.ConvertToContainerd2(w.vars.show(content.Value)); changed && !w.vars.has(content.Value) {
+	case w.minor < minorKubernetesDocs:
+	case file == criCustomizationPath:
+		if toml, changed := machineconfig.ConvertToContainerd2(w.vars.unmask(content.Value)); changed && !w.vars.hasVariable(content.Value) {
 			content.Value = toml
-			w.note(Hint, f, `containerd 2 has split the plugin "io.containerd.grpc.v1.cri", and reads these settings elsewhere: they are written there`)
+			w.addNote(Hint, f, `containerd 2 has split the plugin "io.containerd.grpc.v1.cri", and reads these settings elsewhere: they are written there`)
 		}
-		d := w.doc("CRICustomizationConfig", w.freeName("CRICustomizationConfig", customizationName(w.vars.show(content.Value))), everyone)
-		d.comment(n, f)
+		d := w.ensureDocument("CRICustomizationConfig", w.uniqueName("CRICustomizationConfig", customizationName(w.vars.unmask(content.Value))), allNodes)
+		d.adoptComments(n, f)
 		if !strings.Contains(content.Value, `"""`) && !strings.Contains(content.Value, "'''") {
-			content.Value = trimmed(content.Value) // blanks at the ends of lines cannot be written as a block
+			content.Value = trimLineEnds(content.Value) // a block scalar cannot hold trailing spaces
 		}
 		d.set(key, content, "content")
 		done = true
-	case etcFile(file):
-		d := w.doc("EtcFileConfig", strings.TrimPrefix(path.Clean(file), "/etc/"), everyone)
-		d.comment(n, f)
-		if k, mode := remove(n, "permissions"); mode != nil && mode.Value != "0" {
+	case isUserEtcFile(file):
+		d := w.ensureDocument("EtcFileConfig", strings.TrimPrefix(path.Clean(file), "/etc/"), allNodes)
+		d.adoptComments(n, f)
+		if k, mode := removeKey(n, "permissions"); mode != nil && mode.Value != "0" {
 			d.set(k, mode, "mode")
 		}
 		d.set(key, content, "contents")
-		if op := value(n, "op"); op == "append" {
-			w.note(ByHand, f, "%s was appended to; the document is the whole file", file)
+		if op := childString(n, "op"); op == "append" {
+			w.addNote(ByHand, f, "%s was appended to; the document is the whole file", file)
 		}
 		done = true
 	}
@@ -88,17 +88,17 @@ func (w *rewriter) moveFile(f field, n *yaml.Node) bool {
 	if !done && content != nil {
 		n.Content = append([]*yaml.Node{key, content}, n.Content...)
 	}
-	if !done && w.minor >= kubernetesDocs {
-		w.note(Hint, f, "%s has no document: it stays in machine.files, which is deprecated", file)
+	if !done && w.minor >= minorKubernetesDocs {
+		w.addNote(Hint, f, "%s has no document: it stays in machine.files, which is deprecated", file)
 	}
 	return done
 }
 
-// freeName numbers a name that another new document has already.
-func (w *rewriter) freeName(kind, base string) string {
+// uniqueName returns base, with a number if a document of this kind already has that name.
+func (w *rewriter) uniqueName(kind, base string) string {
 	for n := 1; ; n++ {
-		called := name(base, n)
-		if !slices.ContainsFunc(slices.Concat(w.fresh, w.docs), func(d *document) bool { return d.kind == kind && d.name == called }) {
+		called := numberedName(base, n)
+		if !slices.ContainsFunc(slices.Concat(w.newDocs, w.docs), func(d *document) bool { return d.kind == kind && d.name == called }) {
 			return called
 		}
 	}
@@ -109,8 +109,8 @@ var (
 	tomlKey   = regexp.MustCompile(`^\s*([A-Za-z0-9_-]+)\s*=`)
 )
 
-// customizationName names a part of containerd's config after the first thing it sets, so that the parts of several
-// patches are several documents.
+// customizationName names a containerd config fragment after its first setting, so that the fragments of different patches
+// become different documents.
 func customizationName(toml string) string {
 	table := ""
 	for line := range strings.Lines(toml) {
@@ -120,14 +120,14 @@ func customizationName(toml string) string {
 			continue
 		}
 		if m := tomlKey.FindStringSubmatch(line); m != nil {
-			return strings.Trim(notInNames.ReplaceAllString(strings.ToLower(table+"-"+m[1]), "-"), "-")
+			return strings.Trim(invalidNameChars.ReplaceAllString(strings.ToLower(table+"-"+m[1]), "-"), "-")
 		}
 	}
 	return "custom"
 }
 
-// etcFile says whether Talos lets a document write the file (types/runtime/etc_file.go of the machinery library).
-func etcFile(file string) bool {
+// isUserEtcFile reports whether Talos lets an EtcFileConfig write the file (types/runtime/etc_file.go of the machinery library).
+func isUserEtcFile(file string) bool {
 	name, ok := strings.CutPrefix(path.Clean(file), "/etc/")
 	if !ok || strings.HasPrefix(name, ".") {
 		return false

@@ -13,51 +13,51 @@ import (
 func installRules() []rule {
 	const image = "the boot image brings its kernel arguments and extensions; they belong into the schematic"
 	return []rule{
-		{"machine.install.extensions", oldestSupported, oldestSupported, "", image, moveExtensions},
-		{kernelArguments, multiDocument, multiDocument, "", image, moveKernelArguments},
-		{"machine.install", kubernetesDocs, kubernetesDocs, "UnattendedInstallConfig", "the installation is a document, and the generated config may have one", moveInstall},
+		{"machine.install.extensions", oldestMinor, oldestMinor, "", image, moveExtensions},
+		{kernelArgsPath, minorMultiDocument, minorMultiDocument, "", image, moveKernelArguments},
+		{"machine.install", minorKubernetesDocs, minorKubernetesDocs, "UnattendedInstallConfig", "the installation is a document, and the generated config may have one", moveInstall},
 	}
 }
 
-const kernelArguments = "machine.install.extraKernelArgs"
+const kernelArgsPath = "machine.install.extraKernelArgs"
 
-// kernelLog is the kernel argument that has a document since Talos 1.5.
-const kernelLog = "talos.logging.kernel="
+// kernelLogArg is the kernel argument that has its own document since Talos 1.5.
+const kernelLogArg = "talos.logging.kernel="
 
-func moveKernelArguments(w *rewriter, f field) {
+func moveKernelArguments(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
 		return
 	}
 	logs := 0
-	for _, n := range items(f.val) {
-		if url, ok := strings.CutPrefix(n.Value, kernelLog); ok {
+	for _, n := range sequenceItems(f.val) {
+		if url, ok := strings.CutPrefix(n.Value, kernelLogArg); ok {
 			logs++
-			d := w.doc("KmsgLogConfig", name("remote-log", logs), everyone)
-			d.comment(n, f)
-			d.set(nil, keepLine(scalar(url), n), "url")
+			d := w.ensureDocument("KmsgLogConfig", numberedName("remote-log", logs), allNodes)
+			d.adoptComments(n, f)
+			d.set(nil, withLineComment(scalarNode(url), n), "url")
 			continue
 		}
-		arg := w.vars.show(n.Value)
-		w.image.KernelArguments = append(w.image.KernelArguments, arg)
+		arg := w.vars.unmask(n.Value)
+		w.schematic.KernelArguments = append(w.schematic.KernelArguments, arg)
 		at := f
 		at.line = n.Line
-		w.note(ToSchematic, at, "kernel arguments belong into the schematic: %s", arg)
+		w.addNote(ToSchematic, at, "kernel arguments belong into the schematic: %s", arg)
 	}
-	if uki := at(w.old.root, "machine", "install", "grubUseUKICmdline"); uki != nil {
-		w.take([]string{"machine", "install", "grubUseUKICmdline"}) // it was there for the arguments
+	if uki := nodeAt(w.current.root, "machine", "install", "grubUseUKICmdline"); uki != nil {
+		w.removeField([]string{"machine", "install", "grubUseUKICmdline"}) // it was only needed for the arguments
 	}
 }
 
-// kernelArgumentsRefused is the minor that refuses kernel arguments in this config.
-func kernelArgumentsRefused(root *yaml.Node) int {
-	if uki := at(root, "machine", "install", "grubUseUKICmdline"); uki != nil && uki.Value == "false" {
-		return kubernetesDocs
+// kernelArgsRejectedSince returns the first minor version that rejects kernel arguments in this config.
+func kernelArgsRejectedSince(root *yaml.Node) int {
+	if uki := nodeAt(root, "machine", "install", "grubUseUKICmdline"); uki != nil && uki.Value == "false" {
+		return minorKubernetesDocs
 	}
-	return multiDocument
+	return minorMultiDocument
 }
 
-// name numbers the second and later of things that need names of their own.
-func name(base string, n int) string {
+// numberedName returns base for n < 2, and base-n otherwise.
+func numberedName(base string, n int) string {
 	if n < 2 {
 		return base
 	}
@@ -66,101 +66,101 @@ func name(base string, n int) string {
 
 var extensionImage = regexp.MustCompile(`^(?:[^/]+\.[^/]+/)?(.+?)(?::[^:/]+)?(?:@.*)?$`)
 
-func moveExtensions(w *rewriter, f field) {
-	for _, n := range items(f.val) {
-		image := w.vars.show(value(n, "image"))
+func moveExtensions(w *rewriter, f legacyField) {
+	for _, n := range sequenceItems(f.val) {
+		image := w.vars.unmask(childString(n, "image"))
 		if m := extensionImage.FindStringSubmatch(image); m != nil {
 			image = m[1]
 		}
-		w.image.Extensions = append(w.image.Extensions, image)
+		w.schematic.Extensions = append(w.schematic.Extensions, image)
 		at := f
 		at.line = n.Line
-		w.note(ToSchematic, at, "system extensions belong into the schematic: %s", image)
+		w.addNote(ToSchematic, at, "system extensions belong into the schematic: %s", image)
 	}
 }
 
-func moveInstall(w *rewriter, f field) {
+func moveInstall(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		w.delete("UnattendedInstallConfig", "", everyone, f.key)
+		w.deleteGenerated("UnattendedInstallConfig", "", allNodes, f.key)
 		return
 	}
 	var d *document
 	write := func(key, val *yaml.Node, path ...string) {
 		if d == nil {
-			d = w.doc("UnattendedInstallConfig", "", everyone)
+			d = w.ensureDocument("UnattendedInstallConfig", "", allNodes)
 			d.root.Content[0].HeadComment = joinComments(d.root.Content[0].HeadComment, f.key.HeadComment)
 		}
 		d.set(key, val, path...)
 	}
 
-	if w.o.Installed {
-		w.note(Hint, f, "the image is on the disk before the node boots: install settings are left out")
+	if w.opts.Installed {
+		w.addNote(Hint, f, "the image is on the disk before the node boots: install settings are left out")
 		return
 	}
-	selector := child(f.val, "diskSelector")
-	for _, p := range pairs(f.val) {
+	selector := childNode(f.val, "diskSelector")
+	for _, p := range keyValuePairs(f.val) {
 		switch p[0].Value {
 		case "image":
 			write(p[0], p[1], "installer", "image")
 		case "wipe":
-			yes, known := isTrue(p[1])
-			if known && !yes && selector == nil && value(f.val, "disk") == "" {
-				continue // that is what is generated, if there is a document at all
+			yes, known := parseBool(p[1])
+			if known && !yes && selector == nil && childString(f.val, "disk") == "" {
+				continue // the generated default, if there is a document at all
 			}
 			write(p[0], p[1], "provisioning", "wipe")
 		case "disk":
-			if selector == nil && p[1].Value != "" { // a selector wins over the disk's name
-				write(p[0], keepLine(scalar("disk.dev_path == "+w.quote(p[1].Value)), p[1]), "provisioning", "diskSelector", "match")
+			if selector == nil && p[1].Value != "" { // a selector overrides the disk's name
+				write(p[0], withLineComment(scalarNode("disk.dev_path == "+w.quoteCEL(p[1].Value)), p[1]), "provisioning", "diskSelector", "match")
 			}
 		case "diskSelector":
-			if match, ok := w.diskMatch(f, p[1]); ok {
-				write(p[0], scalar(match), "provisioning", "diskSelector", "match")
+			if match, ok := w.diskSelectorCEL(f, p[1]); ok {
+				write(p[0], scalarNode(match), "provisioning", "diskSelector", "match")
 			}
 		default:
-			w.installRest(f, p)
+			w.noteDroppedInstallField(f, p)
 		}
 	}
 
-	if d != nil && at(d.root, "provisioning", "diskSelector") == nil {
-		w.note(Hint, f, "UnattendedInstallConfig needs a disk: this patch is for configs that were generated with an install disk")
+	if d != nil && nodeAt(d.root, "provisioning", "diskSelector") == nil {
+		w.addNote(Hint, f, "UnattendedInstallConfig needs a disk: this patch is for configs that were generated with an install disk")
 	}
 }
 
-// installRest says what became of settings that have no place any more.
-func (w *rewriter) installRest(f field, p [2]*yaml.Node) {
-	yes, _ := isTrue(p[1])
+// noteDroppedInstallField leaves a note for an install setting that has no equivalent.
+func (w *rewriter) noteDroppedInstallField(f legacyField, p [2]*yaml.Node) {
+	yes, _ := parseBool(p[1])
 	f.path, f.line = f.path+"."+p[0].Value, p[0].Line
 	switch p[0].Value {
-	case "bootloader": // never did anything
+	case "bootloader": // never had an effect
 	case "legacyBIOSSupport":
 		if yes {
-			w.note(ByHand, f, "the installer no longer marks the disk bootable for an old BIOS: check that the machine boots")
+			w.addNote(ByHand, f, "the installer no longer marks the disk bootable for an old BIOS: check that the machine boots")
 		}
 	case "grubUseUKICmdline":
 		if !yes {
-			w.note(Hint, f, "kernel arguments come from the boot image now")
+			w.addNote(Hint, f, "kernel arguments come from the boot image now")
 		}
 	default:
-		w.note(ByHand, f, "%s has no counterpart", p[0].Value)
+		w.addNote(ByHand, f, "%s has no counterpart", p[0].Value)
 	}
 }
 
-// quote writes a CEL string. Variables stay readable in it.
-func (w *rewriter) quote(s string) string { return strconv.Quote(s) }
+// quoteCEL returns a CEL string literal. Variables remain readable in it.
+func (w *rewriter) quoteCEL(s string) string { return strconv.Quote(s) }
 
-// diskMatch writes a disk selector as the CEL expression the library makes of it (InstallConfig.DiskMatchExpression).
-func (w *rewriter) diskMatch(f field, n *yaml.Node) (string, bool) {
+// diskSelectorCEL translates a disk selector to the same CEL expression as the library (InstallConfig.DiskMatchExpression).
+func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	var terms []string
 	glob := func(key, cel string) {
-		if v := value(n, key); v != "" {
-			terms = append(terms, fmt.Sprintf("glob(%s, disk.%s)", w.quote(v), cel))
+		if v := childString(n, key); v != "" {
+			terms = append(terms, fmt.Sprintf("glob(%s, disk.%s)", w.quoteCEL(v), cel))
 		}
 	}
 
-	if size := value(n, "size"); size != "" {
-		term, ok := w.sizeMatch(size)
+	if size := childString(n, "size"); size != "" {
+		term, ok := w.diskSizeCEL(size)
 		if !ok {
-			w.note(ByHand, f, "the disk size %q cannot be read: write provisioning.diskSelector.match of UnattendedInstallConfig", size)
+			w.addNote(ByHand, f, "the disk size %q cannot be read: write provisioning.diskSelector.match of UnattendedInstallConfig", size)
 			return "", false
 		}
 		terms = append(terms, term)
@@ -172,7 +172,7 @@ func (w *rewriter) diskMatch(f field, n *yaml.Node) (string, bool) {
 	glob("serial", "serial")
 	glob("modalias", "modalias")
 	terms = append(terms, `disk.transport != ""`)
-	switch value(n, "type") {
+	switch childString(n, "type") {
 	case "":
 	case "nvme":
 		terms = append(terms, `disk.transport == "nvme"`)
@@ -185,15 +185,15 @@ func (w *rewriter) diskMatch(f field, n *yaml.Node) (string, bool) {
 	}
 
 	glob("busPath", "bus_path")
-	if value(n, "name") != "" {
-		w.note(ByHand, f, "a disk cannot be selected by its name any more: use its wwid or serial")
+	if childString(n, "name") != "" {
+		w.addNote(ByHand, f, "a disk cannot be selected by its name any more: use its wwid or serial")
 		return "", false
 	}
 	return strings.Join(append(terms, "!disk.readonly", "!disk.cdrom"), " && "), true
 }
 
-// sizeMatch reads a size as the library does.
-func (w *rewriter) sizeMatch(text string) (string, bool) {
+// diskSizeCEL parses a size condition as the library does and returns it as CEL.
+func (w *rewriter) diskSizeCEL(text string) (string, bool) {
 	var m v1alpha1.InstallDiskSizeMatcher
 	if err := yaml.Unmarshal([]byte(strconv.Quote(text)), &m); err != nil {
 		return "", false

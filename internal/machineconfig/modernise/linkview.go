@@ -12,42 +12,41 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// network gathers what Talos' network controllers would make of a config, from the old interfaces and the link
-// documents alike.
-type network struct {
+// networkView models what Talos' network controllers derive from a config, from both legacy interfaces and link documents.
+type networkView struct {
 	links   map[string]map[string]any
-	aliases map[string]string // of a card: what finds it
+	aliases map[string]string // alias name to its selector
 }
 
-func links(p config.Provider) any {
-	n := &network{links: map[string]map[string]any{}, aliases: map[string]string{}}
+func viewLinks(p config.Provider) any {
+	n := &networkView{links: map[string]map[string]any{}, aliases: map[string]string{}}
 	for _, a := range p.NetworkLinkAliasConfigs() {
-		n.aliases[a.Name()] = "card(" + canonical(a.LinkSelector().String()) + ")"
+		n.aliases[a.Name()] = "card(" + normalizeCEL(a.LinkSelector().String()) + ")"
 	}
 	for _, d := range p.Machine().Network().Devices() {
-		n.device(d)
+		n.addDevice(d)
 	}
 
 	for _, c := range p.NetworkCommonLinkConfigs() {
-		n.document(c)
+		n.addLinkDocument(c)
 	}
 	for _, d := range p.NetworkDHCPv4Configs() {
 		id := ""
 		if d.ClientIdentifier() != nethelpers.ClientIdentifierNone {
 			id = d.ClientIdentifier().String()
 		}
-		n.dhcp(d.Name(), "dhcp4", d.RouteMetric().ValueOr(0), id)
+		n.addDHCP(d.Name(), "dhcp4", d.RouteMetric().ValueOr(0), id)
 	}
 
 	for _, d := range p.NetworkDHCPv6Configs() {
-		n.dhcp(d.Name(), "dhcp6", d.RouteMetric().ValueOr(0), strings.ReplaceAll(fmt.Sprintf("%x", []byte(d.DUIDRaw().ValueOrZero())), ":", ""))
+		n.addDHCP(d.Name(), "dhcp6", d.RouteMetric().ValueOr(0), strings.ReplaceAll(fmt.Sprintf("%x", []byte(d.DUIDRaw().ValueOrZero())), ":", ""))
 	}
 	for _, v := range p.NetworkVirtualIPConfigs() {
 		token := ""
 		if h, ok := v.(conf.NetworkHCloudVIPConfig); ok {
 			token = h.HCloudAPIToken()
 		}
-		n.vip(v.Link(), v.VIP().String(), token)
+		n.addVIP(v.Link(), v.VIP().String(), token)
 	}
 
 	out := map[string]any{"defaultDHCP": fmt.Sprint(p.RunDefaultDHCPOperators())}
@@ -59,8 +58,8 @@ func links(p config.Provider) any {
 	return out
 }
 
-// called is the name that is the same for an alias and for the selector that it was made of.
-func (n *network) called(name string) string {
+// canonicalName returns the same name for an alias and for the selector that it was created from.
+func (n *networkView) canonicalName(name string) string {
 	if a, ok := n.aliases[name]; ok {
 		return a
 	}
@@ -70,101 +69,101 @@ func (n *network) called(name string) string {
 	return name
 }
 
-func (n *network) link(name string) map[string]any {
-	name = n.called(name)
+func (n *networkView) ensureLink(name string) map[string]any {
+	name = n.canonicalName(name)
 	if n.links[name] == nil {
 		n.links[name] = map[string]any{"up": "true"}
 	}
 	return n.links[name]
 }
 
-func add(m map[string]any, key string, v any) {
+func appendToKey(m map[string]any, key string, v any) {
 	list, _ := m[key].([]any)
 	m[key] = append(list, v)
 }
 
-func (n *network) dhcp(link, kind string, metric uint32, id string) {
+func (n *networkView) addDHCP(link, kind string, metric uint32, id string) {
 	if metric == 0 {
 		metric = 1024
 	}
-	n.link(link)[kind] = strings.TrimSpace(fmt.Sprintf("metric %d %s", metric, id))
+	n.ensureLink(link)[kind] = strings.TrimSpace(fmt.Sprintf("metric %d %s", metric, id))
 }
 
-func (n *network) vip(link, ip, token string) {
-	m := n.link(link)
-	add(m, "vip", ip)
+func (n *networkView) addVIP(link, ip, token string) {
+	m := n.ensureLink(link)
+	appendToKey(m, "vip", ip)
 	if token != "" {
 		m["vipToken"] = token
 	}
 }
 
-func (n *network) device(d conf.Device) {
+func (n *networkView) addDevice(d conf.Device) {
 	name := d.Interface()
 	if s := d.Selector(); s != nil && name == "" {
-		match, _ := (&rewriter{vars: &variables{}}).linkMatch(field{}, selectorNode(s))
-		name = "card(" + canonical(match) + ")"
+		match, _ := (&rewriter{vars: &variableMask{}}).linkSelectorCEL(legacyField{}, selectorNode(s))
+		name = "card(" + normalizeCEL(match) + ")"
 	}
 
 	if d.Ignore() {
-		n.link(name)["ignore"] = "true"
+		n.ensureLink(name)["ignore"] = "true"
 		return
 	}
-	m := n.link(name)
-	set(m, "mtu", number(d.MTU()))
-	n.kinds(name, m, d)
-	n.settings(m, d.Addresses(), d.Routes())
-	n.oldDHCP(name, d.DHCP(), d.DHCPOptions())
-	n.oldVIP(name, d.VIPConfig())
+	m := n.ensureLink(name)
+	setIfNotNil(m, "mtu", numberOrNil(d.MTU()))
+	n.addDeviceKind(name, m, d)
+	n.addAddressesAndRoutes(m, d.Addresses(), d.Routes())
+	n.addLegacyDHCP(name, d.DHCP(), d.DHCPOptions())
+	n.addLegacyVIP(name, d.VIPConfig())
 
 	for _, v := range d.Vlans() {
 		vlan := fmt.Sprintf("%s.%d", name, v.ID())
 		if !strings.HasPrefix(name, "card(") {
 			vlan = nethelpers.VLANLinkName(name, v.ID())
 		}
-		l := n.link(vlan)
+		l := n.ensureLink(vlan)
 		l["vlan"] = fmt.Sprintf("%d of %s", v.ID(), name)
-		set(l, "mtu", number(v.MTU()))
-		n.settings(l, v.Addresses(), v.Routes())
-		n.oldDHCP(vlan, v.DHCP(), v.DHCPOptions())
-		n.oldVIP(vlan, v.VIPConfig())
+		setIfNotNil(l, "mtu", numberOrNil(v.MTU()))
+		n.addAddressesAndRoutes(l, v.Addresses(), v.Routes())
+		n.addLegacyDHCP(vlan, v.DHCP(), v.DHCPOptions())
+		n.addLegacyVIP(vlan, v.VIPConfig())
 	}
 }
 
 func selectorNode(s conf.NetworkDeviceSelector) *yaml.Node {
-	m := mapping()
+	m := mappingNode()
 	for key, v := range map[string]string{
 		"hardwareAddr": s.HardwareAddress(), "permanentAddr": s.PermanentAddress(), "pciID": s.PCIID(),
 		"driver": s.KernelDriver(), "busPath": s.Bus(),
 	} {
 		if v != "" {
-			put(m, scalar(key), scalar(v))
+			mergeKey(m, scalarNode(key), scalarNode(v))
 		}
 	}
 	return m
 }
 
-func (n *network) kinds(name string, m map[string]any, d conf.Device) {
+func (n *networkView) addDeviceKind(name string, m map[string]any, d conf.Device) {
 	if d.Dummy() {
 		m["kind"] = "dummy"
 	}
 	if b := d.Bond(); b != nil {
 		m["kind"] = "bond"
-		m["bond"] = oldBond(b)
+		m["bond"] = viewLegacyBond(b)
 		for i, l := range b.Interfaces() {
-			n.link(l)["master"] = fmt.Sprintf("%s %d", name, i)
+			n.ensureLink(l)["master"] = fmt.Sprintf("%s %d", name, i)
 		}
 		for i, s := range b.Selectors() {
-			match, _ := (&rewriter{vars: &variables{}}).linkMatch(field{}, selectorNode(s))
-			n.link("card(" + canonical(match) + ")")["master"] = fmt.Sprintf("%s %d", name, i)
+			match, _ := (&rewriter{vars: &variableMask{}}).linkSelectorCEL(legacyField{}, selectorNode(s))
+			n.ensureLink("card(" + normalizeCEL(match) + ")")["master"] = fmt.Sprintf("%s %d", name, i)
 		}
 	}
 
 	if b := d.Bridge(); b != nil {
 		m["kind"] = "bridge"
-		set(m, "stp", resolve(reflect.ValueOf(b.STP().Enabled())))
-		set(m, "vlanFiltering", resolve(reflect.ValueOf(b.VLAN().FilteringEnabled())))
+		setIfNotNil(m, "stp", resolve(reflect.ValueOf(b.STP().Enabled())))
+		setIfNotNil(m, "vlanFiltering", resolve(reflect.ValueOf(b.VLAN().FilteringEnabled())))
 		for _, l := range b.Interfaces() {
-			n.link(l)["master"] = name
+			n.ensureLink(l)["master"] = name
 		}
 	}
 
@@ -173,29 +172,29 @@ func (n *network) kinds(name string, m map[string]any, d conf.Device) {
 	}
 	if w := d.WireguardConfig(); w != nil {
 		m["kind"] = "wireguard"
-		m["wireguard"] = wireguard(methods(reflect.ValueOf(&w).Elem(), nil))
+		m["wireguard"] = normalizeWireguard(callGetters(reflect.ValueOf(&w).Elem(), nil))
 	}
 }
 
-// oldBond reads the names of modes as the controller does.
-func oldBond(b conf.Bond) any {
-	out := methods(reflect.ValueOf(&b).Elem(), func(n string) bool {
+// viewLegacyBond interprets mode names as the controller does.
+func viewLegacyBond(b conf.Bond) any {
+	out := callGetters(reflect.ValueOf(&b).Elem(), func(n string) bool {
 		return !strings.Contains(" Interfaces Selectors ARPIPTarget ADActorSystem Primary UseCarrier ", " "+n+" ")
 	})
 	mode, _ := nethelpers.BondModeByName(b.Mode())
-	set(out, "Mode", mode.String())
-	return named(out)
+	setIfNotNil(out, "Mode", mode.String())
+	return normalizeBond(out)
 }
 
-// named gives the fields of old and new bonds the same names and leaves out defaults.
-func named(m map[string]any) map[string]any {
+// normalizeBond gives the fields of legacy and new bonds the same names, and drops defaults.
+func normalizeBond(m map[string]any) map[string]any {
 	for old, now := range map[string]string{"XmitHashPolicy": "HashPolicy", "FailOverMAC": "FailOverMac"} {
 		if v, ok := m[old]; ok {
 			delete(m, old)
 			m[now] = v
 		}
 	}
-	for k, v := range m { // the zero values of the controllers' enumerations
+	for k, v := range m { // the zero values of the controllers' enums
 		if s, ok := v.(string); ok && strings.Contains(" layer2 slow none any always stable ", " "+s+" ") {
 			delete(m, k)
 		}
@@ -203,40 +202,40 @@ func named(m map[string]any) map[string]any {
 	return m
 }
 
-func (n *network) settings(m map[string]any, addresses []string, routes []conf.Route) {
+func (n *networkView) addAddressesAndRoutes(m map[string]any, addresses []string, routes []conf.Route) {
 	for _, a := range addresses {
 		if p, err := netip.ParsePrefix(a); err == nil {
 			a = p.String()
 		} else if ip, err := netip.ParseAddr(a); err == nil {
 			a = netip.PrefixFrom(ip, ip.BitLen()).String()
 		}
-		add(m, "addresses", a)
+		appendToKey(m, "addresses", a)
 	}
 	for _, r := range routes {
-		add(m, "routes", route(r.Network(), r.Gateway(), r.Source(), r.Metric(), r.MTU()))
+		appendToKey(m, "routes", formatRoute(r.Network(), r.Gateway(), r.Source(), r.Metric(), r.MTU()))
 	}
 }
 
-func route(network, gateway, source string, metric, mtu uint32) string {
+func formatRoute(network, gateway, source string, metric, mtu uint32) string {
 	if metric == 0 {
 		metric = 1024
 	}
 	if strings.HasSuffix(network, "/0") {
-		network = "" // the default route, which both forms may leave out
+		network = "" // both forms may omit the default route's destination
 	}
 	return fmt.Sprintf("to %s via %s from %s metric %d mtu %d", network, gateway, source, metric, mtu)
 }
 
-func (n *network) oldDHCP(link string, on bool, o conf.DHCPOptions) {
+func (n *networkView) addLegacyDHCP(link string, on bool, o conf.DHCPOptions) {
 	if on && o.IPv4() {
-		n.dhcp(link, "dhcp4", o.RouteMetric(), "")
+		n.addDHCP(link, "dhcp4", o.RouteMetric(), "")
 	}
 	if on && o.IPv6() {
-		n.dhcp(link, "dhcp6", o.RouteMetric(), o.DUIDv6())
+		n.addDHCP(link, "dhcp6", o.RouteMetric(), o.DUIDv6())
 	}
 }
 
-func (n *network) oldVIP(link string, v conf.VIPConfig) {
+func (n *networkView) addLegacyVIP(link string, v conf.VIPConfig) {
 	if v == nil || reflect.ValueOf(v).IsNil() {
 		return
 	}
@@ -247,17 +246,17 @@ func (n *network) oldVIP(link string, v conf.VIPConfig) {
 	if v.EquinixMetal() != nil {
 		token = v.EquinixMetal().APIToken()
 	}
-	n.vip(link, v.IP(), token)
+	n.addVIP(link, v.IP(), token)
 }
 
-func (n *network) document(c conf.NetworkCommonLinkConfig) {
-	m := n.link(c.Name())
+func (n *networkView) addLinkDocument(c conf.NetworkCommonLinkConfig) {
+	m := n.ensureLink(c.Name())
 	if up, ok := c.Up().Get(); ok && !up {
 		delete(m, "up")
 	}
-	set(m, "mtu", number(c.MTU().ValueOr(0)))
+	setIfNotNil(m, "mtu", numberOrNil(c.MTU().ValueOr(0)))
 	for _, a := range c.Addresses() {
-		add(m, "addresses", a.Address().String())
+		appendToKey(m, "addresses", a.Address().String())
 	}
 	for _, r := range c.Routes() {
 		text := func(a netip.Addr) string {
@@ -270,43 +269,43 @@ func (n *network) document(c conf.NetworkCommonLinkConfig) {
 		if d, ok := r.Destination().Get(); ok {
 			destination = d.String()
 		}
-		add(m, "routes", route(destination, text(r.Gateway().ValueOrZero()), text(r.Source().ValueOrZero()), r.Metric().ValueOr(0), r.MTU().ValueOr(0)))
+		appendToKey(m, "routes", formatRoute(destination, text(r.Gateway().ValueOrZero()), text(r.Source().ValueOrZero()), r.Metric().ValueOr(0), r.MTU().ValueOr(0)))
 	}
-	n.special(m, c)
+	n.addDocumentKind(m, c)
 }
 
-func (n *network) special(m map[string]any, c conf.NetworkCommonLinkConfig) {
+func (n *networkView) addDocumentKind(m map[string]any, c conf.NetworkCommonLinkConfig) {
 	switch d := c.(type) {
 	case conf.NetworkDummyLinkConfig:
 		m["kind"] = "dummy"
 	case conf.NetworkVLANConfig:
-		m["vlan"] = fmt.Sprintf("%d of %s", d.VLANID(), n.called(d.ParentLink()))
+		m["vlan"] = fmt.Sprintf("%d of %s", d.VLANID(), n.canonicalName(d.ParentLink()))
 	case conf.NetworkBondConfig:
 		m["kind"] = "bond"
-		m["bond"] = named(methods(reflect.ValueOf(&d).Elem(), func(name string) bool {
+		m["bond"] = normalizeBond(callGetters(reflect.ValueOf(&d).Elem(), func(name string) bool {
 			return !strings.Contains(" Name Up MTU Addresses Routes Multicast HardwareAddress Links UseCarrier Kind APIVersion Clone ", " "+name+" ")
 		}))
 		for i, l := range d.Links() {
-			n.link(l)["master"] = fmt.Sprintf("%s %d", c.Name(), i)
+			n.ensureLink(l)["master"] = fmt.Sprintf("%s %d", c.Name(), i)
 		}
 	case conf.NetworkBridgeConfig:
 		m["kind"] = "bridge"
-		set(m, "stp", resolve(reflect.ValueOf(d.STP().Enabled().ValueOr(false))))
-		set(m, "vlanFiltering", resolve(reflect.ValueOf(d.VLAN().FilteringEnabled().ValueOr(false))))
+		setIfNotNil(m, "stp", resolve(reflect.ValueOf(d.STP().Enabled().ValueOr(false))))
+		setIfNotNil(m, "vlanFiltering", resolve(reflect.ValueOf(d.VLAN().FilteringEnabled().ValueOr(false))))
 		for _, l := range d.Links() {
-			n.link(l)["master"] = c.Name()
+			n.ensureLink(l)["master"] = c.Name()
 		}
 	case conf.NetworkWireguardConfig:
 		m["kind"] = "wireguard"
-		w := methods(reflect.ValueOf(&d).Elem(), func(name string) bool {
+		w := callGetters(reflect.ValueOf(&d).Elem(), func(name string) bool {
 			return strings.Contains(" PrivateKey ListenPort FirewallMark Peers ", " "+name+" ")
 		})
-		m["wireguard"] = wireguard(w)
+		m["wireguard"] = normalizeWireguard(w)
 	}
 }
 
-// wireguard gives the one field that documents call otherwise its old name.
-func wireguard(m map[string]any) map[string]any {
+// normalizeWireguard renames the one field that differs in documents to its legacy name.
+func normalizeWireguard(m map[string]any) map[string]any {
 	peers, _ := m["Peers"].([]any)
 	for _, p := range peers {
 		peer, _ := p.(map[string]any)

@@ -6,28 +6,28 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Options say for whom a patch is rewritten. The zero value is right for a patch that every node gets.
+// Options control how a patch is rewritten. The zero value suits a patch for all nodes.
 type Options struct {
-	// Role is the role of the nodes that get the patch. For "" (all) the part that only control planes accept is
-	// returned apart, as Result.ControlPlane.
+	// Role is the role of the nodes that get the patch. If it is empty (all roles), the part that only control planes accept is
+	// returned separately in Result.ControlPlane.
 	Role fleet.Role
-	// All also rewrites what the version still accepts but calls deprecated.
+	// All also rewrites deprecated fields that the version still accepts.
 	All bool
-	// Installed says that the image is on the disk before the node boots, as this manager does it: what only Talos' own
-	// installer asks (disk, wipe, image) is left out where it would be an UnattendedInstallConfig.
+	// Installed means that the image is on the disk before the node boots, as with this manager. Settings for Talos' own
+	// installer (disk, wipe, image) are then dropped instead of becoming an UnattendedInstallConfig.
 	Installed bool
-	// KubernetesVersion (v1.36.3) is written where a section of the older form must stay whole and so must name its
-	// image. "" writes the variable ${kubernetes_version} there, with its v.
+	// KubernetesVersion, such as v1.36.3, is the image tag for legacy sections that must stay and so must name their image. If
+	// it is empty, the variable ${kubernetes_version} is written, which includes the v.
 	KubernetesVersion string
-	// Variables are real values of the patch's variables. The proof uses them; where one is missing it uses a
-	// likely one. The result keeps the variables.
+	// Variables holds real values of the patch's variables for the proof; missing values get samples. The result still contains
+	// the variables.
 	Variables map[string]string
 }
 
-// Result is a rewritten patch, what was done to it, and what is left to do by hand.
+// Result is a rewritten patch, with the changes made and the work left to do by hand.
 type Result struct {
-	Text         string    `json:"text"`                   // for every node of the options' role; "" when nothing is left
-	ControlPlane string    `json:"controlPlane,omitempty"` // only where Options.Role is "": the part for control planes; a patch of its own, after Text
+	Text         string    `json:"text"`                   // for all nodes of Options.Role; empty if nothing remains
+	ControlPlane string    `json:"controlPlane,omitempty"` // a separate patch for control planes, applied after Text; only if Options.Role is empty
 	Changed      bool      `json:"changed"`
 	Changes      []Change  `json:"changes,omitempty"`
 	Notes        []Note    `json:"notes,omitempty"`
@@ -35,57 +35,56 @@ type Result struct {
 	Proof        Proof     `json:"proof"`
 }
 
-// Schematic is what the patch asked of the boot image. It belongs into the schematic now.
+// Schematic holds the parts of a patch that affect the boot image and must move to the schematic.
 type Schematic struct {
 	KernelArguments []string `json:"kernelArguments,omitempty"`
-	Extensions      []string `json:"extensions,omitempty"` // official names as the image factory lists them: siderolabs/gvisor
+	Extensions      []string `json:"extensions,omitempty"` // official image factory names, such as siderolabs/gvisor
 }
 
-// PartsComment begins the lines of a saved patch that say what left it for the schematic.
-const PartsComment = "# belongs into the schematic: "
+// SchematicCommentPrefix starts the comments in a saved patch that list what moved to the schematic.
+const SchematicCommentPrefix = "# belongs into the schematic: "
 
-// Change is one field that was rewritten.
+// Change describes one rewritten field.
 type Change struct {
-	Line  int      `json:"line,omitempty"` // of the field in the old text, from 1
+	Line  int      `json:"line,omitempty"` // 1-based line in the old text
 	Path  string   `json:"path,omitempty"` // machine.network.hostname
-	To    []string `json:"to,omitempty"`   // documents: HostnameConfig, VLANConfig eth0.4000; empty when it was dropped
+	To    []string `json:"to,omitempty"`   // target documents, such as "VLANConfig eth0.4000"; empty if dropped
 	Why   string   `json:"why,omitempty"`
-	Since string   `json:"since,omitempty"` // v1.12: from which Talos on the new form is there
+	Since string   `json:"since,omitempty"` // first Talos version with the new form, such as v1.12
 }
 
-// NoteKind is the sort of a note.
 type NoteKind string
 
 const (
-	// ToSchematic is what left the patch for the boot image: see Result.Schematic.
+	// ToSchematic marks a setting that moved to the boot image; see Result.Schematic.
 	ToSchematic NoteKind = "schematic"
-	// ByHand is what no rewriting can express: a person must decide.
+	// ByHand marks a setting that cannot be rewritten, so the user must decide.
 	ByHand NoteKind = "by-hand"
-	// Hint is what a person should know; nothing need be done.
+	// Hint is informational and needs no action.
 	Hint NoteKind = "hint"
 )
 
-// Note is something a rewritten patch cannot say by itself.
+// Note is a message to the user about a rewritten patch.
 type Note struct {
 	Kind NoteKind `json:"kind"`
-	Line int      `json:"line,omitempty"` // in the old text, from 1; 0 for the whole patch
+	Line int      `json:"line,omitempty"` // 1-based line in the old text; 0 for the whole patch
 	Path string   `json:"path,omitempty"`
 	Text string   `json:"text,omitempty"`
 }
 
-// Patch rewrites a patch (strategic merge in one or more documents, or RFC 6902 in JSON or YAML) into what Talos
-// version (v1.14.1) wants, keeps its comments and variables, and proves that the result means the same. A patch that
-// the version takes as it is comes back unchanged. Errors are fleet.Invalid: text that is no patch, an unknown version.
-func Patch(text, version string, o Options) (*Result, error) {
-	minor, err := minorOf(version)
+// Rewrite converts a patch to the form of a Talos version such as v1.14.1, and proves that the result is equivalent. It accepts
+// strategic merges with one or more documents, and RFC 6902 in JSON or YAML. It preserves comments and variables, and returns a
+// patch unchanged if the version accepts it. Text that is not a patch, or an unknown version, is a fleet.Invalid error.
+func Rewrite(text, version string, o Options) (*Result, error) {
+	minor, err := parseSupportedMinor(version)
 	if err != nil {
 		return nil, err
 	}
-	src, err := read(text)
+	src, err := parsePatch(text)
 	if err != nil {
 		return nil, err
 	}
-	if src.blank() {
+	if src.isBlank() {
 		return &Result{Text: text, Proof: Proof{Verdict: Equal}}, nil
 	}
 	w, err := newRewriter(src, minor, o)
@@ -93,7 +92,7 @@ func Patch(text, version string, o Options) (*Result, error) {
 		return nil, err
 	}
 	w.run()
-	res := w.result()
+	res := w.buildResult()
 	if !res.Changed {
 		res.Text = text
 	}
@@ -101,14 +100,14 @@ func Patch(text, version string, o Options) (*Result, error) {
 	return res, nil
 }
 
-// NeedsWork says whether Patch would have anything to do: a cheap question, without the proof.
-func NeedsWork(text, version string, o Options) (bool, error) {
-	minor, err := minorOf(version)
+// NeedsRewrite reports whether Rewrite would change the patch. It is cheap, because it skips the proof.
+func NeedsRewrite(text, version string, o Options) (bool, error) {
+	minor, err := parseSupportedMinor(version)
 	if err != nil {
 		return false, err
 	}
-	src, err := read(text)
-	if err != nil || src.blank() {
+	src, err := parsePatch(text)
+	if err != nil || src.isBlank() {
 		return false, err
 	}
 	w, err := newRewriter(src, minor, o)
@@ -116,11 +115,11 @@ func NeedsWork(text, version string, o Options) (bool, error) {
 		return false, err
 	}
 	w.run()
-	return w.changed(), nil
+	return w.hasChanges(), nil
 }
 
-// blank says whether text holds nothing but comments.
-func blank(text string) bool {
+// isBlank reports whether text contains only comments.
+func isBlank(text string) bool {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line != "" && line != "---" && !strings.HasPrefix(line, "#") {

@@ -13,10 +13,10 @@ import (
 
 var update = flag.Bool("update", false, "write golden files")
 
-// versions are one of each sort; those between 1.6 and 1.11 want the same.
+// versions has one version for each config form; 1.6 to 1.11 share a form.
 var versions = []string{"v1.6.7", "v1.11.6", "v1.12.1", "v1.13.0", "v1.14.1"}
 
-// Every patch of the reference, of the matrix of versions, and one for each field, becomes what the golden file says.
+// The inputs are the reference patches, the version matrix, and one patch for each field.
 func TestEachPatchBecomesWhatEachVersionWants(t *testing.T) {
 	files, err := filepath.Glob("testdata/patches/*")
 	if err != nil || len(files) == 0 {
@@ -29,13 +29,13 @@ func TestEachPatchBecomesWhatEachVersionWants(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			compareGolden(t, filepath.Join("testdata", "golden", filepath.Base(file)+".txt"), matrix(t, string(text)))
+			compareGolden(t, filepath.Join("testdata", "golden", filepath.Base(file)+".txt"), formatVersionMatrix(t, string(text)))
 		})
 	}
 }
 
-// matrix writes the results of a patch, those that are the same together.
-func matrix(t *testing.T, text string) string {
+// formatVersionMatrix formats the results of a patch on all versions, grouping equal results.
+func formatVersionMatrix(t *testing.T, text string) string {
 	t.Helper()
 	var order []string
 	heads := map[string][]string{}
@@ -44,12 +44,12 @@ func matrix(t *testing.T, text string) string {
 			if all && v == "v1.6.7" {
 				continue
 			}
-			res, err := Patch(text, v, Options{All: all})
+			res, err := Rewrite(text, v, Options{All: all})
 			if err != nil {
 				t.Fatalf("%s: %v", v, err)
 			}
-			check(t, text, v, all, res)
-			body := describe(res)
+			checkInvariants(t, text, v, all, res)
+			body := formatResult(res)
 			head := strings.TrimSuffix(v, v[strings.LastIndexByte(v, '.'):])
 			if all {
 				head += " all"
@@ -68,8 +68,7 @@ func matrix(t *testing.T, text string) string {
 	return b.String()
 }
 
-// check holds what is true of every result.
-func check(t *testing.T, text, version string, all bool, res *Result) {
+func checkInvariants(t *testing.T, text, version string, all bool, res *Result) {
 	t.Helper()
 	if res.Proof.Verdict == Refused && res.Changed {
 		t.Errorf("%s (all: %t): the library refuses the result: %s\n%s\n%s", version, all, res.Proof.Problem, res.Text, res.ControlPlane)
@@ -78,12 +77,12 @@ func check(t *testing.T, text, version string, all bool, res *Result) {
 		t.Errorf("%s: nothing changed, but the text did:\n%s", version, res.Text)
 	}
 
-	src, err := read(text)
+	src, err := parsePatch(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range src.comments() {
-		if c = src.vars.show(c); !strings.Contains(res.Text+res.ControlPlane, c) {
+	for _, c := range src.commentLines() {
+		if c = src.vars.unmask(c); !strings.Contains(res.Text+res.ControlPlane, c) {
 			t.Errorf("%s: the comment %q is lost:\n%s", version, c, res.Text)
 		}
 	}
@@ -97,7 +96,7 @@ func check(t *testing.T, text, version string, all bool, res *Result) {
 	}
 
 	for _, d := range res.Proof.Differences {
-		if d.Why == "" {
+		if d.Reason == "" {
 			t.Errorf("%s (all: %t): nobody knows why %s %s is %q and was %q", version, all, d.Role, d.Path, d.New, d.Old)
 		}
 	}
@@ -109,14 +108,14 @@ func check(t *testing.T, text, version string, all bool, res *Result) {
 	}
 
 	for _, part := range []string{res.Text, res.ControlPlane} {
-		again, err := NeedsWork(part, version, Options{All: all})
+		again, err := NeedsRewrite(part, version, Options{All: all})
 		if err != nil || again {
 			t.Errorf("%s (all: %t): the result would be rewritten again (%v):\n%s", version, all, err, part)
 		}
 	}
 }
 
-func describe(r *Result) string {
+func formatResult(r *Result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "proof: %s", r.Proof)
 	if len(r.Proof.Roles) == 1 {
@@ -128,7 +127,7 @@ func describe(r *Result) string {
 		fmt.Fprintf(&b, "problem: %s\n", r.Proof.Problem)
 	}
 	for _, d := range r.Proof.Differences {
-		fmt.Fprintf(&b, "differs: %s %s: %q -> %q (%s)\n", d.Role, d.Path, d.Old, d.New, d.Why)
+		fmt.Fprintf(&b, "differs: %s %s: %q -> %q (%s)\n", d.Role, d.Path, d.Old, d.New, d.Reason)
 	}
 
 	for _, c := range r.Changes {

@@ -12,115 +12,116 @@ func nodeRules() []rule {
 	const labels = "labels, annotations and taints are in the generated KubeNodeConfig"
 	const kernel = "kernel settings are documents of their own"
 	return []rule{
-		{"machine.kubelet.nodeIP", kubernetesDocs, kubernetesDocs, "KubeNodeConfig", kubelet, to("KubeNodeConfig", "nodeIP")},
-		{"machine.kubelet.registerWithFQDN", kubernetesDocs, kubernetesDocs, "KubeNodeConfig", kubelet, to("KubeNodeConfig", "registerWithFQDN")},
-		{"machine.kubelet.skipNodeRegistration", kubernetesDocs, kubernetesDocs, "KubeNodeConfig", kubelet, to("KubeNodeConfig", "skipNodeRegistration")},
-		{"machine.kubelet", kubernetesDocs, kubernetesDocs, "KubeletConfig", kubelet, moveKubelet},
-		{"machine.nodeLabels", kubernetesDocs, kubernetesDocs, "KubeNodeConfig", labels, moveLabels("labels")},
-		{"machine.nodeAnnotations", kubernetesDocs, kubernetesDocs, "KubeNodeConfig", labels, to("KubeNodeConfig", "annotations")},
-		{"machine.nodeTaints", kubernetesDocs, kubernetesDocs, "KubeNodeConfig", labels, to("KubeNodeConfig", "taints")},
-		{"machine.pods", kubernetesDocs, 0, "", "static pods are documents of their own", movePods},
-		{"machine.features.kubePrism", kubernetesDocs, kubernetesDocs, "KubePrismConfig", "KubePrism is a document that is generated", moveKubePrism},
-		{"machine.features.rbac", multiDocument, 0, "", "always on", drop},
-		{"machine.features.apidCheckExtKeyUsage", multiDocument, 0, "", "always on", drop},
-		{"machine.features.imageCache", kubernetesDocs, 0, "", "the image cache is a document of its own", moveImageCache},
-		{"machine.env", kubeSpanDoc, 0, "", "environment variables are a document of their own", to("EnvironmentConfig", "variables")},
-		{"machine.sysctls", kubernetesDocs, 0, "", kernel, to("SysctlConfig", "params")},
-		{"machine.sysfs", kubernetesDocs, 0, "", kernel, to("SysfsConfig", "params")},
-		{"machine.kernel.modules", kubernetesDocs, 0, "", kernel, moveModules},
-		{"machine.udev.rules", kubernetesDocs, 0, "", kernel, to("UdevRulesConfig", "rules")},
+		{"machine.kubelet.nodeIP", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", kubelet, moveToPath("KubeNodeConfig", "nodeIP")},
+		{"machine.kubelet.registerWithFQDN", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", kubelet, moveToPath("KubeNodeConfig", "registerWithFQDN")},
+		{"machine.kubelet.skipNodeRegistration", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", kubelet, moveToPath("KubeNodeConfig", "skipNodeRegistration")},
+		{"machine.kubelet", minorKubernetesDocs, minorKubernetesDocs, "KubeletConfig", kubelet, moveKubelet},
+		{"machine.nodeLabels", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", labels, moveLabelsTo("labels")},
+		{"machine.nodeAnnotations", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", labels, moveToPath("KubeNodeConfig", "annotations")},
+		{"machine.nodeTaints", minorKubernetesDocs, minorKubernetesDocs, "KubeNodeConfig", labels, moveToPath("KubeNodeConfig", "taints")},
+		{"machine.pods", minorKubernetesDocs, 0, "", "static pods are documents of their own", movePods},
+		{"machine.features.kubePrism", minorKubernetesDocs, minorKubernetesDocs, "KubePrismConfig", "KubePrism is a document that is generated", moveKubePrism},
+		{"machine.features.rbac", minorMultiDocument, 0, "", "always on", dropField},
+		{"machine.features.apidCheckExtKeyUsage", minorMultiDocument, 0, "", "always on", dropField},
+		{"machine.features.imageCache", minorKubernetesDocs, 0, "", "the image cache is a document of its own", moveImageCache},
+		{"machine.env", minorKubeSpanDoc, 0, "", "environment variables are a document of their own", moveToPath("EnvironmentConfig", "variables")},
+		{"machine.sysctls", minorKubernetesDocs, 0, "", kernel, moveToPath("SysctlConfig", "params")},
+		{"machine.sysfs", minorKubernetesDocs, 0, "", kernel, moveToPath("SysfsConfig", "params")},
+		{"machine.kernel.modules", minorKubernetesDocs, 0, "", kernel, moveModules},
+		{"machine.udev.rules", minorKubernetesDocs, 0, "", kernel, moveToPath("UdevRulesConfig", "rules")},
 	}
 }
 
-// drop is for what has no effect any more.
-func drop(*rewriter, field) {}
+// dropField is the mover for fields that no longer have an effect.
+func dropField(*rewriter, legacyField) {}
 
-// moveLabels moves labels. Those of the control planes alone that are to be deleted are deleted there.
-func moveLabels(path string) func(*rewriter, field) {
-	return func(w *rewriter, f field) {
-		if !holdsDelete(f.val) {
-			w.doc("KubeNodeConfig", "", everyone).set(f.key, f.val, path)
+// moveLabelsTo returns a mover for labels. It deletes labels that only control planes have from control planes alone.
+func moveLabelsTo(path string) func(*rewriter, legacyField) {
+	return func(w *rewriter, f legacyField) {
+		if !containsDelete(f.val) {
+			w.ensureDocument("KubeNodeConfig", "", allNodes).set(f.key, f.val, path)
 			return
 		}
-		for _, p := range pairs(f.val) {
-			where := everyone
+		for _, p := range keyValuePairs(f.val) {
+			where := allNodes
 			if isDelete(p[1]) && p[0].Value == constants.LabelExcludeFromExternalLB {
-				where = controlPlanes // workers are generated without it, and what is not there cannot be deleted
+				where = controlPlanes // workers lack this label, and deleting a missing key fails
 			}
 			if p[0].Value == "$patch" {
-				w.doc("KubeNodeConfig", "", controlPlanes).set(f.key, deleted(), path)
+				w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, deleteDirective(), path)
 				continue
 			}
-			w.doc("KubeNodeConfig", "", where).set(p[0], p[1], path, p[0].Value)
+			w.ensureDocument("KubeNodeConfig", "", where).set(p[0], p[1], path, p[0].Value)
 		}
 	}
 }
 
-// noDocument are the settings of the older kubelet section that the KubeletConfig lacks.
-const extraMounts = "extraMounts"
+// extraMountsKey names the setting of the legacy kubelet section that KubeletConfig lacks.
+const extraMountsKey = "extraMounts"
 
-func moveKubelet(w *rewriter, f field) {
+func moveKubelet(w *rewriter, f legacyField) {
 	if isDelete(f.val) {
-		w.note(ByHand, f, "a deleted kubelet section has no counterpart: say in a KubeletConfig what should be otherwise")
+		w.addNote(ByHand, f, "a deleted kubelet section has no counterpart: say in a KubeletConfig what should be otherwise")
 		return
 	}
-	if n := child(f.val, extraMounts); n != nil && len(n.Content) > 0 {
-		w.keepKubelet(f)
+	if n := childNode(f.val, extraMountsKey); n != nil && len(n.Content) > 0 {
+		w.keepLegacyKubelet(f)
 		return
 	}
 
-	for _, p := range pairs(f.val) {
-		if p[0].Value == pairs(f.val)[0][0].Value {
+	for _, p := range keyValuePairs(f.val) {
+		if p[0].Value == keyValuePairs(f.val)[0][0].Value {
 			p[0].HeadComment = joinComments(f.key.HeadComment, p[0].HeadComment)
 		}
 		switch p[0].Value {
-		case extraMounts: // an empty list
+		case extraMountsKey: // an empty list
 		case "extraConfig":
-			w.doc("KubeletConfig", "", everyone).set(p[0], p[1], "config")
+			w.ensureDocument("KubeletConfig", "", allNodes).set(p[0], p[1], "config")
 		case "credentialProviderConfig":
-			w.doc("KubeCredentialProviderConfig", "", everyone).set(p[0], p[1], "configuration")
+			w.ensureDocument("KubeCredentialProviderConfig", "", allNodes).set(p[0], p[1], "configuration")
 		case "disableManifestsDirectory":
-			if yes, known := isTrue(p[1]); known && !yes {
-				w.note(ByHand, f, "the kubelet no longer reads /etc/kubernetes/manifests: use KubeStaticPodConfig")
+			if yes, known := parseBool(p[1]); known && !yes {
+				w.addNote(ByHand, f, "the kubelet no longer reads /etc/kubernetes/manifests: use KubeStaticPodConfig")
 			}
 		default:
-			w.doc("KubeletConfig", "", everyone).set(p[0], p[1], p[0].Value)
+			w.ensureDocument("KubeletConfig", "", allNodes).set(p[0], p[1], p[0].Value)
 		}
 	}
 }
 
-// keepKubelet keeps the older section, whole, because nothing else has extra mounts; the generated document goes.
-func (w *rewriter) keepKubelet(f field) {
-	if w.clash(f, "KubeletConfig") {
+// keepLegacyKubelet keeps the whole v1alpha1 kubelet section and deletes the generated document, because only the section
+// supports extra mounts.
+func (w *rewriter) keepLegacyKubelet(f legacyField) {
+	if w.keepOnConflict(f, "KubeletConfig") {
 		return
 	}
-	w.delete("KubeletConfig", "", everyone, nil)
-	whole := mapping()
+	w.deleteGenerated("KubeletConfig", "", allNodes, nil)
+	whole := mappingNode()
 	for name, val := range map[string]*yaml.Node{
-		"image": scalar(w.imageOf("ghcr.io/siderolabs/kubelet")), "defaultRuntimeSeccompProfileEnabled": boolean(true),
-		"disableManifestsDirectory": boolean(true),
+		"image": scalarNode(w.kubernetesImage("ghcr.io/siderolabs/kubelet")), "defaultRuntimeSeccompProfileEnabled": boolNode(true),
+		"disableManifestsDirectory": boolNode(true),
 	} {
-		if child(f.val, name) == nil {
-			put(whole, scalar(name), val)
+		if childNode(f.val, name) == nil {
+			mergeKey(whole, scalarNode(name), val)
 		}
 	}
 	sortKeys(whole)
 	whole.Content = append(whole.Content, f.val.Content...)
-	w.keep(f.path, f.key, whole)
-	w.note(Hint, f, "extraMounts has no document: the older kubelet section stays, in place of the generated KubeletConfig; "+
+	w.putBack(f.path, f.key, whole)
+	w.addNote(Hint, f, "extraMounts has no document: the older kubelet section stays, in place of the generated KubeletConfig; "+
 		"what other patches say in a KubeletConfig, the manager writes there, too. The new way is a UserVolumeConfig, which the kubelet sees under /var/mnt")
 }
 
-// imageOf is an image with the cluster's Kubernetes version.
-func (w *rewriter) imageOf(repository string) string {
-	if w.o.KubernetesVersion != "" {
-		return repository + ":" + w.o.KubernetesVersion
+// kubernetesImage returns repository tagged with the cluster's Kubernetes version.
+func (w *rewriter) kubernetesImage(repository string) string {
+	if w.opts.KubernetesVersion != "" {
+		return repository + ":" + w.opts.KubernetesVersion
 	}
 	return repository + ":${kubernetes_version}"
 }
 
 func sortKeys(m *yaml.Node) {
-	all := pairs(m)
+	all := keyValuePairs(m)
 	slices.SortFunc(all, func(a, b [2]*yaml.Node) int {
 		switch {
 		case a[0].Value < b[0].Value:
@@ -136,54 +137,54 @@ func sortKeys(m *yaml.Node) {
 	}
 }
 
-func movePods(w *rewriter, f field) {
-	for _, pod := range items(f.val) {
-		namespace, name := value(child(pod, "metadata"), "namespace"), value(child(pod, "metadata"), "name")
+func movePods(w *rewriter, f legacyField) {
+	for _, pod := range sequenceItems(f.val) {
+		namespace, name := childString(childNode(pod, "metadata"), "namespace"), childString(childNode(pod, "metadata"), "name")
 		if namespace == "" {
 			namespace = "default"
 		}
 		if name == "" {
 			name = "default"
 		}
-		d := w.doc("KubeStaticPodConfig", namespace+"-"+name, everyone)
-		d.comment(pod, f)
+		d := w.ensureDocument("KubeStaticPodConfig", namespace+"-"+name, allNodes)
+		d.adoptComments(pod, f)
 		d.set(nil, pod, "pod")
 	}
 }
 
-func moveKubePrism(w *rewriter, f field) {
-	yes, known := isTrue(child(f.val, "enabled"))
+func moveKubePrism(w *rewriter, f legacyField) {
+	yes, known := parseBool(childNode(f.val, "enabled"))
 	if isDelete(f.val) || known && !yes {
-		w.delete("KubePrismConfig", "", everyone, f.key)
+		w.deleteGenerated("KubePrismConfig", "", allNodes, f.key)
 		return
 	}
-	d := w.doc("KubePrismConfig", "", everyone)
+	d := w.ensureDocument("KubePrismConfig", "", allNodes)
 	if !known {
-		w.note(ByHand, f, "KubePrism is on where there is a KubePrismConfig, and off where it is deleted")
+		w.addNote(ByHand, f, "KubePrism is on where there is a KubePrismConfig, and off where it is deleted")
 	}
-	key, port := remove(f.val, "port")
+	key, port := removeKey(f.val, "port")
 	if port == nil {
 		key, port = f.key, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: "7445"}
 	}
 	d.set(key, port, "port")
 }
 
-func moveImageCache(w *rewriter, f field) {
-	if key, val := remove(f.val, "localEnabled"); val != nil {
+func moveImageCache(w *rewriter, f legacyField) {
+	if key, val := removeKey(f.val, "localEnabled"); val != nil {
 		key.HeadComment = joinComments(f.key.HeadComment, key.HeadComment)
-		w.doc("ImageCacheConfig", "", everyone).set(key, val, "local", "enabled")
+		w.ensureDocument("ImageCacheConfig", "", allNodes).set(key, val, "local", "enabled")
 	}
 }
 
-func moveModules(w *rewriter, f field) {
-	for _, m := range items(f.val) {
+func moveModules(w *rewriter, f legacyField) {
+	for _, m := range sequenceItems(f.val) {
 		if isDelete(m) {
-			w.delete("KernelModuleConfig", value(m, "name"), everyone, nil)
+			w.deleteGenerated("KernelModuleConfig", childString(m, "name"), allNodes, nil)
 			continue
 		}
-		d := w.doc("KernelModuleConfig", value(m, "name"), everyone)
-		d.comment(m, f)
-		if key, parameters := remove(m, "parameters"); parameters != nil {
+		d := w.ensureDocument("KernelModuleConfig", childString(m, "name"), allNodes)
+		d.adoptComments(m, f)
+		if key, parameters := removeKey(m, "parameters"); parameters != nil {
 			d.set(key, parameters, "parameters")
 		}
 	}

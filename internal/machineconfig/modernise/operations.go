@@ -9,99 +9,99 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// fromOperations makes a strategic merge patch of RFC 6902 operations, because those cannot patch more than one
-// document. The paths mean the single document that older versions generate, so its lists say what an index means.
-func (w *rewriter) fromOperations(ops []*yaml.Node) {
-	d := &document{root: mapping(), touched: true}
+// convertJSONPatch converts RFC 6902 operations to a strategic merge patch, because they cannot patch a multi-document config.
+// List indexes refer to the single document that older versions generate.
+func (w *rewriter) convertJSONPatch(ops []*yaml.Node) {
+	d := &document{root: mappingNode(), touched: true}
 	w.docs = []*document{d}
-	w.old = d
-	base := generatedTree()
+	w.current = d
+	base := legacyBaseTree()
 	for _, op := range ops {
-		w.fromOperation(d, op, base)
+		w.convertOperation(d, op, base)
 	}
 	if len(d.root.Content) == 0 {
 		d.root, d.raw = nil, ""
 	}
 }
 
-func (w *rewriter) fromOperation(d *document, op, base *yaml.Node) {
-	what, path := value(op, "op"), value(op, "path")
-	f := field{path: path, line: op.Line}
-	key, val := scalar(""), child(op, "value")
+func (w *rewriter) convertOperation(d *document, op, base *yaml.Node) {
+	opName, path := childString(op, "op"), childString(op, "path")
+	f := legacyField{path: path, line: op.Line}
+	key, val := scalarNode(""), childNode(op, "value")
 	key.Line = op.Line
 	if len(op.Content) > 0 {
 		key.HeadComment = joinComments(op.HeadComment, op.Content[0].HeadComment)
 	}
 
-	switch what {
+	switch opName {
 	case "add", "replace":
 		if val == nil {
-			val = scalar("")
+			val = scalarNode("")
 		}
 	case "remove":
-		val = deleted()
+		val = deleteDirective()
 	case "test":
-		w.note(Hint, f, "a test has no counterpart in a merge patch: it is left out")
+		w.addNote(Hint, f, "a test has no counterpart in a merge patch: it is left out")
 		return
 	default:
-		w.note(ByHand, f, "%q has no counterpart in a merge patch", what)
+		w.addNote(ByHand, f, "%q has no counterpart in a merge patch", opName)
 		return
 	}
 
-	steps, why := mergePath(path, base)
-	if why != "" {
-		w.note(ByHand, f, "%s: %s", what, why)
-		if what != "remove" {
-			w.notes[len(w.notes)-1].Text += ": " + w.vars.show(machineconfig.FormatAsMergePatch(path, val))
+	steps, reason := pointerToSteps(path, base)
+	if reason != "" {
+		w.addNote(ByHand, f, "%s: %s", opName, reason)
+		if opName != "remove" {
+			w.notes[len(w.notes)-1].Text += ": " + w.vars.unmask(machineconfig.FormatAsMergePatch(path, val))
 		}
 		return
 	}
 
-	w.vars.plain(val)
-	if w.listReplaced(what, steps, val, base) {
-		w.note(ByHand, f, "%s replaces a list that is generated; a merge appends to it", what)
+	w.vars.dropQuotes(val)
+	if w.replacesGeneratedList(opName, steps, val, base) {
+		w.addNote(ByHand, f, "%s replaces a list that is generated; a merge appends to it", opName)
 	}
-	if !insert(d.root, steps, key, block(val)) {
-		w.note(ByHand, f, "%s: an operation before it wrote something else there", what)
+	if !insertAtPath(d.root, steps, key, useBlockStyle(val)) {
+		w.addNote(ByHand, f, "%s: an operation before it wrote something else there", opName)
 		return
 	}
 
 	w.changes = append(w.changes, Change{
-		Line: op.Line, Path: w.vars.show(path), To: []string{"v1alpha1"}, Since: version(multiDocument),
+		Line: op.Line, Path: w.vars.unmask(path), To: []string{"v1alpha1"}, Since: formatMinor(minorMultiDocument),
 		Why: "RFC 6902 cannot patch a config of more than one document",
 	})
 }
 
-// listReplaced says whether a value would be appended to a generated list where the operation replaced that.
-func (w *rewriter) listReplaced(what string, steps []step, val, base *yaml.Node) bool {
-	if what == "remove" || val.Kind != yaml.SequenceNode {
+// replacesGeneratedList reports whether the operation replaces a generated list that a merge would append to.
+func (w *rewriter) replacesGeneratedList(opName string, steps []pathStep, val, base *yaml.Node) bool {
+	if opName == "remove" || val.Kind != yaml.SequenceNode {
 		return false
 	}
 	var at []string
 	for _, s := range steps {
-		if s.list {
+		if s.isListItem {
 			return false
 		}
 		at = append(at, s.key)
 	}
 	last := at[len(at)-1]
-	return last != "podSubnets" && last != "serviceSubnets" && len(items(atPath(base, at))) > 0
+	return last != "podSubnets" && last != "serviceSubnets" && len(sequenceItems(nodeAtPath(base, at))) > 0
 }
 
-func atPath(m *yaml.Node, path []string) *yaml.Node { return at(m, path...) }
+func nodeAtPath(m *yaml.Node, path []string) *yaml.Node { return nodeAt(m, path...) }
 
-// step is one part of a JSON pointer in the words of a merge: a key, or an element of a list known by its own key.
-type step struct {
-	key   string
-	list  bool
-	name  string // "name", "interface", ...: by which the element is merged; "" appends a new one
-	value string
+// pathStep is one segment of a JSON pointer in merge terms: a map key, or a list element identified by its merge field.
+type pathStep struct {
+	key        string
+	isListItem bool
+	mergeField string // such as "name" or "interface"; empty to append a new element
+	mergeValue string
 }
 
-// mergeKeys are the fields by which elements of a list are merged.
+// mergeFields returns the fields that identify list elements in a merge.
 func mergeFields() []string { return []string{"name", "interface", "vlanId", "deviceSelector"} }
 
-func mergePath(path string, base *yaml.Node) (steps []step, why string) {
+func pointerToSteps(path string, base *yaml.Node) (steps []pathStep, reason string) {
 	if !strings.HasPrefix(path, "/") {
 		return nil, "the whole config cannot be replaced by a merge"
 	}
@@ -115,92 +115,92 @@ func mergePath(path string, base *yaml.Node) (steps []step, why string) {
 			if i != len(parts)-1 {
 				return nil, "- is only for the end of a path"
 			}
-			steps = append(steps, step{list: true})
+			steps = append(steps, pathStep{isListItem: true})
 			here = nil
 		case err == nil && (here == nil || here.Kind != yaml.MappingNode):
-			s, elem, ok := element(here, index)
+			s, elem, ok := stepForElement(here, index)
 			if !ok {
 				return nil, "a merge cannot name element " + part + " of a list: write its interface or name"
 			}
 			steps = append(steps, s)
 			here = elem
 		default:
-			steps = append(steps, step{key: part})
-			here = child(here, part)
+			steps = append(steps, pathStep{key: part})
+			here = childNode(here, part)
 		}
 	}
 
 	return steps, ""
 }
 
-// element says how a merge names an element of a generated list.
-func element(list *yaml.Node, index int) (step, *yaml.Node, bool) {
-	all := items(list)
+// stepForElement returns the step that identifies an element of a generated list, and the element.
+func stepForElement(list *yaml.Node, index int) (pathStep, *yaml.Node, bool) {
+	all := sequenceItems(list)
 	if index < 0 || index >= len(all) {
-		return step{}, nil, false
+		return pathStep{}, nil, false
 	}
 	for _, name := range mergeFields() {
-		if v := value(all[index], name); v != "" {
-			return step{list: true, name: name, value: v}, all[index], true
+		if v := childString(all[index], name); v != "" {
+			return pathStep{isListItem: true, mergeField: name, mergeValue: v}, all[index], true
 		}
 	}
-	return step{}, nil, false
+	return pathStep{}, nil, false
 }
 
-// insert writes a value below the steps of a path. It is false where a step leads into something else.
-func insert(m *yaml.Node, steps []step, key, val *yaml.Node) bool {
+// insertAtPath writes val at the end of steps. It returns false if a node on the path has the wrong type.
+func insertAtPath(m *yaml.Node, steps []pathStep, key, val *yaml.Node) bool {
 	s := steps[0]
-	if s.list != (m.Kind == yaml.SequenceNode) || !s.list && m.Kind != yaml.MappingNode || isDelete(m) {
+	if s.isListItem != (m.Kind == yaml.SequenceNode) || !s.isListItem && m.Kind != yaml.MappingNode || isDelete(m) {
 		return false
 	}
 
-	next := mapping()
-	if len(steps) > 1 && steps[1].list {
-		next = sequence()
+	next := mappingNode()
+	if len(steps) > 1 && steps[1].isListItem {
+		next = sequenceNode()
 	}
 	switch {
-	case len(steps) == 1 && s.list:
+	case len(steps) == 1 && s.isListItem:
 		val.HeadComment = joinComments(key.HeadComment, val.HeadComment)
-		if s.name != "" {
-			merged := mapping(scalar(s.name), scalar(s.value))
-			for _, p := range pairs(val) {
-				put(merged, p[0], p[1])
+		if s.mergeField != "" {
+			merged := mappingNode(scalarNode(s.mergeField), scalarNode(s.mergeValue))
+			for _, p := range keyValuePairs(val) {
+				mergeKey(merged, p[0], p[1])
 			}
 			val = merged
 		}
 		m.Content = append(m.Content, val)
 	case len(steps) == 1:
-		k := scalar(s.key)
+		k := scalarNode(s.key)
 		k.HeadComment, k.Line = key.HeadComment, key.Line
-		if i := index(m, s.key); i >= 0 {
+		if i := keyIndex(m, s.key); i >= 0 {
 			m.Content[i+1] = val // a later operation wins
 			return true
 		}
 		m.Content = append(m.Content, k, val)
-	case s.list:
-		return insert(elementOf(m, s), steps[1:], key, val)
+	case s.isListItem:
+		return insertAtPath(ensureElement(m, s), steps[1:], key, val)
 	default:
-		if child(m, s.key) == nil {
-			k := scalar(s.key)
+		if childNode(m, s.key) == nil {
+			k := scalarNode(s.key)
 			k.Line = key.Line
 			m.Content = append(m.Content, k, next)
 		}
-		return insert(child(m, s.key), steps[1:], key, val)
+		return insertAtPath(childNode(m, s.key), steps[1:], key, val)
 	}
 
 	return true
 }
 
-// elementOf finds or makes the element of a list that a step names.
-func elementOf(list *yaml.Node, s step) *yaml.Node {
+// ensureElement returns the list element that a step identifies, and creates it if necessary.
+func ensureElement(list *yaml.Node, s pathStep) *yaml.Node {
 	for _, n := range list.Content {
-		if s.name != "" && value(n, s.name) == s.value {
+		if s.mergeField != "" && childString(n, s.mergeField) == s.mergeValue {
 			return n
 		}
 	}
-	n := mapping()
-	if s.name != "" {
-		n.Content = append(n.Content, scalar(s.name), scalar(s.value))
+	n := mappingNode()
+	if s.mergeField != "" {
+		n.Content = append(n.Content, scalarNode(s.mergeField), scalarNode(s.mergeValue))
 	}
 	list.Content = append(list.Content, n)
 	return n

@@ -7,9 +7,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// result writes the documents.
-func (w *rewriter) result() *Result {
-	res := &Result{Changes: w.changes, Notes: w.notes, Schematic: w.image, Changed: w.changed()}
+func (w *rewriter) buildResult() *Result {
+	res := &Result{Changes: w.changes, Notes: w.notes, Schematic: w.schematic, Changed: w.hasChanges()}
 	if !res.Changed {
 		return res
 	}
@@ -17,37 +16,37 @@ func (w *rewriter) result() *Result {
 	slices.SortStableFunc(res.Notes, func(a, b Note) int { return a.Line - b.Line })
 	var all, control []string
 	for _, d := range w.docs {
-		all = append(all, w.text1(d, len(all) == 0)...)
+		all = append(all, w.formatDocument(d, len(all) == 0)...)
 	}
 
-	for _, d := range w.fresh {
+	for _, d := range w.newDocs {
 		if d.controlPlane {
-			control = append(control, w.text1(d, len(control) == 0)...)
+			control = append(control, w.formatDocument(d, len(control) == 0)...)
 			continue
 		}
-		all = append(all, w.text1(d, len(all) == 0)...)
+		all = append(all, w.formatDocument(d, len(all) == 0)...)
 	}
 
 	text, cp := strings.Join(all, ""), strings.Join(control, "")
-	if lost := w.lost(text + cp); lost != "" {
+	if lost := w.missingComments(text + cp); lost != "" {
 		if text == "" && cp != "" {
 			cp = lost + cp
 		} else {
 			text = lost + text
 		}
 	}
-	res.Text, res.ControlPlane = w.vars.show(text), w.vars.show(cp)
+	res.Text, res.ControlPlane = w.vars.unmask(text), w.vars.unmask(cp)
 
 	return res
 }
 
-// text1 is one document with the line before it; nothing for one of which nothing is left.
-func (w *rewriter) text1(d *document, first bool) []string {
-	if d.root == nil && blank(d.raw) && strings.TrimSpace(d.raw) == "" {
+// formatDocument returns the text of one document with its separator, or nil if the document is empty.
+func (w *rewriter) formatDocument(d *document, first bool) []string {
+	if d.root == nil && isBlank(d.raw) && strings.TrimSpace(d.raw) == "" {
 		return nil
 	}
-	text, err := d.write()
-	if err != nil { // nodes that were read can be written
+	text, err := d.encode()
+	if err != nil { // cannot happen for nodes that were parsed
 		return nil
 	}
 	if !strings.HasSuffix(text, "\n") {
@@ -63,14 +62,14 @@ func (w *rewriter) text1(d *document, first bool) []string {
 	return []string{separator + text}
 }
 
-// lost gives the comments of the old patch that the new text lacks, for its top.
-func (w *rewriter) lost(text string) string {
+// missingComments returns the old patch's comments that text lacks, to put at its top.
+func (w *rewriter) missingComments(text string) string {
 	var out strings.Builder
 	var lines []string
 	for line := range strings.Lines(text) {
 		lines = append(lines, strings.TrimSpace(line))
 	}
-	for _, c := range w.text.comments() {
+	for _, c := range w.src.commentLines() {
 		if !slices.ContainsFunc(lines, func(line string) bool { return strings.HasSuffix(line, c) }) {
 			out.WriteString(c)
 			out.WriteByte('\n')
@@ -79,8 +78,8 @@ func (w *rewriter) lost(text string) string {
 	return out.String()
 }
 
-// comments lists the comment lines of a source, each once.
-func (s *source) comments() []string {
+// commentLines returns the distinct comment lines of the source.
+func (p *parsedPatch) commentLines() []string {
 	var out []string
 	add := func(text string) {
 		for line := range strings.Lines(text) {
@@ -89,14 +88,14 @@ func (s *source) comments() []string {
 			}
 		}
 	}
-	for _, c := range s.written {
+	for _, c := range p.rawComments {
 		add(c)
 	}
 	return out
 }
 
-// commentsOf gathers the comments of a node and all below.
-func commentsOf(n *yaml.Node, into []string) []string {
+// appendComments appends the comments of n and its descendants to into.
+func appendComments(n *yaml.Node, into []string) []string {
 	if n == nil {
 		return into
 	}
@@ -106,7 +105,7 @@ func commentsOf(n *yaml.Node, into []string) []string {
 		}
 	}
 	for _, c := range n.Content {
-		into = commentsOf(c, into)
+		into = appendComments(c, into)
 	}
 	return into
 }

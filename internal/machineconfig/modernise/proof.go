@@ -13,34 +13,34 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Verdict is what the proof found.
+// Verdict is the result of a proof.
 type Verdict string
 
 const (
-	// Equal: on this version a node does the same with the old patch and the new one.
+	// Equal means that both patches have the same effect on this version.
 	Equal Verdict = "equal"
-	// EqualOlder: this version refuses the old patch. What it does on Proof.Against, the nearest version that takes it
-	// (an older one where there is one), the new one does here.
+	// EqualOlder means that this version rejects the old patch, and the new patch does here what the old one does on
+	// Proof.Against. That is the nearest version that accepts it, preferably an older one.
 	EqualOlder Verdict = "equal-on-older"
-	// Differs: see Proof.Differences.
+	// Differs means that the effects differ; see Proof.Differences.
 	Differs Verdict = "differs"
-	// Unproven: no version takes the old patch, so there is nothing to compare with. See Proof.Problem.
+	// Unproven means that no version accepts the old patch, so nothing can be compared; see Proof.Problem.
 	Unproven Verdict = "unproven"
-	// Refused: the library refuses the new patch. See Proof.Problem.
+	// Refused means that the library rejects the new patch; see Proof.Problem.
 	Refused Verdict = "refused"
 )
 
-// Proof compares what nodes make of the old and of the new patch, through the interfaces by which Talos itself reads
-// a config, for a control plane and a worker.
+// Proof compares the effects of the old and the new patch on a control plane and a worker. It uses the interfaces through which
+// Talos itself reads a config.
 type Proof struct {
 	Verdict     Verdict      `json:"verdict"`
-	Against     string       `json:"against,omitempty"` // v1.11: the version on which the old patch was applied; "" when it is the version itself
-	Roles       []fleet.Role `json:"roles"`             // those compared; nodes of another role refuse the old patch on every version
+	Against     string       `json:"against,omitempty"` // version used for the old patch, such as v1.11; empty if it is the target version
+	Roles       []fleet.Role `json:"roles"`             // the roles compared; other roles reject the old patch on every version
 	Differences []Difference `json:"differences,omitempty"`
 	Problem     string       `json:"problem,omitempty"`
 }
 
-// String is the verdict for people: equal, equal-on-1.11, differs, unproven, refused.
+// String returns the verdict for display: equal, equal-on-1.11, differs, unproven or refused.
 func (p Proof) String() string {
 	if p.Verdict == EqualOlder {
 		return "equal-on-" + strings.TrimPrefix(p.Against, "v")
@@ -48,31 +48,31 @@ func (p Proof) String() string {
 	return string(p.Verdict)
 }
 
-// Difference is one thing that a node does otherwise. Secrets are left out of the values.
+// Difference is one setting whose effect differs. Secret values are hidden.
 type Difference struct {
-	Role fleet.Role `json:"role"`
-	Path string     `json:"path,omitempty"` // in the words of the library: K8sKubeletConfig.ExtraMounts
-	Old  string     `json:"old,omitempty"`  // "" where there is none
-	New  string     `json:"new,omitempty"`
-	Why  string     `json:"why,omitempty"` // where it is known
+	Role   fleet.Role `json:"role"`
+	Path   string     `json:"path,omitempty"` // in the library's terms, such as K8sKubeletConfig.ExtraMounts
+	Old    string     `json:"old,omitempty"`  // empty if unset
+	New    string     `json:"new,omitempty"`
+	Reason string     `json:"why,omitempty"` // if known
 }
 
-func minorOf(version string) (int, error) {
+func parseSupportedMinor(version string) (int, error) {
 	c, err := config.ParseContractFromVersion(version)
 	if err != nil {
 		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q", version).WithHint("write it as v1.14.1")
 	}
 	newest := newestMinor()
-	if c.Major != 1 || c.Minor < oldestSupported || c.Minor > newest {
+	if c.Major != 1 || c.Minor < oldestMinor || c.Minor > newest {
 		return 0, fleet.Errorf(fleet.Invalid, "Talos version %q is not supported", version).
-			WithHint("v1.%d to v1.%d are", oldestSupported, newest)
+			WithHint("v1.%d to v1.%d are", oldestMinor, newest)
 	}
 	return c.Minor, nil
 }
 
-// complaints makes one line of the library's list. What is only deprecated is no complaint: a node takes it, and the
-// library does not know when it was not deprecated yet.
-func complaints(err error) string {
+// formatValidationErrors joins the library's errors into one line. It drops deprecations, because nodes accept those fields and
+// the library does not know since which version they are deprecated.
+func formatValidationErrors(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -90,7 +90,7 @@ func complaints(err error) string {
 // prover compares an old and a new patch.
 type prover struct {
 	minor      int
-	o          Options
+	opts       Options
 	old        string
 	res        *Result
 	kubernetes string
@@ -99,10 +99,10 @@ type prover struct {
 func prove(old string, res *Result, minor int, o Options) Proof {
 	kubernetes := o.KubernetesVersion
 	if kubernetes == "" {
-		kubernetes = kubernetesVersion
+		kubernetes = defaultKubernetes
 	}
 	vars, open := machineconfig.SampleValues(old, o.Variables, kubernetes)
-	p := &prover{minor: minor, o: o, old: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
+	p := &prover{minor: minor, opts: o, old: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
 	filled := *res
 	filled.Text, filled.ControlPlane = machineconfig.SubstituteText(res.Text, vars), machineconfig.SubstituteText(res.ControlPlane, vars)
 	p.res = &filled
@@ -113,7 +113,7 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 	}
 	out := Proof{Verdict: Unproven}
 	for _, role := range roles {
-		if out = worse(out, p.role(role)); out.Verdict == Refused {
+		if out = mergeProofs(out, p.proveForRole(role)); out.Verdict == Refused {
 			break
 		}
 	}
@@ -127,8 +127,8 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 	return out
 }
 
-// worse joins the proofs of two roles. What could be compared for one role counts.
-func worse(a, b Proof) Proof {
+// mergeProofs combines the proofs of two roles and keeps the worse verdict. It ignores an Unproven role if the other could be compared.
+func mergeProofs(a, b Proof) Proof {
 	if a.Verdict == Unproven {
 		return b
 	}
@@ -141,7 +141,7 @@ func worse(a, b Proof) Proof {
 		out = b
 	}
 	out.Against = a.Against
-	if one, other := minorIn(a.Against), minorIn(b.Against); one == 0 || other != 0 && other < one {
+	if one, other := minorOrZero(a.Against), minorOrZero(b.Against); one == 0 || other != 0 && other < one {
 		out.Against = b.Against
 	}
 	out.Roles = append(slices.Clone(a.Roles), b.Roles...)
@@ -149,8 +149,8 @@ func worse(a, b Proof) Proof {
 	return out
 }
 
-// minorIn reads v1.11; 0 for "".
-func minorIn(version string) int {
+// minorOrZero returns 11 for v1.11, and 0 for "".
+func minorOrZero(version string) int {
 	n, err := strconv.Atoi(strings.TrimPrefix(version, "v1."))
 	if err != nil {
 		return 0
@@ -158,8 +158,8 @@ func minorIn(version string) int {
 	return n
 }
 
-func (p *prover) role(role fleet.Role) Proof {
-	base, err := baseOf(p.minor, role, p.kubernetes)
+func (p *prover) proveForRole(role fleet.Role) Proof {
+	base, err := getBase(p.minor, role, p.kubernetes)
 	if err != nil {
 		return Proof{Verdict: Unproven, Problem: err.Error()}
 	}
@@ -168,29 +168,30 @@ func (p *prover) role(role fleet.Role) Proof {
 	if role == fleet.ControlPlane {
 		texts = append(texts, p.res.ControlPlane)
 	}
-	on, before, strict, oldErr := p.findOld(role)
+	on, before, strict, oldErr := p.applyOldOnNearestVersion(role)
 	if oldErr != nil {
 		return Proof{Verdict: Unproven, Problem: oldErr.Error()}
 	}
 
-	after, err := base.patched(strict, texts...)
-	if unknown := unknownTo(texts[0], p.minor); unknown != nil {
-		err = unknown // what the library says of such a document follows from it
+	after, err := base.applyAndValidate(strict, texts...)
+	if unknown := checkNotTooNew(texts[0], p.minor); unknown != nil {
+		err = unknown // the library's error is only a consequence of this
 	}
 	if err != nil {
 		return Proof{Verdict: Refused, Problem: err.Error(), Roles: []fleet.Role{role}}
 	}
 
-	if !p.res.Changed && on.minor == p.minor { // it is the same text
+	if !p.res.Changed && on.minor == p.minor { // the text is unchanged
 		return Proof{Verdict: Equal, Roles: []fleet.Role{role}}
 	}
 	return p.compare(on, before, base, after)
 }
 
-// findOld applies the old patch on the nearest version that takes it, older ones first: strictly if one does.
-func (p *prover) findOld(role fleet.Role) (on *base, before config.Provider, strict bool, first error) {
+// applyOldOnNearestVersion applies the old patch on the nearest version that accepts it, older versions first. It prefers a
+// version where strict validation passes.
+func (p *prover) applyOldOnNearestVersion(role fleet.Role) (on *baseConfig, before config.Provider, strict bool, first error) {
 	var minors []int
-	for m := p.minor; m >= oldestSupported; m-- {
+	for m := p.minor; m >= oldestMinor; m-- {
 		minors = append(minors, m)
 	}
 	for m := p.minor + 1; m <= newestMinor(); m++ {
@@ -198,7 +199,7 @@ func (p *prover) findOld(role fleet.Role) (on *base, before config.Provider, str
 	}
 	for _, strict := range []bool{true, false} {
 		for _, minor := range minors {
-			on, before, err := p.onMinor(role, minor, strict)
+			on, before, err := p.applyOld(role, minor, strict)
 			if err == nil {
 				return on, before, strict, nil
 			}
@@ -210,20 +211,20 @@ func (p *prover) findOld(role fleet.Role) (on *base, before config.Provider, str
 	return nil, nil, false, first
 }
 
-func (p *prover) onMinor(role fleet.Role, minor int, strict bool) (on *base, before config.Provider, err error) {
-	if err := unknownTo(p.old, minor); err != nil {
+func (p *prover) applyOld(role fleet.Role, minor int, strict bool) (on *baseConfig, before config.Provider, err error) {
+	if err := checkNotTooNew(p.old, minor); err != nil {
 		return nil, nil, err
 	}
-	if on, err = baseOf(minor, role, p.kubernetes); err != nil {
+	if on, err = getBase(minor, role, p.kubernetes); err != nil {
 		return nil, nil, err
 	}
-	before, err = on.patched(strict, p.old)
+	before, err = on.applyAndValidate(strict, p.old)
 	return on, before, err
 }
 
-// unknownTo is what a node says to documents and fields that are newer than it. The library takes them.
-func unknownTo(text string, minor int) error {
-	for _, f := range schema.Lint([]byte(text), version(minor)) {
+// checkNotTooNew rejects documents and fields that are newer than the minor version. The library accepts them, but a node does not.
+func checkNotTooNew(text string, minor int) error {
+	for _, f := range schema.Lint([]byte(text), formatMinor(minor)) {
 		if f.Problem == schema.TooNew {
 			return fmt.Errorf("line %d: %s: %s", f.Line, f.Message, f.Instead)
 		}
@@ -231,17 +232,17 @@ func unknownTo(text string, minor int) error {
 	return nil
 }
 
-func (p *prover) compare(on *base, before config.Provider, now *base, after config.Provider) Proof {
+func (p *prover) compare(on *baseConfig, before config.Provider, now *baseConfig, after config.Provider) Proof {
 	role := now.role
 	oldTo, newTo := viewer{role, on.minor}.view(before), viewer{role, now.minor}.view(after)
-	moved(newTo, p.res.Schematic)
+	addSchematicToView(newTo, p.res.Schematic)
 	out := Proof{Verdict: Equal, Roles: []fleet.Role{role}}
 	if on.minor != now.minor {
-		out.Verdict, out.Against = EqualOlder, version(on.minor)
+		out.Verdict, out.Against = EqualOlder, formatMinor(on.minor)
 	}
-	out.Differences = differences(effect(on.view, oldTo), effect(now.view, newTo), oldTo, newTo)
+	out.Differences = compareEffects(patchEffect(on.view, oldTo), patchEffect(now.view, newTo), oldTo, newTo)
 	out.Differences = slices.DeleteFunc(out.Differences, func(d Difference) bool {
-		return p.o.Installed && strings.HasPrefix(d.Path, "Install.")
+		return p.opts.Installed && strings.HasPrefix(d.Path, "Install.")
 	})
 	for i := range out.Differences {
 		out.Differences[i].Role = role

@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// methods calls every method of an interface value that takes nothing, and resolves what it gives. Only the methods
-// of the interface count, not those of what is behind it.
-func methods(v reflect.Value, want func(name string) bool) map[string]any {
+// callGetters calls the parameterless methods of an interface value that want selects, and returns their resolved results by
+// name. It calls only the methods of the interface type, not of the dynamic type.
+func callGetters(v reflect.Value, want func(name string) bool) map[string]any {
 	out := map[string]any{}
 	if v.Kind() != reflect.Interface || v.IsNil() {
 		return out
@@ -19,15 +19,15 @@ func methods(v reflect.Value, want func(name string) bool) map[string]any {
 		if m.Type.NumIn() > 0 || m.Type.NumOut() == 0 || want != nil && !want(m.Name) {
 			continue
 		}
-		if r, ok := call(v.Method(i)); ok {
-			set(out, m.Name, resolve(r))
+		if r, ok := safeCall(v.Method(i)); ok {
+			setIfNotNil(out, m.Name, resolve(r))
 		}
 	}
 	return out
 }
 
-// call calls a method. One on a nil pointer inside of an interface has nothing to give.
-func call(m reflect.Value) (r reflect.Value, ok bool) {
+// safeCall returns false if the method panics, as it does on a nil pointer inside an interface.
+func safeCall(m reflect.Value) (r reflect.Value, ok bool) {
 	defer func() {
 		if recover() != nil {
 			ok = false
@@ -36,13 +36,13 @@ func call(m reflect.Value) (r reflect.Value, ok bool) {
 	return m.Call(nil)[0], true
 }
 
-// resolve makes a tree of maps, lists and texts of a value. What is empty, zero or false is nil, because a document
-// that is not there and one that says so mean the same.
+// resolve converts a value to a tree of maps, lists and strings. Empty, zero and false become nil, because a missing document
+// and a document with zero values are equivalent.
 func resolve(v reflect.Value) any {
 	if !v.IsValid() {
 		return nil
 	}
-	if s, ok := special(v); ok {
+	if s, ok := resolveSpecial(v); ok {
 		return s
 	}
 
@@ -80,8 +80,8 @@ func resolve(v reflect.Value) any {
 	return fmt.Sprint(v.Interface())
 }
 
-// special reads optional values and those that are best read as text.
-func special(v reflect.Value) (any, bool) {
+// resolveSpecial handles optional values, byte slices and Stringers.
+func resolveSpecial(v reflect.Value) (any, bool) {
 	if v.Kind() == reflect.Interface || !v.CanInterface() {
 		return nil, false
 	}
@@ -117,19 +117,19 @@ func resolveInterface(v reflect.Value) any {
 	if v.IsNil() {
 		return nil
 	}
-	if v.Type().NumMethod() == 0 { // any: what YAML decoded to
+	if v.Type().NumMethod() == 0 { // type any: a decoded YAML value
 		return resolveAny(v.Elem())
 	}
 	if inner := v.Elem(); inner.Kind() == reflect.Pointer && inner.IsNil() {
 		return nil
 	}
-	if m := methods(v, nil); len(m) > 0 {
+	if m := callGetters(v, nil); len(m) > 0 {
 		return m
 	}
 	return nil
 }
 
-// resolveAny keeps zero values: in a free-form map, false is not nothing.
+// resolveAny preserves zero values, because false differs from absent in a free-form map.
 func resolveAny(v reflect.Value) any {
 	switch v.Kind() {
 	case reflect.Map, reflect.Slice:
@@ -144,9 +144,9 @@ func resolveMap(v reflect.Value) any {
 	out := map[string]any{}
 	for _, k := range v.MapKeys() {
 		if e := v.MapIndex(k); e.Kind() == reflect.String {
-			out[k.String()] = "=" + e.String() // an empty text is a value here: labels
+			out[k.String()] = "=" + e.String() // an empty string is a value here, as in labels
 		} else {
-			set(out, fmt.Sprint(k.Interface()), resolve(e))
+			setIfNotNil(out, fmt.Sprint(k.Interface()), resolve(e))
 		}
 	}
 	if len(out) == 0 {
@@ -155,7 +155,7 @@ func resolveMap(v reflect.Value) any {
 	return out
 }
 
-// resolveSlice makes a map of a list whose elements have names: their order makes no difference.
+// resolveSlice turns a list of named elements into a map, because their order does not matter.
 func resolveSlice(v reflect.Value) any {
 	var list []any
 	named := map[string]any{}
@@ -185,7 +185,7 @@ func resolveStruct(v reflect.Value) any {
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		if f.IsExported() {
-			set(out, f.Name, resolve(v.Field(i)))
+			setIfNotNil(out, f.Name, resolve(v.Field(i)))
 		}
 	}
 	if len(out) == 0 {
@@ -194,7 +194,7 @@ func resolveStruct(v reflect.Value) any {
 	return out
 }
 
-func number[T ~int | ~uint8 | ~uint16 | ~uint32](n T) any {
+func numberOrNil[T ~int | ~uint8 | ~uint16 | ~uint32](n T) any {
 	if n == 0 {
 		return nil
 	}

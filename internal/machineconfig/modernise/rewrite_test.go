@@ -14,9 +14,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func patch(t *testing.T, text, version string, o Options) *Result {
+func mustRewrite(t *testing.T, text, version string, o Options) *Result {
 	t.Helper()
-	res, err := Patch(text, version, o)
+	res, err := Rewrite(text, version, o)
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", version, err, text)
 	}
@@ -56,7 +56,7 @@ func TestOperationsBecomeAMerge(t *testing.T) {
 		{"an index beyond the end is no number of steps", `[{"op":"add","path":"/machine/certSANs/-/x","value":1}]`, "", "- is only for the end"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			res := patch(t, c.in, "v1.12.0", Options{})
+			res := mustRewrite(t, c.in, "v1.12.0", Options{})
 			if c.want != "" && res.Text != c.want {
 				t.Errorf("got\n%s\nwant\n%s", res.Text, c.want)
 			}
@@ -72,43 +72,43 @@ func TestOperationsBecomeAMerge(t *testing.T) {
 
 func TestARoleGetsOnePatch(t *testing.T) {
 	const text = "cluster:\n  proxy:\n    disabled: true\nmachine:\n  nodeLabels:\n    a: b\n"
-	all := patch(t, text, "v1.14.1", Options{})
+	all := mustRewrite(t, text, "v1.14.1", Options{})
 	if !strings.Contains(all.ControlPlane, "KubeProxyConfig") || strings.Contains(all.Text, "KubeProxyConfig") {
 		t.Errorf("for all:\n%s\n%s", all.Text, all.ControlPlane)
 	}
-	cp := patch(t, text, "v1.14.1", Options{Role: fleet.ControlPlane})
+	cp := mustRewrite(t, text, "v1.14.1", Options{Role: fleet.ControlPlane})
 	if !strings.Contains(cp.Text, "KubeProxyConfig") || cp.ControlPlane != "" || cp.Proof.Verdict != EqualOlder {
 		t.Errorf("for control planes:\n%s\n%s\n%s", cp.Text, cp.ControlPlane, cp.Proof)
 	}
-	worker := patch(t, text, "v1.14.1", Options{Role: fleet.Worker})
+	worker := mustRewrite(t, text, "v1.14.1", Options{Role: fleet.Worker})
 	if strings.Contains(worker.Text, "KubeProxyConfig") || worker.ControlPlane != "" || worker.Proof.Verdict != EqualOlder {
 		t.Errorf("for workers:\n%s\n%s\n%v", worker.Text, worker.ControlPlane, worker.Proof)
 	}
 }
 
-// Deleting the generated KubeProxyConfig does not switch kube-proxy off: without it the library reads the old section,
-// whose default is on.
+// Deleting the generated KubeProxyConfig does not disable kube-proxy. Without it, the library reads the legacy section, which
+// defaults to enabled.
 func TestKubeProxyIsSwitchedOffNotDeleted(t *testing.T) {
-	res := patch(t, "cluster: {proxy: {disabled: true}}", "v1.14.1", Options{})
+	res := mustRewrite(t, "cluster: {proxy: {disabled: true}}", "v1.14.1", Options{})
 	if !strings.Contains(res.ControlPlane, "enabled: false") || strings.Contains(res.ControlPlane, "$patch") {
 		t.Error(res.ControlPlane)
 	}
-	base, err := baseOf(kubernetesDocs, fleet.ControlPlane, kubernetesVersion)
+	base, err := getBase(minorKubernetesDocs, fleet.ControlPlane, defaultKubernetes)
 	if err != nil {
 		t.Fatal(err)
 	}
-	deleted, err := base.patched(true, "apiVersion: v1alpha1\nkind: KubeProxyConfig\n$patch: delete\n")
+	deleted, err := base.applyAndValidate(true, "apiVersion: v1alpha1\nkind: KubeProxyConfig\n$patch: delete\n")
 	if err != nil || !deleted.K8sProxyConfig().Enabled() {
 		t.Errorf("the library has changed its mind: %v", err)
 	}
-	off, err := base.patched(true, res.ControlPlane)
+	off, err := base.applyAndValidate(true, res.ControlPlane)
 	if err != nil || off.K8sProxyConfig().Enabled() {
 		t.Errorf("still on: %v", err)
 	}
 }
 
 func TestTheSchematicTakesWhatTheBootImageBrings(t *testing.T) {
-	res := patch(t, `machine:
+	res := mustRewrite(t, `machine:
   install:
     extraKernelArgs:
       - cpufreq.default_governor=performance
@@ -140,11 +140,11 @@ func TestTheSchematicTakesWhatTheBootImageBrings(t *testing.T) {
 
 func TestInstallSettingsAreLeftOutWhereTheImageIsOnTheDisk(t *testing.T) {
 	const text = "machine: {install: {wipe: true, disk: /dev/sda, extraKernelArgs: [a=b]}, nodeLabels: {a: b}}"
-	res := patch(t, text, "v1.14.1", Options{Installed: true})
+	res := mustRewrite(t, text, "v1.14.1", Options{Installed: true})
 	if strings.Contains(res.Text, "UnattendedInstallConfig") || res.Proof.Verdict != EqualOlder || len(res.Schematic.KernelArguments) != 1 {
 		t.Errorf("%s\n%+v", res.Text, res.Proof)
 	}
-	res = patch(t, text, "v1.13.0", Options{Installed: true})
+	res = mustRewrite(t, text, "v1.13.0", Options{Installed: true})
 	if !strings.Contains(res.Text, "wipe: true") || res.Proof.Verdict != EqualOlder {
 		t.Errorf("%s\n%+v", res.Text, res.Proof)
 	}
@@ -162,7 +162,7 @@ func TestVariablesMayStandAnywhere(t *testing.T) {
 		{"alone, as an address that has its length", "machine: {network: {interfaces: [{interface: eth0, addresses: [\"${lan_cidr}\"]}]}}", "address: \"${lan_cidr}\""},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			res := patch(t, c.in, "v1.14.1", Options{All: true})
+			res := mustRewrite(t, c.in, "v1.14.1", Options{All: true})
 			if !strings.Contains(res.Text, c.want) {
 				t.Errorf("no %q in\n%s", c.want, res.Text)
 			}
@@ -174,11 +174,11 @@ func TestVariablesMayStandAnywhere(t *testing.T) {
 }
 
 func TestRealValuesAreUsedInTheProof(t *testing.T) {
-	res := patch(t, "machine: {network: {hostname: \"${name}\"}}", "v1.14.1", Options{Variables: map[string]string{"name": "not a name!"}})
+	res := mustRewrite(t, "machine: {network: {hostname: \"${name}\"}}", "v1.14.1", Options{Variables: map[string]string{"name": "not a name!"}})
 	if res.Proof.Verdict != EqualOlder {
-		t.Logf("%s: %s", res.Proof, res.Proof.Problem) // the library takes any name
+		t.Logf("%s: %s", res.Proof, res.Proof.Problem) // the library accepts any name
 	}
-	res = patch(t, "machine: {network: {nameservers: [\"${dns}\"]}}", "v1.14.1", Options{Variables: map[string]string{"dns": "nowhere"}})
+	res = mustRewrite(t, "machine: {network: {nameservers: [\"${dns}\"]}}", "v1.14.1", Options{Variables: map[string]string{"dns": "nowhere"}})
 	if res.Proof.Verdict != Refused {
 		t.Errorf("%s: a nameserver that is no address passed", res.Proof)
 	}
@@ -189,7 +189,7 @@ func TestRealValuesAreUsedInTheProof(t *testing.T) {
 
 func TestTheKubernetesVersionIsWrittenWhereASectionStaysWhole(t *testing.T) {
 	const text = "machine:\n  kubelet:\n    extraMounts:\n      - destination: /x\n        source: /x\n        type: bind\n        options: [bind]\n"
-	res := patch(t, text, "v1.14.1", Options{KubernetesVersion: "v1.35.2"})
+	res := mustRewrite(t, text, "v1.14.1", Options{KubernetesVersion: "v1.35.2"})
 	if !strings.Contains(res.Text, "ghcr.io/siderolabs/kubelet:v1.35.2") || res.Proof.Verdict != EqualOlder {
 		t.Errorf("%s\n%s %v", res.Text, res.Proof, res.Proof.Differences)
 	}
@@ -206,30 +206,30 @@ func TestWhatIsNoPatchIsSaid(t *testing.T) {
 		{"aliases that grow", "a: &a [x,x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\nd: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]\nf: [*e,*e,*e,*e,*e,*e,*e,*e,*e,*e]\n", "v1.14.1", "too large"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			_, err := Patch(c.in, c.version, Options{})
+			_, err := Rewrite(c.in, c.version, Options{})
 			if err == nil || !strings.Contains(err.Error(), c.want) || fleet.KindOf(err) != fleet.Invalid {
 				t.Errorf("got %v", err)
 			}
 		})
 	}
 	for _, empty := range []string{"", "# nothing\n", "---\n# nothing\n---\n"} {
-		if res := patch(t, empty, "v1.14.1", Options{}); res.Changed || res.Text != empty || res.Proof.Verdict != Equal {
+		if res := mustRewrite(t, empty, "v1.14.1", Options{}); res.Changed || res.Text != empty || res.Proof.Verdict != Equal {
 			t.Errorf("%q: %+v", empty, res)
 		}
 	}
 }
 
-// Sections of the patches, put together at random, mean the same afterwards or it is known why not.
+// A random combination of sections from the test patches is either equivalent after rewriting, or differs for a known reason.
 func TestAnyPatchMeansTheSameAfterwards(t *testing.T) {
-	sections := sectionsOf(t)
+	sections := loadTestSections(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 40 {
-		root := mapping()
+		root := mappingNode()
 		for range 1 + random.IntN(5) {
 			s := sections[random.IntN(len(sections))]
-			insertSection(root, clone(s))
+			insertSection(root, cloneNode(s))
 		}
-		text, err := (&document{root: root, touched: true}).write()
+		text, err := (&document{root: root, touched: true}).encode()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -237,24 +237,24 @@ func TestAnyPatchMeansTheSameAfterwards(t *testing.T) {
 		o := Options{All: random.IntN(2) == 0, Role: []fleet.Role{"", fleet.ControlPlane, fleet.Worker}[random.IntN(3)]}
 		t.Run(fmt.Sprintf("%d on 1.%d", i, minor), func(t *testing.T) {
 			t.Parallel()
-			res := patch(t, text, version(minor)+".0", o)
+			res := mustRewrite(t, text, formatMinor(minor)+".0", o)
 			if res.Proof.Verdict == Refused && res.Changed {
 				t.Errorf("%+v: refused: %s\n%s\nbecame\n%s---\n%s", o, res.Proof.Problem, text, res.Text, res.ControlPlane)
 			}
 			for _, d := range res.Proof.Differences {
-				if d.Why == "" {
+				if d.Reason == "" {
 					t.Errorf("%+v: %s %s: %q -> %q\n%s\nbecame\n%s---\n%s", o, d.Role, d.Path, d.Old, d.New, text, res.Text, res.ControlPlane)
 				}
 			}
-			if again, err := NeedsWork(res.Text, version(minor)+".0", o); err != nil || again {
+			if again, err := NeedsRewrite(res.Text, formatMinor(minor)+".0", o); err != nil || again {
 				t.Errorf("it would be rewritten again (%v):\n%s", err, res.Text)
 			}
 		})
 	}
 }
 
-// sectionsOf lists the sections of the test patches: machine.kubelet, cluster.proxy and so on.
-func sectionsOf(t *testing.T) []*yaml.Node {
+// loadTestSections returns the sections of the test patches, such as machine.kubelet and cluster.proxy.
+func loadTestSections(t *testing.T) []*yaml.Node {
 	t.Helper()
 	files, err := filepath.Glob("testdata/patches/*.yaml")
 	if err != nil {
@@ -267,18 +267,18 @@ func sectionsOf(t *testing.T) []*yaml.Node {
 		if err != nil {
 			t.Fatal(err)
 		}
-		src, err := read(string(text))
-		if err != nil || src.isOps || strings.Contains(file, "anchors") {
+		src, err := parsePatch(string(text))
+		if err != nil || src.isJSONPatch || strings.Contains(file, "anchors") {
 			continue
 		}
 		for _, d := range src.docs {
 			if d.root == nil || d.kind != "" {
 				continue
 			}
-			for _, top := range pairs(d.root) {
-				for _, section := range pairs(top[1]) {
-					if !holdsDelete(section[1]) {
-						out = append(out, shownNode(src, mapping(top[0], mapping(section[0], section[1]))))
+			for _, top := range keyValuePairs(d.root) {
+				for _, section := range keyValuePairs(top[1]) {
+					if !containsDelete(section[1]) {
+						out = append(out, unmaskNode(src, mappingNode(top[0], mappingNode(section[0], section[1]))))
 					}
 				}
 			}
@@ -288,19 +288,19 @@ func sectionsOf(t *testing.T) []*yaml.Node {
 	return out
 }
 
-func shownNode(src *source, n *yaml.Node) *yaml.Node {
-	n.Value = src.vars.show(n.Value)
+func unmaskNode(src *parsedPatch, n *yaml.Node) *yaml.Node {
+	n.Value = src.vars.unmask(n.Value)
 	for _, c := range n.Content {
-		shownNode(src, c)
+		unmaskNode(src, c)
 	}
 	return n
 }
 
-// insertSection puts a section into a patch that lacks it; two of one would be appended to each other's lists.
+// insertSection adds a section unless the patch has it, because merging two would concatenate their lists.
 func insertSection(root, section *yaml.Node) {
 	top, inner := section.Content[0], section.Content[1]
-	if at(root, top.Value, inner.Content[0].Value) == nil {
-		put(root, top, inner)
+	if nodeAt(root, top.Value, inner.Content[0].Value) == nil {
+		mergeKey(root, top, inner)
 	}
 }
 
@@ -314,13 +314,13 @@ func FuzzPatch(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(string(text), uint8(kubernetesDocs-oldestSupported), true)
+		f.Add(string(text), uint8(minorKubernetesDocs-oldestMinor), true)
 	}
 
 	f.Fuzz(func(t *testing.T, text string, number uint8, all bool) {
-		minor := oldestSupported + int(number)%(newestMinor()-oldestSupported+1)
-		src, err := read(text)
-		if err != nil || src.blank() {
+		minor := oldestMinor + int(number)%(newestMinor()-oldestMinor+1)
+		src, err := parsePatch(text)
+		if err != nil || src.isBlank() {
 			return
 		}
 		w, err := newRewriter(src, minor, Options{All: all})
@@ -328,9 +328,9 @@ func FuzzPatch(f *testing.F) {
 			return
 		}
 		w.run()
-		res := w.result()
+		res := w.buildResult()
 		for _, part := range []string{res.Text, res.ControlPlane} {
-			if _, err := read(part); err != nil {
+			if _, err := parsePatch(part); err != nil {
 				t.Errorf("the result is no patch: %v\n%s\nof\n%s", err, part, text)
 			}
 		}

@@ -11,63 +11,63 @@ func storageRules() []rule {
 	const volumes = "system volumes are encrypted by their VolumeConfig"
 	const registries = "registries are documents of their own"
 	return []rule{
-		{"machine.systemDiskEncryption.state", volumeCrypto, 0, "", volumes, moveEncryption("STATE")},
-		{"machine.systemDiskEncryption.ephemeral", volumeCrypto, 0, "", volumes, moveEncryption("EPHEMERAL")},
-		{"machine.disks", volumeCrypto - 1, 0, "", volumes, keepDisks},
-		{"machine.registries.mirrors", multiDocument, 0, "", registries, moveMirrors},
-		{"machine.registries.config", multiDocument, 0, "", registries, moveRegistries},
+		{"machine.systemDiskEncryption.state", minorVolumeEncryption, 0, "", volumes, moveEncryptionOf("STATE")},
+		{"machine.systemDiskEncryption.ephemeral", minorVolumeEncryption, 0, "", volumes, moveEncryptionOf("EPHEMERAL")},
+		{"machine.disks", minorVolumeEncryption - 1, 0, "", volumes, keepDisks},
+		{"machine.registries.mirrors", minorMultiDocument, 0, "", registries, moveMirrors},
+		{"machine.registries.config", minorMultiDocument, 0, "", registries, moveRegistries},
 	}
 }
 
-// keepDisks says that there is no way for disks that hold data: a document makes partitions of its own.
-func keepDisks(w *rewriter, f field) {
-	w.keep(f.path, f.key, f.val)
-	w.note(Hint, f, "machine.disks is deprecated; a UserVolumeConfig makes new partitions, so disks with data stay as they are")
+// keepDisks leaves machine.disks in place. A document would create new partitions, so disks with data cannot be migrated.
+func keepDisks(w *rewriter, f legacyField) {
+	w.putBack(f.path, f.key, f.val)
+	w.addNote(Hint, f, "machine.disks is deprecated; a UserVolumeConfig makes new partitions, so disks with data stay as they are")
 }
 
-func moveEncryption(volume string) func(*rewriter, field) {
-	return func(w *rewriter, f field) {
-		d := w.doc("VolumeConfig", volume, everyone)
-		if child(d.root, "encryption") != nil {
-			w.note(Hint, f, "the VolumeConfig %s of the same patch has the encryption; both at once are refused", volume)
+func moveEncryptionOf(volume string) func(*rewriter, legacyField) {
+	return func(w *rewriter, f legacyField) {
+		d := w.ensureDocument("VolumeConfig", volume, allNodes)
+		if childNode(d.root, "encryption") != nil {
+			w.addNote(Hint, f, "the VolumeConfig %s of the same patch has the encryption; both at once are refused", volume)
 			return
 		}
-		if f.val.Kind == yaml.MappingNode && child(f.val, "provider") == nil && !isDelete(f.val) {
-			put(f.val, scalar("provider"), scalar("luks2")) // the default of the old section; the document has none
+		if f.val.Kind == yaml.MappingNode && childNode(f.val, "provider") == nil && !isDelete(f.val) {
+			mergeKey(f.val, scalarNode("provider"), scalarNode("luks2")) // the legacy default; the document has none
 		}
 		d.set(f.key, f.val, "encryption")
 	}
 }
 
-// encrypted says whether the patch has the document beside the old section, which no version takes.
-func (w *rewriter) encrypted(path string) bool {
+// hasEncryptionDocument reports whether the patch sets a volume's encryption in a document too. No version accepts both forms together.
+func (w *rewriter) hasEncryptionDocument(path string) bool {
 	volume := strings.ToUpper(path[strings.LastIndexByte(path, '.')+1:])
 	return slices.ContainsFunc(w.docs, func(d *document) bool {
-		return d.kind == "VolumeConfig" && d.name == volume && child(d.root, "encryption") != nil
+		return d.kind == "VolumeConfig" && d.name == volume && childNode(d.root, "encryption") != nil
 	})
 }
 
-func moveMirrors(w *rewriter, f field) {
-	for i, p := range pairs(f.val) {
+func moveMirrors(w *rewriter, f legacyField) {
+	for i, p := range keyValuePairs(f.val) {
 		if isDelete(f.val) {
 			return
 		}
 		if isDelete(p[1]) {
-			w.delete("RegistryMirrorConfig", p[0].Value, everyone, p[0])
+			w.deleteGenerated("RegistryMirrorConfig", p[0].Value, allNodes, p[0])
 			continue
 		}
 
-		d := w.doc("RegistryMirrorConfig", p[0].Value, everyone)
-		d.commentKeys(i, f.key, p[0])
-		_, override := remove(p[1], "overridePath")
-		key, endpoints := remove(p[1], "endpoints")
-		list := sequence()
-		for _, e := range items(endpoints) {
+		d := w.ensureDocument("RegistryMirrorConfig", p[0].Value, allNodes)
+		d.adoptKeyComments(i, f.key, p[0])
+		_, override := removeKey(p[1], "overridePath")
+		key, endpoints := removeKey(p[1], "endpoints")
+		list := sequenceNode()
+		for _, e := range sequenceItems(endpoints) {
 			url := *e
-			entry := mapping(scalar("url"), &url)
+			entry := mappingNode(scalarNode("url"), &url)
 			entry.HeadComment, url.HeadComment = e.HeadComment, ""
 			if override != nil {
-				entry.Content = append(entry.Content, scalar("overridePath"), clone(override))
+				entry.Content = append(entry.Content, scalarNode("overridePath"), cloneNode(override))
 			}
 			list.Content = append(list.Content, entry)
 		}
@@ -75,17 +75,17 @@ func moveMirrors(w *rewriter, f field) {
 		if len(list.Content) > 0 {
 			d.set(key, list, "endpoints")
 		} else if override != nil {
-			w.note(ByHand, f, "overridePath belongs to each endpoint now: write it beside the url of those of %s", p[0].Value)
+			w.addNote(ByHand, f, "overridePath belongs to each endpoint now: write it beside the url of those of %s", p[0].Value)
 		}
 
-		if key, skip := remove(p[1], "skipFallback"); skip != nil {
+		if key, skip := removeKey(p[1], "skipFallback"); skip != nil {
 			d.set(key, skip, "skipFallback")
 		}
 	}
 }
 
-// commentKeys gives the comments of the keys that a document came from to its top.
-func (d *document) commentKeys(i int, outer, inner *yaml.Node) {
+// adoptKeyComments copies the comments of the keys that a document came from to its top.
+func (d *document) adoptKeyComments(i int, outer, inner *yaml.Node) {
 	text := inner.HeadComment
 	if i == 0 {
 		text = joinComments(outer.HeadComment, text)
@@ -96,11 +96,11 @@ func (d *document) commentKeys(i int, outer, inner *yaml.Node) {
 	}
 }
 
-func moveRegistries(w *rewriter, f field) {
-	for i, p := range pairs(f.val) {
+func moveRegistries(w *rewriter, f legacyField) {
+	for i, p := range keyValuePairs(f.val) {
 		comment := func(d *document) {
-			if p[0] != nil { // the comments go with the first document of a registry
-				d.commentKeys(i, f.key, p[0])
+			if p[0] != nil { // the comments go to a registry's first document
+				d.adoptKeyComments(i, f.key, p[0])
 			}
 			p[0] = nil
 		}
@@ -110,35 +110,35 @@ func moveRegistries(w *rewriter, f field) {
 			return
 		}
 		if isDelete(p[1]) {
-			w.delete("RegistryAuthConfig", host, everyone, p[0])
-			w.delete("RegistryTLSConfig", host, everyone, nil)
+			w.deleteGenerated("RegistryAuthConfig", host, allNodes, p[0])
+			w.deleteGenerated("RegistryTLSConfig", host, allNodes, nil)
 			continue
 		}
 
-		if key, auth := remove(p[1], "auth"); auth != nil {
-			d := w.doc("RegistryAuthConfig", host, everyone)
+		if key, auth := removeKey(p[1], "auth"); auth != nil {
+			d := w.ensureDocument("RegistryAuthConfig", host, allNodes)
 			comment(d)
-			w.spread(d, field{path: f.path, key: key, val: auth, line: key.Line})
+			w.copyToRoot(d, legacyField{path: f.path, key: key, val: auth, line: key.Line})
 		}
 
-		if key, tls := remove(p[1], "tls"); tls != nil {
-			d := w.doc("RegistryTLSConfig", host, everyone)
+		if key, tls := removeKey(p[1], "tls"); tls != nil {
+			d := w.ensureDocument("RegistryTLSConfig", host, allNodes)
 			comment(d)
-			w.moveTLS(d, field{path: f.path, key: key, val: tls, line: key.Line})
+			w.moveTLS(d, legacyField{path: f.path, key: key, val: tls, line: key.Line})
 		}
 	}
 }
 
-// moveTLS moves a registry's TLS settings: certificates are PEM now, not base64 of it.
-func (w *rewriter) moveTLS(d *document, f field) {
-	for _, p := range pairs(f.val) {
+// moveTLS moves a registry's TLS settings. The document takes PEM instead of base64-encoded PEM.
+func (w *rewriter) moveTLS(d *document, f legacyField) {
+	for _, p := range keyValuePairs(f.val) {
 		switch p[0].Value {
 		case "ca":
-			d.set(p[0], w.pem(f, p[1]), "ca")
+			d.set(p[0], w.decodePEMNode(f, p[1]), "ca")
 		case "clientIdentity":
-			for _, c := range pairs(p[1]) {
+			for _, c := range keyValuePairs(p[1]) {
 				name := map[string]string{"crt": "cert", "key": "key"}[c[0].Value]
-				d.set(renamed(c[0], name), w.pem(f, c[1]), "clientIdentity", name)
+				d.set(renamedKey(c[0], name), w.decodePEMNode(f, c[1]), "clientIdentity", name)
 			}
 		default:
 			d.set(p[0], p[1], p[0].Value)
@@ -146,10 +146,10 @@ func (w *rewriter) moveTLS(d *document, f field) {
 	}
 }
 
-func (w *rewriter) pem(f field, n *yaml.Node) *yaml.Node {
-	text, ok := decode(n.Value)
+func (w *rewriter) decodePEMNode(f legacyField, n *yaml.Node) *yaml.Node {
+	text, ok := decodeBase64PEM(n.Value)
 	if !ok {
-		w.note(ByHand, f, "a certificate or key that is a variable must be PEM now, not base64 of it")
+		w.addNote(ByHand, f, "a certificate or key that is a variable must be PEM now, not base64 of it")
 		return n
 	}
 	c := *n

@@ -14,26 +14,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// source is a patch taken apart.
-type source struct {
-	docs  []*document // strategic merge
-	ops   []*yaml.Node
-	isOps bool
-	vars  variables
-	// written are the comments, wherever they stand.
-	written []string
+type parsedPatch struct {
+	docs        []*document // strategic merge
+	ops         []*yaml.Node
+	isJSONPatch bool
+	vars        variableMask
+	// rawComments holds all comments, wherever they appear.
+	rawComments []string
 }
 
-// document is one document of a patch: of the old one, or a new one.
+// document is one document of the old or the new patch.
 type document struct {
-	kind, name   string // kind is "" for the document with machine: and cluster:
-	raw          string // the text of an old one that was not touched
-	separator    string // the line before it: "---", perhaps with a comment
+	kind, name   string // kind is "" for the v1alpha1 document
+	raw          string // original text, used if the document is untouched
+	separator    string // the preceding "---" line, perhaps with a comment
 	root         *yaml.Node
 	touched      bool
 	controlPlane bool // goes to Result.ControlPlane
-	given        bool // of the old patch
-	kept         bool // it had a value that an old field would have replaced
+	fromSource   bool // part of the old patch
+	keptOwnValue bool // a legacy field would have replaced one of its values
 }
 
 func (d *document) id() string {
@@ -43,21 +42,21 @@ func (d *document) id() string {
 	return strings.TrimSpace(d.kind + " " + d.name)
 }
 
-// variables are the ${names} of a patch. While it is taken apart a word that is safe anywhere in YAML stands for each.
-type variables struct {
+// variableMask replaces the ${names} of a patch during parsing with words that are safe anywhere in YAML.
+type variableMask struct {
 	prefix string
-	texts  []string // by number: "${vlan}"
+	texts  []string // original references by index, such as "${vlan}"
 }
 
-var variable = regexp.MustCompile(`\$\$\{|\$\{[^}\n]*\}`)
+var variableRef = regexp.MustCompile(`\$\$\{|\$\{[^}\n]*\}`)
 
-func (v *variables) hide(text string) string {
+func (v *variableMask) mask(text string) string {
 	v.prefix = "zqv"
 	for strings.Contains(text, v.prefix) {
 		v.prefix += "q"
 	}
 	seen := map[string]int{}
-	return variable.ReplaceAllStringFunc(text, func(s string) string {
+	return variableRef.ReplaceAllStringFunc(text, func(s string) string {
 		i, known := seen[s]
 		if !known {
 			i = len(v.texts)
@@ -68,69 +67,68 @@ func (v *variables) hide(text string) string {
 	})
 }
 
-func (v *variables) show(text string) string {
+func (v *variableMask) unmask(text string) string {
 	for i, s := range v.texts {
 		text = strings.ReplaceAll(text, v.prefix+strconv.Itoa(i)+"z", s)
 	}
 	return text
 }
 
-// has says whether a hidden variable is in text.
-func (v *variables) has(text string) bool {
+// hasVariable reports whether text contains a masked variable.
+func (v *variableMask) hasVariable(text string) bool {
 	return len(v.texts) > 0 && strings.Contains(text, v.prefix)
 }
 
-// maxNodes bounds what aliases can grow to.
+// maxNodes limits the expansion of aliases.
 const maxNodes = 200_000
 
-// read takes a patch apart.
-func read(text string) (src *source, err error) {
+func parsePatch(text string) (src *parsedPatch, err error) {
 	defer func() {
 		if p := recover(); p != nil { // the YAML library panics on some malformed input
 			src, err = nil, fleet.Errorf(fleet.Invalid, "patch: %v", p)
 		}
 	}()
-	src = &source{}
-	hidden := src.vars.hide(strings.ReplaceAll(text, "\r\n", "\n"))
+	src = &parsedPatch{}
+	hidden := src.vars.mask(strings.ReplaceAll(text, "\r\n", "\n"))
 	line := 0
-	for _, chunk := range split(hidden) {
-		root, err := parse(chunk.text, line)
+	for _, chunk := range splitDocuments(hidden) {
+		root, err := parseDocument(chunk.text, line)
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "patch: %s", src.vars.show(err.Error())).
+			return nil, fleet.Errorf(fleet.Invalid, "patch: %s", src.vars.unmask(err.Error())).
 				WithHint("a patch is a strategic merge patch or RFC 6902, in YAML or JSON")
 		}
 		line += strings.Count(chunk.separator, "\n") + strings.Count(chunk.text, "\n")
-		if err := src.add(chunk, root); err != nil {
+		if err := src.addDocument(chunk, root); err != nil {
 			return nil, err
 		}
 	}
 	return src, nil
 }
 
-func (s *source) add(c chunk, root *yaml.Node) error {
+func (p *parsedPatch) addDocument(c chunk, root *yaml.Node) error {
 	doc := &document{raw: c.text, separator: c.separator, root: root}
-	s.gather(c, root)
+	p.collectComments(c, root)
 	switch {
 	case root == nil: // comments only
 	case root.Kind == yaml.SequenceNode:
-		s.isOps = true
-		s.ops = append(s.ops, root.Content...)
+		p.isJSONPatch = true
+		p.ops = append(p.ops, root.Content...)
 		return nil
 	case root.Kind != yaml.MappingNode:
-		return fleet.Errorf(fleet.Invalid, "patch: line %d: want a map or a list of operations, have %q", root.Line, s.vars.show(root.Value))
+		return fleet.Errorf(fleet.Invalid, "patch: line %d: want a map or a list of operations, have %q", root.Line, p.vars.unmask(root.Value))
 	default:
 		if root.Style&yaml.FlowStyle != 0 {
-			s.vars.plain(root)
+			p.vars.dropQuotes(root)
 		}
-		doc.kind, doc.name, doc.given = value(root, "kind"), value(root, "name"), true
+		doc.kind, doc.name, doc.fromSource = childString(root, "kind"), childString(root, "name"), true
 	}
-	s.docs = append(s.docs, doc)
+	p.docs = append(p.docs, doc)
 	return nil
 }
 
-// gather notes all comments: those of nodes, and whole lines that the parser may have lost.
-func (s *source) gather(c chunk, root *yaml.Node) {
-	s.written = commentsOf(root, s.written)
+// collectComments records the comments of nodes, and whole comment lines that the parser may have dropped.
+func (p *parsedPatch) collectComments(c chunk, root *yaml.Node) {
+	p.rawComments = appendComments(root, p.rawComments)
 	var texts []string
 	var walk func(n *yaml.Node)
 	walk = func(n *yaml.Node) {
@@ -154,24 +152,24 @@ func (s *source) gather(c chunk, root *yaml.Node) {
 			line = "#" + after
 		}
 		if strings.HasPrefix(line, "#") && !slices.Contains(texts, line) {
-			s.written = append(s.written, line)
+			p.rawComments = append(p.rawComments, line)
 		}
 	}
 }
 
-func (s *source) blank() bool {
-	for _, d := range s.docs {
+func (p *parsedPatch) isBlank() bool {
+	for _, d := range p.docs {
 		if d.root != nil {
 			return false
 		}
 	}
-	return len(s.ops) == 0
+	return len(p.ops) == 0
 }
 
 type chunk struct{ separator, text string }
 
-// split cuts a text at the lines that begin a YAML document. Inside a document no line can start with "---".
-func split(text string) []chunk {
+// splitDocuments splits text at YAML document markers. No line inside a document can start with "---".
+func splitDocuments(text string) []chunk {
 	var out []chunk
 	cur := chunk{}
 	for line := range strings.Lines(text) {
@@ -188,18 +186,18 @@ func split(text string) []chunk {
 	return append(out, cur)
 }
 
-// parse reads one document; nil for one without content. Lines of the nodes are counted from the start of the patch.
-func parse(text string, before int) (*yaml.Node, error) {
+// parseDocument parses one document, or returns nil if it is empty. Node lines count from the start of the patch.
+func parseDocument(text string, lineOffset int) (*yaml.Node, error) {
 	var doc yaml.Node
 	dec := yaml.NewDecoder(strings.NewReader(text))
 	if err := dec.Decode(&doc); err != nil {
-		if blank(text) {
+		if isBlank(text) {
 			return nil, nil
 		}
 		if node, ok := parseJSON(text); ok {
 			return node, nil
 		}
-		return nil, fmt.Errorf("%s%w", where(before), err)
+		return nil, fmt.Errorf("%s%w", errorPrefix(lineOffset), err)
 	}
 	if doc.Kind != yaml.DocumentNode || len(doc.Content) == 0 || doc.Content[0].Tag == "!!null" {
 		return nil, nil
@@ -208,20 +206,20 @@ func parse(text string, before int) (*yaml.Node, error) {
 	root.HeadComment = joinComments(doc.HeadComment, root.HeadComment)
 	root.FootComment = joinComments(root.FootComment, doc.FootComment)
 	count := 0
-	if root = expand(root, before, &count, 0); root == nil {
+	if root = expandAliases(root, lineOffset, &count, 0); root == nil {
 		return nil, fmt.Errorf("its aliases make it too large")
 	}
 	return root, nil
 }
 
-func where(before int) string {
-	if before == 0 {
+func errorPrefix(lineOffset int) string {
+	if lineOffset == 0 {
 		return ""
 	}
-	return fmt.Sprintf("in the document after line %d: ", before)
+	return fmt.Sprintf("in the document after line %d: ", lineOffset)
 }
 
-// parseJSON reads JSON that is no YAML, because it is indented with tabs.
+// parseJSON parses JSON that is invalid YAML because it is indented with tabs.
 func parseJSON(text string) (*yaml.Node, bool) {
 	var b bytes.Buffer
 	if err := json.Indent(&b, []byte(text), "", "  "); err != nil {
@@ -234,23 +232,24 @@ func parseJSON(text string) (*yaml.Node, bool) {
 	return doc.Content[0], true
 }
 
-// expand replaces aliases and merge keys by what they stand for (they cannot cross documents) and shifts lines.
-func expand(n *yaml.Node, lines int, count *int, depth int) *yaml.Node {
+// expandAliases returns a copy of n with aliases and merge keys resolved, since they cannot cross documents. It adds lineOffset
+// to all lines.
+func expandAliases(n *yaml.Node, lineOffset int, count *int, depth int) *yaml.Node {
 	if *count++; *count > maxNodes || depth > 1000 {
 		return nil
 	}
 	if n.Kind == yaml.AliasNode {
-		target := expand(n.Alias, lines, count, depth+1)
+		target := expandAliases(n.Alias, lineOffset, count, depth+1)
 		if target != nil {
-			target.Line = n.Line + lines
+			target.Line = n.Line + lineOffset
 		}
 		return target
 	}
 
 	c := *n
-	c.Anchor, c.Content, c.Line = "", nil, n.Line+lines
+	c.Anchor, c.Content, c.Line = "", nil, n.Line+lineOffset
 	for _, child := range n.Content {
-		e := expand(child, lines, count, depth+1)
+		e := expandAliases(child, lineOffset, count, depth+1)
 		if e == nil {
 			return nil
 		}
@@ -258,13 +257,13 @@ func expand(n *yaml.Node, lines int, count *int, depth int) *yaml.Node {
 	}
 
 	if c.Kind == yaml.MappingNode {
-		mergeKeys(&c)
+		resolveMergeKeys(&c)
 	}
 	return &c
 }
 
-func mergeKeys(m *yaml.Node) {
-	_, from := remove(m, "<<")
+func resolveMergeKeys(m *yaml.Node) {
+	_, from := removeKey(m, "<<")
 	if from == nil {
 		return
 	}
@@ -273,16 +272,16 @@ func mergeKeys(m *yaml.Node) {
 		sources = from.Content
 	}
 	for _, s := range sources {
-		for _, p := range pairs(s) {
-			if index(m, p[0].Value) < 0 {
+		for _, p := range keyValuePairs(s) {
+			if keyIndex(m, p[0].Value) < 0 {
 				m.Content = append(m.Content, p[0], p[1])
 			}
 		}
 	}
 }
 
-// write is a document as text.
-func (d *document) write() (string, error) {
+// encode returns the original text if the document is untouched.
+func (d *document) encode() (string, error) {
 	if !d.touched {
 		return d.raw, nil
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// sections have arguments for a part of Kubernetes, or for etcd.
-var sections = []struct{ path, of string }{
+// argumentSections lists the sections with extraArgs for a Kubernetes component or etcd.
+var argumentSections = []struct{ path, of string }{
 	{"machine.kubelet", "kubelet"},
 	{"cluster.apiServer", "kube-apiserver"},
 	{"cluster.controllerManager", "kube-controller-manager"},
@@ -18,16 +18,16 @@ var sections = []struct{ path, of string }{
 	{"cluster.etcd", "etcd"},
 }
 
-// Upgraded rewrites a patch for nodes that are upgraded to a Talos version. Their cluster keeps the form of its machine configs, and so does the
-// patch: only what the version refuses in any form is changed, and earlier ones take the result, too. Without changes, the text is the old one. A
-// list of operations (RFC 6902) stays as it is.
-func Upgraded(text, version string) (string, []Change, error) {
-	minor, err := minorOf(version)
+// RewriteForUpgrade rewrites a patch for nodes that are upgraded to a Talos version. The cluster keeps its config form, so only
+// settings that the version rejects in every form are changed, and earlier versions accept the result too. It returns the
+// original text if nothing changes, or if the patch is RFC 6902.
+func RewriteForUpgrade(text, version string) (string, []Change, error) {
+	minor, err := parseSupportedMinor(version)
 	if err != nil {
 		return text, nil, err
 	}
-	src, err := read(text)
-	if err != nil || src.blank() || src.isOps {
+	src, err := parsePatch(text)
+	if err != nil || src.isBlank() || src.isJSONPatch {
 		return text, nil, err
 	}
 	w, err := newRewriter(src, minor, Options{})
@@ -38,48 +38,48 @@ func Upgraded(text, version string) (string, []Change, error) {
 		if d.root == nil || d.kind != "" {
 			continue
 		}
-		w.old = d
-		w.leaveReserved(version)
-		w.createPart()
-		w.tidy(d)
+		w.current = d
+		w.dropReservedArgs(version)
+		w.useCreateOpForCRIFile()
+		w.dropIfEmpty(d)
 	}
-	if !w.changed() {
+	if !w.hasChanges() {
 		return text, nil, nil
 	}
-	made := w.result()
+	made := w.buildResult()
 	return made.Text, made.Changes, nil
 }
 
-// leaveReserved leaves out the arguments that Talos sets itself.
-func (w *rewriter) leaveReserved(version string) {
-	for _, s := range sections {
+// dropReservedArgs removes the arguments that Talos sets itself.
+func (w *rewriter) dropReservedArgs(version string) {
+	for _, s := range argumentSections {
 		path := append(strings.Split(s.path, "."), "extraArgs")
-		arguments := at(w.old.root, path...)
+		arguments := nodeAt(w.current.root, path...)
 		if arguments == nil || arguments.Kind != yaml.MappingNode {
 			continue
 		}
-		for _, pair := range pairs(arguments) {
+		for _, pair := range keyValuePairs(arguments) {
 			name := pair[0].Value
 			since := machineconfig.ArgReservedSince(s.of, name, version)
 			if since == 0 {
 				continue
 			}
-			if key, val := w.take(append(path[:len(path):len(path)], name)); key != nil {
-				w.change(field{path: s.path + ".extraArgs." + name, key: key, val: val, line: key.Line}, "Talos sets it itself", since)
+			if key, val := w.removeField(append(path[:len(path):len(path)], name)); key != nil {
+				w.recordChange(legacyField{path: s.path + ".extraArgs." + name, key: key, val: val, line: key.Line}, "Talos sets it itself", since)
 			}
 		}
 	}
 }
 
-// createPart has the settings of containerd written as a new file, which all versions take.
-func (w *rewriter) createPart() {
-	if w.minor < kubernetesDocs {
+// useCreateOpForCRIFile changes the op of containerd's customization file to create, which all versions accept.
+func (w *rewriter) useCreateOpForCRIFile() {
+	if w.minor < minorKubernetesDocs {
 		return
 	}
-	for _, file := range items(at(w.old.root, "machine", "files")) {
-		if op := child(file, "op"); op != nil && value(file, "path") == criPart && op.Value != "create" {
+	for _, file := range sequenceItems(nodeAt(w.current.root, "machine", "files")) {
+		if op := childNode(file, "op"); op != nil && childString(file, "path") == criCustomizationPath && op.Value != "create" {
 			op.Value = "create"
-			w.change(field{path: "machine.files", line: file.Line}, "there is no such file to change any more", kubernetesDocs)
+			w.recordChange(legacyField{path: "machine.files", line: file.Line}, "there is no such file to change any more", minorKubernetesDocs)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestAnUpgradedClusterKeepsTheFormOfItsPatches(t *testing.T) {
 		{"an old form that stays", "v1.14.1", "machine: {network: {hostname: a}, kubelet: {extraArgs: {v: \"3\"}}}\n", "same"},
 		{"a list of operations", "v1.14.1", "- {op: add, path: /cluster/apiServer/extraArgs/tls-min-version, value: a}\n", "same"},
 	} {
-		got, changes, err := Upgraded(c.text, c.version)
+		got, changes, err := RewriteForUpgrade(c.text, c.version)
 		want := strings.Replace(c.want, "same", c.text, 1)
 		if err != nil || got != want || (len(changes) == 0) != (c.want == "same") {
 			t.Errorf("%s: %v, %+v\n%s\nwant\n%s", c.why, err, changes, got, want)

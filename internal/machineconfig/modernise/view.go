@@ -14,16 +14,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// viewer reads a config as a node does: through the library's resolved interfaces, behind which it makes no
-// difference whether a value came from the old document or a new one. Where a node itself reads both (links, install,
-// files, environment, disk encryption), the view joins them as the node does.
+// viewer reads a config as a node does: through the library's interfaces, which hide whether a value came from v1alpha1 or a
+// newer document. Where a node reads both forms itself (links, install, files, environment, disk encryption), the view combines
+// them the same way.
 type viewer struct {
 	role  fleet.Role
-	minor int // of the nodes
+	minor int // Talos minor version of the nodes
 }
 
-// joined are the methods of a config that the view does not take as they are.
-func joined() []string {
+// speciallyHandledGetters returns the config methods whose results the view does not copy directly.
+func speciallyHandledGetters() []string {
 	return []string{
 		"Machine", "Cluster", "NetworkCommonLinkConfigs", "NetworkLinkAliasConfigs", "NetworkDHCPConfigs",
 		"NetworkDHCPv4Configs", "NetworkDHCPv6Configs", "NetworkVirtualIPConfigs", "RunDefaultDHCPOperators",
@@ -34,8 +34,8 @@ func joined() []string {
 	}
 }
 
-// controlPlaneOnly are the methods whose values a worker never uses.
-func controlPlaneOnly() []string {
+// controlPlaneGetters returns the config methods whose results a worker never uses.
+func controlPlaneGetters() []string {
 	return []string{
 		"K8sAPIServerConfig", "K8sAPIServerCAConfig", "K8sAggregatorCAConfig", "K8sAdmissionControlPluginConfigs",
 		"K8sAuditPolicyConfig", "K8sAuthenticationConfig", "K8sAuthorizerConfigs", "K8sEtcdEncryptionConfig",
@@ -49,36 +49,36 @@ func (v viewer) view(p config.Provider) map[string]any {
 	var c conf.Config = p
 	out := map[string]any{}
 	val := reflect.ValueOf(&c).Elem()
-	for name, e := range methods(val, func(name string) bool {
-		return !slices.Contains(joined(), name) && (!worker || !slices.Contains(controlPlaneOnly(), name))
+	for name, e := range callGetters(val, func(name string) bool {
+		return !slices.Contains(speciallyHandledGetters(), name) && (!worker || !slices.Contains(controlPlaneGetters(), name))
 	}) {
 		out[name] = e
 	}
-	if o := p.OOMConfig(); o != (conf.DefaultOOMConfig{}) { // the default is the same everywhere, and slow to parse
-		out["OOMConfig"] = methods(reflect.ValueOf(&o).Elem(), nil)
+	if o := p.OOMConfig(); o != (conf.DefaultOOMConfig{}) { // the default is the same everywhere and slow to parse
+		out["OOMConfig"] = callGetters(reflect.ValueOf(&o).Elem(), nil)
 	}
 	if p.K8sTalosAPIAccessConfig() != nil && !worker {
-		out["K8sTalosAPIAccess"] = "true" // it is on where there is one
+		out["K8sTalosAPIAccess"] = "true" // the document's presence enables it
 	}
-	v.machine(out, p)
-	v.cluster(out, p, worker)
-	maps.Copy(out, map[string]any{"network": links(p), "Volumes": v.volumes(p)})
+	v.addMachine(out, p)
+	v.addCluster(out, p, worker)
+	maps.Copy(out, map[string]any{"network": viewLinks(p), "Volumes": v.viewVolumes(p)})
 	return out
 }
 
-func set(m map[string]any, key string, v any) {
+func setIfNotNil(m map[string]any, key string, v any) {
 	if v != nil {
 		m[key] = v
 	}
 }
 
-// machine joins what is in the machine section with the documents that took it over.
-func (v viewer) machine(out map[string]any, p config.Provider) {
+// addMachine combines the machine section with the documents that replace parts of it.
+func (v viewer) addMachine(out map[string]any, p config.Provider) {
 	m := p.Machine()
 	machine := map[string]any{}
 	for _, name := range []string{"Security", "Disks", "Type", "Features", "Logging", "SeccompProfiles"} {
 		var i conf.MachineConfig = m
-		set(machine, name, methods(reflect.ValueOf(&i).Elem(), func(n string) bool { return n == name })[name])
+		setIfNotNil(machine, name, callGetters(reflect.ValueOf(&i).Elem(), func(n string) bool { return n == name })[name])
 	}
 	out["Machine"] = machine
 	env := maps.Clone(m.Env())
@@ -86,20 +86,20 @@ func (v viewer) machine(out map[string]any, p config.Provider) {
 		env = map[string]string{}
 	}
 	maps.Copy(env, p.Environment().Variables())
-	set(out, "Environment", resolve(reflect.ValueOf(env)))
-	set(out, "Install", install(p))
-	v.files(out, p)
-	set(out, "Runtime", v.runtime(p))
-	v.network(out, p)
+	setIfNotNil(out, "Environment", resolve(reflect.ValueOf(env)))
+	setIfNotNil(out, "Install", viewInstall(p))
+	v.addFiles(out, p)
+	setIfNotNil(out, "Runtime", v.viewRuntime(p))
+	v.addNetwork(out, p)
 }
 
-// network are the settings that stand in each other's way.
-func (viewer) network(out map[string]any, p config.Provider) {
+// addNetwork adds the hostname, resolver and KubeSpan settings. Some of these override others.
+func (viewer) addNetwork(out map[string]any, p config.Provider) {
 	host := map[string]any{}
 	if h := p.NetworkHostnameConfig(); h != nil {
-		set(host, "Hostname", resolve(reflect.ValueOf(h.Hostname())))
-		if h.Hostname() == "" { // a name that is given wins over one that a node makes itself
-			set(host, "AutoHostname", h.AutoHostname().String())
+		setIfNotNil(host, "Hostname", resolve(reflect.ValueOf(h.Hostname())))
+		if h.Hostname() == "" { // an explicit name overrides a generated name
+			setIfNotNil(host, "AutoHostname", h.AutoHostname().String())
 		}
 	}
 
@@ -114,19 +114,19 @@ func (viewer) network(out map[string]any, p config.Provider) {
 			resolver["Resolvers"] = servers
 		}
 		if domains, ok := r.SearchDomains().Get(); ok {
-			resolver["SearchDomains"] = append([]any{"(set)"}, resolveList(domains)...)
+			resolver["SearchDomains"] = append([]any{"(set)"}, toAnySlice(domains)...)
 		}
-		set(resolver, "DisableSearchDomain", resolve(reflect.ValueOf(r.DisableSearchDomain())))
+		setIfNotNil(resolver, "DisableSearchDomain", resolve(reflect.ValueOf(r.DisableSearchDomain())))
 		out["NetworkResolverConfig"] = resolver
 	}
 
-	if k := p.NetworkKubeSpanConfig(); k != nil && k.Enabled() { // nothing else of it counts while it is off
+	if k := p.NetworkKubeSpanConfig(); k != nil && k.Enabled() { // its other settings do not matter while it is off
 		var i conf.NetworkKubeSpanConfig = k
-		out["NetworkKubeSpanConfig"] = methods(reflect.ValueOf(&i).Elem(), nil)
+		out["NetworkKubeSpanConfig"] = callGetters(reflect.ValueOf(&i).Elem(), nil)
 	}
 }
 
-func resolveList(list []string) []any {
+func toAnySlice(list []string) []any {
 	var out []any
 	for _, s := range list {
 		out = append(out, s)
@@ -134,12 +134,12 @@ func resolveList(list []string) []any {
 	return out
 }
 
-func (viewer) runtime(p config.Provider) any {
+func (viewer) viewRuntime(p config.Provider) any {
 	r := p.Runtime()
 	out := map[string]any{}
 	var urls []any
 	for _, arg := range p.Machine().Install().ExtraKernelArgs() {
-		if url, ok := strings.CutPrefix(arg, kernelLog); ok {
+		if url, ok := strings.CutPrefix(arg, kernelLogArg); ok {
 			urls = append(urls, url)
 		}
 	}
@@ -153,34 +153,34 @@ func (viewer) runtime(p config.Provider) any {
 		out["EventsEndpoint"] = *e
 	}
 	if w := r.WatchdogTimer(); w != nil {
-		out["WatchdogTimer"] = methods(reflect.ValueOf(&w).Elem(), nil)
+		out["WatchdogTimer"] = callGetters(reflect.ValueOf(&w).Elem(), nil)
 	}
 	return out
 }
 
-// files joins files by path with their documents.
-func (viewer) files(out map[string]any, p config.Provider) {
+// addFiles combines machine.files with the documents that replace its entries.
+func (viewer) addFiles(out map[string]any, p config.Provider) {
 	var roots, customizations []any
 	files := map[string]any{}
 	old, _ := p.Machine().Files()
 	times := map[string]int{}
 	for _, f := range old {
 		switch {
-		case strings.HasPrefix(f.Path(), rootsPrefix):
-			roots = append(roots, certificates(f.Content())...)
-		case f.Path() == criPart:
+		case strings.HasPrefix(f.Path(), trustedRootsPrefix):
+			roots = append(roots, certificateBodies(f.Content())...)
+		case f.Path() == criCustomizationPath:
 		default:
-			files[fileKey(f, times[f.Path()])] = fileText(f)
+			files[fileKey(f, times[f.Path()])] = formatFile(f)
 			times[f.Path()]++
 		}
 	}
 
 	for _, r := range p.TrustedRoots().ExtraTrustedRootCertificates() {
-		roots = append(roots, certificates(r)...)
+		roots = append(roots, certificateBodies(r)...)
 	}
 	for _, c := range p.CRICustomizationConfigs() {
-		toml, _ := machineconfig.ConvertToContainerd2(c.Content()) // what the old patch meant, where nodes have not read it since
-		customizations = append(customizations, trimmed(toml))
+		toml, _ := machineconfig.ConvertToContainerd2(c.Content()) // compare the old patch's intent, although nodes now ignore it
+		customizations = append(customizations, trimLineEnds(toml))
 	}
 
 	for _, f := range p.EtcFileConfigs() {
@@ -196,15 +196,15 @@ func (viewer) files(out map[string]any, p config.Provider) {
 	}
 }
 
-// fileKey is the path of a file, numbered where it is written several times.
+// fileKey returns the path of a file, numbered if it is written more than once.
 func fileKey(f conf.File, i int) string {
-	if i == 0 || etcFile(f.Path()) {
+	if i == 0 || isUserEtcFile(f.Path()) {
 		return f.Path()
 	}
 	return fmt.Sprintf("%s#%d", f.Path(), i)
 }
 
-func fileText(f conf.File) string {
+func formatFile(f conf.File) string {
 	mode, how := f.Permissions(), ""
 	if mode == 0 {
 		mode = 0o644
@@ -215,8 +215,8 @@ func fileText(f conf.File) string {
 	return fmt.Sprintf("%o %s%s", mode, how, f.Content())
 }
 
-// certificates lists the certificates of a bundle. Documents put their name above theirs.
-func certificates(text string) []any {
+// certificateBodies returns the base64 body of each certificate in a bundle. It skips other text, because documents prepend their name.
+func certificateBodies(text string) []any {
 	var out []any
 	for part := range strings.SplitSeq(text, "-----BEGIN ") {
 		if body, _, ok := strings.Cut(part, "-----END "); ok {
@@ -226,8 +226,7 @@ func certificates(text string) []any {
 	return out
 }
 
-// trimmed is a text without the blanks at the ends of its lines.
-func trimmed(text string) string {
+func trimLineEnds(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		b.WriteString(strings.TrimRight(line, " \t\n"))
@@ -236,33 +235,33 @@ func trimmed(text string) string {
 	return b.String()
 }
 
-// install joins the install section with its document.
-func install(p config.Provider) any {
+// viewInstall combines the install section with its document.
+func viewInstall(p config.Provider) any {
 	out := map[string]any{}
 	if u := p.UnattendedInstallConfig(); u != nil {
-		set(out, "Image", resolve(reflect.ValueOf(u.InstallerImage())))
-		set(out, "Disk", canonical(u.VolumeSelector().String()))
-		set(out, "Wipe", resolve(reflect.ValueOf(u.VolumeWipe())))
+		setIfNotNil(out, "Image", resolve(reflect.ValueOf(u.InstallerImage())))
+		setIfNotNil(out, "Disk", normalizeCEL(u.VolumeSelector().String()))
+		setIfNotNil(out, "Wipe", resolve(reflect.ValueOf(u.VolumeWipe())))
 	}
 
 	i := p.Machine().Install()
 	if i.Image() == "" && i.Disk() == "" && len(out) > 0 {
 		return out
 	}
-	set(out, "Image", resolve(reflect.ValueOf(i.Image())))
+	setIfNotNil(out, "Image", resolve(reflect.ValueOf(i.Image())))
 
 	if i.Disk() != "" {
-		out["Disk"] = canonical(fmt.Sprintf("disk.dev_path == %q", i.Disk()))
+		out["Disk"] = normalizeCEL(fmt.Sprintf("disk.dev_path == %q", i.Disk()))
 	}
 	if match, err := i.DiskMatchExpression(); err == nil && match != nil {
-		out["Disk"] = canonical(match.String())
+		out["Disk"] = normalizeCEL(match.String())
 	}
 
-	set(out, "Wipe", resolve(reflect.ValueOf(i.Zero())))
-	set(out, "LegacyBIOSSupport", resolve(reflect.ValueOf(i.LegacyBIOSSupport())))
+	setIfNotNil(out, "Wipe", resolve(reflect.ValueOf(i.Zero())))
+	setIfNotNil(out, "LegacyBIOSSupport", resolve(reflect.ValueOf(i.LegacyBIOSSupport())))
 	var args, extensions []any
 	for _, a := range i.ExtraKernelArgs() {
-		if !strings.HasPrefix(a, kernelLog) {
+		if !strings.HasPrefix(a, kernelLogArg) {
 			args = append(args, a)
 		}
 	}
@@ -280,13 +279,13 @@ func install(p config.Provider) any {
 	return out
 }
 
-// canonical writes an expression without what makes no difference.
-func canonical(cel string) string {
+// normalizeCEL strips whitespace, parentheses and other spelling differences from an expression.
+func normalizeCEL(cel string) string {
 	return strings.NewReplacer(" ", "", "\n", "", "(", "", ")", "", "'", `"`, "u&&", "&&").Replace(cel)
 }
 
-// moved adds to a view what the schematic has taken over.
-func moved(view map[string]any, s Schematic) {
+// addSchematicToView adds the kernel arguments and extensions that moved to the schematic.
+func addSchematicToView(view map[string]any, s Schematic) {
 	i, ok := view["Install"].(map[string]any)
 	if !ok {
 		return
@@ -294,20 +293,21 @@ func moved(view map[string]any, s Schematic) {
 	for key, list := range map[string][]string{"KernelArguments": s.KernelArguments, "Extensions": s.Extensions} {
 		if len(list) > 0 {
 			had, _ := i[key].([]any)
-			i[key] = append(had, resolveList(list)...)
+			i[key] = append(had, toAnySlice(list)...)
 		}
 	}
 }
 
-// cluster are the settings that are read from the old section or from documents, by endpoint rather than by name.
-func (viewer) cluster(out map[string]any, p config.Provider, worker bool) {
+// addCluster adds the cluster settings, from the legacy section or from documents. It identifies documents by endpoint rather
+// than by name.
+func (viewer) addCluster(out map[string]any, p config.Provider, worker bool) {
 	c := p.Cluster()
 	names := []string{"Token", "ExternalCloudProvider"}
 	if !worker {
 		names = append(names, "AESCBCEncryptionSecret", "SecretboxEncryptionSecret", "Etcd", "AdminKubeconfig")
 	}
 
-	cluster := methods(reflect.ValueOf(&c).Elem(), func(n string) bool { return slices.Contains(names, n) })
+	cluster := callGetters(reflect.ValueOf(&c).Elem(), func(n string) bool { return slices.Contains(names, n) })
 	if d := c.Discovery(); d.Enabled() && d.Registries().Kubernetes().Enabled() {
 		cluster["KubernetesDiscovery"] = "true"
 	}
@@ -326,15 +326,15 @@ func (viewer) cluster(out map[string]any, p config.Provider, worker bool) {
 
 	manifests := map[string]any{}
 	for _, m := range p.K8sExternalManifestConfigs() {
-		manifests[m.URL()] = append([]any{"(fetched)"}, pairsOf(m.Headers())...)
+		manifests[m.URL()] = append([]any{"(fetched)"}, formatSortedPairs(m.Headers())...)
 	}
 	out["K8sExternalManifestConfigs"] = manifests
-	out["K8sProxyConfig"] = proxy(p)
-	out["Authentication"] = authentication(p)
-	maps.DeleteFunc(asMap(asMap(out["K8sAPIServerConfig"])["ExtraArgs"]), func(flag string, _ any) bool { return isAuthentication(flag) })
+	out["K8sProxyConfig"] = viewProxy(p)
+	out["Authentication"] = viewAuthentication(p)
+	maps.DeleteFunc(asMap(asMap(out["K8sAPIServerConfig"])["ExtraArgs"]), func(flag string, _ any) bool { return isAuthenticationFlag(flag) })
 }
 
-func pairsOf(m map[string]string) []any {
+func formatSortedPairs(m map[string]string) []any {
 	var out []any
 	for _, k := range slices.Sorted(maps.Keys(m)) {
 		out = append(out, k+": "+m[k])
@@ -342,17 +342,17 @@ func pairsOf(m map[string]string) []any {
 	return out
 }
 
-// proxy reads kube-proxy's arguments as the config fields that mean the same.
-func proxy(p config.Provider) any {
+// viewProxy converts kube-proxy's arguments to the equivalent config fields.
+func viewProxy(p config.Provider) any {
 	k := p.K8sProxyConfig()
 	if k == nil || !k.Enabled() {
-		return map[string]any{} // nothing of it counts
+		return map[string]any{} // its settings do not matter
 	}
-	out := methods(reflect.ValueOf(&k).Elem(), func(n string) bool {
+	out := callGetters(reflect.ValueOf(&k).Elem(), func(n string) bool {
 		return slices.Contains([]string{"Enabled", "Image", "Resources", "Mode"}, n)
 	})
 	settings, rest := map[string]any{}, map[string]any{}
-	known := proxyFlags()
+	known := proxyFlagFields()
 	for name, values := range k.ExtraArgs() {
 		switch name {
 		case "nodeport-addresses":
@@ -367,7 +367,7 @@ func proxy(p config.Provider) any {
 		}
 		path, ok := known[name]
 		if !ok {
-			rest[name] = resolveList(values)
+			rest[name] = toAnySlice(values)
 			continue
 		}
 		settings[strings.Join(path, ".")] = strings.Join(values, ",")
@@ -382,26 +382,26 @@ func proxy(p config.Provider) any {
 func flatten(path string, m map[string]any, out map[string]any) {
 	for k, e := range m {
 		if sub, ok := e.(map[string]any); ok {
-			flatten(join(path, k), sub, out)
+			flatten(joinPath(path, k), sub, out)
 			continue
 		}
-		out[join(path, k)] = strings.NewReplacer("[", "", "]", "").Replace(fmt.Sprint(e))
+		out[joinPath(path, k)] = strings.NewReplacer("[", "", "]", "").Replace(fmt.Sprint(e))
 	}
 }
 
-// volumes joins the encryption of the system's volumes with their documents, of which a node prefers the document.
-func (v viewer) volumes(p config.Provider) any {
+// viewVolumes combines the legacy encryption settings of system volumes with their documents. Like a node, it prefers the document.
+func (v viewer) viewVolumes(p config.Provider) any {
 	out := map[string]any{}
 	for _, name := range []string{"STATE", "EPHEMERAL", "ETCD", "CRI", "KUBELET", "LOG", "IMAGECACHE"} {
 		doc, _ := p.Volumes().ByName(name)
-		m := methods(reflect.ValueOf(&doc).Elem(), func(n string) bool {
-			// older nodes know nothing else
-			return n == "Encryption" || n == "Provisioning" || n != "Name" && v.minor >= kubernetesDocs
+		m := callGetters(reflect.ValueOf(&doc).Elem(), func(n string) bool {
+			// older nodes know only these
+			return n == "Encryption" || n == "Provisioning" || n != "Name" && v.minor >= minorKubernetesDocs
 		})
 		if m["Encryption"] == nil {
 			old := p.Machine().SystemDiskEncryption().Get(name)
 			if old != nil {
-				m["Encryption"] = methods(reflect.ValueOf(&old).Elem(), nil)
+				m["Encryption"] = callGetters(reflect.ValueOf(&old).Elem(), nil)
 			}
 		}
 		out[name] = m
