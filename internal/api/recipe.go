@@ -34,17 +34,17 @@ func (a *api) showRecipe(_ context.Context, in *ByName) (*body[client.Recipe], e
 	return respond(toRecipe(r), err)
 }
 
-func toVersionSpan(s recipe.Span) client.VersionSpan {
+func toVersionSpan(s recipe.VersionRange) client.VersionSpan {
 	return client.VersionSpan{Since: s.Since, Until: s.Until}
 }
 
 func toRecipe(r recipe.Recipe) client.Recipe {
 	return client.Recipe{
-		Name: r.Name, Title: r.Title, Group: r.Group, Description: r.Description, Traps: r.Traps, Example: r.Example, VersionSpan: toVersionSpan(r.Span),
+		Name: r.Name, Title: r.Title, Group: r.Group, Description: r.Description, Traps: r.Traps, Example: r.Example, VersionSpan: toVersionSpan(r.VersionRange),
 		Roles:      convert(r.Roles, func(role fleet.Role) string { return string(role) }),
 		Parameters: convert(r.Parameters, toRecipeParameter),
 		Conflicts: convert(r.Conflicts, func(c recipe.Conflict) client.RecipeConflict {
-			return client.RecipeConflict{With: c.With, Why: c.Why, VersionSpan: toVersionSpan(c.Span)}
+			return client.RecipeConflict{With: c.With, Why: c.Why, VersionSpan: toVersionSpan(c.VersionRange)}
 		}),
 	}
 }
@@ -52,9 +52,9 @@ func toRecipe(r recipe.Recipe) client.Recipe {
 func toRecipeParameter(p recipe.Parameter) client.RecipeParameter {
 	return client.RecipeParameter{
 		Name: p.Name, Type: string(p.Type), Of: string(p.Of), Help: p.Help, Default: p.Default, Required: p.Required, Secret: p.Secret,
-		Min: p.Min, Max: p.Max, Pattern: p.Pattern, Write: p.Write, Key: p.Key, Schemes: p.Schemes, VersionSpan: toVersionSpan(p.Span),
-		Values: convert(p.Values, func(v recipe.Value) client.RecipeValue {
-			return client.RecipeValue{Value: v.Value, Help: v.Help, VersionSpan: toVersionSpan(v.Span)}
+		Min: p.Min, Max: p.Max, Pattern: p.Pattern, Write: p.Write, Key: p.Key, Schemes: p.Schemes, VersionSpan: toVersionSpan(p.VersionRange),
+		Values: convert(p.Values, func(v recipe.EnumValue) client.RecipeValue {
+			return client.RecipeValue{Value: v.Value, Help: v.Help, VersionSpan: toVersionSpan(v.VersionRange)}
 		}),
 	}
 }
@@ -106,7 +106,7 @@ func (a *api) previewRecipe(name string, use client.RecipeUse) (*body[client.Rec
 	return respond(client.RecipeResult{
 		Recipe: r.Name, TalosVersion: version, Extensions: made.Schematic.Extensions, KernelArgs: made.Schematic.KernelArgs, Notes: made.Notes,
 		Patches: convert(made.Patches, func(p recipe.Patch) client.Patch {
-			return client.Patch{Name: p.Name, Role: string(p.Role), Text: p.Shown}
+			return client.Patch{Name: p.Name, Role: string(p.Role), Text: p.Redacted}
 		}),
 	}, err)
 }

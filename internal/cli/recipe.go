@@ -37,7 +37,7 @@ func (p *program) recipeList() *cobra.Command {
 			return p.show(all, func(t *table) {
 				t.row("NAME", "GROUP", "TALOS", "WHAT IT IS FOR")
 				for _, r := range all {
-					t.row(r.Name, r.Group, formatVersionSpan(r.Span), r.Title)
+					t.row(r.Name, r.Group, formatVersionSpan(r.VersionRange), r.Title)
 				}
 			})
 		},
@@ -81,8 +81,8 @@ func (p *program) recipeShow() *cobra.Command {
 }
 
 // formatVersionSpan returns "" for a span that covers all versions.
-func formatVersionSpan(s recipe.Span) string {
-	if s == (recipe.Span{}) {
+func formatVersionSpan(s recipe.VersionRange) string {
+	if s == (recipe.VersionRange{}) {
 		return ""
 	}
 	return s.String()
@@ -91,7 +91,7 @@ func formatVersionSpan(s recipe.Span) string {
 // formatRecipeScope describes the versions and roles that a recipe is limited to, if any.
 func formatRecipeScope(r recipe.Recipe) string {
 	var out string
-	if s := formatVersionSpan(r.Span); s != "" {
+	if s := formatVersionSpan(r.VersionRange); s != "" {
 		out += "For " + s + ".\n"
 	}
 	if len(r.Roles) > 0 {
@@ -118,7 +118,7 @@ func formatParameter(x recipe.Parameter) string {
 	case x.Default != nil:
 		line += fmt.Sprintf(", %v by default", x.Default)
 	}
-	if s := formatVersionSpan(x.Span); s != "" {
+	if s := formatVersionSpan(x.VersionRange); s != "" {
 		line += " (" + s + ")"
 	}
 	return line

@@ -158,7 +158,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	ctx := t.Context()
 	use := manage.RecipeUse{Recipe: "registry-auth", Parameters: registryLogin("r.example.com", "open-sesame-1"), DryRun: true}
 	out := ok(l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.Save{}))(t)
-	if out.Saved || out.TalosVersion != "v1.11.6" || len(out.Patches) != 1 || len(out.Plan.Groups) == 0 || !strings.Contains(out.Patches[0].Text, recipe.Masked) || strings.Contains(out.Patches[0].Text, "open-sesame") {
+	if out.Saved || out.TalosVersion != "v1.11.6" || len(out.Patches) != 1 || len(out.Plan.Groups) == 0 || !strings.Contains(out.Patches[0].Text, recipe.SecretPlaceholder) || strings.Contains(out.Patches[0].Text, "open-sesame") {
 		t.Fatalf("dry run: %+v", out)
 	}
 	use.DryRun = false

@@ -107,7 +107,7 @@ func (out *RecipeUsed) put(c *fleet.Contents, of *target, r recipe.Recipe, patch
 			// What somebody has set beside the text stays.
 			was := c.Patches[i]
 			p.Architecture, p.Provider, p.Off = was.Architecture, was.Provider, was.Off
-			if p.Role == "" && !r.Limits(made.Name, was.Role) {
+			if p.Role == "" && !r.RestrictsToRole(made.Name, was.Role) {
 				p.Role = was.Role
 			}
 			if p.Off {
@@ -116,7 +116,7 @@ func (out *RecipeUsed) put(c *fleet.Contents, of *target, r recipe.Recipe, patch
 			c.Patches[i] = p
 		}
 		names = append(names, name)
-		p.Text = made.Shown
+		p.Text = made.Redacted
 		out.Patches = append(out.Patches, p)
 	}
 
@@ -171,12 +171,12 @@ func (n *snapshot) clashes(of target, servers []fleet.Server, c fleet.Contents, 
 	}
 
 	for _, other := range used[1:] {
-		found, err := recipe.Clashes(version, name, other)
+		found, err := recipe.FindConflicts(version, name, other)
 		if err != nil {
 			continue // a recipe of another version of this program
 		}
 		for _, clash := range found {
-			notes = append(notes, fmt.Sprintf("Not together with the recipe %s, which is in use here: %s", other, strings.TrimSpace(clash.Why)))
+			notes = append(notes, fmt.Sprintf("Not together with the recipe %s, which is in use here: %s", other, strings.TrimSpace(clash.Reason)))
 		}
 	}
 

@@ -10,95 +10,94 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Params are the parameters of a recipe by name. Values may be what YAML and JSON have (strings, numbers, booleans,
-// lists, maps) or strings that say the same: lists and maps one entry a line or separated by commas, map entries as
-// key=value. ${variables} of the server may be used in them, except in secrets; $${ stands for a plain ${.
+// Params holds the parameters of a recipe by name. A value is a YAML or JSON value, or an equivalent string: lists and maps have
+// one entry per line or are comma-separated, and map entries are key=value. Values other than secrets may use the server's
+// ${variables}; $${ stands for a literal ${.
 type Params = map[string]any
 
-// Result is what a recipe gives for a Talos version.
+// Result is the output of a recipe for a Talos version.
 type Result struct {
 	Recipe    string    `json:"recipe"`
-	Version   string    `json:"version"` // minor: 1.14
+	Version   string    `json:"version"` // minor version, such as 1.14
 	Patches   []Patch   `json:"patches"`
 	Schematic Schematic `json:"schematic"`
-	Notes     []string  `json:"notes"` // what is left to do, in order; plain text with commands, no secrets
+	Notes     []string  `json:"notes"` // remaining manual steps, in order; plain text with commands and no secrets
 }
 
-// Patch is a patch for a layer.
 type Patch struct {
-	Name  string     `json:"name"`            // kubespan; node-taints-workers where a recipe gives several: unique in a result
-	Role  fleet.Role `json:"role,omitempty"`  // "" for every role
-	Text  string     `json:"text"`            // may hold ${variables}
-	Shown string     `json:"shown,omitempty"` // Text with secrets replaced, for people and logs
+	Name     string     `json:"name"`            // unique within a result, such as kubespan or node-taints-workers
+	Role     fleet.Role `json:"role,omitempty"`  // empty for all roles
+	Text     string     `json:"text"`            // may contain ${variables}
+	Redacted string     `json:"shown,omitempty"` // Text with secrets replaced, for display and logs
 }
 
-// Schematic is what belongs into the image of the servers. It never holds a secret: schematics are public.
+// Schematic holds what a recipe adds to the server image. It never contains secrets, because schematics are public.
 type Schematic struct {
 	Extensions []string `json:"extensions,omitempty"` // siderolabs/nvidia-container-toolkit-lts
 	KernelArgs []string `json:"kernelArgs,omitempty"`
 }
 
-// Masked stands in Shown for every secret.
-const Masked = "[secret]"
+// SecretPlaceholder replaces each secret in Patch.Redacted.
+const SecretPlaceholder = "[secret]"
 
-// Apply checks the parameters and makes the patches for a Talos version (v1.14.1). Errors are fleet.Invalid, name each
-// wrong parameter, and say what to write instead.
+// Apply validates the parameters and renders the patches for a Talos version such as v1.14.1. Errors are of kind fleet.Invalid;
+// they name each invalid parameter and suggest a fix.
 func (r Recipe) Apply(version string, params Params) (Result, error) {
-	minor, err := minorOf(version)
+	minor, err := parseMinor(version)
 	if err != nil {
 		return Result{}, err
 	}
-	if !r.has(minor) {
-		return Result{}, fleet.Errorf(fleet.Invalid, "recipe %s is for %s, not for Talos 1.%d", r.Name, r.Span, minor).
-			WithHint("%s", r.elsewhere(minor))
+	if !r.containsMinor(minor) {
+		return Result{}, fleet.Errorf(fleet.Invalid, "recipe %s is for %s, not for Talos 1.%d", r.Name, r.VersionRange, minor).
+			WithHint("%s", r.unsupportedVersionHint(minor))
 	}
-	values, problems := r.values(minor, params)
+	values, problems := r.resolveParams(minor, params)
 	if len(problems) > 0 {
-		return Result{}, r.refuse(problems)
+		return Result{}, r.problemsError(problems)
 	}
-	return r.yield(minor, values)
+	return r.render(minor, values)
 }
 
-func (r Recipe) elsewhere(minor int) string {
+func (r Recipe) unsupportedVersionHint(minor int) string {
 	if r.Since != "" && minor < mustMinor(r.Since) {
 		return fmt.Sprintf("upgrade Talos to %s first", r.Since)
 	}
 	return "newer Talos versions do it without a patch"
 }
 
-// Check lists what is wrong with the parameters on a Talos version; nothing means that Apply takes them.
+// Check returns the problems with the parameters on a Talos version. If there are none, Apply accepts them.
 func (r Recipe) Check(version string, params Params) ([]Problem, error) {
-	minor, err := minorOf(version)
+	minor, err := parseMinor(version)
 	if err != nil {
 		return nil, err
 	}
-	_, problems := r.values(minor, params)
+	_, problems := r.resolveParams(minor, params)
 	return problems, nil
 }
 
-// Problem is what is wrong with a parameter.
+// Problem describes an invalid parameter.
 type Problem struct {
 	Parameter string
-	Text      string // "9 is too small"
-	Write     string // "write a number from 1280 to 9000"
+	Text      string // such as "9 is too small"
+	Hint      string // such as "write a number from 1280 to 9000"
 }
 
-func (r Recipe) refuse(problems []Problem) error {
+func (r Recipe) problemsError(problems []Problem) error {
 	var texts, writes []string
 	for _, p := range problems {
 		texts = append(texts, fmt.Sprintf("parameter %s: %s", p.Parameter, p.Text))
-		if p.Write != "" {
-			writes = append(writes, p.Parameter+": "+p.Write)
+		if p.Hint != "" {
+			writes = append(writes, p.Parameter+": "+p.Hint)
 		}
 	}
 	return fleet.Errorf(fleet.Invalid, "recipe %s: %s", r.Name, strings.Join(texts, "; ")).WithHint("%s", strings.Join(writes, "; "))
 }
 
-// values reads the parameters, fills in the defaults and runs the checks of the recipe.
-func (r Recipe) values(minor int, params Params) (map[string]any, []Problem) {
-	values, problems := map[string]any{}, r.unknown(params)
+// resolveParams parses the parameters, fills in defaults and runs the recipe's checks.
+func (r Recipe) resolveParams(minor int, params Params) (map[string]any, []Problem) {
+	values, problems := map[string]any{}, r.checkUnknownParams(params)
 	for _, p := range r.Parameters {
-		value, problem := p.read(minor, params)
+		value, problem := p.resolve(minor, params)
 		if problem != nil {
 			problems = append(problems, *problem)
 		}
@@ -109,23 +108,23 @@ func (r Recipe) values(minor int, params Params) (map[string]any, []Problem) {
 		return nil, problems
 	}
 	for _, c := range r.checks {
-		if !c.has(minor) {
+		if !c.containsMinor(minor) {
 			continue
 		}
-		text, err := run(c.template, minor, r.masked(values))
+		text, err := executeTemplate(c.template, minor, r.maskSecrets(values))
 		if err != nil {
 			text = err.Error()
 		}
 		if text = strings.Join(strings.Fields(text), " "); text != "" {
 			what, write, _ := strings.Cut(text, " | ")
-			problems = append(problems, Problem{Parameter: c.Parameter, Text: what, Write: write})
+			problems = append(problems, Problem{Parameter: c.Parameter, Text: what, Hint: write})
 		}
 	}
 
 	return values, problems
 }
 
-func (r Recipe) unknown(params Params) []Problem {
+func (r Recipe) checkUnknownParams(params Params) []Problem {
 	var problems []Problem
 	names := make([]string, len(r.Parameters))
 	for i, p := range r.Parameters {
@@ -141,21 +140,21 @@ func (r Recipe) unknown(params Params) []Problem {
 		} else if len(names) > 0 {
 			write = "the parameters are " + strings.Join(names, ", ")
 		}
-		problems = append(problems, Problem{Parameter: name, Text: "this recipe has no such parameter", Write: write})
+		problems = append(problems, Problem{Parameter: name, Text: "this recipe has no such parameter", Hint: write})
 	}
 	return problems
 }
 
-// yield runs the templates. What is shown is made from masked values, not by looking for the secrets in a text.
-func (r Recipe) yield(minor int, values map[string]any) (Result, error) {
+// render executes the templates. It renders the redacted text from masked values, rather than searching the output for secrets.
+func (r Recipe) render(minor int, values map[string]any) (Result, error) {
 	out := Result{Recipe: r.Name, Version: fmt.Sprintf("1.%d", minor)}
-	masked := r.masked(values)
+	masked := r.maskSecrets(values)
 	for _, y := range r.patches {
-		text, err := y.run(minor, values)
+		text, err := y.render(minor, values)
 		if err != nil {
 			return out, err
 		}
-		shown, err := y.run(minor, masked)
+		shown, err := y.render(minor, masked)
 		if err != nil {
 			return out, err
 		}
@@ -163,19 +162,19 @@ func (r Recipe) yield(minor int, values map[string]any) (Result, error) {
 			continue
 		}
 		head := fmt.Sprintf("# Recipe %s for Talos %s.\n", r.Name, out.Version)
-		out.Patches = append(out.Patches, Patch{Name: r.patchName(y), Role: r.only(y.Role), Text: head + text + "\n", Shown: head + shown + "\n"})
+		out.Patches = append(out.Patches, Patch{Name: r.patchName(y), Role: r.effectiveRole(y.Role), Text: head + text + "\n", Redacted: head + shown + "\n"})
 	}
 
 	var err error
-	if out.Schematic.Extensions, err = lines(r.extensions, minor, masked); err != nil {
+	if out.Schematic.Extensions, err = renderLines(r.extensions, minor, masked); err != nil {
 		return out, err
 	}
-	if out.Schematic.KernelArgs, err = lines(r.kernelArgs, minor, masked); err != nil {
+	if out.Schematic.KernelArgs, err = renderLines(r.kernelArgs, minor, masked); err != nil {
 		return out, err
 	}
 
 	for _, y := range r.notes {
-		text, err := y.run(minor, masked)
+		text, err := y.render(minor, masked)
 		if err != nil {
 			return out, err
 		}
@@ -187,19 +186,19 @@ func (r Recipe) yield(minor int, values map[string]any) (Result, error) {
 	return out, nil
 }
 
-// only is the role a patch is for: that of the recipe where it is for one role.
-func (r Recipe) only(role fleet.Role) fleet.Role {
+// effectiveRole returns a patch's own role, or else the recipe's role if it has exactly one.
+func (r Recipe) effectiveRole(role fleet.Role) fleet.Role {
 	if role == "" && len(r.Roles) == 1 {
 		return r.Roles[0]
 	}
 	return role
 }
 
-// lines collects the lines that templates make, each once.
-func lines(list []yield, minor int, values map[string]any) ([]string, error) {
+// renderLines returns the distinct non-empty lines that the templates produce.
+func renderLines(list []outputTemplate, minor int, values map[string]any) ([]string, error) {
 	var out []string
 	for _, y := range list {
-		text, err := y.run(minor, values)
+		text, err := y.render(minor, values)
 		if err != nil {
 			return nil, err
 		}
@@ -212,21 +211,21 @@ func lines(list []yield, minor int, values map[string]any) ([]string, error) {
 	return out, nil
 }
 
-func (y yield) run(minor int, values map[string]any) (string, error) {
-	if !y.has(minor) {
+func (t outputTemplate) render(minor int, values map[string]any) (string, error) {
+	if !t.containsMinor(minor) {
 		return "", nil
 	}
-	return run(y.template, minor, values)
+	return executeTemplate(t.template, minor, values)
 }
 
-// run gives what a template makes, without the empty lines around it and the separator before a first document.
-func run(t *template.Template, minor int, values map[string]any) (string, error) {
+// executeTemplate runs t, and strips surrounding blank lines and a leading document separator.
+func executeTemplate(t *template.Template, minor int, values map[string]any) (string, error) {
 	t, err := t.Clone()
 	if err != nil {
 		return "", err
 	}
 	var b strings.Builder
-	t.Funcs(functions(minor)).Funcs(template.FuncMap{"include": func(name string, data any) (string, error) {
+	t.Funcs(templateFuncs(minor)).Funcs(template.FuncMap{"include": func(name string, data any) (string, error) {
 		var b strings.Builder
 		err := t.ExecuteTemplate(&b, name, data)
 		return b.String(), err

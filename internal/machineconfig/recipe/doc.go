@@ -1,8 +1,7 @@
-// Package recipe is the catalogue of patches for common needs: documented, with parameters, in the form each Talos
-// version wants, together with what belongs into the schematic and what is left to do.
+// Package recipe is the catalogue of patches for common needs. Each recipe has documentation and parameters, and produces
+// patches in the form of each Talos version, schematic additions and remaining manual steps.
 //
-// A recipe is one file in recipes/: what it is for, its traps, its parameters, and templates for the ranges of Talos
-// versions. Parameters are checked before anything is made of them, and are written into patches as quoted scalars
-// only, so that no value can change a patch's structure. What a recipe cannot do on a version it refuses, with the
-// version that can. It does no I/O.
+// A recipe is one file in recipes/, with its purpose, pitfalls, parameters, and templates for ranges of Talos versions.
+// Parameters are validated first and written only as quoted scalars, so that no value can change a patch's structure. If a Talos
+// version cannot do what a recipe needs, the error names a version that can. The package does no I/O.
 package recipe

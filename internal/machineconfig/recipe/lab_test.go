@@ -21,7 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// releases has one of every Talos minor that this program supports, with a Kubernetes version it takes.
+// releases has one release of each supported Talos minor version, with a compatible Kubernetes version.
 var releases = []struct{ talos, kubernetes string }{
 	{"v1.6.8", "v1.29.0"},
 	{"v1.7.7", "v1.30.0"},
@@ -36,12 +36,12 @@ var releases = []struct{ talos, kubernetes string }{
 
 var roles = []fleet.Role{fleet.ControlPlane, fleet.Worker}
 
-// bundle is that of the oldest version, which needs no RSA key, for all.
-var bundle = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets("v1.6.8", time.Unix(1_700_000_000, 0)) })
+// testSecrets is a bundle for the oldest version, which needs no RSA key. All tests share it.
+var testSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets("v1.6.8", time.Unix(1_700_000_000, 0)) })
 
-func input(t *testing.T, talos string, role fleet.Role, patches ...machineconfig.Patch) machineconfig.Input {
+func newInput(t *testing.T, talos string, role fleet.Role, patches ...machineconfig.Patch) machineconfig.Input {
 	t.Helper()
-	secrets, err := bundle()
+	secrets, err := testSecrets()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,27 +64,26 @@ func input(t *testing.T, talos string, role fleet.Role, patches ...machineconfig
 	return machineconfig.Input{}
 }
 
-// rendered is a machine config as Talos sees it.
-type rendered struct {
+// renderedConfig is a machine config as Talos reads it.
+type renderedConfig struct {
 	config.Provider
 	text string
 }
 
-func render(t *testing.T, talos string, role fleet.Role, patches ...machineconfig.Patch) (rendered, error) {
+func render(t *testing.T, talos string, role fleet.Role, patches ...machineconfig.Patch) (renderedConfig, error) {
 	t.Helper()
-	out, err := machineconfig.Render(input(t, talos, role, patches...))
+	out, err := machineconfig.Render(newInput(t, talos, role, patches...))
 	if err != nil {
-		return rendered{}, fmt.Errorf("%w (%s)", err, fleet.HintOf(err))
+		return renderedConfig{}, fmt.Errorf("%w (%s)", err, fleet.HintOf(err))
 	}
 	p, err := configloader.NewFromBytes(out)
 	if err != nil {
 		t.Fatalf("Talos cannot load what was rendered: %v\n%s", err, out)
 	}
-	return rendered{p, string(out)}, nil
+	return renderedConfig{p, string(out)}, nil
 }
 
-// of are the patches of a result which are for a role.
-func of(role fleet.Role, results ...Result) []machineconfig.Patch {
+func patchesForRole(role fleet.Role, results ...Result) []machineconfig.Patch {
 	var out []machineconfig.Patch
 	for _, r := range results {
 		for _, p := range r.Patches {
@@ -109,35 +108,33 @@ func mustApply(t *testing.T, name, talos string, params Params) Result {
 	return result
 }
 
-// minor is that of a release.
-func minor(t *testing.T, talos string) int {
+func mustParseMinor(t *testing.T, talos string) int {
 	t.Helper()
-	m, err := minorOf(talos)
+	m, err := parseMinor(talos)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return m
 }
 
-// example gives the recipe's example for a version, without what that version does not know.
-func example(t *testing.T, r Recipe, talos string) Params {
+// exampleParams returns the recipe's example without the parameters that the version lacks.
+func exampleParams(t *testing.T, r Recipe, talos string) Params {
 	t.Helper()
 	params := Params{}
 	for _, p := range r.Parameters {
-		if v, ok := r.Example[p.Name]; ok && p.has(minor(t, talos)) {
+		if v, ok := r.Example[p.Name]; ok && p.containsMinor(mustParseMinor(t, talos)) {
 			params[p.Name] = v
 		}
 	}
 	if r.Name == "custom-ca" {
-		params["certificates"] = certificate()
+		params["certificates"] = testCAPEM()
 	}
 	return params
 }
 
 func indent(text string) string { return "\t" + strings.ReplaceAll(text, "\n", "\n\t") }
 
-// certificate is one of an authority, as PEM.
-var certificate = sync.OnceValue(func() string {
+var testCAPEM = sync.OnceValue(func() string {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		panic(err)

@@ -9,64 +9,63 @@ import (
 	"strings"
 )
 
-// Type says what a parameter holds, and what its template sees.
+// Type is the type of a parameter.
 type Type string
 
-// The types. Where not said otherwise a template sees a string, "" where nothing was given.
+// Parameter types. Unless noted otherwise, a template gets a string, which is empty if the parameter is unset.
 const (
 	TypeString       Type = "string"       // one line
 	TypeText         Type = "text"         // several lines
-	TypeSecret       Type = "secret"       // one line that is never shown; ${ in it means itself
+	TypeSecret       Type = "secret"       // one line, never displayed; ${ is literal
 	TypeInt          Type = "int"          // digits, or one ${variable}
-	TypeBool         Type = "bool"         // a template sees a bool
+	TypeBool         Type = "bool"         // a template gets a bool
 	TypeEnum         Type = "enum"         // one of Values
-	TypeList         Type = "list"         // of Of; a template sees []string
-	TypeMap          Type = "map"          // keys like Key, values of Of; a template sees []Pair by key
+	TypeList         Type = "list"         // elements of type Of; a template gets []string
+	TypeMap          Type = "map"          // keys match Key, values have type Of; a template gets sorted []Pair
 	TypeAddress      Type = "address"      // IP address
 	TypePrefix       Type = "prefix"       // IP address with prefix length
 	TypeURL          Type = "url"          // with one of Schemes
 	TypeCertificates Type = "certificates" // PEM
 	TypeMAC          Type = "mac"          // hardware address
-	TypeDisk         Type = "disk"         // expression of Talos' (CEL) that matches disks
-	TypeMember       Type = "member"       // expression that matches disks and volumes for an array
+	TypeDisk         Type = "disk"         // CEL expression that selects disks
+	TypeMember       Type = "member"       // CEL expression that selects disks and volumes for an array
 )
 
-// Parameter is what somebody may say about how a recipe is to be made.
+// Parameter describes one input of a recipe.
 type Parameter struct {
-	Name     string   `json:"name" yaml:"name"`
-	Type     Type     `json:"type" yaml:"type"`
-	Of       Type     `json:"of,omitempty" yaml:"of"` // of the elements of a list and the values of a map; string where it says nothing
-	Help     string   `json:"help" yaml:"help"`
-	Default  any      `json:"default,omitempty" yaml:"default"`
-	Required bool     `json:"required,omitempty" yaml:"required"`
-	Secret   bool     `json:"secret,omitempty" yaml:"secret"`   // what it holds is never shown
-	Values   []Value  `json:"values,omitempty" yaml:"values"`   // of an enum
-	Min      *int     `json:"min,omitempty" yaml:"min"`         // of an int
-	Max      *int     `json:"max,omitempty" yaml:"max"`         // of an int
-	Pattern  string   `json:"pattern,omitempty" yaml:"pattern"` // which a string, a list's elements and a map's values match as a whole
-	Write    string   `json:"write,omitempty" yaml:"write"`     // the words for Pattern: "write a host name, with :port where it is not 443"
-	Key      string   `json:"key,omitempty" yaml:"key"`         // which a map's keys match as a whole
-	Schemes  []string `json:"schemes,omitempty" yaml:"schemes"`
-	Port     bool     `json:"port,omitempty" yaml:"port"` // the URL needs a port and has no path
-	Span     `yaml:",inline"`
+	Name         string      `json:"name" yaml:"name"`
+	Type         Type        `json:"type" yaml:"type"`
+	Of           Type        `json:"of,omitempty" yaml:"of"` // type of list elements and map values; defaults to string
+	Help         string      `json:"help" yaml:"help"`
+	Default      any         `json:"default,omitempty" yaml:"default"`
+	Required     bool        `json:"required,omitempty" yaml:"required"`
+	Secret       bool        `json:"secret,omitempty" yaml:"secret"`   // the value is never displayed
+	Values       []EnumValue `json:"values,omitempty" yaml:"values"`   // enum only
+	Min          *int        `json:"min,omitempty" yaml:"min"`         // int only
+	Max          *int        `json:"max,omitempty" yaml:"max"`         // int only
+	Pattern      string      `json:"pattern,omitempty" yaml:"pattern"` // must fully match a string, list element or map value
+	Write        string      `json:"write,omitempty" yaml:"write"`     // hint for Pattern: "write a host name, with :port where it is not 443"
+	Key          string      `json:"key,omitempty" yaml:"key"`         // must fully match each map key
+	Schemes      []string    `json:"schemes,omitempty" yaml:"schemes"`
+	Port         bool        `json:"port,omitempty" yaml:"port"` // the URL needs a port and has no path
+	VersionRange `yaml:",inline"`
 
 	pattern, key *regexp.Regexp
 }
 
-// Value is one that an enum can have.
-type Value struct {
-	Value string `json:"value"`
-	Help  string `json:"help"`
-	Span  `yaml:",inline"`
+type EnumValue struct {
+	Value        string `json:"value"`
+	Help         string `json:"help"`
+	VersionRange `yaml:",inline"`
 }
 
 // Pair is an entry of a map.
 type Pair struct{ Key, Value string }
 
-var types = []Type{TypeString, TypeText, TypeSecret, TypeInt, TypeBool, TypeEnum, TypeList, TypeMap, TypeAddress, TypePrefix, TypeURL, TypeCertificates, TypeMAC, TypeDisk, TypeMember}
+var allTypes = []Type{TypeString, TypeText, TypeSecret, TypeInt, TypeBool, TypeEnum, TypeList, TypeMap, TypeAddress, TypePrefix, TypeURL, TypeCertificates, TypeMAC, TypeDisk, TypeMember}
 
-// prepare checks what the author of a recipe wrote.
-func (p *Parameter) prepare() (err error) {
+// compile validates the parameter's definition and compiles its patterns.
+func (p *Parameter) compile() (err error) {
 	if !dnsLabel.MatchString(p.Name) && !regexp.MustCompile(`^[a-z][a-z0-9_]*$`).MatchString(p.Name) {
 		return fmt.Errorf("its name is not of a-z, 0-9 and _")
 	}
@@ -76,7 +75,7 @@ func (p *Parameter) prepare() (err error) {
 	}
 
 	switch {
-	case !slices.Contains(types, p.Type):
+	case !slices.Contains(allTypes, p.Type):
 		return fmt.Errorf("no such type: %q", p.Type)
 	case p.Help == "":
 		return fmt.Errorf("it has no help")
@@ -94,33 +93,33 @@ func (p *Parameter) prepare() (err error) {
 	if p.key, err = regexp.Compile(`^(?:` + p.Key + `)$`); err != nil {
 		return err
 	}
-	return p.check()
+	return p.checkVersionsAndDefault()
 }
 
-// read takes the parameter's value on a Talos minor, or its default.
-func (p *Parameter) read(minor int, params Params) (any, *Problem) {
+// resolve returns the parameter's value on a Talos minor version, or its default.
+func (p *Parameter) resolve(minor int, params Params) (any, *Problem) {
 	given, ok := params[p.Name]
-	if ok && !p.has(minor) && !empty(given) {
-		return nil, p.wrong(fmt.Sprintf("it is for %s, not for Talos 1.%d", p.Span, minor), "leave it out")
+	if ok && !p.containsMinor(minor) && !isEmpty(given) {
+		return nil, p.newProblem(fmt.Sprintf("it is for %s, not for Talos 1.%d", p.VersionRange, minor), "leave it out")
 	}
-	if !ok || empty(given) {
+	if !ok || isEmpty(given) {
 		given = p.Default
-		if p.Required && given == nil && p.has(minor) {
-			return p.zero(), p.wrong("it is missing", p.instead())
+		if p.Required && given == nil && p.containsMinor(minor) {
+			return p.zeroValue(), p.newProblem("it is missing", p.formatHint())
 		}
 	}
-	if given == nil || !p.has(minor) {
-		return p.zero(), nil
+	if given == nil || !p.containsMinor(minor) {
+		return p.zeroValue(), nil
 	}
-	return p.value(minor, given)
+	return p.parse(minor, given)
 }
 
-func empty(v any) bool {
+func isEmpty(v any) bool {
 	s, ok := v.(string)
 	return v == nil || ok && strings.TrimSpace(s) == ""
 }
 
-func (p *Parameter) zero() any {
+func (p *Parameter) zeroValue() any {
 	switch p.Type {
 	case TypeBool:
 		return false
@@ -132,7 +131,7 @@ func (p *Parameter) zero() any {
 	return ""
 }
 
-func (p *Parameter) value(minor int, given any) (any, *Problem) {
+func (p *Parameter) parse(minor int, given any) (any, *Problem) {
 	switch p.Type {
 	case TypeBool:
 		switch s := strings.ToLower(fmt.Sprint(given)); s {
@@ -141,32 +140,32 @@ func (p *Parameter) value(minor int, given any) (any, *Problem) {
 		case "false", "no", "off":
 			return false, nil
 		default:
-			return nil, p.wrong(fmt.Sprintf("%s is neither true nor false", p.say(s)), p.instead())
+			return nil, p.newProblem(fmt.Sprintf("%s is neither true nor false", p.displayValue(s)), p.formatHint())
 		}
 	case TypeList:
-		return p.list(given)
+		return p.parseList(given)
 	case TypeMap:
-		return p.pairs(given)
+		return p.parseMap(given)
 	}
 
-	s, ok := scalar(given)
+	s, ok := scalarToString(given)
 	if !ok {
-		return nil, p.wrong("it is one value, not a list or a map", p.instead())
+		return nil, p.newProblem("it is one value, not a list or a map", p.formatHint())
 	}
 	if p.Type == TypeEnum {
-		return p.enum(minor, s)
+		return p.parseEnum(minor, s)
 	}
-	return p.one(p.Type, s)
+	return p.parseScalar(p.Type, s)
 }
 
-// one checks a scalar against a type and the parameter's pattern.
-func (p *Parameter) one(as Type, s string) (any, *Problem) {
-	s, why := p.tidy(as, s)
-	if why == "" && p.Pattern != "" && !p.pattern.MatchString(variable.ReplaceAllString(s, "x1")) {
-		why = "it has a form that is not understood"
+// parseScalar checks a scalar against a type and the parameter's pattern.
+func (p *Parameter) parseScalar(typ Type, s string) (any, *Problem) {
+	s, reason := p.normalize(typ, s)
+	if reason == "" && p.Pattern != "" && !p.pattern.MatchString(variableRef.ReplaceAllString(s, "x1")) {
+		reason = "it has a form that is not understood"
 	}
-	if why != "" {
-		return nil, p.wrong(p.say(s)+": "+why, p.instead())
+	if reason != "" {
+		return nil, p.newProblem(p.displayValue(s)+": "+reason, p.formatHint())
 	}
 	if p.Type == TypeSecret {
 		s = strings.ReplaceAll(s, "${", "$${")
@@ -174,65 +173,65 @@ func (p *Parameter) one(as Type, s string) (any, *Problem) {
 	return s, nil
 }
 
-func (p *Parameter) enum(minor int, s string) (any, *Problem) {
+func (p *Parameter) parseEnum(minor int, s string) (any, *Problem) {
 	var names []string
 	for _, v := range p.Values {
-		if v.Value == s && !v.has(minor) {
-			return nil, p.wrong(fmt.Sprintf("%q is for %s, not for Talos 1.%d", s, v.Span, minor), "write "+p.values(minor))
+		if v.Value == s && !v.containsMinor(minor) {
+			return nil, p.newProblem(fmt.Sprintf("%q is for %s, not for Talos 1.%d", s, v.VersionRange, minor), "write "+p.formatEnumValues(minor))
 		}
-		if v.has(minor) {
+		if v.containsMinor(minor) {
 			names = append(names, v.Value)
 		}
 	}
 	if slices.Contains(names, s) {
 		return s, nil
 	}
-	return nil, p.wrong(p.say(s)+": it is none of the values it can have", "write "+p.values(minor))
+	return nil, p.newProblem(p.displayValue(s)+": it is none of the values it can have", "write "+p.formatEnumValues(minor))
 }
 
-// values are those an enum can have on a minor, in words.
-func (p *Parameter) values(minor int) string {
+// formatEnumValues lists the enum values available on a minor version, joined with "or".
+func (p *Parameter) formatEnumValues(minor int) string {
 	var names []string
 	for _, v := range p.Values {
-		if v.has(minor) {
+		if v.containsMinor(minor) {
 			names = append(names, v.Value)
 		}
 	}
 	return strings.Join(names, " or ")
 }
 
-// list reads a list, or a string with one element a line or separated by commas.
-func (p *Parameter) list(given any) (any, *Problem) {
-	parts, ok := elements(given)
+// parseList accepts a list, or a string with elements separated by newlines or commas.
+func (p *Parameter) parseList(given any) (any, *Problem) {
+	parts, ok := splitElements(given)
 	if !ok {
-		return nil, p.wrong("it is a list", p.instead())
+		return nil, p.newProblem("it is a list", p.formatHint())
 	}
 	var out []string
 	for _, part := range parts {
-		v, problem := p.one(p.Of, part)
+		v, problem := p.parseScalar(p.Of, part)
 		if problem != nil {
 			return nil, problem
 		}
 		out = append(out, v.(string))
 	}
 	if p.Required && len(out) == 0 {
-		return nil, p.wrong("it is empty", p.instead())
+		return nil, p.newProblem("it is empty", p.formatHint())
 	}
 	return out, nil
 }
 
-// pairs reads a map, or entries written as key=value.
-func (p *Parameter) pairs(given any) (any, *Problem) {
-	entries, problem := p.entries(given)
+// parseMap accepts a map, or key=value entries.
+func (p *Parameter) parseMap(given any) (any, *Problem) {
+	entries, problem := p.toStringMap(given)
 	if problem != nil {
 		return nil, problem
 	}
 	var out []Pair
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		if line(key) != "" || key == "" || p.Key != "" && !p.key.MatchString(key) {
-			return nil, p.wrong(fmt.Sprintf("the key %q has a form that is not understood", key), p.instead())
+		if checkSingleLine(key) != "" || key == "" || p.Key != "" && !p.key.MatchString(key) {
+			return nil, p.newProblem(fmt.Sprintf("the key %q has a form that is not understood", key), p.formatHint())
 		}
-		v, problem := p.one(p.Of, entries[key])
+		v, problem := p.parseScalar(p.Of, entries[key])
 		if problem != nil {
 			problem.Text = key + ": " + problem.Text
 			return nil, problem
@@ -240,12 +239,12 @@ func (p *Parameter) pairs(given any) (any, *Problem) {
 		out = append(out, Pair{Key: key, Value: v.(string)})
 	}
 	if p.Required && len(out) == 0 {
-		return nil, p.wrong("it is empty", p.instead())
+		return nil, p.newProblem("it is empty", p.formatHint())
 	}
 	return out, nil
 }
 
-func (p *Parameter) entries(given any) (map[string]string, *Problem) {
+func (p *Parameter) toStringMap(given any) (map[string]string, *Problem) {
 	out := map[string]string{}
 	switch m := given.(type) {
 	case map[string]string:
@@ -253,26 +252,26 @@ func (p *Parameter) entries(given any) (map[string]string, *Problem) {
 		return out, nil
 	case map[string]any:
 		for key, v := range m {
-			s, ok := scalar(v)
+			s, ok := scalarToString(v)
 			if !ok && v != nil {
-				return nil, p.wrong(fmt.Sprintf("the value of %q is no single value", key), p.instead())
+				return nil, p.newProblem(fmt.Sprintf("the value of %q is no single value", key), p.formatHint())
 			}
 			out[key] = s
 		}
 		return out, nil
 	}
 
-	parts, ok := elements(given)
+	parts, ok := splitElements(given)
 	if !ok {
-		return nil, p.wrong("it is a map", p.instead())
+		return nil, p.newProblem("it is a map", p.formatHint())
 	}
 	for _, part := range parts {
 		key, value, found := strings.Cut(part, "=")
 		if key = strings.TrimSpace(key); !found {
-			return nil, p.wrong(p.say(part)+" is no key=value", p.instead())
+			return nil, p.newProblem(p.displayValue(part)+" is no key=value", p.formatHint())
 		}
 		if _, twice := out[key]; twice {
-			return nil, p.wrong(fmt.Sprintf("the key %q is there twice", key), p.instead())
+			return nil, p.newProblem(fmt.Sprintf("the key %q is there twice", key), p.formatHint())
 		}
 		out[key] = strings.TrimSpace(value)
 	}
@@ -280,8 +279,8 @@ func (p *Parameter) entries(given any) (map[string]string, *Problem) {
 	return out, nil
 }
 
-// elements splits at line ends where there are any, else at commas, and leaves out what is empty.
-func elements(given any) ([]string, bool) {
+// splitElements splits at newlines if there are any, and otherwise at commas. It drops empty elements.
+func splitElements(given any) ([]string, bool) {
 	var parts []string
 	switch v := given.(type) {
 	case string:
@@ -294,14 +293,14 @@ func elements(given any) ([]string, bool) {
 		parts = v
 	case []any:
 		for _, e := range v {
-			s, ok := scalar(e)
+			s, ok := scalarToString(e)
 			if !ok {
 				return nil, false
 			}
 			parts = append(parts, s)
 		}
 	default:
-		s, ok := scalar(given)
+		s, ok := scalarToString(given)
 		if !ok {
 			return nil, false
 		}
@@ -317,8 +316,8 @@ func elements(given any) ([]string, bool) {
 	return out, true
 }
 
-// scalar is the text of a single value of YAML or JSON. Whole numbers stay whole: JSON makes 1320 a float.
-func scalar(v any) (string, bool) {
+// scalarToString formats a YAML or JSON scalar. Whole numbers print without decimals, although JSON decodes 1320 as a float.
+func scalarToString(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
 		return v, true
@@ -330,8 +329,8 @@ func scalar(v any) (string, bool) {
 	return "", false
 }
 
-// masked gives the values with every secret replaced: empty ones stay empty, so that templates take the same way.
-func (r *Recipe) masked(values map[string]any) map[string]any {
+// maskSecrets returns values with every secret replaced. Empty secrets stay empty, so that templates take the same branches.
+func (r *Recipe) maskSecrets(values map[string]any) map[string]any {
 	out := maps.Clone(values)
 	for _, p := range r.Parameters {
 		if !p.Secret {
@@ -340,14 +339,14 @@ func (r *Recipe) masked(values map[string]any) map[string]any {
 		switch v := out[p.Name].(type) {
 		case string:
 			if v != "" {
-				out[p.Name] = Masked
+				out[p.Name] = SecretPlaceholder
 			}
 		case []string:
-			out[p.Name] = slices.Repeat([]string{Masked}, len(v))
+			out[p.Name] = slices.Repeat([]string{SecretPlaceholder}, len(v))
 		case []Pair:
 			list := slices.Clone(v)
 			for i := range list {
-				list[i].Value = Masked
+				list[i].Value = SecretPlaceholder
 			}
 			out[p.Name] = list
 		}

@@ -70,8 +70,8 @@ func TestWrongParametersAreRefusedWithWhatToWrite(t *testing.T) {
 		{"registry-mirrors", "v1.8.4", Params{"mirrors": "a.io=http://a", "skip_fallback": "yes"}, `recipe registry-mirrors: parameter skip_fallback: it is for Talos 1.9 and newer, not for Talos 1.8`, "skip_fallback: leave it out"},
 		{"harbor-mirror", "v1.14.1", Params{"url": "http://admin:secret@harbor"}, `recipe harbor-mirror: parameter url: what was given: it holds a user name, which would be shown`, "url: write a URL like https://host:5000"},
 		{"manager-mirror", "v1.14.1", Params{"manager": "10.0.0.2:5000"}, `recipe manager-mirror: parameter manager: "10.0.0.2:5000": it is no URL with a host`, "manager: write a URL like http://10.0.0.2:5000"},
-		{"manager-mirror", "v1.14.1", Params{"manager": "http://10.0.0.2:5000", "ca": certificate()}, `recipe manager-mirror: parameter ca: the URL is not https`, "ca: leave it out, or write an https:// URL"},
-		{"manager-mirror", "v1.14.1", Params{"manager": "https://${private_ip}:5000", "ca": certificate()}, `recipe manager-mirror: parameter manager: it cannot hold variables with a certificate`, "manager: write the URL itself"},
+		{"manager-mirror", "v1.14.1", Params{"manager": "http://10.0.0.2:5000", "ca": testCAPEM()}, `recipe manager-mirror: parameter ca: the URL is not https`, "ca: leave it out, or write an https:// URL"},
+		{"manager-mirror", "v1.14.1", Params{"manager": "https://${private_ip}:5000", "ca": testCAPEM()}, `recipe manager-mirror: parameter manager: it cannot hold variables with a certificate`, "manager: write the URL itself"},
 		{"service-logs", "v1.14.1", Params{"destinations": "tcp://host"}, `recipe service-logs: parameter destinations: "tcp://host": it has no port`, "destinations: write URLs like tcp://10.0.0.9:5044/ or udp://127.0.0.1:12345/, one a line"},
 		{"kernel-logs", "v1.14.1", Params{"destination": "tcp://host:1/logs"}, `recipe kernel-logs: parameter destination: "tcp://host:1/logs": it has a path`, "destination: write a URL like tcp://10.0.0.9:5044/ or udp://10.0.0.9:5044/"},
 		{"manager-logs", "v1.14.1", Params{"manager": "tcp://${private_ip}:1", "early": true}, `recipe manager-logs: parameter manager: a kernel argument cannot hold variables`, "manager: write the address itself, or leave early off"},
@@ -124,14 +124,14 @@ func TestParametersMayBeWrittenInSeveralWays(t *testing.T) {
 			if i == 0 {
 				first = result
 			}
-			if strings.Join(result.Schematic.Extensions, " ") != strings.Join(first.Schematic.Extensions, " ") || texts(result) != texts(first) {
-				t.Errorf("%s: %v gives\n%s\nnot\n%s", tc.why, params, texts(result), texts(first))
+			if strings.Join(result.Schematic.Extensions, " ") != strings.Join(first.Schematic.Extensions, " ") || joinPatchTexts(result) != joinPatchTexts(first) {
+				t.Errorf("%s: %v gives\n%s\nnot\n%s", tc.why, params, joinPatchTexts(result), joinPatchTexts(first))
 			}
 		}
 	}
 }
 
-func texts(r Result) string {
+func joinPatchTexts(r Result) string {
 	var b strings.Builder
 	for _, p := range r.Patches {
 		b.WriteString(p.Text)

@@ -14,36 +14,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// kept is what a promise is looked for in: the config as Talos resolves it, whatever documents said it.
-type kept struct {
+// checker asserts on a config as Talos resolves it, whichever documents set the values.
+type checker struct {
 	*testing.T
-	rendered
+	renderedConfig
 	Result
 	minor int
 	role  fleet.Role
-	alone bool // no other recipe is used
+	alone bool // no other recipe is applied
 }
 
-func (k kept) want(ok bool, what string, args ...any) {
-	k.Helper()
+func (c checker) expect(ok bool, what string, args ...any) {
+	c.Helper()
 	if !ok {
-		k.Errorf(what, args...)
+		c.Errorf(what, args...)
 	}
 }
 
-// promise is a recipe with parameters, and what a node then has.
-type promise struct {
+// recipeCase is a recipe with parameters, and a check of the resulting config.
+type recipeCase struct {
 	recipe string
-	why    string
+	name   string
 	params Params
-	kept   func(k kept)
+	verify func(k checker)
 }
 
 func TestPromisesAreKeptOnEveryVersionForEveryRole(t *testing.T) {
 	promised := map[string]bool{}
-	for _, p := range promises() {
+	for _, p := range allCases() {
 		promised[p.recipe] = true
-		t.Run(p.recipe+"/"+p.why, func(t *testing.T) { p.everywhere(t) })
+		t.Run(p.recipe+"/"+p.name, func(t *testing.T) { p.runOnAllVersions(t) })
 	}
 	for _, r := range List() {
 		if !promised[r.Name] {
@@ -52,17 +52,17 @@ func TestPromisesAreKeptOnEveryVersionForEveryRole(t *testing.T) {
 	}
 }
 
-func (p promise) everywhere(t *testing.T) {
+func (p recipeCase) runOnAllVersions(t *testing.T) {
 	r, err := Get(p.recipe)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, release := range releases {
-		m := minor(t, release.talos)
-		if !r.has(m) {
+		m := mustParseMinor(t, release.talos)
+		if !r.containsMinor(m) {
 			continue
 		}
-		params := p.known(r, m)
+		params := p.paramsFor(r, m)
 		if params == nil {
 			continue
 		}
@@ -76,11 +76,11 @@ func (p promise) everywhere(t *testing.T) {
 		}
 		for _, role := range roles {
 			t.Run(result.Version+"/"+string(role), func(t *testing.T) {
-				c, err := render(t, release.talos, role, of(role, result)...)
+				c, err := render(t, release.talos, role, patchesForRole(role, result)...)
 				if err != nil {
 					t.Fatal(err)
 				}
-				p.kept(kept{T: t, rendered: c, Result: result, minor: m, role: role, alone: true})
+				p.verify(checker{T: t, renderedConfig: c, Result: result, minor: m, role: role, alone: true})
 				if t.Failed() {
 					t.Log(indent(c.text))
 				}
@@ -89,18 +89,18 @@ func (p promise) everywhere(t *testing.T) {
 	}
 }
 
-// known gives the parameters, or nil where the version does not know one of them.
-func (p promise) known(r Recipe, m int) Params {
+// paramsFor returns the parameters, or nil if the version lacks one of them.
+func (p recipeCase) paramsFor(r Recipe, m int) Params {
 	for _, q := range r.Parameters {
 		v, given := p.params[q.Name]
 		if !given {
 			continue
 		}
-		if !q.has(m) {
+		if !q.containsMinor(m) {
 			return nil
 		}
 		for _, value := range q.Values {
-			if value.Value == v && !value.has(m) {
+			if value.Value == v && !value.containsMinor(m) {
 				return nil
 			}
 		}
@@ -111,91 +111,91 @@ func (p promise) known(r Recipe, m int) Params {
 	return p.params
 }
 
-func promises() []promise {
-	return slices.Concat(systemPromises(), diskPromises(), networkPromises(), registryPromises(), gpuPromises(), kubernetesPromises())
+func allCases() []recipeCase {
+	return slices.Concat(systemCases(), diskCases(), networkCases(), registryCases(), gpuCases(), kubernetesCases())
 }
 
-func systemPromises() []promise {
-	return []promise{
-		{"cpu-governor", "in the image", nil, func(k kept) {
-			k.want(slices.Equal(k.Schematic.KernelArgs, []string{"cpufreq.default_governor=performance"}), "schematic %v", k.Schematic)
-			k.want(len(k.Patches) == 0, "%d patches", len(k.Patches))
+func systemCases() []recipeCase {
+	return []recipeCase{
+		{"cpu-governor", "in the image", nil, func(k checker) {
+			k.expect(slices.Equal(k.Schematic.KernelArgs, []string{"cpufreq.default_governor=performance"}), "schematic %v", k.Schematic)
+			k.expect(len(k.Patches) == 0, "%d patches", len(k.Patches))
 		}},
-		{"cpu-governor", "by the installer", Params{"method": "install"}, func(k kept) {
-			k.want(slices.Equal(k.Machine().Install().ExtraKernelArgs(), []string{"cpufreq.default_governor=performance"}), "%v", k.Machine().Install().ExtraKernelArgs())
-			k.want(len(k.Schematic.KernelArgs) == 0, "it is in the schematic too")
+		{"cpu-governor", "by the installer", Params{"method": "install"}, func(k checker) {
+			k.expect(slices.Equal(k.Machine().Install().ExtraKernelArgs(), []string{"cpufreq.default_governor=performance"}), "%v", k.Machine().Install().ExtraKernelArgs())
+			k.expect(len(k.Schematic.KernelArgs) == 0, "it is in the schematic too")
 		}},
-		{"cpu-governor", "by sysfs", Params{"method": "sysfs", "cpus": 2, "governor": "powersave"}, func(k kept) {
+		{"cpu-governor", "by sysfs", Params{"method": "sysfs", "cpus": 2, "governor": "powersave"}, func(k checker) {
 			want := map[string]string{"devices.system.cpu.cpu0.cpufreq.scaling_governor": "powersave", "devices.system.cpu.cpu1.cpufreq.scaling_governor": "powersave"}
-			k.want(maps.Equal(k.SysfsConfig(), want), "sysfs %v", k.SysfsConfig())
+			k.expect(maps.Equal(k.SysfsConfig(), want), "sysfs %v", k.SysfsConfig())
 		}},
-		{"hostname", "of its own", Params{"hostname": "${hostname}.example.com"}, func(k kept) {
+		{"hostname", "of its own", Params{"hostname": "${hostname}.example.com"}, func(k checker) {
 			got := k.NetworkHostnameConfig()
-			k.want(got != nil && got.Hostname() == "worker-1.example.com", "hostname %v", got)
+			k.expect(got != nil && got.Hostname() == "worker-1.example.com", "hostname %v", got)
 		}},
-		{"sysctls", "two", Params{"sysctls": "vm.max_map_count=262144\nkernel.domainname=a \"quoted\": name"}, func(k kept) {
-			k.want(k.SysctlConfig()["vm.max_map_count"] == "262144" && k.SysctlConfig()["kernel.domainname"] == `a "quoted": name`, "sysctls %v", k.SysctlConfig())
+		{"sysctls", "two", Params{"sysctls": "vm.max_map_count=262144\nkernel.domainname=a \"quoted\": name"}, func(k checker) {
+			k.expect(k.SysctlConfig()["vm.max_map_count"] == "262144" && k.SysctlConfig()["kernel.domainname"] == `a "quoted": name`, "sysctls %v", k.SysctlConfig())
 		}},
-		{"containerd-metrics", "on the private address", Params{"address": "${private_ip}:11234"}, func(k kept) {
+		{"containerd-metrics", "on the private address", Params{"address": "${private_ip}:11234"}, func(k checker) {
 			section := "[metrics]"
 			if k.minor >= 14 {
 				section = `[plugins."io.containerd.server.v1.metrics"]`
 			}
-			k.cri(section + "\n  address = \"10.0.1.1:11234\"\n")
+			k.expectCRI(section + "\n  address = \"10.0.1.1:11234\"\n")
 		}},
-		{"pause-image", "of one's own", Params{"image": "registry.example.com/pause:3.10"}, func(k kept) { k.cri(pauseSection(k.minor, "registry.example.com/pause:3.10")) }},
-		{"containerd", "everything at once", Params{"metrics": ":1", "pause_image": "a/b:c", "default_runtime": "nvidia", "extra": "[debug]\n  level = \"warn\"\n"}, func(k kept) {
+		{"pause-image", "of one's own", Params{"image": "registry.example.com/pause:3.10"}, func(k checker) { k.expectCRI(pauseSection(k.minor, "registry.example.com/pause:3.10")) }},
+		{"containerd", "everything at once", Params{"metrics": ":1", "pause_image": "a/b:c", "default_runtime": "nvidia", "extra": "[debug]\n  level = \"warn\"\n"}, func(k checker) {
 			for _, part := range []string{"address = \":1\"", "\"a/b:c\"", "default_runtime_name = \"nvidia\"", "[debug]\n  level = \"warn\"\n"} {
-				k.criHas(part)
+				k.expectCRIContains(part)
 			}
-			k.want(k.minor >= 14 || len(k.CRICustomizationConfigs()) == 1, "%d customizations", len(k.CRICustomizationConfigs()))
+			k.expect(k.minor >= 14 || len(k.CRICustomizationConfigs()) == 1, "%d customizations", len(k.CRICustomizationConfigs()))
 		}},
-		{"containerd", "pause image only", Params{"pause_image": "a/b:c"}, func(k kept) { k.criHas("\"a/b:c\"") }},
-		{"service-logs", "two destinations", Params{"destinations": "udp://127.0.0.1:12345/, tcp://10.0.0.9:5044/"}, func(k kept) {
+		{"containerd", "pause image only", Params{"pause_image": "a/b:c"}, func(k checker) { k.expectCRIContains("\"a/b:c\"") }},
+		{"service-logs", "two destinations", Params{"destinations": "udp://127.0.0.1:12345/, tcp://10.0.0.9:5044/"}, func(k checker) {
 			var got []string
 			for _, d := range k.Machine().Logging().Destinations() {
 				got = append(got, d.Endpoint().String()+" "+d.Format())
 			}
-			k.want(slices.Contains(got, "udp://127.0.0.1:12345/ json_lines") && slices.Contains(got, "tcp://10.0.0.9:5044/ json_lines"), "destinations %v", got)
+			k.expect(slices.Contains(got, "udp://127.0.0.1:12345/ json_lines") && slices.Contains(got, "tcp://10.0.0.9:5044/ json_lines"), "destinations %v", got)
 		}},
-		{"service-logs", "with tags", Params{"destinations": []string{"tcp://10.0.0.9:5044/"}, "tags": map[string]any{"cluster": "${hostname}"}}, func(k kept) {
-			k.want(k.Machine().Logging().Destinations()[0].ExtraTags()["cluster"] == "worker-1", "tags %v", k.Machine().Logging().Destinations()[0].ExtraTags())
+		{"service-logs", "with tags", Params{"destinations": []string{"tcp://10.0.0.9:5044/"}, "tags": map[string]any{"cluster": "${hostname}"}}, func(k checker) {
+			k.expect(k.Machine().Logging().Destinations()[0].ExtraTags()["cluster"] == "worker-1", "tags %v", k.Machine().Logging().Destinations()[0].ExtraTags())
 		}},
-		{"manager-logs", "services and kernel", Params{"manager": "tcp://10.0.0.2:5044/"}, func(k kept) {
+		{"manager-logs", "services and kernel", Params{"manager": "tcp://10.0.0.2:5044/"}, func(k checker) {
 			all, urls := k.Machine().Logging().Destinations(), k.Runtime().KmsgLogURLs()
-			k.want(slices.ContainsFunc(all, func(d config.LoggingDestination) bool {
+			k.expect(slices.ContainsFunc(all, func(d config.LoggingDestination) bool {
 				return d.Endpoint().String() == "tcp://10.0.0.2:5044/" && (k.minor < 7 || d.ExtraTags()["node"] == "prod/worker-1")
 			}), "destinations %v", all)
-			k.want(slices.ContainsFunc(urls, func(u *url.URL) bool { return u.String() == "tcp://10.0.0.2:5044/" }) && len(k.Schematic.KernelArgs) == 0, "urls %v, args %v", urls, k.Schematic.KernelArgs)
+			k.expect(slices.ContainsFunc(urls, func(u *url.URL) bool { return u.String() == "tcp://10.0.0.2:5044/" }) && len(k.Schematic.KernelArgs) == 0, "urls %v, args %v", urls, k.Schematic.KernelArgs)
 		}},
-		{"manager-logs", "the kernel from the start on", Params{"manager": "tcp://10.0.0.2:5044/", "early": true}, func(k kept) {
-			k.want(slices.Equal(k.Schematic.KernelArgs, []string{"talos.logging.kernel=tcp://10.0.0.2:5044/"}), "args %v", k.Schematic.KernelArgs)
+		{"manager-logs", "the kernel from the start on", Params{"manager": "tcp://10.0.0.2:5044/", "early": true}, func(k checker) {
+			k.expect(slices.Equal(k.Schematic.KernelArgs, []string{"talos.logging.kernel=tcp://10.0.0.2:5044/"}), "args %v", k.Schematic.KernelArgs)
 		}},
-		{"manager-logs", "services only", Params{"manager": "udp://10.0.0.2:5044/", "kernel": false}, func(k kept) {
-			k.want(len(k.Runtime().KmsgLogURLs()) == 0 && len(k.Machine().Logging().Destinations()) == 1, "urls %v", k.Runtime().KmsgLogURLs())
+		{"manager-logs", "services only", Params{"manager": "udp://10.0.0.2:5044/", "kernel": false}, func(k checker) {
+			k.expect(len(k.Runtime().KmsgLogURLs()) == 0 && len(k.Machine().Logging().Destinations()) == 1, "urls %v", k.Runtime().KmsgLogURLs())
 		}},
-		{"kernel-logs", "from the config on", Params{"destination": "tcp://10.0.0.9:5044/"}, func(k kept) {
+		{"kernel-logs", "from the config on", Params{"destination": "tcp://10.0.0.9:5044/"}, func(k checker) {
 			urls := k.Runtime().KmsgLogURLs()
-			k.want(slices.ContainsFunc(urls, func(u *url.URL) bool { return u.String() == "tcp://10.0.0.9:5044/" }) && len(k.Schematic.KernelArgs) == 0, "urls %v, args %v", urls, k.Schematic.KernelArgs)
+			k.expect(slices.ContainsFunc(urls, func(u *url.URL) bool { return u.String() == "tcp://10.0.0.9:5044/" }) && len(k.Schematic.KernelArgs) == 0, "urls %v, args %v", urls, k.Schematic.KernelArgs)
 		}},
-		{"kernel-logs", "from the start on", Params{"destination": "udp://10.0.0.9:5044/", "early": true}, func(k kept) {
-			k.want(slices.Equal(k.Schematic.KernelArgs, []string{"talos.logging.kernel=udp://10.0.0.9:5044/"}), "args %v", k.Schematic.KernelArgs)
+		{"kernel-logs", "from the start on", Params{"destination": "udp://10.0.0.9:5044/", "early": true}, func(k checker) {
+			k.expect(slices.Equal(k.Schematic.KernelArgs, []string{"talos.logging.kernel=udp://10.0.0.9:5044/"}), "args %v", k.Schematic.KernelArgs)
 		}},
-		{"system-extensions", "two", Params{"extensions": "siderolabs/gvisor, siderolabs/intel-ucode"}, func(k kept) {
-			k.want(slices.Equal(k.Schematic.Extensions, []string{"siderolabs/gvisor", "siderolabs/intel-ucode"}) && len(k.Patches) == 0, "%v", k.Schematic)
+		{"system-extensions", "two", Params{"extensions": "siderolabs/gvisor, siderolabs/intel-ucode"}, func(k checker) {
+			k.expect(slices.Equal(k.Schematic.Extensions, []string{"siderolabs/gvisor", "siderolabs/intel-ucode"}) && len(k.Patches) == 0, "%v", k.Schematic)
 		}},
-		{"extension-service-config", "file and environment", Params{"service": "tailscale", "mount_path": "/etc/a.conf", "content": "a: 1\n  b\n", "environment": "TS_AUTHKEY=tskey-1,TS_HOSTNAME=${hostname}"}, func(k kept) {
+		{"extension-service-config", "file and environment", Params{"service": "tailscale", "mount_path": "/etc/a.conf", "content": "a: 1\n  b\n", "environment": "TS_AUTHKEY=tskey-1,TS_HOSTNAME=${hostname}"}, func(k checker) {
 			configs := k.ExtensionServiceConfigs()
 			if len(configs) != 1 || configs[0].Name() != "tailscale" || len(configs[0].ConfigFiles()) != 1 {
 				k.Fatalf("configs %v", configs)
 			}
 			f := configs[0].ConfigFiles()[0]
-			k.want(f.MountPath() == "/etc/a.conf" && f.Content() == "a: 1\n  b\n", "file %s %q", f.MountPath(), f.Content())
-			k.want(slices.Equal(configs[0].Environment(), []string{"TS_AUTHKEY=tskey-1", "TS_HOSTNAME=worker-1"}), "environment %v", configs[0].Environment())
+			k.expect(f.MountPath() == "/etc/a.conf" && f.Content() == "a: 1\n  b\n", "file %s %q", f.MountPath(), f.Content())
+			k.expect(slices.Equal(configs[0].Environment(), []string{"TS_AUTHKEY=tskey-1", "TS_HOSTNAME=worker-1"}), "environment %v", configs[0].Environment())
 		}},
-		{"rbac", "where it is a choice", nil, func(k kept) {
+		{"rbac", "where it is a choice", nil, func(k checker) {
 			features := k.RawV1Alpha1().MachineConfig.MachineFeatures
-			k.want(k.minor >= 12 && len(k.Patches) == 0 || features.RBAC != nil && *features.RBAC, "features %v", features)
+			k.expect(k.minor >= 12 && len(k.Patches) == 0 || features.RBAC != nil && *features.RBAC, "features %v", features)
 		}},
 	}
 }
@@ -207,37 +207,37 @@ func pauseSection(minor int, image string) string {
 	return "\"io.containerd.cri.v1.images\".pinned_images]"
 }
 
-func (k kept) cri(part string) {
-	k.Helper()
-	k.want(k.minor >= 14 || len(k.CRICustomizationConfigs()) == 1, "%d customizations of containerd, of which the last would win", len(k.CRICustomizationConfigs()))
-	k.criHas(part)
+func (c checker) expectCRI(part string) {
+	c.Helper()
+	c.expect(c.minor >= 14 || len(c.CRICustomizationConfigs()) == 1, "%d customizations of containerd, of which the last would win", len(c.CRICustomizationConfigs()))
+	c.expectCRIContains(part)
 }
 
-func (k kept) criHas(part string) {
-	k.Helper()
-	for _, c := range k.CRICustomizationConfigs() {
+func (c checker) expectCRIContains(part string) {
+	c.Helper()
+	for _, c := range c.CRICustomizationConfigs() {
 		if strings.Contains(c.Content(), part) {
 			return
 		}
 	}
-	k.Errorf("containerd is not told %q", part)
+	c.Errorf("containerd is not told %q", part)
 }
 
-func (k kept) encryption(volume string) config.EncryptionConfig {
-	if k.minor < 11 {
-		return k.Machine().SystemDiskEncryption().Get(volume)
+func (c checker) encryption(volume string) config.EncryptionConfig {
+	if c.minor < 11 {
+		return c.Machine().SystemDiskEncryption().Get(volume)
 	}
-	v, _ := k.Volumes().ByName(volume)
+	v, _ := c.Volumes().ByName(volume)
 	return v.Encryption()
 }
 
-// keys are the key slots of a volume: "0 nodeid".
-func (k kept) keys(volume string) []string {
-	e := k.encryption(volume)
+// keySlots describes the key slots of a volume, such as "0 nodeID".
+func (c checker) keySlots(volume string) []string {
+	e := c.encryption(volume)
 	if e == nil {
 		return nil
 	}
-	k.want(e.Provider() == block.EncryptionProviderLUKS2, "provider %v", e.Provider())
+	c.expect(e.Provider() == block.EncryptionProviderLUKS2, "provider %v", e.Provider())
 	var out []string
 	for _, key := range e.Keys() {
 		var kind string
@@ -263,10 +263,10 @@ func (k kept) keys(volume string) []string {
 	return out
 }
 
-func (k kept) keysAre(state, ephemeral []string) {
-	k.Helper()
-	k.want(slices.Equal(k.keys(constants.StatePartitionLabel), state), "STATE %q, want %q", k.keys(constants.StatePartitionLabel), state)
-	k.want(slices.Equal(k.keys(constants.EphemeralPartitionLabel), ephemeral), "EPHEMERAL %q, want %q", k.keys(constants.EphemeralPartitionLabel), ephemeral)
-	// The old and the new way are refused together by the node.
-	k.want(k.minor >= 11 == (k.Machine().SystemDiskEncryption().Get(constants.StatePartitionLabel) == nil && k.Machine().SystemDiskEncryption().Get(constants.EphemeralPartitionLabel) == nil), "the syntax of another version")
+func (c checker) expectKeys(state, ephemeral []string) {
+	c.Helper()
+	c.expect(slices.Equal(c.keySlots(constants.StatePartitionLabel), state), "STATE %q, want %q", c.keySlots(constants.StatePartitionLabel), state)
+	c.expect(slices.Equal(c.keySlots(constants.EphemeralPartitionLabel), ephemeral), "EPHEMERAL %q, want %q", c.keySlots(constants.EphemeralPartitionLabel), ephemeral)
+	// A node rejects the old and the new form together.
+	c.expect(c.minor >= 11 == (c.Machine().SystemDiskEncryption().Get(constants.StatePartitionLabel) == nil && c.Machine().SystemDiskEncryption().Get(constants.EphemeralPartitionLabel) == nil), "the syntax of another version")
 }

@@ -10,22 +10,21 @@ import (
 	"unicode"
 )
 
-// functions are those of the templates, for a Talos minor.
-func functions(minor int) template.FuncMap {
+func templateFuncs(minor int) template.FuncMap {
 	return template.FuncMap{
 		"quote":   quote,
-		"literal": literal,
+		"literal": literalBlock,
 		"base64":  func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) },
 		"fields":  strings.Fields,
 		"lines":   func(s string) []string { return strings.Split(strings.TrimSuffix(s, "\n"), "\n") },
 		"join":    func(list []string, with string) string { return strings.Join(list, with) },
-		"quotes":  quotes,
-		"host":    host,
-		"count":   count,
-		"since":   func(version string) bool { return Span{Since: version}.has(minor) },
+		"quotes":  quoteList,
+		"host":    urlHost,
+		"count":   intRange,
+		"since":   func(version string) bool { return VersionRange{Since: version}.containsMinor(minor) },
 		"prefix":  strings.HasPrefix,
 		"has":     strings.Contains,
-		// include is text of a template as a value, which the action template cannot give; run binds it.
+		// include returns a template's output as a value, which the template action cannot. executeTemplate binds it.
 		"include": func(string, any) (string, error) { return "", nil },
 		"split":   strings.Split,
 		"last":    func(list []string) string { return list[len(list)-1] },
@@ -36,8 +35,8 @@ func functions(minor int) template.FuncMap {
 	}
 }
 
-// quote writes s as a double-quoted scalar which YAML, TOML and CEL read alike: on one line, everything that is not
-// plainly printable escaped.
+// quote returns s as a one-line double-quoted string that YAML, TOML and CEL all read the same way. It escapes all non-printable
+// characters.
 func quote(s string) string {
 	var b strings.Builder
 	b.WriteByte('"')
@@ -65,8 +64,8 @@ func quote(s string) string {
 	return b.String()
 }
 
-// quotes writes a list as a flow sequence of quoted scalars.
-func quotes(list []string) string {
+// quoteList formats a list as a flow sequence of quoted scalars.
+func quoteList(list []string) string {
 	quoted := make([]string, len(list))
 	for i, s := range list {
 		quoted[i] = quote(s)
@@ -74,8 +73,8 @@ func quotes(list []string) string {
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
-// literal writes s as a literal block of YAML whose lines are indented by n, where it reads back the same; else quoted.
-func literal(n int, s string) string {
+// literalBlock formats s as a YAML literal block indented by n spaces. It quotes s instead if a block would not round-trip.
+func literalBlock(n int, s string) string {
 	body := strings.TrimSuffix(s, "\n")
 	plain := body != "" && !strings.HasPrefix(body, " ") && !strings.HasPrefix(body, "\n") && !strings.HasSuffix(body, "\n") &&
 		!strings.ContainsFunc(body, func(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsPrint(r) || r == '\ufeff' })
@@ -97,8 +96,8 @@ func literal(n int, s string) string {
 	return b.String()
 }
 
-// host is the host and port of a URL.
-func host(text string) (string, error) {
+// urlHost returns the host and port of a URL.
+func urlHost(text string) (string, error) {
 	u, err := url.Parse(text)
 	if err != nil {
 		return "", err
@@ -106,8 +105,8 @@ func host(text string) (string, error) {
 	return u.Host, nil
 }
 
-// count lists the numbers from 0 up to and without n.
-func count(n string) ([]int, error) {
+// intRange returns the numbers from 0 to n-1.
+func intRange(n string) ([]int, error) {
 	top, err := strconv.Atoi(n)
 	if err != nil {
 		return nil, err
@@ -119,7 +118,7 @@ func count(n string) ([]int, error) {
 	return list, nil
 }
 
-// dict makes a map of names and values, which templates range over by name.
+// dict builds a map from name and value pairs. Templates range over it in name order.
 func dict(pairs ...any) (map[string]any, error) {
 	out := map[string]any{}
 	for i := 0; i+1 < len(pairs); i += 2 {

@@ -14,32 +14,32 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-var nasty = []string{
+var hostileStrings = []string{
 	"", " ", "a", "'", `"`, `\`, `\"`, "a: b", "- a", "#", "a #b", "{a: b}", "[", "*a", "&a", "!!int 1", "%", "@", "`", "|", ">", "---", "...", "~", "null", "yes", "0x1f", "1e3", "1:20",
 	"${hostname}", "$${x}", "{{ .x }}", "a\tb", "a\nb", "\na", "a\n", "a\n\n", "  a\nb", "\ta\nb", "a\n  b\n", "a\n---\nb", "a\r\nb", "\x00", "\x7f", "\u0085", "\u2028", "\u00a0", "\ufeff", "é", "😀", "\U000e0001", "a'b\"c\\d",
 	"\"\nmachine:\n  type: worker\n", "x\nmachine: {type: worker}", "}\n", "key: |\n  x",
 }
 
 func TestQuotedTextsReadBackTheSame(t *testing.T) {
-	for _, s := range nasty {
-		readBack(t, s)
+	for _, s := range hostileStrings {
+		checkRoundTrip(t, s)
 	}
 }
 
 func FuzzQuote(f *testing.F) {
-	for _, s := range nasty {
+	for _, s := range hostileStrings {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		readBack(t, strings.ToValidUTF8(s, "?"))
+		checkRoundTrip(t, strings.ToValidUTF8(s, "?"))
 	})
 }
 
-// readBack writes s in every way a template can, between other keys, and reads it.
-func readBack(t *testing.T, s string) {
+// checkRoundTrip writes s between other keys with each quoting function, and parses it back.
+func checkRoundTrip(t *testing.T, s string) {
 	t.Helper()
 	for how, text := range map[string]string{
-		"quote": "a:\n  b: " + quote(s) + "\n  c: 1\n", "literal": "a:\n  b: " + literal(4, s) + "\n  c: 1\n", "quotes": "a:\n  b: " + quotes([]string{s, s}) + "\n  c: 1\n",
+		"quote": "a:\n  b: " + quote(s) + "\n  c: 1\n", "literal": "a:\n  b: " + literalBlock(4, s) + "\n  c: 1\n", "quotes": "a:\n  b: " + quoteList([]string{s, s}) + "\n  c: 1\n",
 		"key": "a:\n  " + quote(s) + ": x\n  \"#c#\": 1\n", "in braces": "a: {b: " + quote(s) + ", c: 1}\n",
 	} {
 		var got struct{ A map[string]any }
@@ -63,41 +63,40 @@ func readBack(t *testing.T, s string) {
 }
 
 func TestQuotedTextsAreLiteralsOfTheExpressionLanguage(t *testing.T) {
-	for _, s := range nasty {
+	for _, s := range hostileStrings {
 		if _, err := cel.ParseBooleanExpression("disk.wwid == "+quote(s), celenv.DiskLocator()); err != nil {
 			t.Errorf("%q: %v", s, err)
 		}
 	}
 }
 
-// A value can be wrong, but it cannot say anything that the template does not: the documents have the same keys and as many
-// elements as with a harmless value.
+// A value may be invalid, but it cannot add structure. The documents have the same keys and list lengths as with a harmless value.
 func TestNoValueChangesTheStructure(t *testing.T) {
-	for _, p := range promises() {
+	for _, p := range allCases() {
 		r, err := Get(p.recipe)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, talos := range []string{"v1.8.4", "v1.11.6", "v1.14.1"} {
-			params := p.known(r, minor(t, talos))
-			if !r.has(minor(t, talos)) || params == nil {
+			params := p.paramsFor(r, mustParseMinor(t, talos))
+			if !r.containsMinor(mustParseMinor(t, talos)) || params == nil {
 				continue
 			}
 			for _, q := range r.Parameters {
 				if _, given := params[q.Name]; given || q.Default != nil {
-					tryNasty(t, r, talos, params, q)
+					tryHostileValues(t, r, talos, params, q)
 				}
 			}
 		}
 	}
 }
 
-func tryNasty(t *testing.T, r Recipe, talos string, params Params, q Parameter) {
+func tryHostileValues(t *testing.T, r Recipe, talos string, params Params, q Parameter) {
 	t.Helper()
-	want := shape(t, mustApply(t, r.Name, talos, params))
-	for _, s := range nasty {
+	want := structureOf(t, mustApply(t, r.Name, talos, params))
+	for _, s := range hostileStrings {
 		if strings.TrimSpace(s) == "" {
-			continue // is as if it were not there
+			continue // treated as unset
 		}
 		var bad any = s
 		switch given := params[q.Name].(type) {
@@ -114,20 +113,20 @@ func tryNasty(t *testing.T, r Recipe, talos string, params Params, q Parameter) 
 		tried[q.Name] = bad
 		result, err := r.Apply(talos, tried)
 		if err != nil {
-			continue // refused, which is as good
+			continue // a rejection is fine too
 		}
-		if got := shape(t, result); got != want {
+		if got := structureOf(t, result); got != want {
 			t.Errorf("%s on %s: %s %q changes the structure to\n%s\nfrom\n%s", r.Name, talos, q.Name, s, got, want)
 		}
 	}
 }
 
-// shape is a result's documents with every scalar replaced by its sort.
-func shape(t *testing.T, r Result) string {
+// structureOf returns a result's documents with every scalar replaced by its type.
+func structureOf(t *testing.T, r Result) string {
 	t.Helper()
 	var b strings.Builder
 	for _, p := range r.Patches {
-		for _, text := range []string{p.Text, p.Shown} {
+		for _, text := range []string{p.Text, p.Redacted} {
 			decoder := yaml.NewDecoder(bytes.NewReader([]byte(text)))
 			for {
 				var doc yaml.Node
@@ -138,20 +137,20 @@ func shape(t *testing.T, r Result) string {
 				if err != nil {
 					t.Fatalf("%s is no YAML: %v\n%s", p.Name, err, text)
 				}
-				outline(&b, &doc, 0)
+				writeStructure(&b, &doc, 0)
 			}
 		}
 	}
 	return b.String()
 }
 
-func outline(b *strings.Builder, n *yaml.Node, depth int) {
+func writeStructure(b *strings.Builder, n *yaml.Node, depth int) {
 	b.WriteString(strings.Repeat(" ", depth))
 	switch n.Kind {
 	case yaml.ScalarNode:
 		sort := n.ShortTag()
-		if n.Style == 0 && onlyVariable(n.Value) {
-			sort = "!!int" // only numbers are written plain
+		if n.Style == 0 && isSingleVariable(n.Value) {
+			sort = "!!int" // only numbers are unquoted
 		}
 		b.WriteString(sort + "\n")
 	case yaml.AliasNode:
@@ -169,6 +168,6 @@ func outline(b *strings.Builder, n *yaml.Node, depth int) {
 			b.WriteString(strings.Repeat(" ", depth+1) + key + ":\n")
 			continue
 		}
-		outline(b, child, depth+1)
+		writeStructure(b, child, depth+1)
 	}
 }

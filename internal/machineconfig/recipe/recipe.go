@@ -18,74 +18,74 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Recipe is a patch for one need, in the form that each Talos version wants.
+// Recipe is a parameterized patch for one need, in the form of each Talos version.
 type Recipe struct {
-	Name        string       `json:"name" yaml:"name"`               // kubespan; also the first part of its patches' names
-	Title       string       `json:"title" yaml:"title"`             // "KubeSpan: a WireGuard network between all nodes"
-	Group       string       `json:"group" yaml:"group"`             // heading in the catalogue: system, network, disks, registries, logs, gpu, kubernetes
-	Description string       `json:"description" yaml:"description"` // what it does and when one wants it
-	Traps       []string     `json:"traps,omitempty" yaml:"traps"`
-	Roles       []fleet.Role `json:"roles,omitempty" yaml:"roles"` // those it is for; none means every role
-	Span        `yaml:",inline"`
-	Parameters  []Parameter    `json:"parameters" yaml:"parameters"`
-	Conflicts   []Conflict     `json:"conflicts,omitempty" yaml:"conflicts"`
-	Example     map[string]any `json:"example,omitempty" yaml:"example"` // parameters that show it; valid on every version it knows unless they say otherwise
+	Name         string       `json:"name" yaml:"name"`               // such as kubespan; also the prefix of its patch names
+	Title        string       `json:"title" yaml:"title"`             // "KubeSpan: a WireGuard network between all nodes"
+	Group        string       `json:"group" yaml:"group"`             // heading in the catalogue: system, network, disks, registries, logs, gpu, kubernetes
+	Description  string       `json:"description" yaml:"description"` // what it does and when to use it
+	Traps        []string     `json:"traps,omitempty" yaml:"traps"`
+	Roles        []fleet.Role `json:"roles,omitempty" yaml:"roles"` // empty means all roles
+	VersionRange `yaml:",inline"`
+	Parameters   []Parameter    `json:"parameters" yaml:"parameters"`
+	Conflicts    []Conflict     `json:"conflicts,omitempty" yaml:"conflicts"`
+	Example      map[string]any `json:"example,omitempty" yaml:"example"` // sample parameters, valid on every supported version unless they say otherwise
 
-	checks     []check
-	patches    []yield
-	extensions []yield // one a line
-	kernelArgs []yield // one a line
-	notes      []yield
+	checks     []paramCheck
+	patches    []outputTemplate
+	extensions []outputTemplate // one per line
+	kernelArgs []outputTemplate // one per line
+	notes      []outputTemplate
 }
 
-// Conflict names another recipe that cannot be used together with this one on the same servers.
+// Conflict names another recipe that cannot be used on the same servers.
 type Conflict struct {
-	With string `json:"with" yaml:"with"`
-	Span `yaml:",inline"`
-	Why  string `json:"why" yaml:"why"`
+	With         string `json:"with" yaml:"with"`
+	VersionRange `yaml:",inline"`
+	Why          string `json:"why" yaml:"why"`
 }
 
-// check refuses what parameters cannot say together: its template makes a sentence when something is wrong.
-type check struct {
-	Parameter string `yaml:"parameter"`
-	Span      `yaml:",inline"`
-	Text      string `yaml:"text"`
+// paramCheck rejects an invalid combination of parameters. Its template prints a message if something is wrong.
+type paramCheck struct {
+	Parameter    string `yaml:"parameter"`
+	VersionRange `yaml:",inline"`
+	Text         string `yaml:"text"`
 
 	template *template.Template
 }
 
-// yield is a template of what a recipe gives on a range of versions; nothing where it makes only white space.
-type yield struct {
-	Name string     `yaml:"name"`
-	Role fleet.Role `yaml:"role"`
-	Span `yaml:",inline"`
-	Text string `yaml:"text"`
+// outputTemplate is a template for one output of a recipe on a range of versions. Output that is only whitespace is dropped.
+type outputTemplate struct {
+	Name         string     `yaml:"name"`
+	Role         fleet.Role `yaml:"role"`
+	VersionRange `yaml:",inline"`
+	Text         string `yaml:"text"`
 
 	template *template.Template
 }
 
-// file is a recipe as it is written in recipes/.
-type file struct {
+// recipeFile is the format of the files in recipes/.
+type recipeFile struct {
 	Recipe     `yaml:",inline"`
-	Checks     []check `yaml:"checks"`
-	Patches    []yield `yaml:"patches"`
-	Extensions []yield `yaml:"extensions"`
-	KernelArgs []yield `yaml:"kernelArgs"`
-	Notes      []yield `yaml:"notes"`
+	Checks     []paramCheck     `yaml:"checks"`
+	Patches    []outputTemplate `yaml:"patches"`
+	Extensions []outputTemplate `yaml:"extensions"`
+	KernelArgs []outputTemplate `yaml:"kernelArgs"`
+	Notes      []outputTemplate `yaml:"notes"`
 }
 
 //go:embed recipes/*.yaml
-var files embed.FS
+var recipeFS embed.FS
 
-var catalogue = sync.OnceValues(load)
+var catalogue = sync.OnceValues(loadCatalogue)
 
-// List gives every recipe, by group and name.
+// List returns all recipes, sorted by group and name.
 func List() []Recipe {
-	all, _ := catalogue() // a test proves that it loads
+	all, _ := catalogue() // a test checks that it loads
 	return slices.Clone(all)
 }
 
-// Get finds a recipe by its name.
+// Get returns the recipe with this name, or a fleet.NotFound error.
 func Get(name string) (Recipe, error) {
 	all, err := catalogue()
 	if err != nil {
@@ -105,7 +105,7 @@ func Get(name string) (Recipe, error) {
 	return Recipe{}, missing.WithHint("the recipes are %s", strings.Join(names, ", "))
 }
 
-// PatchNames lists what the patches of the recipe can be called, on any version and with any parameters.
+// PatchNames returns all names that the recipe's patches can have, on any version and with any parameters.
 func (r Recipe) PatchNames() []string {
 	var names []string
 	for _, y := range r.patches {
@@ -116,25 +116,25 @@ func (r Recipe) PatchNames() []string {
 	return names
 }
 
-// Limits says whether one of its patches is for a role only because the recipe says so, with some parameters.
-func (r Recipe) Limits(patch string, role fleet.Role) bool {
-	return slices.ContainsFunc(r.patches, func(y yield) bool { return r.patchName(y) == patch && r.only(y.Role) == role })
+// RestrictsToRole reports whether the recipe itself, with some parameters, limits the named patch to role.
+func (r Recipe) RestrictsToRole(patch string, role fleet.Role) bool {
+	return slices.ContainsFunc(r.patches, func(y outputTemplate) bool { return r.patchName(y) == patch && r.effectiveRole(y.Role) == role })
 }
 
-func (r Recipe) patchName(y yield) string { return strings.TrimSuffix(r.Name+"-"+y.Name, "-") }
+func (r Recipe) patchName(y outputTemplate) string { return strings.TrimSuffix(r.Name+"-"+y.Name, "-") }
 
-func load() ([]Recipe, error) {
-	names, err := fs.Glob(files, "recipes/*.yaml")
+func loadCatalogue() ([]Recipe, error) {
+	names, err := fs.Glob(recipeFS, "recipes/*.yaml")
 	if err != nil {
 		return nil, err
 	}
 	var all []Recipe
 	for _, name := range names {
-		text, err := files.ReadFile(name)
+		text, err := recipeFS.ReadFile(name)
 		if err != nil {
 			return nil, err
 		}
-		r, err := parse(text)
+		r, err := parseRecipe(text)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
@@ -152,12 +152,11 @@ func load() ([]Recipe, error) {
 
 var dnsLabel = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
-// parse reads a recipe strictly: an unknown field, a template that does not parse or a bound that is no version is an
-// error of who wrote it.
-func parse(text []byte) (Recipe, error) {
+// parseRecipe parses a recipe strictly. Unknown fields, invalid templates and invalid version bounds are errors.
+func parseRecipe(text []byte) (Recipe, error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	decoder.KnownFields(true)
-	var f file
+	var f recipeFile
 	if err := decoder.Decode(&f); err != nil {
 		return Recipe{}, err
 	}
@@ -173,26 +172,26 @@ func parse(text []byte) (Recipe, error) {
 	}
 	for i := range r.checks {
 		c := &r.checks[i]
-		if err := r.compile(c.Span, c.Text, &c.template); err != nil {
+		if err := r.compileTemplate(c.VersionRange, c.Text, &c.template); err != nil {
 			return r, fmt.Errorf("check of %s: %w", c.Parameter, err)
 		}
 	}
 
-	for _, list := range [][]yield{r.patches, r.extensions, r.kernelArgs, r.notes} {
+	for _, list := range [][]outputTemplate{r.patches, r.extensions, r.kernelArgs, r.notes} {
 		for i := range list {
-			if err := r.compile(list[i].Span, list[i].Text, &list[i].template); err != nil {
+			if err := r.compileTemplate(list[i].VersionRange, list[i].Text, &list[i].template); err != nil {
 				return r, fmt.Errorf("%s: %w", list[i].Name, err)
 			}
 		}
 	}
-	return r, r.Span.check()
+	return r, r.VersionRange.validate()
 }
 
 func (r *Recipe) checkParameters() error {
 	seen := map[string]bool{}
 	for i := range r.Parameters {
 		p := &r.Parameters[i]
-		if err := p.prepare(); err != nil {
+		if err := p.compile(); err != nil {
 			return fmt.Errorf("parameter %s: %w", p.Name, err)
 		}
 		if seen[p.Name] {
@@ -206,44 +205,44 @@ func (r *Recipe) checkParameters() error {
 		}
 	}
 	for _, c := range r.Conflicts {
-		if err := c.check(); err != nil || c.Why == "" {
+		if err := c.validate(); err != nil || c.Why == "" {
 			return fmt.Errorf("conflict with %s: needs a reason and versions that are some", c.With)
 		}
 	}
 	return nil
 }
 
-func (r *Recipe) compile(span Span, text string, to **template.Template) error {
-	if err := span.check(); err != nil {
+func (r *Recipe) compileTemplate(span VersionRange, text string, to **template.Template) error {
+	if err := span.validate(); err != nil {
 		return err
 	}
-	t, err := template.New(r.Name).Option("missingkey=error").Funcs(functions(oldest)).Parse(text)
+	t, err := template.New(r.Name).Option("missingkey=error").Funcs(templateFuncs(oldestMinor)).Parse(text)
 	*to = t
 	return err
 }
 
-// Clash is a pair of recipes that cannot be used together.
-type Clash struct {
-	A, B string
-	Why  string
+// ConflictPair names two recipes that cannot be used together.
+type ConflictPair struct {
+	A, B   string
+	Reason string
 }
 
-// Clashes lists the pairs among these recipes that cannot be used together on a Talos version. A name twice is no
-// clash: a recipe may be used several times with other parameters.
-func Clashes(version string, names ...string) ([]Clash, error) {
-	minor, err := minorOf(version)
+// FindConflicts returns the pairs of the named recipes that cannot be used together on a Talos version. A recipe does not
+// conflict with itself, since it may be used several times with different parameters.
+func FindConflicts(version string, names ...string) ([]ConflictPair, error) {
+	minor, err := parseMinor(version)
 	if err != nil {
 		return nil, err
 	}
-	var found []Clash
+	var found []ConflictPair
 	for _, name := range names {
 		r, err := Get(name)
 		if err != nil {
 			return nil, err
 		}
 		for _, c := range r.Conflicts {
-			if c.has(minor) && slices.Contains(names, c.With) {
-				found = append(found, Clash{A: name, B: c.With, Why: c.Why})
+			if c.containsMinor(minor) && slices.Contains(names, c.With) {
+				found = append(found, ConflictPair{A: name, B: c.With, Reason: c.Why})
 			}
 		}
 	}

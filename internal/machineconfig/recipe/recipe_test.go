@@ -28,21 +28,21 @@ func TestEveryRecipeLoads(t *testing.T) {
 	}
 }
 
-// The catalogue in one file: what a change does to whom is seen in its diff.
+// The golden file summarizes the whole catalogue, so its diff shows what a change affects.
 func TestCatalogue(t *testing.T) {
 	var b bytes.Buffer
 	for _, r := range List() {
-		fmt.Fprintf(&b, "%s/%s: %s (%s)\n", r.Group, r.Name, r.Title, r.Span)
+		fmt.Fprintf(&b, "%s/%s: %s (%s)\n", r.Group, r.Name, r.Title, r.VersionRange)
 		for _, p := range r.Parameters {
-			fmt.Fprintf(&b, "  %s\n", parameterLine(p))
+			fmt.Fprintf(&b, "  %s\n", formatParameter(p))
 		}
 		from, said := "", ""
 		for i, release := range releases {
-			v := fmt.Sprint("1.", minor(t, release.talos))
-			if now := yields(t, r, release.talos); now != said {
+			v := fmt.Sprint("1.", mustParseMinor(t, release.talos))
+			if now := summarizeExample(t, r, release.talos); now != said {
 				from, said = v, now
 			}
-			if i+1 == len(releases) || yields(t, r, releases[i+1].talos) != said {
+			if i+1 == len(releases) || summarizeExample(t, r, releases[i+1].talos) != said {
 				fmt.Fprintf(&b, "  %s: %s\n", strings.Join(slices.Compact([]string{from, v}), " to "), said)
 			}
 		}
@@ -60,7 +60,7 @@ func TestCatalogue(t *testing.T) {
 	}
 }
 
-func parameterLine(p Parameter) string {
+func formatParameter(p Parameter) string {
 	words := []string{p.Name + ":", string(p.Type)}
 	if p.Of != "" {
 		words = append(words, "of "+string(p.Of))
@@ -74,22 +74,22 @@ func parameterLine(p Parameter) string {
 	if p.Default != nil {
 		words = append(words, fmt.Sprintf("default %v", p.Default))
 	}
-	if p.Span != (Span{}) {
-		words = append(words, "("+p.Span.String()+")")
+	if p.VersionRange != (VersionRange{}) {
+		words = append(words, "("+p.VersionRange.String()+")")
 	}
 	return strings.Join(words, " ")
 }
 
-// yields says in a line what the example gives on a version: documents and sections, and the schematic.
-func yields(t *testing.T, r Recipe, talos string) string {
+// summarizeExample describes in one line the documents, sections and schematic that the example produces on a version.
+func summarizeExample(t *testing.T, r Recipe, talos string) string {
 	t.Helper()
-	if !r.has(minor(t, talos)) {
+	if !r.containsMinor(mustParseMinor(t, talos)) {
 		return "not there"
 	}
-	result := mustApply(t, r.Name, talos, example(t, r, talos))
+	result := mustApply(t, r.Name, talos, exampleParams(t, r, talos))
 	var words []string
 	for _, p := range result.Patches {
-		word := strings.Join(sections(t, p.Text), ", ")
+		word := strings.Join(listSections(t, p.Text), ", ")
 		if p.Role != "" {
 			word += " for a " + string(p.Role)
 		}
@@ -103,7 +103,7 @@ func yields(t *testing.T, r Recipe, talos string) string {
 	return strings.Join(words, "; ")
 }
 
-func sections(t *testing.T, text string) []string {
+func listSections(t *testing.T, text string) []string {
 	t.Helper()
 	var out []string
 	decoder := yaml.NewDecoder(strings.NewReader(text))
@@ -114,7 +114,7 @@ func sections(t *testing.T, text string) []string {
 		}
 		name := fmt.Sprint(doc["kind"])
 		if doc["kind"] == nil {
-			name = section("", doc)
+			name = sectionPaths("", doc)
 		} else if doc["name"] != nil {
 			name += " " + fmt.Sprint(doc["name"])
 		}
@@ -122,12 +122,12 @@ func sections(t *testing.T, text string) []string {
 	}
 }
 
-// section is the path down to where a document has several keys.
-func section(path string, doc map[string]any) string {
+// sectionPaths returns the sorted paths of a document's keys, two levels deep.
+func sectionPaths(path string, doc map[string]any) string {
 	var names []string
 	for name, v := range doc {
 		if inner, ok := v.(map[string]any); ok && !strings.Contains(path, ".") {
-			names = append(names, section(path+name+".", inner))
+			names = append(names, sectionPaths(path+name+".", inner))
 			continue
 		}
 		names = append(names, path+name)
@@ -157,7 +157,7 @@ func TestAuthorsMistakesAreFound(t *testing.T) {
 		{"a check of nothing", good + "checks: [{parameter: b, text: x}]\n", "no parameter"},
 		{"a conflict without a reason", good + "conflicts: [{with: b}]\n", "needs a reason"},
 	} {
-		_, err := parse([]byte(tc.text))
+		_, err := parseRecipe([]byte(tc.text))
 		if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
 			t.Errorf("%s: %v", tc.why, err)
 		}

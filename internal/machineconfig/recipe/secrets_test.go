@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Secrets are in the patches' text, and nowhere else: not in what is shown, the notes, the schematic or errors.
+// Secrets must not appear in the redacted text, notes, schematic or errors.
 func TestSecretsAreInThePatchesOnly(t *testing.T) {
 	const one, two = `hunter"2 \ä`, "correct-horse"
 	for _, tc := range []struct {
@@ -30,16 +30,16 @@ func TestSecretsAreInThePatchesOnly(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !r.has(minor(t, release.talos)) {
+			if !r.containsMinor(mustParseMinor(t, release.talos)) {
 				continue
 			}
 			result := mustApply(t, tc.recipe, release.talos, tc.params)
 			said, shown := "", fmt.Sprint(result.Notes, result.Schematic, result.Recipe)
 			for _, p := range result.Patches {
 				said += p.Text
-				shown += p.Shown + p.Name
-				if !strings.Contains(p.Shown, Masked) {
-					t.Errorf("%s on %s: nothing is redacted in\n%s", tc.recipe, release.talos, p.Shown)
+				shown += p.Redacted + p.Name
+				if !strings.Contains(p.Redacted, SecretPlaceholder) {
+					t.Errorf("%s on %s: nothing is redacted in\n%s", tc.recipe, release.talos, p.Redacted)
 				}
 			}
 			quoted := strings.Trim(quote(tc.secret), `"`)
@@ -78,7 +78,7 @@ func TestErrorsHoldNoSecret(t *testing.T) {
 	}
 }
 
-// Every secret-like parameter is marked; a test of names, for the next one that is added.
+// The test goes by parameter names, to catch future recipes.
 func TestWhatLooksLikeASecretIsMarked(t *testing.T) {
 	for _, r := range List() {
 		for _, p := range r.Parameters {

@@ -17,45 +17,44 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/cel/celenv"
 )
 
-var variable = regexp.MustCompile(`\$\{[a-z][a-z0-9_.-]*\}`)
+var variableRef = regexp.MustCompile(`\$\{[a-z][a-z0-9_.-]*\}`)
 
-// onlyVariable says whether s is one ${variable} and nothing else.
-func onlyVariable(s string) bool { return variable.FindString(s) == s && s != "" }
+func isSingleVariable(s string) bool { return variableRef.FindString(s) == s && s != "" }
 
-// tidy brings a scalar into the form of its type, or says why it is none.
-func (p *Parameter) tidy(as Type, s string) (tidied, why string) {
-	if as == TypeText || as == TypeCertificates {
+// normalize converts s to the canonical form of a type, or returns the reason why it is invalid.
+func (p *Parameter) normalize(typ Type, s string) (normalized, reason string) {
+	if typ == TypeText || typ == TypeCertificates {
 		s = strings.ReplaceAll(s, "\r\n", "\n")
-		if why := several(s); why != "" || as == TypeText {
-			return s, why
+		if reason := checkText(s); reason != "" || typ == TypeText {
+			return s, reason
 		}
-		return s, certificates(s)
+		return s, checkCertificates(s)
 	}
 
-	if as != TypeSecret {
+	if typ != TypeSecret {
 		s = strings.TrimSpace(s)
 	}
-	if why := line(s); why != "" {
-		return s, why
+	if reason := checkSingleLine(s); reason != "" {
+		return s, reason
 	}
 
-	switch as {
+	switch typ {
 	case TypeInt:
-		return p.number(s)
+		return p.normalizeInt(s)
 	case TypeAddress:
-		return s, address(s)
+		return s, checkAddress(s)
 	case TypePrefix:
-		return s, prefix(s)
+		return s, checkPrefix(s)
 	case TypeURL:
-		return s, p.url(s)
+		return s, p.checkURL(s)
 	case TypeDisk:
 		_, err := cel.ParseBooleanExpression(s, celenv.DiskLocator())
-		return s, expression(err)
+		return s, describeCELError(err)
 	case TypeMember:
 		_, err := cel.ParseBooleanExpression(s, celenv.MemberVolumeLocator())
-		return s, expression(err)
+		return s, describeCELError(err)
 	case TypeMAC:
-		if onlyVariable(s) {
+		if isSingleVariable(s) {
 			return s, ""
 		}
 		mac, err := net.ParseMAC(s)
@@ -68,16 +67,16 @@ func (p *Parameter) tidy(as Type, s string) (tidied, why string) {
 	return s, ""
 }
 
-// line says why s is no single line.
-func line(s string) string {
+// checkSingleLine returns why s is not a single line of text, or "".
+func checkSingleLine(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }) {
 		return "it has line ends or control characters"
 	}
-	return several(s)
+	return checkText(s)
 }
 
-// several says why s is no text.
-func several(s string) string {
+// checkText returns why s is not plain text, or "".
+func checkText(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.IsControl(r) && r != '\n' && r != '\t' || r == unicode.ReplacementChar
 	}) {
@@ -86,8 +85,8 @@ func several(s string) string {
 	return ""
 }
 
-func (p *Parameter) number(s string) (string, string) {
-	if onlyVariable(s) {
+func (p *Parameter) normalizeInt(s string) (string, string) {
+	if isSingleVariable(s) {
 		return s, ""
 	}
 	n, err := strconv.Atoi(s)
@@ -102,10 +101,10 @@ func (p *Parameter) number(s string) (string, string) {
 	return strconv.Itoa(n), ""
 }
 
-// address takes what is an address once variables have values: only its characters are checked where it has some.
-func address(s string) string {
-	if variable.MatchString(s) {
-		return around(s)
+// checkAddress returns why s is not an IP address, or "". If s contains variables, it checks only the other characters.
+func checkAddress(s string) string {
+	if variableRef.MatchString(s) {
+		return checkAddressCharacters(s)
 	}
 	if a, err := netip.ParseAddr(s); err != nil || a.Zone() != "" {
 		return "it is no IP address"
@@ -113,12 +112,12 @@ func address(s string) string {
 	return ""
 }
 
-func prefix(s string) string {
-	if variable.MatchString(s) {
-		if !strings.Contains(s, "/") && !onlyVariable(s) {
+func checkPrefix(s string) string {
+	if variableRef.MatchString(s) {
+		if !strings.Contains(s, "/") && !isSingleVariable(s) {
 			return "it has no prefix length"
 		}
-		return around(s)
+		return checkAddressCharacters(s)
 	}
 	if _, err := netip.ParsePrefix(s); err != nil {
 		return "it is no IP address with a prefix length"
@@ -128,15 +127,15 @@ func prefix(s string) string {
 
 var addressCharacters = regexp.MustCompile(`^[0-9a-fA-F.:/]*$`)
 
-func around(s string) string {
-	if !addressCharacters.MatchString(variable.ReplaceAllString(s, "")) {
+func checkAddressCharacters(s string) string {
+	if !addressCharacters.MatchString(variableRef.ReplaceAllString(s, "")) {
 		return "around its variables it has characters that no address has"
 	}
 	return ""
 }
 
-// expression says why it is none that Talos could ask of a disk.
-func expression(err error) string {
+// describeCELError returns the reason why a disk expression is invalid, or "" if err is nil.
+func describeCELError(err error) string {
 	if err != nil {
 		first, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "ERROR: <input>:"), "\n")
 		return "it is no expression about it: " + first
@@ -144,8 +143,8 @@ func expression(err error) string {
 	return ""
 }
 
-func (p *Parameter) url(s string) string {
-	u, err := url.Parse(variable.ReplaceAllString(s, "1"))
+func (p *Parameter) checkURL(s string) string {
+	u, err := url.Parse(variableRef.ReplaceAllString(s, "1"))
 	switch {
 	case err != nil || u.Hostname() == "":
 		return "it is no URL with a host"
@@ -161,8 +160,8 @@ func (p *Parameter) url(s string) string {
 	return ""
 }
 
-// certificates says why a text is no list of PEM certificates. A private key among them is refused: it would be public.
-func certificates(s string) string {
+// checkCertificates returns why s is not a list of PEM certificates, or "". It rejects private keys, which would become public.
+func checkCertificates(s string) string {
 	n := 0
 	for rest := []byte(s); ; n++ {
 		var b *pem.Block
@@ -182,41 +181,41 @@ func certificates(s string) string {
 	return ""
 }
 
-// check looks at the versions and whether the default is a value, which it must be on every version.
-func (p *Parameter) check() error {
+// checkVersionsAndDefault checks the version bounds, and that the default is valid on every version.
+func (p *Parameter) checkVersionsAndDefault() error {
 	for _, v := range p.Values {
-		if err := v.check(); err != nil {
+		if err := v.validate(); err != nil {
 			return err
 		}
 	}
-	if err := p.Span.check(); err != nil || p.Default == nil {
+	if err := p.VersionRange.validate(); err != nil || p.Default == nil {
 		return err
 	}
-	for minor := oldest; minor <= oldest+50; minor++ {
-		if _, problem := p.value(minor, p.Default); problem != nil {
+	for minor := oldestMinor; minor <= oldestMinor+50; minor++ {
+		if _, problem := p.parse(minor, p.Default); problem != nil {
 			return fmt.Errorf("its default: %s", problem.Text)
 		}
 	}
 	return nil
 }
 
-func (p *Parameter) wrong(text, write string) *Problem {
-	return &Problem{Parameter: p.Name, Text: text, Write: write}
+func (p *Parameter) newProblem(text, hint string) *Problem {
+	return &Problem{Parameter: p.Name, Text: text, Hint: hint}
 }
 
-// say quotes a value for an error, unless it is a secret.
-func (p *Parameter) say(s string) string {
+// displayValue quotes a value for an error message, unless it may be a secret.
+func (p *Parameter) displayValue(s string) string {
 	switch {
 	case p.Secret:
 		return "the value"
-	case len(s) > 60 || strings.Contains(s, "\n") || strings.Contains(s, "@"): // a password may stand before the @
+	case len(s) > 60 || strings.Contains(s, "\n") || strings.Contains(s, "@"): // a password may precede the @
 		return "what was given"
 	}
 	return strconv.Quote(s)
 }
 
-// instead says what to write.
-func (p *Parameter) instead() string {
+// formatHint describes the values that the parameter accepts.
+func (p *Parameter) formatHint() string {
 	if p.Write != "" {
 		return p.Write
 	}
@@ -233,9 +232,9 @@ func (p *Parameter) instead() string {
 	}[as]
 	switch as {
 	case TypeInt:
-		form = p.bounds()
+		form = p.formatBounds()
 	case TypeEnum:
-		form = p.values(oldest)
+		form = p.formatEnumValues(oldestMinor)
 	case TypeURL:
 		form = "a URL like " + p.Schemes[0] + "://host:5000"
 	}
@@ -249,7 +248,7 @@ func (p *Parameter) instead() string {
 	return "write " + form
 }
 
-func (p *Parameter) bounds() string {
+func (p *Parameter) formatBounds() string {
 	switch {
 	case p.Min != nil && p.Max != nil:
 		return fmt.Sprintf("a number from %d to %d", *p.Min, *p.Max)

@@ -8,64 +8,64 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// oldest is the first minor of Talos 1 that this program supports.
-const oldest = 6
+// oldestMinor is the oldest Talos 1.x version that this program supports.
+const oldestMinor = 6
 
-// Span is a range of Talos minors: from Since to Until, both included and written as 1.8; "" is no bound.
-type Span struct {
+// VersionRange is an inclusive range of Talos minor versions, written like 1.8. An empty bound is open.
+type VersionRange struct {
 	Since string `json:"since,omitempty" yaml:"since"`
 	Until string `json:"until,omitempty" yaml:"until"`
 }
 
-func (s Span) has(minor int) bool {
-	return (s.Since == "" || minor >= mustMinor(s.Since)) && (s.Until == "" || minor <= mustMinor(s.Until))
+func (r VersionRange) containsMinor(minor int) bool {
+	return (r.Since == "" || minor >= mustMinor(r.Since)) && (r.Until == "" || minor <= mustMinor(r.Until))
 }
 
-// On says whether a Talos version (v1.14.1) is in the range. What is no version is not.
-func (s Span) On(version string) bool {
-	minor, err := minorOf(version)
-	return err == nil && s.has(minor)
+// Contains reports whether a Talos version such as v1.14.1 is in the range. It returns false for an invalid version.
+func (r VersionRange) Contains(version string) bool {
+	minor, err := parseMinor(version)
+	return err == nil && r.containsMinor(minor)
 }
 
-// String says the range in words: "Talos 1.8 to 1.13".
-func (s Span) String() string {
+// String returns the range in words, such as "Talos 1.8 to 1.13".
+func (r VersionRange) String() string {
 	switch {
-	case s.Since != "" && s.Until != "":
-		return fmt.Sprintf("Talos %s to %s", s.Since, s.Until)
-	case s.Since != "":
-		return fmt.Sprintf("Talos %s and newer", s.Since)
-	case s.Until != "":
-		return fmt.Sprintf("Talos up to %s", s.Until)
+	case r.Since != "" && r.Until != "":
+		return fmt.Sprintf("Talos %s to %s", r.Since, r.Until)
+	case r.Since != "":
+		return fmt.Sprintf("Talos %s and newer", r.Since)
+	case r.Until != "":
+		return fmt.Sprintf("Talos up to %s", r.Until)
 	}
 	return "every Talos version"
 }
 
-func (s Span) check() error {
-	for _, bound := range []string{s.Since, s.Until} {
+func (r VersionRange) validate() error {
+	for _, bound := range []string{r.Since, r.Until} {
 		if bound == "" {
 			continue
 		}
-		if _, err := minorOf(bound); err != nil {
+		if _, err := parseMinor(bound); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// mustMinor reads a bound that check has seen.
+// mustMinor parses a bound that validate has accepted.
 func mustMinor(bound string) int {
-	minor, _ := minorOf(bound)
+	minor, _ := parseMinor(bound)
 	return minor
 }
 
-// minorOf reads the minor of v1.14.1, v1.14 or 1.14.
-func minorOf(version string) (int, error) {
+// parseMinor returns 14 for v1.14.1, v1.14 and 1.14.
+func parseMinor(version string) (int, error) {
 	parts := strings.SplitN(strings.TrimPrefix(version, "v"), ".", 3)
 	if len(parts) >= 2 && parts[0] == "1" {
-		if minor, err := strconv.Atoi(parts[1]); err == nil && minor >= oldest {
+		if minor, err := strconv.Atoi(parts[1]); err == nil && minor >= oldestMinor {
 			return minor, nil
 		}
 	}
 	return 0, fleet.Errorf(fleet.Invalid, "Talos version %q is none that recipes know", version).
-		WithHint("write it as v1.14.1; the first supported is 1.%d", oldest)
+		WithHint("write it as v1.14.1; the first supported is 1.%d", oldestMinor)
 }

@@ -115,12 +115,12 @@ func (d *recipesData) add(v recipe.Recipe, in []string) {
 	}
 	g := &d.Groups[len(d.Groups)-1]
 	g.Cards = append(g.Cards, recipeCard{
-		Name: v.Name, Title: v.Title, What: firstSentence(v.Description), Versions: v.Span.String(), Roles: rolesOf(v), Traps: v.Traps, In: in,
+		Name: v.Name, Title: v.Title, What: firstSentence(v.Description), Versions: v.VersionRange.String(), Roles: rolesOf(v), Traps: v.Traps, In: in,
 	})
 }
 
 func (f recipeFilter) chooses(v recipe.Recipe) bool {
-	if f.Group != "" && f.Group != v.Group || f.Version != "" && !v.On(f.Version) {
+	if f.Group != "" && f.Group != v.Group || f.Version != "" && !v.Contains(f.Version) {
 		return false
 	}
 	text := strings.ToLower(strings.Join(append([]string{v.Name, v.Title, v.Group, v.Description}, v.Traps...), " "))

@@ -49,7 +49,7 @@ func recipeCall(v recipe.Recipe, a asked) string {
 	for _, p := range v.Parameters {
 		if value, given := a.use.Parameters[p.Name]; given {
 			if params[p.Name] = value; p.Secret {
-				params[p.Name] = recipe.Masked
+				params[p.Name] = recipe.SecretPlaceholder
 			}
 		}
 	}

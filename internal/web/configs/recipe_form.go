@@ -17,7 +17,7 @@ type recipeField struct {
 	page.Field
 	Type     recipe.Type
 	Secret   bool // what is typed is not written into a page again
-	Choices  []recipe.Value
+	Choices  []recipe.EnumValue
 	Versions string // that know it, "" for all
 	Problem  string // why what was typed will not do, and what to write
 }
@@ -36,8 +36,8 @@ func recipeFields(r recipe.Recipe, example bool) []recipeField {
 			Field: page.Field{Form: recipeForm, Name: recipeFieldPrefix + p.Name, Label: parameterLabel(p.Name), Value: flat(p.Default), Required: p.Required && !p.Secret},
 			Type:  p.Type, Secret: p.Secret, Choices: p.Values,
 		}
-		if p.Span != (recipe.Span{}) {
-			f.Versions = p.Span.String()
+		if p.VersionRange != (recipe.VersionRange{}) {
+			f.Versions = p.VersionRange.String()
 		}
 		if v, there := r.Example[p.Name]; there && example && !p.Secret {
 			f.Value = flat(v)
@@ -139,8 +139,8 @@ func markProblems(fields []recipeField, problems []recipe.Problem) {
 		for i := range fields {
 			if fields[i].Name == recipeFieldPrefix+p.Parameter {
 				fields[i].Problem = strings.TrimSuffix(page.Upper(p.Text), ".")
-				if p.Write != "" {
-					fields[i].Problem += ": " + p.Write
+				if p.Hint != "" {
+					fields[i].Problem += ": " + p.Hint
 				}
 			}
 		}

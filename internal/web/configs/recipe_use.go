@@ -219,7 +219,7 @@ func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p r
 		p.Version = cmp.Or(a.use.TalosVersion, machineconfig.NewestTalos())
 		made, err := v.Apply(p.Version, a.use.Parameters)
 		for _, patch := range made.Patches {
-			p.Patches = append(p.Patches, fleet.Patch{Name: patch.Name, Role: patch.Role, Text: patch.Shown})
+			p.Patches = append(p.Patches, fleet.Patch{Name: patch.Name, Role: patch.Role, Text: patch.Redacted})
 		}
 		p.Notes, p.Parts = made.Notes, made.Schematic
 		return p, err
