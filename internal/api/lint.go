@@ -38,7 +38,7 @@ func (a *api) lint(_ context.Context, in *body[client.LintRequest]) (*body[clien
 func toFinding(f schema.Finding) client.Finding {
 	return client.Finding{
 		Line: f.Line, Column: f.Column, Kind: f.Kind, Name: f.Name, Path: f.Path, Severity: string(f.Severity), Problem: string(f.Problem),
-		Message: f.Message, Instead: f.Instead,
+		Message: f.Message, Instead: f.Hint,
 	}
 }
 
@@ -130,7 +130,7 @@ func (a *api) complete(_ context.Context, in *body[client.EditorPosition]) (*bod
 	if err := patches.CheckLintable(p.TalosVersion); err != nil {
 		return nil, err
 	}
-	return respond(toList(schema.Complete([]byte(p.Text), p.Line, p.Column, p.TalosVersion), func(i schema.Item) client.Completion {
+	return respond(toList(schema.Complete([]byte(p.Text), p.Line, p.Column, p.TalosVersion), func(i schema.Completion) client.Completion {
 		return client.Completion{Label: i.Label, Insert: i.Insert, Field: client.FieldInfo(i.Info)}
 	}), nil)
 }

@@ -67,7 +67,7 @@ another one, name both. What depends on a server, such as its addresses and disk
 				for _, f := range all {
 					found = append(found, fileFinding{file, client.Finding{
 						Line: f.Line, Column: f.Column, Kind: f.Kind, Name: f.Name, Path: f.Path, Severity: string(f.Severity), Problem: string(f.Problem),
-						Message: f.Message, Instead: f.Instead,
+						Message: f.Message, Instead: f.Hint,
 					}})
 				}
 			}

@@ -111,7 +111,7 @@ func behaviorChangeError(file string, made *modernise.Result) error {
 func unusableResultError(file, version string, made *modernise.Result) error {
 	for _, f := range schema.Lint([]byte(made.Text), version) {
 		if f.Problem == schema.TooNew {
-			return fleet.Errorf(fleet.Invalid, "%s: it is too new for Talos %s, and cannot be rewritten: %s", file, version, f.Message).WithHint("%s", f.Instead)
+			return fleet.Errorf(fleet.Invalid, "%s: it is too new for Talos %s, and cannot be rewritten: %s", file, version, f.Message).WithHint("%s", f.Hint)
 		}
 	}
 	problem := ""

@@ -16,7 +16,7 @@ func (r *rendering) hintForLine(problem, patch string, line int) string {
 	}
 	for _, f := range schema.Lint([]byte(patch), r.contract.String()) {
 		if f.Problem == schema.TooNew && f.Line <= line+1 { // a document starts at apiVersion, but the finding points to kind
-			older = f.Instead
+			older = f.Hint
 		}
 	}
 	if !strings.HasPrefix(older, "write ") {

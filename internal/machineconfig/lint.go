@@ -93,12 +93,12 @@ func mergeFindings(fromSchema, fromRender []schema.Finding) []schema.Finding {
 		}
 		fromSchema[i].Severity = schema.Error
 		if fromSchema[i].Path == "" || fromSchema[i].Path == "machine.install" { // the message from rendering is more specific
-			fromSchema[i].Message, fromSchema[i].Instead = r.Message, cmp.Or(r.Instead, fromSchema[i].Instead)
+			fromSchema[i].Message, fromSchema[i].Hint = r.Message, cmp.Or(r.Hint, fromSchema[i].Hint)
 		}
 	}
 	for i, f := range fromSchema {
 		if f.Path == "machine.install.extraKernelArgs" && slices.ContainsFunc(fromSchema, isError) {
-			fromSchema[i].Instead = "put the arguments into the schematic (customization.extraKernelArgs)"
+			fromSchema[i].Hint = "put the arguments into the schematic (customization.extraKernelArgs)"
 		}
 	}
 	slices.SortStableFunc(fromSchema, func(a, b schema.Finding) int { return a.Line - b.Line })
@@ -228,7 +228,7 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 			at = &schema.Finding{Line: node.Line, Column: node.Column, Path: path}
 		}
 		found = append(found, schema.Finding{
-			Line: at.Line, Column: at.Column, Path: at.Path, Severity: severity, Problem: schema.WrongValue, Message: p.text, Instead: hint,
+			Line: at.Line, Column: at.Column, Path: at.Path, Severity: severity, Problem: schema.WrongValue, Message: p.text, Hint: hint,
 		})
 	}
 
@@ -236,15 +236,15 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 }
 
 func errorToFinding(err error) schema.Finding {
-	f := schema.Finding{Line: 1, Column: 1, Severity: schema.Error, Problem: schema.WrongValue, Message: err.Error(), Instead: fleet.HintOf(err)}
+	f := schema.Finding{Line: 1, Column: 1, Severity: schema.Error, Problem: schema.WrongValue, Message: err.Error(), Hint: fleet.HintOf(err)}
 	if places := fleet.LocationsOf(err); len(places) > 0 && places[0].Line > 0 {
 		f.Line, f.Column, f.Path, f.Message = places[0].Line, max(places[0].Column, 1), places[0].Path, places[0].Reason
 	}
 	if path, rest, found := strings.Cut(f.Message, ": "); f.Path == "" && found && !strings.ContainsAny(path, " /") { // the library's messages start with the field
 		f.Path, f.Message = path, rest
 	}
-	if f.Instead == genericHint {
-		f.Instead = ""
+	if f.Hint == genericHint {
+		f.Hint = ""
 	}
 	return f
 }

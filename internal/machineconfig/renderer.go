@@ -107,7 +107,7 @@ func (r *rendering) prepare(secrets Key) (err error) {
 	r.steps = in.prePatchSteps(contract)
 
 	if text := in.ephemeralVolumePatch(); text != "" {
-		if _, known := schema.Field("VolumeConfig", "", in.TalosVersion); !known {
+		if _, known := schema.LookupField("VolumeConfig", "", in.TalosVersion); !known {
 			return fleet.Errorf(fleet.Invalid, "Talos %s cannot have EPHEMERAL on a disk of its own", in.TalosVersion).
 				WithHint("it needs Talos v1.8 or newer; else clear the EPHEMERAL disk of the server's assignment")
 		}

@@ -127,7 +127,7 @@ func parseDocuments(text string) (docs []*yaml.Node, err error) {
 		case errors.Is(err, io.EOF):
 			return docs, nil
 		case err != nil:
-			if line := schema.LeftOut(text); line > 0 {
+			if line := schema.FindEllipsisLine(text); line > 0 {
 				return nil, fleet.ErrorAt(fleet.PatchLocation{Line: line, Column: 1, Reason: "no YAML: ... stands for what a guide leaves out"}).WithHint("remove line %d", line)
 			}
 			return nil, syntaxError(text, err)
@@ -151,7 +151,7 @@ func syntaxError(text string, err error) error {
 		return fleet.Errorf(fleet.Invalid, "no YAML: %s", reason).WithHint("it must be plain text in UTF-8")
 	}
 	where := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "no YAML: " + e.Message}
-	if message, hint := schema.Template(text, e.Mark.Line); message != "" {
+	if message, hint := schema.DetectTemplate(text, e.Mark.Line); message != "" {
 		where.Reason = "no YAML: " + message
 		return fleet.ErrorAt(where).WithHint("%s", hint)
 	}

@@ -104,7 +104,7 @@ func findingToError(f schema.Finding, cause error) *fleet.Error {
 	if strings.Contains(f.Message, path) {
 		path = "" // the message already has the path
 	}
-	return fleet.ErrorAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path, Reason: f.Message}).WithHint("%s", cmp.Or(f.Instead, fleet.HintOf(cause), defaultHints[f.Problem], genericHint))
+	return fleet.ErrorAt(fleet.PatchLocation{Line: f.Line, Column: f.Column, Path: path, Reason: f.Message}).WithHint("%s", cmp.Or(f.Hint, fleet.HintOf(cause), defaultHints[f.Problem], genericHint))
 }
 
 // defaultHints applies to findings without a hint of their own.
@@ -116,8 +116,8 @@ var defaultHints = map[schema.Problem]string{
 // schemaHint returns the schema's suggested fix for a line of a patch, or "".
 func (r *rendering) schemaHint(text string, line int) string {
 	for _, f := range schema.Lint([]byte(text), r.in.TalosVersion) {
-		if f.Line == line && f.Instead != "" {
-			return f.Instead
+		if f.Line == line && f.Hint != "" {
+			return f.Hint
 		}
 	}
 	return ""

@@ -130,7 +130,7 @@ func TestVolumesAreJudgedByTheDisksOfTheirServer(t *testing.T) {
 func TestOnlyANewerTalosShrinksEphemeralInAReset(t *testing.T) {
 	for version, want := range map[string]string{"v1.11.6": "must be installed again", "v1.12.4": "server reset NAME --volumes EPHEMERAL"} {
 		found := Lint([]byte(volumePatch("Swap", "a", "system_disk", "maxSize: 1GiB")), version)
-		if len(found) != 1 || !strings.Contains(found[0].Instead, want) {
+		if len(found) != 1 || !strings.Contains(found[0].Hint, want) {
 			t.Errorf("%s: %v", version, found)
 		}
 	}

@@ -216,6 +216,6 @@ func filled(all machineconfig.Variables) map[string]string {
 }
 
 func hideFinding(hidden *diff.Redactor, f schema.Finding) schema.Finding {
-	f.Name, f.Path, f.Message, f.Instead = hidden.String(f.Name), hidden.String(f.Path), hidden.String(f.Message), hidden.String(f.Instead)
+	f.Name, f.Path, f.Message, f.Hint = hidden.String(f.Name), hidden.String(f.Path), hidden.String(f.Message), hidden.String(f.Hint)
 	return f
 }

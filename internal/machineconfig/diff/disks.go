@@ -256,9 +256,9 @@ func setKeys(volume string, docs []*yaml.Node, keys []volumeKey) {
 		list.Content = append(list.Content, &n)
 	}
 	for _, d := range docs {
-		e := schema.At(d, "machine", "systemDiskEncryption", strings.ToLower(volume))
+		e := schema.Lookup(d, "machine", "systemDiskEncryption", strings.ToLower(volume))
 		if isVolumeDocument(d, volume) {
-			e = schema.At(d, "encryption")
+			e = schema.Lookup(d, "encryption")
 		}
 		if e != nil {
 			setKey(e, "keys", list)

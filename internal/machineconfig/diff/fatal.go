@@ -54,10 +54,10 @@ func ExtractVolumes(config []byte) ([]byte, error) {
 		switch {
 		case strings.HasSuffix(documentKind(d), volumeKind):
 			all = append(all, d)
-		case schema.At(d, "machine") != nil:
+		case schema.Lookup(d, "machine") != nil:
 			only := &yaml.Node{Kind: yaml.MappingNode}
 			machine := ensureMapping(only, "machine")
-			if e := schema.At(d, "machine", "systemDiskEncryption"); e != nil {
+			if e := schema.Lookup(d, "machine", "systemDiskEncryption"); e != nil {
 				setKey(machine, "systemDiskEncryption", e)
 			}
 			all = append(all, only)

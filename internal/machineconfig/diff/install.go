@@ -48,7 +48,7 @@ func PreserveInstall(old, new []byte, hostName string) ([]byte, error) {
 
 func isInstallDocument(d *yaml.Node) bool { return documentKind(d) == installKind }
 
-func documentKind(d *yaml.Node) string { return nodeValue(schema.At(d, "kind")) }
+func documentKind(d *yaml.Node) string { return nodeValue(schema.Lookup(d, "kind")) }
 
 func nodeValue(n *yaml.Node) string {
 	if n == nil {
@@ -64,7 +64,7 @@ const hostnameKind = "HostnameConfig"
 func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
 	field, doc := findHostname(from)
 	ourField, ourDoc := findHostname(docs)
-	was, is := cmp.Or(nodeValue(field), nodeValue(schema.At(doc, "hostname"))), cmp.Or(nodeValue(ourField), nodeValue(schema.At(ourDoc, "hostname")))
+	was, is := cmp.Or(nodeValue(field), nodeValue(schema.Lookup(doc, "hostname"))), cmp.Or(nodeValue(ourField), nodeValue(schema.Lookup(ourDoc, "hostname")))
 	inOneWay := nodeValue(field) == nodeValue(ourField) && (doc == nil) == (ourDoc == nil)
 	if is != name || was != "" && was != name || was != "" && inOneWay {
 		return docs, false
@@ -79,11 +79,11 @@ func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool)
 	}
 	for _, d := range docs {
 		switch {
-		case documentKind(d) != "" || schema.At(d, "machine") == nil:
+		case documentKind(d) != "" || schema.Lookup(d, "machine") == nil:
 		case field != nil:
 			setKey(ensureMapping(ensureMapping(d, "machine"), "network"), "hostname", field)
 		case ourField != nil:
-			deleteKey(schema.At(d, "machine", "network"), "hostname")
+			deleteKey(schema.Lookup(d, "machine", "network"), "hostname")
 		}
 	}
 	return docs, true
@@ -92,7 +92,7 @@ func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool)
 // registersFQDN reports whether the kubelet registers with the fully qualified hostname.
 func registersFQDN(docs []*yaml.Node) bool {
 	return slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-		return nodeValue(cmp.Or(schema.At(d, "registerWithFQDN"), schema.At(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
+		return nodeValue(cmp.Or(schema.Lookup(d, "registerWithFQDN"), schema.Lookup(d, "machine", "kubelet", "registerWithFQDN"))) == "true"
 	})
 }
 
@@ -103,7 +103,7 @@ func findHostname(docs []*yaml.Node) (field, doc *yaml.Node) {
 			doc = d
 		}
 		if documentKind(d) == "" && field == nil {
-			field = schema.At(d, "machine", "network", "hostname")
+			field = schema.Lookup(d, "machine", "network", "hostname")
 		}
 	}
 	return field, doc
@@ -112,17 +112,17 @@ func findHostname(docs []*yaml.Node) (field, doc *yaml.Node) {
 // preserveMachineInstall copies the disk, wipe and image settings of machine.install from the node's config into d.
 func preserveMachineInstall(from []*yaml.Node, d *yaml.Node) (changed bool) {
 	i := slices.IndexFunc(from, func(f *yaml.Node) bool { return documentKind(f) == "" })
-	if i < 0 || documentKind(d) != "" || schema.At(d, "machine") == nil {
+	if i < 0 || documentKind(d) != "" || schema.Lookup(d, "machine") == nil {
 		return false
 	}
-	was, is := schema.At(from[i], "machine", "install"), schema.At(d, "machine", "install")
+	was, is := schema.Lookup(from[i], "machine", "install"), schema.Lookup(d, "machine", "install")
 	if was == nil && is == nil {
 		return false
 	}
 
 	is = ensureMapping(ensureMapping(d, "machine"), "install")
 	for _, key := range []string{"disk", "diskSelector", "wipe", "image"} {
-		a, b := schema.At(was, key), schema.At(is, key)
+		a, b := schema.Lookup(was, key), schema.Lookup(is, key)
 		switch {
 		case a == nil && b == nil:
 			continue
@@ -134,7 +134,7 @@ func preserveMachineInstall(from []*yaml.Node, d *yaml.Node) (changed bool) {
 		changed = true
 	}
 	if len(is.Content) == 0 {
-		deleteKey(schema.At(d, "machine"), "install")
+		deleteKey(schema.Lookup(d, "machine"), "install")
 	}
 	return changed
 }

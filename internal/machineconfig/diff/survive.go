@@ -60,9 +60,9 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 func copyEncryption(volume string, from, docs []*yaml.Node) []*yaml.Node {
 	field := strings.ToLower(volume)
 	for _, d := range docs {
-		if old := schema.At(d, "machine", "systemDiskEncryption"); old != nil {
+		if old := schema.Lookup(d, "machine", "systemDiskEncryption"); old != nil {
 			if deleteKey(old, field); len(old.Content) == 0 {
-				deleteKey(schema.At(d, "machine"), "systemDiskEncryption")
+				deleteKey(schema.Lookup(d, "machine"), "systemDiskEncryption")
 			}
 		}
 		if isVolumeDocument(d, volume) {
@@ -74,14 +74,14 @@ func copyEncryption(volume string, from, docs []*yaml.Node) []*yaml.Node {
 	})
 
 	for _, d := range from {
-		if e := schema.At(d, "machine", "systemDiskEncryption", field); e != nil {
+		if e := schema.Lookup(d, "machine", "systemDiskEncryption", field); e != nil {
 			for _, to := range docs {
-				if schema.At(to, "kind") == nil {
+				if schema.Lookup(to, "kind") == nil {
 					setKey(ensureMapping(ensureMapping(to, "machine"), "systemDiskEncryption"), field, e)
 				}
 			}
 		}
-		e := schema.At(d, "encryption")
+		e := schema.Lookup(d, "encryption")
 		if !isVolumeDocument(d, volume) || e == nil {
 			continue
 		}
@@ -103,7 +103,7 @@ func volumeHeader(volume string) [][2]string {
 }
 
 func isVolumeDocument(d *yaml.Node, name string) bool {
-	kind, called := schema.At(d, "kind"), schema.At(d, "name")
+	kind, called := schema.Lookup(d, "kind"), schema.Lookup(d, "name")
 	return kind != nil && called != nil && kind.Value == volumeKind && called.Value == name
 }
 
@@ -160,9 +160,9 @@ func setKey(n *yaml.Node, key string, v *yaml.Node) {
 
 // ensureMapping returns the mapping under key, and creates it if necessary.
 func ensureMapping(n *yaml.Node, key string) *yaml.Node {
-	if v := schema.At(n, key); v != nil && v.Kind == yaml.MappingNode {
+	if v := schema.Lookup(n, key); v != nil && v.Kind == yaml.MappingNode {
 		return v
 	}
 	setKey(n, key, &yaml.Node{Kind: yaml.MappingNode})
-	return schema.At(n, key)
+	return schema.Lookup(n, key)
 }

@@ -81,5 +81,5 @@ func (v dataVolume) describeLoss() string {
 }
 
 func (v dataVolume) matchesDocument(d *yaml.Node) bool {
-	return documentKind(d) == v.kind && nodeValue(schema.At(d, "name")) == v.name
+	return documentKind(d) == v.kind && nodeValue(schema.Lookup(d, "name")) == v.name
 }

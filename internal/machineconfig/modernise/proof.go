@@ -226,7 +226,7 @@ func (p *prover) applyOld(role fleet.Role, minor int, strict bool) (on *baseConf
 func checkNotTooNew(text string, minor int) error {
 	for _, f := range schema.Lint([]byte(text), formatMinor(minor)) {
 		if f.Problem == schema.TooNew {
-			return fmt.Errorf("line %d: %s: %s", f.Line, f.Message, f.Instead)
+			return fmt.Errorf("line %d: %s: %s", f.Line, f.Message, f.Hint)
 		}
 	}
 	return nil

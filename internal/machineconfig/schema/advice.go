@@ -6,24 +6,24 @@ import (
 )
 
 //go:embed advice.txt
-var adviceText string
+var replacementsText string
 
-// advice says which documents took over a field of V1Alpha1. For the other direction, see earlier.go.
-type advice struct {
-	path  string   // of the old field; [] for list elements and map values
-	kinds []string // that took it over, the usual one first
-	clash string   // when Talos refuses the old field beside the first of the documents: never, set, true
-	write string   // what to write instead
+// replacement names the documents that replace a V1Alpha1 field. For the other direction, see legacy.go.
+type replacement struct {
+	path         string   // the legacy field; [] stands for list elements and map values
+	kinds        []string // replacing kinds, most common first
+	conflictWhen string   // when Talos rejects the field next to the first kind: never, set or true
+	hint         string   // what to write instead
 }
 
-func parseAdvice(text string) []advice {
-	var out []advice
+func parseReplacements(text string) []replacement {
+	var out []replacement
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
 		c := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		a := advice{path: c[0], clash: c[2], write: c[3]}
+		a := replacement{path: c[0], conflictWhen: c[2], hint: c[3]}
 		if c[1] != "-" {
 			a.kinds = strings.Split(c[1], ",")
 		}
@@ -32,9 +32,9 @@ func parseAdvice(text string) []advice {
 	return out
 }
 
-// generated gives the minor from which Talos' own generator makes a document, and whether it does for control planes
-// only. Patches are merged into what it makes, so an old field meets them there.
-func generated(kind string) (minor int, controlPlane bool) {
+// generatedSince returns the first minor version whose generator emits a document of this kind, or 0. Patches are merged into
+// the generated config, so a legacy field can conflict with that document.
+func generatedSince(kind string) (minor int, controlPlane bool) {
 	switch kind {
 	case "HostnameConfig":
 		return 12, false

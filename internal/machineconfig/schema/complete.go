@@ -5,87 +5,86 @@ import (
 	"strings"
 )
 
-// Item is a completion.
-type Item struct {
-	Label  string // what is shown: the key, kind or value
-	Insert string // what is written instead of the word before the cursor
+type Completion struct {
+	Label  string // the key, kind or value to display
+	Insert string // replaces the word before the cursor
 	Info   Info
 }
 
-// Complete lists what can be written at a position (both from 1, columns in characters) of an unfinished text, best
-// first: fields that must be there, then by name, deprecated ones last.
-func Complete(text []byte, line, column int, version string) []Item {
-	t := known()
-	r := t.release(version)
-	p := locate(text, line, column)
+// Complete returns the completions at a position in an unfinished text. Line and column are 1-based, and columns count
+// characters. Required fields come first, then the others by name, and deprecated fields last.
+func Complete(text []byte, line, column int, version string) []Completion {
+	t := loadTable()
+	r := t.findRelease(version)
+	p := locateCursor(text, line, column)
 	if p.inValue && len(p.path) == 1 {
 		switch p.path[0] {
 		case "kind":
-			return t.kindItems(p.word, r)
+			return t.completeKind(p.word, r)
 		case "apiVersion":
-			return matching([]Item{{Label: "v1alpha1", Insert: "v1alpha1"}}, p.word)
+			return filterCompletions([]Completion{{Label: "v1alpha1", Insert: "v1alpha1"}}, p.word)
 		}
 	}
-	e, at, ok := t.walk(p, r)
+	e, at, ok := t.lookupCursor(p, r)
 	if !ok {
 		return nil
 	}
 	if p.inValue {
-		return t.valueItems(e, p, at, r)
+		return t.completeValue(e, p, at, r)
 	}
-	return t.fieldItems(e, p, at, r)
+	return t.completeField(e, p, at, r)
 }
 
-// walk follows a place through the table.
-func (t *table) walk(p place, r release) (*entry, *pattern, bool) {
-	e := t.kind(p.kind)
-	if e == nil || !e.in(r) {
+// lookupCursor returns the table entry for the cursor's path.
+func (t *table) lookupCursor(p cursor, r release) (*entry, *pathPattern, bool) {
+	e := t.findKind(p.kind)
+	if e == nil || !e.existsIn(r) {
 		return nil, nil, false
 	}
-	var at *pattern
+	var at *pathPattern
 	for _, s := range p.path {
-		next := e.step(s)
-		if next == nil || !next.in(r) {
+		next := e.descend(s)
+		if next == nil || !next.existsIn(r) {
 			return nil, nil, false
 		}
 		if next.name == "[]" || next.name == "*" {
 			s = "[]"
 		}
-		e, at = next, at.step(s)
+		e, at = next, at.extend(s)
 	}
 	return e, at, true
 }
 
-func (t *table) kindItems(word string, r release) []Item {
-	var out []Item
+func (t *table) completeKind(word string, r release) []Completion {
+	var out []Completion
 	for _, e := range t.kinds {
-		if e.in(r) && e.name != V1Alpha1 {
-			out = append(out, Item{Label: e.name, Insert: e.name, Info: t.info(e.name, "", e, r)})
+		if e.existsIn(r) && e.name != V1Alpha1 {
+			out = append(out, Completion{Label: e.name, Insert: e.name, Info: t.describe(e.name, "", e, r)})
 		}
 	}
-	return matching(out, word)
+	return filterCompletions(out, word)
 }
 
-func (t *table) valueItems(e *entry, p place, at *pattern, r release) []Item {
-	i := t.info(p.kind, at.String(), e, r)
+func (t *table) completeValue(e *entry, p cursor, at *pathPattern, r release) []Completion {
+	i := t.describe(p.kind, at.String(), e, r)
 	values := i.Values
-	if e.form(r).typ == "bool" {
+	if e.typeIn(r).typ == "bool" {
 		values = []string{"true", "false"}
 	}
-	if e.form(r).typ == list || e.form(r).typ == object {
+	if e.typeIn(r).typ == typeList || e.typeIn(r).typ == typeObject {
 		return nil
 	}
-	var out []Item
+	var out []Completion
 	for _, v := range values {
-		out = append(out, Item{Label: v, Insert: quoted(v, e.form(r).typ), Info: i})
+		out = append(out, Completion{Label: v, Insert: quoteIfNeeded(v, e.typeIn(r).typ), Info: i})
 	}
-	return matching(out, p.word)
+	return filterCompletions(out, p.word)
 }
 
-// quoted keeps YAML from reading a word as true or false, or a number as no text.
-func quoted(v, typ string) string {
+// quoteIfNeeded quotes a string that YAML would otherwise parse as a number or as syntax.
+func quoteIfNeeded(v, typ string) string {
 	if typ == "enum" || typ == "bool" {
-		return v // decoded from what is written
+		return v // decoded from the literal text
 	}
 	if v == "" || strings.ContainsAny(v, ":#{}[],&*!|>'\"%@`") || strings.Trim(v, "0123456789.") == "" {
 		return "'" + v + "'"
@@ -93,41 +92,41 @@ func quoted(v, typ string) string {
 	return v
 }
 
-func (t *table) fieldItems(e *entry, p place, at *pattern, r release) []Item {
-	if len(p.path) == 0 && p.kind == V1Alpha1 && !slices.Contains(p.present, "machine") && !slices.Contains(p.present, "cluster") {
-		head := Item{Label: "apiVersion", Insert: "apiVersion: v1alpha1\nkind: ", Info: Info{Description: "Begins a document of its own kind.", Since: t.sayMinor(0)}}
-		return append(t.children(e, p, at, r), matching([]Item{head}, p.word)...)
+func (t *table) completeField(e *entry, p cursor, at *pathPattern, r release) []Completion {
+	if len(p.path) == 0 && p.kind == V1Alpha1 && !slices.Contains(p.siblingKeys, "machine") && !slices.Contains(p.siblingKeys, "cluster") {
+		head := Completion{Label: "apiVersion", Insert: "apiVersion: v1alpha1\nkind: ", Info: Info{Description: "Begins a document of its own kind.", Since: t.formatMinor(0)}}
+		return append(t.completeChildren(e, p, at, r), filterCompletions([]Completion{head}, p.word)...)
 	}
-	return t.children(e, p, at, r)
+	return t.completeChildren(e, p, at, r)
 }
 
-func (t *table) children(e *entry, p place, at *pattern, r release) []Item {
-	var out []Item
+func (t *table) completeChildren(e *entry, p cursor, at *pathPattern, r release) []Completion {
+	var out []Completion
 	for _, c := range e.children {
-		if !c.in(r) || c.name == "[]" || c.name == "*" || slices.Contains(p.present, c.name) {
+		if !c.existsIn(r) || c.name == "[]" || c.name == "*" || slices.Contains(p.siblingKeys, c.name) {
 			continue
 		}
-		out = append(out, Item{Label: c.name, Insert: c.name + ":" + behind(c, r), Info: t.info(p.kind, at.step(c.name).String(), c, r)})
+		out = append(out, Completion{Label: c.name, Insert: c.name + ":" + suffixAfterColon(c, r), Info: t.describe(p.kind, at.extend(c.name).String(), c, r)})
 	}
-	slices.SortStableFunc(out, func(a, b Item) int {
-		if x, y := rank(a), rank(b); x != y {
+	slices.SortStableFunc(out, func(a, b Completion) int {
+		if x, y := completionRank(a), completionRank(b); x != y {
 			return x - y
 		}
 		return strings.Compare(a.Label, b.Label)
 	})
-	return matching(out, p.word)
+	return filterCompletions(out, p.word)
 }
 
-// behind is what follows the colon: a value comes on the same line, maps and lists on the next.
-func behind(e *entry, r release) string {
-	switch e.form(r).typ {
-	case object, mapping, list:
+// suffixAfterColon returns a space for a scalar field, and "" for a map or list, which continues on the next line.
+func suffixAfterColon(e *entry, r release) string {
+	switch e.typeIn(r).typ {
+	case typeObject, typeMap, typeList:
 		return ""
 	}
 	return " "
 }
 
-func rank(i Item) int {
+func completionRank(i Completion) int {
 	switch {
 	case i.Info.Deprecated != "":
 		return 2
@@ -137,13 +136,13 @@ func rank(i Item) int {
 	return 1
 }
 
-// matching keeps the items that begin with a word, then those that hold it.
-func matching(items []Item, word string) []Item {
+// filterCompletions returns the items that start with word, followed by the items that contain it.
+func filterCompletions(items []Completion, word string) []Completion {
 	word = strings.ToLower(strings.Trim(word, `"' `))
 	if word == "" {
 		return items
 	}
-	var first, then []Item
+	var first, then []Completion
 	for _, i := range items {
 		switch label := strings.ToLower(i.Label); {
 		case strings.HasPrefix(label, word):

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// cursor cuts the | out of a text and gives its position.
-func cursor(t testing.TB, text string) ([]byte, int, int) {
+// splitAtCursor removes the | from text and returns its line and column.
+func splitAtCursor(t testing.TB, text string) ([]byte, int, int) {
 	t.Helper()
 	before, after, ok := strings.Cut(text, "|")
 	if !ok {
@@ -55,7 +55,7 @@ func TestCompletion(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
-			text, line, column := cursor(t, test.text)
+			text, line, column := splitAtCursor(t, test.text)
 			var got []string
 			for _, item := range schema.Complete(text, line, column, test.version) {
 				got = append(got, item.Label)
@@ -80,7 +80,7 @@ func TestCompletion(t *testing.T) {
 func TestCompletionOrdersAndExplains(t *testing.T) {
 	items := schema.Complete([]byte("machine:\n  "), 2, 3, "v1.14")
 	at := func(label string) int {
-		return slices.IndexFunc(items, func(i schema.Item) bool { return i.Label == label })
+		return slices.IndexFunc(items, func(i schema.Completion) bool { return i.Label == label })
 	}
 	if at("certSANs") > at("sysctls") {
 		t.Error("a deprecated field is offered before others")
@@ -102,7 +102,7 @@ func TestCompletionOrdersAndExplains(t *testing.T) {
 func TestHover(t *testing.T) {
 	tests := []struct {
 		why, text  string
-		kind, path string // "" when there is nothing to say
+		kind, path string // empty if there is no hover text
 	}{
 		{"a field", "machine:\n  net|work: {}\n", schema.V1Alpha1, "machine.network"},
 		{"its value", "machine:\n  type: wor|ker\n", schema.V1Alpha1, "machine.type"},
@@ -119,7 +119,7 @@ func TestHover(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.why, func(t *testing.T) {
-			text, line, column := cursor(t, test.text)
+			text, line, column := splitAtCursor(t, test.text)
 			info, ok := schema.Hover(text, line, column, "v1.14")
 			if ok != (test.kind != "") || info.Kind != test.kind || info.Path != test.path {
 				t.Errorf("got %v %s %s", ok, info.Kind, info.Path)
@@ -129,27 +129,27 @@ func TestHover(t *testing.T) {
 }
 
 func TestWhatIsKnownOfFields(t *testing.T) {
-	info, ok := schema.Field(schema.V1Alpha1, "machine.network.hostname", "v1.13.2")
+	info, ok := schema.LookupField(schema.V1Alpha1, "machine.network.hostname", "v1.13.2")
 	if !ok || info.Since != "v1.6" || info.Deprecated != "v1.12" || !strings.Contains(info.Instead, "HostnameConfig") || info.Until != "" {
 		t.Errorf("%+v", info)
 	}
-	if info, ok := schema.Field(schema.V1Alpha1, "machine.network.hostname", "v1.11"); !ok || info.Deprecated != "" {
+	if info, ok := schema.LookupField(schema.V1Alpha1, "machine.network.hostname", "v1.11"); !ok || info.Deprecated != "" {
 		t.Errorf("%+v", info)
 	}
 
-	if _, ok := schema.Field("KubeSpanConfig", "mtu", "v1.12"); ok {
+	if _, ok := schema.LookupField("KubeSpanConfig", "mtu", "v1.12"); ok {
 		t.Error("KubeSpanConfig in v1.12")
 	}
 	for _, path := range []string{"machine.network.interfaces[].addresses[]", "machine.network.interfaces[0].addresses[1]", `machine.registries.mirrors["docker.io"].endpoints`, "machine.registries.mirrors[].endpoints", ""} {
-		if _, ok := schema.Field(schema.V1Alpha1, path, "v1.9"); !ok {
+		if _, ok := schema.LookupField(schema.V1Alpha1, path, "v1.9"); !ok {
 			t.Errorf("no %q", path)
 		}
 	}
 
-	if info, ok := schema.Field("HostnameConfig", "auto", "v1.14"); !ok || !slices.Equal(info.Values, []string{"off", "talos-addr", "stable"}) || info.Type != "text" {
+	if info, ok := schema.LookupField("HostnameConfig", "auto", "v1.14"); !ok || !slices.Equal(info.Values, []string{"off", "talos-addr", "stable"}) || info.Type != "text" {
 		t.Errorf("%+v", info)
 	}
-	if info, _ := schema.Field("LinkConfig", "addresses[].address", "v1.14"); info.Type != "network like 10.0.0.0/8" || !info.Required || len(info.Examples) == 0 {
+	if info, _ := schema.LookupField("LinkConfig", "addresses[].address", "v1.14"); info.Type != "network like 10.0.0.0/8" || !info.Required || len(info.Examples) == 0 {
 		t.Errorf("%+v", info)
 	}
 

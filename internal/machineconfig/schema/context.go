@@ -5,33 +5,32 @@ import (
 	"unicode/utf8"
 )
 
-// place is where the cursor is in a text that may not be finished: the names of the maps and lists around it, found by
-// indentation and brackets. Texts that can be parsed are looked up in their nodes instead, where that is possible.
-type place struct {
-	kind    string   // of the document
-	path    []string // field names, "[]" for an element of a list
-	word    string   // what stands before the cursor of the key or value
-	inValue bool     // the cursor is behind "key:"
-	present []string // keys that the map has already
+// cursor is a position in a possibly unfinished text, with the path of the enclosing maps and lists. The path is derived from
+// indentation and brackets, or from the YAML nodes where the text parses.
+type cursor struct {
+	kind        string   // the document's kind
+	path        []string // field names, and "[]" for a list element
+	word        string   // the part of the key or value before the cursor
+	inValue     bool     // the cursor is after "key:"
+	siblingKeys []string // keys that the map already has
 }
 
-// locate finds the place of a position (both from 1, columns in characters).
-func locate(text []byte, line, column int) place {
+// locateCursor takes a 1-based line and column; columns count characters.
+func locateCursor(text []byte, line, column int) cursor {
 	lines := strings.Split(string(text), "\n")
 	line = min(max(line, 1), len(lines))
-	first, last := bounds(lines, line-1)
-	before := cut(lines[line-1], column-1)
-	p := place{kind: kindIn(lines[first:last])}
+	first, last := documentBounds(lines, line-1)
+	before := firstRunes(lines[line-1], column-1)
+	p := cursor{kind: scanKind(lines[first:last])}
 	if head := strings.TrimSpace(strings.Join(lines[first:last], "\n")); strings.HasPrefix(head, "{") || strings.HasPrefix(head, "[") {
-		p.flow(strings.Join(append(lines[first:line-1:line-1], before), "\n"))
+		p.locateInFlow(strings.Join(append(lines[first:line-1:line-1], before), "\n"))
 		return p
 	}
-	p.block(lines[first:last], line-1-first, before)
+	p.locateInBlock(lines[first:last], line-1-first, before)
 	return p
 }
 
-// cut is the beginning of a line, in characters.
-func cut(line string, characters int) string {
+func firstRunes(line string, characters int) string {
 	for i := range line {
 		if characters <= 0 {
 			return line[:i]
@@ -41,8 +40,8 @@ func cut(line string, characters int) string {
 	return line
 }
 
-// bounds gives the lines of the document that a line is in.
-func bounds(lines []string, at int) (first, last int) {
+// documentBounds returns the half-open line range of the document that contains line at.
+func documentBounds(lines []string, at int) (first, last int) {
 	first, last = 0, len(lines)
 	for i, l := range lines {
 		if !strings.HasPrefix(l, "---") {
@@ -58,7 +57,7 @@ func bounds(lines []string, at int) (first, last int) {
 	return min(first, at), max(last, at+1)
 }
 
-func kindIn(lines []string) string {
+func scanKind(lines []string) string {
 	for _, l := range lines {
 		for _, start := range []string{"kind:", `"kind":`, `{"kind":`, "{kind:"} {
 			if v, ok := strings.CutPrefix(strings.TrimRight(l, " \r"), start); ok {
@@ -76,17 +75,17 @@ func kindIn(lines []string) string {
 	return V1Alpha1
 }
 
-// row is a line of block style: what it nests under, and its key.
-type row struct {
+// blockLine is a parsed line of block-style YAML.
+type blockLine struct {
 	dashes []int // columns of "- "
-	indent int   // column of what comes behind them
+	indent int   // column of the text after the dashes
 	key    string
-	rest   string // behind "key:"
+	rest   string // the text after "key:"
 	hasKey bool
 }
 
-func readRow(line string) row {
-	var r row
+func parseBlockLine(line string) blockLine {
+	var r blockLine
 	i := 0
 	for i < len(line) {
 		switch {
@@ -97,7 +96,7 @@ func readRow(line string) row {
 			i++
 		default:
 			r.indent = i
-			r.read(line[i:])
+			r.parseKey(line[i:])
 			return r
 		}
 	}
@@ -105,7 +104,7 @@ func readRow(line string) row {
 	return r
 }
 
-func (r *row) read(s string) {
+func (l *blockLine) parseKey(s string) {
 	if strings.HasPrefix(s, "#") {
 		return
 	}
@@ -114,56 +113,56 @@ func (r *row) read(s string) {
 		end = strings.LastIndexByte(s, ':')
 	}
 	if end < 0 {
-		r.rest = s
+		l.rest = s
 		return
 	}
-	r.key, r.rest, r.hasKey = strings.Trim(s[:end], `"'`), s[end+1:], true
+	l.key, l.rest, l.hasKey = strings.Trim(s[:end], `"'`), s[end+1:], true
 }
 
-func (r *row) empty() bool { return !r.hasKey && r.rest == "" && len(r.dashes) == 0 }
+func (l *blockLine) isEmpty() bool { return !l.hasKey && l.rest == "" && len(l.dashes) == 0 }
 
-// block finds the place by indentation.
-func (p *place) block(lines []string, at int, before string) {
-	here := readRow(before)
-	var inner place
+// locateInBlock derives the path from indentation.
+func (c *cursor) locateInBlock(lines []string, at int, before string) {
+	here := parseBlockLine(before)
+	var inner cursor
 	if here.hasKey {
-		p.inValue = true
+		c.inValue = true
 		value := strings.TrimLeft(here.rest, " ")
 		if strings.HasPrefix(value, "{") || strings.HasPrefix(value, "[") {
-			inner.flow(value)
-			p.inValue, p.present = inner.inValue, inner.present
+			inner.locateInFlow(value)
+			c.inValue, c.siblingKeys = inner.inValue, inner.siblingKeys
 			value = inner.word
 		}
-		p.word = value
+		c.word = value
 	} else {
-		p.word = here.rest
+		c.word = here.rest
 	}
 
 	limit := here.indent
-	up := climb(&limit, here.dashes)
-	for i := at - 1; i >= 0 && (limit > 0 || inList(up)); i-- {
-		r := readRow(strings.TrimRight(lines[i], "\r"))
-		if r.empty() || strings.HasPrefix(strings.TrimSpace(lines[i]), "#") {
+	up := dashesToPath(&limit, here.dashes)
+	for i := at - 1; i >= 0 && (limit > 0 || endsInList(up)); i-- {
+		r := parseBlockLine(strings.TrimRight(lines[i], "\r"))
+		if r.isEmpty() || strings.HasPrefix(strings.TrimSpace(lines[i]), "#") {
 			continue
 		}
-		p.rise(r, &limit, &up)
+		c.addAncestor(r, &limit, &up)
 	}
 
 	for i := len(up) - 1; i >= 0; i-- {
-		p.path = append(p.path, up[i])
+		c.path = append(c.path, up[i])
 	}
 	if here.hasKey {
-		p.path = append(p.path, here.key)
+		c.path = append(c.path, here.key)
 	}
 
-	p.path = append(p.path, inner.path...)
-	if !p.inValue && len(inner.path) == 0 && !here.hasKey {
-		p.present = append(p.present, keysBeside(lines, at, here)...)
+	c.path = append(c.path, inner.path...)
+	if !c.inValue && len(inner.path) == 0 && !here.hasKey {
+		c.siblingKeys = append(c.siblingKeys, findSiblingKeys(lines, at, here)...)
 	}
 }
 
-// climb turns the dashes of a line into list elements, the inner one first.
-func climb(limit *int, dashes []int) []string {
+// dashesToPath returns one "[]" for each dash, innermost first, and moves limit to the outermost dash.
+func dashesToPath(limit *int, dashes []int) []string {
 	var up []string
 	for i := len(dashes) - 1; i >= 0; i-- {
 		up = append(up, "[]")
@@ -172,12 +171,12 @@ func climb(limit *int, dashes []int) []string {
 	return up
 }
 
-func inList(up []string) bool { return len(up) > 0 && up[len(up)-1] == "[]" }
+func endsInList(up []string) bool { return len(up) > 0 && up[len(up)-1] == "[]" }
 
-// rise takes a line above into account: a parent is further left than all below it. A list may stand as far left as
-// the key that holds it.
-func (p *place) rise(r row, limit *int, up *[]string) {
-	parent := r.indent < *limit || inList(*up) && r.indent == *limit && len(r.dashes) == 0
+// addAncestor extends the path with a preceding line if it is a parent, which means it is indented less. A list may have the
+// same indentation as its key.
+func (c *cursor) addAncestor(r blockLine, limit *int, up *[]string) {
+	parent := r.indent < *limit || endsInList(*up) && r.indent == *limit && len(r.dashes) == 0
 	if r.hasKey && parent {
 		*up = append(*up, r.key)
 		*limit = r.indent
@@ -190,13 +189,13 @@ func (p *place) rise(r row, limit *int, up *[]string) {
 	}
 }
 
-// keysBeside lists the keys of the map that a line is in.
-func keysBeside(lines []string, at int, here row) []string {
+// findSiblingKeys returns the keys of the map that contains line at.
+func findSiblingKeys(lines []string, at int, here blockLine) []string {
 	var keys []string
-	look := func(line string) bool {
-		r := readRow(strings.TrimRight(line, "\r"))
+	scan := func(line string) bool {
+		r := parseBlockLine(strings.TrimRight(line, "\r"))
 		switch {
-		case r.empty() || strings.HasPrefix(strings.TrimSpace(line), "#"):
+		case r.isEmpty() || strings.HasPrefix(strings.TrimSpace(line), "#"):
 			return true
 		case r.indent < here.indent:
 			return false
@@ -207,11 +206,11 @@ func keysBeside(lines []string, at int, here row) []string {
 	}
 
 	if len(here.dashes) == 0 {
-		for i := at - 1; i >= 0 && look(lines[i]); i-- {
+		for i := at - 1; i >= 0 && scan(lines[i]); i-- {
 		}
 	}
 	for i := at + 1; i < len(lines); i++ {
-		if r := readRow(lines[i]); len(r.dashes) > 0 && r.indent <= here.indent || !look(lines[i]) {
+		if r := parseBlockLine(lines[i]); len(r.dashes) > 0 && r.indent <= here.indent || !scan(lines[i]) {
 			break
 		}
 	}
@@ -219,12 +218,12 @@ func keysBeside(lines []string, at int, here row) []string {
 	return keys
 }
 
-// flow finds the place by brackets, in JSON and in YAML that looks like it.
-func (p *place) flow(s string) {
+// locateInFlow derives the path from brackets, in JSON and flow-style YAML.
+func (c *cursor) locateInFlow(s string) {
 	type frame struct {
 		list  bool
 		key   string
-		value bool // behind the colon
+		value bool // after the colon
 		keys  []string
 	}
 	var stack []frame
@@ -262,22 +261,22 @@ func (p *place) flow(s string) {
 	for _, f := range stack {
 		switch {
 		case f.list:
-			p.path = append(p.path, "[]")
+			c.path = append(c.path, "[]")
 		case f.value:
-			p.path = append(p.path, f.key)
+			c.path = append(c.path, f.key)
 		}
 	}
 
 	if len(stack) > 0 {
 		f := stack[len(stack)-1]
-		p.inValue, p.present = f.list || f.value, f.keys
-		if p.inValue {
-			p.present = nil
+		c.inValue, c.siblingKeys = f.list || f.value, f.keys
+		if c.inValue {
+			c.siblingKeys = nil
 		}
 	}
 
-	p.word = strings.TrimSpace(word)
-	if !utf8.ValidString(p.word) {
-		p.word = ""
+	c.word = strings.TrimSpace(word)
+	if !utf8.ValidString(c.word) {
+		c.word = ""
 	}
 }

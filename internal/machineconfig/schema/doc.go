@@ -1,6 +1,6 @@
-// Package schema knows which documents and fields each Talos version has, and lints patches and configs against it:
-// the machinery library accepts what is too new for a node. It is pure data and its reading.
+// Package schema knows the documents and fields of each Talos version, and lints patches and configs against them. The machinery
+// library alone would accept fields that are too new for a node. The package only reads embedded data.
 //
-// talos.txt.gz comes from tools/configschema, which reads what every release decodes from its Go sources. Types and
-// values are checked by the decoders of the machinery library itself, as far as they take a single value.
+// tools/configschema generates talos.txt.gz from the Go sources of each release. Types and values are checked with the machinery
+// library's own decoders, where those accept a single value.
 package schema

@@ -10,20 +10,20 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Every field of every document, filled with what the table says it takes and with what it does not, is read by the
-// library exactly when the lint has no error against it.
+// Every field of every document is filled with valid and invalid values. The library must parse the result exactly when the
+// linter reports no error.
 func TestEveryFieldTakesWhatTheLibraryTakes(t *testing.T) {
-	tb := known()
+	tb := loadTable()
 	r := release(len(tb.releases) - 1)
 	texts := 0
 	for _, k := range tb.kinds {
-		fill(k, r, func(v any) any { return v }, func(v any) {
+		generateDocuments(k, r, func(v any) any { return v }, func(v any) {
 			m, ok := v.(map[string]any)
 			if !ok || len(m) == 0 {
 				return
 			}
 			texts++
-			agree(t, k.name, m)
+			checkAgreesWithLibrary(t, k.name, m)
 		})
 	}
 	if texts < 10_000 {
@@ -31,7 +31,7 @@ func TestEveryFieldTakesWhatTheLibraryTakes(t *testing.T) {
 	}
 }
 
-func agree(t *testing.T, kind string, m map[string]any) {
+func checkAgreesWithLibrary(t *testing.T, kind string, m map[string]any) {
 	m = maps.Clone(m)
 	if kind == V1Alpha1 {
 		if m["machine"] == nil {
@@ -59,14 +59,14 @@ func agree(t *testing.T, kind string, m map[string]any) {
 	}
 }
 
-// fill yields documents with one field set, good and bad.
-func fill(e *entry, r release, wrap func(any) any, yield func(any)) {
-	yield(wrap(sample(e, r)))
+// generateDocuments yields documents with one field set to a valid or an invalid value.
+func generateDocuments(e *entry, r release, wrap func(any) any, yield func(any)) {
+	yield(wrap(sampleValue(e, r)))
 	for _, bad := range []any{"zzz", map[string]any{"zzz": 1}, []any{"zzz"}, -5, 70_000, nil, []any{nil}, "50%"} {
 		yield(wrap(bad))
 	}
 	for _, c := range e.children {
-		fill(c, r, func(v any) any {
+		generateDocuments(c, r, func(v any) any {
 			switch c.name {
 			case "[]":
 				return wrap([]any{v})
@@ -78,15 +78,15 @@ func fill(e *entry, r release, wrap func(any) any, yield func(any)) {
 	}
 }
 
-func sample(e *entry, r release) any {
-	f := e.form(r)
+func sampleValue(e *entry, r release) any {
+	f := e.typeIn(r)
 	switch f.typ {
-	case object, anything:
+	case typeObject, typeAny:
 		return map[string]any{}
-	case mapping:
-		return map[string]any{"x": sample(e.children[0], r)}
-	case list:
-		return []any{sample(e.children[0], r)}
+	case typeMap:
+		return map[string]any{"x": sampleValue(e.children[0], r)}
+	case typeList:
+		return []any{sampleValue(e.children[0], r)}
 	case "bool":
 		return true
 	case "enum":
@@ -108,24 +108,24 @@ func sample(e *entry, r release) any {
 }
 
 func TestAdviceNamesFieldsAndDocumentsThatExist(t *testing.T) {
-	tb := known()
+	tb := loadTable()
 	newest := release(len(tb.releases) - 1)
-	for _, a := range tb.advice {
+	for _, a := range tb.replacements {
 		if e := tb.find(V1Alpha1, a.path); e == nil {
 			t.Errorf("there is no %s", a.path)
 		}
 		for _, k := range a.kinds {
-			if e := tb.kind(k); e == nil || !e.in(newest) {
+			if e := tb.findKind(k); e == nil || !e.existsIn(newest) {
 				t.Errorf("%s: there is no %s", a.path, k)
 			}
 		}
-		if a.clash != "never" && a.clash != "set" && a.clash != "true" {
-			t.Errorf("%s: clash %q", a.path, a.clash)
+		if a.conflictWhen != "never" && a.conflictWhen != "set" && a.conflictWhen != "true" {
+			t.Errorf("%s: clash %q", a.path, a.conflictWhen)
 		}
 		if len(a.kinds) == 0 {
 			continue
 		}
-		for i, code := range strings.Split(a.write, "`") {
+		for i, code := range strings.Split(a.hint, "`") {
 			key, _, _ := strings.Cut(code, ":")
 			if i%2 == 1 && key != "$patch" && !strings.HasPrefix(code, "permissions") && !hasField(tb, a.kinds[0], key) {
 				t.Errorf("%s: %s has no field %s", a.path, a.kinds[0], key)
@@ -134,7 +134,7 @@ func TestAdviceNamesFieldsAndDocumentsThatExist(t *testing.T) {
 	}
 }
 
-// hasField looks for a field anywhere in a document.
+// hasField reports whether a document has the field at any depth.
 func hasField(tb *table, kind, name string) bool {
 	var in func(e *entry) bool
 	in = func(e *entry) bool {
@@ -145,25 +145,25 @@ func hasField(tb *table, kind, name string) bool {
 		}
 		return false
 	}
-	return in(tb.kind(kind))
+	return in(tb.findKind(kind))
 }
 
 func TestEveryDeprecatedFieldSaysWhatToWrite(t *testing.T) {
-	tb := known()
+	tb := loadTable()
 	var walk func(e *entry, p *path)
 	walk = func(e *entry, p *path) {
-		if e.deprecated >= 0 && tb.instead(e, release(len(tb.releases)-1)) == "" {
+		if e.deprecated >= 0 && tb.deprecationHint(e, release(len(tb.releases)-1)) == "" {
 			t.Errorf("%s is deprecated, and nothing says what to write", p.pattern())
 		}
 		for _, c := range e.children {
 			walk(c, p.field(c.name))
 		}
 	}
-	walk(tb.kind(V1Alpha1), nil)
+	walk(tb.findKind(V1Alpha1), nil)
 }
 
 func TestTheTableKnowsTheReleaseOfTheLibrary(t *testing.T) {
-	releases := known().releases
+	releases := loadTable().releases
 	if newest := releases[len(releases)-1]; newest != gendata.VersionTag {
 		t.Errorf("the table ends with %s, the library is %s: see docs/how-to-add/talos-version.md", newest, gendata.VersionTag)
 	}

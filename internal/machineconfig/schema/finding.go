@@ -2,50 +2,50 @@ package schema
 
 import "fmt"
 
-// Severity says what a node of the version would do about a finding.
+// Severity indicates how a node of the version reacts to a finding.
 type Severity string
 
 const (
-	// Error is what a node of that version refuses.
+	// Error means that the node rejects the config.
 	Error Severity = "error"
-	// Warning is what it accepts, but does not do, or will not do for long.
+	// Warning means that the node accepts the setting, but ignores it or will stop supporting it.
 	Warning Severity = "warning"
 )
 
-// Problem is the sort of a finding.
+// Problem is the category of a finding.
 type Problem string
 
 const (
-	Syntax        Problem = "syntax"         // no YAML or JSON
+	Syntax        Problem = "syntax"         // invalid YAML or JSON
 	UnknownKind   Problem = "unknown-kind"   // no Talos version has such a document
 	UnknownField  Problem = "unknown-field"  // no Talos version has such a field
 	TooNew        Problem = "too-new"        // a later Talos version has it
 	Gone          Problem = "gone"           // an earlier Talos version had it
-	Deprecated    Problem = "deprecated"     // Talos still takes it
-	WrongType     Problem = "wrong-type"     // a list where a map is wanted, text where a number is wanted
-	WrongValue    Problem = "wrong-value"    // not one of the values the field has
+	Deprecated    Problem = "deprecated"     // Talos still accepts it
+	WrongType     Problem = "wrong-type"     // such as a list instead of a map, or text instead of a number
+	WrongValue    Problem = "wrong-value"    // not an allowed value
 	DuplicateKey  Problem = "duplicate-key"  // a key twice in a map
 	MissingHeader Problem = "missing-header" // apiVersion or kind
-	Conflict      Problem = "conflict"       // not with what Talos of that version generates, or with another value
-	BadPatch      Problem = "bad-patch"      // an operation of RFC 6902 or a $patch that cannot be done
+	Conflict      Problem = "conflict"       // conflicts with the generated config or with another value
+	BadPatch      Problem = "bad-patch"      // an invalid RFC 6902 operation or $patch
 )
 
-// Finding is one thing wrong with a patch or config, at its place in the text.
+// Finding is one problem in a patch or config, with its position.
 type Finding struct {
-	Line, Column int    // from 1; of the key for fields, of the value for wrong values
-	Kind, Name   string // of the document; Kind is V1Alpha1 for the one with machine: and cluster:
+	Line, Column int    // 1-based; points to the key, or to the value if that is wrong
+	Kind, Name   string // identify the document; Kind is V1Alpha1 for machine: and cluster:
 	Path         string // machine.network.interfaces[0].addresses; map keys with dots as mirrors["docker.io"]
 	Severity     Severity
 	Problem      Problem
 	Message      string // "KubeSpanConfig is known since Talos v1.13.0"
-	Instead      string // what to write for this version; "" where nothing is known
+	Hint         string // suggested fix for this version; empty if unknown
 }
 
-// String is the finding on one line, as compilers write them.
+// String formats the finding on one line, like a compiler message.
 func (f Finding) String() string {
 	s := fmt.Sprintf("%d:%d: %s: %s", f.Line, f.Column, f.Severity, f.Message)
-	if f.Instead != "" {
-		s += "; " + f.Instead
+	if f.Hint != "" {
+		s += "; " + f.Hint
 	}
 	return s
 }

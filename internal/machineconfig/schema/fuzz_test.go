@@ -8,9 +8,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// No text makes the lint panic or hang, and it agrees with the library about what can be read.
+// The linter never panics or hangs, and agrees with the library on what parses.
 func FuzzLint(f *testing.F) {
-	for _, text := range sorted(texts(f)) {
+	for _, text := range sortedEntries(sampleTexts(f)) {
 		if len(text) < 3000 {
 			f.Add(text)
 		}
@@ -33,15 +33,15 @@ func FuzzLint(f *testing.F) {
 		if bytes.Contains(text, []byte("${")) || len(text) > 10_000 {
 			return
 		}
-		if err := refused(text); err == nil {
-			if diff := disagreement(text, nil); diff != "" {
+		if err := libraryLoadError(text); err == nil {
+			if diff := describeDisagreement(text, nil); diff != "" {
 				t.Error(diff)
 			}
 		}
 	})
 }
 
-// No text and no position makes completion and explanation panic or hang.
+// Complete and Hover never panic or hang.
 func FuzzComplete(f *testing.F) {
 	f.Add([]byte("machine:\n  network: {host"), 2, 17)
 	f.Add([]byte("- - a: {\"b\": [c, \n ---\n"), 2, 3)

@@ -7,51 +7,52 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Hover explains the kind or field at a position (both from 1, columns in characters): of its key, or of its value.
+// Hover describes the kind or field whose key or value is at a position. Line and column are 1-based, and columns count characters.
 func Hover(text []byte, line, column int, version string) (Info, bool) {
-	t := known()
-	r := t.release(version)
-	p, ok := pointedAt(text, line, column)
+	t := loadTable()
+	r := t.findRelease(version)
+	p, ok := cursorFromNodes(text, line, column)
 	if !ok {
-		p, ok = onLine(text, line, column)
+		p, ok = cursorFromLine(text, line, column)
 	}
 	if !ok {
 		return Info{}, false
 	}
 	if len(p.path) == 1 && p.path[0] == "kind" {
-		p.path = nil // the document itself says more than its header
+		p.path = nil // describe the document, not its kind field
 	}
-	e, at, ok := t.walk(p, newest(t, p.kind, r))
+	e, at, ok := t.lookupCursor(p, releaseWithKind(t, p.kind, r))
 	if !ok {
 		return Info{}, false
 	}
-	return t.info(p.kind, at.String(), e, r), true
+	return t.describe(p.kind, at.String(), e, r), true
 }
 
-// newest is the release to look a kind up in: documents that are too new are explained too.
-func newest(t *table, kind string, r release) release {
-	if e := t.kind(kind); e != nil && !e.in(r) {
-		return e.seen[len(e.seen)-1].to
+// releaseWithKind returns r if it has the kind, and otherwise the last release that does. This lets Hover describe documents
+// that are too new.
+func releaseWithKind(t *table, kind string, r release) release {
+	if e := t.findKind(kind); e != nil && !e.existsIn(r) {
+		return e.releases[len(e.releases)-1].to
 	}
 	return r
 }
 
-// pointedAt finds the node at a position of a text that can be parsed.
-func pointedAt(text []byte, line, column int) (place, bool) {
-	docs, failure := parse(text)
+// cursorFromNodes locates a position in a text that parses.
+func cursorFromNodes(text []byte, line, column int) (cursor, bool) {
+	docs, failure := parseDocuments(text)
 	if failure != nil {
-		return place{}, false
+		return cursor{}, false
 	}
 	for _, doc := range docs {
-		if path, ok := under(doc, nil, line, column, 0); ok {
-			return place{kind: kindOf(doc), path: path}, true
+		if path, ok := findPathAt(doc, nil, line, column, 0); ok {
+			return cursor{kind: documentKind(doc), path: path}, true
 		}
 	}
-	return place{}, false
+	return cursor{}, false
 }
 
-// under searches a node for the key or value that covers a position.
-func under(n *yaml.Node, path []string, line, column, depth int) ([]string, bool) {
+// findPathAt returns the path of the key or value under n that covers a position.
+func findPathAt(n *yaml.Node, path []string, line, column, depth int) ([]string, bool) {
 	if depth > 100 {
 		return nil, false
 	}
@@ -59,28 +60,28 @@ func under(n *yaml.Node, path []string, line, column, depth int) ([]string, bool
 	case yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			at := append(path[:len(path):len(path)], n.Content[i].Value)
-			if covers(n.Content[i], line, column) {
+			if coversPosition(n.Content[i], line, column) {
 				return at, true
 			}
-			if found, ok := under(n.Content[i+1], at, line, column, depth+1); ok {
+			if found, ok := findPathAt(n.Content[i+1], at, line, column, depth+1); ok {
 				return found, true
 			}
 		}
 	case yaml.SequenceNode:
 		for _, item := range n.Content {
-			if found, ok := under(item, append(path[:len(path):len(path)], "[]"), line, column, depth+1); ok {
+			if found, ok := findPathAt(item, append(path[:len(path):len(path)], "[]"), line, column, depth+1); ok {
 				return found, true
 			}
 		}
 	case yaml.ScalarNode:
-		return path, covers(n, line, column)
+		return path, coversPosition(n, line, column)
 	}
 
 	return nil, false
 }
 
-// covers says whether a scalar is at a position. Of one with several lines only the first is known.
-func covers(n *yaml.Node, line, column int) bool {
+// coversPosition reports whether a scalar covers a position. It considers only the first line of a multi-line scalar.
+func coversPosition(n *yaml.Node, line, column int) bool {
 	width := utf8.RuneCountInString(n.Value)
 	if n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0 {
 		width += 2
@@ -88,15 +89,15 @@ func covers(n *yaml.Node, line, column int) bool {
 	return n.Kind == yaml.ScalarNode && n.Line == line && n.Column <= column && column <= n.Column+width
 }
 
-// onLine takes the key of a line of a text that cannot be parsed.
-func onLine(text []byte, line, column int) (place, bool) {
+// cursorFromLine locates the key on a line of a text that does not parse.
+func cursorFromLine(text []byte, line, column int) (cursor, bool) {
 	lines := strings.Split(string(text), "\n")
 	if line < 1 || line > len(lines) {
-		return place{}, false
+		return cursor{}, false
 	}
-	r := readRow(strings.TrimRight(lines[line-1], "\r"))
+	r := parseBlockLine(strings.TrimRight(lines[line-1], "\r"))
 	if !r.hasKey || column <= r.indent {
-		return place{}, false
+		return cursor{}, false
 	}
-	return locate(text, line, max(column, r.indent+utf8.RuneCountInString(r.key)+3)), true
+	return locateCursor(text, line, max(column, r.indent+utf8.RuneCountInString(r.key)+3)), true
 }

@@ -75,7 +75,7 @@ func TestFindings(t *testing.T) {
 		{"a version that is newer than the table is the newest", "v1.99.0", "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n", nil},
 	}
 	for _, test := range tests {
-		t.Run(test.why, func(t *testing.T) { expect(t, schema.Lint([]byte(test.text), test.version), test.want) })
+		t.Run(test.why, func(t *testing.T) { checkFindings(t, schema.Lint([]byte(test.text), test.version), test.want) })
 	}
 }
 
@@ -100,7 +100,7 @@ func TestFindingsOfDeletions(t *testing.T) {
 		{"a document without apiVersion vanishes", "kind: HostnameConfig\nname: a\n---\nmachine:\n  udev: {}\n", []string{"1:1: warning: the document has no apiVersion and nothing but a name, and is left out"}},
 	}
 	for _, test := range tests {
-		t.Run(test.why, func(t *testing.T) { expect(t, schema.Lint([]byte(test.text), "v1.9"), test.want) })
+		t.Run(test.why, func(t *testing.T) { checkFindings(t, schema.Lint([]byte(test.text), "v1.9"), test.want) })
 	}
 }
 
@@ -122,28 +122,28 @@ func TestFindingsOfOperations(t *testing.T) {
 		{"not with several documents", "v1.13", "- op: add\n  path: /debug\n  value: true\n", []string{"1:1: warning: patches by RFC 6902 cannot be used with configs of several documents"}},
 	}
 	for _, test := range tests {
-		t.Run(test.why, func(t *testing.T) { expect(t, schema.Lint([]byte(test.text), test.version), test.want) })
+		t.Run(test.why, func(t *testing.T) { checkFindings(t, schema.Lint([]byte(test.text), test.version), test.want) })
 	}
 }
 
 func TestAWholeConfigIsJudgedByItself(t *testing.T) {
 	whole := "machine:\n  type: worker\n  token: a\n  network:\n    hostname: b\n"
-	expect(t, schema.Lint([]byte(whole), "v1.13"), []string{"5:5: warning: machine.network.hostname is deprecated since Talos v1.12"})
-	expect(t, schema.Lint([]byte(whole+"---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n"), "v1.13"),
+	checkFindings(t, schema.Lint([]byte(whole), "v1.13"), []string{"5:5: warning: machine.network.hostname is deprecated since Talos v1.12"})
+	checkFindings(t, schema.Lint([]byte(whole+"---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n"), "v1.13"),
 		[]string{"5:5: error: machine.network.hostname and the HostnameConfig in line 7 cannot both be"})
-	expect(t, schema.Lint([]byte(whole+"  udev:\n    $patch: delete\n"), "v1.11"), []string{"7:5: error: $patch belongs into a patch"})
+	checkFindings(t, schema.Lint([]byte(whole+"  udev:\n    $patch: delete\n"), "v1.11"), []string{"7:5: error: $patch belongs into a patch"})
 	document := "---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: a\nurl: tcp://b:1\n"
-	expect(t, schema.Lint([]byte(whole+document+document), "v1.11"), []string{"13:7: error: the document KmsgLogConfig a is there already"})
+	checkFindings(t, schema.Lint([]byte(whole+document+document), "v1.11"), []string{"13:7: error: the document KmsgLogConfig a is there already"})
 }
 
 func TestAnUpgradeIsToldWhatItBreaks(t *testing.T) {
 	text := []byte("machine:\n  network:\n    hostname: a\n  sysctls: {a: b}\n  foo: bar\n")
-	expect(t, schema.LintUpgrade(text, "v1.11.6", "v1.12.0"), []string{"3:5: warning: the configs that Talos generates since v1.12 have a HostnameConfig"})
-	expect(t, schema.LintUpgrade(text, "v1.12.0", "v1.14.1"), []string{"4:3: warning: machine.sysctls is deprecated since Talos v1.14"})
-	expect(t, schema.LintUpgrade(text, "v1.14.1", "v1.14.1"), nil)
+	checkFindings(t, schema.LintUpgrade(text, "v1.11.6", "v1.12.0"), []string{"3:5: warning: the configs that Talos generates since v1.12 have a HostnameConfig"})
+	checkFindings(t, schema.LintUpgrade(text, "v1.12.0", "v1.14.1"), []string{"4:3: warning: machine.sysctls is deprecated since Talos v1.14"})
+	checkFindings(t, schema.LintUpgrade(text, "v1.14.1", "v1.14.1"), nil)
 }
 
-func expect(t *testing.T, got []schema.Finding, want []string) {
+func checkFindings(t *testing.T, got []schema.Finding, want []string) {
 	t.Helper()
 	ok := slices.EqualFunc(got, want, func(f schema.Finding, prefix string) bool { return strings.HasPrefix(f.String(), prefix) })
 	if ok {
@@ -156,7 +156,7 @@ func expect(t *testing.T, got []schema.Finding, want []string) {
 	t.Errorf("differs:\n%s", cmp.Diff(want, lines))
 }
 
-// patch of some 200 lines, as people have them.
+// longPatch returns a typical patch of about 200 lines.
 func longPatch() []byte {
 	var b strings.Builder
 	b.WriteString("machine:\n  network:\n    interfaces:\n")
@@ -201,7 +201,7 @@ func TestHostileTextsEndSoon(t *testing.T) {
 	for i := range 20_000 {
 		unknown.WriteString("  field" + strings.Repeat("x", i%50) + strconv.Itoa(i) + ": 1\n")
 	}
-	for name, text := range sorted(map[string]string{
+	for name, text := range sortedEntries(map[string]string{
 		"aliases that multiply":        laughs + "machine:\n  network:\n    interfaces: *j\n  kubelet:\n    extraConfig: {x: *j}\n",
 		"an alias of itself":           "machine: &m\n  network: *m\n",
 		"deep lists":                   "machine: " + strings.Repeat("[", 100_000),

@@ -2,22 +2,23 @@ package schema
 
 import "strings"
 
-// nearest finds the name that was probably meant: the same but for the case of letters, or a few of them wrong.
-func nearest(word string, names []string) string {
+// closestName returns the name that differs from word only in case or in a few characters, or "".
+func closestName(word string, names []string) string {
 	best, found := len(word)/3+1, ""
 	for _, name := range names {
 		if strings.EqualFold(word, name) {
 			return name
 		}
-		if d := distance(strings.ToLower(word), strings.ToLower(name), best); d < best || d == best && found == "" && d <= len(word)/3 {
+		if d := editDistance(strings.ToLower(word), strings.ToLower(name), best); d < best || d == best && found == "" && d <= len(word)/3 {
 			best, found = d, name
 		}
 	}
 	return found
 }
 
-// distance counts the letters to add, drop, replace or swap to make b of a; limit+1 when there are more than limit.
-func distance(a, b string, limit int) int {
+// editDistance counts the insertions, deletions, substitutions and swaps that turn a into b. It may return limit+1 if the
+// distance exceeds limit.
+func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) > limit || len(b)-len(a) > limit || len(a) > 100 {
 		return limit + 1
 	}

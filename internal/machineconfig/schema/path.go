@@ -7,43 +7,43 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// path is where in a document something is. Steps are fields, indexes of lists, and keys of maps.
+// path is a location in a document. Its steps are fields, list indexes and map keys.
 type path struct {
-	up   *path
-	name string // of a field, or key of a map
-	kind step
-	at   int // index in a list
+	parent    *path
+	name      string // field name or map key
+	kind      stepKind
+	listIndex int
 }
 
-type step int
+type stepKind int
 
 const (
-	field step = iota
-	index
-	key
+	stepField stepKind = iota
+	stepIndex
+	stepKey
 )
 
-func (p *path) field(name string) *path { return &path{p, name, field, 0} }
-func (p *path) index(i int) *path       { return &path{p, "", index, i} }
-func (p *path) key(name string) *path   { return &path{p, name, key, 0} }
+func (p *path) field(name string) *path { return &path{p, name, stepField, 0} }
+func (p *path) index(i int) *path       { return &path{p, "", stepIndex, i} }
+func (p *path) key(name string) *path   { return &path{p, name, stepKey, 0} }
 
-// String is machine.network.interfaces[0].addresses or machine.registries.mirrors["docker.io"].
-func (p *path) String() string { return p.write(false) }
+// String formats the path like machine.network.interfaces[0].addresses or machine.registries.mirrors["docker.io"].
+func (p *path) String() string { return p.format(false) }
 
-// pattern is the same with [] for every index and key.
-func (p *path) pattern() string { return p.write(true) }
+// pattern is like String, with [] for every index and key.
+func (p *path) pattern() string { return p.format(true) }
 
-func (p *path) write(pattern bool) string {
+func (p *path) format(pattern bool) string {
 	if p == nil {
 		return ""
 	}
-	before := p.up.write(pattern)
+	before := p.parent.format(pattern)
 	switch {
-	case p.kind != field && pattern:
+	case p.kind != stepField && pattern:
 		return before + "[]"
-	case p.kind == index:
-		return before + "[" + strconv.Itoa(p.at) + "]"
-	case p.kind == key || strings.ContainsAny(p.name, `.[]" `) || p.name == "":
+	case p.kind == stepIndex:
+		return before + "[" + strconv.Itoa(p.listIndex) + "]"
+	case p.kind == stepKey || strings.ContainsAny(p.name, `.[]" `) || p.name == "":
 		return before + "[" + strconv.Quote(p.name) + "]"
 	case before == "":
 		return p.name
@@ -51,18 +51,18 @@ func (p *path) write(pattern bool) string {
 	return before + "." + p.name
 }
 
-// inList says whether a step of the path is an element of a list.
+// inList reports whether any step of the path is a list element.
 func (p *path) inList() bool {
-	for ; p != nil; p = p.up {
-		if p.kind == index {
+	for ; p != nil; p = p.parent {
+		if p.kind == stepIndex {
 			return true
 		}
 	}
 	return false
 }
 
-// split cuts a path as String and pattern write it into its steps; those in brackets keep them.
-func split(path string) []string {
+// splitPath splits the output of String or pattern into steps. Bracketed steps keep their brackets.
+func splitPath(path string) []string {
 	var out []string
 	for path != "" {
 		if path[0] != '[' {
@@ -74,15 +74,15 @@ func split(path string) []string {
 			path = strings.TrimPrefix(path[end:], ".")
 			continue
 		}
-		end := closing(path)
+		end := bracketEnd(path)
 		out = append(out, path[:end])
 		path = strings.TrimPrefix(path[end:], ".")
 	}
 	return out
 }
 
-// closing gives the end of the bracket that a path begins with; quotes may hold brackets.
-func closing(path string) int {
+// bracketEnd returns the offset after the bracketed step at the start of path. A quoted key may contain brackets.
+func bracketEnd(path string) int {
 	if quoted, err := strconv.QuotedPrefix(path[1:]); err == nil && len(path) > 1+len(quoted) && path[1+len(quoted)] == ']' {
 		return len(quoted) + 2
 	}
@@ -92,20 +92,20 @@ func closing(path string) int {
 	return len(path)
 }
 
-// find gives the entry of a path, nil where there is none. What a free form holds has no entry.
+// find returns the entry at a path, or nil. The contents of free-form fields have no entries.
 func (t *table) find(kind, path string) *entry {
-	e := t.kind(kind)
-	for _, s := range split(path) {
+	e := t.findKind(kind)
+	for _, s := range splitPath(path) {
 		if e == nil {
 			return nil
 		}
-		e = e.step(s)
+		e = e.descend(s)
 	}
 	return e
 }
 
-// step goes one step down.
-func (e *entry) step(s string) *entry {
+// descend returns the child for one path step, or nil.
+func (e *entry) descend(s string) *entry {
 	for _, name := range []string{"[]", "*"} {
 		if c := e.child(name); c != nil && len(e.children) == 1 {
 			return c
@@ -117,26 +117,26 @@ func (e *entry) step(s string) *entry {
 	return e.child(s)
 }
 
-// lookup finds a value in a mapping by its keys; nil where one is missing.
+// lookup follows a path of keys. It returns nil if a key is missing.
 func lookup(n *yaml.Node, keys ...string) *yaml.Node {
 	for _, k := range keys {
-		if n = get(n, k); n == nil {
+		if n = mapValue(n, k); n == nil {
 			return nil
 		}
 	}
 	return n
 }
 
-// At follows keys down from a node, through aliases; nil if one is missing.
-func At(n *yaml.Node, keys ...string) *yaml.Node {
+// Lookup follows a path of keys from n, resolving aliases. It returns nil if a key is missing.
+func Lookup(n *yaml.Node, keys ...string) *yaml.Node {
 	for _, key := range keys {
-		n = get(n, key)
+		n = mapValue(n, key)
 	}
-	return target(n)
+	return resolveAlias(n)
 }
 
-func get(n *yaml.Node, key string) *yaml.Node {
-	n = target(n)
+func mapValue(n *yaml.Node, key string) *yaml.Node {
+	n = resolveAlias(n)
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
@@ -148,8 +148,7 @@ func get(n *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// target follows an alias.
-func target(n *yaml.Node) *yaml.Node {
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n != nil && n.Kind == yaml.AliasNode {
 		return n.Alias
 	}

@@ -2,5 +2,5 @@
 
 package schema_test
 
-// raceEnabled says that everything takes many times as long.
+// raceEnabled is set under the race detector, which makes everything many times slower.
 const raceEnabled = true

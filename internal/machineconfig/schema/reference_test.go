@@ -15,9 +15,8 @@ import (
 
 var update = flag.Bool("update", false, "write the golden files")
 
-// The examples of the reference guides and the README, and the patches whose fate changes with the version, are in
-// testdata/reference; where the guides write `...` for what is left out, that line is not there. The golden file has
-// the findings of each for each version.
+// testdata/reference has the examples of the reference guides and README, without their `...` lines, and patches whose outcome
+// depends on the version. The golden file lists their findings for each version.
 func TestExamplesHaveTheFindingsOfEachVersion(t *testing.T) {
 	files, err := filepath.Glob("testdata/reference/*.yaml")
 	if err != nil || len(files) < 40 {
@@ -32,16 +31,16 @@ func TestExamplesHaveTheFindingsOfEachVersion(t *testing.T) {
 		fmt.Fprintf(&got, "\n== %s\n", strings.TrimSuffix(filepath.Base(file), ".yaml"))
 		writeFindings(&got, text)
 	}
-	golden(t, "testdata/reference.golden", got.String())
+	checkGolden(t, "testdata/reference.golden", got.String())
 }
 
-// writeFindings writes the findings of all versions, those of neighbours with the same findings once.
+// writeFindings writes the findings for all versions, grouping consecutive versions with equal findings.
 func writeFindings(w *strings.Builder, text []byte) {
 	versions := schema.Versions()
 	for i := 0; i < len(versions); {
-		findings := listing(schema.Lint(text, versions[i]))
+		findings := formatFindings(schema.Lint(text, versions[i]))
 		j := i + 1
-		for j < len(versions) && listing(schema.Lint(text, versions[j])) == findings {
+		for j < len(versions) && formatFindings(schema.Lint(text, versions[j])) == findings {
 			j++
 		}
 		span := versions[i]
@@ -53,7 +52,7 @@ func writeFindings(w *strings.Builder, text []byte) {
 	}
 }
 
-func listing(findings []schema.Finding) string {
+func formatFindings(findings []schema.Finding) string {
 	if len(findings) == 0 {
 		return " nothing"
 	}
@@ -64,7 +63,7 @@ func listing(findings []schema.Finding) string {
 	return b.String()
 }
 
-func golden(t *testing.T, file, got string) {
+func checkGolden(t *testing.T, file, got string) {
 	t.Helper()
 	if *update {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {

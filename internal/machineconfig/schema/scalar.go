@@ -16,128 +16,127 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// redacted is what takes the place of a key in a config that is shown to people; Talos decodes it.
-const redacted = "******"
+// redactedMarker replaces a key in a redacted config. Talos' decoder accepts it.
+const redactedMarker = "******"
 
-// checkScalar says whether Talos' decoder takes a single value (or, for args, a list) for a type. The error is for
-// people: it says what is wanted.
-func checkScalar(f form, n *yaml.Node) error {
+// checkScalar checks that Talos' decoder accepts a single value (or, for args, a list) for a type. The error describes the expected value.
+func checkScalar(f fieldType, n *yaml.Node) error {
 	if n.Kind != yaml.ScalarNode && f.typ != "args" {
-		return fmt.Errorf("wants %s, not %s", article(f), shape(n))
+		return fmt.Errorf("wants %s, not %s", describeType(f), describeNode(n))
 	}
 	switch f.typ {
 	case "string", "text", "cel", "disk type":
-		return text(f, n)
+		return checkText(f, n)
 	case "enum":
 		if !slices.ContainsFunc(f.values, func(v string) bool { return strings.EqualFold(v, n.Value) }) {
 			return fmt.Errorf("%q is not one of %s", n.Value, strings.Join(f.values, ", "))
 		}
 		return nil
 	case "base64":
-		if _, err := base64.StdEncoding.DecodeString(n.Value); err != nil && n.Value != redacted {
+		if _, err := base64.StdEncoding.DecodeString(n.Value); err != nil && n.Value != redactedMarker {
 			return fmt.Errorf("wants base64, without spaces")
 		}
 		return nil
 	case "args":
-		return args(f, n)
+		return checkArgs(f, n)
 	}
 
-	if decodes(f.typ, n) {
+	if canDecode(f.typ, n) {
 		return nil
 	}
-	return fmt.Errorf("wants %s, not %q", article(f), n.Value)
+	return fmt.Errorf("wants %s, not %q", describeType(f), n.Value)
 }
 
-// text takes everything but dates, which the YAML decoder keeps apart.
-func text(f form, n *yaml.Node) error {
+// checkText accepts any scalar except a date, which the YAML decoder treats as a separate type.
+func checkText(f fieldType, n *yaml.Node) error {
 	switch n.ShortTag() {
 	case "!!str", "!!int", "!!float", "!!bool":
 		return nil
 	}
 	if f.typ != "string" {
-		return nil // decodes itself from the text
+		return nil // the type decodes itself from the text
 	}
-	if decodesAs[string](n) {
+	if canDecodeAs[string](n) {
 		return nil
 	}
 	return fmt.Errorf("wants text: put quotes around %s", n.Value)
 }
 
-// args are the values of a command line flag: one, or a list of them.
-func args(f form, n *yaml.Node) error {
+// checkArgs accepts the value of a command-line flag: a string or a list of strings.
+func checkArgs(f fieldType, n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode {
-		return text(form{typ: "string"}, n)
+		return checkText(fieldType{typ: "string"}, n)
 	}
 	if n.Kind != yaml.SequenceNode {
-		return fmt.Errorf("wants %s, not %s", article(f), shape(n))
+		return fmt.Errorf("wants %s, not %s", describeType(f), describeNode(n))
 	}
 	for _, e := range n.Content {
-		if e = target(e); e.Kind != yaml.ScalarNode {
-			return fmt.Errorf("wants a list of text, not of %s", shape(e))
+		if e = resolveAlias(e); e.Kind != yaml.ScalarNode {
+			return fmt.Errorf("wants a list of text, not of %s", describeNode(e))
 		}
 	}
 	return nil
 }
 
-// decodes asks the decoder of the library.
-func decodes(typ string, n *yaml.Node) bool {
+// canDecode reports whether the library's type for typ decodes n.
+func canDecode(typ string, n *yaml.Node) bool {
 	switch typ {
 	case "bool":
-		return decodesAs[bool](n)
+		return canDecodeAs[bool](n)
 	case "int32":
-		return decodesAs[int32](n)
+		return canDecodeAs[int32](n)
 	case "int64":
-		return decodesAs[int64](n)
+		return canDecodeAs[int64](n)
 	case "uint8":
-		return decodesAs[uint8](n)
+		return canDecodeAs[uint8](n)
 	case "uint16":
-		return decodesAs[uint16](n)
+		return canDecodeAs[uint16](n)
 	case "uint32":
-		return decodesAs[uint32](n)
+		return canDecodeAs[uint32](n)
 	case "uint64":
-		return decodesAs[uint64](n)
+		return canDecodeAs[uint64](n)
 	case "duration":
-		return decodesAs[time.Duration](n)
+		return canDecodeAs[time.Duration](n)
 	case "ip":
-		return decodesAs[netip.Addr](n)
+		return canDecodeAs[netip.Addr](n)
 	case "prefix":
-		return decodesAs[netip.Prefix](n)
+		return canDecodeAs[netip.Prefix](n)
 	case "ipport":
-		return decodesAs[netip.AddrPort](n)
+		return canDecodeAs[netip.AddrPort](n)
 	case "mac":
-		return decodesAs[nethelpers.HardwareAddr](n)
+		return canDecodeAs[nethelpers.HardwareAddr](n)
 	case "url":
-		return decodesAs[meta.URL](n)
+		return canDecodeAs[meta.URL](n)
 	case "ports":
-		return decodesAs[network.PortRange](n)
+		return canDecodeAs[network.PortRange](n)
 	case "size":
-		return decodesAs[block.ByteSize](n)
+		return canDecodeAs[block.ByteSize](n)
 	case "disk size":
-		return decodesAs[v1alpha1.DiskSize](n)
+		return canDecodeAs[v1alpha1.DiskSize](n)
 	case "size or percentage":
-		return decodesAs[block.Size](n)
+		return canDecodeAs[block.Size](n)
 	case "failover":
-		return decodesAs[nethelpers.FailOverMAC](n)
+		return canDecodeAs[nethelpers.FailOverMAC](n)
 	case "size match":
-		return decodesAs[v1alpha1.InstallDiskSizeMatcher](n)
+		return canDecodeAs[v1alpha1.InstallDiskSizeMatcher](n)
 	}
 
 	return true
 }
 
-func decodesAs[T any](n *yaml.Node) bool {
+func canDecodeAs[T any](n *yaml.Node) bool {
 	var v T
 	return n.Decode(&v) == nil
 }
 
-// article is what a form takes, for a sentence.
-func article(f form) string {
+// describeType names a type for use in a sentence, such as "a list".
+func describeType(f fieldType) string {
 	switch f.typ {
-	case object, mapping:
+	case typeObject, typeMap:
 		return "a map"
-	case list:
+	case typeList:
 		return "a list"
-	case anything:
+	case typeAny:
 		return "anything"
 	case "bool":
 		return "true or false"
@@ -159,8 +158,8 @@ func article(f form) string {
 	}[f.typ]
 }
 
-// shape is what a node is, for a sentence.
-func shape(n *yaml.Node) string {
+// describeNode names a node's type or value for use in a sentence.
+func describeNode(n *yaml.Node) string {
 	switch {
 	case n.Kind == yaml.MappingNode:
 		return "a map"
@@ -169,5 +168,5 @@ func shape(n *yaml.Node) string {
 	case n.Kind == yaml.ScalarNode && n.ShortTag() == "!!str":
 		return "text"
 	}
-	return fmt.Sprintf("%q", shown(n.Value))
+	return fmt.Sprintf("%q", unmask(n.Value))
 }

@@ -2,116 +2,116 @@ package schema
 
 import "strings"
 
-// V1Alpha1 names the document without a kind, which holds machine: and cluster:.
+// V1Alpha1 is the pseudo-kind of the document with machine: and cluster:.
 const V1Alpha1 = "v1alpha1"
 
-// Info is what is known of a document kind or a field of it.
+// Info describes a document kind or one of its fields.
 type Info struct {
-	Kind        string   // KubeSpanConfig, or V1Alpha1
-	Path        string   // machine.network.interfaces[].addresses; "" for the document itself
-	Type        string   // for people: "text", "list of maps", "size like 10GB"
-	Values      []string // those it can have, where they are known
+	Kind        string   // such as KubeSpanConfig, or V1Alpha1
+	Path        string   // such as machine.network.interfaces[].addresses; empty for the document
+	Type        string   // for display: "text", "list of maps", "size like 10GB"
+	Values      []string // allowed values, if known
 	Required    bool
-	Since       string // first Talos version that knows it, v1.12 or v1.12.9; the first of the table when it is older
-	Until       string // last Talos version that knows it; "" when the newest does
-	Deprecated  string // first Talos version that calls it deprecated, no later than the one asked for; "" when none does
-	Instead     string // what to write then
-	Description string // paragraphs in lines of their own
+	Since       string // first Talos version with it, such as v1.12 or v1.12.9; at most as old as the table
+	Until       string // last Talos version with it; empty if the newest has it
+	Deprecated  string // first version that deprecates it; empty unless the requested version does
+	Instead     string // what to write instead, if deprecated
+	Description string // one paragraph per line
 	Examples    []string
 }
 
-// Versions lists the Talos minors of the table, v1.6 first.
+// Versions returns the Talos minor versions in the table, starting with v1.6.
 func Versions() []string {
-	t := known()
+	t := loadTable()
 	var out []string
 	for r := range t.releases {
 		if r == 0 || t.minor(release(r-1)) != t.minor(release(r)) {
-			out = append(out, t.sayMinor(release(r)))
+			out = append(out, t.formatMinor(release(r)))
 		}
 	}
 	return out
 }
 
-// Kinds lists the document kinds which a Talos version knows, V1Alpha1 first, then by name.
+// Kinds returns the document kinds of a Talos version: V1Alpha1 first, then by name.
 func Kinds(version string) []Info {
-	t := known()
-	r := t.release(version)
+	t := loadTable()
+	r := t.findRelease(version)
 	var out []Info
 	for _, e := range t.kinds {
-		if e.in(r) {
-			out = append(out, t.info(e.name, "", e, r))
+		if e.existsIn(r) {
+			out = append(out, t.describe(e.name, "", e, r))
 		}
 	}
 	return out
 }
 
-// Field finds a field by its path: list elements are [] or [0], map values [] or ["key"], "" is the document itself.
-// It is false when the Talos version does not know it.
-func Field(kind, path, version string) (Info, bool) {
-	t := known()
-	r := t.release(version)
+// LookupField returns the field at a path, or false if the Talos version lacks it. List elements are written [] or [0], and map
+// values [] or ["key"]. An empty path is the document itself.
+func LookupField(kind, path, version string) (Info, bool) {
+	t := loadTable()
+	r := t.findRelease(version)
 	e := t.find(kind, path)
-	if e == nil || !e.in(r) {
+	if e == nil || !e.existsIn(r) {
 		return Info{}, false
 	}
-	var p *pattern
-	for _, s := range split(path) {
-		p = p.step(s)
+	var p *pathPattern
+	for _, s := range splitPath(path) {
+		p = p.extend(s)
 	}
-	return t.info(kind, p.String(), e, r), true
+	return t.describe(kind, p.String(), e, r), true
 }
 
-// pattern builds the path of an entry.
-type pattern struct{ text string }
+// pathPattern builds the path of an entry, with [] for list elements and map values.
+type pathPattern struct{ text string }
 
-func (p *pattern) String() string {
+func (p *pathPattern) String() string {
 	if p == nil {
 		return ""
 	}
 	return p.text
 }
 
-func (p *pattern) step(s string) *pattern {
+func (p *pathPattern) extend(s string) *pathPattern {
 	switch {
 	case strings.HasPrefix(s, "["), s == "*":
-		return &pattern{p.String() + "[]"}
+		return &pathPattern{p.String() + "[]"}
 	case p == nil:
-		return &pattern{s}
+		return &pathPattern{s}
 	}
-	return &pattern{p.text + "." + s}
+	return &pathPattern{p.text + "." + s}
 }
 
-// info describes an entry as a release sees it.
-func (t *table) info(kind, path string, e *entry, r release) Info {
-	f := e.form(r)
+// describe returns the Info of an entry in a release.
+func (t *table) describe(kind, path string, e *entry, r release) Info {
+	f := e.typeIn(r)
 	i := Info{
 		Kind: kind, Path: path, Type: typeName(e, r), Values: f.values, Required: e.required,
-		Since: t.say(e.seen[0].from), Description: e.description, Examples: e.examples,
+		Since: t.formatRelease(e.releases[0].from), Description: e.description, Examples: e.examples,
 	}
-	if len(i.Values) == 0 && f.typ != mapping {
+	if len(i.Values) == 0 && f.typ != typeMap {
 		i.Values = e.values
 	}
-	if last := e.seen[len(e.seen)-1].to; int(last) < len(t.releases)-1 {
+	if last := e.releases[len(e.releases)-1].to; int(last) < len(t.releases)-1 {
 		i.Until = t.releases[last]
 	}
 	if e.deprecated >= 0 && e.deprecated <= r {
-		i.Deprecated, i.Instead = t.say(e.deprecated), t.instead(e, r)
+		i.Deprecated, i.Instead = t.formatRelease(e.deprecated), t.deprecationHint(e, r)
 	}
 	return i
 }
 
-// typeName is the type of an entry for people, without an article.
+// typeName returns the type of an entry for display, without an article.
 func typeName(e *entry, r release) string {
-	f := e.form(r)
+	f := e.typeIn(r)
 	switch f.typ {
-	case list, mapping:
+	case typeList, typeMap:
 		return f.typ + " of " + plural(typeName(e.children[0], r))
-	case object:
+	case typeObject:
 		return "map"
 	case "enum", "disk type":
 		return "text"
 	}
-	s := article(f)
+	s := describeType(f)
 	for _, a := range []string{"a ", "an "} {
 		s = strings.TrimPrefix(s, a)
 	}

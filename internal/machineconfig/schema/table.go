@@ -12,56 +12,56 @@ import (
 )
 
 //go:embed talos.txt.gz
-var packed []byte
+var tableGzip []byte
 
-// known is the table, unpacked when somebody first asks.
-var known = sync.OnceValue(unpack)
+// loadTable unpacks the table on first use.
+var loadTable = sync.OnceValue(unpackTable)
 
-// table holds the documents of all releases, each field with its history.
+// table holds the documents of all releases, with the history of each field.
 type table struct {
-	releases []string // v1.6.0 ... v1.14.1, oldest first
-	kinds    []*entry
-	advice   []advice
+	releases     []string // v1.6.0 ... v1.14.1, oldest first
+	kinds        []*entry
+	replacements []replacement
 }
 
 // release is the index of a Talos release in the table.
 type release int
 
-// entry is a document, a field, what a list holds ("[]") or what a map holds ("*").
+// entry is a document, a field, a list's element ("[]") or a map's value ("*").
 type entry struct {
 	name        string
-	seen        []span
-	forms       []form
-	deprecated  release // -1 for what is not deprecated
-	instead     string  // as Talos says it
+	releases    []releaseRange
+	types       []fieldType
+	deprecated  release // -1 if not deprecated
+	talosHint   string  // Talos' own deprecation text
 	required    bool
-	values      []string // that the documentation names
+	values      []string // from the documentation
 	description string
 	examples    []string
 	children    []*entry
-	advice      *advice // of a field of V1Alpha1 that documents took over
+	replacement *replacement // set for a V1Alpha1 field that documents replace
 }
 
-type span struct{ from, to release }
+type releaseRange struct{ from, to release }
 
-// form is what a field takes in some releases.
-type form struct {
-	seen   []span
-	typ    string
-	values []string // that the decoder takes
-	strict bool     // the decoder refuses null in a list of these
+// fieldType is the type of a field in some releases.
+type fieldType struct {
+	releases    []releaseRange
+	typ         string
+	values      []string // values that the decoder accepts
+	rejectsNull bool     // the decoder rejects null elements of this type
 }
 
-// The types of a form. Every other one is a single value, see decoders.
+// The composite types. All others are scalars; see checkScalar.
 const (
-	object   = "object"
-	list     = "list"
-	mapping  = "map"
-	anything = "any"
+	typeObject = "object"
+	typeList   = "list"
+	typeMap    = "map"
+	typeAny    = "any"
 )
 
-func unpack() *table {
-	z, err := gzip.NewReader(bytes.NewReader(packed))
+func unpackTable() *table {
+	z, err := gzip.NewReader(bytes.NewReader(tableGzip))
 	if err != nil {
 		panic(err)
 	}
@@ -72,15 +72,15 @@ func unpack() *table {
 	return parseTable(string(text))
 }
 
-// parseTable reads what tools/configschema wrote: see write there for the columns.
+// parseTable parses the output of tools/configschema. Its write function documents the columns.
 func parseTable(text string) *table {
 	first, rest, _ := strings.Cut(text, "\n")
-	t := &table{releases: strings.Fields(first), advice: parseAdvice(adviceText)}
-	var open []*entry // the entry of each depth above the line
+	t := &table{releases: strings.Fields(first), replacements: parseReplacements(replacementsText)}
+	var open []*entry // the ancestors of the current line, by depth
 	for line := range strings.Lines(rest) {
 		c := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		c = append(c, make([]string, 10-len(c))...)
-		depth, e := number(c[0]), parseEntry(c)
+		depth, e := mustAtoi(c[0]), parseEntry(c)
 		open = append(open[:depth], e)
 		if depth == 0 {
 			t.kinds = append(t.kinds, e)
@@ -91,55 +91,55 @@ func parseTable(text string) *table {
 
 	slices.SortFunc(t.kinds, func(a, b *entry) int {
 		if (a.name == V1Alpha1) != (b.name == V1Alpha1) {
-			return strings.Compare(b.name, a.name) // lower case is after upper case, and this one is first
+			return strings.Compare(b.name, a.name) // V1Alpha1 is lower case and would sort last, but must be first
 		}
 		return strings.Compare(a.name, b.name)
 	})
 
-	for i, a := range t.advice {
+	for i, a := range t.replacements {
 		if e := t.find(V1Alpha1, a.path); e != nil {
-			e.advice = &t.advice[i]
+			e.replacement = &t.replacements[i]
 		}
 	}
 	return t
 }
 
 func parseEntry(c []string) *entry {
-	e := &entry{name: c[1], seen: parseSpans(c[2]), deprecated: -1, instead: c[5], required: c[6] != "", values: parts(c[7]), examples: parts(c[9])}
+	e := &entry{name: c[1], releases: parseSpans(c[2]), deprecated: -1, talosHint: c[5], required: c[6] != "", values: splitValues(c[7]), examples: splitValues(c[9])}
 	for text := range strings.SplitSeq(c[3], "|") {
 		seen, rest, _ := strings.Cut(text, " ")
 		typ, values, _ := strings.Cut(rest, "=")
-		f := form{seen: parseSpans(seen)}
-		f.typ, f.strict = strings.CutSuffix(typ, "!")
+		f := fieldType{releases: parseSpans(seen)}
+		f.typ, f.rejectsNull = strings.CutSuffix(typ, "!")
 		if values != "" {
 			f.values = strings.Split(values, ",")
 		}
-		e.forms = append(e.forms, f)
+		e.types = append(e.types, f)
 	}
 	if c[4] != "" {
-		e.deprecated = release(number(c[4]))
+		e.deprecated = release(mustAtoi(c[4]))
 	}
 	e.description = strings.ReplaceAll(c[8], `\n`, "\n")
 	return e
 }
 
-func parts(s string) []string {
+func splitValues(s string) []string {
 	if s == "" {
 		return nil
 	}
 	return strings.Split(s, "\x1f")
 }
 
-func parseSpans(s string) []span {
-	var out []span
+func parseSpans(s string) []releaseRange {
+	var out []releaseRange
 	for part := range strings.SplitSeq(s, ",") {
 		from, to, _ := strings.Cut(part, "-")
-		out = append(out, span{release(number(from)), release(number(to))})
+		out = append(out, releaseRange{release(mustAtoi(from)), release(mustAtoi(to))})
 	}
 	return out
 }
 
-func number(s string) int {
+func mustAtoi(s string) int {
 	n, err := strconv.Atoi(s)
 	if err != nil {
 		panic("schema: talos.txt.gz: " + err.Error())
@@ -147,8 +147,7 @@ func number(s string) int {
 	return n
 }
 
-// kind finds a document by its name.
-func (t *table) kind(name string) *entry {
+func (t *table) findKind(name string) *entry {
 	i := slices.IndexFunc(t.kinds, func(e *entry) bool { return e.name == name })
 	if i < 0 {
 		return nil
@@ -156,7 +155,7 @@ func (t *table) kind(name string) *entry {
 	return t.kinds[i]
 }
 
-// child finds a field, "[]" or "*".
+// child returns the child named by a field name, "[]" or "*", or nil.
 func (e *entry) child(name string) *entry {
 	for _, c := range e.children {
 		if c.name == name {
@@ -166,22 +165,21 @@ func (e *entry) child(name string) *entry {
 	return nil
 }
 
-// in says whether a release knows the entry.
-func (e *entry) in(r release) bool { return within(e.seen, r) }
+func (e *entry) existsIn(r release) bool { return inRanges(e.releases, r) }
 
-func within(spans []span, r release) bool {
-	return slices.ContainsFunc(spans, func(s span) bool { return s.from <= r && r <= s.to })
+func inRanges(spans []releaseRange, r release) bool {
+	return slices.ContainsFunc(spans, func(s releaseRange) bool { return s.from <= r && r <= s.to })
 }
 
-// form is what the entry takes in a release; that of the nearest release that has it where this one does not.
-func (e *entry) form(r release) form {
-	for _, f := range e.forms {
-		if within(f.seen, r) {
+// typeIn returns the entry's type in a release. If the release lacks the entry, it returns the oldest or newest type.
+func (e *entry) typeIn(r release) fieldType {
+	for _, f := range e.types {
+		if inRanges(f.releases, r) {
 			return f
 		}
 	}
-	if r < e.seen[0].from {
-		return e.forms[0]
+	if r < e.releases[0].from {
+		return e.types[0]
 	}
-	return e.forms[len(e.forms)-1]
+	return e.types[len(e.types)-1]
 }

@@ -11,16 +11,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A ${variable} would be read as the beginning of a map inside [ ] and { }, so its signs stand for it while the text is
-// parsed. They are one character each, so that columns stay right.
+// Inside [ ] and { }, YAML would parse a ${variable} as the start of a map, so these characters replace its delimiters during
+// parsing. Each is one character, so columns stay correct.
 const (
-	dollar = '\ue000'
-	open   = '\ue001'
-	shut   = '\ue002'
+	maskedDollar = '\ue000'
+	maskedOpen   = '\ue001'
+	maskedClose  = '\ue002'
 )
 
-// mask hides the variables of a text.
-func mask(text []byte) []byte {
+func maskVariables(text []byte) []byte {
 	if !bytes.Contains(text, []byte("${")) {
 		return text
 	}
@@ -31,44 +30,44 @@ func mask(text []byte) []byte {
 		if !found {
 			return out
 		}
-		name := bytes.TrimLeftFunc(rest, isName)
+		name := bytes.TrimLeftFunc(rest, isVariableNameRune)
 		name = rest[:len(rest)-len(name)]
 		if len(name) == len(rest) || rest[len(name)] != '}' {
 			out = append(out, "${"...)
 			text = rest
 			continue
 		}
-		out = utf8.AppendRune(utf8.AppendRune(out, dollar), open)
-		out = utf8.AppendRune(append(out, name...), shut)
+		out = utf8.AppendRune(utf8.AppendRune(out, maskedDollar), maskedOpen)
+		out = utf8.AppendRune(append(out, name...), maskedClose)
 		text = rest[len(name)+1:]
 	}
 }
 
-func isName(r rune) bool {
+func isVariableNameRune(r rune) bool {
 	return r == '_' || r == '-' || r == '.' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
 }
 
-// shown is a piece of masked text as it was written.
-func shown(s string) string {
-	if !strings.ContainsRune(s, open) {
+// unmask reverses maskVariables.
+func unmask(s string) string {
+	if !strings.ContainsRune(s, maskedOpen) {
 		return s
 	}
-	return strings.NewReplacer(string(dollar), "$", string(open), "{", string(shut), "}").Replace(s)
+	return strings.NewReplacer(string(maskedDollar), "$", string(maskedOpen), "{", string(maskedClose), "}").Replace(s)
 }
 
-// variable says whether a value will be known only when its variables are filled in.
-func variable(n *yaml.Node) bool { return strings.ContainsRune(n.Value, open) }
+// hasVariable reports whether a scalar contains a masked variable.
+func hasVariable(n *yaml.Node) bool { return strings.ContainsRune(n.Value, maskedOpen) }
 
-// parse gives the documents of a text, as far as it can be read, and the place where it cannot.
-func parse(text []byte) (docs []*yaml.Node, failure *Finding) {
+// parseDocuments returns the documents up to the first syntax error, and that error as a finding.
+func parseDocuments(text []byte) (docs []*yaml.Node, failure *Finding) {
 	defer func() {
 		if p := recover(); p != nil {
 			failure = &Finding{Line: 1, Column: 1, Severity: Error, Problem: Syntax, Message: fmt.Sprintf("cannot be read: %v", p)}
 		}
 	}()
-	text = mask(text)
+	text = maskVariables(text)
 	if head := bytes.TrimSpace(text); len(head) > 0 && head[0] == '[' {
-		text = bytes.ReplaceAll(text, []byte("\t"), []byte(" ")) // JSON may be indented with tabs, YAML may not
+		text = bytes.ReplaceAll(text, []byte("\t"), []byte(" ")) // JSON allows tab indentation, but YAML does not
 	}
 
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
@@ -77,13 +76,13 @@ func parse(text []byte) (docs []*yaml.Node, failure *Finding) {
 		if errors.Is(err, io.EOF) {
 			return docs, nil
 		}
-		if line := LeftOut(string(text)); err != nil && line > 0 {
+		if line := FindEllipsisLine(string(text)); err != nil && line > 0 {
 			return docs, &Finding{
-				Line: line, Column: 1, Severity: Error, Problem: Syntax, Message: "... stands for what a guide leaves out", Instead: fmt.Sprintf("remove line %d", line),
+				Line: line, Column: 1, Severity: Error, Problem: Syntax, Message: "... stands for what a guide leaves out", Hint: fmt.Sprintf("remove line %d", line),
 			}
 		}
 		if err != nil {
-			return docs, syntaxError(string(text), err)
+			return docs, syntaxFinding(string(text), err)
 		}
 		if n.Kind == yaml.DocumentNode && len(n.Content) == 1 {
 			docs = append(docs, n.Content[0])
@@ -91,8 +90,8 @@ func parse(text []byte) (docs []*yaml.Node, failure *Finding) {
 	}
 }
 
-// LeftOut is the line of a text on which a guide has no more than three dots, for what it does not repeat; 0 if there is none.
-func LeftOut(text string) int {
+// FindEllipsisLine returns the 1-based number of the first line that is only "...", or 0. Guides use such lines for omitted text.
+func FindEllipsisLine(text string) int {
 	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "..." || line == "…" {
 			return i + 1
@@ -101,8 +100,8 @@ func LeftOut(text string) int {
 	return 0
 }
 
-// Template says of a line that YAML cannot read which tool's template it is from, and what to save instead; "" if it is none.
-func Template(text string, line int) (message, instead string) {
+// DetectTemplate checks whether an unparsable line comes from another tool's template. It returns a message and a hint, or empty strings.
+func DetectTemplate(text string, line int) (message, hint string) {
 	lines := strings.Split(text, "\n")
 	if line < 1 || line > len(lines) {
 		return "", ""
@@ -111,23 +110,23 @@ func Template(text string, line int) (message, instead string) {
 	case strings.HasPrefix(strings.TrimSpace(lines[line-1]), "%{"):
 		return "%{ is from a template of Terraform", "save what Terraform makes of the template (templatefile), not the template"
 	case strings.Contains(lines[line-1], "{{"):
-		return "{{ is from a template of Helm, talhelper or the like", filledTemplate
+		return "{{ is from a template of Helm, talhelper or the like", renderTemplateHint
 	}
 	return "", ""
 }
 
-const filledTemplate = "save what that tool makes of its template; ${hostname} and the like are filled in here"
+const renderTemplateHint = "save what that tool makes of its template; ${hostname} and the like are filled in here"
 
-func syntaxError(text string, err error) *Finding {
+func syntaxFinding(text string, err error) *Finding {
 	f := &Finding{Line: 1, Column: 1, Severity: Error, Problem: Syntax, Message: err.Error()}
 	var at *yaml.LoadError
 	if errors.As(err, &at) {
-		f.Line, f.Column, f.Message = max(at.Mark.Line, 1), max(at.Mark.Column, 1), shown(at.Message)
+		f.Line, f.Column, f.Message = max(at.Mark.Line, 1), max(at.Mark.Column, 1), unmask(at.Message)
 		if strings.Contains(f.Message, "cannot start any token") {
-			f.Instead = "indent with spaces, and put quotes around text that begins with a sign"
+			f.Hint = "indent with spaces, and put quotes around text that begins with a sign"
 		}
-		if message, instead := Template(text, f.Line); message != "" {
-			f.Message, f.Instead = message, instead
+		if message, hint := DetectTemplate(text, f.Line); message != "" {
+			f.Message, f.Hint = message, hint
 		}
 	}
 	return f

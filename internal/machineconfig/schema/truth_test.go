@@ -24,8 +24,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// generated gives what Talos' own generator makes for a version, with all its comments and examples.
-func generated(t testing.TB, bundle *secrets.Bundle, version string, role machine.Type) []byte {
+// generatedSince returns the output of Talos' own generator for a version, with all comments and examples.
+func generateConfig(t testing.TB, bundle *secrets.Bundle, version string, role machine.Type) []byte {
 	t.Helper()
 	contract, err := config.ParseContractFromVersion(version)
 	if err != nil {
@@ -56,7 +56,7 @@ func TestWhatTalosGeneratesHasNoFindings(t *testing.T) {
 		for _, role := range []machine.Type{machine.TypeControlPlane, machine.TypeWorker} {
 			t.Run(version+" "+role.String(), func(t *testing.T) {
 				t.Parallel()
-				for _, f := range schema.Lint(generated(t, bundle, version+".0", role), version) {
+				for _, f := range schema.Lint(generateConfig(t, bundle, version+".0", role), version) {
 					t.Error(f)
 				}
 			})
@@ -64,8 +64,7 @@ func TestWhatTalosGeneratesHasNoFindings(t *testing.T) {
 	}
 }
 
-// library gives the directory of the machinery module.
-func library(t testing.TB) string {
+func machineryDir(t testing.TB) string {
 	t.Helper()
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/siderolabs/talos/pkg/machinery").Output()
 	if err != nil {
@@ -74,11 +73,11 @@ func library(t testing.TB) string {
 	return strings.TrimSpace(string(out))
 }
 
-// texts gives the configs and patches of the library's own test data, and the examples of this package.
-func texts(t testing.TB) map[string][]byte {
+// sampleTexts returns the configs and patches in the library's test data and in this package's examples.
+func sampleTexts(t testing.TB) map[string][]byte {
 	t.Helper()
 	all := map[string][]byte{}
-	for _, dir := range []string{filepath.Join(library(t), "config"), "testdata/reference"} {
+	for _, dir := range []string{filepath.Join(machineryDir(t), "config"), "testdata/reference"} {
 		err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 			if err != nil || d.IsDir() || !strings.Contains(name, "testdata") || !strings.Contains(".yaml.yml.json.test", filepath.Ext(name)) || filepath.Ext(name) == "" {
 				return err
@@ -96,15 +95,15 @@ func texts(t testing.TB) map[string][]byte {
 	return all
 }
 
-// refused asks the library whether it can read a patch. Its decoder is that of a node of the newest version.
-func refused(text []byte) error {
+// libraryLoadError loads a patch with the library, which has the decoder of the newest Talos.
+func libraryLoadError(text []byte) error {
 	_, err := configpatcher.LoadPatch(text)
 	return err
 }
 
 func TestWhatTheLibraryReadsHasNoErrors(t *testing.T) {
 	read := 0
-	for name, text := range texts(t) {
+	for name, text := range sampleTexts(t) {
 		if _, err := configloader.NewFromBytes(text, configloader.WithAllowPatchDelete(), configloader.WithNoValidation()); err != nil {
 			continue
 		}
@@ -120,26 +119,26 @@ func TestWhatTheLibraryReadsHasNoErrors(t *testing.T) {
 	}
 }
 
-// Each text is changed at random in one place, and the lint must call it wrong exactly when the library cannot read it.
+// Each text is mutated in one random place. The linter must report an error exactly when the library cannot parse it.
 func TestTheLintAgreesWithTheLibraryAboutDamagedTexts(t *testing.T) {
 	random := rand.New(rand.NewSource(1))
 	wrong, fine := 0, 0
-	for name, text := range sorted(texts(t)) {
-		if len(text) > 20_000 || bytes.Contains(text, []byte("${")) || refused(text) != nil {
+	for name, text := range sortedEntries(sampleTexts(t)) {
+		if len(text) > 20_000 || bytes.Contains(text, []byte("${")) || libraryLoadError(text) != nil {
 			continue
 		}
-		for range rounds() {
-			damaged, ok := damage(random, text)
+		for range mutationRounds() {
+			damaged, ok := mutate(random, text)
 			if !ok {
 				break
 			}
-			err := refused(damaged)
+			err := libraryLoadError(damaged)
 			if err != nil {
 				wrong++
 			} else {
 				fine++
 			}
-			if diff := disagreement(damaged, err); diff != "" {
+			if diff := describeDisagreement(damaged, err); diff != "" {
 				t.Errorf("%s: %s\n%s", name, diff, damaged)
 			}
 		}
@@ -150,24 +149,24 @@ func TestTheLintAgreesWithTheLibraryAboutDamagedTexts(t *testing.T) {
 	}
 }
 
-func rounds() int {
+func mutationRounds() int {
 	n, _ := strconv.Atoi(os.Getenv("ROUNDS"))
 	return max(n, 5)
 }
 
-func disagreement(text []byte, library error) string {
+func describeDisagreement(text []byte, library error) string {
 	var all, decoding []schema.Finding
 	for _, f := range schema.Lint(text, "v1.14") {
 		if f.Severity != schema.Error || f.Problem == schema.Conflict {
 			continue
 		}
 		all = append(all, f)
-		if !validated(f) {
+		if !isPostDecodeFinding(f) {
 			decoding = append(decoding, f)
 		}
 	}
 	switch {
-	case library == nil && len(decoding) > 0 && !applied(text):
+	case library == nil && len(decoding) > 0 && !mayFailOnlyOnApply(text):
 		return fmt.Sprintf("the library reads what the lint refuses: %v", decoding[0])
 	case library != nil && len(all) == 0:
 		return fmt.Sprintf("the lint has nothing against what the library cannot read: %v", library)
@@ -175,22 +174,22 @@ func disagreement(text []byte, library error) string {
 	return ""
 }
 
-// validated says whether a finding is about what Talos refuses after decoding.
-func validated(f schema.Finding) bool {
+// isPostDecodeFinding reports whether Talos detects the problem only after decoding.
+func isPostDecodeFinding(f schema.Finding) bool {
 	return f.Problem == schema.BadPatch && !strings.Contains(f.Message, "knows no") && !strings.Contains(f.Message, "is a map") ||
-		f.Message == "the document is empty" || // which a patch may be, but a config may not
+		f.Message == "the document is empty" || // allowed in a patch, but not in a config
 		f.Problem == schema.WrongValue && f.Kind == schema.V1Alpha1 &&
 			(f.Path == "machine.type" || strings.HasSuffix(f.Path, ".format") || f.Path == "cluster.network.cni.name")
 }
 
-// applied says whether the library may find faults of a text only when it applies it.
-func applied(text []byte) bool {
+// mayFailOnlyOnApply reports whether the library may detect a text's faults only when it applies it.
+func mayFailOnlyOnApply(text []byte) bool {
 	var n yaml.Node
 	return bytes.Contains(text, []byte("$patch")) || yaml.Unmarshal(text, &n) != nil || len(n.Content) == 0 || n.Content[0].Kind != yaml.MappingNode
 }
 
-// damage replaces, renames, removes or repeats one node of a text.
-func damage(random *rand.Rand, text []byte) ([]byte, bool) {
+// mutate replaces, renames, removes or repeats one node of a text.
+func mutate(random *rand.Rand, text []byte) ([]byte, bool) {
 	var docs []*yaml.Node
 	var places []*yaml.Node
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
@@ -199,7 +198,7 @@ func damage(random *rand.Rand, text []byte) ([]byte, bool) {
 			break
 		}
 		docs = append(docs, n)
-		places = append(places, below(n)...)
+		places = append(places, descendants(n)...)
 	}
 
 	if len(places) == 0 {
@@ -238,10 +237,10 @@ func damage(random *rand.Rand, text []byte) ([]byte, bool) {
 	return b.Bytes(), e.Close() == nil
 }
 
-func below(n *yaml.Node) []*yaml.Node {
+func descendants(n *yaml.Node) []*yaml.Node {
 	var out []*yaml.Node
 	for _, c := range n.Content {
-		out = append(append(out, c), below(c)...)
+		out = append(append(out, c), descendants(c)...)
 	}
 	return out
 }

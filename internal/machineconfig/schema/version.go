@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// order makes v1.14.1 comparable: minor*1000+patch. A version without a patch is the last one of its minor.
-// It is false for what is no version of Talos 1.
-func order(version string) (int, bool) {
+// versionOrdinal returns minor*1000+patch, or false if version is not a Talos 1.x version. A version without a patch number
+// sorts last in its minor.
+func versionOrdinal(version string) (int, bool) {
 	version, _, _ = strings.Cut(strings.TrimPrefix(strings.TrimSpace(version), "v"), "-")
 	version, _, _ = strings.Cut(version, "+")
 	parts := strings.Split(version, ".")
@@ -25,16 +25,16 @@ func order(version string) (int, bool) {
 	return minor*1000 + min(patch, 999), err == nil && patch >= 0
 }
 
-// release is the newest release of the table that is not newer than a version, but at least the first one of its
-// minor: a patch release that the table lacks decodes as its neighbours do. What is no version counts as the newest.
-func (t *table) release(version string) release {
-	want, ok := order(version)
+// findRelease returns the newest release in the table that is not newer than version, but at least the first of its minor. A
+// patch release missing from the table decodes like its neighbours. An invalid version maps to the newest release.
+func (t *table) findRelease(version string) release {
+	want, ok := versionOrdinal(version)
 	if !ok {
 		return release(len(t.releases) - 1)
 	}
 	found := 0
 	for i, r := range t.releases {
-		n, _ := order(r)
+		n, _ := versionOrdinal(r)
 		if n <= want || n/1000 == want/1000 && n/1000 > t.minor(release(found)) {
 			found = i
 		}
@@ -43,16 +43,16 @@ func (t *table) release(version string) release {
 }
 
 func (t *table) minor(r release) int {
-	n, _ := order(t.releases[r])
+	n, _ := versionOrdinal(t.releases[r])
 	return n / 1000
 }
 
-// say writes a release for people: v1.12 where it is the first of its minor, else v1.12.9.
-func (t *table) say(r release) string {
+// formatRelease returns v1.12 for the first release of a minor, and the full version, such as v1.12.9, otherwise.
+func (t *table) formatRelease(r release) string {
 	if r == 0 || t.minor(r-1) != t.minor(r) {
-		return t.sayMinor(r)
+		return t.formatMinor(r)
 	}
 	return t.releases[r]
 }
 
-func (t *table) sayMinor(r release) string { return "v1." + strconv.Itoa(t.minor(r)) }
+func (t *table) formatMinor(r release) string { return "v1." + strconv.Itoa(t.minor(r)) }

@@ -78,8 +78,8 @@ func changesOf(d diff.Document, ours, theirs []document, whole bool) (all []Sett
 
 	for _, c := range d.Changes {
 		path := highestGone(wholePath(keysOf(c.Path)), b)
-		s := Setting{Scope: scopeOf(kind, c.Path), kind: kind, name: d.Name, path: path, value: schema.At(b, path...), Text: textFor(d, c)}
-		s.exactly(schema.At(a, path...))
+		s := Setting{Scope: scopeOf(kind, c.Path), kind: kind, name: d.Name, path: path, value: schema.Lookup(b, path...), Text: textFor(d, c)}
+		s.exactly(schema.Lookup(a, path...))
 		s.Kept = s.decided(c, whole)
 		all = append(all, s)
 	}
@@ -108,7 +108,7 @@ func wholePath(path []string) []string {
 // highestGone is a path up to the first section that is not there at all: to take away no more than what is in it would leave it behind.
 func highestGone(path []string, theirs *yaml.Node) []string {
 	for n := 1; n < len(path); n++ {
-		if schema.At(theirs, path[:n]...) == nil {
+		if schema.Lookup(theirs, path[:n]...) == nil {
 			return path[:n]
 		}
 	}

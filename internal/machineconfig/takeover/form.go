@@ -48,7 +48,7 @@ func Shape(config []byte) (string, error) {
 	for _, d := range docs {
 		all = append(all, d.kind)
 		for _, path := range [][]string{{}, {"machine"}, {"machine", "features"}, {"cluster"}} {
-			if of := schema.At(d.root, path...); d.kind == "" && of != nil && of.Kind == yaml.MappingNode {
+			if of := schema.Lookup(d.root, path...); d.kind == "" && of != nil && of.Kind == yaml.MappingNode {
 				for i := 0; i < len(of.Content); i += 2 {
 					all = append(all, strings.Join(append(path, of.Content[i].Value), "."))
 				}

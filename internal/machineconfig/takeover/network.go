@@ -29,12 +29,12 @@ func Networks(config []byte) (all []Network, err error) {
 			continue
 		}
 		walk(d.root, func(n *yaml.Node) {
-			vlan, _ := strconv.Atoi(textOf(schema.At(n, "vlanId")) + textOf(schema.At(n, "vlanID")))
+			vlan, _ := strconv.Atoi(textOf(schema.Lookup(n, "vlanId")) + textOf(schema.Lookup(n, "vlanID")))
 			for _, a := range listOf(n, "addresses") {
-				if at := schema.At(a, "address"); at != nil {
+				if at := schema.Lookup(a, "address"); at != nil {
 					a = at
 				}
-				if p, err := netip.ParsePrefix(a.Value); err == nil && schema.At(n, "wireguard") == nil {
+				if p, err := netip.ParsePrefix(a.Value); err == nil && schema.Lookup(n, "wireguard") == nil {
 					all = append(all, Network{p.Masked(), p.Addr(), vlan})
 				}
 			}
@@ -69,7 +69,7 @@ func VIPs(config []byte) (all []netip.Addr, err error) {
 		if d.kind == "Layer2VIPConfig" || d.kind == "HCloudVIPConfig" {
 			add(d.name)
 		}
-		walk(d.root, func(n *yaml.Node) { add(textOf(schema.At(n, "vip", "ip"))) })
+		walk(d.root, func(n *yaml.Node) { add(textOf(schema.Lookup(n, "vip", "ip"))) })
 	}
 	return all, nil
 }
@@ -85,7 +85,7 @@ func walk(n *yaml.Node, do func(*yaml.Node)) {
 }
 
 func listOf(n *yaml.Node, key string) []*yaml.Node {
-	if of := schema.At(n, key); of != nil && of.Kind == yaml.SequenceNode {
+	if of := schema.Lookup(n, key); of != nil && of.Kind == yaml.SequenceNode {
 		return of.Content
 	}
 	return nil

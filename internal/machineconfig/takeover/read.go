@@ -89,7 +89,7 @@ func read(text []byte) (docs []document, err error) {
 		}
 		if len(n.Content) == 1 && n.Content[0].Kind == yaml.MappingNode {
 			root := n.Content[0]
-			docs = append(docs, document{textOf(schema.At(root, "kind")), textOf(schema.At(root, "name")), root})
+			docs = append(docs, document{textOf(schema.Lookup(root, "kind")), textOf(schema.Lookup(root, "name")), root})
 		}
 	}
 }
@@ -105,7 +105,7 @@ func textOf(n *yaml.Node) string {
 func find(docs []document, kind string, path ...string) *yaml.Node {
 	for _, d := range docs {
 		if d.kind == kind {
-			return schema.At(d.root, path...)
+			return schema.Lookup(d.root, path...)
 		}
 	}
 	return nil

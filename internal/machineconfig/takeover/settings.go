@@ -110,7 +110,7 @@ func PatchesAs(name string, settings []Setting) ([]fleet.Patch, error) {
 // documentOf finds the document of a patch that a setting belongs into, or begins one.
 func documentOf(docs *[]*yaml.Node, s Setting) *yaml.Node {
 	for _, d := range *docs {
-		if textOf(schema.At(d, "kind")) == s.kind && textOf(schema.At(d, "name")) == s.name {
+		if textOf(schema.Lookup(d, "kind")) == s.kind && textOf(schema.Lookup(d, "name")) == s.name {
 			return d
 		}
 	}
@@ -129,14 +129,14 @@ func documentOf(docs *[]*yaml.Node, s Setting) *yaml.Node {
 func into(n *yaml.Node, path []string, value *yaml.Node) {
 	if len(path) == 0 {
 		for i := 0; i+1 < len(value.Content); i += 2 {
-			if key := value.Content[i].Value; schema.At(n, key) == nil {
+			if key := value.Content[i].Value; schema.Lookup(n, key) == nil {
 				n.Content = append(n.Content, value.Content[i], value.Content[i+1])
 			}
 		}
 		return
 	}
 	for _, key := range path[:len(path)-1] {
-		next := schema.At(n, key)
+		next := schema.Lookup(n, key)
 		if next == nil {
 			next = &yaml.Node{Kind: yaml.MappingNode}
 			n.Content = append(n.Content, word(key), next)

@@ -251,7 +251,7 @@ func (s *Site) findings(ctx context.Context, c configChange) ([]problem, error) 
 			continue // of a version whose fields are not known, the validator says what it can
 		}
 		for _, f := range found {
-			p := problem{Line: f.Line, Column: f.Column, Severity: string(f.Severity), Message: f.Message, Instead: f.Instead}
+			p := problem{Line: f.Line, Column: f.Column, Severity: string(f.Severity), Message: f.Message, Instead: f.Hint}
 			if !slices.Contains(out, p) {
 				out = append(out, p)
 			}

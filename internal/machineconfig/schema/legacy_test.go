@@ -16,27 +16,27 @@ func TestAdviceNamesTheOlderFieldForWhatADocumentHas(t *testing.T) {
 		{"v1.13", "kind: KubeSchedulerConfig, config: {}", "write cluster.scheduler.config instead"},
 		{"v1.13", "kind: KubeFlannelCNIConfig, $patch: delete", "write cluster.network.cni.name instead"},
 		{"v1.13", "kind: ResolverConfig, hostDNS: {enabled: true}", "write machine.features.hostDNS instead"},
-		{"v1.13", "kind: RAIDArrayConfig, name: a, level: raid1", nothingEarlier},
+		{"v1.13", "kind: RAIDArrayConfig, name: a, level: raid1", noLegacyFieldHint},
 		{"v1.11", "kind: ResolverConfig, searchDomains: {disableDefault: true}", "write machine.network.disableSearchDomain instead"},
 		{"v1.11", "kind: TimeSyncConfig, ntp: {servers: [a]}", "write machine.time.servers instead"},
 		{"v1.11", "kind: DHCPv4Config, name: eth0", "write machine.network.interfaces[].dhcp instead"},
 		{"v1.11", "kind: BondConfig, name: a, miimon: 1, mtu: 1400", "write machine.network.interfaces[].bond.miimon, machine.network.interfaces[].mtu instead"},
 		{"v1.11", "kind: UserVolumeConfig, name: a, volumeType: directory", "write machine.kubelet.extraMounts instead"},
 		{"v1.7", "kind: VolumeConfig, name: EPHEMERAL, encryption: {}", "write machine.systemDiskEncryption.ephemeral instead"},
-		{"v1.7", "kind: VolumeConfig, name: EPHEMERAL, provisioning: {maxSize: 9GB}", nothingEarlier},
-		{"v1.10", "kind: VolumeConfig, name: IMAGECACHE, encryption: {}", nothingEarlier},
+		{"v1.7", "kind: VolumeConfig, name: EPHEMERAL, provisioning: {maxSize: 9GB}", noLegacyFieldHint},
+		{"v1.10", "kind: VolumeConfig, name: IMAGECACHE, encryption: {}", noLegacyFieldHint},
 	} {
 		found := Lint([]byte("{apiVersion: v1alpha1, "+c.document+"}"), c.version)
-		if len(found) != 1 || found[0].Instead != c.want {
+		if len(found) != 1 || found[0].Hint != c.want {
 			t.Errorf("%s, %s: %v, want %s", c.version, c.document, found, c.want)
 		}
 	}
 }
 
 func TestOlderFieldsExist(t *testing.T) {
-	tb := known()
+	tb := loadTable()
 	kinds := map[string]bool{}
-	for newer, older := range earlierFields() {
+	for newer, older := range legacyFields() {
 		kind, field, _ := strings.Cut(newer, ".")
 		kinds[kind] = true
 		field, _, _ = strings.Cut(field, "=")
@@ -49,7 +49,7 @@ func TestOlderFieldsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, a := range tb.advice {
+	for _, a := range tb.replacements {
 		for _, kind := range a.kinds {
 			if !kinds[kind] {
 				t.Errorf("%s took over %s, and earlier.txt has no row for it", kind, a.path)
