@@ -67,8 +67,8 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches
 	}
 
 	for _, f := range found[0] {
-		if f.Kept != "" {
-			out.Left = append(out.Left, f.Text+"\n"+f.Kept)
+		if f.SkipReason != "" {
+			out.Left = append(out.Left, f.Text+"\n"+f.SkipReason)
 			continue
 		}
 		k.taken, out.Over = append(k.taken, f), append(out.Over, f.Text)
@@ -210,7 +210,7 @@ func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
 	if err != nil {
 		return err
 	}
-	if l.patches, err = takeover.PatchesAs(patchAccepted, k.taken); err != nil {
+	if l.patches, err = takeover.ToNamedPatches(patchAccepted, k.taken); err != nil {
 		return err
 	}
 	contents := now.Clone()
@@ -273,7 +273,7 @@ func (k *accepting) alike(ctx context.Context, l *AcceptedLayer, nodes []askedNo
 }
 
 func holds(all []takeover.Setting, s takeover.Setting) bool {
-	return slices.ContainsFunc(all, func(o takeover.Setting) bool { return s.Same(&o) })
+	return slices.ContainsFunc(all, func(o takeover.Setting) bool { return s.Equal(&o) })
 }
 
 // save writes the patches into their layer, unless that was changed since they were tried.

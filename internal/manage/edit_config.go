@@ -90,12 +90,12 @@ func (m *Manager) edited(ctx context.Context, s fleet.Server, own patches.LayerR
 		return nil, err
 	}
 	for _, c := range changes {
-		if c.Kept != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.Kept).WithHint("take this change back. Secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Name, "NAME", "@FILE"))
+		if c.SkipReason != "" {
+			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.SkipReason).WithHint("take this change back. Secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Name, "NAME", "@FILE"))
 		}
 	}
 
-	made, err := takeover.PatchesAs(PatchEdited, changes)
+	made, err := takeover.ToNamedPatches(PatchEdited, changes)
 	if err != nil || len(made) == 0 {
 		return nil, err
 	}

@@ -40,7 +40,7 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 		c, err := m.CreateCluster(ctx, actor, n)
 		return c, Taken{}, err
 	}
-	is, err := takeover.Read(running)
+	is, err := takeover.ReadCluster(running)
 	if err != nil {
 		return fleet.Cluster{}, Taken{}, err
 	}
@@ -109,9 +109,9 @@ func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit
 	byScope := map[fleet.Scope][]takeover.Setting{}
 	for _, s := range all {
 		switch {
-		case s.Recorded: // it has been said what became of endpoint and versions
-		case s.Kept != "":
-			taken.Left = append(taken.Left, s.Text+"\n"+s.Kept)
+		case s.DecidedByRecord: // it has been said what became of endpoint and versions
+		case s.SkipReason != "":
+			taken.Left = append(taken.Left, s.Text+"\n"+s.SkipReason)
 		case s.Scope == fleet.ScopeServer:
 			taken.Left = append(taken.Left, s.Text+"\nthis is of one machine: it comes when you take its node over")
 		default:
@@ -143,7 +143,7 @@ func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit
 // takeable makes the patches of settings, and sees that control planes take them, and for a whole cluster ("") workers, too: else they
 // are for control planes only. They count for what is tried next.
 func takeable(settings []takeover.Setting, role fleet.Role, in *machineconfig.Input) ([]fleet.Patch, error) {
-	taken, err := takeover.Patches(settings)
+	taken, err := takeover.ToPatches(settings)
 	if err != nil || len(taken) == 0 {
 		return nil, err
 	}

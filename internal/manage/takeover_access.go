@@ -33,7 +33,7 @@ func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config [
 	}
 	addresses = a.Addresses
 	if text := incoming.ExtractConfig([]byte(secrets)); takeover.IsConfig(text) {
-		is, err := takeover.Read(text)
+		is, err := takeover.ReadCluster(text)
 		if err != nil {
 			return nil, nil, err
 		}

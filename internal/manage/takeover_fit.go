@@ -56,11 +56,11 @@ type refusedSetting struct {
 }
 
 func whyLeft(s takeover.Setting, refused []refusedSetting) string {
-	if s.Kept != "" {
-		return s.Kept
+	if s.SkipReason != "" {
+		return s.SkipReason
 	}
 	for _, r := range slices.Backward(refused) {
-		if r.Same(&s) {
+		if r.Equal(&s) {
 			return r.why.Error()
 		}
 	}
@@ -87,7 +87,7 @@ func (w *whole) compare(ctx context.Context, t *patches.Trial) ([][]takeover.Set
 	}
 	found := make([][]takeover.Setting, len(w.nodes))
 	for i := range wanted {
-		if found[i], err = takeover.ChangesWhole(wanted[i], running[i]); err != nil {
+		if found[i], err = takeover.ChangesWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -100,7 +100,7 @@ func (w *whole) trusts(found [][]takeover.Setting) error {
 	for i, all := range found {
 		role := w.Servers[i].Assignment.Role
 		for _, s := range all {
-			if !s.Trust || w.all(found, &s, role) && (role == fleet.ControlPlane || s.Accepts) {
+			if !s.AffectsTrust || w.all(found, &s, role) && (role == fleet.ControlPlane || s.IsAcceptedCA) {
 				continue
 			}
 			return fleet.Errorf(fleet.Refused, "node %s does not have the same secrets as control plane %s: %s", w.nodes[i].Hostname, w.nodes[0].Hostname, s.Text).
@@ -116,7 +116,7 @@ func (w *whole) all(found [][]takeover.Setting, s *takeover.Setting, role fleet.
 		if role != "" && w.Servers[i].Assignment.Role != role {
 			continue
 		}
-		if !slices.ContainsFunc(found[i], func(o takeover.Setting) bool { return s.Same(&o) }) {
+		if !slices.ContainsFunc(found[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
 			return false
 		}
 	}
@@ -138,7 +138,7 @@ func (w *whole) share(found [][]takeover.Setting, widest fleet.Scope) (layers []
 				l = takenLayer{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, what: patches.RoleLayer(role, c.Name)}
 			}
 			for _, setting := range found[i] {
-				if setting.Kept == "" && w.belongs(found, &setting, role, widest, workers) == scope {
+				if setting.SkipReason == "" && w.belongs(found, &setting, role, widest, workers) == scope {
 					l.settings = append(l.settings, setting)
 				}
 			}
@@ -171,7 +171,7 @@ func together(layers []takenLayer, l takenLayer) []takenLayer {
 		return append(layers, l)
 	}
 	for _, s := range l.settings {
-		if !slices.ContainsFunc(layers[i].settings, func(o takeover.Setting) bool { return s.Same(&o) }) {
+		if !slices.ContainsFunc(layers[i].settings, func(o takeover.Setting) bool { return s.Equal(&o) }) {
 			layers[i].settings = append(layers[i].settings, s)
 		}
 	}
@@ -218,7 +218,7 @@ func (w *whole) cover(ctx context.Context, t *patches.Trial, l takenLayer) (refu
 
 // add puts patches into the layer that is to be written.
 func (w *whole) add(ref patches.LayerRef, settings []takeover.Setting) error {
-	made, err := takeover.Patches(settings)
+	made, err := takeover.ToPatches(settings)
 	if err != nil || len(made) == 0 {
 		return err
 	}

@@ -20,7 +20,7 @@ func plainInput(c *fleet.Cluster) machineconfig.Input {
 // inFormOf has a cluster keep the form that the machine config of one of its control planes is written in.
 func inFormOf(c *fleet.Cluster, config []byte) error {
 	c.ConfigForm = ""
-	form, err := takeover.FormOf(config, plainInput(c))
+	form, err := takeover.DetectForm(config, plainInput(c))
 	if err == nil && machineconfig.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
 	}
@@ -35,14 +35,14 @@ func formsOf(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
 		in := plainInput(c)
 		in.Role, in.TalosVersion = n.Server.Assignment.Role, cmp.Or(n.Server.TalosVersion, c.TalosVersion)
 		in.Variables = machineconfig.Variables{"hostname": n.Server.Hostname()}
-		shape, err := takeover.Shape(n.Config)
+		shape, err := takeover.StructureKey(n.Config)
 		if err != nil {
 			return nil, err
 		}
 
 		alike := string(in.Role) + " " + in.TalosVersion + " " + shape
 		if known[alike] == "" {
-			if known[alike], err = takeover.FormOf(n.Config, in); err != nil {
+			if known[alike], err = takeover.DetectForm(n.Config, in); err != nil {
 				return nil, err
 			}
 		}

@@ -28,7 +28,7 @@ func (m *Manager) TakeVersions(ctx context.Context, actor, ref, talos string, co
 	if err != nil {
 		return taken, err
 	}
-	says, err := takeover.Read(config)
+	says, err := takeover.ReadCluster(config)
 	if err != nil {
 		return taken, err
 	}
@@ -64,7 +64,7 @@ func (m *Manager) TakeVersions(ctx context.Context, actor, ref, talos string, co
 }
 
 func forgetTaken(c *fleet.Contents) error {
-	c.Patches = slices.DeleteFunc(slices.Clone(c.Patches), func(p fleet.Patch) bool { return strings.HasPrefix(p.Name, takeover.PatchSets) })
+	c.Patches = slices.DeleteFunc(slices.Clone(c.Patches), func(p fleet.Patch) bool { return strings.HasPrefix(p.Name, takeover.DefaultPatchName) })
 	return nil
 }
 
@@ -105,8 +105,8 @@ func (m *Manager) TakeSettings(ctx context.Context, actor, ref string, nodes []R
 	for i, all := range left {
 		for _, s := range all {
 			text := s.Text + "\nserver " + nodes[i].Server.Name
-			if s.Kept != "" {
-				text += ": " + s.Kept
+			if s.SkipReason != "" {
+				text += ": " + s.SkipReason
 			}
 			taken.Left = append(taken.Left, text)
 		}
@@ -160,12 +160,12 @@ func (m *Manager) settings(ctx context.Context, nodes []RunningNode) ([][]takeov
 	}
 	all := make([][]takeover.Setting, len(nodes))
 	for i := range nodes {
-		if all[i], err = takeover.ChangesWhole(wanted[i], running[i]); err != nil {
+		if all[i], err = takeover.ChangesWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, fleet.Errorf(fleet.KindOf(err), "compare node %s with its records: %w", nodes[i].Server.Name, err).WithHint("%s", fleet.AdviceOf(err))
 		}
 		for j := range all[i] {
-			if s := &all[i][j]; s.Trust && !s.Accepts {
-				s.Kept = "its secrets are not those of the cluster here, and no patch may say them"
+			if s := &all[i][j]; s.AffectsTrust && !s.IsAcceptedCA {
+				s.SkipReason = "its secrets are not those of the cluster here, and no patch may say them"
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting,
 			if role != "" && n.Server.Assignment.Role != role {
 				continue
 			}
-			if !slices.ContainsFunc(found[i], func(o takeover.Setting) bool { return s.Same(&o) }) {
+			if !slices.ContainsFunc(found[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
 				return false
 			}
 		}
@@ -197,7 +197,7 @@ func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting,
 		for _, s := range found[i] {
 			l := takenLayer{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: n.Server.ID}, what: "server " + n.Server.Name}
 			switch {
-			case s.Kept != "":
+			case s.SkipReason != "":
 				continue
 			case single:
 			case s.Scope == fleet.ScopeCluster && shared(s, ""):
@@ -209,7 +209,7 @@ func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting,
 			if at < 0 {
 				at, layers = len(layers), append(layers, l)
 			}
-			if !slices.ContainsFunc(layers[at].settings, func(o takeover.Setting) bool { return s.Same(&o) }) {
+			if !slices.ContainsFunc(layers[at].settings, func(o takeover.Setting) bool { return s.Equal(&o) }) {
 				layers[at].settings = append(layers[at].settings, s)
 			}
 		}
@@ -220,7 +220,7 @@ func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting,
 
 // addTaken adds the patches of settings to a layer. Nodes run them already: it is for their next install.
 func (m *Manager) addTaken(ctx context.Context, actor string, l takenLayer) error {
-	taken, err := takeover.Patches(l.settings)
+	taken, err := takeover.ToPatches(l.settings)
 	if err != nil || len(taken) == 0 {
 		return err
 	}

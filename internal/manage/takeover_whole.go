@@ -92,7 +92,7 @@ func (m *Manager) readWhole(ctx context.Context, n WholeCluster) (*whole, error)
 	w := &whole{m: m, nodes: slices.Clone(n.Nodes), notes: slices.Clone(n.Notes)}
 	roles := map[string]fleet.Role{}
 	for _, node := range w.nodes {
-		is, err := takeover.Read(node.Config)
+		is, err := takeover.ReadCluster(node.Config)
 		if err != nil {
 			return nil, err
 		}
@@ -128,7 +128,7 @@ func (m *Manager) readWhole(ctx context.Context, n WholeCluster) (*whole, error)
 // readCluster makes the record of the cluster from its first control plane.
 func (w *whole) readCluster(ctx context.Context, name string) error {
 	first := w.nodes[0]
-	is, err := takeover.Read(first.Config)
+	is, err := takeover.ReadCluster(first.Config)
 	if err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (w *whole) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Ro
 				return err
 			}
 		}
-		is, err := takeover.Read(n.Config)
+		is, err := takeover.ReadCluster(n.Config)
 		if err != nil {
 			return err
 		}

@@ -13,47 +13,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Changes lists what another machine config of a node says otherwise than ours, both in the same form: what it runs, or what somebody made of
-// ours. With the patches of these settings, ours says the same. What no patch may say has the reason in Kept: secrets, and what records
-// decide. Errors are fleet.Invalid.
-func Changes(ours, theirs []byte) (all []Setting, err error) { return changes(ours, theirs, false) }
+// Changes returns the settings in which theirs differs from ours. Both are machine configs of one node in the same form; theirs
+// is the running config, or an edited copy of ours. Applying the settings as patches makes ours equal to theirs. Settings that
+// no patch may contain (secrets, and values that records decide) have a SkipReason. Errors are of kind fleet.Invalid.
+func Changes(ours, theirs []byte) (all []Setting, err error) {
+	return diffSettings(ours, theirs, false)
+}
 
-// ChangesWhole are Changes for who takes a whole cluster over, with all that it keeps secret: patches may say that, too. What only records
-// decide still has the reason in Kept.
-func ChangesWhole(ours, theirs []byte) (all []Setting, err error) { return changes(ours, theirs, true) }
+// ChangesWithSecrets is like Changes, but allows secrets in patches, for taking over a whole cluster. Values that records decide
+// still have a SkipReason.
+func ChangesWithSecrets(ours, theirs []byte) (all []Setting, err error) {
+	return diffSettings(ours, theirs, true)
+}
 
-func changes(ours, theirs []byte, whole bool) (all []Setting, err error) {
+func diffSettings(ours, theirs []byte, allowSecrets bool) (all []Setting, err error) {
 	d, err := diff.Compare(ours, theirs, nil)
 	if err != nil {
 		return nil, err
 	}
-	a, err := read(ours)
+	a, err := parseDocuments(ours)
 	if err != nil {
 		return nil, err
 	}
-	b, err := read(theirs)
+	b, err := parseDocuments(theirs)
 	if err == nil {
-		err = onceEach(b)
+		err = checkNoDuplicates(b)
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	for _, doc := range d.Documents {
-		for _, s := range changesOf(doc, a, b, whole) {
+		for _, s := range documentSettings(doc, a, b, allowSecrets) {
 			i := slices.IndexFunc(all, func(o Setting) bool { return o.kind == s.kind && o.name == s.name && slices.Equal(o.path, s.path) })
 			if i < 0 {
 				all = append(all, s)
 				continue
 			}
-			all[i].Text += "\n" + s.Text // two elements of one list
+			all[i].Text += "\n" + s.Text // two elements of the same list
 		}
 	}
 	return all, nil
 }
 
-// onceEach refuses what no node takes: two documents of one kind and name. Who adds one may not have seen that it is there.
-func onceEach(docs []document) error {
+// checkNoDuplicates rejects two documents with the same kind and name, as a node would. A user may add a document without
+// noticing that it exists.
+func checkNoDuplicates(docs []document) error {
 	for i, d := range docs {
 		if slices.ContainsFunc(docs[:i], func(o document) bool { return o.kind == d.kind && o.name == d.name }) {
 			title := cmp.Or(strings.TrimSpace(d.kind+" "+d.name), "the document with machine: and cluster:")
@@ -63,30 +68,30 @@ func onceEach(docs []document) error {
 	return nil
 }
 
-// changesOf are the settings in which a document differs.
-func changesOf(d diff.Document, ours, theirs []document, whole bool) (all []Setting) {
+// documentSettings converts the changes of one document to settings.
+func documentSettings(d diff.Document, ours, theirs []document, allowSecrets bool) (all []Setting) {
 	kind := strings.TrimPrefix(d.Kind, "v1alpha1")
 	if d.Op == diff.Moved {
-		return []Setting{{kind: kind, path: []string{"order"}, Text: textFor(d, d.Changes...), Kept: "no patch changes the order of documents"}}
+		return []Setting{{kind: kind, path: []string{"order"}, Text: formatChanges(d, d.Changes...), SkipReason: "no patch changes the order of documents"}}
 	}
-	a, b := rootOf(ours, kind, d.Name), rootOf(theirs, kind, d.Name)
+	a, b := findRoot(ours, kind, d.Name), findRoot(theirs, kind, d.Name)
 	if d.Op != diff.Changed {
-		s := Setting{Scope: scopeOf(kind, ""), kind: kind, name: d.Name, value: b, Text: textFor(d, d.Changes...)}
-		s.Kept = s.decided(diff.Change{}, whole)
+		s := Setting{Scope: scopeOf(kind, ""), kind: kind, name: d.Name, value: b, Text: formatChanges(d, d.Changes...)}
+		s.SkipReason = s.classify(diff.Change{}, allowSecrets)
 		return []Setting{s}
 	}
 
 	for _, c := range d.Changes {
-		path := highestGone(wholePath(keysOf(c.Path)), b)
-		s := Setting{Scope: scopeOf(kind, c.Path), kind: kind, name: d.Name, path: path, value: schema.Lookup(b, path...), Text: textFor(d, c)}
-		s.exactly(schema.Lookup(a, path...))
-		s.Kept = s.decided(c, whole)
+		path := truncateAtMissing(truncateAtReplacedSection(pathKeys(c.Path)), b)
+		s := Setting{Scope: scopeOf(kind, c.Path), kind: kind, name: d.Name, path: path, value: schema.Lookup(b, path...), Text: formatChanges(d, c)}
+		s.adjustForMerge(schema.Lookup(a, path...))
+		s.SkipReason = s.classify(c, allowSecrets)
 		all = append(all, s)
 	}
 	return all
 }
 
-func rootOf(docs []document, kind, name string) *yaml.Node {
+func findRoot(docs []document, kind, name string) *yaml.Node {
 	for _, d := range docs {
 		if d.kind == kind && d.name == name {
 			return d.root
@@ -95,18 +100,18 @@ func rootOf(docs []document, kind, name string) *yaml.Node {
 	return nil
 }
 
-// wholes are sections of any form that a patch sets as a whole (`merge:"replace"` in the library's types).
-var wholes = []string{"auditPolicy", "configuration", "overrides", "pod"}
+// replacedSections are the free-form sections that a patch replaces as a whole (`merge:"replace"` in the library's types).
+var replacedSections = []string{"auditPolicy", "configuration", "overrides", "pod"}
 
-func wholePath(path []string) []string {
-	if i := slices.IndexFunc(path, func(key string) bool { return slices.Contains(wholes, key) }); i >= 0 {
+func truncateAtReplacedSection(path []string) []string {
+	if i := slices.IndexFunc(path, func(key string) bool { return slices.Contains(replacedSections, key) }); i >= 0 {
 		return path[:i+1]
 	}
 	return path
 }
 
-// highestGone is a path up to the first section that is not there at all: to take away no more than what is in it would leave it behind.
-func highestGone(path []string, theirs *yaml.Node) []string {
+// truncateAtMissing cuts path at the first section that theirs lacks. Deleting only its contents would leave the section behind.
+func truncateAtMissing(path []string, theirs *yaml.Node) []string {
 	for n := 1; n < len(path); n++ {
 		if schema.Lookup(theirs, path[:n]...) == nil {
 			return path[:n]
@@ -115,14 +120,14 @@ func highestGone(path []string, theirs *yaml.Node) []string {
 	return path
 }
 
-// exactly has the patches make a value what theirs is, also where a patch alone would add to it or be taken for silent.
-func (s *Setting) exactly(ours *yaml.Node) {
+// adjustForMerge makes the patches reproduce the value exactly, even where a plain merge would append to a list or ignore a zero value.
+func (s *Setting) adjustForMerge(ours *yaml.Node) {
 	switch {
 	case s.value == nil || ours == nil:
 	case s.value.Kind == yaml.ScalarNode:
-		s.replaces = s.value.Value == "" || s.value.Value == "0"
+		s.deleteFirst = s.value.Value == "" || s.value.Value == "0"
 	case s.value.Kind == yaml.SequenceNode && len(ours.Content) > 0:
-		if s.replaces = !s.continues(ours); !s.replaces {
+		if s.deleteFirst = !s.extendsList(ours); !s.deleteFirst {
 			more := *s.value
 			more.Content = more.Content[len(ours.Content):]
 			s.value = &more
@@ -130,32 +135,32 @@ func (s *Setting) exactly(ours *yaml.Node) {
 	}
 }
 
-// continues says whether a list is ours with more behind it, and patches add to such a list.
-func (s *Setting) continues(ours *yaml.Node) bool {
-	const set = "podSubnets serviceSubnets domains advertise importRoutes neighbors ports ingress" // as a whole, as wholes
+// extendsList reports whether the value is our list plus further elements, and a merge appends to this list.
+func (s *Setting) extendsList(ours *yaml.Node) bool {
+	const set = "podSubnets serviceSubnets domains advertise importRoutes neighbors ports ingress" // replaced as a whole, like replacedSections
 	n := len(ours.Content)
 	return n < len(s.value.Content) && !slices.Contains(strings.Fields(set), s.path[len(s.path)-1]) &&
-		slices.EqualFunc(ours.Content, s.value.Content[:n], func(a, b *yaml.Node) bool { return reflect.DeepEqual(plain(a), plain(b)) })
+		slices.EqualFunc(ours.Content, s.value.Content[:n], func(a, b *yaml.Node) bool { return reflect.DeepEqual(decodeNode(a), decodeNode(b)) })
 }
 
-// decided says what decides a setting instead of a patch; "" if a patch may say it.
-func (s *Setting) decided(c diff.Change, whole bool) string {
+// classify sets the setting's flags, and returns why no patch may contain it, or "".
+func (s *Setting) classify(c diff.Change, allowSecrets bool) string {
 	path := strings.TrimPrefix(s.kind+"."+c.Path, ".")
-	recorded := under(path, records) && !addsDomain(path, c)
-	s.Recorded = recorded || sameImage(c)
-	s.Accepts = strings.Contains(path, "acceptedCAs")
-	s.Trust = s.Accepts || under(path, secrets)
+	recorded := isUnderAny(path, recordPaths) && !addsDomain(path, c)
+	s.DecidedByRecord = recorded || isImageVersionChange(c)
+	s.IsAcceptedCA = strings.Contains(path, "acceptedCAs")
+	s.AffectsTrust = s.IsAcceptedCA || isUnderAny(path, secretPaths)
 	switch {
-	case s.Trust && !whole:
+	case s.AffectsTrust && !allowSecrets:
 		return "secrets and certificates stay out of patches"
 	case recorded:
 		return "no patch, but the record of the cluster or server decides this"
-	case sameImage(c):
+	case isImageVersionChange(c):
 		return "the versions in the record of the cluster decide this"
-	case whole:
+	case allowSecrets:
 		return ""
 	}
-	patches, err := PatchesAs("", []Setting{*s})
+	patches, err := ToNamedPatches("", []Setting{*s})
 	if err != nil || slices.ContainsFunc(patches, func(p fleet.Patch) bool { return diff.MayContainSecrets([]byte(p.Text)) }) {
 		return "it holds a secret: write a patch for it yourself"
 	}

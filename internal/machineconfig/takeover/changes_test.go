@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
 )
 
-// more are settings that patches alone would not make exactly so: lists in an order, values that say nothing, sections of any form.
+// These settings cannot be reproduced by a plain merge: ordered lists, zero values and free-form sections.
 const (
 	more = `machine:
   sysctls: {vm.swappiness: "0", net.ipv4.ip_forward: "1"}
@@ -46,8 +46,7 @@ url: tcp://10.5.0.1:5140/
 `
 )
 
-// What a node says otherwise becomes patches with which ours says exactly the same, in both directions: what somebody added, and what
-// somebody took away.
+// A node's differences become patches that make our config identical, for both additions and removals.
 func TestWithThePatchesOfAChangeBothSayTheSame(t *testing.T) {
 	t.Parallel()
 	secrets, err := machineconfig.QuickSecrets("v1.9.0", time.Now())
@@ -66,20 +65,20 @@ func TestWithThePatchesOfAChangeBothSayTheSame(t *testing.T) {
 	} {
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
 			if role == fleet.Worker && tc.b == moreDocuments {
-				continue // of these, control planes have some only
+				continue // some of these exist only on control planes
 			}
 			in := machineconfig.Input{
 				Server: "cp-1", ClusterName: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: tc.talos, KubernetesVersion: machineconfig.DefaultKubernetesFor(tc.talos),
 				Role: role, InstallImage: machineconfig.InstallImage(tc.talos), Variables: machineconfig.Variables{"hostname": "cp-1"},
 			}
 			a, b := fleet.Patch{Name: "a", Text: tc.a}, fleet.Patch{Name: "b", Text: tc.b}
-			t.Run(fmt.Sprintf("%d %s there", i, role), func(t *testing.T) { becomes(t, in, a, b) })
-			t.Run(fmt.Sprintf("%d %s back", i, role), func(t *testing.T) { becomes(t, in, b, a) })
+			t.Run(fmt.Sprintf("%d %s there", i, role), func(t *testing.T) { checkPatchesReproduce(t, in, a, b) })
+			t.Run(fmt.Sprintf("%d %s back", i, role), func(t *testing.T) { checkPatchesReproduce(t, in, b, a) })
 		}
 	}
 }
 
-func becomes(t *testing.T, in machineconfig.Input, a, b fleet.Patch) {
+func checkPatchesReproduce(t *testing.T, in machineconfig.Input, a, b fleet.Patch) {
 	t.Helper()
 	made := func(patches ...fleet.Patch) []byte {
 		t.Helper()
@@ -95,10 +94,10 @@ func becomes(t *testing.T, in machineconfig.Input, a, b fleet.Patch) {
 	}
 	theirs := made(b)
 	found, err := takeover.Changes(made(a), theirs)
-	if err != nil || len(found) == 0 || slices.ContainsFunc(found, func(s takeover.Setting) bool { return s.Kept != "" }) {
-		t.Fatalf("%q, %v", texts(found), err)
+	if err != nil || len(found) == 0 || slices.ContainsFunc(found, func(s takeover.Setting) bool { return s.SkipReason != "" }) {
+		t.Fatalf("%q, %v", formatSettings(found), err)
 	}
-	patches, err := takeover.PatchesAs("kept", found)
+	patches, err := takeover.ToNamedPatches("kept", found)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +106,7 @@ func becomes(t *testing.T, in machineconfig.Input, a, b fleet.Patch) {
 	}
 }
 
-// What no patch may say stays out of it, with the reason.
+// Settings that no patch may contain are skipped, with a reason.
 func TestSecretsAndRecordsStayOutOfPatches(t *testing.T) {
 	t.Parallel()
 	const ours = "version: v1alpha1\nmachine: {type: worker, token: aaaa.bbbbbbbb, install: {image: factory.talos.dev/metal-installer/x:v1.14.0}}\ncluster: {controlPlane: {endpoint: https://10.0.0.1:6443}}\n"
@@ -116,15 +115,15 @@ func TestSecretsAndRecordsStayOutOfPatches(t *testing.T) {
 		"---\napiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: registry.example.com\nusername: me\npassword: letmein-please\n"
 	found, err := takeover.Changes([]byte(ours), []byte(theirs))
 	if err != nil || len(found) != 7 {
-		t.Fatalf("%q, %v", texts(found), err)
+		t.Fatalf("%q, %v", formatSettings(found), err)
 	}
 
 	for _, s := range found {
-		if text := texts([]takeover.Setting{s})[0]; (s.Kept == "") != strings.Contains(text, "sysctls") || strings.Contains(text, "letmein") || strings.Contains(text, "dddd") {
+		if text := formatSettings([]takeover.Setting{s})[0]; (s.SkipReason == "") != strings.Contains(text, "sysctls") || strings.Contains(text, "letmein") || strings.Contains(text, "dddd") {
 			t.Errorf("%s", text)
 		}
 	}
-	patches, err := takeover.PatchesAs("kept", found)
+	patches, err := takeover.ToNamedPatches("kept", found)
 	if err != nil || len(patches) != 1 || patches[0].Text != "machine:\n  sysctls:\n    a: b\n" {
 		t.Errorf("%+v, %v", patches, err)
 	}

@@ -8,19 +8,19 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// WithComments gives a patch that was made here the comments that stand at the same places of other texts; the first that has one counts.
+// WithComments copies comments into a generated patch from the same paths in other texts. The first text with a comment wins.
 func WithComments(patch string, from ...string) (string, error) {
-	docs, err := read([]byte(strings.ReplaceAll(patch, "$${", "${")))
+	docs, err := parseDocuments([]byte(strings.ReplaceAll(patch, "$${", "${")))
 	if err != nil {
 		return "", err
 	}
 	for _, text := range from {
-		others, err := read([]byte(text))
+		others, err := parseDocuments([]byte(text))
 		if err != nil {
-			continue // it has none that could be found
+			continue // no comments to copy
 		}
 		for _, d := range docs {
-			comment(d.root, rootOf(others, d.kind, d.name))
+			copyComments(d.root, findRoot(others, d.kind, d.name))
 		}
 	}
 
@@ -28,10 +28,10 @@ func WithComments(patch string, from ...string) (string, error) {
 	for _, d := range docs {
 		roots = append(roots, d.root)
 	}
-	return write(roots)
+	return encodePatch(roots)
 }
 
-func comment(to, from *yaml.Node) {
+func copyComments(to, from *yaml.Node) {
 	if from == nil || to.Kind != from.Kind {
 		return
 	}
@@ -41,16 +41,16 @@ func comment(to, from *yaml.Node) {
 		for i := 0; i+1 < len(to.Content); i += 2 {
 			for j := 0; j+1 < len(from.Content); j += 2 {
 				if to.Content[i].Value == from.Content[j].Value {
-					comment(to.Content[i], from.Content[j])
-					comment(to.Content[i+1], from.Content[j+1])
+					copyComments(to.Content[i], from.Content[j])
+					copyComments(to.Content[i+1], from.Content[j+1])
 				}
 			}
 		}
 	case yaml.SequenceNode:
 		for _, e := range to.Content {
 			for _, o := range from.Content {
-				if reflect.DeepEqual(plain(e), plain(o)) {
-					comment(e, o)
+				if reflect.DeepEqual(decodeNode(e), decodeNode(o)) {
+					copyComments(e, o)
 					break
 				}
 			}

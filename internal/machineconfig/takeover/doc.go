@@ -1,9 +1,9 @@
-// Package takeover reads machine configs that others made: of which cluster and versions they are, and what they say that
-// ours would not. That is made into patches, so that a cluster which runs already is recorded as it runs.
+// Package takeover reads machine configs that other tools made. It finds their cluster and versions, and the settings that our
+// config would lack. Those become patches, so that a running cluster is recorded as it runs.
 //
-//	config -> Read: name, endpoint, versions, role
-//	config -> FormOf: the Talos version whose fields and documents it is written in; ours are written in it, too
-//	config -> Changes to ours -> Patches, with which ours says the same
+//	config -> ReadCluster: name, endpoint, versions, role
+//	config -> DetectForm: the Talos version whose fields and documents it uses; ours then uses them too
+//	config -> Changes against ours -> patches that make ours equivalent
 //
-// Secrets, endpoint, versions and the disk are in records. It does no I/O.
+// Secrets, endpoint, versions and the disk are stored in records. The package does no I/O.
 package takeover

@@ -12,10 +12,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// FormOf is the Talos version in whose form a config was made. A cluster keeps that of its first days through all upgrades, and a tool may
-// write an older one than it could, so neither the Talos that runs nor the installer in the config tells. It is the one in which our config
-// for the same node differs least: that of the input if others are no better, else the newest of them. Errors are fleet.Invalid.
-func FormOf(config []byte, in machineconfig.Input) (version string, err error) {
+// DetectForm returns the Talos version whose form a config has: the form in which our config for the same node differs least.
+// Ties go to in.Form, then to the newest form. Errors are of kind fleet.Invalid.
+//
+// Neither the running Talos nor the installer image reveals the form. A cluster keeps its original form through upgrades, and a
+// tool may write an older form than it could.
+func DetectForm(config []byte, in machineconfig.Input) (version string, err error) {
 	in.Patches = nil
 	fewest := -1
 	forms := machineconfig.FormsUpTo(in.TalosVersion)
@@ -24,10 +26,10 @@ func FormOf(config []byte, in machineconfig.Input) (version string, err error) {
 	}
 	for _, form := range forms {
 		in.Form = form
-		fields, err := differing(config, in)
+		fields, err := countDifferences(config, in)
 		switch {
 		case fleet.KindOf(err) == fleet.Invalid && fewest >= 0:
-			continue // this Talos does not read that form any more
+			continue // this Talos no longer accepts that form
 		case err != nil:
 			return "", err
 		}
@@ -38,9 +40,10 @@ func FormOf(config []byte, in machineconfig.Input) (version string, err error) {
 	return version, nil
 }
 
-// Shape is the same for configs that are written in the same form: which documents and sections they have. Others may have the same form, too.
-func Shape(config []byte) (string, error) {
-	docs, err := read(config)
+// StructureKey returns a key made of a config's document kinds and sections. Configs with equal keys have the same form; configs
+// with different keys may too.
+func StructureKey(config []byte) (string, error) {
+	docs, err := parseDocuments(config)
 	if err != nil {
 		return "", err
 	}
@@ -59,18 +62,19 @@ func Shape(config []byte) (string, error) {
 	return strings.Join(slices.Compact(all), " "), nil
 }
 
-// Settings lists what a machine config says and ours for the same node would not: see ChangesWhole. Errors are fleet.Invalid.
+// Settings returns the settings that config has and our config for the same node lacks; see ChangesWithSecrets. Errors are of
+// kind fleet.Invalid.
 func Settings(config []byte, in machineconfig.Input) ([]Setting, error) {
-	ours, err := alike(config, in)
+	ours, err := renderComparable(config, in)
 	if err != nil {
 		return nil, err
 	}
-	return ChangesWhole(ours, config)
+	return ChangesWithSecrets(ours, config)
 }
 
-// differing counts the fields in which a config differs from ours.
-func differing(config []byte, in machineconfig.Input) (fields int, err error) {
-	ours, err := alike(config, in)
+// countDifferences returns the number of fields in which config differs from ours.
+func countDifferences(config []byte, in machineconfig.Input) (fields int, err error) {
+	ours, err := renderComparable(config, in)
 	if err != nil {
 		return 0, err
 	}
@@ -84,8 +88,9 @@ func differing(config []byte, in machineconfig.Input) (fields int, err error) {
 	return fields, nil
 }
 
-// alike is our config for a node that runs another one, without what means nothing to a node that is installed.
-func alike(config []byte, in machineconfig.Input) ([]byte, error) {
+// renderComparable renders our config for the node. It takes the install settings from config, because they mean nothing to an
+// installed node.
+func renderComparable(config []byte, in machineconfig.Input) ([]byte, error) {
 	ours, err := machineconfig.Render(in)
 	if err != nil {
 		return nil, err

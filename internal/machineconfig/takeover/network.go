@@ -10,17 +10,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Network is a private network that a machine config names.
+// Network is a private network that a machine config mentions.
 type Network struct {
 	Prefix  netip.Prefix // 10.0.0.0/21
-	Address netip.Addr   // of the node; the zero value: the config does not say it
-	VLAN    int          // 0: none
+	Address netip.Addr   // the node's address; zero if the config does not set it
+	VLAN    int          // 0 if none
 }
 
-// Networks lists the private networks that a node has a fixed address in, then those that its kubelet and etcd choose theirs from. Virtual
-// addresses, which wander, are none of a node's.
+// Networks returns the private networks in which a node has a static address, followed by the subnets from which its kubelet and
+// etcd pick addresses. Virtual IPs move between nodes and do not count.
 func Networks(config []byte) (all []Network, err error) {
-	docs, err := read(config)
+	docs, err := parseDocuments(config)
 	if err != nil {
 		return nil, err
 	}
@@ -28,9 +28,9 @@ func Networks(config []byte) (all []Network, err error) {
 		if d.kind == "WireguardConfig" || d.kind == "DummyLinkConfig" {
 			continue
 		}
-		walk(d.root, func(n *yaml.Node) {
-			vlan, _ := strconv.Atoi(textOf(schema.Lookup(n, "vlanId")) + textOf(schema.Lookup(n, "vlanID")))
-			for _, a := range listOf(n, "addresses") {
+		walkMaps(d.root, func(n *yaml.Node) {
+			vlan, _ := strconv.Atoi(nodeValue(schema.Lookup(n, "vlanId")) + nodeValue(schema.Lookup(n, "vlanID")))
+			for _, a := range listItems(n, "addresses") {
 				if at := schema.Lookup(a, "address"); at != nil {
 					a = at
 				}
@@ -42,8 +42,8 @@ func Networks(config []byte) (all []Network, err error) {
 	}
 	for _, key := range []string{"validSubnets", "advertisedSubnets"} {
 		for _, d := range docs {
-			walk(d.root, func(n *yaml.Node) {
-				for _, a := range listOf(n, key) {
+			walkMaps(d.root, func(n *yaml.Node) {
+				for _, a := range listItems(n, key) {
 					if p, err := netip.ParsePrefix(a.Value); err == nil {
 						all = append(all, Network{Prefix: p.Masked()})
 					}
@@ -54,9 +54,9 @@ func Networks(config []byte) (all []Network, err error) {
 	return slices.DeleteFunc(all, func(n Network) bool { return !n.Prefix.Addr().IsPrivate() || n.Prefix.IsSingleIP() }), nil
 }
 
-// VIPs lists the virtual addresses that a machine config has its node share with others.
+// VIPs returns the virtual IP addresses that a config shares with other nodes.
 func VIPs(config []byte) (all []netip.Addr, err error) {
-	docs, err := read(config)
+	docs, err := parseDocuments(config)
 	if err != nil {
 		return nil, err
 	}
@@ -69,22 +69,21 @@ func VIPs(config []byte) (all []netip.Addr, err error) {
 		if d.kind == "Layer2VIPConfig" || d.kind == "HCloudVIPConfig" {
 			add(d.name)
 		}
-		walk(d.root, func(n *yaml.Node) { add(textOf(schema.Lookup(n, "vip", "ip"))) })
+		walkMaps(d.root, func(n *yaml.Node) { add(nodeValue(schema.Lookup(n, "vip", "ip"))) })
 	}
 	return all, nil
 }
 
-// walk calls a function for each map of a document.
-func walk(n *yaml.Node, do func(*yaml.Node)) {
+func walkMaps(n *yaml.Node, do func(*yaml.Node)) {
 	if n.Kind == yaml.MappingNode {
 		do(n)
 	}
 	for _, child := range n.Content {
-		walk(child, do)
+		walkMaps(child, do)
 	}
 }
 
-func listOf(n *yaml.Node, key string) []*yaml.Node {
+func listItems(n *yaml.Node, key string) []*yaml.Node {
 	if of := schema.Lookup(n, key); of != nil && of.Kind == yaml.SequenceNode {
 		return of.Content
 	}

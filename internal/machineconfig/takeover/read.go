@@ -13,22 +13,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Cluster is what a machine config says of its cluster; "" where it says nothing.
+// Cluster holds the cluster details in a machine config. Missing values are empty.
 type Cluster struct {
 	Name, Endpoint    string
-	Talos, Kubernetes string // v1.14.1
+	Talos, Kubernetes string // versions, such as v1.14.1
 	Role              fleet.Role
 }
 
-// IsConfig says whether a text is a whole machine config, and neither a secrets bundle nor a patch.
+// IsConfig reports whether text is a complete machine config rather than a secrets bundle or a patch.
 func IsConfig(text []byte) bool {
-	docs, err := read(text)
-	return err == nil && find(docs, "", "machine", "type") != nil
+	docs, err := parseDocuments(text)
+	return err == nil && findValue(docs, "", "machine", "type") != nil
 }
 
-// Read says of which cluster a machine config is. Errors are fleet.Invalid.
-func Read(config []byte) (c Cluster, err error) {
-	docs, err := read(config)
+// ReadCluster extracts the cluster details from a machine config. Errors are of kind fleet.Invalid.
+func ReadCluster(config []byte) (c Cluster, err error) {
+	docs, err := parseDocuments(config)
 	if err != nil {
 		return c, err
 	}
@@ -40,19 +40,19 @@ func Read(config []byte) (c Cluster, err error) {
 		}
 		return ""
 	}
-	c.Name = first(find(docs, "", "cluster", "clusterName"), find(docs, "KubeClusterConfig", "clusterName"))
-	c.Endpoint = strings.TrimSuffix(first(find(docs, "", "cluster", "controlPlane", "endpoint"), find(docs, "KubeClusterConfig", "endpoint")), "/")
-	c.Talos = versionOf(first(find(docs, "", "machine", "install", "image"), find(docs, "UnattendedInstallConfig", "installer", "image")))
-	c.Kubernetes = versionOf(first(find(docs, "", "machine", "kubelet", "image"), find(docs, "KubeletConfig", "image")))
+	c.Name = first(findValue(docs, "", "cluster", "clusterName"), findValue(docs, "KubeClusterConfig", "clusterName"))
+	c.Endpoint = strings.TrimSuffix(first(findValue(docs, "", "cluster", "controlPlane", "endpoint"), findValue(docs, "KubeClusterConfig", "endpoint")), "/")
+	c.Talos = imageVersion(first(findValue(docs, "", "machine", "install", "image"), findValue(docs, "UnattendedInstallConfig", "installer", "image")))
+	c.Kubernetes = imageVersion(first(findValue(docs, "", "machine", "kubelet", "image"), findValue(docs, "KubeletConfig", "image")))
 	c.Role = fleet.Worker
-	if of := first(find(docs, "", "machine", "type")); of == "controlplane" || of == "init" {
+	if of := first(findValue(docs, "", "machine", "type")); of == "controlplane" || of == "init" {
 		c.Role = fleet.ControlPlane
 	}
 	return c, nil
 }
 
-// versionOf is the tag of an image, if it is a version: v1.34.1 of registry.local:5000/kubelet:v1.34.1@sha256:….
-func versionOf(image string) string {
+// imageVersion returns an image's tag if it is a version, or "". It returns v1.34.1 for registry.local:5000/kubelet:v1.34.1@sha256:….
+func imageVersion(image string) string {
 	_, tag := splitImage(image)
 	if !strings.HasPrefix(tag, "v") || strings.Count(tag, ".") < 2 {
 		return ""
@@ -63,7 +63,7 @@ func versionOf(image string) string {
 func splitImage(image string) (repository, tag string) {
 	image, _, _ = strings.Cut(image, "@")
 	i := strings.LastIndexByte(image, ':')
-	if i < strings.LastIndexByte(image, '/') { // the port of a registry
+	if i < strings.LastIndexByte(image, '/') { // the colon belongs to a registry port
 		return image, ""
 	}
 	if i < 0 {
@@ -72,13 +72,13 @@ func splitImage(image string) (repository, tag string) {
 	return image[:i], image[i+1:]
 }
 
-// document is one of a machine config; the one with machine: and cluster: has no kind.
+// document is one document of a machine config. The v1alpha1 document has an empty kind.
 type document struct {
 	kind, name string
 	root       *yaml.Node
 }
 
-func read(text []byte) (docs []document, err error) {
+func parseDocuments(text []byte) (docs []document, err error) {
 	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var n yaml.Node
 		switch err := dec.Decode(&n); {
@@ -89,20 +89,20 @@ func read(text []byte) (docs []document, err error) {
 		}
 		if len(n.Content) == 1 && n.Content[0].Kind == yaml.MappingNode {
 			root := n.Content[0]
-			docs = append(docs, document{textOf(schema.Lookup(root, "kind")), textOf(schema.Lookup(root, "name")), root})
+			docs = append(docs, document{nodeValue(schema.Lookup(root, "kind")), nodeValue(schema.Lookup(root, "name")), root})
 		}
 	}
 }
 
-func textOf(n *yaml.Node) string {
+func nodeValue(n *yaml.Node) string {
 	if n == nil {
 		return ""
 	}
 	return n.Value
 }
 
-// find gives a value of the first document of a kind; nil if there is none.
-func find(docs []document, kind string, path ...string) *yaml.Node {
+// findValue returns the node at path in the first document of a kind, or nil.
+func findValue(docs []document, kind string, path ...string) *yaml.Node {
 	for _, d := range docs {
 		if d.kind == kind {
 			return schema.Lookup(d.root, path...)
@@ -111,14 +111,14 @@ func find(docs []document, kind string, path ...string) *yaml.Node {
 	return nil
 }
 
-// keysOf are the keys of maps that a path of package diff leads through, up to the first list: of
-// machine.network.interfaces[eth0].mtu the first three; of sysctls["a.b"] both.
-func keysOf(path string) (keys []string) {
+// pathKeys returns the map keys in a path of package diff, up to the first list. That is three keys for
+// machine.network.interfaces[eth0].mtu, and two for sysctls["a.b"].
+func pathKeys(path string) (keys []string) {
 	for path != "" {
 		if path[0] == '[' {
 			quoted, err := strconv.QuotedPrefix(path[1:])
 			if err != nil {
-				return keys // an element of a list
+				return keys // a list element
 			}
 			key, _ := strconv.Unquote(quoted)
 			keys, path = append(keys, key), strings.TrimPrefix(path[1+len(quoted):], "]")

@@ -13,30 +13,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Setting is one thing that a machine config says and ours would not.
+// Setting is one value in which a machine config differs from ours.
 type Setting struct {
-	// Scope is whose it is by what it is: the cluster's, that of all nodes of its role, or of this one.
+	// Scope is the layer that the setting naturally belongs to: cluster, role or server.
 	Scope fleet.Scope
-	Text  string // for people, without secrets: "cluster.network.dnsDomain: cluster.local -> home.arpa"
-	// Kept says that no patch sets it: records do, or a person decides.
-	Kept string
-	// Recorded says that the record of the cluster or server decides it.
-	Recorded bool
-	// Trust says that it is of the secrets by which the nodes of a cluster know each other; Accepts that it names whom they trust beside.
-	Trust, Accepts bool
+	Text  string // for display, without secrets: "cluster.network.dnsDomain: cluster.local -> home.arpa"
+	// SkipReason is set if no patch may contain the setting, because records or the user decide it.
+	SkipReason string
+	// DecidedByRecord is set if the cluster or server record decides the setting.
+	DecidedByRecord bool
+	// AffectsTrust is set for the secrets with which a cluster's nodes authenticate each other. IsAcceptedCA is also set for
+	// additional trusted CAs.
+	AffectsTrust, IsAcceptedCA bool
 
-	kind, name string
-	path       []string
-	value      *yaml.Node // nil: it is not there, where ours would be
-	replaces   bool       // a list of ours goes first
+	kind, name  string
+	path        []string
+	value       *yaml.Node // nil if the config lacks a value that ours has
+	deleteFirst bool       // our value must be deleted before this one is set
 }
 
-// Same says whether two nodes have the same setting.
-func (s *Setting) Same(o *Setting) bool {
-	return s.kind == o.kind && s.name == o.name && slices.Equal(s.path, o.path) && s.replaces == o.replaces && reflect.DeepEqual(plain(s.value), plain(o.value))
+// Equal reports whether two settings have the same path and value.
+func (s *Setting) Equal(o *Setting) bool {
+	return s.kind == o.kind && s.name == o.name && slices.Equal(s.path, o.path) && s.deleteFirst == o.deleteFirst && reflect.DeepEqual(decodeNode(s.value), decodeNode(o.value))
 }
 
-func plain(n *yaml.Node) any {
+func decodeNode(n *yaml.Node) any {
 	if n == nil {
 		return nil
 	}
@@ -47,8 +48,8 @@ func plain(n *yaml.Node) any {
 	return v
 }
 
-// textFor is how package diff writes changes of a document, without its title where that says nothing.
-func textFor(d diff.Document, changes ...diff.Change) string {
+// formatChanges formats changes like package diff, but folds the title of a changed document into the first line.
+func formatChanges(d diff.Document, changes ...diff.Change) string {
 	d.Changes = changes
 	text := strings.TrimRight(diff.Format(&diff.Diff{Documents: []diff.Document{d}}, nil), "\n")
 	title, rest, more := strings.Cut(text, "\n")
@@ -65,28 +66,30 @@ func textFor(d diff.Document, changes ...diff.Change) string {
 	return strings.Join(lines, "\n")
 }
 
-// Names of the patches that hold what was taken over.
+// Names of the patches that hold the settings taken over.
 const (
-	PatchSets = "taken-over"
+	DefaultPatchName = "taken-over"
 
-	removes = "-removed"
+	removalSuffix = "-removed"
 )
 
-// Patches are those that say settings: one takes away what ours would have, one sets the rest.
-func Patches(settings []Setting) ([]fleet.Patch, error) { return PatchesAs(PatchSets, settings) }
+// ToPatches converts settings to at most two patches: one deletes values from our config, and one sets the rest.
+func ToPatches(settings []Setting) ([]fleet.Patch, error) {
+	return ToNamedPatches(DefaultPatchName, settings)
+}
 
-// PatchesAs are Patches with another name.
-func PatchesAs(name string, settings []Setting) ([]fleet.Patch, error) {
-	var gone, come []*yaml.Node
+// ToNamedPatches is like ToPatches with a custom patch name.
+func ToNamedPatches(name string, settings []Setting) ([]fleet.Patch, error) {
+	var deletions, additions []*yaml.Node
 	for _, s := range settings {
-		if s.Kept != "" {
+		if s.SkipReason != "" {
 			continue
 		}
-		if s.value == nil || s.replaces {
-			into(documentOf(&gone, s), s.path, &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{word("$patch"), word("delete")}})
+		if s.value == nil || s.deleteFirst {
+			setAtPath(ensureDocument(&deletions, s), s.path, &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{stringNode("$patch"), stringNode("delete")}})
 		}
 		if s.value != nil {
-			into(documentOf(&come, s), s.path, s.value)
+			setAtPath(ensureDocument(&additions, s), s.path, s.value)
 		}
 	}
 
@@ -94,8 +97,8 @@ func PatchesAs(name string, settings []Setting) ([]fleet.Patch, error) {
 	for _, p := range []struct {
 		name string
 		docs []*yaml.Node
-	}{{name + removes, gone}, {name, come}} {
-		text, err := write(p.docs)
+	}{{name + removalSuffix, deletions}, {name, additions}} {
+		text, err := encodePatch(p.docs)
 		if err != nil {
 			return nil, err
 		}
@@ -107,26 +110,26 @@ func PatchesAs(name string, settings []Setting) ([]fleet.Patch, error) {
 	return all, nil
 }
 
-// documentOf finds the document of a patch that a setting belongs into, or begins one.
-func documentOf(docs *[]*yaml.Node, s Setting) *yaml.Node {
+// ensureDocument returns the patch document for a setting, and creates it if necessary.
+func ensureDocument(docs *[]*yaml.Node, s Setting) *yaml.Node {
 	for _, d := range *docs {
-		if textOf(schema.Lookup(d, "kind")) == s.kind && textOf(schema.Lookup(d, "name")) == s.name {
+		if nodeValue(schema.Lookup(d, "kind")) == s.kind && nodeValue(schema.Lookup(d, "name")) == s.name {
 			return d
 		}
 	}
 	d := &yaml.Node{Kind: yaml.MappingNode}
 	if s.kind != "" {
-		d.Content = []*yaml.Node{word("apiVersion"), word("v1alpha1"), word("kind"), word(s.kind)}
+		d.Content = []*yaml.Node{stringNode("apiVersion"), stringNode("v1alpha1"), stringNode("kind"), stringNode(s.kind)}
 	}
 	if s.name != "" {
-		d.Content = append(d.Content, word("name"), word(s.name))
+		d.Content = append(d.Content, stringNode("name"), stringNode(s.name))
 	}
 	*docs = append(*docs, d)
 	return d
 }
 
-// into puts a value into a document; without a path all of its fields.
-func into(n *yaml.Node, path []string, value *yaml.Node) {
+// setAtPath adds value to a document. With an empty path, it copies all fields of value.
+func setAtPath(n *yaml.Node, path []string, value *yaml.Node) {
 	if len(path) == 0 {
 		for i := 0; i+1 < len(value.Content); i += 2 {
 			if key := value.Content[i].Value; schema.Lookup(n, key) == nil {
@@ -139,21 +142,21 @@ func into(n *yaml.Node, path []string, value *yaml.Node) {
 		next := schema.Lookup(n, key)
 		if next == nil {
 			next = &yaml.Node{Kind: yaml.MappingNode}
-			n.Content = append(n.Content, word(key), next)
+			n.Content = append(n.Content, stringNode(key), next)
 		}
 		n = next
 	}
-	n.Content = append(n.Content, word(path[len(path)-1]), value)
+	n.Content = append(n.Content, stringNode(path[len(path)-1]), value)
 }
 
-func word(s string) *yaml.Node {
+func stringNode(s string) *yaml.Node {
 	n := &yaml.Node{}
 	n.SetString(s)
 	return n
 }
 
-// write writes documents as a patch: what looks like a variable there is none.
-func write(docs []*yaml.Node) (string, error) {
+// encodePatch encodes documents as a patch. It escapes ${, because the values contain no variables.
+func encodePatch(docs []*yaml.Node) (string, error) {
 	if len(docs) == 0 {
 		return "", nil
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
 )
 
-// What people set by hand, in the form until Talos 1.13 and in that of 1.14.
+// Manual settings, in the form up to Talos 1.13 and in the form of 1.14.
 const (
 	sections = `machine:
   sysctls: {net.core.somaxconn: "65535"}
@@ -48,8 +48,8 @@ mtu: 1400
 `
 )
 
-// A config that talosctl made, with settings by hand, is the same as ours with the patches that are made of it; whichever version it
-// was made with, and whichever runs now.
+// A config from talosctl with manual settings equals our config plus the derived patches, whichever Talos version generated it
+// and whichever runs now.
 func TestSettingsByHandBecomePatches(t *testing.T) {
 	t.Parallel()
 	secrets, err := machineconfig.QuickSecrets("v1.9.0", time.Now())
@@ -77,13 +77,13 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 				Server: "cp-1", ClusterName: "prod", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: tc.runs, KubernetesVersion: machineconfig.DefaultKubernetesFor(tc.runs),
 				Role: role, InstallImage: machineconfig.InstallImage(tc.runs), Variables: machineconfig.Variables{"hostname": "cp-1"},
 			}
-			writtenIn(t, files.ControlPlane, &in)
+			adoptForm(t, files.ControlPlane, &in)
 			what := tc.made + " on " + tc.runs + ", " + string(role)
 			found, err := takeover.Settings(config, in)
-			if err != nil || (tc.hand == "") != (len(found) == 1) { // the cluster has another name in the records
-				t.Errorf("%s: %v, %v", what, texts(found), err)
+			if err != nil || (tc.hand == "") != (len(found) == 1) { // the cluster has a different name in the records
+				t.Errorf("%s: %v, %v", what, formatSettings(found), err)
 			}
-			patches, err := takeover.Patches(found)
+			patches, err := takeover.ToPatches(found)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -96,36 +96,36 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 				t.Errorf("%s: the patches are\n%s", what, all)
 			}
 			if left, err := takeover.Settings(config, in); err != nil || len(left) > 0 {
-				t.Errorf("%s: with the patches, there is still %v, %v\n%s", what, texts(left), err, all)
+				t.Errorf("%s: with the patches, there is still %v, %v\n%s", what, formatSettings(left), err, all)
 			}
 		}
 	}
 }
 
-// writtenIn has ours be written in the form of a control plane's config, for the Kubernetes that it names.
-func writtenIn(t *testing.T, config []byte, in *machineconfig.Input) {
+// adoptForm sets the form and Kubernetes version of in from a control plane's config.
+func adoptForm(t *testing.T, config []byte, in *machineconfig.Input) {
 	t.Helper()
-	is, err := takeover.Read(config)
+	is, err := takeover.ReadCluster(config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	plane := *in
 	plane.Role, plane.KubernetesVersion = fleet.ControlPlane, is.Kubernetes
-	form, err := takeover.FormOf(config, plane)
+	form, err := takeover.DetectForm(config, plane)
 	if err != nil {
 		t.Fatal(err)
 	}
 	in.Form, in.KubernetesVersion = form, is.Kubernetes
 }
 
-func texts(all []takeover.Setting) (out []string) {
+func formatSettings(all []takeover.Setting) (out []string) {
 	for _, s := range all {
-		out = append(out, string(s.Scope)+" "+s.Text+" "+s.Kept)
+		out = append(out, string(s.Scope)+" "+s.Text+" "+s.SkipReason)
 	}
 	return out
 }
 
-// Clusters born before Talos 1.3 have another key for their Secrets. It comes with the secrets, and is no setting.
+// Clusters created before Talos 1.3 have a different key for their Secrets. It is part of the secrets bundle, not a setting.
 func TestAnOldEncryptionKeyIsTakenOverWhole(t *testing.T) {
 	t.Parallel()
 	bundle, err := machineconfig.QuickSecrets("v1.9.0", time.Now())
@@ -148,9 +148,9 @@ func TestAnOldEncryptionKeyIsTakenOverWhole(t *testing.T) {
 			Server: "cp-1", ClusterName: "home", Endpoint: "https://203.0.113.10:6443", Secrets: secrets, TalosVersion: runs, KubernetesVersion: machineconfig.DefaultKubernetesFor(runs),
 			Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(runs),
 		}
-		writtenIn(t, files.ControlPlane, &in)
+		adoptForm(t, files.ControlPlane, &in)
 		if found, err := takeover.Settings(files.ControlPlane, in); err != nil || len(found) > 0 {
-			t.Errorf("%s: %v, %v", runs, texts(found), err)
+			t.Errorf("%s: %v, %v", runs, formatSettings(found), err)
 		}
 		if ours, err := machineconfig.Render(in); err != nil || !strings.Contains(strings.ToLower(string(ours)), "aescbc") {
 			t.Errorf("%s: the key is lost, %v", runs, err)
@@ -169,7 +169,7 @@ func TestAConfigSaysOfWhichClusterItIs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := takeover.Read(files.ControlPlane)
+		got, err := takeover.ReadCluster(files.ControlPlane)
 		want := takeover.Cluster{Name: "home", Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
 		if err != nil || got != want || !takeover.IsConfig(files.Worker) {
 			t.Errorf("%s: %+v, %v", version, got, err)
