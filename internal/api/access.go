@@ -38,8 +38,8 @@ func (a *api) giveAccess(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	config, err := a.Manager.Grant(ctx, access.Actor(ctx), in.Ref, manage.NewGrant{
-		Opens: fleet.API(b.Opens), For: b.For, As: b.As, Lasts: lasts, Endpoints: b.Endpoints, Nodes: b.Nodes,
+	config, err := a.Manager.IssueGrant(ctx, access.Actor(ctx), in.Ref, manage.GrantRequest{
+		API: fleet.API(b.Opens), Holder: b.For, Roles: b.As, Lifetime: lasts, Endpoints: b.Endpoints, Nodes: b.Nodes,
 	})
 	return respond(client.GivenAccess{Config: string(config)}, err)
 }

@@ -75,7 +75,7 @@ func (a *api) rotateAccount(ctx context.Context, in *struct {
 		return nil, err
 	}
 	in.Body.User = cmp.Or(in.Body.User, v.User)
-	if v, err = a.Manager.RotateAccount(ctx, access.Actor(ctx), v.ID, in.Body); err != nil {
+	if v, err = a.Manager.RotateCredentials(ctx, access.Actor(ctx), v.ID, in.Body); err != nil {
 		return nil, err
 	}
 	return respond(a.toAccount(ctx, v))
@@ -90,7 +90,7 @@ func (a *api) listBudgets(ctx context.Context, in *ByRef) (*body[client.List[cli
 	return respond(toList(all, func(b manage.Budget) client.Budget {
 		return client.Budget{
 			Account: client.Ref{ID: v.ID, Name: v.Name}, Group: b.Group, What: b.What, Calls: b.Limit.Calls, WindowSeconds: int(b.Limit.Window.Seconds()),
-			Left: b.Left(), Evenly: b.Limit.Refill, BackAt: b.Back,
+			Left: b.Remaining(), Evenly: b.Limit.Refill, BackAt: b.RefilledAt,
 		}
 	}), err)
 }

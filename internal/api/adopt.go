@@ -43,7 +43,7 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: done.Silent, TakenOver: done.Over, NotTakenOver: done.Left, DryRun: b.DryRun}
+	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: done.Silent, TakenOver: done.Imported, NotTakenOver: done.Skipped, DryRun: b.DryRun}
 	for _, n := range done.Nodes {
 		v := client.AdoptedNode{Server: client.Ref{ID: n.Server.ID, Name: n.Server.Name}, TalosVersion: n.Talos, Adopted: n.Err == nil && !b.DryRun, Added: n.Added}
 		if n.Talos != "" {

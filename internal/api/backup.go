@@ -121,7 +121,7 @@ func (a *api) recordDrill(ctx context.Context, in *struct {
 },
 ) (*body[client.Drill], error) {
 	b := in.Body
-	d, err := a.Manager.NoteDrill(ctx, access.Actor(ctx), in.Ref, in.ID, fleet.Drill{
+	d, err := a.Manager.RecordDrill(ctx, access.Actor(ctx), in.Ref, in.ID, fleet.Drill{
 		Result: fleet.DrillResult(b.Result), Reason: b.Why, Nodes: b.Nodes, Namespaces: b.Namespaces, Secrets: b.Secrets,
 	})
 	return respond(toDrill(d), err)

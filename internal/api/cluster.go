@@ -34,7 +34,7 @@ func (a *api) clusterResponse(ctx context.Context, c fleet.Cluster) (*body[clien
 	if err != nil {
 		return nil, err
 	}
-	list[0].EndpointNote, err = a.Manager.EndpointNote(ctx, c)
+	list[0].EndpointNote, err = a.Manager.EndpointWarning(ctx, c)
 	return respond(list[0], err)
 }
 
@@ -45,7 +45,7 @@ func (a *api) createCluster(ctx context.Context, in *body[client.NewCluster]) (*
 	}
 	out, err := a.clusterResponse(ctx, c)
 	if err == nil {
-		out.Body.TakenOver, out.Body.NotTakenOver = taken.Over, taken.Left
+		out.Body.TakenOver, out.Body.NotTakenOver = taken.Imported, taken.Skipped
 	}
 	return out, err
 }
@@ -67,7 +67,7 @@ func (a *api) replaceSecrets(ctx context.Context, in *struct {
 	Body client.Secrets
 },
 ) (*body[client.Cluster], error) {
-	bundle, err := a.Manager.BundleOf([]byte(in.Body.Secrets))
+	bundle, err := a.Manager.ExtractSecrets([]byte(in.Body.Secrets))
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (a *api) issueKubeconfig(ctx context.Context, in *ByRef) (*rawResponse, err
 	if err != nil {
 		return nil, err
 	}
-	err = a.Manager.NoteKubeconfig(ctx, access.Actor(ctx), c, config)
+	err = a.Manager.RecordAdminKubeconfig(ctx, access.Actor(ctx), c, config)
 	return &rawResponse{"text/yaml; charset=utf-8", config}, err
 }
 
@@ -127,7 +127,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 	if err != nil {
 		return nil, err
 	}
-	status, err := manage.StandingOf(ctx, a.store)
+	status, err := manage.LoadFleetStatus(ctx, a.store)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 		for _, s := range servers {
 			n[s.ID] = s.Name
 		}
-		is := status.Cluster(c, servers)
+		is := status.ClusterCondition(c, servers)
 		v := client.Cluster{
 			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers),
 			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(is.Condition), Vitals: toVitals(c.Health),

@@ -42,7 +42,7 @@ func (a *api) filterByCondition(ctx context.Context, f *store.ServerFilter, code
 		codes = append(codes, condition.Missing)
 	}
 	f.IncludeMissing = slices.Contains(codes, condition.Missing)
-	ids, err := manage.ServersThat(ctx, a.store, codes...)
+	ids, err := manage.ServerIDsInCondition(ctx, a.store, codes...)
 	f.IDs = append(ids, "") // matches no server; an empty list would match all
 	return err
 }

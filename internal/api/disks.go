@@ -25,6 +25,6 @@ func (a *api) openDisks(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	until, err := a.Manager.OpenDisks(ctx, access.Actor(ctx), in.Ref, lasts)
+	until, err := a.Manager.AllowDiskUnlock(ctx, access.Actor(ctx), in.Ref, lasts)
 	return respond(client.DiskWindow{Until: until}, err)
 }

@@ -94,7 +94,7 @@ func (a *api) modernisePatch(ctx context.Context, in *struct {
 	Body client.PatchModernise
 },
 ) (*body[client.ModernisedPatch], error) {
-	how := manage.Modernising{TalosVersion: in.Body.TalosVersion, All: in.Body.All, DryRun: in.Body.DryRun, Schematic: in.Body.Schematic}
+	how := manage.ModerniseOptions{TalosVersion: in.Body.TalosVersion, All: in.Body.All, DryRun: in.Body.DryRun, Schematic: in.Body.Schematic}
 	m, err := a.Manager.Modernise(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Name, how, fromLayerSave(in.Body.LayerSave))
 	if err != nil {
 		return nil, err

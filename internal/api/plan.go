@@ -21,14 +21,14 @@ func (a *api) planChange(ctx context.Context, in *body[client.PlanRequest]) (*bo
 		change.Publish = append(change.Publish, fromLayerRef(l))
 	}
 	for _, s := range in.Body.Assign {
-		server, err := a.Manager.TryAssign(ctx, s.Server, s.AssignmentChange)
+		server, err := a.Manager.PreviewAssign(ctx, s.Server, s.AssignmentChange)
 		if err != nil {
 			return nil, err
 		}
 		change.Servers = append(change.Servers, server)
 	}
 	if c := in.Body.Cluster; c != nil {
-		cluster, err := a.Manager.TryCluster(ctx, c.Cluster, c.ClusterChange)
+		cluster, err := a.Manager.PreviewClusterChange(ctx, c.Cluster, c.ClusterChange)
 		if err != nil {
 			return nil, err
 		}

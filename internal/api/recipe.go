@@ -68,7 +68,7 @@ func (a *api) applyRecipe(ctx context.Context, in *struct {
 	if use.Layer == nil {
 		return a.previewRecipe(in.Name, use)
 	}
-	used, err := a.Manager.ApplyRecipe(ctx, access.Actor(ctx), fromLayerRef(*use.Layer), manage.RecipeUse{
+	used, err := a.Manager.ApplyRecipe(ctx, access.Actor(ctx), fromLayerRef(*use.Layer), manage.RecipeOptions{
 		Recipe: in.Name, Parameters: use.Parameters, TalosVersion: use.TalosVersion, As: use.As, DryRun: use.DryRun, Schematic: use.Schematic,
 	}, fromLayerSave(use.LayerSave))
 	if err != nil {

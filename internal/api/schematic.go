@@ -34,7 +34,7 @@ func (a *api) listSchematics(ctx context.Context, _ *empty) (*body[client.List[c
 	if err != nil {
 		return nil, err
 	}
-	duplicates, err := a.Manager.SchematicTwins(ctx)
+	duplicates, err := a.Manager.DuplicateSchematics(ctx)
 	return respond(toList(all, func(s fleet.Schematic) client.Schematic { return a.toSchematic(s, duplicates) }), err)
 }
 
@@ -47,7 +47,7 @@ func (a *api) schematicResponse(ctx context.Context, ref string) (*body[client.S
 	if err != nil {
 		return nil, err
 	}
-	duplicates, err := a.Manager.SchematicTwins(ctx)
+	duplicates, err := a.Manager.DuplicateSchematics(ctx)
 	return respond(a.toSchematic(s, duplicates), err)
 }
 
@@ -70,7 +70,7 @@ type UpdateSchematicInput struct {
 func (a *api) updateSchematic(ctx context.Context, in *UpdateSchematicInput) (*body[client.Schematic], error) {
 	u := in.Body
 	s, err := a.Manager.UpdateSchematic(ctx, access.Actor(ctx), in.Ref, manage.SchematicEdit{
-		Name: u.Name, YAML: u.YAML, Parts: fromSchematicParts(u.Parts), Based: u.FactoryID, TalosVersion: u.TalosVersion, Unchecked: u.Unchecked,
+		Name: u.Name, YAML: u.YAML, Parts: fromSchematicParts(u.Parts), BaseID: u.FactoryID, TalosVersion: u.TalosVersion, Unchecked: u.Unchecked,
 	})
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ type SearchFactoryInput struct {
 }
 
 func (a *api) listExtensions(ctx context.Context, in *SearchFactoryInput) (*body[client.ExtensionList], error) {
-	version, all, err := a.Manager.Extensions(ctx, in.TalosVersion, in.Search)
+	version, all, err := a.Manager.SearchExtensions(ctx, in.TalosVersion, in.Search)
 	l := client.ExtensionList{TalosVersion: version, Items: []client.Extension{}}
 	for _, e := range all {
 		l.Items = append(l.Items, client.Extension(e))
@@ -119,7 +119,7 @@ func (a *api) listExtensions(ctx context.Context, in *SearchFactoryInput) (*body
 }
 
 func (a *api) listOverlays(ctx context.Context, in *SearchFactoryInput) (*body[client.OverlayList], error) {
-	version, all, err := a.Manager.Overlays(ctx, in.TalosVersion, in.Search)
+	version, all, err := a.Manager.SearchOverlays(ctx, in.TalosVersion, in.Search)
 	l := client.OverlayList{TalosVersion: version, Items: []client.OfficialOverlay{}}
 	for _, o := range all {
 		l.Items = append(l.Items, client.OfficialOverlay(o))

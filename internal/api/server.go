@@ -30,7 +30,7 @@ func (a *api) listServers(ctx context.Context, in *client.ServerFilter) (*body[c
 		return nil, err
 	}
 
-	status, err := manage.StandingOf(ctx, a.store)
+	status, err := manage.LoadFleetStatus(ctx, a.store)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +105,7 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		return client.Server{}, err
 	}
 
-	status, err := manage.StandingOf(ctx, a.store)
+	status, err := manage.LoadFleetStatus(ctx, a.store)
 	if err != nil {
 		return client.Server{}, err
 	}
@@ -266,10 +266,10 @@ func (a *api) operationResponse(ctx context.Context, o fleet.Operation, err erro
 }
 
 // toServer converts a server without its facts and its patch.
-func toServer(s fleet.Server, n names, active *client.Active, status manage.Standing) client.Server {
+func toServer(s fleet.Server, n names, active *client.Active, status manage.FleetStatus) client.Server {
 	out := client.Server{
 		ID: s.ID, Name: s.Name, Account: n.ref(s.AccountID), Provider: string(s.Provider), ProviderID: s.ProviderID,
-		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: toCondition(status.Server(s)), Status: s.Status,
+		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: toCondition(status.ServerCondition(s)), Status: s.Status,
 		Power: string(s.Power), Locked: s.Locked, IPv4: s.IPv4, IPv6: s.IPv6, IPv6Network: s.IPv6Net, VSwitch: n.optionalRef(s.VSwitchID),
 		Differs: s.DriftedFields, DiffersSince: s.DriftedSince, Cancelled: s.Cancelled, Operation: active, CreatedAt: s.CreatedAt, SeenAt: s.SeenAt, MissingSince: s.MissingAt,
 	}

@@ -162,7 +162,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		SyncEvery: a.Settings.SyncInterval, LookEvery: a.Settings.CheckInterval,
 		HistoryKeep: a.Settings.HistoryMaxAge, HistoryMost: a.Settings.HistoryMaxCount,
 	}
-	a.Manager.Assigned = a.Reconciler.Assigned
+	a.Manager.OnAssigned = a.Reconciler.Assigned
 	a.wireNotifiers(o)
 	a.Manager.ChangeSealKey = a.rotateSealKey
 	a.Manager.Sync = func(ctx context.Context, accountID string) error {

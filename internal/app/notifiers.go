@@ -19,5 +19,5 @@ func (a *App) wireNotifiers(o Options) {
 	a.Reconciler.Tell = func(ctx context.Context, n fleet.Notifier, begun, over []fleet.Notice) error {
 		return s.Send(ctx, n, notify.Message{Begun: begun, Over: over})
 	}
-	a.Manager.TryNotifier = func(ctx context.Context, n fleet.Notifier) error { return s.Send(ctx, n, notify.Message{Test: true}) }
+	a.Manager.SendTestMessage = func(ctx context.Context, n fleet.Notifier) error { return s.Send(ctx, n, notify.Message{Test: true}) }
 }

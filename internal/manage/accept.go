@@ -13,37 +13,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// AcceptOptions are how what a node runs is accepted.
+// AcceptOptions are the options of Accept.
 type AcceptOptions struct {
-	Scope fleet.Scope // of the layer: cluster, role or server; "": the widest that it fits into
-	Try   bool        // nothing is written
+	Scope  fleet.Scope // cluster, role or server; "" picks the widest layer that fits
+	DryRun bool
 }
 
-// Accepted is what a node ran otherwise than its settings said, and the patches with which they say it, too.
-type Accepted struct {
-	Server  fleet.Server
-	Layers  []AcceptedLayer // that the patches fit into; they go into the first
-	Patches []fleet.Patch   // none: there was nothing to accept
-	Over    []string        // settings that the patches say, for people
-	Left    []string        // others, each with why
+// AcceptResult describes how a node's running config differed from its settings, and the patches that record the difference.
+type AcceptResult struct {
+	Server   fleet.Server
+	Layers   []AcceptedLayer // layers that fit; the patches go into the first
+	Patches  []fleet.Patch   // empty if there was nothing to accept
+	Accepted []string        // the settings in the patches, as text
+	Skipped  []string        // the other settings, each with the reason
 }
 
-// AcceptedLayer is a layer in which the patches change nothing for any node but that its settings say what it runs.
+// AcceptedLayer is a layer that can take the patches: with them, the settings of each of its nodes match what the node runs.
 type AcceptedLayer struct {
-	patches.LayerRef     // its owner by name
-	Nodes            int // that it is of: all of them run the same
+	patches.LayerRef     // with the owner's name
+	Nodes            int // number of nodes in the layer; all run the same settings
 
-	at       patches.LayerRef // its owner by id
+	refByID  patches.LayerRef
 	revision string
 	patches  []fleet.Patch
 }
 
-// patchAccepted is what a patch is called that says what a node ran.
-const patchAccepted = "accepted"
+const acceptedPatchName = "accepted"
 
-// Accept takes what a node runs otherwise than its settings say into the settings. Before anything is written, it is tried that with the new
-// patches the records make what the node runs, for each node of the layer.
-func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches.Running, o AcceptOptions) (out Accepted, err error) {
+// Accept adds the drift of a node's running config to its settings, as patches. Before it writes, it checks that the new patches
+// reproduce the running config of every node in the layer.
+func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches.Running, o AcceptOptions) (out AcceptResult, err error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return out, err
@@ -54,59 +53,59 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches
 			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Name))
 	}
 
-	k := accepting{m: m, node: askedNode{Server: s}}
+	k := acceptor{m: m, node: queriedNode{Server: s}}
 	if k.cluster, err = m.Store.Cluster(ctx, s.Assignment.ClusterID); err != nil {
 		return out, err
 	}
-	if k.node.runs, err = running(ctx, s); err != nil {
+	if k.node.config, err = running(ctx, s); err != nil {
 		return out, err
 	}
-	found, err := k.compare(ctx, patches.Change{}, []askedNode{k.node})
+	found, err := k.driftAfter(ctx, patches.Change{}, []queriedNode{k.node})
 	if err != nil {
 		return out, err
 	}
 
 	for _, f := range found[0] {
 		if f.SkipReason != "" {
-			out.Left = append(out.Left, f.Text+"\n"+f.SkipReason)
+			out.Skipped = append(out.Skipped, f.Text+"\n"+f.SkipReason)
 			continue
 		}
-		k.taken, out.Over = append(k.taken, f), append(out.Over, f.Text)
+		k.settings, out.Accepted = append(k.settings, f), append(out.Accepted, f.Text)
 	}
-	if len(k.taken) == 0 {
+	if len(k.settings) == 0 {
 		return out, nil
 	}
-	if err := k.askOthers(ctx, running, o.Scope); err != nil {
+	if err := k.fetchOtherConfigs(ctx, running, o.Scope); err != nil {
 		return out, err
 	}
 
-	if out.Layers, err = k.layers(ctx, o.Scope); err != nil {
+	if out.Layers, err = k.fittingLayers(ctx, o.Scope); err != nil {
 		return out, err
 	}
 	out.Patches = out.Layers[0].patches
-	if o.Try {
+	if o.DryRun {
 		return out, nil
 	}
 	return out, k.save(ctx, actor, out.Layers[0])
 }
 
-// accepting is a node with the others of its cluster.
-type accepting struct {
-	m       *Manager
-	cluster fleet.Cluster
-	node    askedNode
-	others  []askedNode
-	taken   []takeover.Setting // what the patches are to say
+// acceptor holds the state of one Accept call: the node and the other nodes of its cluster.
+type acceptor struct {
+	m        *Manager
+	cluster  fleet.Cluster
+	node     queriedNode
+	others   []queriedNode
+	settings []takeover.Setting // to put into the patches
 }
 
-type askedNode struct {
+type queriedNode struct {
 	fleet.Server
-	runs   []byte
-	silent error // why it did not say what it runs
+	config []byte
+	err    error // why the running config could not be fetched
 }
 
-// askOthers asks the other nodes of the layers in question what they run.
-func (k *accepting) askOthers(ctx context.Context, running patches.Running, scope fleet.Scope) error {
+// fetchOtherConfigs fetches the running configs of the other nodes in scope.
+func (k *acceptor) fetchOtherConfigs(ctx context.Context, running patches.Running, scope fleet.Scope) error {
 	if scope == fleet.ScopeServer {
 		return nil
 	}
@@ -120,28 +119,28 @@ func (k *accepting) askOthers(ctx context.Context, running patches.Running, scop
 	}
 	for _, s := range all {
 		if s.IsNode() && !s.Assignment.Draft && s.ID != k.node.ID {
-			k.others = append(k.others, askedNode{Server: s})
+			k.others = append(k.others, queriedNode{Server: s})
 		}
 	}
 
-	const atOnce = 32
-	var turns errgroup.Group
-	turns.SetLimit(atOnce)
+	const maxParallel = 32
+	var group errgroup.Group
+	group.SetLimit(maxParallel)
 	for i := range k.others {
-		turns.Go(func() error {
-			k.others[i].runs, k.others[i].silent = running(ctx, k.others[i].Server)
+		group.Go(func() error {
+			k.others[i].config, k.others[i].err = running(ctx, k.others[i].Server)
 			return nil
 		})
 	}
-	_ = turns.Wait() // silent has them
+	_ = group.Wait() // each node records its own error
 	return ctx.Err()
 }
 
-// compare lists for nodes what they run otherwise than their settings would say after a change.
-func (k *accepting) compare(ctx context.Context, c patches.Change, nodes []askedNode) ([][]takeover.Setting, error) {
+// driftAfter returns, for each node, the running settings that would differ from its wanted config after the change.
+func (k *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []queriedNode) ([][]takeover.Setting, error) {
 	servers, running := make([]fleet.Server, len(nodes)), make([][]byte, len(nodes))
 	for i, n := range nodes {
-		servers[i], running[i] = n.Server, n.runs
+		servers[i], running[i] = n.Server, n.config
 	}
 	wanted, err := k.m.Wanted(ctx, c, servers, running)
 	if err != nil {
@@ -149,26 +148,27 @@ func (k *accepting) compare(ctx context.Context, c patches.Change, nodes []asked
 	}
 
 	all := make([][]takeover.Setting, len(nodes))
-	var turns errgroup.Group
-	turns.SetLimit(runtime.GOMAXPROCS(0))
+	var group errgroup.Group
+	group.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range nodes {
-		turns.Go(func() (err error) {
+		group.Go(func() (err error) {
 			all[i], err = takeover.Changes(wanted[i], running[i])
 			return err
 		})
 	}
-	return all, turns.Wait()
+	return all, group.Wait()
 }
 
-// layers are those that the patches fit into, the widest first; but what names parts of one machine belongs to that.
-func (k *accepting) layers(ctx context.Context, scope fleet.Scope) (fit []AcceptedLayer, err error) {
+// fittingLayers returns the layers that can take the patches, widest first. If a setting is specific to one machine, the
+// server's layer comes first.
+func (k *acceptor) fittingLayers(ctx context.Context, scope fleet.Scope) (fit []AcceptedLayer, err error) {
 	c, s, role := k.cluster, k.node.Server, k.node.Assignment.Role
 	all := []AcceptedLayer{
-		{LayerRef: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, at: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}},
-		{LayerRef: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, at: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}},
-		{LayerRef: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, at: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}},
+		{LayerRef: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, refByID: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}},
+		{LayerRef: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, refByID: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}},
+		{LayerRef: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, refByID: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}},
 	}
-	if slices.ContainsFunc(k.taken, func(s takeover.Setting) bool { return s.Scope == fleet.ScopeServer }) {
+	if slices.ContainsFunc(k.settings, func(s takeover.Setting) bool { return s.Scope == fleet.ScopeServer }) {
 		slices.Reverse(all)
 	}
 
@@ -177,7 +177,7 @@ func (k *accepting) layers(ctx context.Context, scope fleet.Scope) (fit []Accept
 		if scope != "" && scope != l.Scope {
 			continue
 		}
-		err := k.fits(ctx, &l)
+		err := k.tryLayer(ctx, &l)
 		switch kind := fleet.KindOf(err); {
 		case err == nil:
 			fit = append(fit, l)
@@ -193,27 +193,28 @@ func (k *accepting) layers(ctx context.Context, scope fleet.Scope) (fit []Accept
 	return fit, nil
 }
 
-// fits writes the patches for a layer, and refuses them if with them a node of it would not have the settings that it runs.
-func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
-	nodes := []askedNode{k.node}
+// tryLayer builds the patches for l and stores them in it. It fails if, with them, the settings of a node in the layer would not
+// match its running config.
+func (k *acceptor) tryLayer(ctx context.Context, l *AcceptedLayer) error {
+	nodes := []queriedNode{k.node}
 	for _, n := range k.others {
 		if l.Scope == fleet.ScopeCluster || l.Scope == fleet.ScopeRole && n.Assignment.Role == l.Role {
 			nodes = append(nodes, n)
 		}
 	}
-	before, err := k.alike(ctx, l, nodes)
+	before, err := k.checkSameDrift(ctx, l, nodes)
 	if err != nil {
 		return err
 	}
 
-	now, _, err := k.m.Layer(ctx, l.at)
+	records, _, err := k.m.Layer(ctx, l.refByID)
 	if err != nil {
 		return err
 	}
-	if l.patches, err = takeover.ToNamedPatches(patchAccepted, k.taken); err != nil {
+	if l.patches, err = takeover.ToNamedPatches(acceptedPatchName, k.settings); err != nil {
 		return err
 	}
-	contents := now.Clone()
+	contents := records.Clone()
 	for i := range l.patches {
 		l.patches[i].Name = contents.UniquePatchName(l.patches[i].Name)
 		contents.Patches = append(contents.Patches, l.patches[i])
@@ -227,25 +228,25 @@ func (k *accepting) fits(ctx context.Context, l *AcceptedLayer) error {
 		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", k.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+k.node.Name))
 	}
 
-	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.at, Contents: contents}}, NextInstall: true}
-	after, err := k.compare(ctx, change, nodes)
+	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.refByID, Contents: contents}}, NextInstall: true}
+	after, err := k.driftAfter(ctx, change, nodes)
 	if err != nil {
 		return err
 	}
 	for i, left := range after {
 		for _, s := range left {
-			if holds(k.taken, s) || !holds(before[i], s) {
+			if containsSetting(k.settings, s) || !containsSetting(before[i], s) {
 				return fleet.Errorf(fleet.Refused, "with a patch in %s, %s would still run something else: %s", l.LayerRef, nodes[i].Name, s.Text).
 					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+k.node.Name))
 			}
 		}
 	}
-	l.Nodes, l.revision = len(nodes), store.BaseOf(now)
+	l.Nodes, l.revision = len(nodes), store.BaseOf(records)
 	return nil
 }
 
-// alike refuses a layer of several nodes that do not all run what is to be accepted. It gives what each runs otherwise than its settings say.
-func (k *accepting) alike(ctx context.Context, l *AcceptedLayer, nodes []askedNode) ([][]takeover.Setting, error) {
+// checkSameDrift rejects a shared layer unless all of its nodes run the settings being accepted. It returns the drift of each node.
+func (k *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]takeover.Setting, error) {
 	refused := func(format string, a ...any) error {
 		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", k.node.Name, "--layer=server"))
 	}
@@ -253,18 +254,18 @@ func (k *accepting) alike(ctx context.Context, l *AcceptedLayer, nodes []askedNo
 		return nil, refused("%s has no other node that runs the same", l.LayerRef)
 	}
 	for _, n := range nodes {
-		if n.silent != nil {
-			return nil, refused("it is not known what %s runs: %w", n.Name, n.silent)
+		if n.err != nil {
+			return nil, refused("it is not known what %s runs: %w", n.Name, n.err)
 		}
 	}
 
-	found, err := k.compare(ctx, patches.Change{}, nodes)
+	found, err := k.driftAfter(ctx, patches.Change{}, nodes)
 	if err != nil {
 		return nil, err
 	}
 	for i, differs := range found {
-		for _, s := range k.taken {
-			if !holds(differs, s) {
+		for _, s := range k.settings {
+			if !containsSetting(differs, s) {
 				return nil, refused("not all nodes of %s run the same: %s does not", l.LayerRef, nodes[i].Name)
 			}
 		}
@@ -272,14 +273,14 @@ func (k *accepting) alike(ctx context.Context, l *AcceptedLayer, nodes []askedNo
 	return found, nil
 }
 
-func holds(all []takeover.Setting, s takeover.Setting) bool {
+func containsSetting(all []takeover.Setting, s takeover.Setting) bool {
 	return slices.ContainsFunc(all, func(o takeover.Setting) bool { return s.Equal(&o) })
 }
 
-// save writes the patches into their layer, unless that was changed since they were tried.
-func (k *accepting) save(ctx context.Context, actor string, l AcceptedLayer) error {
-	how := patches.Save{Why: "accepted: " + k.node.Name + " ran it", Base: l.revision, NextInstall: true}
-	_, err := k.m.EditLayer(ctx, actor, l.at, how, func(c *fleet.Contents) error {
+// save writes the patches into their layer. It fails if the layer has changed since tryLayer.
+func (k *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) error {
+	opts := patches.Save{Why: "accepted: " + k.node.Name + " ran it", Base: l.revision, NextInstall: true}
+	_, err := k.m.EditLayer(ctx, actor, l.refByID, opts, func(c *fleet.Contents) error {
 		c.Patches = append(slices.Clone(c.Patches), l.patches...)
 		return nil
 	})
@@ -287,15 +288,15 @@ func (k *accepting) save(ctx context.Context, actor string, l AcceptedLayer) err
 		return err
 	}
 
-	for _, n := range append([]askedNode{k.node}, k.others...) {
-		if n.silent != nil || l.Scope == fleet.ScopeServer && n.ID != k.node.ID {
+	for _, n := range append([]queriedNode{k.node}, k.others...) {
+		if n.err != nil || l.Scope == fleet.ScopeServer && n.ID != k.node.ID {
 			continue
 		}
 		made, err := k.m.Renderer.MachineConfig(ctx, n.Server)
 		if err != nil {
 			return err
 		}
-		fields, err := k.m.Renderer.Differs(made, n.runs)
+		fields, err := k.m.Renderer.Differs(made, n.config)
 		if err != nil {
 			return err
 		}

@@ -9,14 +9,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// AddAccount checks the credentials by using them, keeps the account and lists its servers. A listing that fails is
-// the account's problem, shown with it; the account is kept.
+// AddAccount verifies the credentials with the provider, stores the account and syncs its servers. If the sync fails, the
+// account is still stored and shows the failure as its problem.
 func (m *Manager) AddAccount(ctx context.Context, actor string, n client.NewAccount) (fleet.Account, error) {
 	a := field.Convert[fleet.Account](n)
 	if err := a.Validate(); err != nil {
 		return a, err
 	}
-	if err := m.notTwice(ctx, a); err != nil {
+	if err := m.checkDuplicateCredentials(ctx, a); err != nil {
 		return a, err
 	}
 
@@ -42,11 +42,11 @@ func (m *Manager) AddAccount(ctx context.Context, actor string, n client.NewAcco
 	return m.Store.Account(ctx, a.ID)
 }
 
-// notTwice refuses credentials that another account has: every server of theirs would be there twice, and two
+// checkDuplicateCredentials rejects credentials that another account uses. Every server would be listed twice, and two
 // operations could work on one machine.
-func (m *Manager) notTwice(ctx context.Context, a fleet.Account) error {
+func (m *Manager) checkDuplicateCredentials(ctx context.Context, a fleet.Account) error {
 	if a.Provider == fleet.Manual {
-		return nil // it has none
+		return nil // manual accounts have no credentials
 	}
 	all, err := m.Store.Accounts(ctx)
 	if err != nil {
@@ -61,7 +61,7 @@ func (m *Manager) notTwice(ctx context.Context, a fleet.Account) error {
 	return nil
 }
 
-// CheckAccount uses the credentials once more and notes what came of it.
+// CheckAccount verifies an account's credentials with the provider and records the result.
 func (m *Manager) CheckAccount(ctx context.Context, ref string) (fleet.Account, error) {
 	a, err := m.Store.Account(ctx, ref)
 	if err != nil {
@@ -83,7 +83,7 @@ func (m *Manager) CheckAccount(ctx context.Context, ref string) (fleet.Account, 
 	return a, checkErr
 }
 
-// RemoveAccount forgets an account; it is refused while servers of it belong to a cluster.
+// RemoveAccount deletes an account. It fails while any of its servers belongs to a cluster.
 func (m *Manager) RemoveAccount(ctx context.Context, actor, ref string) error {
 	a, err := m.Store.Account(ctx, ref)
 	if err != nil {
@@ -95,8 +95,7 @@ func (m *Manager) RemoveAccount(ctx context.Context, actor, ref string) error {
 	return m.Store.Audit(ctx, actor, "account.remove", "account", a.ID, "removed "+a.Name)
 }
 
-// driverOf gives a server and the driver of its account.
-func (m *Manager) driverOf(ctx context.Context, ref string) (fleet.Server, provider.Driver, error) {
+func (m *Manager) serverAndDriver(ctx context.Context, ref string) (fleet.Server, provider.Driver, error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return s, nil, err

@@ -12,17 +12,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// AddServer notes a server of any make. Nothing is asked of the machine: see operation.Probe. fleet.Conflict, naming
-// who has it, if the name or the address is some server's already.
+// AddServer records a server by its address without contacting it (see operation.Probe). It returns fleet.Conflict, naming the
+// other server, if the name or address is taken.
 func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServer) (fleet.Server, error) {
 	s, at, err := newServer(n)
 	if err != nil {
 		return s, err
 	}
-	if err := m.mayAdd(ctx, s, at); err != nil {
+	if err := m.checkNameAndAddressFree(ctx, s, at); err != nil {
 		return s, err
 	}
-	account, err := m.manualAccount(ctx, actor, n.Account)
+	account, err := m.ensureManualAccount(ctx, actor, n.Account)
 	if err != nil {
 		return s, err
 	}
@@ -33,7 +33,7 @@ func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServe
 	return s, m.Store.Audit(ctx, actor, "server.add", "server", s.ID, "added "+s.Name+" at "+s.ProviderID)
 }
 
-// newServer checks what can be checked without the records.
+// newServer builds a server from the request and validates everything that needs no database.
 func newServer(n client.NewServer) (s fleet.Server, at netip.AddrPort, err error) {
 	if err := fleet.CheckName("server", n.Name); err != nil {
 		return s, at, err
@@ -52,9 +52,9 @@ func newServer(n client.NewServer) (s fleet.Server, at netip.AddrPort, err error
 	return s, at, err
 }
 
-// mayAdd refuses a name or an address that some server has. Behind a loopback address there are forwarded ports, of
-// virtual machines: only there are two ports two machines.
-func (m *Manager) mayAdd(ctx context.Context, s fleet.Server, at netip.AddrPort) error {
+// checkNameAndAddressFree rejects a name or address that another server has. Loopback addresses forward ports to virtual
+// machines, so only there do two ports count as two machines.
+func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, at netip.AddrPort) error {
 	all, err := m.Store.Servers(ctx, store.ServerFilter{WithoutFacts: true})
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (m *Manager) mayAdd(ctx context.Context, s fleet.Server, at netip.AddrPort)
 		case other.ID == s.ID:
 		case other.Name == s.Name:
 			return fleet.Errorf(fleet.Conflict, "there is a server %s already, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
-		case has(other, at):
+		case answersAt(other, at):
 			return fleet.Errorf(fleet.Conflict, "server %s has the address %s already", other.Name, at.Addr()).
 				WithHint("look at it: %s", fleet.Command("server show", other.Name))
 		}
@@ -72,8 +72,8 @@ func (m *Manager) mayAdd(ctx context.Context, s fleet.Server, at netip.AddrPort)
 	return nil
 }
 
-// has says whether a server is what answers at an address.
-func has(s fleet.Server, at netip.AddrPort) bool {
+// answersAt reports whether the address belongs to s.
+func answersAt(s fleet.Server, at netip.AddrPort) bool {
 	if s.Provider == fleet.Manual && at.Addr().IsLoopback() {
 		return s.ProviderID == at.String()
 	}
@@ -84,8 +84,8 @@ func has(s fleet.Server, at netip.AddrPort) bool {
 	return s.IPv4 == text || s.IPv6 == text
 }
 
-// manualAccount gives the account that holds servers added by hand.
-func (m *Manager) manualAccount(ctx context.Context, actor, ref string) (fleet.Account, error) {
+// ensureManualAccount returns the account for manually added servers, creating it if needed.
+func (m *Manager) ensureManualAccount(ctx context.Context, actor, ref string) (fleet.Account, error) {
 	name := cmp.Or(strings.TrimSpace(ref), fleet.ManualAccount)
 	a, err := m.Store.Account(ctx, name)
 	switch {
@@ -103,7 +103,7 @@ func (m *Manager) manualAccount(ctx context.Context, actor, ref string) (fleet.A
 		return a, err
 	}
 	a, err = m.Store.CreateAccount(ctx, a)
-	if fleet.KindOf(err) == fleet.Conflict { // somebody was faster
+	if fleet.KindOf(err) == fleet.Conflict { // created concurrently
 		return m.Store.Account(ctx, name)
 	}
 
@@ -113,8 +113,8 @@ func (m *Manager) manualAccount(ctx context.Context, actor, ref string) (fleet.A
 	return a, m.Store.Audit(ctx, actor, "account.add", "account", a.ID, "added "+a.Name+" ("+string(a.Provider)+")")
 }
 
-// ChangeServerAddress tells where a server that was added by hand is now. It is refused while an operation works on it,
-// and where the new address breaks its machine config. It reads only Address and HostKey of change.
+// ChangeServerAddress sets a new address for a manually added server. It fails while an operation is running on the server, or
+// if the address would break its machine config. Only change.Address and change.HostKey are used.
 func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, change client.ServerChange) (fleet.Server, error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
@@ -125,35 +125,35 @@ func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, ch
 			WithHint("read it again: %s", fleet.Command("server sync", ""))
 	}
 
-	is := s
+	updated := s
 	if change.Address != nil {
 		at, err := fleet.ParseSSHAddress(*change.Address)
 		if err != nil {
 			return s, err
 		}
-		is.SetAddress(at)
-		if err := m.mayAdd(ctx, is, at); err != nil {
+		updated.SetAddress(at)
+		if err := m.checkNameAndAddressFree(ctx, updated, at); err != nil {
 			return s, err
 		}
 	}
 
 	if change.HostKey != nil {
-		if is.HostKey, err = fleet.ParseHostKeys(*change.HostKey); err != nil {
+		if updated.HostKey, err = fleet.ParseHostKeys(*change.HostKey); err != nil {
 			return s, err
 		}
 	}
 
-	if err := m.CheckServer(ctx, s, is, "moving server "+s.Name); err != nil {
+	if err := m.CheckServer(ctx, s, updated, "moving server "+s.Name); err != nil {
 		return s, err
 	}
-	if err := m.Store.SetAddress(ctx, is); err != nil {
+	if err := m.Store.SetAddress(ctx, updated); err != nil {
 		return s, err
 	}
-	return is, m.Store.Audit(ctx, actor, "server.move", "server", s.ID, "moved "+s.Name+" from "+s.ProviderID+" to "+is.ProviderID)
+	return updated, m.Store.Audit(ctx, actor, "server.move", "server", s.ID, "moved "+s.Name+" from "+s.ProviderID+" to "+updated.ProviderID)
 }
 
-// RemoveServer forgets a server that was added by hand, or that its account does not list any more. Nothing happens to
-// the machine. It is refused while the server belongs to a cluster or has an operation that is not finished.
+// RemoveServer deletes the record of a server that was added manually or is no longer listed by its account. The machine is not
+// touched. It fails while the server belongs to a cluster or has an unfinished operation.
 func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {

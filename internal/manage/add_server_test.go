@@ -63,14 +63,14 @@ func TestAServerThatCannotBeAddedIsRefused(t *testing.T) {
 		{"an account whose name is none", client.NewServer{Name: "db-2", Address: "192.0.2.11", Account: "my basement"}, fleet.Invalid, "DNS label", "63"},
 	} {
 		_, err := l.AddServer(t.Context(), "ada", tc.n)
-		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
+		assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
 	}
 
 	if n := len(ok(l.Store.Accounts(t.Context()))(t)); n != 2 {
 		t.Errorf("%d accounts: a refusal made one", n)
 	}
 	_, err := l.RenameServer(t.Context(), "ada", "vm-1", "db-1")
-	refused(t, "a rename to a name that is taken", err, fleet.Conflict, "there is a server db-1 already", "another name")
+	assertRefused(t, "a rename to a name that is taken", err, fleet.Conflict, "there is a server db-1 already", "another name")
 
 	if s := ok(l.RenameServer(t.Context(), "ada", "vm-1", "vm-9"))(t); s.Name != "vm-9" {
 		t.Errorf("renamed to %s", s.Name)
@@ -96,9 +96,9 @@ func TestAnAddressIsChangedWhereItDoesNoHarm(t *testing.T) {
 		t.Errorf("kept is %+v", kept)
 	}
 	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("192.0.2.12")})
-	refused(t, "another server is there", err, fleet.Conflict, "server db-2 has the address", "server show db-2")
+	assertRefused(t, "another server is there", err, fleet.Conflict, "server db-2 has the address", "server show db-2")
 	_, err = l.ChangeServerAddress(t.Context(), "ada", "rented", client.ServerChange{Address: ptr("192.0.2.77")})
-	refused(t, "a rented server", err, fleet.Invalid, "is at hetzner_robot", "server sync")
+	assertRefused(t, "a rented server", err, fleet.Invalid, "is at hetzner_robot", "server sync")
 }
 
 func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
@@ -107,19 +107,19 @@ func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
 	l.Rent(t, "rented")
 	s := ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-1", Address: "192.0.2.10"}))(t)
 	c := l.Cluster(t, "home", "db-1")
-	refused(t, "it belongs to a cluster", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "belongs to a cluster", "--cluster ''")
+	assertRefused(t, "it belongs to a cluster", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "belongs to a cluster", "--cluster ''")
 	must(t, l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
-	refused(t, "it is a node", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "runs as its node", "talos-manager server leave db-1")
+	assertRefused(t, "it is a node", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "runs as its node", "talos-manager server leave db-1")
 	ok(l.Assign(t.Context(), "ada", "db-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "server.rescue", ServerID: s.ID, ClusterID: c.ID, State: fleet.Waiting, CreatedAt: s.CreatedAt, UpdatedAt: s.CreatedAt}
 	must(t, l.Store.CreateOperation(t.Context(), op, []byte("{}")))
-	refused(t, "an operation works on it", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "has an operation that is not finished", itself)
+	assertRefused(t, "an operation works on it", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "has an operation that is not finished", hintInMessage)
 	_, err := l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("192.0.2.77")})
-	refused(t, "an operation works on it", err, fleet.Conflict, "has an operation that is not finished", "cancel it")
-	refused(t, "a rented server", l.RemoveServer(t.Context(), "ada", "rented"), fleet.Conflict, "still listed by its account", itself)
+	assertRefused(t, "an operation works on it", err, fleet.Conflict, "has an operation that is not finished", "cancel it")
+	assertRefused(t, "a rented server", l.RemoveServer(t.Context(), "ada", "rented"), fleet.Conflict, "still listed by its account", hintInMessage)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)
 	must(t, l.RemoveServer(t.Context(), "ada", "db-2"))
-	refused(t, "it is gone", l.RemoveServer(t.Context(), "ada", "db-2"), fleet.NotFound, "db-2", "")
+	assertRefused(t, "it is gone", l.RemoveServer(t.Context(), "ada", "db-2"), fleet.NotFound, "db-2", "")
 	if got := l.Said(t, "server.remove"); got != "ada: removed db-2 (192.0.2.12:22)" {
 		t.Error(got)
 	}

@@ -15,11 +15,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Assign changes the assignment of a server. It is refused while the server is a node, or is being made one: its config
-// would no longer be what it runs. Clearing the cluster of a node gives it free to be installed anew; nothing happens
-// to the machine, to its node object and to etcd, so a control plane of a running cluster goes only by force.
+// Assign changes a server's assignment. It fails while the server is a node or is being installed, because its config would no
+// longer match what it runs.
+//
+// Clearing the cluster of a node frees the server for a new install. The machine, its Node object and etcd are not touched, so
+// removing a control plane of a running cluster requires Force.
 func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.AssignmentChange) (assigned fleet.Server, err error) {
-	if err := m.offeredTo(ctx, ref, change); err != nil { // asks the factory, so before anything is locked
+	if err := m.checkAssignmentBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return assigned, err
 	}
 	var to patches.ServerChange
@@ -30,7 +32,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 			return nil, err
 		}
 		leaves := change.Cluster != nil && *change.Cluster == ""
-		if err := m.mayAssign(ctx, s, leaves); err != nil {
+		if err := m.checkAssignable(ctx, s, leaves); err != nil {
 			if onlyPatch := (client.AssignmentChange{Patch: change.Patch, Modernise: change.Modernise}); change.Patch != nil && change == onlyPatch && s.IsNode() {
 				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("its patches are changed by themselves: talos-manager patch add server/%s NAME @FILE", s.Name)
 			}
@@ -38,34 +40,34 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		}
 		own := fleet.Contents{}
 		if !leaves {
-			if to, err = changed(t.Records(), s, change); err != nil {
+			if to, err = newServerChange(t.Records(), s, change); err != nil {
 				return nil, err
 			}
 			if own, err = t.Assign(ctx, to); err != nil {
 				return nil, err
 			}
 		}
-		if err := m.mayLeave(ctx, s, to.Is.Assignment, change.Force); err != nil {
+		if err := m.checkControlPlaneRemoval(ctx, s, to.Is.Assignment, change.Force); err != nil {
 			return nil, err
 		}
 		was := t.Records().Layer(fleet.ScopeServer, s.ID)
 		return &patches.Checked{Doing: "assign server " + s.Name, Write: func(e *store.Edit) (err error) {
-			if err := writeOwn(ctx, e, actor, was, own, leaves); err != nil {
+			if err := writeServerLayer(ctx, e, actor, was, own, leaves); err != nil {
 				return err
 			}
 			assigned, err = m.writeAssignment(ctx, e, actor, s, to.Is.Assignment)
 			return err
 		}}, nil
 	})
-	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.Assigned != nil {
-		assigned = m.Assigned(ctx, assigned)
+	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.OnAssigned != nil {
+		assigned = m.OnAssigned(ctx, assigned)
 	}
 	return assigned, m.WayToAssign(ctx, err, to)
 }
 
-// TryAssign says what a server would be after a change of its assignment, for a plan. Nothing is written.
-func (m *Manager) TryAssign(ctx context.Context, ref string, change client.AssignmentChange) (c patches.ServerChange, err error) {
-	now, err := m.Renderer.Records(ctx)
+// PreviewAssign returns the server before and after an assignment change, for a plan. It writes nothing.
+func (m *Manager) PreviewAssign(ctx context.Context, ref string, change client.AssignmentChange) (c patches.ServerChange, err error) {
+	records, err := m.Renderer.Records(ctx)
 	if err != nil {
 		return c, err
 	}
@@ -78,14 +80,14 @@ func (m *Manager) TryAssign(ctx context.Context, ref string, change client.Assig
 		c.Is.Assignment = fleet.Assignment{}
 		return c, nil
 	}
-	return changed(now, s, change)
+	return newServerChange(records, s, change)
 }
 
-// writeOwn writes a server's own layer with its assignment. Who leaves a cluster leaves its patches behind: what is
-// right in one cluster may be wrong in the next. They stay in the history.
-func writeOwn(ctx context.Context, e *store.Edit, actor string, was fleet.Layer, own fleet.Contents, leaves bool) error {
-	edit := store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: was.OwnerID, Contents: own, Verb: store.VerbSave, Actor: actor}
-	if leaves {
+// writeServerLayer saves a server's own layer along with its assignment. A server that leaves its cluster loses its patches,
+// because they may be wrong in the next cluster. They stay in the history.
+func writeServerLayer(ctx context.Context, e *store.Edit, actor string, previous fleet.Layer, contents fleet.Contents, leavesCluster bool) error {
+	edit := store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: previous.OwnerID, Contents: contents, Verb: store.VerbSave, Actor: actor}
+	if leavesCluster {
 		edit.Why = "left its cluster"
 		discard := edit
 		discard.Verb = store.VerbDiscard
@@ -93,7 +95,7 @@ func writeOwn(ctx context.Context, e *store.Edit, actor string, was fleet.Layer,
 			return err
 		}
 	}
-	if own.Empty() && was.Empty() {
+	if contents.Empty() && previous.Empty() {
 		return nil
 	}
 	_, err := e.Layer(ctx, edit)
@@ -117,10 +119,10 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 		}
 		s.State, s.StateReason = fleet.Known, left
 	}
-	return s, e.Audit(ctx, actor, "server.assign", "server", s.ID, describe(before, s))
+	return s, e.Audit(ctx, actor, "server.assign", "server", s.ID, describeAssignment(before, s))
 }
 
-func (m *Manager) mayAssign(ctx context.Context, s fleet.Server, leaves bool) error {
+func (m *Manager) checkAssignable(ctx context.Context, s fleet.Server, leavesCluster bool) error {
 	busy, err := m.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Active: true, Limit: 1})
 	switch {
 	case err != nil:
@@ -128,7 +130,7 @@ func (m *Manager) mayAssign(ctx context.Context, s fleet.Server, leaves bool) er
 	case len(busy) > 0:
 		return fleet.Errorf(fleet.Conflict, "server %s is being installed", s.Name).
 			WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
-	case leaves:
+	case leavesCluster:
 		return nil
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
@@ -137,9 +139,9 @@ func (m *Manager) mayAssign(ctx context.Context, s fleet.Server, leaves bool) er
 	return nil
 }
 
-// mayLeave refuses to forget a control plane of a running cluster: etcd counts it as a member, and would lose its
-// quorum the sooner if the machine were used for something else. A broken one may have joined before it broke.
-func (m *Manager) mayLeave(ctx context.Context, s fleet.Server, to fleet.Assignment, force bool) error {
+// checkControlPlaneRemoval refuses to unassign a control plane of a running cluster. etcd still counts it as a member, so
+// reusing the machine would endanger the quorum. A broken server counts too: it may have joined before it broke.
+func (m *Manager) checkControlPlaneRemoval(ctx context.Context, s fleet.Server, to fleet.Assignment, force bool) error {
 	from := s.Assignment
 	stays := to.ClusterID == from.ClusterID && to.Role == from.Role
 	if force || stays || !from.Assigned() || from.Role != fleet.ControlPlane || !s.IsNode() && s.State != fleet.Broken {
@@ -153,8 +155,8 @@ func (m *Manager) mayLeave(ctx context.Context, s fleet.Server, to fleet.Assignm
 		WithHint("have it leave, which deletes what is on it: %s. If the server is lost: %s. To forget only the record: %s", fleet.Command("server leave", s.Name), fleet.Command("server leave", s.Name, "--lost"), fleet.UnassignCommand(s.Name, "--force"))
 }
 
-// describe says what an assignment is, and what it leaves undone.
-func describe(before, s fleet.Server) string {
+// describeAssignment returns the audit text for an assignment change, including any cleanup left to the user.
+func describeAssignment(before, s fleet.Server) string {
 	switch {
 	case s.Assignment.Draft:
 		return "draft: " + s.Name + " is assigned as a " + string(s.Assignment.Role) + ", node name " + s.Hostname()
@@ -166,9 +168,9 @@ func describe(before, s fleet.Server) string {
 	return s.Name + " has no cluster"
 }
 
-// changed applies a change to a server's assignment and checks the result.
-func changed(now *store.Records, s fleet.Server, c client.AssignmentChange) (to patches.ServerChange, err error) {
-	a, err := assignment(now, s, c)
+// newServerChange applies c to the server's assignment and validates the result.
+func newServerChange(records *store.Records, s fleet.Server, c client.AssignmentChange) (to patches.ServerChange, err error) {
+	a, err := applyAssignmentChange(records, s, c)
 	if err != nil {
 		return to, err
 	}
@@ -177,7 +179,7 @@ func changed(now *store.Records, s fleet.Server, c client.AssignmentChange) (to 
 	return to, nil
 }
 
-func assignment(now *store.Records, s fleet.Server, c client.AssignmentChange) (fleet.Assignment, error) {
+func applyAssignmentChange(records *store.Records, s fleet.Server, c client.AssignmentChange) (fleet.Assignment, error) {
 	a := s.Assignment
 	field.Copy(&a, c)
 	for _, text := range []*string{&a.Hostname, &a.PrivateIP, &a.InstallDisk, &a.EphemeralDisk} {
@@ -191,7 +193,7 @@ func assignment(now *store.Records, s fleet.Server, c client.AssignmentChange) (
 		a.InstallDisk = s.Facts.ResolveDiskID(a.InstallDisk)
 	}
 
-	if err := references(now, &a, c); err != nil {
+	if err := resolveAssignmentRefs(records, &a, c); err != nil {
 		return a, err
 	}
 	if a.Role == "" {
@@ -199,29 +201,29 @@ func assignment(now *store.Records, s fleet.Server, c client.AssignmentChange) (
 	}
 
 	if a.Hostname == "" && fleet.CheckName("host", s.Name) != nil {
-		a.Hostname = fleet.NodeName(s.Name) // NodeNameNote tells of it
+		a.Hostname = fleet.NodeName(s.Name) // NodeNameWarning reports this
 	}
-	return a, checkAssignment(s, a, now.Clusters[a.ClusterID])
+	return a, checkAssignment(s, a, records.Clusters[a.ClusterID])
 }
 
-// references looks up the records an assignment names.
-func references(now *store.Records, a *fleet.Assignment, c client.AssignmentChange) error {
+// resolveAssignmentRefs looks up the cluster, config and schematic that c names and stores their IDs in a.
+func resolveAssignmentRefs(records *store.Records, a *fleet.Assignment, c client.AssignmentChange) error {
 	if c.Cluster != nil {
-		cluster, err := now.FindCluster(*c.Cluster)
+		cluster, err := records.FindCluster(*c.Cluster)
 		if err != nil {
 			return err
 		}
 		a.ClusterID = cluster.ID
 	}
 	if c.Config != nil {
-		config, err := now.FindConfig(*c.Config)
+		config, err := records.FindConfig(*c.Config)
 		if err != nil {
 			return err
 		}
 		a.ConfigID = config.ID
 	}
 	if c.Schematic != nil {
-		schematic, err := now.FindSchematic(*c.Schematic)
+		schematic, err := records.FindSchematic(*c.Schematic)
 		if err != nil {
 			return err
 		}
@@ -282,15 +284,15 @@ func checkEphemeralDisk(s fleet.Server, a fleet.Assignment) error {
 	return nil
 }
 
-// bootName is how Linux names disks in the order it finds them.
-var bootName = regexp.MustCompile(`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*|(nvme|md|dm-|mmcblk)[0-9].*)$`)
+// kernelDiskName matches the names that Linux gives to disks in order of discovery.
+var kernelDiskName = regexp.MustCompile(`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*|(nvme|md|dm-|mmcblk)[0-9].*)$`)
 
 // checkInstallDisk refuses names that change between boots, and disks the server is known not to have.
 func checkInstallDisk(s fleet.Server, id string) error {
 	if id == "" {
 		return nil
 	}
-	if bootName.MatchString(id) {
+	if kernelDiskName.MatchString(id) {
 		return fleet.Errorf(fleet.Invalid, "server %s: disk %q is a name that changes between boots", s.Name, id).
 			WithHint("name it by its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Command("server show", s.Name))
 	}
@@ -307,7 +309,7 @@ func checkInstallDisk(s fleet.Server, id string) error {
 		WithHint("`%s` lists its disks; if you replaced one since: %s", fleet.Command("server show", s.Name), fleet.Command("server rescue", s.Name))
 }
 
-// checkDiskRule refuses a rule that is none, and one that chooses no disk, or several, of those that are known.
+// checkDiskRule rejects an invalid rule, or a rule that does not select exactly one of the server's known disks.
 func checkDiskRule(s fleet.Server, rule string) error {
 	r, err := fleet.ParseDiskRule(rule)
 	if err != nil || s.Facts.At.IsZero() {

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// A folder is on one machine. Who may have several managers is told what they have to share.
+// A folder is local to one machine, so users who may run several managers get a warning to share it.
 func TestSeveralManagersNeedOneFolderForBackups(t *testing.T) {
 	t.Parallel()
 	one := newLab(t).Manager
@@ -32,12 +32,12 @@ func TestSeveralManagersNeedOneFolderForBackups(t *testing.T) {
 	}
 }
 
-func TestAFolderOfTheManagerThatCannotBeUsedIsNoFaultOfThePlace(t *testing.T) {
+func TestAnUnusableTempDirIsNotBlamedOnTheDestination(t *testing.T) {
 	l := newLab(t)
 	l.Cluster(t, "prod")
 	plan := fleet.BackupPlan{Destination: t.TempDir(), Recipient: "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"}
 	own := t.TempDir() + "/gone"
 	t.Setenv("TMPDIR", own)
 	_, err := l.SetBackupPlan(t.Context(), "test", "prod", plan)
-	refused(t, "no folder", err, fleet.Unavailable, "write a file to try the place with", own)
+	assertRefused(t, "no folder", err, fleet.Unavailable, "write a file to try the place with", own)
 }

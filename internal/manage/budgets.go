@@ -7,17 +7,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Budget is how many calls of a group of endpoints an account has left.
+// Budget is an account's use of the rate limit for one group of provider endpoints.
 type Budget struct {
 	provider.Metered
-	Used int
-	Back time.Time // when all of them are back; zero while none is used
+	Used       int
+	RefilledAt time.Time // when all calls are available again; zero if none is used
 }
 
-// Left is how many calls can be made now.
-func (b Budget) Left() int { return max(0, b.Limit.Calls-b.Used) }
+// Remaining returns the number of calls that can be made now.
+func (b Budget) Remaining() int { return max(0, b.Limit.Calls-b.Used) }
 
-// Budgets reads what an account has used of what its provider allows; none where nobody counts. Nobody is asked.
+// Budgets returns an account's use of its provider's rate limits, or nil if the provider has none. It does not contact the provider.
 func (m *Manager) Budgets(ctx context.Context, accountID string) ([]Budget, error) {
 	driver, err := m.Drivers.Driver(ctx, accountID)
 	if err != nil {
@@ -34,7 +34,7 @@ func (m *Manager) Budgets(ctx context.Context, accountID string) ([]Budget, erro
 			return nil, err
 		}
 		b := Budget{Metered: g}
-		b.Used, b.Back = state.Used(g.Limit.Calls, g.Limit.Window, g.Limit.Refill, m.Now())
+		b.Used, b.RefilledAt = state.Used(g.Limit.Calls, g.Limit.Window, g.Limit.Refill, m.Now())
 		all = append(all, b)
 	}
 	return all, nil

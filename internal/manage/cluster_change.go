@@ -14,18 +14,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// UpdateCluster changes a cluster's record; machines keep what they have. Every server of it is checked. What a cluster runs changes by
-// an upgrade: the versions that are given for it are wanted, and servers that are installed from now on get that Talos.
+// UpdateCluster changes a cluster's record after checking the change against each of its servers. It does not touch any machine.
+// For a running cluster, new versions become the wanted versions: an upgrade applies them, and later installs use the wanted
+// Talos.
 func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change client.ClusterChange) (c fleet.Cluster, err error) {
-	if err := m.offeredToCluster(ctx, ref, change); err != nil { // asks the factory, so before anything is locked
+	if err := m.checkClusterBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return c, err
 	}
 	err = m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
-		if c, err = m.tryCluster(ctx, t, ref, change); err != nil {
+		if c, err = m.checkClusterChange(ctx, t, ref, change); err != nil {
 			return nil, err
 		}
-		now := t.Records()
-		what := describeCluster(now, now.Clusters[c.ID], c)
+		records := t.Records()
+		what := describeClusterChange(records, records.Clusters[c.ID], c)
 		if why := t.HideText(change.Why); why != "" {
 			what += " (" + why + ")"
 		}
@@ -42,33 +43,32 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 	return c, patches.WayForNodes(err)
 }
 
-// TryCluster says what a cluster's record would be after a change, for a plan. Nothing is written.
-func (m *Manager) TryCluster(ctx context.Context, ref string, change client.ClusterChange) (*fleet.Cluster, error) {
-	now, err := m.Renderer.Records(ctx)
+// PreviewClusterChange returns the cluster as it would be after the change, for a plan. It writes nothing.
+func (m *Manager) PreviewClusterChange(ctx context.Context, ref string, change client.ClusterChange) (*fleet.Cluster, error) {
+	records, err := m.Renderer.Records(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c, err := now.FindCluster(ref)
+	c, err := records.FindCluster(ref)
 	if err != nil {
 		return nil, err
 	}
-	c, err = changedCluster(now, c, change)
+	c, err = applyClusterChange(records, c, change)
 	return &c, err
 }
 
-// tryCluster checks a change of a cluster.
-func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, change client.ClusterChange) (fleet.Cluster, error) {
+func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref string, change client.ClusterChange) (fleet.Cluster, error) {
 	was, err := t.Records().FindCluster(ref)
 	if err != nil {
 		return was, err
 	}
-	c, err := changedCluster(t.Records(), was, change)
+	c, err := applyClusterChange(t.Records(), was, change)
 	if err != nil {
 		return c, err
 	}
 
 	if c.TalosVersion != was.TalosVersion || c.KubernetesVersion != was.KubernetesVersion || c.WantedTalos != was.WantedTalos {
-		if err := m.mayChangeVersions(ctx, was); err != nil {
+		if err := m.checkVersionsChangeable(ctx, was); err != nil {
 			return c, err
 		}
 	}
@@ -86,9 +86,9 @@ func (m *Manager) tryCluster(ctx context.Context, t *patches.Trial, ref string, 
 	return c, t.Check(ctx)
 }
 
-func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
+func applyClusterChange(records *store.Records, c fleet.Cluster, change client.ClusterChange) (fleet.Cluster, error) {
 	if change.KubernetesVersion != nil {
-		if err := mayWantKubernetes(c, cmp.Or(machineconfig.ReleaseTag(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
+		if err := checkKubernetesTarget(c, cmp.Or(machineconfig.ReleaseTag(*change.KubernetesVersion), c.KubernetesVersion)); err != nil {
 			return c, err
 		}
 	}
@@ -122,7 +122,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 	}
 
 	if change.Config != nil {
-		config, err := now.FindConfig(*change.Config)
+		config, err := records.FindConfig(*change.Config)
 		if err != nil {
 			return c, err
 		}
@@ -130,7 +130,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 	}
 
 	if change.Schematic != nil {
-		schematic, err := now.FindSchematic(*change.Schematic)
+		schematic, err := records.FindSchematic(*change.Schematic)
 		if err != nil {
 			return c, err
 		}
@@ -138,7 +138,7 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 	}
 
 	if change.VSwitch != nil {
-		if _, known := now.VSwitches[*change.VSwitch]; !known && *change.VSwitch != "" {
+		if _, known := records.VSwitches[*change.VSwitch]; !known && *change.VSwitch != "" {
 			return c, fleet.Errorf(fleet.NotFound, "no vSwitch %q", *change.VSwitch).WithHint("`%s` shows all", fleet.Command("vswitch list", ""))
 		}
 		c.VSwitchID = *change.VSwitch
@@ -146,8 +146,9 @@ func changedCluster(now *store.Records, c fleet.Cluster, change client.ClusterCh
 	return c, checkCluster(c)
 }
 
-// mayWantKubernetes refuses another target while an upgrade of Kubernetes is half done. Within a minor, the version that runs gives the upgrade up.
-func mayWantKubernetes(c fleet.Cluster, version string) error {
+// checkKubernetesTarget rejects a new target version while a Kubernetes upgrade is half done. Within a minor release, choosing
+// the running version abandons the upgrade.
+func checkKubernetesTarget(c fleet.Cluster, version string) error {
 	begun := c.KubernetesUpgrade.Version
 	if begun == "" || version == begun || version == c.NextKubernetes() {
 		return nil
@@ -162,11 +163,11 @@ func mayWantKubernetes(c fleet.Cluster, version string) error {
 		WithHint("%s", fleet.Command("cluster kubernetes", c.Name, "--to="+version))
 }
 
-// mayChangeVersions refuses a cluster that has begun and does not run yet, and one that is getting a new node: the image of a node and its
-// machine config are of one version.
-func (m *Manager) mayChangeVersions(ctx context.Context, c fleet.Cluster) error {
+// checkVersionsChangeable fails for a cluster that is being set up or is installing a node. A node's image and machine config
+// must have the same version.
+func (m *Manager) checkVersionsChangeable(ctx context.Context, c fleet.Cluster) error {
 	if c.BootstrappedAt.IsZero() {
-		why, err := m.Begun(ctx, c)
+		why, err := m.InUseReason(ctx, c)
 		if err != nil || why == "" {
 			return err
 		}
@@ -181,8 +182,8 @@ func (m *Manager) mayChangeVersions(ctx context.Context, c fleet.Cluster) error 
 		WithHint("wait for that install, or cancel it")
 }
 
-// Begun says why a cluster counts as one that runs: "" while nothing of it is on any machine.
-func (m *Manager) Begun(ctx context.Context, c fleet.Cluster) (why string, err error) {
+// InUseReason returns why the cluster counts as in use, or "" if nothing of it is on any machine yet.
+func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (why string, err error) {
 	if !c.BootstrappedAt.IsZero() {
 		return "it runs already", nil
 	}
@@ -198,7 +199,7 @@ func (m *Manager) Begun(ctx context.Context, c fleet.Cluster) (why string, err e
 	return "", err
 }
 
-func describeCluster(now *store.Records, was, c fleet.Cluster) string {
+func describeClusterChange(records *store.Records, was, c fleet.Cluster) string {
 	type change struct{ name, was, is string }
 	changes := []change{
 		{"Talos", was.TalosVersion, c.TalosVersion},
@@ -206,9 +207,9 @@ func describeCluster(now *store.Records, was, c fleet.Cluster) string {
 		{"config form", was.ConfigForm, c.ConfigForm},
 		{"wanted Talos", was.WantedTalos, c.WantedTalos},
 		{"wanted Kubernetes", was.WantedKubernetes, c.WantedKubernetes},
-		{"config", now.Configs[was.ConfigID].Name, now.Configs[c.ConfigID].Name},
-		{"schematic", now.Schematics[was.SchematicID].Name, now.Schematics[c.SchematicID].Name},
-		{"vSwitch", now.VSwitches[was.VSwitchID].Name, now.VSwitches[c.VSwitchID].Name},
+		{"config", records.Configs[was.ConfigID].Name, records.Configs[c.ConfigID].Name},
+		{"schematic", records.Schematics[was.SchematicID].Name, records.Schematics[c.SchematicID].Name},
+		{"vSwitch", records.VSwitches[was.VSwitchID].Name, records.VSwitches[c.VSwitchID].Name},
 	}
 	before := field.Labelled(field.Convert[client.ClusterChange](was))
 	for i, f := range field.Labelled(field.Convert[client.ClusterChange](c)) {

@@ -9,20 +9,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// BundleOf makes a secrets bundle of what somebody has of a cluster that exists: see machineconfig.SecretsOf.
-func (m *Manager) BundleOf(text []byte) ([]byte, error) {
+// ExtractSecrets builds a secrets bundle from a file of an existing cluster. See machineconfig.ExtractSecrets.
+func (m *Manager) ExtractSecrets(text []byte) ([]byte, error) {
 	return machineconfig.ExtractSecrets(text, m.Now())
 }
 
-// ReplaceSecrets gives a cluster other secrets than those it was made with. It is refused as soon as a machine may have the
-// old ones: nobody could log in to it any more.
+// ReplaceSecrets replaces a cluster's secrets bundle. It fails once any machine may have the old secrets, because that machine
+// would become inaccessible.
 func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle []byte) error {
 	return m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
 		c, err := t.Records().FindCluster(ref)
 		if err != nil {
 			return nil, err
 		}
-		why, err := m.Begun(ctx, c)
+		why, err := m.InUseReason(ctx, c)
 		if err != nil {
 			return nil, err
 		}

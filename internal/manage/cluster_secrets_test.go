@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// Until a machine has them, a cluster's secrets can be replaced: by a bundle, or by what is in a control plane's config.
+// The new secrets may come from a bundle or from a control plane's config.
 func TestSecretsAreReplacedUntilAMachineHasThem(t *testing.T) {
 	l := newLab(t)
 	ctx := t.Context()
@@ -19,20 +19,20 @@ func TestSecretsAreReplacedUntilAMachineHasThem(t *testing.T) {
 	must(t, err)
 	bundle, err := machineconfig.QuickSecrets(c.TalosVersion, time.Now())
 	must(t, err)
-	read, err := l.BundleOf(bytes.ReplaceAll(bundle, []byte("\n"), []byte("\r\n")))
+	read, err := l.ExtractSecrets(bytes.ReplaceAll(bundle, []byte("\n"), []byte("\r\n")))
 	if err != nil || !bytes.Equal(read, bundle) {
 		t.Fatalf("a bundle with line ends of Windows: %v", err)
 	}
 
 	must(t, l.ReplaceSecrets(ctx, "test", "prod", read))
-	if now, err := l.Store.Cluster(ctx, c.ID); err != nil || !bytes.Equal(now.Secrets, bundle) {
+	if records, err := l.Store.Cluster(ctx, c.ID); err != nil || !bytes.Equal(records.Secrets, bundle) {
 		t.Errorf("the cluster has others, %v", err)
 	}
 	if err := l.ReplaceSecrets(ctx, "test", "prod", []byte("cluster: {}\n")); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("no bundle: %v", err)
 	}
 
-	if _, err := l.BundleOf([]byte("machine:\n  type: worker\ncluster: {}\n")); err == nil {
+	if _, err := l.ExtractSecrets([]byte("machine:\n  type: worker\ncluster: {}\n")); err == nil {
 		t.Error("a worker's config is taken for a bundle")
 	}
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
@@ -59,10 +59,10 @@ func TestTheVSwitchOfAClusterIsChanged(t *testing.T) {
 	}
 }
 
-// What a cluster can be made of is what the factory builds and this program knows; without the factory, the newest.
+// Without the factory, only the newest version is offered.
 func TestVersionsAreOfferedWithAndWithoutTheFactory(t *testing.T) {
 	l := newLab(t)
-	with := l.Offers(t.Context())
+	with := l.ListVersions(t.Context())
 	if with.Problem != "" || len(with.Talos) < 2 || with.Talos[0] < with.Talos[1] || len(with.Kubernetes) == 0 {
 		t.Errorf("with the factory: %+v", with)
 	}
@@ -73,8 +73,8 @@ func TestVersionsAreOfferedWithAndWithoutTheFactory(t *testing.T) {
 	}
 	l = newLab(t)
 	l.Sim.Close()
-	for range 2 { // the second time it is not asked
-		if without := l.Offers(t.Context()); without.Problem == "" || len(without.Talos) != 1 || without.Talos[0] != machineconfig.NewestTalos() {
+	for range 2 { // the second call does not contact the factory
+		if without := l.ListVersions(t.Context()); without.Problem == "" || len(without.Talos) != 1 || without.Talos[0] != machineconfig.NewestTalos() {
 			t.Errorf("without the factory: %+v", without)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// CreateCluster keeps a new cluster, with secrets of its own unless n.Secrets has a bundle. The Talos version defaults to
+// CreateCluster stores a new cluster and generates its secrets unless n.Secrets holds a bundle. The Talos version defaults to
 // DefaultTalos, and the Kubernetes version to that Talos release's default.
 func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewCluster) (fleet.Cluster, error) {
 	c, err := m.newCluster(ctx, n, time.Time{})
@@ -27,8 +27,8 @@ func (m *Manager) CreateCluster(ctx context.Context, actor string, n client.NewC
 	return c, m.Store.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint)
 }
 
-// newCluster checks what a cluster is to be made from, and makes its secrets if none are brought along. Nothing is written.
-// bootstrappedAt is zero unless the cluster runs already.
+// newCluster validates the request and builds the cluster, generating secrets if the request has none. It writes nothing.
+// bootstrappedAt is zero unless the cluster is already running.
 func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrappedAt time.Time) (fleet.Cluster, error) {
 	c := fleet.Cluster{ID: fleet.NewID(), VSwitchID: n.VSwitch, CreatedAt: m.Now(), BootstrappedAt: bootstrappedAt}
 	field.Copy(&c, n)
@@ -41,10 +41,10 @@ func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrap
 		return c, err
 	}
 
-	if err := m.clusterReferences(ctx, &c, n); err != nil {
+	if err := m.resolveClusterRefs(ctx, &c, n); err != nil {
 		return c, err
 	}
-	err := m.offered(ctx, "cluster "+c.Name, c.SchematicID, c.TalosVersion, "")
+	err := m.checkBuildable(ctx, "cluster "+c.Name, c.SchematicID, c.TalosVersion, "")
 	if err != nil {
 		return c, err
 	}
@@ -63,8 +63,8 @@ func (m *Manager) newCluster(ctx context.Context, n client.NewCluster, bootstrap
 	return c, err
 }
 
-// DefaultTalos returns the Talos version of a new cluster: that of the image that the settings name, because no other can be
-// installed from it, else the newest known.
+// DefaultTalos returns the Talos version for a new cluster. If the settings name a disk image, that is the image's version,
+// since it can install no other. Otherwise it is the newest known version.
 func (m *Manager) DefaultTalos(ctx context.Context) string {
 	for _, arch := range []fleet.Architecture{fleet.AMD64, fleet.ARM64} {
 		if m.Images[arch] == "" {
@@ -81,7 +81,7 @@ func checkCluster(c fleet.Cluster) error {
 	if err := fleet.CheckName("cluster", c.Name); err != nil {
 		return err
 	}
-	if err := fleet.CheckEndpoint(c.Name, withPort(c)); err != nil {
+	if err := fleet.CheckEndpoint(c.Name, endpointWithPort(c)); err != nil {
 		return err
 	}
 	if err := c.DiskPolicy.Check(); err != nil {
@@ -101,9 +101,9 @@ func checkCluster(c fleet.Cluster) error {
 	return machineconfig.CheckUpgradeTarget(c.TalosVersion, c.NextTalos(), c.KubernetesVersion, c.NextKubernetes())
 }
 
-// withPort is the endpoint of a cluster. Where somebody else made the cluster, a load balancer may take its requests at the port of all web pages;
-// for a new one, a missing port is a mistake.
-func withPort(c fleet.Cluster) string {
+// endpointWithPort returns the cluster's endpoint, adding port 443 if a running cluster's endpoint has no port. An adopted
+// cluster may be behind a load balancer on that port; for a new cluster, a missing port is a mistake.
+func endpointWithPort(c fleet.Cluster) string {
 	if u, err := url.Parse(c.Endpoint); err == nil && u.Port() == "" && !c.BootstrappedAt.IsZero() {
 		u.Host += ":443"
 		return u.String()
@@ -123,7 +123,7 @@ func checkPrivateNetwork(c fleet.Cluster) error {
 	return nil
 }
 
-func (m *Manager) clusterReferences(ctx context.Context, c *fleet.Cluster, n client.NewCluster) error {
+func (m *Manager) resolveClusterRefs(ctx context.Context, c *fleet.Cluster, n client.NewCluster) error {
 	if n.Config != "" {
 		config, err := m.Store.Config(ctx, n.Config)
 		if err != nil {
@@ -146,7 +146,7 @@ func (m *Manager) clusterReferences(ctx context.Context, c *fleet.Cluster, n cli
 	return nil
 }
 
-// DeleteCluster forgets a cluster and its secrets. It is refused while servers belong to it.
+// DeleteCluster deletes a cluster and its secrets. It fails while servers belong to the cluster.
 func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
@@ -166,8 +166,8 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 	return m.Store.Audit(ctx, actor, "cluster.delete", "cluster", c.ID, "deleted "+c.Name)
 }
 
-// Talosconfig makes an admin talosconfig. Its endpoints are the cluster's control planes; one of them, which is well if any is, is
-// the node that talosctl asks when nobody names one.
+// Talosconfig issues an admin talosconfig with the cluster's control planes as endpoints. Its default node is one of them, a
+// ready one if possible.
 func (m *Manager) Talosconfig(ctx context.Context, actor, ref string) ([]byte, error) {
-	return m.Grant(ctx, actor, ref, NewGrant{Opens: fleet.TalosAPI})
+	return m.IssueGrant(ctx, actor, ref, GrantRequest{API: fleet.TalosAPI})
 }

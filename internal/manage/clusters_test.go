@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Nodes and images call a version v1.14.1. People and other tools leave the v out.
+// Nodes and images write v1.14.1. Users and other tools omit the v.
 func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -58,12 +58,12 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 	older := client.ClusterChange{KubernetesVersion: ptr("v1.35.0")}
 	l.Becomes(t, "worker-1", fleet.Installing)
 	_, err := l.UpdateCluster(ctx, "test", "prod", older)
-	refused(t, "a server is being installed", err, fleet.Refused, "server worker-1 is installing", "upgrade")
+	assertRefused(t, "a server is being installed", err, fleet.Refused, "server worker-1 is installing", "upgrade")
 	l.Becomes(t, "worker-1", fleet.Known)
 	plane := ok(l.Store.Server(ctx, "control-plane-1"))(t)
 	ok(l.Store.ClaimBootstrap(ctx, c.ID, plane.ID))(t)
 	_, err = l.UpdateCluster(ctx, "test", "prod", older)
-	refused(t, "it is about to run", err, fleet.Refused, "is chosen", "upgrade")
+	assertRefused(t, "it is about to run", err, fleet.Refused, "is chosen", "upgrade")
 	must(t, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))
 	for _, tc := range []struct {
 		why    string
@@ -76,12 +76,12 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 		{"newer than this program", client.ClusterChange{TalosVersion: ptr("v1.99.0")}, "newer than this program"},
 	} {
 		_, err = l.UpdateCluster(ctx, "test", "prod", tc.change)
-		refused(t, tc.why, err, fleet.Invalid, tc.text, "")
+		assertRefused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
 	next := client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.37.0")}
 	l.Becomes(t, "worker-1", fleet.Installing)
 	_, err = l.UpdateCluster(ctx, "test", "prod", next)
-	refused(t, "a new node is on its way", err, fleet.Refused, "Talos v1.13.0 is being installed on server worker-1", "wait")
+	assertRefused(t, "a new node is on its way", err, fleet.Refused, "Talos v1.13.0 is being installed on server worker-1", "wait")
 	l.Becomes(t, "worker-1", fleet.Known)
 	got = ok(l.UpdateCluster(ctx, "ada", "prod", next))(t)
 	if got.TalosVersion != "v1.13.0" || got.WantedTalos != "v1.14.1" || got.KubernetesVersion != "v1.36.0" || got.WantedKubernetes != "v1.37.0" {
@@ -105,12 +105,12 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 		{"no MTU", client.ClusterChange{PrivateMTU: ptr(1)}, "MTU 1"},
 	} {
 		_, err := l.UpdateCluster(ctx, "test", "prod", tc.change)
-		refused(t, tc.why, err, fleet.Invalid, tc.text, "")
+		assertRefused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
 
 	_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("192.168.0.1")})
-	refused(t, "an address of another network", err, fleet.Invalid, "not in the private network 10.0.0.0/16", "address of the network")
+	assertRefused(t, "an address of another network", err, fleet.Invalid, "not in the private network 10.0.0.0/16", "address of the network")
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: ptr("10.0.0.7")}))(t)
 	_, err = l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("192.168.0.0/24")})
-	refused(t, "its servers are not in that network", err, fleet.Invalid, "worker-1", "")
+	assertRefused(t, "its servers are not in that network", err, fleet.Invalid, "worker-1", "")
 }

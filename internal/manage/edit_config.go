@@ -13,17 +13,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// PatchEdited is the patch of a server's own layer that says what somebody changed in its whole machine config. Each edit writes it anew.
-const PatchEdited = "edited"
+// EditedPatchName names the patch in a server's layer that holds manual edits of its whole machine config. Each edit rewrites the patch.
+const EditedPatchName = "edited"
 
-// EditConfig keeps what somebody has changed in the machine config of a server, as patches of the server's own layer. With them, its config
-// says exactly what they wrote; what no patch may say is refused, and nothing is saved. They are none if nothing differs.
-func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e client.ConfigEdit) ([]fleet.Patch, error) {
+// EditMachineConfig saves edits of a server's machine config as patches in the server's layer, so that the rendered config
+// equals the edited text. It saves nothing and fails if a change is not allowed in a patch. It returns no patches if nothing
+// differs.
+func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e client.ConfigEdit) ([]fleet.Patch, error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	wanted, err := m.written(ctx, s, e)
+	wanted, err := m.editedConfig(ctx, s, e)
 	if err != nil {
 		return nil, err
 	}
@@ -34,8 +35,8 @@ func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e client.Co
 		return nil, err
 	}
 	contents := layer.Clone()
-	contents.Patches = slices.DeleteFunc(contents.Patches, func(p fleet.Patch) bool { return strings.TrimSuffix(p.Name, "-removed") == PatchEdited })
-	made, err := m.edited(ctx, s, own, contents, wanted)
+	contents.Patches = slices.DeleteFunc(contents.Patches, func(p fleet.Patch) bool { return strings.TrimSuffix(p.Name, "-removed") == EditedPatchName })
+	made, err := m.patchesForEdit(ctx, s, own, contents, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -46,16 +47,16 @@ func (m *Manager) EditConfig(ctx context.Context, actor, ref string, e client.Co
 	}
 	contents.Patches = append(contents.Patches, made...)
 
-	how := patches.Save{Why: e.Why, Base: store.BaseOf(layer), NextInstall: e.NextInstall}
+	opts := patches.Save{Why: e.Why, Base: store.BaseOf(layer), NextInstall: e.NextInstall}
 	if e.DryRun {
-		return made, m.CheckSave(ctx, own, contents, how)
+		return made, m.CheckSave(ctx, own, contents, opts)
 	}
-	_, err = m.SetLayer(ctx, actor, own, contents, how)
+	_, err = m.SetLayer(ctx, actor, own, contents, opts)
 	return made, err
 }
 
-// written is the config that somebody wants, with its secrets.
-func (m *Manager) written(ctx context.Context, s fleet.Server, e client.ConfigEdit) ([]byte, error) {
+// editedConfig validates the edit and returns the edited config with its secrets restored.
+func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.ConfigEdit) ([]byte, error) {
 	if strings.TrimSpace(e.To) == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Command("machine-config show", s.Name))
 	}
@@ -76,8 +77,8 @@ func (m *Manager) written(ctx context.Context, s fleet.Server, e client.ConfigEd
 	return patches.Restore([]byte(e.To), shown, made.YAML)
 }
 
-// edited are the patches that make of a layer's config what is wanted.
-func (m *Manager) edited(ctx context.Context, s fleet.Server, own patches.LayerRef, without fleet.Contents, wanted []byte) ([]fleet.Patch, error) {
+// patchesForEdit returns the patches that turn the config rendered from the given layer contents into wanted.
+func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, own patches.LayerRef, without fleet.Contents, wanted []byte) ([]fleet.Patch, error) {
 	with := func(c fleet.Contents) (patches.Made, error) {
 		return m.With(ctx, s, patches.Change{Layers: []patches.LayerChange{{LayerRef: own, Contents: c}}})
 	}
@@ -95,7 +96,7 @@ func (m *Manager) edited(ctx context.Context, s fleet.Server, own patches.LayerR
 		}
 	}
 
-	made, err := takeover.ToNamedPatches(PatchEdited, changes)
+	made, err := takeover.ToNamedPatches(EditedPatchName, changes)
 	if err != nil || len(made) == 0 {
 		return nil, err
 	}

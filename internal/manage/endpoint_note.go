@@ -10,9 +10,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// EndpointNote says what is odd about the endpoint of a cluster by the servers that are known, "" if nothing: an address that
-// none of them has may be a load balancer's, or mistyped.
-func (m *Manager) EndpointNote(ctx context.Context, c fleet.Cluster) (string, error) {
+// EndpointWarning compares a cluster's endpoint with the addresses of known servers and returns a warning, or "". An address
+// that no server has may belong to a load balancer, or be a typo.
+func (m *Manager) EndpointWarning(ctx context.Context, c fleet.Cluster) (string, error) {
 	u, err := url.Parse(c.Endpoint)
 	if err != nil {
 		return "", err

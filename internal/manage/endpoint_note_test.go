@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAnEndpointThatNobodyHasIsNoted(t *testing.T) {
+func TestAnEndpointOfNoKnownServerGetsAWarning(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "control-plane-1", "worker-1")
 	c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
@@ -17,13 +17,13 @@ func TestAnEndpointThatNobodyHasIsNoted(t *testing.T) {
 		"https://192.0.2.77:6443":          "no known server has the address 192.0.2.77",
 	} {
 		c.Endpoint = endpoint
-		note, err := l.EndpointNote(t.Context(), c)
+		note, err := l.EndpointWarning(t.Context(), c)
 		if err != nil || (note == "") != (want == "") || !strings.Contains(note, want) {
 			t.Errorf("%s: %q, %v", endpoint, note, err)
 		}
 	}
 	c.ID, c.Endpoint = "other", "https://"+plane.IPv4+":6443"
-	if note, err := l.EndpointNote(t.Context(), c); err != nil || !strings.Contains(note, "belongs to another cluster") {
+	if note, err := l.EndpointWarning(t.Context(), c); err != nil || !strings.Contains(note, "belongs to another cluster") {
 		t.Errorf("of another cluster: %q, %v", note, err)
 	}
 }

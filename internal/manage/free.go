@@ -9,9 +9,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Free makes the record of a server free that an operation has taken out of its cluster. lost is when it was given up without
-// being wiped, zero if it was wiped. A server without a cluster stays as it is. fleet.Conflict: its state changed just then.
-func Free(ctx context.Context, layers *patches.Layers, actor, id string, lost time.Time) error {
+// ReleaseServer clears the assignment of a server that an operation has removed from its cluster. lostAt is when the server was
+// given up without a wipe, or zero if it was wiped. An unassigned server is left unchanged. It returns fleet.Conflict if the
+// server's state changes concurrently.
+func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, id string, lostAt time.Time) error {
 	s, err := layers.Store.Server(ctx, id)
 	if err != nil || !s.Assignment.Assigned() {
 		return err
@@ -22,13 +23,13 @@ func Free(ctx context.Context, layers *patches.Layers, actor, id string, lost ti
 			return nil, err
 		}
 		loss, left := fleet.LostRecord{}, ""
-		if !lost.IsZero() {
-			loss = s.NewLostRecord(lost)
+		if !lostAt.IsZero() {
+			loss = s.NewLostRecord(lostAt)
 			left = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
 		}
 		was := t.Records().Layer(fleet.ScopeServer, s.ID)
 		return &patches.Checked{Doing: "free server " + s.Name, Write: func(e *store.Edit) error {
-			if err := writeOwn(ctx, e, actor, was, fleet.Contents{}, true); err != nil {
+			if err := writeServerLayer(ctx, e, actor, was, fleet.Contents{}, true); err != nil {
 				return err
 			}
 			if _, err := e.Assign(ctx, s.ID, fleet.Assignment{}); err != nil {

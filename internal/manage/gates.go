@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// SetGate keeps what has to be so between two nodes of a roll-out, in the place of a gate of the same name.
+// SetGate stores a gate for a cluster's roll-outs, replacing any gate of the same name.
 func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Gate) (fleet.Gate, error) {
 	c, err := m.Store.Cluster(ctx, cluster)
 	if err != nil {
@@ -34,7 +34,7 @@ func (m *Manager) SetGate(ctx context.Context, actor, cluster string, g fleet.Ga
 	return g, m.Store.Audit(ctx, actor, "gate.set", "cluster", c.ID, fmt.Sprintf("roll-outs of %s wait until %s", c.Name, g.Description()))
 }
 
-// RemoveGate has roll-outs go on without a gate.
+// RemoveGate deletes a gate, so that roll-outs no longer wait for it.
 func (m *Manager) RemoveGate(ctx context.Context, actor, cluster, name string) error {
 	c, err := m.Store.Cluster(ctx, cluster)
 	if err != nil {

@@ -7,20 +7,20 @@ import (
 )
 
 const (
-	login    = managetest.Login
-	password = managetest.Password
-	itself   = managetest.Itself
+	login         = managetest.Login
+	password      = managetest.Password
+	hintInMessage = managetest.Itself
 )
 
 var (
-	token   = managetest.Token
-	secrets = managetest.Secrets
-	must    = managetest.Must
-	refused = managetest.Refused
+	token         = managetest.Token
+	secrets       = managetest.Secrets
+	must          = managetest.Must
+	assertRefused = managetest.Refused
 
-	sysctl    = managetest.Sysctl
-	onCluster = managetest.OnCluster
-	onServer  = managetest.OnServer
+	sysctlPatch  = managetest.Sysctl
+	clusterLayer = managetest.OnCluster
+	serverLayer  = managetest.OnServer
 )
 
 func newLab(t *testing.T) *managetest.Lab {
@@ -28,7 +28,7 @@ func newLab(t *testing.T) *managetest.Lab {
 	return managetest.New(t)
 }
 
-// ok is for calls that have to work.
+// ok fails the test if err is not nil, and returns v.
 func ok[T any](v T, err error) func(*testing.T) T { return managetest.OK(v, err) }
 
 func ptr[T any](v T) *T { return &v }

@@ -1,7 +1,9 @@
-// Package manage is what an operator does to records: accounts, servers and their assignments, clusters, schematics, rules. Everything is
-// checked before it is written, and noted in the audit log. What machine configs are made of is package patches's, which also tries what
-// a change of these records would do to them. It touches no machine; of the outside world it asks only what a check needs: whether
-// credentials work, whether a name was taken over.
+// Package manage implements user changes to records: accounts, servers and their assignments, clusters, schematics and rules.
+// Every change is validated before it is written, and recorded in the audit log. Package patches owns the inputs of machine
+// configs and checks how a change to these records affects them.
+//
+// This package never touches a machine. It calls external services only for validation, such as whether credentials work or a
+// provider accepted a name.
 package manage
 
 import (
@@ -15,33 +17,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Manager changes records.
+// Manager validates, writes and audits changes to records.
 type Manager struct {
-	*patches.Layers // with the store
+	*patches.Layers // also provides Store
 	Drivers         Drivers
 	Factory         *imagefactory.Client
 	Log             *slog.Logger
 	Now             func() time.Time
-	// Images are the disk images that the settings name instead of the factory's, by architecture.
+	// Images holds the configured disk images that replace the image factory's, by architecture.
 	Images map[fleet.Architecture]string
-	// Sync lists a new account at once, so that its servers are there when its owner looks; nil: the next sync does.
+	// Sync lists the servers of a new account immediately. If nil, they appear after the next periodic sync.
 	Sync func(ctx context.Context, accountID string) error
-	// Assigned looks at a server that was just assigned: it may run as a node of its cluster already; nil: somebody finds out later.
-	Assigned func(ctx context.Context, s fleet.Server) fleet.Server
-	// TryNotifier sends a test message.
-	TryNotifier func(ctx context.Context, n fleet.Notifier) error
-	// ChangeSealKey seals all secrets with another key.
+	// OnAssigned inspects a newly assigned server, which may already run as a node of its cluster. If nil, that is detected later.
+	OnAssigned      func(ctx context.Context, s fleet.Server) fleet.Server
+	SendTestMessage func(ctx context.Context, n fleet.Notifier) error
+	// ChangeSealKey re-encrypts all secrets with a new key.
 	ChangeSealKey func(ctx context.Context) (SealKey, error)
-	// QuickSecrets: clusters are nobody's, in demos and tests, and their secrets are made in a millisecond.
+	// QuickSecrets generates cluster secrets in a millisecond. It is only for demos and tests.
 	QuickSecrets bool
 
-	offers offers
+	factoryFailure failureCache
 }
 
-// Drivers gives the driver of an account.
+// Drivers creates provider drivers for accounts.
 type Drivers interface {
-	// Driver of a stored account, with its shared budget.
+	// Driver returns the driver of a stored account, with its shared budget.
 	Driver(ctx context.Context, accountID string) (provider.Driver, error)
-	// New makes a driver for credentials that are not stored yet.
+	// New returns a driver for credentials that are not stored yet.
 	New(a fleet.Account) (provider.Driver, error)
 }

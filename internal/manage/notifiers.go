@@ -8,12 +8,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// AddNotifier keeps where people are told what needs them, once a test message was taken there.
+// AddNotifier stores a notifier after a test message has been delivered to it.
 func (m *Manager) AddNotifier(ctx context.Context, actor string, n fleet.Notifier) (fleet.Notifier, error) {
 	if err := n.Validate(); err != nil {
 		return n, err
 	}
-	if err := m.TryNotifier(ctx, n); err != nil {
+	if err := m.SendTestMessage(ctx, n); err != nil {
 		return n, err
 	}
 	n, err := m.Store.CreateNotifier(ctx, n)
@@ -23,7 +23,7 @@ func (m *Manager) AddNotifier(ctx context.Context, actor string, n fleet.Notifie
 	return n, m.Store.Audit(ctx, actor, "notifier.add", "notifier", n.ID, "added "+n.Name+" ("+string(n.Kind)+")")
 }
 
-// ChangeNotifier changes a notifier. A new address is kept once a test message was taken there.
+// ChangeNotifier updates a notifier. A new address is stored only after a test message has been delivered to it.
 func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change client.NotifierUpdate) (fleet.Notifier, error) {
 	was, err := m.Store.Notifier(ctx, ref)
 	if err != nil {
@@ -45,7 +45,7 @@ func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change 
 		return was, err
 	}
 	if n.Address != was.Address {
-		if err := m.TryNotifier(ctx, n); err != nil {
+		if err := m.SendTestMessage(ctx, n); err != nil {
 			return was, err
 		}
 	}
@@ -61,13 +61,13 @@ func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change 
 	return n, m.Store.Audit(ctx, actor, "notifier.update", "notifier", n.ID, "changed "+n.Name)
 }
 
-// TestNotifier sends a test message, and notes whether it was taken.
+// TestNotifier sends a test message and records the result.
 func (m *Manager) TestNotifier(ctx context.Context, ref string) (fleet.Notifier, error) {
 	n, err := m.Store.Notifier(ctx, ref)
 	if err != nil {
 		return n, err
 	}
-	sent, problem := m.TryNotifier(ctx, n), ""
+	sent, problem := m.SendTestMessage(ctx, n), ""
 	if sent != nil {
 		problem = sent.Error()
 	}
@@ -77,7 +77,6 @@ func (m *Manager) TestNotifier(ctx context.Context, ref string) (fleet.Notifier,
 	return n, sent
 }
 
-// RemoveNotifier forgets one.
 func (m *Manager) RemoveNotifier(ctx context.Context, actor, ref string) error {
 	n, err := m.Store.Notifier(ctx, ref)
 	if err != nil {

@@ -9,72 +9,72 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// Some changes of patches need something of the image, too: system extensions, or arguments of the kernel. Then a schematic is changed
-// with the layer.
+// Some patch changes also need system extensions or kernel arguments in the image. A schematic is then updated together with the layer.
 
-// Modernising says how a patch of a layer is rewritten.
-type Modernising struct {
-	TalosVersion string // to write for; "" is that of the clusters the layer is used in
-	All          bool   // what the version still takes but calls deprecated, too
-	DryRun       bool   // only say what would be done
-	// Schematic, by name or id, gets the kernel arguments and extensions that leave the patch; "" names those that
-	// should.
+// ModerniseOptions are the options of Modernise.
+type ModerniseOptions struct {
+	TalosVersion string // target version; "" means the version of the clusters that use the layer
+	All          bool   // also rewrite fields that are deprecated but still accepted
+	DryRun       bool
+	// Schematic is the name or ID of the schematic that receives the kernel arguments and extensions removed from the patch. If
+	// empty, the result names the schematics that should.
 	Schematic string
 }
 
-// Modernised is what became of a patch.
-type Modernised struct {
+// ModerniseResult is the result of Modernise.
+type ModerniseResult struct {
 	patches.Rewriting
-	Kept
+	SaveResult
 }
 
-// Kept is what was saved. The layer holds secrets.
-type Kept struct {
+// SaveResult describes what was saved. Layer contains secrets.
+type SaveResult struct {
 	Saved     bool
-	Layer     fleet.Layer      // as it is now
-	Schematic *fleet.Schematic // that was added to; nil: none
+	Layer     fleet.Layer      // after the save
+	Schematic *fleet.Schematic // the updated schematic, or nil
 }
 
-// Modernise rewrites a patch of a layer in place: see patches.Layers.Rewrite.
-func (m *Manager) Modernise(ctx context.Context, actor string, ref patches.LayerRef, patch string, how Modernising, save patches.Save) (out Modernised, err error) {
-	out.Rewriting, err = m.Rewrite(ctx, ref, patch, how.TalosVersion, how.All, save)
-	if err != nil || how.DryRun || out.Prepared == nil {
+// Modernise rewrites a patch of a layer in place. See patches.Layers.PrepareRewrite.
+func (m *Manager) Modernise(ctx context.Context, actor string, ref patches.LayerRef, patch string, opts ModerniseOptions, save patches.Save) (out ModerniseResult, err error) {
+	out.Rewriting, err = m.Rewrite(ctx, ref, patch, opts.TalosVersion, opts.All, save)
+	if err != nil || opts.DryRun || out.Prepared == nil {
 		return out, err
 	}
-	out.Kept, err = m.saveWithParts(ctx, actor, out.Prepared, save, how.Schematic)
+	out.SaveResult, err = m.saveLayerAndSchematic(ctx, actor, out.Prepared, save, opts.Schematic)
 	return out, err
 }
 
-// RecipeUse says how a recipe is used for a layer: see patches.RecipeUse.
-type RecipeUse struct {
+// RecipeOptions are the options of ApplyRecipe. See patches.RecipeUse.
+type RecipeOptions struct {
 	Recipe       string
 	Parameters   recipe.Params
 	TalosVersion string
 	As           string
-	DryRun       bool // only say what would be done
-	// Schematic, by name or id, gets what of the recipe belongs into one; "" leaves that to the user.
+	DryRun       bool
+	// Schematic is the name or ID of the schematic that receives the recipe's extensions and kernel arguments. If empty, the
+	// user has to add them.
 	Schematic string
 }
 
-// RecipeUsed is what became of it.
-type RecipeUsed struct {
+// RecipeResult is the result of ApplyRecipe.
+type RecipeResult struct {
 	patches.RecipeUsed
-	Kept
+	SaveResult
 }
 
-// ApplyRecipe puts the patches of a recipe into a layer: see patches.Layers.UseRecipe.
-func (m *Manager) ApplyRecipe(ctx context.Context, actor string, ref patches.LayerRef, use RecipeUse, save patches.Save) (out RecipeUsed, err error) {
-	how := patches.RecipeUse{Recipe: use.Recipe, Parameters: use.Parameters, TalosVersion: use.TalosVersion, As: use.As}
-	out.RecipeUsed, err = m.UseRecipe(ctx, ref, how, save)
+// ApplyRecipe adds a recipe's patches to a layer. See patches.Layers.PrepareRecipe.
+func (m *Manager) ApplyRecipe(ctx context.Context, actor string, ref patches.LayerRef, use RecipeOptions, save patches.Save) (out RecipeResult, err error) {
+	opts := patches.RecipeUse{Recipe: use.Recipe, Parameters: use.Parameters, TalosVersion: use.TalosVersion, As: use.As}
+	out.RecipeUsed, err = m.UseRecipe(ctx, ref, opts, save)
 	if err != nil || use.DryRun {
 		return out, err
 	}
-	out.Kept, err = m.saveWithParts(ctx, actor, out.Prepared, save, use.Schematic)
+	out.SaveResult, err = m.saveLayerAndSchematic(ctx, actor, out.Prepared, save, use.Schematic)
 	return out, err
 }
 
-// saveWithParts saves new contents of a layer, after what belongs to them was added to a schematic.
-func (m *Manager) saveWithParts(ctx context.Context, actor string, p *patches.Prepared, save patches.Save, schematic string) (out Kept, err error) {
+// saveLayerAndSchematic adds the edit's extensions and kernel arguments to the schematic, then saves the layer.
+func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *patches.Prepared, save patches.Save, schematic string) (out SaveResult, err error) {
 	if schematic != "" && (len(p.Parts.Extensions) > 0 || len(p.Parts.KernelArgs) > 0) {
 		if err := m.CheckPrepared(ctx, p, save); err != nil {
 			return out, err
@@ -83,7 +83,7 @@ func (m *Manager) saveWithParts(ctx context.Context, actor string, p *patches.Pr
 		if err != nil {
 			return out, err
 		}
-		s, err := m.UpdateSchematic(ctx, actor, was.ID, SchematicEdit{YAML: &was.YAML, Parts: &p.Parts, Based: m.factoryID(was.YAML)})
+		s, err := m.UpdateSchematic(ctx, actor, was.ID, SchematicEdit{YAML: &was.YAML, Parts: &p.Parts, BaseID: m.factoryID(was.YAML)})
 		if err != nil {
 			return out, err
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// SetPolicy says how a cluster stays current by itself. What had stopped the policy before is forgotten.
+// SetPolicy sets a cluster's automatic upgrade policy. It resets the policy's progress, including any failure that had stopped it.
 func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings client.Policy) (p fleet.Policy, err error) {
 	field.Copy(&p, settings)
 	if p.Soak, err = fleet.ParseDuration(settings.Soak); err != nil {
@@ -43,7 +43,7 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 	return p, m.Store.Audit(ctx, actor, "policy.set", "cluster", c.ID, "policy of "+c.Name+": "+p.Summary())
 }
 
-// PolicySettings returns the settings from which SetPolicy makes p.
+// PolicySettings converts p back to the settings that SetPolicy takes.
 func PolicySettings(p fleet.Policy) client.Policy {
 	settings := field.Convert[client.Policy](p)
 	if p.Soak > 0 {

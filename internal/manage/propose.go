@@ -8,17 +8,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Proposal is what a server could be in a cluster.
+// Proposal is a suggested assignment for a server.
 type Proposal struct {
 	Role      fleet.Role
-	Hostname  string // one that no other node of the cluster has
-	PrivateIP string // free in the cluster's private network; "" if it has none, or none is left
+	Hostname  string // unique in the cluster
+	PrivateIP string // free in the cluster's private network; "" if there is no network or it is full
 }
 
-// Propose says what servers could be in a cluster that has these members: what they are there already; else the role
-// that their name suggests, with a control plane among them if the cluster has none, a name and an address that are free.
-// Nothing of it is checked or kept: Assign does that.
-func Propose(c fleet.Cluster, members, servers []fleet.Server) []Proposal {
+// ProposeAssignments suggests an assignment for each server in a cluster with the given members. A server already in the cluster
+// keeps its assignment. The others get the role that their name suggests, a free hostname and a free address; one becomes a
+// control plane if the cluster has none. Nothing is validated or stored: Assign does that.
+func ProposeAssignments(c fleet.Cluster, members, servers []fleet.Server) []Proposal {
 	names, addresses, planes := map[string]bool{}, map[netip.Addr]bool{}, 0
 	take := func(hostname, address string, role fleet.Role) {
 		names[hostname] = true
@@ -53,7 +53,7 @@ func Propose(c fleet.Cluster, members, servers []fleet.Server) []Proposal {
 	return all
 }
 
-// freeHostname makes a DNS label of a name, that no other node has.
+// freeHostname derives a DNS label that is not taken from a server's name.
 func freeHostname(taken map[string]bool, server string) string {
 	name := ""
 	for _, name = range fleet.NodeNameCandidates(server) {
@@ -69,8 +69,8 @@ func freeHostname(taken map[string]bool, server string) string {
 	return free
 }
 
-// freeAddress is the one after the highest that is taken, else the lowest that is free. The first address of a network
-// is left out: it is the gateway's where Hetzner couples a vSwitch to a Cloud network.
+// freeAddress returns the address after the highest taken one, or else the lowest free one. It skips the network's first
+// address, which is the gateway when Hetzner couples a vSwitch to a Cloud network.
 func freeAddress(network string, taken map[netip.Addr]bool) string {
 	p, err := netip.ParsePrefix(network)
 	if err != nil {
@@ -82,10 +82,10 @@ func freeAddress(network string, taken map[netip.Addr]bool) string {
 			highest = ip
 		}
 	}
-	if ip := highest.Next(); usable(p, ip) {
+	if ip := highest.Next(); isUsableAddress(p, ip) {
 		return ip.String()
 	}
-	for ip := p.Masked().Addr().Next().Next(); usable(p, ip); ip = ip.Next() {
+	for ip := p.Masked().Addr().Next().Next(); isUsableAddress(p, ip); ip = ip.Next() {
 		if !taken[ip] {
 			return ip.String()
 		}
@@ -93,7 +93,7 @@ func freeAddress(network string, taken map[netip.Addr]bool) string {
 	return ""
 }
 
-// usable leaves out the broadcast address of IPv4.
-func usable(p netip.Prefix, ip netip.Addr) bool {
+// isUsableAddress reports whether ip is in p and is not its IPv4 broadcast address.
+func isUsableAddress(p netip.Prefix, ip netip.Addr) bool {
 	return p.Contains(ip) && (ip.Is6() || p.Contains(ip.Next()))
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
-func TestServersAreProposedWhatIsFree(t *testing.T) {
+func TestProposalsUseFreeNamesAndAddresses(t *testing.T) {
 	is := func(name string, a fleet.Assignment) fleet.Server { return fleet.Server{Name: name, Assignment: a} }
 	member := is("cp", fleet.Assignment{ClusterID: "c", Role: fleet.ControlPlane, Hostname: "cp-1", PrivateIP: "10.0.0.9"})
 	for _, tc := range []struct {
@@ -30,17 +30,17 @@ func TestServersAreProposedWhatIsFree(t *testing.T) {
 		{"a name of nothing that a label may have", "", []fleet.Server{member}, is("—", fleet.Assignment{}), manage.Proposal{Role: fleet.Worker, Hostname: "node"}},
 		{"what it is already stays", "10.0.0.0/16", []fleet.Server{member}, member, manage.Proposal{Role: fleet.ControlPlane, Hostname: "cp-1", PrivateIP: "10.0.0.9"}},
 	} {
-		got := manage.Propose(fleet.Cluster{ID: "c", PrivateNetwork: tc.network}, tc.members, []fleet.Server{tc.server})
+		got := manage.ProposeAssignments(fleet.Cluster{ID: "c", PrivateNetwork: tc.network}, tc.members, []fleet.Server{tc.server})
 		if got[0] != tc.want {
 			t.Errorf("%s: got %+v, want %+v", tc.why, got[0], tc.want)
 		}
 	}
 
-	long := manage.Propose(fleet.Cluster{ID: "c"}, nil, []fleet.Server{is(strings.Repeat("a", 59)+"-b-c", fleet.Assignment{}), is(strings.Repeat("a", 59)+"-b-d", fleet.Assignment{})})
+	long := manage.ProposeAssignments(fleet.Cluster{ID: "c"}, nil, []fleet.Server{is(strings.Repeat("a", 59)+"-b-c", fleet.Assignment{}), is(strings.Repeat("a", 59)+"-b-d", fleet.Assignment{})})
 	if fleet.CheckName("host", long[0].Hostname) != nil || fleet.CheckName("host", long[1].Hostname) != nil || long[0].Hostname == long[1].Hostname {
 		t.Errorf("long names: %+v", long)
 	}
-	several := manage.Propose(fleet.Cluster{ID: "c", PrivateNetwork: "10.0.0.0/24"}, nil, []fleet.Server{is("a", fleet.Assignment{}), is("control-plane-1", fleet.Assignment{}), is("a", fleet.Assignment{})})
+	several := manage.ProposeAssignments(fleet.Cluster{ID: "c", PrivateNetwork: "10.0.0.0/24"}, nil, []fleet.Server{is("a", fleet.Assignment{}), is("control-plane-1", fleet.Assignment{}), is("a", fleet.Assignment{})})
 	if several[0].Role != fleet.Worker || several[2].Hostname != "a-2" || several[2].PrivateIP != "10.0.0.4" {
 		t.Errorf("several at once: %+v", several)
 	}

@@ -26,11 +26,11 @@ func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
 		{"no DNS label", client.NewAccount{Name: "My account", Provider: client.HetznerCloud, Token: token}, fleet.Invalid, "DNS label", "63"},
 		{"a provider nobody knows", client.NewAccount{Name: "a", Provider: "aws", Token: token}, fleet.Invalid, "unknown provider", "hetzner_cloud"},
 		{"no token", client.NewAccount{Name: "a", Provider: client.HetznerCloud}, fleet.Invalid, "no token", "console.hetzner.cloud"},
-		{"a wrong token", client.NewAccount{Name: "a", Provider: client.HetznerCloud, Token: hetzner64()}, fleet.Unauthorized, "account a", "token"},
+		{"a wrong token", client.NewAccount{Name: "a", Provider: client.HetznerCloud, Token: unknownCloudToken()}, fleet.Unauthorized, "account a", "token"},
 		{"a wrong password", client.NewAccount{Name: "a", Provider: client.HetznerRobot, User: login, Password: "wrong"}, fleet.Unauthorized, "account a", ""},
 	} {
 		_, err := l.AddAccount(t.Context(), "test", tc.a)
-		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
+		assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
 	}
 
 	if all := ok(l.Store.Accounts(t.Context()))(t); len(all) != 0 {
@@ -43,10 +43,10 @@ func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
 
 	good.Name = "again"
 	_, err := l.AddAccount(t.Context(), "test", good)
-	refused(t, "the same login under another name", err, fleet.Conflict, "credentials of account robot", "you need not do anything")
+	assertRefused(t, "the same login under another name", err, fleet.Conflict, "credentials of account robot", "you need not do anything")
 }
 
-func hetzner64() string { return strings.Repeat("x", 64) }
+func unknownCloudToken() string { return strings.Repeat("x", 64) }
 
 func TestANewAccountIsListedAtOnce(t *testing.T) {
 	t.Parallel()
@@ -57,7 +57,7 @@ func TestANewAccountIsListedAtOnce(t *testing.T) {
 		return fleet.Errorf(fleet.Unavailable, "no answer")
 	}
 	a := ok(l.AddAccount(t.Context(), "test", client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password}))(t)
-	if synced != a.ID { // and a listing that fails does not lose the account
+	if synced != a.ID { // and a failed sync does not remove the account
 		t.Errorf("account %q was listed, want %q", synced, a.ID)
 	}
 }
@@ -87,7 +87,7 @@ func TestAnAccountInUseStays(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "worker-1")
 	l.Cluster(t, "prod", "worker-1")
-	refused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "take them out")
+	assertRefused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "take them out")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.RemoveAccount(t.Context(), "ada", "robot"))
 	if got := l.Said(t, "account.remove"); got != "ada: removed robot" {
@@ -121,7 +121,7 @@ func TestAClusterThatCannotWorkIsRefused(t *testing.T) {
 		n := good
 		tc.change(&n)
 		_, err := l.CreateCluster(t.Context(), "test", n)
-		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
+		assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
 	}
 
 	c := ok(l.CreateCluster(t.Context(), "ada", good))(t)
@@ -129,7 +129,7 @@ func TestAClusterThatCannotWorkIsRefused(t *testing.T) {
 		t.Errorf("a cluster without wishes is %s %s with %d bytes of secrets", c.TalosVersion, c.KubernetesVersion, len(c.Secrets))
 	}
 	_, err := l.CreateCluster(t.Context(), "test", good)
-	refused(t, "the name is taken", err, fleet.Conflict, "prod", "another name")
+	assertRefused(t, "the name is taken", err, fleet.Conflict, "prod", "another name")
 }
 
 func TestAClusterWithServersStays(t *testing.T) {
@@ -137,7 +137,7 @@ func TestAClusterWithServersStays(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "worker-1")
 	l.Cluster(t, "prod", "worker-1")
-	refused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "nobody can log in")
+	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "nobody can log in")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.DeleteCluster(t.Context(), "test", "prod"))
 }
@@ -161,16 +161,16 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	_, err := l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", Labels: map[string]string{"not a key": "x"}})
-	refused(t, "no label", err, fleet.Invalid, "not a key", itself)
+	assertRefused(t, "no label", err, fleet.Invalid, "not a key", hintInMessage)
 	_, err = l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", ClusterID: "nope", Labels: map[string]string{"a": "b"}})
-	refused(t, "no such cluster", err, fleet.NotFound, "nope", "")
+	assertRefused(t, "no such cluster", err, fleet.NotFound, "nope", "")
 	_, err = l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  nonsense: true\n"})
-	refused(t, "a field that the factory does not know", err, fleet.Invalid, "nonsense", itself)
+	assertRefused(t, "a field that the factory does not know", err, fleet.Invalid, "nonsense", hintInMessage)
 	ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  extraKernelArgs: [quiet]\n"}))(t)
 	l.Rent(t, "worker-1")
 	c := l.Cluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("gpu")}))(t)
-	refused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "another one first")
+	assertRefused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "another one first")
 
 	must(t, l.DeleteRule(t.Context(), "test", ok(l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", Labels: map[string]string{"a": "b"}}))(t).ID))
 	for _, r := range []fleet.Rule{

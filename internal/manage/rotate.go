@@ -10,9 +10,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// RotateAccount gives an account other credentials. They are tried first; those of another project or login, which list
-// none of the account's servers, are refused: all its servers would count as missing.
-func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to client.Credentials) (fleet.Account, error) {
+// RotateCredentials verifies new credentials and stores them in an account. It rejects credentials of another project or login,
+// which list none of the account's servers: all of them would count as missing.
+func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to client.Credentials) (fleet.Account, error) {
 	a, err := m.Store.Account(ctx, ref)
 	if err != nil {
 		return a, err
@@ -26,7 +26,7 @@ func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to clien
 	if err := a.Validate(); err != nil {
 		return a, err
 	}
-	if err := m.notTwice(ctx, a); err != nil {
+	if err := m.checkDuplicateCredentials(ctx, a); err != nil {
 		return a, err
 	}
 
@@ -38,7 +38,7 @@ func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to clien
 		return a, fleet.Errorf(fleet.KindOf(err), "the new credentials of account %s: %w", a.Name, err).WithHint("%s", fleet.AdviceOf(err))
 	}
 
-	if err := m.sameServers(ctx, a, driver); err != nil {
+	if err := m.checkListsKnownServers(ctx, a, driver); err != nil {
 		return a, err
 	}
 	if err := m.Store.UpdateAccount(ctx, a); err != nil {
@@ -52,8 +52,8 @@ func (m *Manager) RotateAccount(ctx context.Context, actor, ref string, to clien
 	return a, m.Store.Audit(ctx, actor, "account.rotate", "account", a.ID, "gave "+a.Name+" other credentials")
 }
 
-// sameServers refuses credentials that list none of the servers that the account had at its last listing.
-func (m *Manager) sameServers(ctx context.Context, a fleet.Account, driver provider.Driver) error {
+// checkListsKnownServers rejects credentials that list none of the servers from the account's last sync.
+func (m *Manager) checkListsKnownServers(ctx context.Context, a fleet.Account, driver provider.Driver) error {
 	had, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: a.ID, WithoutFacts: true})
 	if err != nil || len(had) == 0 {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Credentials are exchanged only for those that work, are nobody else's, and list the account's servers.
+// New credentials must work, belong to no other account, and list the account's servers.
 func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "db-1")
@@ -25,13 +25,13 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 		{"none", client.Credentials{}, fleet.Invalid, "needs a webservice user"},
 		{"wrong ones", client.Credentials{User: login, Password: "another"}, fleet.Unauthorized, "new credentials of account"},
 	} {
-		if _, err := l.RotateAccount(ctx, "test", robot.ID, tc.to); fleet.KindOf(err) != tc.kind || !strings.Contains(err.Error(), tc.says) {
+		if _, err := l.RotateCredentials(ctx, "test", robot.ID, tc.to); fleet.KindOf(err) != tc.kind || !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("%s: %v", tc.why, err)
 		}
 	}
 
 	must(t, l.Store.AccountChecked(ctx, robot.ID, time.Now(), "401"))
-	after, err := l.RotateAccount(ctx, "test", robot.ID, client.Credentials{User: login, Password: password})
+	after, err := l.RotateCredentials(ctx, "test", robot.ID, client.Credentials{User: login, Password: password})
 	if err != nil || after.Problem != "" {
 		t.Fatalf("the right ones: %+v, %v", after, err)
 	}
@@ -41,12 +41,12 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 		t.Errorf("kept is a password of %d characters, problem %q, %v", len(kept.Password), kept.Problem, err)
 	}
 
-	// A login that works, and has other servers.
+	// A valid login with different servers.
 	elsewhere, err := l.Store.CreateAccount(ctx, fleet.Account{Name: "elsewhere", Provider: fleet.HetznerCloud, Token: strings.Repeat("x", 64)})
 	must(t, err)
 	_, err = l.Store.SyncServers(ctx, elsewhere.ID, []fleet.Server{{ProviderID: "4711", Name: "cloud-1", Provider: fleet.HetznerCloud}}, nil, time.Now())
 	must(t, err)
-	if _, err := l.RotateAccount(ctx, "test", "elsewhere", client.Credentials{Token: token}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "none of its 1 servers") {
+	if _, err := l.RotateCredentials(ctx, "test", "elsewhere", client.Credentials{Token: token}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "none of its 1 servers") {
 		t.Errorf("another project: %v", err)
 	}
 }
@@ -56,9 +56,9 @@ func TestBudgetsTellWhatIsLeftAndWhenItIsBack(t *testing.T) {
 	l.Rent(t, "db-1")
 	ctx := t.Context()
 	id := ok(l.Store.Server(ctx, "db-1"))(t).AccountID
-	now := time.Now()
+	records := time.Now()
 	for range 3 {
-		_, err := l.Store.TakeCall(ctx, id, "robot POST /reset", 50, time.Hour, false, now)
+		_, err := l.Store.TakeCall(ctx, id, "robot POST /reset", 50, time.Hour, false, records)
 		must(t, err)
 	}
 
@@ -68,10 +68,10 @@ func TestBudgetsTellWhatIsLeftAndWhenItIsBack(t *testing.T) {
 	for _, b := range all {
 		if b.Group == "robot POST /reset" {
 			found = true
-			if b.Left() != 47 || b.Back.Sub(now).Round(time.Minute) != time.Hour {
-				t.Errorf("%+v: %d left", b, b.Left())
+			if b.Remaining() != 47 || b.RefilledAt.Sub(records).Round(time.Minute) != time.Hour {
+				t.Errorf("%+v: %d left", b, b.Remaining())
 			}
-		} else if b.Used != 0 || !b.Back.IsZero() || b.Limit.Calls == 0 || b.What == "" {
+		} else if b.Used != 0 || !b.RefilledAt.IsZero() || b.Limit.Calls == 0 || b.What == "" {
 			t.Errorf("unused: %+v", b)
 		}
 	}

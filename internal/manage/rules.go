@@ -6,7 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// AddRule keeps a label and taint rule.
+// AddRule validates and stores a label and taint rule.
 func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (fleet.Rule, error) {
 	if err := m.checkRule(ctx, &r); err != nil {
 		return r, err
@@ -19,15 +19,14 @@ func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (flee
 	return r, m.Store.Audit(ctx, actor, "rule.create", "rule", r.ID, "for "+r.Match)
 }
 
-// RuleChange is what to change of a rule; what is nil stays.
+// RuleChange is a partial update of a rule. Nil fields stay unchanged.
 type RuleChange struct {
 	Match, Cluster *string
 	Labels         *map[string]string
 	Taints         *[]fleet.Taint
 }
 
-// ChangeRule changes a rule, which keeps its place among the others. Nodes that run get what it says now,
-// and lose what no rule says any more.
+// ChangeRule updates a rule and keeps its position. Running nodes get the new labels and taints, and lose any that no rule sets any more.
 func (m *Manager) ChangeRule(ctx context.Context, actor, id string, change RuleChange) (fleet.Rule, error) {
 	r, err := m.Store.Rule(ctx, id)
 	if err != nil {
@@ -57,7 +56,7 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, id string, change RuleC
 	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, "for "+r.Match)
 }
 
-// checkRule looks at a rule, and its cluster up.
+// checkRule validates r and resolves its cluster reference to an ID.
 func (m *Manager) checkRule(ctx context.Context, r *fleet.Rule) error {
 	if err := r.Validate(); err != nil || r.ClusterID == "" {
 		return err
@@ -67,7 +66,7 @@ func (m *Manager) checkRule(ctx context.Context, r *fleet.Rule) error {
 	return err
 }
 
-// DeleteRule forgets a rule. Nodes lose what it put on them.
+// DeleteRule deletes a rule. Nodes lose the labels and taints that it set.
 func (m *Manager) DeleteRule(ctx context.Context, actor, id string) error {
 	if err := m.Store.RemoveRule(ctx, id); err != nil {
 		return err

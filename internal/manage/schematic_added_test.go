@@ -10,14 +10,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// What a recipe or a rewritten patch needs of a schematic comes to what it has already.
 func TestASchematicKeepsWhatItHasWhenARecipeAddsToIt(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	ctx := t.Context()
 	l.Cluster(t, "prod")
 	ok(l.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "gpu", Parts: &fleet.Customization{Extensions: []string{"zfs"}, KernelArgs: []string{"quiet"}}}))(t)
-	used := ok(l.ApplyRecipe(ctx, "test", onCluster("prod"), manage.RecipeUse{Recipe: "nvidia-open", Schematic: "gpu"}, patches.Save{}))(t)
+	used := ok(l.ApplyRecipe(ctx, "test", clusterLayer("prod"), manage.RecipeOptions{Recipe: "nvidia-open", Schematic: "gpu"}, patches.Save{}))(t)
 	if used.Schematic == nil || used.Schematic.Name != "gpu" {
 		t.Fatalf("added to %v", used.Schematic)
 	}

@@ -14,21 +14,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// CheckSchematic says what Talos versions lack of a schematic: of the one that is asked for, or of those of the
-// clusters that use it, or of the newest.
+// CheckSchematic reports which parts of a schematic a Talos version lacks. If version is empty, it checks the versions of the
+// clusters that use the schematic, or else the newest version.
 func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fleet.SchematicReport, error) {
 	s, err := m.Store.Schematic(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	what, err := imagefactory.ParseSchematic(s.YAML)
+	parts, err := imagefactory.ParseSchematic(s.YAML)
 	if err != nil {
 		return nil, err
 	}
 
 	versions := []string{version}
 	if version == "" {
-		if versions, err = m.versionsFor(ctx, s.ID); err != nil {
+		if versions, err = m.talosVersionsUsing(ctx, s.ID); err != nil {
 			return nil, err
 		}
 	}
@@ -39,7 +39,7 @@ func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fl
 	}
 	var reports []fleet.SchematicReport
 	for _, v := range versions {
-		r, err := m.Factory.CheckSupport(ctx, what, v)
+		r, err := m.Factory.CheckSupport(ctx, parts, v)
 		if err != nil {
 			return nil, err
 		}
@@ -54,14 +54,15 @@ func (m *Manager) CheckSchematic(ctx context.Context, ref, version string) ([]fl
 	return reports, nil
 }
 
-// schematicUser is a cluster that uses a schematic, or of which servers do.
+// schematicUser is a cluster or a server that uses a schematic.
 type schematicUser struct {
 	name    string // "cluster prod", "server db-1"
-	version string // of Talos
+	version string // Talos version
 	servers []string
 }
 
-// schematicUsers lists who uses a schematic: clusters for all servers that have none of their own, and servers.
+// schematicUsers returns the clusters and servers that name a schematic. A cluster stands for its servers that have no schematic
+// of their own.
 func (m *Manager) schematicUsers(ctx context.Context, id string) ([]schematicUser, error) {
 	if id == "" {
 		return nil, nil
@@ -95,8 +96,8 @@ func (m *Manager) schematicUsers(ctx context.Context, id string) ([]schematicUse
 	return users, nil
 }
 
-// versionsFor lists the Talos versions a schematic is used with; the newest if it is not used.
-func (m *Manager) versionsFor(ctx context.Context, id string) ([]string, error) {
+// talosVersionsUsing returns the Talos versions that a schematic is used with, or the newest version if it is unused.
+func (m *Manager) talosVersionsUsing(ctx context.Context, id string) ([]string, error) {
 	users, err := m.schematicUsers(ctx, id)
 	if err != nil {
 		return nil, err
@@ -111,10 +112,10 @@ func (m *Manager) versionsFor(ctx context.Context, id string) ([]string, error) 
 	return slices.Sorted(maps.Keys(versions)), nil
 }
 
-// offered refuses a Talos version that lacks something of a schematic, and an overlay, which is for boards of arm64,
-// on another architecture; "" is any. What is said is only as good as the factory's word: while it does not answer, or
-// does not know the version, nothing is refused, and an install that cannot get its image says so before it begins.
-func (m *Manager) offered(ctx context.Context, doing, schematicID, version string, on fleet.Architecture) error {
+// checkBuildable fails if the Talos version lacks a part of the schematic, or if the schematic has an overlay (for arm64 boards)
+// and arch is amd64. An empty arch matches any. The check passes while the factory is unreachable or does not know the version;
+// an install checks its image again before it starts.
+func (m *Manager) checkBuildable(ctx context.Context, subject, schematicID, version string, arch fleet.Architecture) error {
 	if schematicID == "" {
 		return nil
 	}
@@ -123,28 +124,28 @@ func (m *Manager) offered(ctx context.Context, doing, schematicID, version strin
 		return err
 	}
 
-	what, err := imagefactory.ParseSchematic(s.YAML)
+	parts, err := imagefactory.ParseSchematic(s.YAML)
 	if err != nil {
 		return err
 	}
-	doing += " with schematic " + s.Name
+	subject += " with schematic " + s.Name
 
-	if what.Overlay.Name != "" && on == fleet.AMD64 {
-		return fleet.Errorf(fleet.Invalid, "%s: its overlay %s is for boards with arm64, and this is %s", doing, what.Overlay.Name, on).
+	if parts.Overlay.Name != "" && arch == fleet.AMD64 {
+		return fleet.Errorf(fleet.Invalid, "%s: its overlay %s is for boards with arm64, and this is %s", subject, parts.Overlay.Name, arch).
 			WithHint("use a schematic without an overlay")
 	}
-	r, err := m.Factory.CheckSupport(ctx, what, version)
+	r, err := m.Factory.CheckSupport(ctx, parts, version)
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
 		m.Log.WarnContext(ctx, "extensions are not checked", "schematic", s.Name, "talos", version, "error", err)
 		return nil
 	}
 
-	return cmp.Or(err, imagefactory.UnsupportedError(doing, r))
+	return cmp.Or(err, imagefactory.UnsupportedError(subject, r))
 }
 
-// offeredTo is offered for what an assignment is to change.
-func (m *Manager) offeredTo(ctx context.Context, ref string, change client.AssignmentChange) error {
+// checkAssignmentBuildable runs checkBuildable for the server's assignment after the change.
+func (m *Manager) checkAssignmentBuildable(ctx context.Context, ref string, change client.AssignmentChange) error {
 	leaves := change.Cluster != nil && *change.Cluster == ""
 	if change.Draft || leaves || change.Cluster == nil && change.Schematic == nil {
 		return nil
@@ -163,17 +164,17 @@ func (m *Manager) offeredTo(ctx context.Context, ref string, change client.Assig
 	}
 
 	if to.ClusterID == "" {
-		return nil // which the assignment refuses
+		return nil // rejected later, by checkAssignment
 	}
 	c, err := m.Store.Cluster(ctx, to.ClusterID)
 	if err != nil {
 		return err
 	}
-	return m.offered(ctx, "server "+s.Name, cmp.Or(to.SchematicID, c.SchematicID), c.NextTalos(), s.Architecture)
+	return m.checkBuildable(ctx, "server "+s.Name, cmp.Or(to.SchematicID, c.SchematicID), c.NextTalos(), s.Architecture)
 }
 
-// offeredToCluster is offered for what a change of a cluster's record is to change.
-func (m *Manager) offeredToCluster(ctx context.Context, ref string, change client.ClusterChange) error {
+// checkClusterBuildable runs checkBuildable for the schematics that a cluster change affects.
+func (m *Manager) checkClusterBuildable(ctx context.Context, ref string, change client.ClusterChange) error {
 	if change.TalosVersion == nil && change.Schematic == nil {
 		return nil
 	}
@@ -192,7 +193,7 @@ func (m *Manager) offeredToCluster(ctx context.Context, ref string, change clien
 		if err != nil {
 			return err
 		}
-		for _, s := range servers { // with schematics of their own
+		for _, s := range servers { // servers may have their own schematics
 			if id := s.Assignment.SchematicID; id != "" && schematics[id] == "" {
 				schematics[id] = "server " + s.Name
 			}
@@ -200,7 +201,7 @@ func (m *Manager) offeredToCluster(ctx context.Context, ref string, change clien
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(schematics)) {
-		if err := m.offered(ctx, schematics[id], id, c.TalosVersion, ""); err != nil {
+		if err := m.checkBuildable(ctx, schematics[id], id, c.TalosVersion, ""); err != nil {
 			return err
 		}
 	}

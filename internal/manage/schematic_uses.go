@@ -8,21 +8,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// SchematicUse says who uses a schematic.
+// SchematicUse lists the clusters and servers that use a schematic.
 type SchematicUse struct {
-	Clusters []fleet.Cluster // that give it to their servers
-	Servers  []fleet.Server  // that get it, from their cluster or by themselves; without facts
+	Clusters []fleet.Cluster // that have it as their default
+	Servers  []fleet.Server  // that use it, directly or through their cluster; without facts
 }
 
-// SchematicUses says who uses each schematic, by its id. What nobody uses is missing.
+// SchematicUses returns the users of each schematic, by schematic ID. Unused schematics have no entry.
 func (m *Manager) SchematicUses(ctx context.Context) (map[string]SchematicUse, error) {
 	clusters, err := m.Store.Clusters(ctx)
 	if err != nil {
 		return nil, err
 	}
-	uses, given := map[string]SchematicUse{}, map[string]string{} // by schematic; schematic by cluster
+	uses, clusterSchematic := map[string]SchematicUse{}, map[string]string{} // keyed by schematic ID and cluster ID
 	for _, c := range clusters {
-		if given[c.ID] = c.SchematicID; c.SchematicID != "" {
+		if clusterSchematic[c.ID] = c.SchematicID; c.SchematicID != "" {
 			u := uses[c.SchematicID]
 			u.Clusters = append(u.Clusters, c)
 			uses[c.SchematicID] = u
@@ -34,7 +34,7 @@ func (m *Manager) SchematicUses(ctx context.Context) (map[string]SchematicUse, e
 		return nil, err
 	}
 	for _, s := range servers {
-		if id := cmp.Or(s.Assignment.SchematicID, given[s.Assignment.ClusterID]); id != "" {
+		if id := cmp.Or(s.Assignment.SchematicID, clusterSchematic[s.Assignment.ClusterID]); id != "" {
 			u := uses[id]
 			u.Servers = append(u.Servers, s)
 			uses[id] = u

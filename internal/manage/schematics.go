@@ -13,32 +13,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// SchematicEdit is the new text of a schematic. With both YAML and Parts, the parts are added to what the YAML says.
+// SchematicEdit describes a new or changed schematic. If both YAML and Parts are set, the parts are added to the YAML.
 type SchematicEdit struct {
-	Name  string               // "" as it was
-	YAML  *string              // kept as it was written; nil as it was
-	Parts *fleet.Customization // extensions may be without their folder: gvisor
-	Based string               // id at the factory that a change is based on; "" whichever is
-	// TalosVersion to look extensions and overlays up in; "" is that of the clusters that use the schematic, or the
-	// newest.
+	Name   string               // "" keeps the name
+	YAML   *string              // stored verbatim; nil keeps the YAML
+	Parts  *fleet.Customization // extensions may omit their folder, as in "gvisor"
+	BaseID string               // factory ID that the edit is based on; "" skips the conflict check
+	// TalosVersion is the version in which extensions and overlays are looked up. If empty, the versions of the clusters that
+	// use the schematic apply, or else the newest.
 	TalosVersion string
-	Unchecked    bool // whether the factory has what is asked for
+	Unchecked    bool // do not check that the factory has the parts
 }
 
-// AddSchematic keeps a new schematic as it was written.
+// AddSchematic is CreateSchematic for a name and verbatim YAML.
 func (m *Manager) AddSchematic(ctx context.Context, actor string, s fleet.Schematic) (fleet.Schematic, error) {
 	return m.CreateSchematic(ctx, actor, SchematicEdit{Name: s.Name, YAML: &s.YAML})
 }
 
-// CreateSchematic keeps a new schematic: one that the factory takes, that publishes no secret, and whose extensions
-// and overlay there are.
+// CreateSchematic stores a new schematic. The factory must accept it, it must not publish a secret, and its extensions and
+// overlay must exist.
 func (m *Manager) CreateSchematic(ctx context.Context, actor string, edit SchematicEdit) (fleet.Schematic, error) {
 	s := fleet.Schematic{ID: fleet.NewID(), Name: edit.Name, CreatedAt: m.Now()}
 	if err := fleet.CheckName("schematic", s.Name); err != nil {
 		return s, err
 	}
 	var err error
-	if s.YAML, err = m.schematicText(ctx, s, edit); err != nil {
+	if s.YAML, err = m.buildSchematicYAML(ctx, s, edit); err != nil {
 		return s, err
 	}
 	if s, err = m.Store.CreateSchematic(ctx, s); err != nil {
@@ -47,9 +47,8 @@ func (m *Manager) CreateSchematic(ctx context.Context, actor string, edit Schema
 	return s, m.Store.Audit(ctx, actor, "schematic.create", "schematic", s.ID, "created "+s.Name)
 }
 
-// UpdateSchematic changes a schematic. Machines keep what they run; what is installed or upgraded from now on gets the
-// new one. It is refused while a server is installed with it, and if a cluster that uses it has a Talos version that
-// lacks something of it.
+// UpdateSchematic changes a schematic. Running machines are not affected until their next install or upgrade. It fails while a
+// server is being installed with the schematic, or if a cluster that uses it has a Talos version that lacks one of its parts.
 func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit SchematicEdit) (s fleet.Schematic, err error) {
 	if s, err = m.Store.Schematic(ctx, ref); err != nil {
 		return s, err
@@ -62,7 +61,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 
 	old := s.YAML
 	if edit.YAML != nil || edit.Parts != nil {
-		if s.YAML, err = m.schematicText(ctx, s, edit); err != nil { // asks the factory, so before anything is locked
+		if s.YAML, err = m.buildSchematicYAML(ctx, s, edit); err != nil { // calls the image factory, so do it before taking locks
 			return s, err
 		}
 	}
@@ -72,7 +71,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 		if err != nil {
 			return nil, err
 		}
-		if err := m.mayChangeSchematic(ctx, was, old, edit.Based, s.YAML); err != nil {
+		if err := m.checkSchematicChange(ctx, was, old, edit.BaseID, s.YAML); err != nil {
 			return nil, err
 		}
 		s.Name = cmp.Or(edit.Name, was.Name)
@@ -80,23 +79,23 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 			if err := e.UpdateSchematic(ctx, s); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, "schematic.update", "schematic", s.ID, m.describeSchematic(was, s))
+			return e.Audit(ctx, actor, "schematic.update", "schematic", s.ID, m.describeSchematicChange(was, s))
 		}}, nil
 	})
 
 	return s, err
 }
 
-// mayChangeSchematic refuses a change of something else than its author saw, or in the middle of an install.
-func (m *Manager) mayChangeSchematic(ctx context.Context, was fleet.Schematic, read, based, to string) error {
-	if id := m.factoryID(was.YAML); was.YAML != read || based != "" && based != id {
-		return fleet.Errorf(fleet.Conflict, "schematic %s was changed meanwhile; now it is %.12s", was.Name, id).
-			WithHint("look at it again: %s", fleet.Command("schematic show", was.Name))
+// checkSchematicChange fails if the schematic has changed since its editor read it, or if an install is using it.
+func (m *Manager) checkSchematicChange(ctx context.Context, current fleet.Schematic, readYAML, baseID, newYAML string) error {
+	if id := m.factoryID(current.YAML); current.YAML != readYAML || baseID != "" && baseID != id {
+		return fleet.Errorf(fleet.Conflict, "schematic %s was changed meanwhile; now it is %.12s", current.Name, id).
+			WithHint("look at it again: %s", fleet.Command("schematic show", current.Name))
 	}
-	if m.factoryID(to) == m.factoryID(was.YAML) {
+	if m.factoryID(newYAML) == m.factoryID(current.YAML) {
 		return nil
 	}
-	users, err := m.schematicUsers(ctx, was.ID)
+	users, err := m.schematicUsers(ctx, current.ID)
 	if err != nil {
 		return err
 	}
@@ -106,27 +105,28 @@ func (m *Manager) mayChangeSchematic(ctx context.Context, was fleet.Schematic, r
 	}
 	for _, o := range busy {
 		if i := slices.IndexFunc(users, func(u schematicUser) bool { return slices.Contains(u.servers, o.ServerID) }); i >= 0 {
-			return fleet.Errorf(fleet.Conflict, "schematic %s: a server of %s is being installed with it", was.Name, users[i].name).
+			return fleet.Errorf(fleet.Conflict, "schematic %s: a server of %s is being installed with it", current.Name, users[i].name).
 				WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", o.ID))
 		}
 	}
 	return nil
 }
 
-func (m *Manager) describeSchematic(was, s fleet.Schematic) string {
-	text := "changed " + was.Name
-	if s.Name != was.Name {
-		text = "renamed " + was.Name + " to " + s.Name
+func (m *Manager) describeSchematicChange(old, s fleet.Schematic) string {
+	text := "changed " + old.Name
+	if s.Name != old.Name {
+		text = "renamed " + old.Name + " to " + s.Name
 	}
-	if before, after := m.factoryID(was.YAML), m.factoryID(s.YAML); before != after {
-		text += ": " + short12(before) + " -> " + short12(after)
+	if before, after := m.factoryID(old.YAML), m.factoryID(s.YAML); before != after {
+		text += ": " + shortID(before) + " -> " + shortID(after)
 	}
 	return text
 }
 
-func short12(id string) string { return id[:min(12, len(id))] }
+func shortID(id string) string { return id[:min(12, len(id))] }
 
-// factoryID is what the factory calls a schematic; "" for one that an older program took and this one does not.
+// factoryID returns the image factory's ID for a schematic, or "" for a schematic that an older release accepted and this one
+// cannot parse.
 func (m *Manager) factoryID(yaml string) string {
 	id, err := m.Factory.SchematicID(yaml)
 	if err != nil {
@@ -135,8 +135,8 @@ func (m *Manager) factoryID(yaml string) string {
 	return id
 }
 
-// schematicText makes the YAML of an edit and checks it.
-func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit SchematicEdit) (string, error) {
+// buildSchematicYAML returns the validated YAML for an edit.
+func (m *Manager) buildSchematicYAML(ctx context.Context, s fleet.Schematic, edit SchematicEdit) (string, error) {
 	text := ""
 	if edit.YAML != nil {
 		text = imagefactory.SplitKernelArgs(*edit.YAML)
@@ -148,18 +148,18 @@ func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit Sch
 	versions := []string{edit.TalosVersion}
 	if edit.TalosVersion == "" {
 		var err error
-		if versions, err = m.versionsFor(ctx, s.ID); err != nil {
+		if versions, err = m.talosVersionsUsing(ctx, s.ID); err != nil {
 			return "", err
 		}
 	}
 
 	if edit.Parts != nil {
-		what, err := imagefactory.ParseSchematic(text)
+		parts, err := imagefactory.ParseSchematic(text)
 		if err != nil {
 			return "", err
 		}
-		what = what.Merge(m.complete(ctx, *edit.Parts, versions[0]))
-		if text, err = imagefactory.FormatSchematic(what); err != nil {
+		parts = parts.Merge(m.completeParts(ctx, *edit.Parts, versions[0]))
+		if text, err = imagefactory.FormatSchematic(parts); err != nil {
 			return "", err
 		}
 		if err := m.Factory.ValidateSchematic(text); err != nil {
@@ -170,13 +170,13 @@ func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit Sch
 	if edit.Unchecked {
 		return text, nil
 	}
-	what, err := imagefactory.ParseSchematic(text)
+	parts, err := imagefactory.ParseSchematic(text)
 	if err != nil {
 		return "", err
 	}
 
 	for _, version := range versions {
-		r, err := m.Factory.CheckSupport(ctx, what, version)
+		r, err := m.Factory.CheckSupport(ctx, parts, version)
 		if err != nil {
 			return "", err
 		}
@@ -188,9 +188,9 @@ func (m *Manager) schematicText(ctx context.Context, s fleet.Schematic, edit Sch
 	return text, nil
 }
 
-// complete fills in what people leave out: the folder of official extensions, the image of an overlay. An image that
-// cannot be looked up stays out; the factory goes by the name.
-func (m *Manager) complete(ctx context.Context, parts fleet.Customization, version string) fleet.Customization {
+// completeParts adds the folder to official extension names and looks up the overlay's image. If the lookup fails, the image
+// stays empty and the factory goes by the name.
+func (m *Manager) completeParts(ctx context.Context, parts fleet.Customization, version string) fleet.Customization {
 	parts.Extensions = slices.Clone(parts.Extensions)
 	for i, name := range parts.Extensions {
 		if name != "" && !strings.Contains(name, "/") {
@@ -212,7 +212,7 @@ func (m *Manager) complete(ctx context.Context, parts fleet.Customization, versi
 	return parts
 }
 
-// DeleteSchematic forgets a schematic that nobody uses.
+// DeleteSchematic deletes a schematic. It fails if the schematic is in use.
 func (m *Manager) DeleteSchematic(ctx context.Context, actor, ref string) error {
 	s, err := m.Store.Schematic(ctx, ref)
 	if err != nil {
@@ -224,8 +224,8 @@ func (m *Manager) DeleteSchematic(ctx context.Context, actor, ref string) error 
 	return m.Store.Audit(ctx, actor, "schematic.delete", "schematic", s.ID, "deleted "+s.Name)
 }
 
-// SchematicTwins lists, by id, the names of other schematics that the factory builds the same images of.
-func (m *Manager) SchematicTwins(ctx context.Context) (map[string][]string, error) {
+// DuplicateSchematics maps each schematic's ID to the names of other schematics that produce the same images.
+func (m *Manager) DuplicateSchematics(ctx context.Context) (map[string][]string, error) {
 	all, err := m.Store.Schematics(ctx)
 	if err != nil {
 		return nil, err
@@ -249,27 +249,27 @@ func (m *Manager) SchematicTwins(ctx context.Context) (map[string][]string, erro
 	return twins, nil
 }
 
-// Customization says what a schematic customizes.
+// Customization parses a schematic's YAML.
 func (m *Manager) Customization(s fleet.Schematic) (fleet.Customization, error) {
 	return imagefactory.ParseSchematic(s.YAML)
 }
 
-// Extensions lists the official extensions of a Talos version in whose name or description a text is, in any case. ""
-// is the newest version; it says which it was.
-func (m *Manager) Extensions(ctx context.Context, version, search string) (of string, found []imagefactory.Extension, err error) {
-	of = m.listed(ctx, version)
-	all, err := m.Factory.Extensions(ctx, of)
-	return of, slices.DeleteFunc(all, func(e imagefactory.Extension) bool { return !within(search, e.Name, e.Description) }), err
+// SearchExtensions returns the official extensions of a Talos version whose name or description contains search, ignoring case.
+// An empty version means the newest.
+func (m *Manager) SearchExtensions(ctx context.Context, version, search string) (usedVersion string, found []imagefactory.Extension, err error) {
+	usedVersion = m.versionOrNewest(ctx, version)
+	all, err := m.Factory.Extensions(ctx, usedVersion)
+	return usedVersion, slices.DeleteFunc(all, func(e imagefactory.Extension) bool { return !anyContainsFold(search, e.Name, e.Description) }), err
 }
 
-// Overlays is Extensions for overlays, which have no descriptions.
-func (m *Manager) Overlays(ctx context.Context, version, search string) (of string, found []imagefactory.Overlay, err error) {
-	of = m.listed(ctx, version)
-	all, err := m.Factory.Overlays(ctx, of)
-	return of, slices.DeleteFunc(all, func(o imagefactory.Overlay) bool { return !within(search, o.Name, o.Image) }), err
+// SearchOverlays is like SearchExtensions, but matches the names and images of overlays.
+func (m *Manager) SearchOverlays(ctx context.Context, version, search string) (usedVersion string, found []imagefactory.Overlay, err error) {
+	usedVersion = m.versionOrNewest(ctx, version)
+	all, err := m.Factory.Overlays(ctx, usedVersion)
+	return usedVersion, slices.DeleteFunc(all, func(o imagefactory.Overlay) bool { return !anyContainsFold(search, o.Name, o.Image) }), err
 }
 
-func (m *Manager) listed(ctx context.Context, version string) string {
+func (m *Manager) versionOrNewest(ctx context.Context, version string) string {
 	if version == "" {
 		return m.Renderer.NewestTalos(ctx)
 	}
@@ -279,6 +279,6 @@ func (m *Manager) listed(ctx context.Context, version string) string {
 	return version
 }
 
-func within(search string, texts ...string) bool {
+func anyContainsFold(search string, texts ...string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(search)) })
 }

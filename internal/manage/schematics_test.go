@@ -46,7 +46,7 @@ func TestASchematicIsMadeOfParts(t *testing.T) {
 	}
 }
 
-func TestOnlyWhatTheFactoryHasIsTaken(t *testing.T) {
+func TestPartsUnknownToTheFactoryAreRejected(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for _, c := range []struct {
@@ -69,7 +69,7 @@ func TestOnlyWhatTheFactoryHasIsTaken(t *testing.T) {
 	} {
 		c.edit.Name = "x"
 		_, err := l.CreateSchematic(t.Context(), "test", c.edit)
-		refused(t, c.why, err, c.kind, c.text, c.hint)
+		assertRefused(t, c.why, err, c.kind, c.text, c.hint)
 		c.edit.Unchecked = true
 		if _, err := l.CreateSchematic(t.Context(), "test", c.edit); (err == nil) != strings.Contains(c.text, "no extension") && c.kind == fleet.Invalid && c.why != "no such board" {
 			t.Errorf("%s, unchecked: %v", c.why, err)
@@ -82,7 +82,7 @@ func TestOnlyWhatTheFactoryHasIsTaken(t *testing.T) {
 	l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 })
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "args", Parts: &fleet.Customization{KernelArgs: []string{"quiet"}}}))(t)
 	_, err := l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "x", Parts: extensions("gvisor"), TalosVersion: "v1.13.0"})
-	refused(t, "the factory is down", err, fleet.Unavailable, "v1.13.0", "try again later")
+	assertRefused(t, "the factory is down", err, fleet.Unavailable, "v1.13.0", "try again later")
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "x", Parts: extensions("gvisor"), TalosVersion: "v1.13.0", Unchecked: true}))(t)
 }
 
@@ -92,31 +92,31 @@ func TestASchematicIsChanged(t *testing.T) {
 	s := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "gpu", Parts: extensions("gvisor")}))(t)
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "other", Parts: extensions("zfs")}))(t)
 	first := ok(l.Factory.SchematicID(s.YAML))(t)
-	s = ok(l.UpdateSchematic(t.Context(), "test", "gpu", manage.SchematicEdit{Name: "sandbox", Parts: extensions("gvisor", "drbd"), Based: first}))(t)
+	s = ok(l.UpdateSchematic(t.Context(), "test", "gpu", manage.SchematicEdit{Name: "sandbox", Parts: extensions("gvisor", "drbd"), BaseID: first}))(t)
 	if said := l.Said(t, "schematic.update"); !strings.HasPrefix(said, "test: renamed gpu to sandbox: "+first[:12]+" -> ") {
 		t.Error(said)
 	}
-	_, err := l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("gvisor"), Based: first})
-	refused(t, "somebody was faster", err, fleet.Conflict, "was changed meanwhile", "schematic show sandbox")
+	_, err := l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("gvisor"), BaseID: first})
+	assertRefused(t, "somebody was faster", err, fleet.Conflict, "was changed meanwhile", "schematic show sandbox")
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Name: "other"})
-	refused(t, "a name that is taken", err, fleet.Conflict, "other", itself)
+	assertRefused(t, "a name that is taken", err, fleet.Conflict, "other", hintInMessage)
 	_, err = l.UpdateSchematic(t.Context(), "test", "none", manage.SchematicEdit{Name: "x"})
-	refused(t, "no such schematic", err, fleet.NotFound, "none", itself)
+	assertRefused(t, "no such schematic", err, fleet.NotFound, "none", hintInMessage)
 
 	l.Rent(t, "worker-1")
 	c := ok(l.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "sandbox", Secrets: string(ok(secrets())(t))}))(t)
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("hyperv-guest-agent")})
-	refused(t, "what the version of a cluster that uses it lacks", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", itself)
+	assertRefused(t, "what the version of a cluster that uses it lacks", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &c.Name}))(t)
 	server := ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	o := fleet.Operation{ID: fleet.NewID(), Kind: verb.Install.Kind, ServerID: server.ID, ClusterID: c.ID, Actor: "test", State: fleet.Pending, CreatedAt: l.Now()}
 	must(t, l.Store.CreateOperation(t.Context(), o, nil))
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("zfs")})
-	refused(t, "while a server is installed with it", err, fleet.Conflict, "a server of cluster prod is being installed with it", "operation cancel "+o.ID)
+	assertRefused(t, "while a server is installed with it", err, fleet.Conflict, "a server of cluster prod is being installed with it", "operation cancel "+o.ID)
 	ok(l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Name: "sandboxes"}))(t)
 }
 
-func TestWhatAVersionLacksIsSaid(t *testing.T) {
+func TestMissingPartsOfAVersionAreReported(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	s := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "storage", Parts: extensions("drbd", "siderolabs/i915-ucode")}))(t)
@@ -142,7 +142,7 @@ func TestWhatAVersionLacksIsSaid(t *testing.T) {
 		t.Errorf("used by %+v", got)
 	}
 	_, err := l.CheckSchematic(t.Context(), "storage", "v1.14.77")
-	refused(t, "a version that is not built", err, fleet.NotFound, "v1.14.77", itself)
+	assertRefused(t, "a version that is not built", err, fleet.NotFound, "v1.14.77", hintInMessage)
 }
 
 func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
@@ -152,20 +152,20 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "board", Parts: &fleet.Customization{Overlay: fleet.Overlay{Name: "rpi_generic"}}}))(t)
 	n := client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "hyperv", Secrets: string(ok(secrets())(t))}
 	_, err := l.CreateCluster(t.Context(), "test", n)
-	refused(t, "when it is made", err, fleet.Invalid, "cluster prod with schematic hyperv: the image factory has for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", itself)
+	assertRefused(t, "when it is made", err, fleet.Invalid, "cluster prod with schematic hyperv: the image factory has for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	n.TalosVersion = "v1.14.1"
 	ok(l.CreateCluster(t.Context(), "test", n))(t)
 	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9")})
-	refused(t, "when its version is changed", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", itself)
+	assertRefused(t, "when its version is changed", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
 	ok(l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.9"), Schematic: ptr("")}))(t)
 	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: ptr("hyperv")})
-	refused(t, "when its schematic is changed", err, fleet.Invalid, "cluster prod with schematic hyperv", itself)
+	assertRefused(t, "when its schematic is changed", err, fleet.Invalid, "cluster prod with schematic hyperv", hintInMessage)
 
 	l.Rent(t, "worker-1")
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("hyperv")})
-	refused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", itself)
+	assertRefused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", hintInMessage)
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})
-	refused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for boards with arm64, and this is amd64", "without an overlay")
+	assertRefused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for boards with arm64, and this is amd64", "without an overlay")
 	l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 })
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod")}))(t)
 }
@@ -176,7 +176,7 @@ func TestTheSameContentsAreRecognised(t *testing.T) {
 	a := ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "a", YAML: "# by hand\ncustomization: {extraKernelArgs: [quiet]}\n"}))(t)
 	b := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "b", Parts: &fleet.Customization{KernelArgs: []string{"quiet"}}}))(t)
 	c := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "c", Parts: &fleet.Customization{KernelArgs: []string{"loud"}}}))(t)
-	twins := ok(l.SchematicTwins(t.Context()))(t)
+	twins := ok(l.DuplicateSchematics(t.Context()))(t)
 	if !slices.Equal(twins[a.ID], []string{"b"}) || !slices.Equal(twins[b.ID], []string{"a"}) || twins[c.ID] != nil {
 		t.Error(twins)
 	}

@@ -5,15 +5,15 @@ import (
 	"fmt"
 )
 
-// SealKey is the key that secrets are sealed with.
+// SealKey describes the key that encrypts stored secrets.
 type SealKey struct {
-	ID     string // public
-	Place  string // where the key itself is
-	Sealed int    // secrets that were sealed with it now
+	ID     string // not secret
+	Place  string // where the key is stored
+	Sealed int    // number of secrets just re-encrypted
 }
 
-// SealAnew seals all secrets with another key.
-func (m *Manager) SealAnew(ctx context.Context, actor string) (SealKey, error) {
+// RotateSealKey re-encrypts all secrets with a new key.
+func (m *Manager) RotateSealKey(ctx context.Context, actor string) (SealKey, error) {
 	k, err := m.ChangeSealKey(ctx)
 	if err != nil {
 		return k, err

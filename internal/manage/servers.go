@@ -8,24 +8,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// RenameServer names a server at its provider. It is refused where that would rename a node, or give a cluster two
-// nodes of one name.
+// RenameServer renames a server at its provider. It fails if that would rename a node or give a cluster two nodes with the same name.
 func (m *Manager) RenameServer(ctx context.Context, actor, ref, name string) (fleet.Server, error) {
 	if err := fleet.CheckName("server", name); err != nil {
 		return fleet.Server{}, err
 	}
-	s, driver, err := m.driverOf(ctx, ref)
+	s, driver, err := m.serverAndDriver(ctx, ref)
 	if err != nil {
 		return s, err
 	}
 
-	if err := m.mayRename(ctx, s, name); err != nil {
+	if err := m.checkRename(ctx, s, name); err != nil {
 		return s, err
 	}
 	renamed := s
-	renamed.Name = name                                                                         // which patches may use
-	if at, err := netip.ParseAddrPort(s.ProviderID); err == nil && s.Provider == fleet.Manual { // no provider keeps names apart
-		if err := m.mayAdd(ctx, renamed, at); err != nil {
+	renamed.Name = name                                                                         // patches may use the name
+	if at, err := netip.ParseAddrPort(s.ProviderID); err == nil && s.Provider == fleet.Manual { // no provider enforces unique names
+		if err := m.checkNameAndAddressFree(ctx, renamed, at); err != nil {
 			return s, err
 		}
 	}
@@ -45,8 +44,7 @@ func (m *Manager) RenameServer(ctx context.Context, actor, ref, name string) (fl
 	return s, m.Store.Audit(ctx, actor, "server.rename", "server", s.ID, "renamed "+old+" to "+name)
 }
 
-// mayRename refuses to rename a node, and to give a cluster two nodes of one name.
-func (m *Manager) mayRename(ctx context.Context, s fleet.Server, name string) error {
+func (m *Manager) checkRename(ctx context.Context, s fleet.Server, name string) error {
 	if !s.Assignment.Assigned() {
 		return nil
 	}

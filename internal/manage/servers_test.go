@@ -42,10 +42,10 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 		{"an empty serial number is no disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("serial:")}, fleet.Invalid, "no disk serial:", "server rescue"},
 		{"EPHEMERAL without a kind", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), EphemeralDisk: ptr("eui.1")}, fleet.Invalid, "EPHEMERAL", "wwid:"},
 		{"EPHEMERAL on the install disk", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), InstallDisk: ptr("eui.1"), EphemeralDisk: ptr("wwid:eui.1")}, fleet.Invalid, "disk to install on", "leave it empty"},
-		{"a patch that Talos does not know", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr("machine:\n  nonsense: 1\n")}, fleet.Invalid, "nonsense", itself},
+		{"a patch that Talos does not know", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr("machine:\n  nonsense: 1\n")}, fleet.Invalid, "nonsense", hintInMessage},
 	} {
 		_, err := l.Assign(t.Context(), "test", tc.server, tc.c)
-		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
+		assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
 	}
 
 	if s = ok(l.Store.Server(t.Context(), "worker-1"))(t); s.Assignment.Assigned() {
@@ -61,13 +61,13 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 	}
 }
 
-// Names of real fleets have dots and capitals. Hetzner's cloud controller finds a server by the name of its node.
+// Real server names have dots and capitals. Hetzner's cloud controller finds a server by its node name.
 func TestAServerWhoseNameNoNodeCanHaveGetsOneThatWorks(t *testing.T) {
 	l := newLab(t)
 	l.Rent(t, "worker-1", "DB1.example.com")
 	l.Cluster(t, "prod", "worker-1")
 	change := client.AssignmentChange{Cluster: ptr("prod")}
-	p := ok(l.Plan(t.Context(), patches.Change{Servers: []patches.ServerChange{ok(l.TryAssign(t.Context(), "DB1.example.com", change))(t)}}, patches.PlanOptions{}))(t)
+	p := ok(l.Plan(t.Context(), patches.Change{Servers: []patches.ServerChange{ok(l.PreviewAssign(t.Context(), "DB1.example.com", change))(t)}}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 1 || !strings.Contains(p.Groups[0].Servers[0].Note, "talos-manager server rename DB1.example.com db1") {
 		t.Errorf("the plan says %+v", p)
 	}
@@ -83,14 +83,14 @@ func TestAServerWhoseNameNoNodeCanHaveGetsOneThatWorks(t *testing.T) {
 	}
 }
 
-func TestANodeIsNotChangedAndLeavesKnowingly(t *testing.T) {
+func TestANodeIsNotChangedAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why, server string
 		state       fleet.State
 		running     bool // the cluster is bootstrapped
 		change      client.AssignmentChange
-		kind        fleet.Kind // "": allowed
+		kind        fleet.Kind // "" if allowed
 		text, hint  string
 	}{
 		{"a node keeps its role", "worker-1", fleet.Ready, true, client.AssignmentChange{Role: new(client.ControlPlane)}, fleet.Refused, "runs as a node", "--cluster ''"},
@@ -117,7 +117,7 @@ func TestANodeIsNotChangedAndLeavesKnowingly(t *testing.T) {
 			l.Becomes(t, tc.server, tc.state)
 			s, err := l.Assign(t.Context(), "ada", tc.server, tc.change)
 			if tc.kind != "" {
-				refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
+				assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
 				if s = ok(l.Store.Server(t.Context(), tc.server))(t); s.Assignment.ClusterID != c.ID || s.State != tc.state {
 					t.Errorf("it was changed all the same: %+v", s.Assignment)
 				}
@@ -150,21 +150,21 @@ func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 		t.Error(got)
 	}
 	_, err := l.RenameServer(t.Context(), "test", "uno", "No good")
-	refused(t, "no DNS label", err, fleet.Invalid, "DNS label", "63")
+	assertRefused(t, "no DNS label", err, fleet.Invalid, "DNS label", "63")
 	_, err = l.RenameServer(t.Context(), "test", "uno", "two")
-	refused(t, "two nodes of one name", err, fleet.Conflict, `"two"`, "another name")
-	ok(l.SetLayer(t.Context(), "test", onServer("uno"), fleet.Contents{Patches: []fleet.Patch{{
+	assertRefused(t, "two nodes of one name", err, fleet.Conflict, `"two"`, "another name")
+	ok(l.SetLayer(t.Context(), "test", serverLayer("uno"), fleet.Contents{Patches: []fleet.Patch{{
 		Name: "size", Text: "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: ${server_name}\nprovisioning: {maxSize: 10GB, minSize: 10GB, diskSelector: {match: system_disk}}\n",
 	}}}, patches.Save{}))(t)
 	_, err = l.RenameServer(t.Context(), "test", "uno", strings.Repeat("long", 10))
-	refused(t, "a name that its patches cannot take", err, fleet.Invalid, `patch "size"`, "")
+	assertRefused(t, "a name that its patches cannot take", err, fleet.Invalid, `patch "size"`, "")
 
 	if there := ok(driver.Server(t.Context(), s.ProviderID))(t); there.Name != "uno" {
 		t.Errorf("the provider says %q", there.Name)
 	}
 	l.Becomes(t, "uno", fleet.Ready)
 	_, err = l.RenameServer(t.Context(), "test", "uno", "eins")
-	refused(t, "a node has the name", err, fleet.Refused, "node of that name", "install it again")
+	assertRefused(t, "a node has the name", err, fleet.Refused, "node of that name", "install it again")
 }
 
 func TestAnAssignmentMayBeADraft(t *testing.T) {
@@ -175,7 +175,7 @@ func TestAnAssignmentMayBeADraft(t *testing.T) {
 	ctx := t.Context()
 	patch := "machine: {nonsense: 1}\n"
 	_, err := l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: &c.Name, Patch: &patch})
-	refused(t, "it would not render", err, fleet.Invalid, "server worker-1: ", "draft")
+	assertRefused(t, "it would not render", err, fleet.Invalid, "server worker-1: ", "draft")
 	s := ok(l.Assign(ctx, "ada", "worker-1", client.AssignmentChange{Cluster: &c.Name, Patch: &patch, Draft: true}))(t)
 	if !s.Assignment.Draft || s.Assignment.ClusterID != c.ID {
 		t.Errorf("assignment %+v", s.Assignment)
@@ -185,17 +185,17 @@ func TestAnAssignmentMayBeADraft(t *testing.T) {
 		t.Error(got)
 	}
 
-	// It keeps nobody from changing the cluster's patches.
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")}, -1, patches.Save{}))(t)
+	// A draft does not block changes to the cluster's patches.
+	ok(l.AddPatch(ctx, "test", clusterLayer("prod"), fleet.Patch{Name: "a", Text: sysctlPatch("vm.a", "1")}, -1, patches.Save{}))(t)
 	s = ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr("")}))(t)
 	if s.Assignment.Draft {
 		t.Error("an assignment that works is a draft still")
 	}
 
-	// Who leaves takes no patches along.
-	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr(sysctl("vm.b", "1"))}))(t)
+	// A server that leaves loses its patches.
+	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr(sysctlPatch("vm.b", "1"))}))(t)
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
-	if layer, _, err := l.Layer(ctx, onServer("worker-1")); err != nil || !layer.Empty() {
+	if layer, _, err := l.Layer(ctx, serverLayer("worker-1")); err != nil || !layer.Empty() {
 		t.Errorf("its layer is %+v, %v", layer, err)
 	}
 }

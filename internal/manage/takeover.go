@@ -15,59 +15,60 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Taken says, for people and without secrets, what of a cluster that runs already was put into records, and what was not.
-type Taken struct {
-	Over []string // "Talos v1.11.6"
-	Left []string // with why
+// TakeoverReport lists which settings of a running cluster were imported and which were not. The entries are text for users and
+// contain no secrets.
+type TakeoverReport struct {
+	Imported []string // "Talos v1.11.6"
+	Skipped  []string // each with the reason
 }
 
-// Empty says that there was nothing to take over.
-func (t Taken) Empty() bool { return len(t.Over)+len(t.Left) == 0 }
+// Empty reports whether there was nothing to take over.
+func (t TakeoverReport) Empty() bool { return len(t.Imported)+len(t.Skipped) == 0 }
 
-// TakeOverCluster is CreateCluster for a cluster that runs already. Of the machine config of one of its control planes
-// (n.Secrets) it takes what the request leaves open: endpoint and versions. What else it says and ours would not becomes
-// patches of the cluster and of its control planes. An endpoint equal to suggested was not typed by anyone, so the config's endpoint wins.
-func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggested string) (fleet.Cluster, Taken, error) {
+// TakeOverCluster is like CreateCluster, but for a running cluster. If n.Secrets is the machine config of a control plane, it
+// supplies the endpoint and versions that the request leaves empty. Its other non-default settings become patches of the cluster
+// and its control planes. An endpoint equal to suggested was not typed by the user, so the config's endpoint wins.
+func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggested string) (fleet.Cluster, TakeoverReport, error) {
 	running := incoming.ExtractConfig([]byte(n.Secrets))
 	if n.Secrets != "" {
-		bundle, err := m.BundleOf([]byte(n.Secrets))
+		bundle, err := m.ExtractSecrets([]byte(n.Secrets))
 		if err != nil {
-			return fleet.Cluster{}, Taken{}, err
+			return fleet.Cluster{}, TakeoverReport{}, err
 		}
 		n.Secrets = string(bundle)
 	}
 	if !takeover.IsConfig(running) {
 		c, err := m.CreateCluster(ctx, actor, n)
-		return c, Taken{}, err
+		return c, TakeoverReport{}, err
 	}
-	is, err := takeover.ReadCluster(running)
+	info, err := takeover.ReadCluster(running)
 	if err != nil {
-		return fleet.Cluster{}, Taken{}, err
+		return fleet.Cluster{}, TakeoverReport{}, err
 	}
-	if n.Endpoint == suggested && is.Endpoint != "" {
+	if n.Endpoint == suggested && info.Endpoint != "" {
 		n.Endpoint = ""
 	}
-	var taken Taken
+	var taken TakeoverReport
 	for _, f := range []struct {
 		what   string
 		to     *string
 		config string
-	}{{"endpoint", &n.Endpoint, is.Endpoint}, {"Talos", &n.TalosVersion, is.Talos}, {"Kubernetes", &n.KubernetesVersion, is.Kubernetes}} {
+	}{{"endpoint", &n.Endpoint, info.Endpoint}, {"Talos", &n.TalosVersion, info.Talos}, {"Kubernetes", &n.KubernetesVersion, info.Kubernetes}} {
 		switch {
 		case f.config == "":
-			taken.Left = append(taken.Left, f.what+": the config does not say it. Compare it with what runs")
+			taken.Skipped = append(taken.Skipped, f.what+": the config does not say it. Compare it with what runs")
 		case *f.to == "":
 			*f.to = f.config
 			fallthrough
 		case *f.to == f.config:
-			taken.Over = append(taken.Over, f.what+" "+f.config)
+			taken.Imported = append(taken.Imported, f.what+" "+f.config)
 		default:
-			taken.Left = append(taken.Left, fmt.Sprintf("%s: the config says %s, you gave %s", f.what, f.config, *f.to))
+			taken.Skipped = append(taken.Skipped, fmt.Sprintf("%s: the config says %s, you gave %s", f.what, f.config, *f.to))
 		}
 	}
 
-	if talos := machineconfig.MinTalosForKubernetes(n.TalosVersion, n.KubernetesVersion); is.Talos == n.TalosVersion && talos != n.TalosVersion {
-		taken.Left = append(taken.Left, fmt.Sprintf("Talos: the config names an installer of %s, which cannot run Kubernetes %s. The nodes say what they run when you take them over", n.TalosVersion, n.KubernetesVersion))
+	if talos := machineconfig.MinTalosForKubernetes(n.TalosVersion, n.KubernetesVersion); info.Talos == n.TalosVersion && talos != n.TalosVersion {
+		taken.Skipped = append(taken.Skipped, fmt.Sprintf("Talos: the config names an installer of %s, which cannot run Kubernetes %s. The nodes say what they run when you take them over", n.TalosVersion, n.KubernetesVersion))
 		n.TalosVersion = talos
 	}
 
@@ -75,13 +76,13 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 	if err != nil {
 		return c, taken, err
 	}
-	if is.Endpoint != "" && is.Endpoint != strings.TrimSuffix(c.Endpoint, "/") {
-		c.Issuer = is.Endpoint // else pods would lose their tokens
+	if info.Endpoint != "" && info.Endpoint != strings.TrimSuffix(c.Endpoint, "/") {
+		c.Issuer = info.Endpoint // otherwise pods would lose their tokens
 	}
-	if err := inFormOf(&c, running); err != nil {
+	if err := detectConfigForm(&c, running); err != nil {
 		return c, taken, err
 	}
-	layers, err := settingsOf(c, running, &taken)
+	layers, err := layersFromConfig(c, running, &taken)
 	if err != nil {
 		return c, taken, err
 	}
@@ -95,13 +96,13 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 				return err
 			}
 		}
-		return e.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint+", which runs already: "+strings.Join(taken.Over[:min(len(taken.Over), 3)], ", "))
+		return e.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint+", which runs already: "+strings.Join(taken.Imported[:min(len(taken.Imported), 3)], ", "))
 	})
 }
 
-// settingsOf makes patches of what the config of a control plane says and ours would not.
-func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit, error) {
-	in := plainInput(&c)
+// layersFromConfig turns the settings in which a control plane's config differs from the default into layers of patches.
+func layersFromConfig(c fleet.Cluster, config []byte, taken *TakeoverReport) ([]store.LayerEdit, error) {
+	in := baseInput(&c)
 	all, err := takeover.Settings(config, in)
 	if err != nil {
 		return nil, err
@@ -109,11 +110,11 @@ func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit
 	byScope := map[fleet.Scope][]takeover.Setting{}
 	for _, s := range all {
 		switch {
-		case s.DecidedByRecord: // it has been said what became of endpoint and versions
+		case s.DecidedByRecord: // endpoint and versions are already reported
 		case s.SkipReason != "":
-			taken.Left = append(taken.Left, s.Text+"\n"+s.SkipReason)
+			taken.Skipped = append(taken.Skipped, s.Text+"\n"+s.SkipReason)
 		case s.Scope == fleet.ScopeServer:
-			taken.Left = append(taken.Left, s.Text+"\nthis is of one machine: it comes when you take its node over")
+			taken.Skipped = append(taken.Skipped, s.Text+"\nthis is of one machine: it comes when you take its node over")
 		default:
 			byScope[s.Scope] = append(byScope[s.Scope], s)
 		}
@@ -125,13 +126,13 @@ func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit
 		if scope == fleet.ScopeRole {
 			owner, role = fleet.RoleOwnerID(c.ID, fleet.ControlPlane), fleet.ControlPlane
 		}
-		patches, err := takeable(byScope[scope], role, &in)
+		patches, err := validatedPatches(byScope[scope], role, &in)
 		if err != nil {
-			taken.leave(byScope[scope], err)
+			taken.addSkipped(byScope[scope], err)
 			continue
 		}
 		for _, s := range byScope[scope] {
-			taken.Over = append(taken.Over, s.Text)
+			taken.Imported = append(taken.Imported, s.Text)
 		}
 		if len(patches) > 0 {
 			layers = append(layers, store.LayerEdit{Scope: scope, OwnerID: owner, Contents: fleet.Contents{Patches: patches}})
@@ -140,9 +141,10 @@ func settingsOf(c fleet.Cluster, config []byte, taken *Taken) ([]store.LayerEdit
 	return layers, nil
 }
 
-// takeable makes the patches of settings, and sees that control planes take them, and for a whole cluster ("") workers, too: else they
-// are for control planes only. They count for what is tried next.
-func takeable(settings []takeover.Setting, role fleet.Role, in *machineconfig.Input) ([]fleet.Patch, error) {
+// validatedPatches converts settings to patches and checks that a control plane's config renders with them. If role is "" and a
+// worker's config does not render, the patches are limited to control planes. It adds the patches to in, so that later calls
+// build on them.
+func validatedPatches(settings []takeover.Setting, role fleet.Role, in *machineconfig.Input) ([]fleet.Patch, error) {
 	taken, err := takeover.ToPatches(settings)
 	if err != nil || len(taken) == 0 {
 		return nil, err
@@ -173,9 +175,8 @@ func takeable(settings []takeover.Setting, role fleet.Role, in *machineconfig.In
 	return taken, nil
 }
 
-// leave notes that settings were not taken over, and why.
-func (t *Taken) leave(settings []takeover.Setting, why error) {
+func (t *TakeoverReport) addSkipped(settings []takeover.Setting, why error) {
 	for _, s := range settings {
-		t.Left = append(t.Left, s.Text+"\n"+why.Error())
+		t.Skipped = append(t.Skipped, s.Text+"\n"+why.Error())
 	}
 }

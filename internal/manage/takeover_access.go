@@ -11,9 +11,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// AccessTo makes an admin talosconfig for a cluster that somebody else made, of what they have: a talosconfig, with the context to use, or the
-// machine config of a control plane, or a secrets bundle. addresses are those at which its nodes may answer.
-func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config []byte, addresses []string, err error) {
+// AdoptionTalosconfig returns an admin talosconfig for an external cluster, and the addresses at which its nodes may answer. The
+// input is a talosconfig with a context, or secrets: a control plane's machine config or a secrets bundle.
+func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string) (config []byte, addresses []string, err error) {
 	var a machineconfig.TalosContext
 	if talosconfig != "" {
 		if a, err = machineconfig.ParseAdminContext([]byte(talosconfig), context, m.Now()); err != nil && (secrets == "" || fleet.KindOf(err) != fleet.Refused) {
@@ -23,11 +23,11 @@ func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config [
 	if secrets == "" {
 		return a.Config, a.Addresses, nil
 	}
-	if talosconfig == "" { // a state of Terraform holds both
+	if talosconfig == "" { // a Terraform state holds both
 		a, _ = machineconfig.ParseAdminContext([]byte(secrets), context, m.Now())
 	}
 
-	bundle, err := m.BundleOf([]byte(secrets))
+	bundle, err := m.ExtractSecrets([]byte(secrets))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -45,18 +45,18 @@ func (m *Manager) AccessTo(name, talosconfig, context, secrets string) (config [
 	return config, addresses, err
 }
 
-// Settled is the machine config that a node runs and boots with. Where these are two, one waits for a reboot or is tried: nobody knows which is
-// to stay.
-func Settled(address string, running, boots []byte) ([]byte, error) {
-	if same, err := patches.Same(running, boots); err != nil || !same {
+// SettledConfig returns a node's machine config if its running and boot configs are equivalent. Otherwise a change is staged for
+// the reboot or is on trial, and it fails because the intended config is unknown.
+func SettledConfig(address string, running, bootConfig []byte) ([]byte, error) {
+	if same, err := patches.Same(running, bootConfig); err != nil || !same {
 		return nil, fleet.Errorf(fleet.Refused, "the node at %s boots with another machine config than it runs: one waits for the reboot, or is tried", address).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: talosctl -n %s reboot", address)
 	}
-	return boots, nil
+	return bootConfig, nil
 }
 
-// IsTalosconfig says whether a text is a talosconfig; else it may be the machine config of a control plane, or a secrets bundle.
+// IsTalosconfig reports whether text is a talosconfig, rather than a machine config or a secrets bundle.
 func (m *Manager) IsTalosconfig(text []byte) bool {
-	a, _ := machineconfig.ParseAdminContext(text, "", m.Now()) // whether it does is asked later
+	a, _ := machineconfig.ParseAdminContext(text, "", m.Now()) // its validity is checked later
 	return a.IsTalosconfig
 }

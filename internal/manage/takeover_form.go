@@ -9,30 +9,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
 )
 
-// plainInput is what the machine config of a control plane is made of while there is neither a server nor a patch.
-func plainInput(c *fleet.Cluster) machineconfig.Input {
+// baseInput returns the input for a control plane's machine config without a server or patches.
+func baseInput(c *fleet.Cluster) machineconfig.Input {
 	return machineconfig.Input{
 		Server: "a control plane", ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets,
 		TalosVersion: c.TalosVersion, Form: c.ConfigFormVersion(), KubernetesVersion: c.KubernetesVersion, Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(c.TalosVersion),
 	}
 }
 
-// inFormOf has a cluster keep the form that the machine config of one of its control planes is written in.
-func inFormOf(c *fleet.Cluster, config []byte) error {
+// detectConfigForm sets c.ConfigForm to the form in which a control plane's machine config is written.
+func detectConfigForm(c *fleet.Cluster, config []byte) error {
 	c.ConfigForm = ""
-	form, err := takeover.DetectForm(config, plainInput(c))
+	form, err := takeover.DetectForm(config, baseInput(c))
 	if err == nil && machineconfig.IsNewerMinor(c.TalosVersion, form) {
 		c.ConfigForm = form
 	}
 	return err
 }
 
-// formsOf finds the form that the machine config of each node is written in. Who adds a node to a cluster often makes its config with a newer
-// talosctl than the others were made with.
-func formsOf(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
+// detectNodeForms returns the form of each node's machine config. Forms can differ, because nodes are often added with a newer
+// talosctl than the cluster was created with.
+func detectNodeForms(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
 	known, forms := map[string]string{}, make([]string, len(nodes))
 	for i, n := range nodes {
-		in := plainInput(c)
+		in := baseInput(c)
 		in.Role, in.TalosVersion = n.Server.Assignment.Role, cmp.Or(n.Server.TalosVersion, c.TalosVersion)
 		in.Variables = machineconfig.Variables{"hostname": n.Server.Hostname()}
 		shape, err := takeover.StructureKey(n.Config)
@@ -51,14 +51,14 @@ func formsOf(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
 	return forms, nil
 }
 
-// readForms gives the cluster the earliest form that a node has, because forms only move on, and notes later ones with their servers.
-func (w *whole) readForms() error {
+// readForms gives the cluster the oldest form of any node, because forms only move forward. Newer forms are recorded on their servers.
+func (w *adoption) readForms() error {
 	nodes := make([]RunningNode, len(w.nodes))
 	for i, n := range w.nodes {
 		nodes[i] = RunningNode{Server: w.Servers[i], Config: n.Config}
 	}
 	for {
-		forms, err := formsOf(&w.Cluster, nodes)
+		forms, err := detectNodeForms(&w.Cluster, nodes)
 		if err != nil {
 			return err
 		}

@@ -8,10 +8,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
 )
 
-// readNetwork finds the private network that all nodes are in, with the address of each, and the vSwitch that carries it. New nodes get an
-// address of it, and a server that takes the place of another one gets that one's. Where it is not clear which network that is, the records
-// say nothing.
-func (w *whole) readNetwork(ctx context.Context) error {
+// readNetwork finds the private network that all nodes share, each node's address in it, and its vSwitch. New nodes get an
+// address from it, and a replacement gets the old server's address. If the network is ambiguous, nothing is recorded.
+func (w *adoption) readNetwork(ctx context.Context) error {
 	named, vips := make([][]takeover.Network, len(w.nodes)), []netip.Addr{}
 	for i, n := range w.nodes {
 		var err error
@@ -26,7 +25,7 @@ func (w *whole) readNetwork(ctx context.Context) error {
 	}
 
 	for _, of := range named[0] {
-		addresses, vlan := w.within(of.Prefix, named, vips)
+		addresses, vlan := w.addressesIn(of.Prefix, named, vips)
 		if addresses == nil {
 			continue
 		}
@@ -39,8 +38,8 @@ func (w *whole) readNetwork(ctx context.Context) error {
 	return nil
 }
 
-// within gives the one address that each node has in a network, and the VLAN on which it is; nil if one has none there, or several.
-func (w *whole) within(network netip.Prefix, named [][]takeover.Network, vips []netip.Addr) (addresses []netip.Addr, vlan int) {
+// addressesIn returns each node's address in a network, and the VLAN. It returns nil unless every node has exactly one address there.
+func (w *adoption) addressesIn(network netip.Prefix, named [][]takeover.Network, vips []netip.Addr) (addresses []netip.Addr, vlan int) {
 	for i, n := range w.nodes {
 		has := slices.Clone(n.Addresses)
 		for _, of := range named[i] {
@@ -58,7 +57,7 @@ func (w *whole) within(network netip.Prefix, named [][]takeover.Network, vips []
 	return addresses, vlan
 }
 
-func (w *whole) readVSwitch(ctx context.Context, vlan int) error {
+func (w *adoption) readVSwitch(ctx context.Context, vlan int) error {
 	if vlan == 0 {
 		return nil
 	}
@@ -69,7 +68,7 @@ func (w *whole) readVSwitch(ctx context.Context, vlan int) error {
 	for _, v := range all {
 		switch {
 		case v.VLAN != vlan || !v.MissingAt.IsZero():
-		case w.Cluster.VSwitchID != "": // two accounts have one each
+		case w.Cluster.VSwitchID != "": // ambiguous: two accounts use this VLAN
 			w.Cluster.VSwitchID = ""
 			return nil
 		default:

@@ -14,32 +14,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// RunningNode is a server that runs as a node, and the machine config that it runs.
+// RunningNode is a node and its running machine config.
 type RunningNode struct {
 	Server fleet.Server
 	Config []byte
 }
 
-// TakeVersions puts into the record of a cluster what its nodes run: a Talos version, the Kubernetes of a control plane's config, and the form
-// that this is written in. One that has begun to run here keeps what it has. What was taken over from a file before is forgotten with another
-// version or form: the nodes say it better.
-func (m *Manager) TakeVersions(ctx context.Context, actor, ref, talos string, config []byte) (taken Taken, err error) {
+// ImportVersions records the Talos version that a cluster's nodes run, and the Kubernetes version and form of a control plane's
+// config. A cluster that is already in use is left unchanged. If the Talos version or form changes, patches imported earlier
+// from a file are dropped, because the nodes are the better source.
+func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, config []byte) (taken TakeoverReport, err error) {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
 		return taken, err
 	}
-	says, err := takeover.ReadCluster(config)
+	info, err := takeover.ReadCluster(config)
 	if err != nil {
 		return taken, err
 	}
-	if begun, err := m.Begun(ctx, c); err != nil || begun != "" {
+	if begun, err := m.InUseReason(ctx, c); err != nil || begun != "" {
 		return taken, err
 	}
 
 	runs := c
-	runs.TalosVersion, runs.KubernetesVersion = talos, cmp.Or(says.Kubernetes, c.KubernetesVersion)
-	if says.Role == fleet.ControlPlane { // the form is found by comparing with the config of one
-		if err := inFormOf(&runs, config); err != nil {
+	runs.TalosVersion, runs.KubernetesVersion = talos, cmp.Or(info.Kubernetes, c.KubernetesVersion)
+	if info.Role == fleet.ControlPlane { // the form is detected by comparing control plane configs
+		if err := detectConfigForm(&runs, config); err != nil {
 			return taken, err
 		}
 	}
@@ -48,7 +48,7 @@ func (m *Manager) TakeVersions(ctx context.Context, actor, ref, talos string, co
 	}
 	if talos != c.TalosVersion || runs.ConfigForm != c.ConfigForm {
 		for _, of := range []patches.LayerRef{{Scope: fleet.ScopeCluster, Owner: c.ID}, {Scope: fleet.ScopeRole, Owner: c.ID, Role: fleet.ControlPlane}} {
-			if _, err := m.EditLayer(ctx, actor, of, patches.Save{Why: "the nodes run Talos " + talos}, forgetTaken); err != nil {
+			if _, err := m.EditLayer(ctx, actor, of, patches.Save{Why: "the nodes run Talos " + talos}, removeImportedPatches); err != nil {
 				return taken, err
 			}
 		}
@@ -56,67 +56,68 @@ func (m *Manager) TakeVersions(ctx context.Context, actor, ref, talos string, co
 
 	change := client.ClusterChange{TalosVersion: &runs.TalosVersion, KubernetesVersion: &runs.KubernetesVersion, ConfigForm: &runs.ConfigForm, Why: "its nodes run them"}
 	if _, err := m.UpdateCluster(ctx, actor, c.ID, change); err != nil {
-		taken.Left = append(taken.Left, "Talos "+talos+", Kubernetes "+runs.KubernetesVersion+"\n"+err.Error())
+		taken.Skipped = append(taken.Skipped, "Talos "+talos+", Kubernetes "+runs.KubernetesVersion+"\n"+err.Error())
 		return taken, nil
 	}
-	taken.Over = append(taken.Over, "Talos "+talos, "Kubernetes "+runs.KubernetesVersion)
+	taken.Imported = append(taken.Imported, "Talos "+talos, "Kubernetes "+runs.KubernetesVersion)
 	return taken, nil
 }
 
-func forgetTaken(c *fleet.Contents) error {
+func removeImportedPatches(c *fleet.Contents) error {
 	c.Patches = slices.DeleteFunc(slices.Clone(c.Patches), func(p fleet.Patch) bool { return strings.HasPrefix(p.Name, takeover.DefaultPatchName) })
 	return nil
 }
 
-// TakeSettings makes patches of what nodes of a cluster run and our records would not give them: for the whole cluster, for a role
-// whose nodes all have it, else for the server. Without save it says what differs, and writes nothing.
-func (m *Manager) TakeSettings(ctx context.Context, actor, ref string, nodes []RunningNode, save bool) (taken Taken, err error) {
+// ImportSettings creates patches for the running settings of nodes that the records do not reproduce. Each goes to the cluster,
+// to a role whose nodes all have it, or else to the server. If save is false, it only reports the differences.
+func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes []RunningNode, save bool) (taken TakeoverReport, err error) {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
 		return taken, err
 	}
-	alone, err := m.rolesOf(ctx, c, nodes)
+	completeRoles, err := m.fullyCoveredRoles(ctx, c, nodes)
 	if err != nil {
 		return taken, err
 	}
-	if nodes, err = m.takeForms(ctx, c, nodes, save); err != nil {
+	if nodes, err = m.importForms(ctx, c, nodes, save); err != nil {
 		return taken, err
 	}
-	// What another patch overrules, or not all of a layer take, goes to the servers in the second round.
+	// In the second round, settings that another patch overrides or a shared layer rejects go to the servers' layers.
 	for round := 0; round < 2 && save; round++ {
-		found, err := m.settings(ctx, nodes)
+		found, err := m.findDrift(ctx, nodes)
 		if err != nil {
 			return taken, err
 		}
-		for _, l := range layersFor(c, nodes, found, alone, round > 0) {
-			if err := m.addTaken(ctx, actor, l); err != nil {
+		for _, l := range groupSettingsByLayer(c, nodes, found, completeRoles, round > 0) {
+			if err := m.saveImportedSettings(ctx, actor, l); err != nil {
 				if round > 0 {
-					taken.leave(l.settings, err)
+					taken.addSkipped(l.settings, err)
 				}
 				continue
 			}
 			for _, s := range l.settings {
-				taken.Over = append(taken.Over, s.Text+"\n"+l.what)
+				taken.Imported = append(taken.Imported, s.Text+"\n"+l.title)
 			}
 		}
 	}
 
-	left, err := m.settings(ctx, nodes)
+	left, err := m.findDrift(ctx, nodes)
 	for i, all := range left {
 		for _, s := range all {
 			text := s.Text + "\nserver " + nodes[i].Server.Name
 			if s.SkipReason != "" {
 				text += ": " + s.SkipReason
 			}
-			taken.Left = append(taken.Left, text)
+			taken.Skipped = append(taken.Skipped, text)
 		}
 	}
 	return taken, err
 }
 
-// takeForms notes which nodes have a machine config in a later form than their cluster. Without save, it is noted for this comparison only.
-func (m *Manager) takeForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode, save bool) ([]RunningNode, error) {
-	forms, err := formsOf(&c, nodes)
+// importForms records the form of nodes whose machine config has a newer form than their cluster. If save is false, it sets the
+// form only in the returned nodes.
+func (m *Manager) importForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode, save bool) ([]RunningNode, error) {
+	forms, err := detectNodeForms(&c, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +127,7 @@ func (m *Manager) takeForms(ctx context.Context, c fleet.Cluster, nodes []Runnin
 			form = ""
 		}
 		s := &nodes[i].Server
-		s.State, s.ConfigForm = fleet.Configured, form // as it is about to be
+		s.State, s.ConfigForm = fleet.Configured, form // the state after the takeover
 		if save {
 			if err := m.Store.SetForm(ctx, s.ID, form); err != nil {
 				return nil, err
@@ -136,8 +137,8 @@ func (m *Manager) takeForms(ctx context.Context, c fleet.Cluster, nodes []Runnin
 	return nodes, nil
 }
 
-// rolesOf says of which roles all nodes that run are among these.
-func (m *Manager) rolesOf(ctx context.Context, c fleet.Cluster, nodes []RunningNode) (map[fleet.Role]bool, error) {
+// fullyCoveredRoles reports for each role whether nodes includes all of its running nodes.
+func (m *Manager) fullyCoveredRoles(ctx context.Context, c fleet.Cluster, nodes []RunningNode) (map[fleet.Role]bool, error) {
 	all, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
 	whole := map[fleet.Role]bool{fleet.ControlPlane: true, fleet.Worker: true}
 	for _, s := range all {
@@ -148,8 +149,8 @@ func (m *Manager) rolesOf(ctx context.Context, c fleet.Cluster, nodes []RunningN
 	return whole, err
 }
 
-// settings lists for each node what it runs otherwise than the records say now.
-func (m *Manager) settings(ctx context.Context, nodes []RunningNode) ([][]takeover.Setting, error) {
+// findDrift returns, for each node, the running settings that the current records do not reproduce.
+func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeover.Setting, error) {
 	servers, running := make([]fleet.Server, len(nodes)), make([][]byte, len(nodes))
 	for i, n := range nodes {
 		servers[i], running[i] = n.Server, n.Config
@@ -172,15 +173,14 @@ func (m *Manager) settings(ctx context.Context, nodes []RunningNode) ([][]takeov
 	return all, nil
 }
 
-// takenLayer is what goes into one layer.
-type takenLayer struct {
+// layerSettings holds the settings to import into one layer.
+type layerSettings struct {
 	ref      patches.LayerRef
-	what     string
+	title    string
 	settings []takeover.Setting
 }
 
-// layersFor decides where settings belong.
-func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting, whole map[fleet.Role]bool, single bool) (layers []takenLayer) {
+func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting, completeRoles map[fleet.Role]bool, serverOnly bool) (layers []layerSettings) {
 	shared := func(s takeover.Setting, role fleet.Role) bool {
 		for i, n := range nodes {
 			if role != "" && n.Server.Assignment.Role != role {
@@ -195,17 +195,17 @@ func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting,
 	for i, n := range nodes {
 		role := n.Server.Assignment.Role
 		for _, s := range found[i] {
-			l := takenLayer{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: n.Server.ID}, what: "server " + n.Server.Name}
+			l := layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: n.Server.ID}, title: "server " + n.Server.Name}
 			switch {
 			case s.SkipReason != "":
 				continue
-			case single:
+			case serverOnly:
 			case s.Scope == fleet.ScopeCluster && shared(s, ""):
-				l = takenLayer{ref: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}, what: "cluster " + c.Name}
-			case s.Scope != fleet.ScopeServer && whole[role] && shared(s, role):
-				l = takenLayer{ref: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}, what: patches.RoleLayer(role, c.Name)}
+				l = layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}, title: "cluster " + c.Name}
+			case s.Scope != fleet.ScopeServer && completeRoles[role] && shared(s, role):
+				l = layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}, title: patches.RoleLayer(role, c.Name)}
 			}
-			at := slices.IndexFunc(layers, func(o takenLayer) bool { return o.ref == l.ref })
+			at := slices.IndexFunc(layers, func(o layerSettings) bool { return o.ref == l.ref })
 			if at < 0 {
 				at, layers = len(layers), append(layers, l)
 			}
@@ -218,8 +218,8 @@ func layersFor(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting,
 	return layers
 }
 
-// addTaken adds the patches of settings to a layer. Nodes run them already: it is for their next install.
-func (m *Manager) addTaken(ctx context.Context, actor string, l takenLayer) error {
+// saveImportedSettings adds patches for the settings to their layer. The nodes already run them, so they are saved for the next install.
+func (m *Manager) saveImportedSettings(ctx context.Context, actor string, l layerSettings) error {
 	taken, err := takeover.ToPatches(l.settings)
 	if err != nil || len(taken) == 0 {
 		return err

@@ -7,14 +7,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// readSchematics finds the schematics that the images of the nodes were made by: the cluster gets that of most of them, others stand with their
-// servers. What the image factory does not know is noted: an upgrade would lose it.
-func (w *whole) readSchematics(ctx context.Context) error {
+// readSchematics finds the schematics of the nodes' images. The most common one goes to the cluster, the others to their
+// servers. An image unknown to the factory gets a note, because an upgrade would lose its extensions.
+func (w *adoption) readSchematics(ctx context.Context) error {
 	w.Servers = make([]fleet.Server, len(w.nodes))
 	count, records, most := map[string]int{}, map[string]string{"": "", fleet.VanillaSchematic: ""}, ""
 	for _, n := range w.nodes {
 		if _, known := records[n.Schematic]; !known {
-			id, err := w.schematic(ctx, n)
+			id, err := w.ensureSchematic(ctx, n)
 			if err != nil {
 				return err
 			}
@@ -31,7 +31,7 @@ func (w *whole) readSchematics(ctx context.Context) error {
 		}
 	}
 
-	if most == "" || count[most] < len(w.nodes) && w.plain(records) { // a server cannot have none where its cluster has one
+	if most == "" || count[most] < len(w.nodes) && w.hasPlainNode(records) { // a server cannot opt out of its cluster's schematic
 		most = ""
 	}
 	w.Cluster.SchematicID = most
@@ -43,18 +43,19 @@ func (w *whole) readSchematics(ctx context.Context) error {
 	return nil
 }
 
-// plain says whether some node has an image without a schematic of its own.
-func (w *whole) plain(records map[string]string) bool {
+// hasPlainNode reports whether any node's image has no schematic record.
+func (w *adoption) hasPlainNode(schematicIDs map[string]string) bool {
 	for _, n := range w.nodes {
-		if records[n.Schematic] == "" {
+		if schematicIDs[n.Schematic] == "" {
 			return true
 		}
 	}
 	return false
 }
 
-// schematic finds the record of a node's, or makes one. "": nobody knows what is in it.
-func (w *whole) schematic(ctx context.Context, n FoundNode) (id string, err error) {
+// ensureSchematic returns the ID of the record for a node's schematic, preparing a new record if needed. It returns "" if the
+// schematic's contents are unknown.
+func (w *adoption) ensureSchematic(ctx context.Context, n FoundNode) (id string, err error) {
 	all, err := w.m.Store.Schematics(ctx)
 	if err != nil {
 		return "", err
@@ -70,7 +71,7 @@ func (w *whole) schematic(ctx context.Context, n FoundNode) (id string, err erro
 	text := n.SchematicYAML
 	if w.m.factoryID(text) != n.Schematic {
 		text, err = w.m.Factory.Schematic(ctx, n.Schematic)
-		if fleet.KindOf(err) == fleet.Unavailable || ctx.Err() != nil { // it may know it
+		if fleet.KindOf(err) == fleet.Unavailable || ctx.Err() != nil { // the factory may still know it
 			return "", err
 		}
 		if err != nil || w.m.factoryID(text) != n.Schematic {

@@ -19,22 +19,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// elsewhere is a cluster as another tool makes it: a control plane and a worker.
-type elsewhere struct {
-	tool string
-	runs string // the Talos of its nodes
-	// form is the Talos version that the tool made the configs for, image the installer that they name.
+// externalCluster is a cluster created by another tool, with one control plane and one worker.
+type externalCluster struct {
+	tool  string
+	talos string // version that its nodes run
+	// form is the Talos version that the tool generated the configs for; image is their installer.
 	form, image    string
 	kubernetes     string
 	endpoint       string
-	patch          string // of all nodes; NAME is that of the node
+	patch          string // for all nodes; NAME stands for the node name
 	planes, worker string
-	later          string // form of the worker, if it joined later
+	workerForm     string // set if the worker joined later
 	kubespan, v6   bool
-	only           bool // as a whole: before its nodes are known, such a cluster cannot be recorded
+	wholeOnly      bool // cannot be recorded before its nodes are known
 }
 
-func (e *elsewhere) nodes(t *testing.T) []manage.FoundNode {
+func (e *externalCluster) nodes(t *testing.T) []manage.FoundNode {
 	t.Helper()
 	bundle := ok(secrets())(t)
 	if e.endpoint == "" {
@@ -47,7 +47,7 @@ func (e *elsewhere) nodes(t *testing.T) []manage.FoundNode {
 		}
 		form := e.form
 		if i > 0 {
-			form = cmp.Or(e.later, form)
+			form = cmp.Or(e.workerForm, form)
 		}
 		files, err := machineconfig.Generate(machineconfig.GenerateOptions{
 			ClusterName: "home", Endpoint: e.endpoint, TalosVersion: form, KubernetesVersion: e.kubernetes, InstallImage: e.image, Secrets: bundle, KubeSpan: e.kubespan,
@@ -57,7 +57,7 @@ func (e *elsewhere) nodes(t *testing.T) []manage.FoundNode {
 			t.Fatalf("%s: %v", e.tool, err)
 		}
 		n := manage.FoundNode{
-			Hostname: name, UUID: fmt.Sprintf("4c4c4544-0043-3610-8052-%012d", i+1), Talos: e.runs, Config: [][]byte{files.ControlPlane, files.Worker}[i],
+			Hostname: name, UUID: fmt.Sprintf("4c4c4544-0043-3610-8052-%012d", i+1), Talos: e.talos, Config: [][]byte{files.ControlPlane, files.Worker}[i],
 			Disk: "naa.5000c500a1b2c3d" + fmt.Sprint(i), Schematic: fleet.VanillaSchematic,
 		}
 		n.Server.IPv4, n.Server.Architecture = fmt.Sprintf("203.0.113.%d", 10+i), fleet.AMD64
@@ -76,23 +76,23 @@ func TestClustersOfOtherToolsAreTakenOverAsTheyRun(t *testing.T) {
 			t.Parallel()
 			l := newLab(t)
 			nodes := e.nodes(t)
-			taken, err := l.TakeOverWhole(t.Context(), "ada", manage.WholeCluster{Name: "home", Nodes: nodes})
+			taken, err := l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes})
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("%s", strings.Join(taken.Over, "\n"))
-			sameAsTheyRun(t, l, nodes)
+			t.Logf("%s", strings.Join(taken.Imported, "\n"))
+			assertNoDrift(t, l, nodes)
 		})
 	}
 }
 
-// The cluster is created with the config of its control plane, and its nodes are taken over afterwards, one way or the other.
+// The cluster is created from its control plane's config, and its nodes are taken over afterwards, in either way.
 func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 	t.Parallel()
 	for _, e := range toolsClusters {
 		t.Run(e.tool, func(t *testing.T) {
 			t.Parallel()
-			if e.only {
+			if e.wholeOnly {
 				return
 			}
 			l := newLab(t)
@@ -101,7 +101,7 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			t.Logf("left of the file: %q", taken.Left)
+			t.Logf("left of the file: %q", taken.Skipped)
 
 			var running []manage.RunningNode
 			for i, n := range nodes {
@@ -110,32 +110,32 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 				s = ok(l.Assign(t.Context(), "ada", s.ID, client.AssignmentChange{Cluster: &c.ID, Role: new(string(role)), Hostname: &n.Hostname}))(t)
 				running = append(running, manage.RunningNode{Server: s, Config: n.Config})
 			}
-			ok(l.TakeVersions(t.Context(), "ada", c.ID, e.runs, nodes[0].Config))(t)
-			if taken, err = l.TakeSettings(t.Context(), "ada", c.ID, running, true); err != nil || len(taken.Left) > 0 {
-				t.Errorf("left %q, %v", taken.Left, err)
+			ok(l.ImportVersions(t.Context(), "ada", c.ID, e.talos, nodes[0].Config))(t)
+			if taken, err = l.ImportSettings(t.Context(), "ada", c.ID, running, true); err != nil || len(taken.Skipped) > 0 {
+				t.Errorf("left %q, %v", taken.Skipped, err)
 			}
 			for i, n := range running {
 				must(t, l.Store.SetRanAs(t.Context(), n.Server.ID, nodes[i].UUID))
-				must(t, l.Store.SetVersions(t.Context(), n.Server.ID, e.runs, ""))
+				must(t, l.Store.SetVersions(t.Context(), n.Server.ID, e.talos, ""))
 				l.Becomes(t, n.Server.Name, fleet.Configured)
 			}
-			sameAsTheyRun(t, l, nodes)
+			assertNoDrift(t, l, nodes)
 		})
 	}
 }
 
-// The first control plane of old clusters has a type of its own, with which an empty disk becomes an etcd beside that of the cluster. Patches that were
-// taken over from such a node may still say it.
+// The first control plane of old clusters has its own machine type, with which an empty disk starts a second etcd. Patches
+// imported from such a node may still set it.
 func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.Rent(t, "cp-2")
-	e := elsewhere{runs: "v1.13.9", form: "v1.13.9"}
+	e := externalCluster{talos: "v1.13.9", form: "v1.13.9"}
 	nodes := e.nodes(t)
 	nodes[0].Config = []byte(strings.Replace(string(nodes[0].Config), "type: controlplane", "type: init", 1))
-	taken := ok(l.TakeOverWhole(t.Context(), "ada", manage.WholeCluster{Name: "home", Nodes: nodes, Sure: true}))(t)
-	if len(taken.Left) != 1 || !strings.Contains(taken.Left[0], "machine.type: controlplane -> init") {
-		t.Errorf("left %q", taken.Left)
+	taken := ok(l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes, Confirmed: true}))(t)
+	if len(taken.Skipped) != 1 || !strings.Contains(taken.Skipped[0], "machine.type: controlplane -> init") {
+		t.Errorf("left %q", taken.Skipped)
 	}
 	role := fleet.ControlPlane
 	ok(l.Assign(t.Context(), "ada", "cp-2", client.AssignmentChange{Cluster: &taken.Cluster.Name, Role: new(string(role))}))(t)
@@ -149,7 +149,7 @@ func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 	}
 }
 
-// The private network that all nodes are in is recorded with the address of each, and the vSwitch that carries it. A virtual address is no node's.
+// The shared private network is recorded with each node's address and its vSwitch. A virtual IP belongs to no node.
 func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 	t.Parallel()
 	vlan := func(more string) string {
@@ -159,7 +159,7 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 	subnets := "machine: {kubelet: {nodeIP: {validSubnets: [10.0.0.0/16]}}}"
 	for _, tc := range []struct {
 		why, form, planes, worker string
-		has                       []string // what the nodes say of themselves
+		has                       []string // addresses that the nodes report
 		network, vswitch          string
 		addresses                 []string
 	}{
@@ -171,14 +171,14 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 	} {
 		l := newLab(t)
 		l.Rent(t, "db-1") // its account has the vSwitch
-		e := elsewhere{tool: tc.why, runs: tc.form, form: tc.form, planes: tc.planes, worker: tc.worker}
+		e := externalCluster{tool: tc.why, talos: tc.form, form: tc.form, planes: tc.planes, worker: tc.worker}
 		nodes := e.nodes(t)
 		for i, text := range tc.has {
 			if text != "" {
 				nodes[i].Addresses = []netip.Addr{netip.MustParseAddr(text), netip.MustParseAddr("203.0.113.9")}
 			}
 		}
-		taken, err := l.TakeOverWhole(t.Context(), "ada", manage.WholeCluster{Name: "home", Nodes: nodes})
+		taken, err := l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes})
 		if err != nil {
 			t.Errorf("%s: %v", tc.why, err)
 			continue
@@ -190,28 +190,28 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 		if taken.Cluster.PrivateNetwork != tc.network || vswitch != tc.vswitch || taken.Servers[0].Assignment.PrivateIP != tc.addresses[0] || taken.Servers[1].Assignment.PrivateIP != tc.addresses[1] {
 			t.Errorf("%s: %q in vSwitch %q, %q and %q", tc.why, taken.Cluster.PrivateNetwork, vswitch, taken.Servers[0].Assignment.PrivateIP, taken.Servers[1].Assignment.PrivateIP)
 		}
-		sameAsTheyRun(t, l, nodes)
+		assertNoDrift(t, l, nodes)
 	}
 }
 
-// Whatever the program dies of while it writes a cluster, and wherever: nothing of it is in the records then.
+// If the program crashes at any write, no part of the cluster is recorded.
 func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 	t.Parallel()
-	e := toolsClusters[slices.IndexFunc(toolsClusters, func(e elsewhere) bool { return e.tool == "the Rails application" })]
+	e := toolsClusters[slices.IndexFunc(toolsClusters, func(e externalCluster) bool { return e.tool == "the Rails application" })]
 	l := newLab(t)
 	nodes := e.nodes(t)
-	before := everything(t, l.Store.SQLite())
+	before := dumpDatabase(t, l.Store.SQLite())
 	dieAt := failWrites(t, l.Store.SQLite())
 	for n := 1; ; n++ {
 		dieAt(n)
-		_, err := l.TakeOverWhole(t.Context(), "ada", manage.WholeCluster{Name: "home", Nodes: nodes})
+		_, err := l.AdoptCluster(t.Context(), "ada", manage.AdoptRequest{Name: "home", Nodes: nodes})
 		if err == nil {
 			if n < 10 {
 				t.Errorf("it was written with %d writes", n-1)
 			}
 			return
 		}
-		if after := everything(t, l.Store.SQLite()); !strings.Contains(err.Error(), "the program died") || after != before {
+		if after := dumpDatabase(t, l.Store.SQLite()); !strings.Contains(err.Error(), "the program died") || after != before {
 			t.Fatalf("at write %d: %v\n%s\nbefore:\n%s", n, err, after, before)
 		}
 	}
@@ -221,7 +221,7 @@ func TestAClusterIsTakenOverWholeOrNotAtAll(t *testing.T) {
 func failWrites(t *testing.T, db *sql.DB) func(n int) {
 	t.Helper()
 	run := func(statement string) { ok(db.ExecContext(t.Context(), statement))(t) }
-	tables := tablesOf(t, db)
+	tables := tableNames(t, db)
 	run("CREATE TABLE life AS SELECT 0 AS writes")
 	for _, table := range tables {
 		for _, what := range []string{"INSERT", "UPDATE", "DELETE"} {
@@ -234,23 +234,22 @@ func failWrites(t *testing.T, db *sql.DB) func(n int) {
 	return func(n int) { run(fmt.Sprintf("UPDATE life SET writes = %d", n)) }
 }
 
-func tablesOf(t *testing.T, db *sql.DB) []string {
+func tableNames(t *testing.T, db *sql.DB) []string {
 	t.Helper()
-	return column(t, db, "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name <> 'life' ORDER BY name")
+	return queryStrings(t, db, "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%' AND name <> 'life' ORDER BY name")
 }
 
-// everything is all that a database holds.
-func everything(t *testing.T, db *sql.DB) string {
+func dumpDatabase(t *testing.T, db *sql.DB) string {
 	t.Helper()
 	var all []string
-	for _, table := range tablesOf(t, db) {
-		columns := column(t, db, "SELECT 'quote(' || name || ')' FROM pragma_table_info('"+table+"')")
-		all = append(all, table+": "+strings.Join(column(t, db, "SELECT "+strings.Join(columns, "||','||")+" FROM "+table), "; "))
+	for _, table := range tableNames(t, db) {
+		columns := queryStrings(t, db, "SELECT 'quote(' || name || ')' FROM pragma_table_info('"+table+"')")
+		all = append(all, table+": "+strings.Join(queryStrings(t, db, "SELECT "+strings.Join(columns, "||','||")+" FROM "+table), "; "))
 	}
 	return strings.Join(all, "\n")
 }
 
-func column(t *testing.T, db *sql.DB, query string) (all []string) {
+func queryStrings(t *testing.T, db *sql.DB, query string) (all []string) {
 	t.Helper()
 	rows := ok(db.QueryContext(t.Context(), query))(t)
 	defer rows.Close()
@@ -263,8 +262,8 @@ func column(t *testing.T, db *sql.DB, query string) (all []string) {
 	return all
 }
 
-// sameAsTheyRun fails if a plan would change a node.
-func sameAsTheyRun(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
+// assertNoDrift fails the test if a plan would change a node.
+func assertNoDrift(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
 	t.Helper()
 	p, err := l.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: func(_ context.Context, s fleet.Server) ([]byte, error) {
 		return nodes[slices.IndexFunc(nodes, func(n manage.FoundNode) bool { return n.UUID == s.LastNodeUUID })].Config, nil

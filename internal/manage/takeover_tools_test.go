@@ -1,21 +1,21 @@
 package manage_test
 
-// toolsClusters are clusters in the form of the tools that people make them with.
-var toolsClusters = []elsewhere{
-	{tool: "talosctl 1.9", runs: "v1.9.5", form: "v1.9.5"},
-	{tool: "talosctl 1.10", runs: "v1.10.7", form: "v1.10.7"},
-	{tool: "talosctl 1.11", runs: "v1.11.6", form: "v1.11.6"},
-	{tool: "talosctl 1.12", runs: "v1.12.4", form: "v1.12.4"},
-	{tool: "talosctl 1.13", runs: "v1.13.9", form: "v1.13.9"},
-	{tool: "talosctl 1.14", runs: "v1.14.1", form: "v1.14.1"},
-	{tool: "talosctl 1.9, upgraded to 1.14", runs: "v1.14.1", form: "v1.9.5", kubernetes: "v1.36.3"},
-	{tool: "talosctl 1.13, upgraded to 1.14", runs: "v1.14.1", form: "v1.13.9", kubernetes: "v1.36.3"},
-	{tool: "talosctl 1.12, upgraded to 1.13", runs: "v1.13.9", form: "v1.12.4", kubernetes: "v1.35.4"},
-	{tool: "talosctl 1.11, with a worker made by 1.13", runs: "v1.13.9", form: "v1.11.6", later: "v1.13.9", kubernetes: "v1.34.1"},
-	{tool: "talosctl 1.13, with a worker made by 1.14", runs: "v1.14.1", form: "v1.13.9", later: "v1.14.1", kubernetes: "v1.36.3"},
-	{tool: "talosctl 1.14, with a worker made by Terraform for 1.12", runs: "v1.14.1", form: "v1.14.1", later: "v1.12.4", kubernetes: "v1.36.3", only: true},
+// toolsClusters are clusters as common tools create them.
+var toolsClusters = []externalCluster{
+	{tool: "talosctl 1.9", talos: "v1.9.5", form: "v1.9.5"},
+	{tool: "talosctl 1.10", talos: "v1.10.7", form: "v1.10.7"},
+	{tool: "talosctl 1.11", talos: "v1.11.6", form: "v1.11.6"},
+	{tool: "talosctl 1.12", talos: "v1.12.4", form: "v1.12.4"},
+	{tool: "talosctl 1.13", talos: "v1.13.9", form: "v1.13.9"},
+	{tool: "talosctl 1.14", talos: "v1.14.1", form: "v1.14.1"},
+	{tool: "talosctl 1.9, upgraded to 1.14", talos: "v1.14.1", form: "v1.9.5", kubernetes: "v1.36.3"},
+	{tool: "talosctl 1.13, upgraded to 1.14", talos: "v1.14.1", form: "v1.13.9", kubernetes: "v1.36.3"},
+	{tool: "talosctl 1.12, upgraded to 1.13", talos: "v1.13.9", form: "v1.12.4", kubernetes: "v1.35.4"},
+	{tool: "talosctl 1.11, with a worker made by 1.13", talos: "v1.13.9", form: "v1.11.6", workerForm: "v1.13.9", kubernetes: "v1.34.1"},
+	{tool: "talosctl 1.13, with a worker made by 1.14", talos: "v1.14.1", form: "v1.13.9", workerForm: "v1.14.1", kubernetes: "v1.36.3"},
+	{tool: "talosctl 1.14, with a worker made by Terraform for 1.12", talos: "v1.14.1", form: "v1.14.1", workerForm: "v1.12.4", kubernetes: "v1.36.3", wholeOnly: true},
 	{
-		tool: "Terraform", runs: "v1.13.9", form: "v1.9", image: "ghcr.io/siderolabs/installer:v1.13.0", kubernetes: "v1.34.2", endpoint: "https://kube.example.com:6443",
+		tool: "Terraform", talos: "v1.13.9", form: "v1.9", image: "ghcr.io/siderolabs/installer:v1.13.0", kubernetes: "v1.34.2", endpoint: "https://kube.example.com:6443",
 		patch: `machine:
   install: {disk: /dev/sda}
   network: {hostname: NAME, interfaces: [{interface: eth0, dhcp: true}, {interface: eth1, dhcp: true}]}
@@ -43,12 +43,12 @@ cluster:
 		worker: "machine: {nodeLabels: {node.kubernetes.io/pool: workers}}\n",
 	},
 	{
-		tool: "Terraform for 1.14", runs: "v1.14.1", form: "v1.14", image: "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.0",
+		tool: "Terraform for 1.14", talos: "v1.14.1", form: "v1.14", image: "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.0",
 		patch:  "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: 'off'\nhostname: NAME\n---\napiVersion: v1alpha1\nkind: KubeNetworkConfig\npodSubnets: [10.0.16.0/20]\nserviceSubnets: [10.0.8.0/21]\n---\napiVersion: v1alpha1\nkind: KubeFlannelCNIConfig\n$patch: delete\n",
 		planes: "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: 10.0.1.100\nlink: eth1\n",
 	},
 	{
-		tool: "the Rails application", runs: "v1.11.6", form: "v1.10.3", image: "ghcr.io/siderolabs/installer:v1.8.3", kubernetes: "v1.31.4", kubespan: true,
+		tool: "the Rails application", talos: "v1.11.6", form: "v1.10.3", image: "ghcr.io/siderolabs/installer:v1.8.3", kubernetes: "v1.31.4", kubespan: true,
 		patch: `machine:
   install: {disk: /dev/nvme0n1, extraKernelArgs: [cpufreq.default_governor=performance]}
   network:
@@ -67,7 +67,7 @@ provisioning: {diskSelector: {match: "disk.wwid == 'naa.5000c500a1b2c3d9'"}, min
 `,
 	},
 	{
-		tool: "talhelper", runs: "v1.12.4", form: "v1.12.4", image: "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.12.1", endpoint: "https://192.168.200.10:6443",
+		tool: "talhelper", talos: "v1.12.4", form: "v1.12.4", image: "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.12.1", endpoint: "https://192.168.200.10:6443",
 		patch: `machine:
   nodeLabels: {rack: rack1a}
   kernel: {modules: [{name: br_netfilter, parameters: [nf_conntrack_max=131072]}]}
@@ -101,7 +101,7 @@ ingress: [{subnet: 192.168.200.0/24}]
 		planes: "cluster: {allowSchedulingOnControlPlanes: true, apiServer: {certSANs: [192.168.200.10]}}\n",
 	},
 	{
-		tool: "talm", runs: "v1.11.6", form: "v1.11.6", endpoint: "https://192.168.100.10:6443",
+		tool: "talm", talos: "v1.11.6", form: "v1.11.6", endpoint: "https://192.168.100.10:6443",
 		patch: `machine:
   kubelet: {nodeIP: {validSubnets: [192.168.100.0/24]}, extraConfig: {maxPods: 512, cpuManagerPolicy: static}}
   kernel: {modules: [{name: openvswitch}, {name: drbd, parameters: [usermode_helper=disabled]}, {name: zfs}]}
@@ -124,7 +124,7 @@ cluster:
 `,
 	},
 	{
-		tool: "topf", runs: "v1.14.1", form: "v1.14.1",
+		tool: "topf", talos: "v1.14.1", form: "v1.14.1",
 		patch: `machine: {sysctls: {vm.nr_hugepages: "1024"}}
 ---
 apiVersion: v1alpha1
@@ -138,17 +138,17 @@ installer: {image: "factory.talos.dev/metal-installer/376567988ad370138ad8b26982
 provisioning: {diskSelector: {match: "disk.dev_path == '/dev/vda'"}}
 `,
 	},
-	{tool: "talosctl, behind a load balancer without a port", runs: "v1.13.9", form: "v1.13.9", endpoint: "https://kube.example.com", only: true},
-	{tool: "talosctl, for IPv6 only", runs: "v1.12.4", form: "v1.12.4", endpoint: "https://[2001:db8:1::1]:6443", v6: true, patch: `machine: {kubelet: {nodeIP: {validSubnets: [2001:db8::/32]}}}
+	{tool: "talosctl, behind a load balancer without a port", talos: "v1.13.9", form: "v1.13.9", endpoint: "https://kube.example.com", wholeOnly: true},
+	{tool: "talosctl, for IPv6 only", talos: "v1.12.4", form: "v1.12.4", endpoint: "https://[2001:db8:1::1]:6443", v6: true, patch: `machine: {kubelet: {nodeIP: {validSubnets: [2001:db8::/32]}}}
 cluster: {network: {podSubnets: ["fd00:10:244::/56"], serviceSubnets: ["fd00:10:96::/112"]}}
 `},
-	{tool: "talosctl, with two stacks", runs: "v1.14.1", form: "v1.14.1", patch: `apiVersion: v1alpha1
+	{tool: "talosctl, with two stacks", talos: "v1.14.1", form: "v1.14.1", patch: `apiVersion: v1alpha1
 kind: KubeNetworkConfig
 podSubnets: [10.244.0.0/16, "fd00:10:244::/56"]
 serviceSubnets: [10.96.0.0/12, "fd00:10:96::/112"]
 `},
 	{
-		tool: "talosctl, imported into Omni", runs: "v1.13.9", form: "v1.13.9", endpoint: "https://[fdae:41e4:649b:9303::1]:10005",
+		tool: "talosctl, imported into Omni", talos: "v1.13.9", form: "v1.13.9", endpoint: "https://[fdae:41e4:649b:9303::1]:10005",
 		patch: `apiVersion: v1alpha1
 kind: SideroLinkConfig
 apiUrl: https://omni.example.com?jointoken=w7uVuW3zbVKIYQuzEcyetAHeYMeo5q2L9RvkAVfCfSCD

@@ -104,15 +104,15 @@ func checkAccept(t *testing.T, l *operationtest.Lab) {
 		{"alone", []string{"worker-1"}, "server worker-1", 1},
 	} {
 		addDocumentByHand(t, l, c.log, "tcp://10.5.0.1:5140/", c.nodes...)
-		how := manage.AcceptOptions{Try: true}
+		how := manage.AcceptOptions{DryRun: true}
 		tried, err := l.Manager.Accept(t.Context(), "test", c.nodes[0], l.Ops.SettledConfig, how)
-		if err != nil || len(tried.Layers) == 0 || tried.Layers[0].String() != c.layer || tried.Layers[0].Nodes != c.all || len(tried.Over) != 1 || len(tried.Left) != 0 {
+		if err != nil || len(tried.Layers) == 0 || tried.Layers[0].String() != c.layer || tried.Layers[0].Nodes != c.all || len(tried.Accepted) != 1 || len(tried.Skipped) != 0 {
 			t.Fatalf("%s: %+v, %v; %s", c.log, tried, err, fleet.HintOf(err))
 		}
 		if d := l.ConfigDiff(t); !strings.Contains(d, "KmsgLogConfig "+c.log) {
 			t.Errorf("%s: a trial was written, there is only %q", c.log, d)
 		}
-		how.Try = false
+		how.DryRun = false
 		if _, err := l.Manager.Accept(t.Context(), "test", c.nodes[0], l.Ops.SettledConfig, how); err != nil {
 			t.Fatalf("%s: %v; %s", c.log, err, fleet.HintOf(err))
 		}
@@ -131,7 +131,7 @@ func checkAccept(t *testing.T, l *operationtest.Lab) {
 			t.Errorf("%+v, %v", done, err)
 		}
 	}
-	if done, err := l.Manager.Accept(t.Context(), "test", "worker-1", l.Ops.SettledConfig, manage.AcceptOptions{}); err != nil || len(done.Patches)+len(done.Over)+len(done.Left) != 0 {
+	if done, err := l.Manager.Accept(t.Context(), "test", "worker-1", l.Ops.SettledConfig, manage.AcceptOptions{}); err != nil || len(done.Patches)+len(done.Accepted)+len(done.Skipped) != 0 {
 		t.Errorf("of a node that runs its settings: %+v, %v", done, err)
 	}
 }

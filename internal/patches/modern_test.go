@@ -76,12 +76,12 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 	l.set(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: arguments}, fleet.Patch{Name: "registry", Text: registry, Architecture: fleet.AMD64}, fleet.Patch{Name: "api", Text: apiserver})
 
 	// Its own version wants nothing.
-	out := ok(l.Modernise(ctx, "test", onConfig("base"), "kernel", manage.Modernising{}, patches.Save{}))(t)
+	out := ok(l.Modernise(ctx, "test", onConfig("base"), "kernel", manage.ModerniseOptions{}, patches.Save{}))(t)
 	if out.TalosVersion != "v1.11.6" || out.Result.Changed || out.Saved {
 		t.Errorf("for the version it was written for: %+v", out)
 	}
 	// A dry run says what would be, saves nothing and shows no secret.
-	out = ok(l.Modernise(ctx, "test", onConfig("base"), "registry", manage.Modernising{TalosVersion: "v1.14.1", All: true, DryRun: true}, patches.Save{}))(t)
+	out = ok(l.Modernise(ctx, "test", onConfig("base"), "registry", manage.ModerniseOptions{TalosVersion: "v1.14.1", All: true, DryRun: true}, patches.Save{}))(t)
 	if !out.Result.Changed || out.Saved || !strings.Contains(out.Result.Text, "RegistryAuthConfig") || strings.Contains(out.Result.Text, "open-sesame") {
 		t.Errorf("dry run: %+v", out.Result)
 	}
@@ -92,15 +92,15 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 		t.Error("a dry run was saved")
 	}
 	// What is written for a later version would break the servers now: it is kept as a draft.
-	_, err := l.Modernise(ctx, "test", onConfig("base"), "registry", manage.Modernising{TalosVersion: "v1.14.1", All: true}, patches.Save{})
+	_, err := l.Modernise(ctx, "test", onConfig("base"), "registry", manage.ModerniseOptions{TalosVersion: "v1.14.1", All: true}, patches.Save{})
 	refused(t, "for a later version", err, fleet.Invalid, "RegistryAuthConfig", "draft")
-	out = ok(l.Modernise(ctx, "test", onConfig("base"), "registry", manage.Modernising{TalosVersion: "v1.14.1", All: true}, patches.Save{Draft: true, Why: "upgrade"}))(t)
+	out = ok(l.Modernise(ctx, "test", onConfig("base"), "registry", manage.ModerniseOptions{TalosVersion: "v1.14.1", All: true}, patches.Save{Draft: true, Why: "upgrade"}))(t)
 	if !out.Saved || out.Layer.Draft == "" {
 		t.Errorf("draft: %+v", out)
 	}
 	// The draft is what the next one begins with. What left the patch belongs into a schematic.
 	s := ok(l.AddSchematic(ctx, "test", fleet.Schematic{Name: "bench", YAML: "customization: {}"}))(t)
-	out = ok(l.Modernise(ctx, "test", onConfig("base"), "kernel", manage.Modernising{TalosVersion: "v1.14.1", Schematic: "bench"}, patches.Save{Draft: true}))(t)
+	out = ok(l.Modernise(ctx, "test", onConfig("base"), "kernel", manage.ModerniseOptions{TalosVersion: "v1.14.1", Schematic: "bench"}, patches.Save{Draft: true}))(t)
 	if len(out.Patches) != 0 || !slices.Equal(out.Schematics, []string{""}) || out.Schematic == nil || out.Schematic.ID != s.ID || !strings.Contains(out.Schematic.YAML, "mitigations=off") {
 		t.Errorf("kernel arguments: %+v", out)
 	}
@@ -109,12 +109,12 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 		t.Errorf("the draft is %+v", draft)
 	}
 	// What only control planes take becomes a patch of its own.
-	out = ok(l.Modernise(ctx, "test", onConfig("base"), "api", manage.Modernising{TalosVersion: "v1.14.1", All: true}, patches.Save{Draft: true}))(t)
+	out = ok(l.Modernise(ctx, "test", onConfig("base"), "api", manage.ModerniseOptions{TalosVersion: "v1.14.1", All: true}, patches.Save{Draft: true}))(t)
 	_, draft, _ = l.Layer(ctx, onConfig("base"))
 	if !slices.Equal(out.Patches, []string{"api", "api-control-plane"}) || draft.Patches[draft.PatchIndex("api-control-plane")].Role != fleet.ControlPlane || draft.Patches[draft.PatchIndex("api")].Role != "" {
 		t.Errorf("split: %v, %+v", out.Patches, draft.Patches)
 	}
-	_, err = l.Modernise(ctx, "test", onConfig("base"), "nope", manage.Modernising{}, patches.Save{})
+	_, err = l.Modernise(ctx, "test", onConfig("base"), "nope", manage.ModerniseOptions{}, patches.Save{})
 	refused(t, "no such patch", err, fleet.NotFound, "nope", "")
 	if e := l.Said(t, "config.patches.draft"); strings.Contains(e, "open-sesame") {
 		t.Errorf("event %s", e)
@@ -130,13 +130,13 @@ func TestAModernisedPatchThatMeansSomethingElseIsRefused(t *testing.T) {
 	ctx := t.Context()
 	const network = "machine:\n  network:\n    interfaces:\n      - interface: eth1\n        dhcp: true\n"
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "network", Text: network})
-	_, err := l.Modernise(ctx, "test", onCluster("prod"), "network", manage.Modernising{All: true}, patches.Save{})
+	_, err := l.Modernise(ctx, "test", onCluster("prod"), "network", manage.ModerniseOptions{All: true}, patches.Save{})
 	refused(t, "cards that no document names ask for no address", err, fleet.Refused, "network.defaultDHCP: true -> false", "draft")
 	if layer, _, _ := l.Layer(ctx, onCluster("prod")); layer.PatchText("network") != network || layer.Draft != "" {
 		t.Errorf("it was saved: %+v", layer)
 	}
 
-	out := ok(l.Modernise(ctx, "test", onCluster("prod"), "network", manage.Modernising{All: true}, patches.Save{Draft: true}))(t)
+	out := ok(l.Modernise(ctx, "test", onCluster("prod"), "network", manage.ModerniseOptions{All: true}, patches.Save{Draft: true}))(t)
 	if out.Result.Proof.Verdict != modernise.Differs || !out.Saved || out.Layer.Draft == "" || len(out.Plan.Groups) != 1 {
 		t.Errorf("as a draft: %+v", out)
 	}
@@ -144,7 +144,7 @@ func TestAModernisedPatchThatMeansSomethingElseIsRefused(t *testing.T) {
 	// A broken draft stays one: there is nothing to prove.
 	odd := fleet.Patch{Name: "odd", Text: "machine:\n  sysctl: {a: b}\n  network:\n    hostname: x\n"}
 	saved := ok(l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{odd}}, patches.Save{Draft: true, Base: out.Layer.Draft}))(t)
-	out = ok(l.Modernise(ctx, "test", onCluster("prod"), "odd", manage.Modernising{}, patches.Save{Draft: true, Base: saved.Draft}))(t)
+	out = ok(l.Modernise(ctx, "test", onCluster("prod"), "odd", manage.ModerniseOptions{}, patches.Save{Draft: true, Base: saved.Draft}))(t)
 	if out.Result.Proof.Verdict != modernise.Unproven || out.Result.Proof.Problem == "" || len(out.Plan.Broken) != 1 {
 		t.Errorf("a misspelt field: %+v", out)
 	}
@@ -156,7 +156,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	l.Rent(t, "control-plane-1", "worker-1", "worker-2")
 	l.older(t, "control-plane-1", "worker-1")
 	ctx := t.Context()
-	use := manage.RecipeUse{Recipe: "registry-auth", Parameters: registryLogin("r.example.com", "open-sesame-1"), DryRun: true}
+	use := manage.RecipeOptions{Recipe: "registry-auth", Parameters: registryLogin("r.example.com", "open-sesame-1"), DryRun: true}
 	out := ok(l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.Save{}))(t)
 	if out.Saved || out.TalosVersion != "v1.11.6" || len(out.Patches) != 1 || len(out.Plan.Groups) == 0 || !strings.Contains(out.Patches[0].Text, recipe.SecretPlaceholder) || strings.Contains(out.Patches[0].Text, "open-sesame") {
 		t.Fatalf("dry run: %+v", out)
@@ -180,7 +180,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	}
 
 	// Limits come from the recipe; what it does not make any more goes; a role's layer takes what is for it.
-	taints := manage.RecipeUse{Recipe: "node-taints", Parameters: recipe.Params{"taints": "dedicated=db:NoSchedule"}}
+	taints := manage.RecipeOptions{Recipe: "node-taints", Parameters: recipe.Params{"taints": "dedicated=db:NoSchedule"}}
 	out = ok(l.ApplyRecipe(ctx, "test", onConfig("base"), taints, patches.Save{}))(t)
 	if len(out.Patches) != 2 || out.Patches[0].Role == out.Patches[1].Role {
 		t.Errorf("patches of two roles: %+v", out.Patches)
@@ -198,7 +198,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 
 	// What belongs into the schematic goes there when it is asked for.
 	ok(l.AddSchematic(ctx, "test", fleet.Schematic{Name: "gov", YAML: "customization: {}"}))(t)
-	out = ok(l.ApplyRecipe(ctx, "test", onCluster("old"), manage.RecipeUse{Recipe: "cpu-governor", Schematic: "gov"}, patches.Save{}))(t)
+	out = ok(l.ApplyRecipe(ctx, "test", onCluster("old"), manage.RecipeOptions{Recipe: "cpu-governor", Schematic: "gov"}, patches.Save{}))(t)
 	if out.Schematic == nil || !strings.Contains(out.Schematic.YAML, "cpufreq.default_governor") || !slices.Equal(out.Schematics, []string{""}) {
 		t.Errorf("schematic %+v of %q", out.Schematic, out.Schematics)
 	}
@@ -211,7 +211,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	ok(l.SetLayer(ctx, "test", onServer("worker-1"), fleet.Contents{Patches: []fleet.Patch{{Name: "registry-auth", Text: sysctl("vm.a", "1")}}}, patches.Save{}))(t)
 	_, err = l.ApplyRecipe(ctx, "test", onServer("worker-1"), use, patches.Save{})
 	refused(t, "somebody's own patch of that name", err, fleet.Conflict, "registry-auth", "another name")
-	_, err = l.ApplyRecipe(ctx, "test", onServer("worker-1"), manage.RecipeUse{Recipe: "kubespann"}, patches.Save{})
+	_, err = l.ApplyRecipe(ctx, "test", onServer("worker-1"), manage.RecipeOptions{Recipe: "kubespann"}, patches.Save{})
 	refused(t, "no such recipe", err, fleet.NotFound, "kubespann", "kubespan")
 }
 

@@ -19,7 +19,7 @@ func TestPatchesAreListedWithTheirRecipesAndWhatIsOldAmongThem(t *testing.T) {
 	ctx := t.Context()
 	l.set(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: arguments}, fleet.Patch{Name: "fine", Text: sysctl("vm.a", "1"), Off: true})
 	l.set(t, onServer("worker-1"), fleet.Patch{Name: "own", Text: arguments})
-	use := manage.RecipeUse{Recipe: "sysctls", Parameters: recipe.Params{"sysctls": "vm.b=2"}}
+	use := manage.RecipeOptions{Recipe: "sysctls", Parameters: recipe.Params{"sysctls": "vm.b=2"}}
 	ok(l.ApplyRecipe(ctx, "test", onRole("old", fleet.Worker), use, patches.Save{}))(t)
 
 	var got []string

@@ -66,11 +66,11 @@ func TestAPlanSaysWhatAChangeDoesToWhichServers(t *testing.T) {
 	if len(p.Groups) != 0 || len(p.Broken) != 1 || len(p.Broken[0].Servers) != 3 || !strings.Contains(p.Broken[0].Reason, "nonsense") {
 		t.Errorf("broken %+v", p.Broken)
 	}
-	p = ok(l.Plan(ctx, patches.Change{Cluster: ok(l.TryCluster(ctx, "prod", client.ClusterChange{KubernetesVersion: ptr("v1.36.0")}))(t)}, patches.PlanOptions{}))(t)
+	p = ok(l.Plan(ctx, patches.Change{Cluster: ok(l.PreviewClusterChange(ctx, "prod", client.ClusterChange{KubernetesVersion: ptr("v1.36.0")}))(t)}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 2 || len(p.Groups[0].Servers) != 3 || len(p.Groups[1].Servers) != 1 {
 		t.Errorf("a version: %s", groups(p))
 	}
-	assigned := ok(l.TryAssign(ctx, "spare", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr(sysctl("vm.x", "1"))}))(t)
+	assigned := ok(l.PreviewAssign(ctx, "spare", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr(sysctl("vm.x", "1"))}))(t)
 	p = ok(l.Plan(ctx, patches.Change{Servers: []patches.ServerChange{assigned}}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 1 || p.Groups[0].From != patches.FromNothing || p.Groups[0].Verdict != nil || !strings.Contains(groups(p)[0], "vm.x") {
 		t.Errorf("a new server: %s", groups(p))

@@ -59,7 +59,7 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	refused(t, "the same", err, fleet.Invalid, "", "cluster update CLUSTER --config-form")
 
 	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
-	if p := ok(l.Plan(ctx, patches.Change{Cluster: ok(l.TryCluster(ctx, "prod", form))(t)}, patches.PlanOptions{}))(t); p.Refusal != nil || len(p.Groups) != 1 {
+	if p := ok(l.Plan(ctx, patches.Change{Cluster: ok(l.PreviewClusterChange(ctx, "prod", form))(t)}, patches.PlanOptions{}))(t); p.Refusal != nil || len(p.Groups) != 1 {
 		t.Errorf("plan: %v, %+v", p.Refusal, groups(p))
 	}
 	ok(l.UpdateCluster(ctx, "ada", "prod", form))(t)

@@ -78,7 +78,7 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	if err != nil {
 		return err
 	}
-	standing, err := manage.StandingOf(ctx, r.Store) // after the look: an operation that began meanwhile explains what it saw
+	standing, err := manage.LoadFleetStatus(ctx, r.Store) // after the look: an operation that began meanwhile explains what it saw
 	if err != nil {
 		return err
 	}
@@ -140,9 +140,9 @@ func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon
 
 // explained reports whether a trouble comes only from servers that operations work on, or that are off on purpose beside those.
 // An operation that asks may do so all night, and explains nothing urgent meanwhile.
-func explained(t fleet.Fault, standing manage.Standing, look operation.ClusterLook) bool {
+func explained(t fleet.Fault, standing manage.FleetStatus, look operation.ClusterLook) bool {
 	busy := func(serverID string) bool {
-		return standing.Busy(serverID) && (!t.Urgent || standing.Latest(serverID).State != fleet.Asking)
+		return standing.IsBusy(serverID) && (!t.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
 	}
 	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || look.SwitchedOff(serverID) })
 }

@@ -109,13 +109,13 @@ func (r *Reconciler) joined(ctx context.Context, c fleet.Cluster, byName map[str
 	if err != nil || len(servers) == 0 {
 		return err
 	}
-	standing, err := manage.StandingOf(ctx, r.Store)
+	standing, err := manage.LoadFleetStatus(ctx, r.Store)
 	if err != nil {
 		return err
 	}
 	var problems []error
 	for _, s := range servers {
-		if !byName[s.Hostname()].Ready || standing.Busy(s.ID) {
+		if !byName[s.Hostname()].Ready || standing.IsBusy(s.ID) {
 			continue
 		}
 		if s.State == fleet.Broken && !r.Operations.RunsAsNode(ctx, s) { // the name may be another server's by now

@@ -71,7 +71,7 @@ func (r *records) operations(ctx context.Context, set gauge) error {
 }
 
 func (r *records) clusters(ctx context.Context, set gauge) error {
-	standing, err := manage.StandingOf(ctx, r.Store)
+	standing, err := manage.LoadFleetStatus(ctx, r.Store)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (r *records) clusters(ctx context.Context, set gauge) error {
 	}
 	for _, b := range briefs {
 		s := b.Server()
-		counts[string(standing.Server(s).Code)]++
+		counts[string(standing.ServerCondition(s).Code)]++
 		if b.ClusterID == "" || b.Draft {
 			continue
 		}
@@ -107,7 +107,7 @@ func (r *records) clusters(ctx context.Context, set gauge) error {
 		set(servers, n, code)
 	}
 	for _, c := range all {
-		set(clusters, 1, c.Name, string(standing.Cluster(c, nodes[c.ID]).Code))
+		set(clusters, 1, c.Name, string(standing.ClusterCondition(c, nodes[c.ID]).Code))
 		if err := r.cluster(ctx, c, set); err != nil {
 			return err
 		}
@@ -178,7 +178,7 @@ func (r *records) accounts(ctx context.Context, set gauge) error {
 			return err
 		}
 		for _, b := range budgets {
-			set(callsLeft, float64(b.Left()), a.Name, b.Group)
+			set(callsLeft, float64(b.Remaining()), a.Name, b.Group)
 			set(callsMost, float64(b.Limit.Calls), a.Name, b.Group)
 		}
 	}

@@ -38,7 +38,7 @@ func TestBackupsArePlannedOnAPage(t *testing.T) {
 	must(t, l.store.AddBackup(t.Context(), b))
 	l.get(t, at, http.StatusOK).has(t, "No drill has passed yet")
 	for _, d := range []fleet.Drill{{Result: fleet.DrillPassed, Nodes: 3, Namespaces: 12, Secrets: 45}, {Result: fleet.DrillFailed, Reason: "its keys do not fit"}} {
-		_, err := l.app.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, d)
+		_, err := l.app.Manager.RecordDrill(t.Context(), "maria", "prod", b.ID, d)
 		must(t, err)
 	}
 	l.get(t, at, http.StatusOK).has(t, "The last drill passed", "by maria: a cluster of 3 nodes", "The last drill failed", "its keys do not fit")

@@ -154,7 +154,7 @@ func (r readNode) shares(address string) bool {
 }
 
 func (f *finder) isAt(s fleet.Server, n talos.ClusterNode) bool {
-	return slices.ContainsFunc(n.Addresses, func(at netip.Addr) bool { return manage.IsAt(s, at) })
+	return slices.ContainsFunc(n.Addresses, func(at netip.Addr) bool { return manage.ServerHasAddress(s, at) })
 }
 
 // called says whether a server has the name of a node, with or without a domain.
@@ -193,7 +193,7 @@ func (r *readNode) from(ctx context.Context, node *talos.Node) error {
 	if err != nil {
 		return err
 	}
-	if r.Config, err = manage.Settled(node.Address, running, boots); err != nil {
+	if r.Config, err = manage.SettledConfig(node.Address, running, boots); err != nil {
 		return err
 	}
 	extensions, err := node.Extensions(ctx)
@@ -229,7 +229,7 @@ func (r *readNode) from(ctx context.Context, node *talos.Node) error {
 func (f *finder) server(r readNode, address string) (fleet.Server, error) {
 	at, _ := netip.ParseAddr(address)
 	for _, is := range []func(fleet.Server) bool{
-		func(s fleet.Server) bool { return manage.IsAt(s, at) },
+		func(s fleet.Server) bool { return manage.ServerHasAddress(s, at) },
 		func(s fleet.Server) bool { return s.NodeUUID() == r.UUID && fleet.CheckUUID(s.Name, r.UUID) == nil },
 		func(s fleet.Server) bool {
 			return called(s, r.Hostname) && s.NodeUUID() == "" && !s.Assignment.Assigned()

@@ -25,7 +25,7 @@ type AdoptOptions struct {
 type Adoption struct {
 	Nodes  []AdoptedNode // that answered, or were named; by name
 	Silent int           // others that were asked: no node of the cluster answers there
-	manage.Taken
+	manage.TakeoverReport
 }
 
 // AdoptedNode is a server that was asked whether it runs as a node of the cluster.
@@ -69,7 +69,7 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 		return cmp.Or(cmp.Compare(a.Role, b.Role), fleet.CompareNames(a.Server.Name, b.Server.Name))
 	})
 
-	if out.Taken, err = o.takeRecords(ctx, m, actor, cluster, out.Nodes, !options.LeaveSettings); err != nil {
+	if out.TakeoverReport, err = o.takeRecords(ctx, m, actor, cluster, out.Nodes, !options.LeaveSettings); err != nil {
 		return out, err
 	}
 	for i := range out.Nodes {
@@ -136,14 +136,14 @@ func (o *Operations) askWhetherRuns(ctx context.Context, cluster fleet.Cluster, 
 }
 
 // takeRecords puts versions and settings of nodes that are about to be taken over into records.
-func (o *Operations) takeRecords(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, settings bool) (taken manage.Taken, err error) {
+func (o *Operations) takeRecords(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, settings bool) (taken manage.TakeoverReport, err error) {
 	var running []manage.RunningNode
 	for _, n := range nodes {
 		if n.Err != nil {
 			continue
 		}
 		if len(running) == 0 {
-			if taken, err = m.TakeVersions(ctx, actor, cluster.ID, n.Talos, n.config); err != nil {
+			if taken, err = m.ImportVersions(ctx, actor, cluster.ID, n.Talos, n.config); err != nil {
 				return taken, err
 			}
 		}
@@ -152,7 +152,7 @@ func (o *Operations) takeRecords(ctx context.Context, m *manage.Manager, actor s
 	if len(running) == 0 {
 		return taken, nil
 	}
-	more, err := m.TakeSettings(ctx, actor, cluster.ID, running, settings)
-	taken.Over, taken.Left = append(taken.Over, more.Over...), append(taken.Left, more.Left...)
+	more, err := m.ImportSettings(ctx, actor, cluster.ID, running, settings)
+	taken.Imported, taken.Skipped = append(taken.Imported, more.Imported...), append(taken.Skipped, more.Skipped...)
 	return taken, err
 }

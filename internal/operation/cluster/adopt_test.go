@@ -104,7 +104,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		_, files := createUnmanagedCluster(t, l, "v1.13.9")
 		c, taken, err := l.Manager.TakeOverCluster(t.Context(), "ada", client.NewCluster{Name: "home", Secrets: string(files.ControlPlane)}, "")
-		if err != nil || c.TalosVersion != "v1.13.9" || len(taken.Over) != 7 || len(taken.Left) != 0 {
+		if err != nil || c.TalosVersion != "v1.13.9" || len(taken.Imported) != 7 || len(taken.Skipped) != 0 {
 			t.Fatalf("%+v, %v", taken, err)
 		}
 		l.StartEngine(t, workflow.Options{})
@@ -153,8 +153,8 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 				t.Errorf("%+v", n)
 			}
 		}
-		if len(done.Left) > 0 || !strings.Contains(strings.Join(done.Over, "\n"), "somaxconn") { // of the worker: its own config was not given
-			t.Errorf("taken over %q, left %q", done.Over, done.Left)
+		if len(done.Skipped) > 0 || !strings.Contains(strings.Join(done.Imported, "\n"), "somaxconn") { // of the worker: its own config was not given
+			t.Errorf("taken over %q, left %q", done.Imported, done.Skipped)
 		}
 		err = wait.Until(t.Context(), "both to be Ready", l.WorldSecond(), func(ctx context.Context) (bool, error) {
 			_ = l.Reconciler.LookAtNodes(ctx) // Kubernetes starts late
@@ -192,8 +192,8 @@ func TestNodesWithADomainAreTakenOver(t *testing.T) {
 
 		h.patch(t, h.machines[3], "machine: {kubelet: {registerWithFQDN: false}}")
 		done, err := h.adopt(t, options)
-		if err != nil || len(done.Nodes) != 4 || len(done.Left) > 0 || done.Nodes[3].Server.Hostname() != "worker-1" {
-			t.Fatalf("%d nodes, left are %q: %v", len(done.Nodes), done.Left, err)
+		if err != nil || len(done.Nodes) != 4 || len(done.Skipped) > 0 || done.Nodes[3].Server.Hostname() != "worker-1" {
+			t.Fatalf("%d nodes, left are %q: %v", len(done.Nodes), done.Skipped, err)
 		}
 		h.wantNoDiff(t)
 	})

@@ -14,7 +14,7 @@ type WholeOptions struct {
 	Talosconfig, Context string
 	Secrets              string   // the machine config of a control plane, or a secrets bundle
 	Nodes                []string // addresses; none: the nodes themselves say who there is
-	Try, Sure            bool     // see manage.WholeCluster
+	Try, Sure            bool     // see manage.AdoptRequest
 }
 
 // AdoptWhole takes over a cluster that is in no record yet: it asks one node for the others, reads from each what it runs, and puts all of it
@@ -23,7 +23,7 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 	if err := fleet.CheckName("cluster", name); err != nil {
 		return out, err
 	}
-	config, addresses, err := m.AccessTo(name, options.Talosconfig, options.Context, options.Secrets)
+	config, addresses, err := m.AdoptionTalosconfig(name, options.Talosconfig, options.Context, options.Secrets)
 	if err != nil {
 		return out, err
 	}
@@ -37,7 +37,7 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 		return out, err
 	}
 
-	whole := manage.WholeCluster{Name: name, Try: options.Try, Sure: options.Sure}
+	whole := manage.AdoptRequest{Name: name, DryRun: options.Try, Confirmed: options.Sure}
 	started := false
 	found := f.readAll(ctx, all)
 	f.askOthers(ctx, all, found)
@@ -58,8 +58,8 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 			WithHint("start it first: talosctl bootstrap. Or open port 50000 of its control planes to this manager")
 	}
 
-	taken, err := m.TakeOverWhole(ctx, actor, whole)
-	out.Taken = taken.Taken
+	taken, err := m.AdoptCluster(ctx, actor, whole)
+	out.TakeoverReport = taken.TakeoverReport
 	if err != nil {
 		return out, err
 	}

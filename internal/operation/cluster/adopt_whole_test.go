@@ -147,14 +147,14 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 				h.patch(t, h.machines[1], "machine: {sysctls: {vm.max_map_count: '262144'}}")
 				h.patch(t, h.machines[3], "machine: {sysctls: {vm.max_map_count: '262144'}}")
 				tried, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Try: true})
-				if err != nil || len(tried.Nodes) != 4 || len(tried.Left) > 0 {
+				if err != nil || len(tried.Nodes) != 4 || len(tried.Skipped) > 0 {
 					t.Fatalf("%+v, %v", tried, err)
 				}
 				h.wantNoRecords(t)
 
 				done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
-				if err != nil || !slices.Equal(done.Over, tried.Over) || strings.Contains(strings.Join(done.Over, " "), "not-for-all") {
-					t.Fatalf("%q, %v", done.Over, err)
+				if err != nil || !slices.Equal(done.Imported, tried.Imported) || strings.Contains(strings.Join(done.Imported, " "), "not-for-all") {
+					t.Fatalf("%q, %v", done.Imported, err)
 				}
 				for i, n := range done.Nodes {
 					if n.Server.Assignment.Role != map[bool]fleet.Role{true: fleet.ControlPlane, false: fleet.Worker}[i < 3] || n.Added != (i == 3) || !n.Server.IsNode() {

@@ -155,7 +155,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	t.Helper()
 	note := func(result fleet.DrillResult, why string) {
 		t.Helper()
-		if _, err := l.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: result, Reason: why}); err != nil {
+		if _, err := l.Manager.RecordDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: result, Reason: why}); err != nil {
 			t.Fatal(err)
 		}
 		l.ClockOffset.Add(int64(time.Minute))
@@ -171,7 +171,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	if err != nil || slices.ContainsFunc(all, func(f fleet.Fault) bool { return strings.Contains(f.Check, "drill") }) {
 		t.Errorf("after one that has passed: %+v, %v", all, err)
 	}
-	if _, err := l.Manager.NoteDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: "fine"}); fleet.KindOf(err) != fleet.Invalid {
+	if _, err := l.Manager.RecordDrill(t.Context(), "maria", "prod", b.ID, fleet.Drill{Result: "fine"}); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("a result that is none: %v", err)
 	}
 }

@@ -47,7 +47,7 @@ func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig 
 // fetchCredentials are those that people fetch to open the cluster.
 func fetchCredentials(t *testing.T, l *operationtest.Lab) (talosconfig, kubeconfig []byte) {
 	t.Helper()
-	talosconfig, err := l.Manager.Grant(t.Context(), "test", "prod", manage.NewGrant{Opens: fleet.TalosAPI, For: "anna"})
+	talosconfig, err := l.Manager.IssueGrant(t.Context(), "test", "prod", manage.GrantRequest{API: fleet.TalosAPI, Holder: "anna"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,11 +35,11 @@ func TestADrainSaysWhatStayed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			standing, err := manage.StandingOf(t.Context(), a.Store)
+			standing, err := manage.LoadFleetStatus(t.Context(), a.Store)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return condition.OfOperation(op), standing.Server(s)
+			return condition.OfOperation(op), standing.ServerCondition(s)
 		}
 
 		op, server := do(verb.Drain, "worker-1", `{"yes": true, "pods": "leave"}`)

@@ -114,7 +114,7 @@ func (o *Operations) free(ctx context.Context, run *workflow.Run) error {
 	if isLost(in) {
 		lost = o.Now()
 	}
-	err = manage.Free(ctx, o.layers, run.Operation().Actor, in.Server.ID, lost)
+	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, in.Server.ID, lost)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return workflow.Wait("the record of "+in.Server.Name+" to be left alone", o.Paced(bootLook))
 	}

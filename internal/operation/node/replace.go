@@ -42,9 +42,9 @@ func (o *Operations) parted(options verb.ReplaceOptions) []workflow.Step {
 }
 
 // inheritance is who takes the place of whom, as it was ordered.
-func inheritance(in operation.Order) manage.Inheritance {
+func inheritance(in operation.Order) manage.ReplaceRequest {
 	options := in.Options.(verb.ReplaceOptions)
-	return manage.Inheritance{Old: in.Server.ID, New: options.With, Name: options.KeepName, Address: options.KeepAddress}
+	return manage.ReplaceRequest{Old: in.Server.ID, New: options.With, KeepName: options.KeepName, KeepAddress: options.KeepAddress}
 }
 
 // mayReplace refuses a server that cannot take the place, and an old one that cannot go as the order says.
@@ -69,13 +69,13 @@ func (o *Operations) mayReplace(ctx context.Context, in operation.Order) error {
 }
 
 // heir is the new server as it would be.
-func (o *Operations) heir(ctx context.Context, in operation.Order) (manage.Heir, fleet.Server, error) {
+func (o *Operations) heir(ctx context.Context, in operation.Order) (manage.Replacement, fleet.Server, error) {
 	want := inheritance(in)
 	if want.New == "" {
-		return manage.Heir{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", in.Server.Name).
+		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", in.Server.Name).
 			WithHint("name one: %s. These are free: %s", ordered(in, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
-	h, err := manage.Inherit(ctx, o.layers, want)
+	h, err := manage.PlanReplacement(ctx, o.layers, want)
 	if err != nil {
 		return h, fleet.Server{}, err
 	}

@@ -19,12 +19,12 @@ const (
 
 // succession is what was decided when both servers were looked at: the old one's record is free before the new one needs it.
 type succession struct {
-	Server string            `json:"server"` // id of the new one
-	Heir   manage.Heir       `json:"heir"`
-	Labels map[string]string `json:"labels,omitempty"`
-	Taints []fleet.Taint     `json:"taints,omitempty"`
-	Asked  string            `json:"asked,omitempty"` // operation whose question was passed on
-	Held   bool              `json:"held,omitempty"`  // its install has begun before the old server left
+	Server string             `json:"server"` // id of the new one
+	Heir   manage.Replacement `json:"heir"`
+	Labels map[string]string  `json:"labels,omitempty"`
+	Taints []fleet.Taint      `json:"taints,omitempty"`
+	Asked  string             `json:"asked,omitempty"` // operation whose question was passed on
+	Held   bool               `json:"held,omitempty"`  // its install has begun before the old server left
 	// Endpoint is that of the cluster, if it is an address of the old server, and Private says of which kind; To is the one that it gets.
 	Endpoint string `json:"endpoint,omitempty"`
 	Private  bool   `json:"private,omitempty"`
@@ -71,7 +71,7 @@ func (o *Operations) lookAtBoth(ctx context.Context, run *workflow.Run) error {
 	}); err != nil {
 		return err
 	}
-	for _, text := range heir.Left {
+	for _, text := range heir.Warnings {
 		run.Warn(ctx, "%s", text)
 	}
 	return run.Set(ctx, successionKey, next)
@@ -95,7 +95,7 @@ func (o *Operations) assignNew(ctx context.Context, run *workflow.Run) error {
 		next.Heir.Assignment.InstallDisk = s.Assignment.InstallDisk
 		next.Heir.Assignment.Hostname = cmp.Or(next.Heir.Assignment.Hostname, s.Name)
 	}
-	if err := manage.Succeed(ctx, o.layers, run.Operation().Actor, s.ID, next.Heir); err != nil {
+	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, next.Heir); err != nil {
 		return err
 	}
 	s.Assignment = next.Heir.Assignment

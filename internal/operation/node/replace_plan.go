@@ -45,7 +45,7 @@ func (o *Operations) askReplace(ctx context.Context, in operation.Order) (fleet.
 	if note := next.NodeNameWarning(); note != "" {
 		text = append(text, "Note: "+note+".")
 	}
-	for _, left := range heir.Left {
+	for _, left := range heir.Warnings {
 		text = append(text, "Not taken over: "+left+".")
 	}
 	q.Text = strings.Join(text, " ")

@@ -23,11 +23,11 @@ func (o *Operations) reserveNew(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	interim, err := manage.Inherit(ctx, o.layers, manage.Inheritance{Old: run.Operation().ServerID, New: s.ID})
+	interim, err := manage.PlanReplacement(ctx, o.layers, manage.ReplaceRequest{Old: run.Operation().ServerID, New: s.ID})
 	if err != nil {
 		return err
 	}
-	if err := manage.Succeed(ctx, o.layers, run.Operation().Actor, s.ID, interim); err != nil {
+	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, interim); err != nil {
 		return err
 	}
 	next.Held = true

@@ -46,10 +46,10 @@ func (s *Site) AdoptNodes(w http.ResponseWriter, r *http.Request) error {
 }
 
 // tookOver leads from a new cluster to the page that finds its nodes, and says what its file said.
-func (s *Site) tookOver(w http.ResponseWriter, r *http.Request, c fleet.Cluster, taken manage.Taken) error {
+func (s *Site) tookOver(w http.ResponseWriter, r *http.Request, c fleet.Cluster, taken manage.TakeoverReport) error {
 	s.ForgetSent(r)
 	return s.Answer(w, r, "/clusters/"+c.ID+"/adopt", page.SentForm{
-		ByAddress: true, Adopted: &page.Adopted{Over: taken.Over, Left: taken.Left}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},
+		ByAddress: true, Adopted: &page.Adopted{Over: taken.Imported, Left: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},
 	})
 }
 

@@ -45,7 +45,7 @@ func (s *Site) AdoptWhole(w http.ResponseWriter, r *http.Request) error {
 		o.Secrets = string(text)
 	}
 	done, err := s.Operations.AdoptWhole(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
-	if err != nil && (o.Sure || len(done.Left) == 0) { // else it is asked whether that is all right
+	if err != nil && (o.Sure || len(done.Skipped) == 0) { // else it is asked whether that is all right
 		return s.Again(w, r, s.WholePage, err)
 	}
 

@@ -29,7 +29,7 @@ type clusterBase struct {
 	Nodes   []fleet.Server // of its assignments
 	Row     records.ClusterRow
 
-	standing manage.Standing
+	standing manage.FleetStatus
 }
 
 func (s *Site) clusterBase(ctx context.Context, ref string) (b clusterBase, err error) {
@@ -280,11 +280,11 @@ func (s *Site) Talosconfig(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.Again(w, r, s.ClusterAccess, err)
 	}
-	n := manage.NewGrant{Opens: fleet.TalosAPI, For: r.PostFormValue("for"), Lasts: lasts}
+	n := manage.GrantRequest{API: fleet.TalosAPI, Holder: r.PostFormValue("for"), Lifetime: lasts}
 	if role := r.PostFormValue("role"); role != "" {
-		n.As = []string{role}
+		n.Roles = []string{role}
 	}
-	config, err := s.Manager.Grant(r.Context(), access.Actor(r.Context()), c.ID, n)
+	config, err := s.Manager.IssueGrant(r.Context(), access.Actor(r.Context()), c.ID, n)
 	if err != nil {
 		return s.Again(w, r, s.ClusterAccess, err)
 	}
@@ -325,13 +325,13 @@ func (s *Site) kubeconfig(r *http.Request, c fleet.Cluster) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		return config, s.Manager.NoteKubeconfig(ctx, access.Actor(ctx), c, config)
+		return config, s.Manager.RecordAdminKubeconfig(ctx, access.Actor(ctx), c, config)
 	}
 	lasts, err := days(r.PostFormValue("days"))
 	if err != nil {
 		return nil, err
 	}
-	return s.Manager.Grant(ctx, access.Actor(ctx), c.ID, manage.NewGrant{Opens: fleet.KubernetesAPI, For: user, As: strings.Fields(strings.ReplaceAll(r.PostFormValue("groups"), ",", " ")), Lasts: lasts})
+	return s.Manager.IssueGrant(ctx, access.Actor(ctx), c.ID, manage.GrantRequest{API: fleet.KubernetesAPI, Holder: user, Roles: strings.Fields(strings.ReplaceAll(r.PostFormValue("groups"), ",", " ")), Lifetime: lasts})
 }
 
 // DeleteCluster forgets a cluster and its secrets.

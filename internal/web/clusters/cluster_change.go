@@ -47,7 +47,7 @@ func (s *Site) planOf(r *http.Request, c fleet.Cluster) *clusterPlan {
 	var out clusterPlan
 	var to patches.Change
 	if err == nil {
-		to.Cluster, err = s.Manager.TryCluster(r.Context(), c.ID, change)
+		to.Cluster, err = s.Manager.PreviewClusterChange(r.Context(), c.ID, change)
 	}
 	if err == nil {
 		out.Plan, err = s.Manager.Plan(r.Context(), to, patches.PlanOptions{})

@@ -53,7 +53,7 @@ func (s *Site) ClusterNodesPage(r *http.Request) (page.View, error) {
 	d := nodesData{Row: b.Row}
 	for _, v := range b.Nodes {
 		d.Nodes = append(d.Nodes, nodeRow{
-			ID: v.ID, Name: v.Name, Hostname: v.Hostname(), Role: v.Assignment.Role, Recorded: page.Said(b.standing.Server(v)), Installed: v.Installed,
+			ID: v.ID, Name: v.Name, Hostname: v.Hostname(), Role: v.Assignment.Role, Recorded: page.Said(b.standing.ServerCondition(v)), Installed: v.Installed,
 		})
 	}
 

@@ -26,7 +26,7 @@ func (s *Site) ClusterSecrets(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d := secretsData{Row: b.Row}
-	if d.Begun, err = s.Manager.Begun(r.Context(), b.Cluster); err != nil {
+	if d.Begun, err = s.Manager.InUseReason(r.Context(), b.Cluster); err != nil {
 		return page.View{}, err
 	}
 
@@ -77,7 +77,7 @@ func (s *Site) broughtSecrets(r *http.Request) ([]byte, error) {
 	if err != nil || text == nil {
 		return nil, err
 	}
-	return s.Manager.BundleOf(text)
+	return s.Manager.ExtractSecrets(text)
 }
 
 // broughtText is the text of broughtSecrets, as it was given.

@@ -73,7 +73,7 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d.Endpoint = c.Endpoint
-	if d.Note, err = s.Manager.EndpointNote(ctx, c); err != nil {
+	if d.Note, err = s.Manager.EndpointWarning(ctx, c); err != nil {
 		return page.View{}, err
 	}
 

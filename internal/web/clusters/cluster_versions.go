@@ -20,7 +20,7 @@ type versionsData struct {
 	Row        records.ClusterRow
 	Begun      string // why its versions may not be changed before it runs; "" while they may
 	Runs       bool   // its versions are those that are wanted
-	Offers     manage.Offers
+	Offers     manage.VersionChoices
 	Talos      string // as the form has them
 	Kubernetes string
 	Schematic  string // id
@@ -49,10 +49,10 @@ func (s *Site) ClusterVersions(r *http.Request) (page.View, error) {
 	}
 
 	d := versionsData{
-		Row: b.Row, Offers: s.Manager.Offers(ctx), Talos: proposed(r, "talos", b.Cluster.NextTalos()), Runs: !b.Cluster.BootstrappedAt.IsZero(),
+		Row: b.Row, Offers: s.Manager.ListVersions(ctx), Talos: proposed(r, "talos", b.Cluster.NextTalos()), Runs: !b.Cluster.BootstrappedAt.IsZero(),
 		Kubernetes: proposed(r, "kubernetes", b.Cluster.NextKubernetes()), Schematic: proposed(r, "schematic", b.Cluster.SchematicID),
 	}
-	if d.Begun, err = s.Manager.Begun(ctx, b.Cluster); err != nil {
+	if d.Begun, err = s.Manager.InUseReason(ctx, b.Cluster); err != nil {
 		return page.View{}, err
 	}
 

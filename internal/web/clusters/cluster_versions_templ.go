@@ -315,7 +315,7 @@ func versionsCard(d versionsData) templ.Component {
 	})
 }
 
-func offersHint(o manage.Offers) string {
+func offersHint(o manage.VersionChoices) string {
 	if o.Problem != "" {
 		return "The image factory does not list its versions now: " + o.Problem
 	}

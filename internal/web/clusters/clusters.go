@@ -25,7 +25,7 @@ type clustersData struct {
 	Configs    []page.Option
 	Schematics []page.Option
 	VSwitches  []page.Option
-	Offers     manage.Offers
+	Offers     manage.VersionChoices
 	Talos      string // of a new cluster that names no version
 	Suggested  string // endpoint of the first server that could be a control plane, "" if there is none
 }
@@ -33,7 +33,7 @@ type clustersData struct {
 // List is the page of all clusters.
 func (s *Site) List(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	d := clustersData{Offers: s.Manager.Offers(ctx), Talos: s.Manager.DefaultTalos(ctx)}
+	d := clustersData{Offers: s.Manager.ListVersions(ctx), Talos: s.Manager.DefaultTalos(ctx)}
 	all, err := s.Store.Clusters(ctx)
 	if err != nil {
 		return page.View{}, err

@@ -204,7 +204,7 @@ func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, err
 	if err != nil {
 		return nil, err
 	}
-	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.Modernising{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.Save{})
+	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.Save{})
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +257,7 @@ func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	how := manage.Modernising{TalosVersion: value("version"), All: value("all") == "true", Schematic: value("schematic")}
+	how := manage.ModerniseOptions{TalosVersion: value("version"), All: value("all") == "true", Schematic: value("schematic")}
 	save := patches.Save{Why: value("why"), Base: value("base"), Draft: value("draft") == "true"}
 	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, value("patch"), how, save)
 	if err != nil {
@@ -266,7 +266,7 @@ func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 	return s.Done(w, r, page.LayerPage(ref, "", nil), saidOfModernising(value("patch"), ref, made, save.Draft))
 }
 
-func saidOfModernising(patch string, ref patches.LayerRef, made manage.Modernised, draft bool) string {
+func saidOfModernising(patch string, ref patches.LayerRef, made manage.ModerniseResult, draft bool) string {
 	text := "Patch " + patch + " of " + records.SayLayer(ref)
 	switch {
 	case !made.Saved:

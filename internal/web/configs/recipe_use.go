@@ -54,7 +54,7 @@ func (p *recipePreview) refuses() bool { return p.Plan != nil && len(p.Plan.Brok
 
 // asked is what a recipe's form asks for.
 type asked struct {
-	use   manage.RecipeUse
+	use   manage.RecipeOptions
 	layer *patches.LayerRef // nil: none
 	save  patches.Save
 }
@@ -122,7 +122,7 @@ func (s *Site) recipeVersion(ctx context.Context, a asked) string {
 // askedOf reads a recipe's form.
 func (s *Site) askedOf(r *http.Request, v recipe.Recipe) (a asked, err error) {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	a.use = manage.RecipeUse{
+	a.use = manage.RecipeOptions{
 		Recipe: v.Name, Parameters: recipeParams(v, r.PostForm), TalosVersion: value("version"), As: value("as"), Schematic: value("schematic"),
 	}
 	a.save = patches.Save{Why: value("why"), Base: value("base"), Draft: value("draft") == "true"}
@@ -162,7 +162,7 @@ func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 	if err == nil && (r.PostFormValue("do") != "apply" || a.layer == nil || r.PostFormValue("previewed") != a.key(v)) {
 		return s.Preview(w, r, "/recipes/"+url.PathEscape(v.Name), s.Recipe)
 	}
-	var used manage.RecipeUsed
+	var used manage.RecipeResult
 	if err == nil {
 		used, err = s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *a.layer, a.use, a.save)
 	}
@@ -174,7 +174,7 @@ func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 }
 
 // saidOfRecipe says what was done.
-func saidOfRecipe(v recipe.Recipe, a asked, used manage.RecipeUsed) string {
+func saidOfRecipe(v recipe.Recipe, a asked, used manage.RecipeResult) string {
 	var names []string
 	for _, p := range used.Patches {
 		names = append(names, p.Name)

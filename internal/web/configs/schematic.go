@@ -89,7 +89,7 @@ func (s *Site) schematicData(ctx context.Context, ref, version string) (d schema
 		return d, err
 	}
 
-	twins, err := s.Manager.SchematicTwins(ctx)
+	twins, err := s.Manager.DuplicateSchematics(ctx)
 	if err != nil {
 		return d, err
 	}

@@ -128,7 +128,7 @@ func (s *Site) schematicOffers(r *http.Request, d *schematicEdit) (err error) {
 
 // offerExtensions lists what the factory has, and what is chosen although it has not; what is chosen comes first.
 func (s *Site) offerExtensions(ctx context.Context, d *schematicEdit, chosen []string) {
-	_, all, err := s.Manager.Extensions(ctx, d.Version, "")
+	_, all, err := s.Manager.SearchExtensions(ctx, d.Version, "")
 	if err != nil {
 		d.Silent = page.ByForm.Error(err).Error()
 	}
@@ -149,7 +149,7 @@ func (s *Site) offerExtensions(ctx context.Context, d *schematicEdit, chosen []s
 
 func (s *Site) offerOverlays(ctx context.Context, d *schematicEdit, chosen string) {
 	d.Overlays = []page.Option{{Value: "", Name: "None"}}
-	_, all, err := s.Manager.Overlays(ctx, d.Version, "")
+	_, all, err := s.Manager.SearchOverlays(ctx, d.Version, "")
 	if err != nil && d.Silent == "" {
 		d.Silent = page.ByForm.Error(err).Error()
 	}
@@ -239,7 +239,7 @@ func (s *Site) UpdateSchematic(w http.ResponseWriter, r *http.Request) error {
 // schematicEditOf reads the form. What it does not show of a schematic stays.
 func schematicEditOf(form url.Values, standing fleet.Customization) (manage.SchematicEdit, error) {
 	value := func(name string) string { return strings.TrimSpace(form.Get(name)) }
-	edit := manage.SchematicEdit{Name: value("name"), Based: value("based"), Unchecked: value("unchecked") == "true"}
+	edit := manage.SchematicEdit{Name: value("name"), BaseID: value("based"), Unchecked: value("unchecked") == "true"}
 	if value("as") == "yaml" {
 		text := strings.ReplaceAll(form.Get("yaml"), "\r\n", "\n")
 		edit.YAML = &text

@@ -48,7 +48,7 @@ func (s *Site) schematicRows(r *http.Request) ([]schematicRow, error) {
 	if err != nil {
 		return nil, err
 	}
-	twins, err := s.Manager.SchematicTwins(r.Context())
+	twins, err := s.Manager.DuplicateSchematics(r.Context())
 	if err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ type overviewData struct {
 	Map      fleetMap
 	Guide    guide
 
-	standing manage.Standing
+	standing manage.FleetStatus
 }
 
 // tally is a number with where to look at what it counts.
@@ -72,9 +72,9 @@ type lostNode struct {
 	Since    time.Time
 }
 
-func lostNodes(nodes []fleet.Server, standing manage.Standing) (lost []lostNode) {
+func lostNodes(nodes []fleet.Server, standing manage.FleetStatus) (lost []lostNode) {
 	for _, v := range nodes {
-		if is := standing.Server(v); is.Code == condition.NotReady {
+		if is := standing.ServerCondition(v); is.Code == condition.NotReady {
 			lost = append(lost, lostNode{v.ID, v.Hostname(), page.Said(is), is.Since})
 		}
 	}
@@ -166,7 +166,7 @@ func (s *Site) changedLast(ctx context.Context, d *overviewData) error {
 }
 
 // tallies counts servers by how they do. The numbers add up to that of all.
-func tallies(briefs []store.ServerBrief, standing manage.Standing) []tally {
+func tallies(briefs []store.ServerBrief, standing manage.FleetStatus) []tally {
 	all := []tally{{Name: "Servers", Href: "/servers"}}
 	at := map[condition.Code]int{}
 	for _, o := range records.StateOptions()[1:] {
@@ -178,7 +178,7 @@ func tallies(briefs []store.ServerBrief, standing manage.Standing) []tally {
 		if v.Missing {
 			continue
 		}
-		is := standing.Server(v.Server())
+		is := standing.ServerCondition(v.Server())
 		t := &all[at[is.Code]]
 		t.Number, t.Status = t.Number+1, is.Level
 		all[0].Number++
@@ -187,7 +187,7 @@ func tallies(briefs []store.ServerBrief, standing manage.Standing) []tally {
 }
 
 // capacities are the clusters with what their servers have, and what the servers in none have.
-func capacities(briefs []store.ServerBrief, existing []fleet.Cluster, standing manage.Standing) (all []clusterCapacity, free capacity) {
+func capacities(briefs []store.ServerBrief, existing []fleet.Cluster, standing manage.FleetStatus) (all []clusterCapacity, free capacity) {
 	nodes, sums := map[string][]fleet.Server{}, map[string]*capacity{"": &free}
 	for _, c := range existing {
 		sums[c.ID] = &capacity{}

@@ -40,7 +40,7 @@ func (r mapRow) worth() page.Shares {
 const mapPlaces = 8
 
 // fleetMapOf counts the servers. Those that are missing are nowhere.
-func fleetMapOf(briefs []store.ServerBrief, existing []fleet.Cluster, standing manage.Standing) fleetMap {
+func fleetMapOf(briefs []store.ServerBrief, existing []fleet.Cluster, standing manage.FleetStatus) fleetMap {
 	places := map[string]bool{}
 	for _, v := range briefs {
 		places[v.Location] = places[v.Location] || !v.Missing
@@ -63,7 +63,7 @@ func fleetMapOf(briefs []store.ServerBrief, existing []fleet.Cluster, standing m
 			i, at[name] = len(m.Rows), len(m.Rows)
 			m.Rows = append(m.Rows, mapRow{Name: name, Href: where.Address()})
 		}
-		m.Rows[i].add(v, standing.Server(v.Server()), where, existing)
+		m.Rows[i].add(v, standing.ServerCondition(v.Server()), where, existing)
 	}
 
 	for i := range m.Rows {

@@ -158,7 +158,7 @@ func lostNeeds(d *overviewData) (out []need) {
 // troubleNeeds are what else is not well with clusters: one line for each.
 func troubleNeeds(d *overviewData) (out []need) {
 	for _, c := range d.Clusters {
-		all := slices.DeleteFunc(slices.Clone(d.standing.Troubles(c.ID)), c.tellsOf)
+		all := slices.DeleteFunc(slices.Clone(d.standing.Faults(c.ID)), c.tellsOf)
 		if len(all) == 0 {
 			continue
 		}
@@ -306,12 +306,12 @@ func (s *Site) budgetNeeds(ctx context.Context, accounts []fleet.Account) ([]nee
 			return nil, err
 		}
 		for _, b := range budgets {
-			if b.Left() > 0 {
+			if b.Remaining() > 0 {
 				continue
 			}
 			detail := fmt.Sprintf("%s: all %d are used", b.What, b.Limit.Calls)
-			if !b.Back.IsZero() {
-				detail += "; all are back at " + page.Day(b.Back) + " UTC"
+			if !b.RefilledAt.IsZero() {
+				detail += "; all are back at " + page.Day(b.RefilledAt) + " UTC"
 			}
 			out = append(out, need{page.Status{Tone: page.Attention, Word: "Budget used up", Detail: detail}, "Account " + a.Name, "/accounts", "Installs and restarts wait until then by themselves", time.Time{}})
 		}

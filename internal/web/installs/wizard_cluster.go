@@ -92,7 +92,7 @@ func (s *Site) freeServers(ctx context.Context, f records.ServerFilter) ([]recor
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(v fleet.Server) bool { return standing.Busy(v.ID) })
+	all = slices.DeleteFunc(all, func(v fleet.Server) bool { return standing.IsBusy(v.ID) })
 	slices.SortStableFunc(all, func(a, b fleet.Server) int {
 		return cmp.Compare(len(a.Assignment.ClusterID), len(b.Assignment.ClusterID))
 	})
@@ -130,7 +130,7 @@ func (s *Site) wizardClusters(ctx context.Context, d *wizardClusterData) error {
 	d.Chosen = all[i]
 	d.Schematic = cmp.Or(page.NamesOf(d.New.Schematics)[d.Chosen.SchematicID], "Plain Talos")
 	members, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: d.Chosen.ID, IncludeMissing: true, WithoutFacts: true})
-	d.Proposals = manage.Propose(d.Chosen, members, d.Servers)
+	d.Proposals = manage.ProposeAssignments(d.Chosen, members, d.Servers)
 	return err
 }
 

@@ -25,7 +25,7 @@ func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load pa
 
 // Adopted is what became of taking nodes over, for its card.
 func Adopted(done cluster.Adoption) page.Adopted {
-	out := page.Adopted{Asked: true, Silent: done.Silent, Over: done.Over, Left: done.Left}
+	out := page.Adopted{Asked: true, Silent: done.Silent, Over: done.Imported, Left: done.Skipped}
 	for _, n := range done.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}
 		if n.Err != nil {

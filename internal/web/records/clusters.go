@@ -57,12 +57,12 @@ func TroubleFirst(a, b ClusterRow) int {
 	return cmp.Or(cmp.Compare(Urgency(b.Status.Tone), Urgency(a.Status.Tone)), fleet.CompareNames(a.Name, b.Name))
 }
 
-func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.Standing) ClusterRow {
-	is := standing.Cluster(c, nodes)
+func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetStatus) ClusterRow {
+	is := standing.ClusterCondition(c, nodes)
 	row := ClusterRow{
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
 		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(nodes),
-		Status: page.Said(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.Urgent(c.ID), Health: c.Health,
+		Status: page.Said(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.HasUrgentFault(c.ID), Health: c.Health,
 		Planes: is.ControlPlanes, ReadyPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers,
 	}
 	for _, v := range nodes {

@@ -37,10 +37,10 @@ type ServerRow struct {
 }
 
 // ServerRows are servers with how they do.
-func ServerRows(all []fleet.Server, clusters page.Names, standing manage.Standing) []ServerRow {
+func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetStatus) []ServerRow {
 	rows := make([]ServerRow, 0, len(all))
 	for _, v := range all {
-		is := standing.Server(v)
+		is := standing.ServerCondition(v)
 		row := ServerRow{
 			ID: v.ID, Name: v.Name, Status: page.Said(is), Since: is.Since, Power: v.Power, Provider: v.Provider, Product: v.Product,
 			Location: v.Location, Address: v.Address(), ClusterID: v.Assignment.ClusterID, Role: v.Assignment.Role, PrivateIP: v.Assignment.PrivateIP,
@@ -55,10 +55,10 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.Standin
 		if v.Hostname() != v.Name {
 			row.Hostname = v.Hostname()
 		}
-		if op := standing.Latest(v.ID); op != nil && (!op.State.IsFinal() || op.State == fleet.Failed) {
+		if op := standing.LatestOperation(v.ID); op != nil && (!op.State.IsFinal() || op.State == fleet.Failed) {
 			row.OperationID = op.ID
 		}
-		row.Cordoned = is.Code == condition.Ready && standing.Cordoned(v.ID)
+		row.Cordoned = is.Code == condition.Ready && standing.IsCordoned(v.ID)
 		if is.Code == condition.InRescue {
 			row.Rescue = is.Since
 		}

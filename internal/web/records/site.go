@@ -55,6 +55,6 @@ func New(p Parts) *Site {
 }
 
 // Standing reads the operations by which pages say how servers and clusters do.
-func (s *Site) Standing(ctx context.Context) (manage.Standing, error) {
-	return manage.StandingOf(ctx, s.Store)
+func (s *Site) Standing(ctx context.Context) (manage.FleetStatus, error) {
+	return manage.LoadFleetStatus(ctx, s.Store)
 }

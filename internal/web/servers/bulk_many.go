@@ -71,8 +71,8 @@ func (s *Site) many(r *http.Request, d *manyData, fill rowFiller) error {
 	d.Chosen = len(all)
 	for i, row := range records.ServerRows(all, clusters, standing) {
 		out := manyRow{ID: row.ID, Name: row.Name, Status: row.Status, Now: placed(row)}
-		if standing.Busy(row.ID) {
-			out.Problem = page.KindTitle(standing.Latest(row.ID).Kind) + " has it now"
+		if standing.IsBusy(row.ID) {
+			out.Problem = page.KindTitle(standing.LatestOperation(row.ID).Kind) + " has it now"
 		} else if !all[i].MissingAt.IsZero() {
 			out.Problem = "Its account does not list it any more"
 		} else {

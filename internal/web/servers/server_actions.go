@@ -46,7 +46,7 @@ func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
 	if err != nil {
 		return patches.Plan{}, err
 	}
-	to, err := s.Manager.TryAssign(r.Context(), r.PathValue("ref"), change)
+	to, err := s.Manager.PreviewAssign(r.Context(), r.PathValue("ref"), change)
 	if err != nil {
 		return patches.Plan{}, err
 	}

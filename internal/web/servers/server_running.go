@@ -18,10 +18,10 @@ import (
 type runningConfig struct {
 	Silent page.Notice // why the node could not be asked; zero if it could
 	Plan   patches.Plan
-	Tries  operation.Trial    // zero: nothing that we know of
-	Boots  []records.DiffLine // from what it runs to what it boots with; none: that is the same
-	Accept *manage.Accepted   // what the settings could take of it; nil: nobody has asked
-	Loses  page.Notice        // why they cannot; zero if it can
+	Tries  operation.Trial      // zero: nothing that we know of
+	Boots  []records.DiffLine   // from what it runs to what it boots with; none: that is the same
+	Accept *manage.AcceptResult // what the settings could take of it; nil: nobody has asked
+	Loses  page.Notice          // why they cannot; zero if it can
 }
 
 // compareRunning asks the node what it runs, and what it boots with. accept: what its settings could take of that, too.
@@ -57,7 +57,7 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 		out.Tries = t
 	}
 	if accept {
-		k, err := s.Manager.Accept(ctx, access.Actor(ctx), v.ID, s.Operations.SettledConfig, manage.AcceptOptions{Try: true})
+		k, err := s.Manager.Accept(ctx, access.Actor(ctx), v.ID, s.Operations.SettledConfig, manage.AcceptOptions{DryRun: true})
 		if out.Accept = &k; err != nil {
 			out.Loses = page.NoticeOf(err)
 		}
@@ -71,7 +71,7 @@ func (c runningConfig) same() bool {
 }
 
 // acceptLayers are where the patches can go, the best place first.
-func acceptLayers(k manage.Accepted) []page.Option {
+func acceptLayers(k manage.AcceptResult) []page.Option {
 	return page.Options(nil, k.Layers, func(l manage.AcceptedLayer) page.Option {
 		name := page.Upper(l.LayerRef.String())
 		if l.Nodes > 1 {

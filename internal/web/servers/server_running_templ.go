@@ -306,12 +306,12 @@ func acceptForm(d serverConfigData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if len(d.Running.Accept.Left) > 0 {
+		if len(d.Running.Accept.Skipped) > 0 {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 28, "<p>This stays different:</p><ul class=\"bullets\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			for _, text := range d.Running.Accept.Left {
+			for _, text := range d.Running.Accept.Skipped {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 29, "<li><pre class=\"script\" tabindex=\"0\"><code>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

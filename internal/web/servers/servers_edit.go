@@ -41,8 +41,8 @@ func (s *Site) serverEdit(ctx context.Context, f records.ServerFilter, all []fle
 	}
 
 	e.Row = records.ServerRows(all[i:i+1], page.Names{}, standing)[0]
-	if standing.Busy(v.ID) {
-		e.Busy = page.KindTitle(standing.Latest(v.ID).Kind)
+	if standing.IsBusy(v.ID) {
+		e.Busy = page.KindTitle(standing.LatestOperation(v.ID).Kind)
 	}
 	if e.Clusters, err = s.ClusterOptions(ctx); err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ func (s *Site) inState(ctx context.Context, f records.ServerFilter, o *store.Ser
 		codes = append(codes, condition.Missing)
 	}
 	o.IncludeMissing = slices.Contains(codes, condition.Missing)
-	ids, err := manage.ServersThat(ctx, s.Store, codes...)
+	ids, err := manage.ServerIDsInCondition(ctx, s.Store, codes...)
 	o.IDs = append(ids, "") // no server has it: none chosen is not all
 	return err
 }

@@ -105,8 +105,8 @@ func (s *Site) accountRow(ctx context.Context, a fleet.Account) (row accountRow,
 	budgets, err := s.Manager.Budgets(ctx, a.ID)
 	for _, b := range budgets {
 		row.Budgets = append(row.Budgets, budgetRow{
-			What: b.What, Group: b.Group, Calls: b.Limit.Calls, Left: b.Left(), Back: b.Back, Evenly: b.Limit.Refill,
-			Status: budgetStatus(b.Left(), b.Limit.Calls),
+			What: b.What, Group: b.Group, Calls: b.Limit.Calls, Left: b.Remaining(), Back: b.RefilledAt, Evenly: b.Limit.Refill,
+			Status: budgetStatus(b.Remaining(), b.Limit.Calls),
 		})
 	}
 	return row, err
@@ -167,7 +167,7 @@ func (s *Site) RotateAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.Again(w, r, s.Accounts, err)
 	}
-	a, err := s.Manager.RotateAccount(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), to)
+	a, err := s.Manager.RotateCredentials(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), to)
 	if err != nil {
 		return s.Again(w, r, s.Accounts, err)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// A new server takes over what is true of its place in the cluster, and nothing that is true of the old machine alone.
-func TestAServerTakesThePlaceOfAnotherOne(t *testing.T) {
+// A replacement inherits the old server's settings in the cluster, but nothing specific to the old machine.
+func TestAServerReplacesAnother(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.Rent(t, "worker-1", "worker-2", "control-plane-1", "spare-1", "spare-2")
@@ -25,43 +25,43 @@ func TestAServerTakesThePlaceOfAnotherOne(t *testing.T) {
 		{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"${zone}7\"}}"},
 		{Name: "address", Text: "machine: {sysctls: {kernel.domainname: \"" + was.IPv4 + "\"}}"},
 	}}
-	ok(l.SetLayer(ctx, "test", onServer("worker-1"), own, patches.Save{}))(t)
+	ok(l.SetLayer(ctx, "test", serverLayer("worker-1"), own, patches.Save{}))(t)
 	l.Becomes(t, "worker-1", fleet.Ready)
 
-	h := ok(manage.Inherit(ctx, l.Layers, manage.Inheritance{Old: "worker-1", New: "spare-1"}))(t)
+	h := ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-1"}))(t)
 	a := h.Assignment
 	if a.ClusterID != was.Assignment.ClusterID || a.Role != fleet.Worker || a.Hostname != "" || a.PrivateIP != "10.0.1.8" || a.InstallDisk != rule {
 		t.Errorf("it becomes %+v", a)
 	}
-	if h.Own.PatchIndex("swap") < 0 || h.Own.PatchIndex("address") >= 0 || len(h.Own.Variables) != 1 {
-		t.Errorf("it gets %+v", h.Own)
+	if h.Contents.PatchIndex("swap") < 0 || h.Contents.PatchIndex("address") >= 0 || len(h.Contents.Variables) != 1 {
+		t.Errorf("it gets %+v", h.Contents)
 	}
-	if left := strings.Join(h.Left, "; "); !strings.Contains(left, "patch address of worker-1 names "+was.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Left) != 2 {
+	if left := strings.Join(h.Warnings, "; "); !strings.Contains(left, "patch address of worker-1 names "+was.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Warnings) != 2 {
 		t.Errorf("it does not take over %q", left)
 	}
-	for range 2 { // once more changes nothing
-		must(t, manage.Succeed(ctx, l.Layers, "test", "spare-1", h))
+	for range 2 { // the second call changes nothing
+		must(t, manage.AssignReplacement(ctx, l.Layers, "test", "spare-1", h))
 	}
 	if s := ok(l.Store.Server(ctx, "spare-1"))(t); s.Assignment != a || !strings.Contains(l.YAML(t, "spare-1"), "a7") {
 		t.Errorf("it is %+v", s.Assignment)
 	}
 
-	// What is settled for a server beforehand stays.
+	// Settings that the server already has are kept.
 	own.Patches = []fleet.Patch{{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"9\"}}"}}
 	cluster, role, hostname := "prod", fleet.Worker, "w9"
 	ok(l.Assign(ctx, "test", "spare-2", client.AssignmentChange{Cluster: &cluster, Role: new(string(role)), Hostname: &hostname}))(t)
-	ok(l.SetLayer(ctx, "test", onServer("spare-2"), own, patches.Save{}))(t)
-	h = ok(manage.Inherit(ctx, l.Layers, manage.Inheritance{Old: "worker-1", New: "spare-2", Address: true}))(t)
-	if h.Assignment.Hostname != "w9" || h.Assignment.PrivateIP != ip || !strings.Contains(h.Own.PatchText("swap"), "9") {
-		t.Errorf("one that was assigned becomes %+v with %+v", h.Assignment, h.Own)
+	ok(l.SetLayer(ctx, "test", serverLayer("spare-2"), own, patches.Save{}))(t)
+	h = ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-2", KeepAddress: true}))(t)
+	if h.Assignment.Hostname != "w9" || h.Assignment.PrivateIP != ip || !strings.Contains(h.Contents.PatchText("swap"), "9") {
+		t.Errorf("one that was assigned becomes %+v with %+v", h.Assignment, h.Contents)
 	}
-	h = ok(manage.Inherit(ctx, l.Layers, manage.Inheritance{Old: "worker-1", New: "spare-2", Name: true}))(t)
+	h = ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-2", KeepName: true}))(t)
 	if h.Assignment.Hostname != "worker-1" {
 		t.Errorf("with the old name, it is called %q", h.Assignment.Hostname)
 	}
 }
 
-func TestAServerInUseTakesNoPlace(t *testing.T) {
+func TestAServerInUseCannotBeAReplacement(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.Rent(t, "worker-1", "worker-2", "control-plane-1", "other-1", "spare-1")
@@ -81,7 +81,7 @@ func TestAServerInUseTakesNoPlace(t *testing.T) {
 		{"one that is to be something else", "control-plane-1", fleet.Refused, "is assigned as a controlplane", "--role worker", false},
 		{"an address that is none", "spare-1", fleet.Invalid, "no private address", "", true},
 	} {
-		_, err := manage.Inherit(t.Context(), l.Layers, manage.Inheritance{Old: "worker-1", New: tc.with, Address: tc.address})
-		refused(t, tc.why, err, tc.kind, tc.text, tc.hint)
+		_, err := manage.PlanReplacement(t.Context(), l.Layers, manage.ReplaceRequest{Old: "worker-1", New: tc.with, KeepAddress: tc.address})
+		assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
 	}
 }

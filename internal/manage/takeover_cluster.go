@@ -16,80 +16,81 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// FoundNode is a node of a cluster that somebody else made, as it says itself.
+// FoundNode is a node of an external cluster, as reported by the node itself.
 type FoundNode struct {
-	Server                fleet.Server // that it runs on; without an id: no account lists it, and it is added by its address
+	Server                fleet.Server // without an ID if no account lists it; it is then added by address
 	Hostname, UUID, Talos string
-	Config                []byte // that it runs, and boots with
-	Disk                  string // that Talos is on, as fleet.Assignment has it; "": it does not say
-	Schematic             string // id of its image's at the image factory; "" if that did not make it
-	SchematicYAML         string // "": the image does not say it
+	Config                []byte // both its running and its boot config
+	Disk                  string // install disk, in the form of fleet.Assignment; "" if unknown
+	Schematic             string // factory ID of its image; "" if the factory did not build it
+	SchematicYAML         string // "" if the image does not include it
 	Extensions            []string
-	Addresses             []netip.Addr // that it has; may lack some
+	Addresses             []netip.Addr // may be incomplete
 }
 
-// WholeCluster is a cluster that somebody else made, to be taken over at once.
-type WholeCluster struct {
-	Name  string
-	Nodes []FoundNode // all that answer
-	Notes []string    // what somebody should know beforehand, as nodes that do not answer
-	Try   bool        // nothing is written
-	Sure  bool        // somebody has looked at what stays different, and at the notes
+// AdoptRequest describes an external cluster to take over with all of its nodes.
+type AdoptRequest struct {
+	Name      string
+	Nodes     []FoundNode // all reachable nodes
+	Notes     []string    // warnings for the user, such as unreachable nodes
+	DryRun    bool
+	Confirmed bool // the user has reviewed the remaining differences and the notes
 }
 
-// TakenCluster is what the records say of it.
-type TakenCluster struct {
+// AdoptResult holds the records of an adopted cluster.
+type AdoptResult struct {
 	Cluster fleet.Cluster
-	Servers []fleet.Server // of the nodes, in their order
-	Taken
+	Servers []fleet.Server // one for each node, in order
+	TakeoverReport
 }
 
-// errTried ends a transaction that was only to show that it works.
-var errTried = fleet.Errorf(fleet.Conflict, "this was only tried")
+// errDryRun rolls back the transaction of a dry run.
+var errDryRun = fleet.Errorf(fleet.Conflict, "this was only tried")
 
-// TakeOverWhole puts a cluster that runs already into the records, with all nodes, in one transaction. Before that it is proven that the
-// records make for each node the machine config that it runs. What cannot be made equal is in Left, and refused until somebody is sure.
-func (m *Manager) TakeOverWhole(ctx context.Context, actor string, n WholeCluster) (TakenCluster, error) {
-	w, err := m.readWhole(ctx, n)
+// AdoptCluster records a running cluster and all of its nodes in one transaction. It first checks that the records reproduce
+// each node's running config. Remaining differences are listed in Skipped, and make the call fail unless the request is
+// confirmed.
+func (m *Manager) AdoptCluster(ctx context.Context, actor string, n AdoptRequest) (AdoptResult, error) {
+	w, err := m.newAdoption(ctx, n)
 	if err != nil {
-		return TakenCluster{}, err
+		return AdoptResult{}, err
 	}
 	err = m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
-		if err := w.fit(ctx, t); err != nil {
+		if err := w.derivePatches(ctx, t); err != nil {
 			return nil, err
 		}
-		if !n.Try && !n.Sure && len(w.Left) > 0 {
-			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", w.Cluster.Name, strings.Join(w.Left, "\n")).
+		if !n.DryRun && !n.Confirmed && len(w.Skipped) > 0 {
+			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", w.Cluster.Name, strings.Join(w.Skipped, "\n")).
 				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", w.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes"))
 		}
 		return &patches.Checked{Doing: "take over cluster " + w.Cluster.Name, Write: func(e *store.Edit) error {
-			if err := w.write(ctx, e, actor); err != nil || !n.Try {
+			if err := w.write(ctx, e, actor); err != nil || !n.DryRun {
 				return err
 			}
-			return errTried
+			return errDryRun
 		}}, nil
 	})
-	if errors.Is(err, errTried) {
+	if errors.Is(err, errDryRun) {
 		err = nil
 	}
-	return w.TakenCluster, err
+	return w.AdoptResult, err
 }
 
-// whole is a cluster on its way into the records.
-type whole struct {
-	TakenCluster
+// adoption holds the records of an external cluster until they are written.
+type adoption struct {
+	AdoptResult
 	m          *Manager
 	nodes      []FoundNode
-	notes      []string // that do not depend on other records
+	notes      []string // independent of other records
 	account    fleet.Account
 	newAccount bool
-	schematics []fleet.Schematic // that the records lack
+	schematics []fleet.Schematic // to be created
 	layers     []fleet.Layer
 }
 
-// readWhole makes the records of a cluster from what its nodes say, but for the patches.
-func (m *Manager) readWhole(ctx context.Context, n WholeCluster) (*whole, error) {
-	w := &whole{m: m, nodes: slices.Clone(n.Nodes), notes: slices.Clone(n.Notes)}
+// newAdoption builds all records of a cluster from its nodes, except the patches.
+func (m *Manager) newAdoption(ctx context.Context, n AdoptRequest) (*adoption, error) {
+	w := &adoption{m: m, nodes: slices.Clone(n.Nodes), notes: slices.Clone(n.Notes)}
 	roles := map[string]fleet.Role{}
 	for _, node := range w.nodes {
 		is, err := takeover.ReadCluster(node.Config)
@@ -122,25 +123,25 @@ func (m *Manager) readWhole(ctx context.Context, n WholeCluster) (*whole, error)
 	if err := w.readNetwork(ctx); err != nil {
 		return nil, err
 	}
-	return w, w.readRules(ctx)
+	return w, w.noteMatchingRules(ctx)
 }
 
-// readCluster makes the record of the cluster from its first control plane.
-func (w *whole) readCluster(ctx context.Context, name string) error {
+// readCluster builds the cluster record from the first control plane.
+func (w *adoption) readCluster(ctx context.Context, name string) error {
 	first := w.nodes[0]
 	is, err := takeover.ReadCluster(first.Config)
 	if err != nil {
 		return err
 	}
-	bundle, err := w.m.BundleOf(first.Config)
+	bundle, err := w.m.ExtractSecrets(first.Config)
 	if err != nil {
 		return err
 	}
-	if err := w.m.unknown(ctx, name, bundle); err != nil {
+	if err := w.m.checkClusterIsNew(ctx, name, bundle); err != nil {
 		return err
 	}
 
-	c, err := w.m.newCluster(ctx, client.NewCluster{Name: name, Endpoint: is.Endpoint, TalosVersion: w.mostRun(), KubernetesVersion: is.Kubernetes, Secrets: string(bundle)}, w.m.Now())
+	c, err := w.m.newCluster(ctx, client.NewCluster{Name: name, Endpoint: is.Endpoint, TalosVersion: w.mostCommonTalos(), KubernetesVersion: is.Kubernetes, Secrets: string(bundle)}, w.m.Now())
 	if err != nil {
 		return err
 	}
@@ -152,11 +153,11 @@ func (w *whole) readCluster(ctx context.Context, name string) error {
 		c.Issuer = issuer
 	}
 	w.Cluster = c
-	return inFormOf(&w.Cluster, first.Config)
+	return detectConfigForm(&w.Cluster, first.Config)
 }
 
-// unknown refuses a cluster that the records have already.
-func (m *Manager) unknown(ctx context.Context, name string, bundle []byte) error {
+// checkClusterIsNew fails if a stored cluster has the same secrets or name.
+func (m *Manager) checkClusterIsNew(ctx context.Context, name string, bundle []byte) error {
 	all, err := m.Store.Clusters(ctx)
 	if err != nil {
 		return err
@@ -175,8 +176,7 @@ func (m *Manager) unknown(ctx context.Context, name string, bundle []byte) error
 	return nil
 }
 
-// mostRun is the Talos version that most nodes run.
-func (w *whole) mostRun() (version string) {
+func (w *adoption) mostCommonTalos() (version string) {
 	count := map[string]int{}
 	for _, n := range w.nodes {
 		if count[n.Talos]++; count[n.Talos] > count[version] {
@@ -186,12 +186,12 @@ func (w *whole) mostRun() (version string) {
 	return version
 }
 
-// readServers makes the records of the servers as they will be.
-func (w *whole) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Role) error {
+// readServers builds the server records as they will be after the adoption.
+func (w *adoption) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Role) error {
 	for i, n := range w.nodes {
 		s := n.Server
 		if s.ID != "" {
-			if err := free(s); err != nil {
+			if err := checkServerFree(s); err != nil {
 				return err
 			}
 		}
@@ -212,8 +212,8 @@ func (w *whole) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Ro
 	return nil
 }
 
-// free refuses a server that something else is done with.
-func free(s fleet.Server) error {
+// checkServerFree fails if s belongs to a cluster or is busy.
+func checkServerFree(s fleet.Server) error {
 	switch {
 	case s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster here", s.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Name))
@@ -223,8 +223,8 @@ func free(s fleet.Server) error {
 	return nil
 }
 
-// newServer makes the record of one that no account lists.
-func (w *whole) newServer(ctx context.Context, s *fleet.Server, n FoundNode) error {
+// newServer builds the record for a server that no account lists.
+func (w *adoption) newServer(ctx context.Context, s *fleet.Server, n FoundNode) error {
 	all, err := w.m.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
@@ -251,7 +251,7 @@ func (w *whole) newServer(ctx context.Context, s *fleet.Server, n FoundNode) err
 	return nil
 }
 
-func (w *whole) readAccount(ctx context.Context) error {
+func (w *adoption) readAccount(ctx context.Context) error {
 	a, err := w.m.Store.Account(ctx, fleet.ManualAccount)
 	if fleet.KindOf(err) == fleet.NotFound {
 		a, err, w.newAccount = fleet.Account{ID: fleet.NewID(), Name: fleet.ManualAccount, Provider: fleet.Manual, CreatedAt: w.m.Now()}, nil, true
@@ -263,8 +263,8 @@ func (w *whole) readAccount(ctx context.Context) error {
 	return err
 }
 
-// readRules notes what rules for all clusters would put on the nodes by themselves.
-func (w *whole) readRules(ctx context.Context) error {
+// noteMatchingRules adds a note for each node that existing rules would label or taint.
+func (w *adoption) noteMatchingRules(ctx context.Context) error {
 	rules, err := w.m.Store.Rules(ctx, w.Cluster.ID)
 	for _, s := range w.Servers {
 		labels, taints := fleet.LabelsAndTaintsFor(&s, nil, rules)
@@ -284,8 +284,7 @@ func (w *whole) readRules(ctx context.Context) error {
 	return err
 }
 
-// write puts all of it into the records.
-func (w *whole) write(ctx context.Context, e *store.Edit, actor string) error {
+func (w *adoption) write(ctx context.Context, e *store.Edit, actor string) error {
 	if w.newAccount {
 		if err := e.CreateAccount(ctx, w.account); err != nil {
 			return err
@@ -315,7 +314,7 @@ func (w *whole) write(ctx context.Context, e *store.Edit, actor string) error {
 	return e.Audit(ctx, actor, "cluster.adopt", "cluster", c.ID, "took over "+c.Name+" at "+c.Endpoint+", which runs Talos "+c.TalosVersion+" and Kubernetes "+c.KubernetesVersion)
 }
 
-func (w *whole) writeServer(ctx context.Context, e *store.Edit, actor string, was, s fleet.Server) error {
+func (w *adoption) writeServer(ctx context.Context, e *store.Edit, actor string, was, s fleet.Server) error {
 	from := was.State
 	if was.ID == "" {
 		from = fleet.Known
@@ -335,5 +334,7 @@ func (w *whole) writeServer(ctx context.Context, e *store.Edit, actor string, wa
 	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+w.Cluster.Name+" and was taken over")
 }
 
-// IsAt says whether a server is what answers at an address.
-func IsAt(s fleet.Server, at netip.Addr) bool { return has(s, netip.AddrPortFrom(at, 22)) }
+// ServerHasAddress reports whether the address belongs to s.
+func ServerHasAddress(s fleet.Server, at netip.Addr) bool {
+	return answersAt(s, netip.AddrPortFrom(at, 22))
+}

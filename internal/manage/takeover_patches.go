@@ -9,15 +9,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// fit finds the patches with which the records make for each node what it runs. A setting goes into the widest layer whose nodes all have it.
-// What no patch can say, or what the patches of a layer may not, stays in Left.
-func (w *whole) fit(ctx context.Context, t *patches.Trial) error {
-	w.layers, w.Taken = nil, Taken{Left: slices.Clone(w.notes)}
-	w.Over = []string{"endpoint " + w.Cluster.Endpoint, "Talos " + w.Cluster.TalosVersion, "Kubernetes " + w.Cluster.KubernetesVersion}
+// derivePatches finds the patches that reproduce each node's running config. A setting goes into the widest layer whose nodes
+// all have it. Settings that no patch can express, or that a layer must not contain, are listed in Skipped.
+func (w *adoption) derivePatches(ctx context.Context, t *patches.Trial) error {
+	w.layers, w.TakeoverReport = nil, TakeoverReport{Skipped: slices.Clone(w.notes)}
+	w.Imported = []string{"endpoint " + w.Cluster.Endpoint, "Talos " + w.Cluster.TalosVersion, "Kubernetes " + w.Cluster.KubernetesVersion}
 	if w.Cluster.PrivateNetwork != "" {
-		w.Over = append(w.Over, "private network "+w.Cluster.PrivateNetwork)
+		w.Imported = append(w.Imported, "private network "+w.Cluster.PrivateNetwork)
 	}
-	for _, s := range w.Servers { // who was in another cluster before may have some
+	for _, s := range w.Servers { // a server from another cluster may still have patches
 		if l := t.Records().Layer(fleet.ScopeServer, s.ID); !l.Empty() {
 			w.layers = append(w.layers, fleet.Layer{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents.Clone()})
 		}
@@ -25,15 +25,15 @@ func (w *whole) fit(ctx context.Context, t *patches.Trial) error {
 
 	var refused []refusedSetting
 	for _, widest := range []fleet.Scope{fleet.ScopeCluster, fleet.ScopeRole, fleet.ScopeServer} {
-		found, err := w.compare(ctx, t)
+		found, err := w.findDrift(ctx, t)
 		if err != nil {
 			return err
 		}
-		if err := w.trusts(found); err != nil {
+		if err := w.checkSameSecrets(found); err != nil {
 			return err
 		}
-		for _, l := range w.share(found, widest) {
-			more, err := w.cover(ctx, t, l)
+		for _, l := range w.groupByLayer(found, widest) {
+			more, err := w.addValidSettings(ctx, t, l)
 			if err != nil {
 				return err
 			}
@@ -41,10 +41,10 @@ func (w *whole) fit(ctx context.Context, t *patches.Trial) error {
 		}
 	}
 
-	found, err := w.compare(ctx, t)
+	found, err := w.findDrift(ctx, t)
 	for i, all := range found {
 		for _, s := range all {
-			w.Left = append(w.Left, s.Text+"\nnode "+w.nodes[i].Hostname+": "+whyLeft(s, refused))
+			w.Skipped = append(w.Skipped, s.Text+"\nnode "+w.nodes[i].Hostname+": "+skipReason(s, refused))
 		}
 	}
 	return err
@@ -52,26 +52,26 @@ func (w *whole) fit(ctx context.Context, t *patches.Trial) error {
 
 type refusedSetting struct {
 	takeover.Setting
-	why error
+	err error
 }
 
-func whyLeft(s takeover.Setting, refused []refusedSetting) string {
+func skipReason(s takeover.Setting, refused []refusedSetting) string {
 	if s.SkipReason != "" {
 		return s.SkipReason
 	}
 	for _, r := range slices.Backward(refused) {
 		if r.Equal(&s) {
-			return r.why.Error()
+			return r.err.Error()
 		}
 	}
 	return "no patch makes it so"
 }
 
-// render gives the machine configs that the records would say, for all nodes or those that a layer concerns, and what these run.
-func (w *whole) render(ctx context.Context, t *patches.Trial, of patches.LayerRef) (wanted, running [][]byte, err error) {
+// render returns the wanted and the running configs of the nodes that a layer affects. A zero layer selects all nodes.
+func (w *adoption) render(ctx context.Context, t *patches.Trial, layer patches.LayerRef) (wanted, running [][]byte, err error) {
 	a := patches.Arrival{Cluster: w.Cluster, Schematics: w.schematics, Layers: w.layers}
 	for i, n := range w.nodes {
-		if s := w.Servers[i]; of.Scope != fleet.ScopeServer || of.Owner == s.ID {
+		if s := w.Servers[i]; layer.Scope != fleet.ScopeServer || layer.Owner == s.ID {
 			a.Nodes, running = append(a.Nodes, s), append(running, n.Config)
 		}
 	}
@@ -79,8 +79,8 @@ func (w *whole) render(ctx context.Context, t *patches.Trial, of patches.LayerRe
 	return wanted, running, err
 }
 
-// compare lists for each node what it runs otherwise than the records would say.
-func (w *whole) compare(ctx context.Context, t *patches.Trial) ([][]takeover.Setting, error) {
+// findDrift returns, for each node, the running settings that the planned records do not reproduce.
+func (w *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]takeover.Setting, error) {
 	wanted, running, err := w.render(ctx, t, patches.LayerRef{})
 	if err != nil {
 		return nil, err
@@ -94,13 +94,13 @@ func (w *whole) compare(ctx context.Context, t *patches.Trial) ([][]takeover.Set
 	return found, nil
 }
 
-// trusts refuses nodes that do not all have the same secrets: somebody has begun to exchange them, and not ended it. The records are made
-// with those of the first control plane.
-func (w *whole) trusts(found [][]takeover.Setting) error {
+// checkSameSecrets fails if the nodes have different secrets, which means that a rotation was left unfinished. The records use
+// the secrets of the first control plane.
+func (w *adoption) checkSameSecrets(found [][]takeover.Setting) error {
 	for i, all := range found {
 		role := w.Servers[i].Assignment.Role
 		for _, s := range all {
-			if !s.AffectsTrust || w.all(found, &s, role) && (role == fleet.ControlPlane || s.IsAcceptedCA) {
+			if !s.AffectsTrust || w.allNodesHave(found, &s, role) && (role == fleet.ControlPlane || s.IsAcceptedCA) {
 				continue
 			}
 			return fleet.Errorf(fleet.Refused, "node %s does not have the same secrets as control plane %s: %s", w.nodes[i].Hostname, w.nodes[0].Hostname, s.Text).
@@ -110,8 +110,8 @@ func (w *whole) trusts(found [][]takeover.Setting) error {
 	return nil
 }
 
-// all says whether all nodes of a role ("": of the cluster) have a setting.
-func (w *whole) all(found [][]takeover.Setting, s *takeover.Setting, role fleet.Role) bool {
+// allNodesHave reports whether all nodes of a role have the setting. An empty role means the whole cluster.
+func (w *adoption) allNodesHave(found [][]takeover.Setting, s *takeover.Setting, role fleet.Role) bool {
 	for i := range w.nodes {
 		if role != "" && w.Servers[i].Assignment.Role != role {
 			continue
@@ -123,50 +123,50 @@ func (w *whole) all(found [][]takeover.Setting, s *takeover.Setting, role fleet.
 	return true
 }
 
-// share decides which layers settings go into, the widest first.
-func (w *whole) share(found [][]takeover.Setting, widest fleet.Scope) (layers []takenLayer) {
+// groupByLayer assigns settings to layers, widest first.
+func (w *adoption) groupByLayer(found [][]takeover.Setting, widest fleet.Scope) (layers []layerSettings) {
 	c := w.Cluster
 	workers := w.Servers[len(w.Servers)-1].Assignment.Role == fleet.Worker
 	for _, scope := range []fleet.Scope{fleet.ScopeCluster, fleet.ScopeRole, fleet.ScopeServer} {
 		for i, s := range w.Servers {
 			role := s.Assignment.Role
-			l := takenLayer{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}, what: "server " + s.Name}
+			l := layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}, title: "server " + s.Name}
 			switch scope {
 			case fleet.ScopeCluster:
-				l = takenLayer{ref: patches.LayerRef{Scope: scope, Owner: c.ID}, what: "cluster " + c.Name}
+				l = layerSettings{ref: patches.LayerRef{Scope: scope, Owner: c.ID}, title: "cluster " + c.Name}
 			case fleet.ScopeRole:
-				l = takenLayer{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, what: patches.RoleLayer(role, c.Name)}
+				l = layerSettings{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, title: patches.RoleLayer(role, c.Name)}
 			}
 			for _, setting := range found[i] {
-				if setting.SkipReason == "" && w.belongs(found, &setting, role, widest, workers) == scope {
+				if setting.SkipReason == "" && w.widestScope(found, &setting, role, widest, workers) == scope {
 					l.settings = append(l.settings, setting)
 				}
 			}
-			layers = together(layers, l)
+			layers = mergeLayer(layers, l)
 		}
 	}
 	return layers
 }
 
-// belongs is the widest scope that a setting fits into.
-func (w *whole) belongs(found [][]takeover.Setting, s *takeover.Setting, role fleet.Role, widest fleet.Scope, workers bool) fleet.Scope {
+// widestScope returns the widest scope that a setting fits into.
+func (w *adoption) widestScope(found [][]takeover.Setting, s *takeover.Setting, role fleet.Role, widest fleet.Scope, workers bool) fleet.Scope {
 	switch {
 	case s.Scope == fleet.ScopeServer || widest == fleet.ScopeServer:
 		return fleet.ScopeServer
-	case widest == fleet.ScopeCluster && (workers || s.Scope == fleet.ScopeCluster) && w.all(found, s, ""):
+	case widest == fleet.ScopeCluster && (workers || s.Scope == fleet.ScopeCluster) && w.allNodesHave(found, s, ""):
 		return fleet.ScopeCluster
-	case w.all(found, s, role):
+	case w.allNodesHave(found, s, role):
 		return fleet.ScopeRole
 	}
 	return fleet.ScopeServer
 }
 
-// together adds settings to those of the same layer, each once.
-func together(layers []takenLayer, l takenLayer) []takenLayer {
+// mergeLayer adds the settings of l to the matching entry of layers, without duplicates.
+func mergeLayer(layers []layerSettings, l layerSettings) []layerSettings {
 	if len(l.settings) == 0 {
 		return layers
 	}
-	i := slices.IndexFunc(layers, func(o takenLayer) bool { return o.ref == l.ref })
+	i := slices.IndexFunc(layers, func(o layerSettings) bool { return o.ref == l.ref })
 	if i < 0 {
 		return append(layers, l)
 	}
@@ -178,15 +178,16 @@ func together(layers []takenLayer, l takenLayer) []takenLayer {
 	return layers
 }
 
-// cover adds patches to a layer that say these settings. If Talos refuses them together, each is tried by itself.
-func (w *whole) cover(ctx context.Context, t *patches.Trial, l takenLayer) (refused []refusedSetting, err error) {
+// addValidSettings adds patches for the settings to their layer. If Talos rejects them together, it tries them one by one and
+// returns the rejected ones.
+func (w *adoption) addValidSettings(ctx context.Context, t *patches.Trial, l layerSettings) (refused []refusedSetting, err error) {
 	before := slices.Clone(w.layers)
 	try := func(settings []takeover.Setting) error {
 		w.layers = slices.Clone(before)
-		if err := w.add(l.ref, settings); err != nil {
+		if err := w.addPatches(l.ref, settings); err != nil {
 			return err
 		}
-		_, _, err := w.render(ctx, t, l.ref) // who has a layer of its own is the only one that it may break
+		_, _, err := w.render(ctx, t, l.ref) // a server's layer can only break that server
 		return err
 	}
 	fits := l.settings
@@ -211,13 +212,13 @@ func (w *whole) cover(ctx context.Context, t *patches.Trial, l takenLayer) (refu
 		}
 	}
 	for _, s := range fits {
-		w.Over = append(w.Over, s.Text+"\n"+l.what)
+		w.Imported = append(w.Imported, s.Text+"\n"+l.title)
 	}
 	return refused, nil
 }
 
-// add puts patches into the layer that is to be written.
-func (w *whole) add(ref patches.LayerRef, settings []takeover.Setting) error {
+// addPatches appends patches for the settings to the pending layer.
+func (w *adoption) addPatches(ref patches.LayerRef, settings []takeover.Setting) error {
 	made, err := takeover.ToPatches(settings)
 	if err != nil || len(made) == 0 {
 		return err

@@ -1,0 +1,72 @@
+package manage
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+)
+
+// VersionChoices lists the versions available for a new cluster, newest first.
+type VersionChoices struct {
+	Talos      []string
+	Kubernetes []string // defaults of the Talos minors; others in Siderolabs' support matrix work too
+	Problem    string   // why the image factory's list is missing, or ""
+}
+
+// oldestOfferedTalos is the oldest minor release in the list. Users can still type an older one.
+const oldestOfferedTalos = "v1.9.0"
+
+const (
+	factoryTimeout    = time.Second // short, because a page waits for it
+	factoryRetryDelay = time.Minute // after a failed request
+)
+
+// failureCache remembers the image factory's last failure for factoryRetryDelay.
+type failureCache struct {
+	mu      sync.Mutex
+	at      time.Time
+	problem string
+}
+
+// ListVersions returns the versions that the image factory builds and this program supports. If the factory does not answer
+// quickly, it returns only the newest.
+func (m *Manager) ListVersions(ctx context.Context) VersionChoices {
+	var o VersionChoices
+	newest := machineconfig.NewestTalos()
+	if o.Problem = m.factoryFailure.recent(m.Now()); o.Problem == "" {
+		ctx, cancel := context.WithTimeout(ctx, factoryTimeout)
+		defer cancel()
+		var err error
+		if o.Talos, err = m.Factory.Releases(ctx, oldestOfferedTalos, newest); err != nil {
+			o.Problem = err.Error()
+			m.factoryFailure.record(m.Now(), o.Problem)
+		}
+	}
+	if len(o.Talos) == 0 {
+		o.Talos = []string{newest}
+	}
+	for _, v := range o.Talos {
+		if k := machineconfig.DefaultKubernetesFor(v); !slices.Contains(o.Kubernetes, k) {
+			o.Kubernetes = append(o.Kubernetes, k)
+		}
+	}
+	return o
+}
+
+func (c *failureCache) recent(records time.Time) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if records.Sub(c.at) < factoryRetryDelay {
+		return c.problem
+	}
+	return ""
+}
+
+func (c *failureCache) record(records time.Time, problem string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.at, c.problem = records, problem
+}
