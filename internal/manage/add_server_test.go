@@ -18,7 +18,7 @@ func TestAServerIsAddedByAddress(t *testing.T) {
 		kept.HostKey != hostKey || kept.State != fleet.Known || kept.Power != fleet.PowerUnknown || kept.Architecture != fleet.AMD64 || kept.SeenAt.IsZero() {
 		t.Errorf("kept is %+v", kept)
 	}
-	if got := l.Said(t, "server.add"); got != "ada: added db-1 at 192.0.2.10:2222" {
+	if got := l.LastEvent(t, "server.add"); got != "ada: added db-1 at 192.0.2.10:2222" {
 		t.Error(got)
 	}
 	if a := ok(l.Store.Account(t.Context(), "manual"))(t); a.Provider != fleet.Manual || a.ID != kept.AccountID {
@@ -36,7 +36,7 @@ func TestAServerIsAddedByAddress(t *testing.T) {
 func TestAServerThatCannotBeAddedIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "rented")
+	l.RentServers(t, "rented")
 	rented := ok(l.Store.Server(t.Context(), "rented"))(t)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-1", Address: "192.0.2.10"}))(t)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "vm-1", Address: "127.0.0.1:2201"}))(t)
@@ -80,15 +80,15 @@ func TestAServerThatCannotBeAddedIsRefused(t *testing.T) {
 func TestAnAddressIsChangedWhereItDoesNoHarm(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "rented")
+	l.RentServers(t, "rented")
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-1", Address: "192.0.2.10"}))(t)
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)
-	l.Cluster(t, "home", "db-1")
+	l.AddCluster(t, "home", "db-1")
 	s := ok(l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{Address: ptr("2001:db8::7"), HostKey: ptr(hostKey)}))(t)
 	if kept := ok(l.Store.Server(t.Context(), "db-1"))(t); kept.Address() != "2001:db8::7" || kept.ProviderID != "[2001:db8::7]:22" || kept.HostKey != hostKey || kept.ID != s.ID || !kept.Assignment.Assigned() {
 		t.Errorf("kept is %+v", kept)
 	}
-	if got := l.Said(t, "server.move"); got != "ada: moved db-1 from 192.0.2.10:22 to [2001:db8::7]:22" {
+	if got := l.LastEvent(t, "server.move"); got != "ada: moved db-1 from 192.0.2.10:22 to [2001:db8::7]:22" {
 		t.Error(got)
 	}
 	ok(l.ChangeServerAddress(t.Context(), "ada", "db-1", client.ServerChange{HostKey: ptr("")}))(t)
@@ -104,9 +104,9 @@ func TestAnAddressIsChangedWhereItDoesNoHarm(t *testing.T) {
 func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "rented")
+	l.RentServers(t, "rented")
 	s := ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-1", Address: "192.0.2.10"}))(t)
-	c := l.Cluster(t, "home", "db-1")
+	c := l.AddCluster(t, "home", "db-1")
 	assertRefused(t, "it belongs to a cluster", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "belongs to a cluster", "--cluster ''")
 	must(t, l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
 	assertRefused(t, "it is a node", l.RemoveServer(t.Context(), "ada", "db-1"), fleet.Conflict, "runs as its node", "talos-manager server leave db-1")
@@ -120,7 +120,7 @@ func TestAServerIsRemovedOnlyIfNothingIsLost(t *testing.T) {
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)
 	must(t, l.RemoveServer(t.Context(), "ada", "db-2"))
 	assertRefused(t, "it is gone", l.RemoveServer(t.Context(), "ada", "db-2"), fleet.NotFound, "db-2", "")
-	if got := l.Said(t, "server.remove"); got != "ada: removed db-2 (192.0.2.12:22)" {
+	if got := l.LastEvent(t, "server.remove"); got != "ada: removed db-2 (192.0.2.12:22)" {
 		t.Error(got)
 	}
 	ok(l.AddServer(t.Context(), "ada", client.NewServer{Name: "db-2", Address: "192.0.2.12"}))(t)

@@ -34,7 +34,7 @@ func TestSeveralManagersNeedOneFolderForBackups(t *testing.T) {
 
 func TestAnUnusableTempDirIsNotBlamedOnTheDestination(t *testing.T) {
 	l := newLab(t)
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	plan := fleet.BackupPlan{Destination: t.TempDir(), Recipient: "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"}
 	own := t.TempDir() + "/gone"
 	t.Setenv("TMPDIR", own)

@@ -43,7 +43,7 @@ func TestSecretsAreReplacedUntilAMachineHasThem(t *testing.T) {
 
 func TestTheVSwitchOfAClusterIsChanged(t *testing.T) {
 	l := newLab(t)
-	l.Rent(t, "db-1")
+	l.RentServers(t, "db-1")
 	ctx := t.Context()
 	all, err := l.Store.VSwitches(ctx, "")
 	must(t, err)

@@ -13,7 +13,7 @@ import (
 func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
+	l.RentServers(t, "worker-1")
 	ctx := t.Context()
 	n := client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "1.13.9", KubernetesVersion: " 1.35.1", Secrets: string(ok(secrets())(t))}
 	c := ok(l.CreateCluster(ctx, "test", n))(t)
@@ -23,12 +23,12 @@ func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: &c.Name}))(t)
 	base := ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base", Contents: fleet.Contents{KubernetesVersion: "1.35.2"}}))(t)
 	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{Config: &base.Name}))(t)
-	if !strings.Contains(l.YAML(t, "worker-1"), "kubelet:v1.35.2") {
+	if !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kubelet:v1.35.2") {
 		t.Error("the version of the config is in the name of an image as it was typed")
 	}
 	base.KubernetesVersion = "1.35"
 	ok(l.SaveConfig(ctx, "test", base))(t)
-	if !strings.Contains(l.YAML(t, "worker-1"), "kubelet:v1.35.0") {
+	if !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kubelet:v1.35.0") {
 		t.Error("a minor is not the first release of that name")
 	}
 
@@ -43,23 +43,23 @@ func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	c := l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	ctx := t.Context()
 	change := client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0"), Why: "as the others"}
 	got := ok(l.UpdateCluster(ctx, "ada", "prod", change))(t)
-	if got.TalosVersion != "v1.13.0" || ok(l.Store.Cluster(ctx, "prod"))(t).KubernetesVersion != "v1.36.0" || !strings.Contains(l.YAML(t, "worker-1"), "kubelet:v1.36.0") {
+	if got.TalosVersion != "v1.13.0" || ok(l.Store.Cluster(ctx, "prod"))(t).KubernetesVersion != "v1.36.0" || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kubelet:v1.36.0") {
 		t.Errorf("cluster %+v", got)
 	}
 
-	if said := l.Said(t, "cluster.update"); said != "ada: prod: Talos "+c.TalosVersion+" -> v1.13.0, Kubernetes "+c.KubernetesVersion+" -> v1.36.0 (as the others)" {
+	if said := l.LastEvent(t, "cluster.update"); said != "ada: prod: Talos "+c.TalosVersion+" -> v1.13.0, Kubernetes "+c.KubernetesVersion+" -> v1.36.0 (as the others)" {
 		t.Error(said)
 	}
 	older := client.ClusterChange{KubernetesVersion: ptr("v1.35.0")}
-	l.Becomes(t, "worker-1", fleet.Installing)
+	l.SetServerState(t, "worker-1", fleet.Installing)
 	_, err := l.UpdateCluster(ctx, "test", "prod", older)
 	assertRefused(t, "a server is being installed", err, fleet.Refused, "server worker-1 is installing", "upgrade")
-	l.Becomes(t, "worker-1", fleet.Known)
+	l.SetServerState(t, "worker-1", fleet.Known)
 	plane := ok(l.Store.Server(ctx, "control-plane-1"))(t)
 	ok(l.Store.ClaimBootstrap(ctx, c.ID, plane.ID))(t)
 	_, err = l.UpdateCluster(ctx, "test", "prod", older)
@@ -79,15 +79,15 @@ func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
 		assertRefused(t, tc.why, err, fleet.Invalid, tc.text, "")
 	}
 	next := client.ClusterChange{TalosVersion: ptr("v1.14.1"), KubernetesVersion: ptr("v1.37.0")}
-	l.Becomes(t, "worker-1", fleet.Installing)
+	l.SetServerState(t, "worker-1", fleet.Installing)
 	_, err = l.UpdateCluster(ctx, "test", "prod", next)
 	assertRefused(t, "a new node is on its way", err, fleet.Refused, "Talos v1.13.0 is being installed on server worker-1", "wait")
-	l.Becomes(t, "worker-1", fleet.Known)
+	l.SetServerState(t, "worker-1", fleet.Known)
 	got = ok(l.UpdateCluster(ctx, "ada", "prod", next))(t)
 	if got.TalosVersion != "v1.13.0" || got.WantedTalos != "v1.14.1" || got.KubernetesVersion != "v1.36.0" || got.WantedKubernetes != "v1.37.0" {
 		t.Errorf("cluster %+v", got)
 	}
-	if said := l.Said(t, "cluster.update"); said != "ada: prod: wanted Talos none -> v1.14.1, wanted Kubernetes none -> v1.37.0" {
+	if said := l.LastEvent(t, "cluster.update"); said != "ada: prod: wanted Talos none -> v1.14.1, wanted Kubernetes none -> v1.37.0" {
 		t.Error(said)
 	}
 	got = ok(l.UpdateCluster(ctx, "ada", "prod", client.ClusterChange{TalosVersion: ptr("v1.13.0"), KubernetesVersion: ptr("v1.36.0")}))(t)

@@ -7,8 +7,8 @@ import (
 
 func TestAnEndpointOfNoKnownServerGetsAWarning(t *testing.T) {
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	c := l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	plane, worker := ok(l.Store.Server(t.Context(), "control-plane-1"))(t), ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	for endpoint, want := range map[string]string{
 		"https://" + plane.IPv4 + ":6443":  "",

@@ -9,18 +9,18 @@ import (
 const (
 	login         = managetest.Login
 	password      = managetest.Password
-	hintInMessage = managetest.Itself
+	hintInMessage = managetest.HintInMessage
 )
 
 var (
 	token         = managetest.Token
 	secrets       = managetest.Secrets
 	must          = managetest.Must
-	assertRefused = managetest.Refused
+	assertRefused = managetest.AssertRefused
 
-	sysctlPatch  = managetest.Sysctl
-	clusterLayer = managetest.OnCluster
-	serverLayer  = managetest.OnServer
+	sysctlPatch  = managetest.SysctlPatch
+	clusterLayer = managetest.ClusterLayer
+	serverLayer  = managetest.ServerLayer
 )
 
 func newLab(t *testing.T) *managetest.Lab {

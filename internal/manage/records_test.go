@@ -37,7 +37,7 @@ func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
 		t.Fatalf("%d accounts were kept", len(all))
 	}
 	ok(l.AddAccount(t.Context(), "ada", good))(t)
-	if got := l.Said(t, "account.add"); got != "ada: added robot (hetzner_robot)" {
+	if got := l.LastEvent(t, "account.add"); got != "ada: added robot (hetzner_robot)" {
 		t.Error(got)
 	}
 
@@ -85,12 +85,12 @@ func TestACheckIsNotedOnTheAccountAndClearedByTheNext(t *testing.T) {
 func TestAnAccountInUseStays(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	assertRefused(t, "it has a server of a cluster", l.RemoveAccount(t.Context(), "test", "robot"), fleet.Conflict, "worker-1", "take them out")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.RemoveAccount(t.Context(), "ada", "robot"))
-	if got := l.Said(t, "account.remove"); got != "ada: removed robot" {
+	if got := l.LastEvent(t, "account.remove"); got != "ada: removed robot" {
 		t.Error(got)
 	}
 }
@@ -135,8 +135,8 @@ func TestAClusterThatCannotWorkIsRefused(t *testing.T) {
 func TestAClusterWithServersStays(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	assertRefused(t, "it has a server", l.DeleteCluster(t.Context(), "test", "prod"), fleet.Refused, "1 servers", "nobody can log in")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("")}))(t)
 	must(t, l.DeleteCluster(t.Context(), "test", "prod"))
@@ -145,14 +145,14 @@ func TestAClusterWithServersStays(t *testing.T) {
 func TestATalosconfigNamesTheControlPlanesAndIsAudited(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	text := string(ok(l.Talosconfig(t.Context(), "ada", "prod"))(t))
 	plane, worker := ok(l.Store.Server(t.Context(), "control-plane-1"))(t), ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	if !strings.Contains(text, plane.IPv4) || strings.Contains(text, worker.IPv4) {
 		t.Errorf("endpoints in\n%s", text)
 	}
-	if got := l.Said(t, "cluster.talosconfig"); got != "ada: admin talosconfig of prod handed out" {
+	if got := l.LastEvent(t, "cluster.talosconfig"); got != "ada: admin talosconfig of prod handed out" {
 		t.Error(got)
 	}
 }
@@ -167,8 +167,8 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 	_, err = l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  nonsense: true\n"})
 	assertRefused(t, "a field that the factory does not know", err, fleet.Invalid, "nonsense", hintInMessage)
 	ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  extraKernelArgs: [quiet]\n"}))(t)
-	l.Rent(t, "worker-1")
-	c := l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	c := l.AddCluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("gpu")}))(t)
 	assertRefused(t, "a schematic in use", l.DeleteSchematic(t.Context(), "test", "gpu"), fleet.Conflict, "worker-1", "another one first")
 

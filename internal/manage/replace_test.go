@@ -14,8 +14,8 @@ import (
 func TestAServerReplacesAnother(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "worker-2", "control-plane-1", "spare-1", "spare-2")
-	l.Cluster(t, "prod", "worker-1", "worker-2", "control-plane-1")
+	l.RentServers(t, "worker-1", "worker-2", "control-plane-1", "spare-1", "spare-2")
+	l.AddCluster(t, "prod", "worker-1", "worker-2", "control-plane-1")
 	ctx := t.Context()
 	network, ip, rule := "10.0.1.0/24", "10.0.1.7", "rule:smallest"
 	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: &network}))(t)
@@ -26,7 +26,7 @@ func TestAServerReplacesAnother(t *testing.T) {
 		{Name: "address", Text: "machine: {sysctls: {kernel.domainname: \"" + was.IPv4 + "\"}}"},
 	}}
 	ok(l.SetLayer(ctx, "test", serverLayer("worker-1"), own, patches.Save{}))(t)
-	l.Becomes(t, "worker-1", fleet.Ready)
+	l.SetServerState(t, "worker-1", fleet.Ready)
 
 	h := ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-1"}))(t)
 	a := h.Assignment
@@ -42,7 +42,7 @@ func TestAServerReplacesAnother(t *testing.T) {
 	for range 2 { // the second call changes nothing
 		must(t, manage.AssignReplacement(ctx, l.Layers, "test", "spare-1", h))
 	}
-	if s := ok(l.Store.Server(ctx, "spare-1"))(t); s.Assignment != a || !strings.Contains(l.YAML(t, "spare-1"), "a7") {
+	if s := ok(l.Store.Server(ctx, "spare-1"))(t); s.Assignment != a || !strings.Contains(l.MachineConfigYAML(t, "spare-1"), "a7") {
 		t.Errorf("it is %+v", s.Assignment)
 	}
 
@@ -64,11 +64,11 @@ func TestAServerReplacesAnother(t *testing.T) {
 func TestAServerInUseCannotBeAReplacement(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "worker-2", "control-plane-1", "other-1", "spare-1")
-	l.Cluster(t, "prod", "worker-1", "worker-2", "control-plane-1")
-	l.Cluster(t, "test", "other-1")
-	l.Becomes(t, "worker-1", fleet.Ready)
-	l.Becomes(t, "worker-2", fleet.Ready)
+	l.RentServers(t, "worker-1", "worker-2", "control-plane-1", "other-1", "spare-1")
+	l.AddCluster(t, "prod", "worker-1", "worker-2", "control-plane-1")
+	l.AddCluster(t, "test", "other-1")
+	l.SetServerState(t, "worker-1", fleet.Ready)
+	l.SetServerState(t, "worker-2", fleet.Ready)
 	for _, tc := range []struct {
 		why, with  string
 		kind       fleet.Kind

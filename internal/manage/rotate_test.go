@@ -12,7 +12,7 @@ import (
 // New credentials must work, belong to no other account, and list the account's servers.
 func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 	l := newLab(t)
-	l.Rent(t, "db-1")
+	l.RentServers(t, "db-1")
 	ctx := t.Context()
 	robot, err := l.Store.Account(ctx, ok(l.Store.Server(ctx, "db-1"))(t).AccountID)
 	must(t, err)
@@ -53,7 +53,7 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 
 func TestBudgetsTellWhatIsLeftAndWhenItIsBack(t *testing.T) {
 	l := newLab(t)
-	l.Rent(t, "db-1")
+	l.RentServers(t, "db-1")
 	ctx := t.Context()
 	id := ok(l.Store.Server(ctx, "db-1"))(t).AccountID
 	records := time.Now()

@@ -14,7 +14,7 @@ func TestASchematicKeepsWhatItHasWhenARecipeAddsToIt(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	ctx := t.Context()
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	ok(l.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "gpu", Parts: &fleet.Customization{Extensions: []string{"zfs"}, KernelArgs: []string{"quiet"}}}))(t)
 	used := ok(l.ApplyRecipe(ctx, "test", clusterLayer("prod"), manage.RecipeOptions{Recipe: "nvidia-open", Schematic: "gpu"}, patches.Save{}))(t)
 	if used.Schematic == nil || used.Schematic.Name != "gpu" {

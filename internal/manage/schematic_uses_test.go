@@ -12,8 +12,8 @@ import (
 func TestASchematicKnowsWhoUsesIt(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1", "spare")
-	c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1", "spare")
+	c := l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	all := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "all", Parts: extensions("gvisor")}))(t)
 	own := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "own", Parts: extensions("zfs")}))(t)
 	idle := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "idle", Parts: extensions("drbd")}))(t)

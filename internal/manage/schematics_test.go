@@ -41,7 +41,7 @@ func TestASchematicIsMadeOfParts(t *testing.T) {
 		t.Errorf("got %q", s.YAML)
 	}
 
-	if said := l.Said(t, "schematic.create"); said != "test: created written" {
+	if said := l.LastEvent(t, "schematic.create"); said != "test: created written" {
 		t.Error(said)
 	}
 }
@@ -93,7 +93,7 @@ func TestASchematicIsChanged(t *testing.T) {
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "other", Parts: extensions("zfs")}))(t)
 	first := ok(l.Factory.SchematicID(s.YAML))(t)
 	s = ok(l.UpdateSchematic(t.Context(), "test", "gpu", manage.SchematicEdit{Name: "sandbox", Parts: extensions("gvisor", "drbd"), BaseID: first}))(t)
-	if said := l.Said(t, "schematic.update"); !strings.HasPrefix(said, "test: renamed gpu to sandbox: "+first[:12]+" -> ") {
+	if said := l.LastEvent(t, "schematic.update"); !strings.HasPrefix(said, "test: renamed gpu to sandbox: "+first[:12]+" -> ") {
 		t.Error(said)
 	}
 	_, err := l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("gvisor"), BaseID: first})
@@ -103,7 +103,7 @@ func TestASchematicIsChanged(t *testing.T) {
 	_, err = l.UpdateSchematic(t.Context(), "test", "none", manage.SchematicEdit{Name: "x"})
 	assertRefused(t, "no such schematic", err, fleet.NotFound, "none", hintInMessage)
 
-	l.Rent(t, "worker-1")
+	l.RentServers(t, "worker-1")
 	c := ok(l.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", TalosVersion: "v1.13.9", KubernetesVersion: "1.35.0", Schematic: "sandbox", Secrets: string(ok(secrets())(t))}))(t)
 	_, err = l.UpdateSchematic(t.Context(), "test", "sandbox", manage.SchematicEdit{Parts: extensions("hyperv-guest-agent")})
 	assertRefused(t, "what the version of a cluster that uses it lacks", err, fleet.Invalid, "for Talos v1.13.9 no extension siderolabs/hyperv-guest-agent", hintInMessage)
@@ -134,8 +134,8 @@ func TestMissingPartsOfAVersionAreReported(t *testing.T) {
 		}
 	}
 
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("storage")}))(t)
 	got := ok(l.CheckSchematic(t.Context(), s.ID, ""))(t)
 	if len(got) != 1 || !slices.Equal(got[0].UsedBy, []string{"server worker-1"}) {
@@ -161,7 +161,7 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	_, err = l.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{Schematic: ptr("hyperv")})
 	assertRefused(t, "when its schematic is changed", err, fleet.Invalid, "cluster prod with schematic hyperv", hintInMessage)
 
-	l.Rent(t, "worker-1")
+	l.RentServers(t, "worker-1")
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("hyperv")})
 	assertRefused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", hintInMessage)
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})

@@ -13,8 +13,8 @@ import (
 func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "worker-2", "Bad_Name")
-	l.Cluster(t, "prod", "worker-2")
+	l.RentServers(t, "worker-1", "worker-2", "Bad_Name")
+	l.AddCluster(t, "prod", "worker-2")
 	ok(l.Assign(t.Context(), "test", "worker-2", client.AssignmentChange{PrivateIP: ptr("10.0.0.2")}))(t)
 	s := ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	must(t, l.Store.SetFacts(t.Context(), s.ID, fleet.Facts{At: time.Now(), Disks: []fleet.Disk{
@@ -56,7 +56,7 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 		t.Errorf("assigned: %+v", s.Assignment)
 	}
 
-	if got := l.Said(t, "server.assign"); got != "ada: worker-1 is assigned as a worker, node name worker-1" {
+	if got := l.LastEvent(t, "server.assign"); got != "ada: worker-1 is assigned as a worker, node name worker-1" {
 		t.Error(got)
 	}
 }
@@ -64,8 +64,8 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 // Real server names have dots and capitals. Hetzner's cloud controller finds a server by its node name.
 func TestAServerWhoseNameNoNodeCanHaveGetsOneThatWorks(t *testing.T) {
 	l := newLab(t)
-	l.Rent(t, "worker-1", "DB1.example.com")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1", "DB1.example.com")
+	l.AddCluster(t, "prod", "worker-1")
 	change := client.AssignmentChange{Cluster: ptr("prod")}
 	p := ok(l.Plan(t.Context(), patches.Change{Servers: []patches.ServerChange{ok(l.PreviewAssign(t.Context(), "DB1.example.com", change))(t)}}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 1 || !strings.Contains(p.Groups[0].Servers[0].Note, "talos-manager server rename DB1.example.com db1") {
@@ -106,15 +106,15 @@ func TestANodeIsNotChangedAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			l := newLab(t)
-			l.Rent(t, "control-plane-1", "worker-1")
-			c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
+			l.RentServers(t, "control-plane-1", "worker-1")
+			c := l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 			if tc.change.Cluster != nil && *tc.change.Cluster != "" {
-				l.Cluster(t, *tc.change.Cluster)
+				l.AddCluster(t, *tc.change.Cluster)
 			}
 			if tc.running {
 				must(t, l.Store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 			}
-			l.Becomes(t, tc.server, tc.state)
+			l.SetServerState(t, tc.server, tc.state)
 			s, err := l.Assign(t.Context(), "ada", tc.server, tc.change)
 			if tc.kind != "" {
 				assertRefused(t, tc.why, err, tc.kind, tc.text, tc.hint)
@@ -127,7 +127,7 @@ func TestANodeIsNotChangedAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 			if s.State != fleet.Known || s.Assignment.Assigned() {
 				t.Errorf("it is %s with %+v", s.State, s.Assignment)
 			}
-			if got := l.Said(t, "server.assign"); !strings.Contains(got, tc.text) {
+			if got := l.LastEvent(t, "server.assign"); !strings.Contains(got, tc.text) {
 				t.Error(got)
 			}
 		})
@@ -137,8 +137,8 @@ func TestANodeIsNotChangedAndAControlPlaneLeavesOnlyByForce(t *testing.T) {
 func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "one", "two")
-	l.Cluster(t, "prod", "one", "two")
+	l.RentServers(t, "one", "two")
+	l.AddCluster(t, "prod", "one", "two")
 	ok(l.RenameServer(t.Context(), "ada", "one", "uno"))(t)
 	s := ok(l.Store.Server(t.Context(), "uno"))(t)
 	driver := ok(l.Driver(t.Context(), s.AccountID))(t)
@@ -146,7 +146,7 @@ func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 		t.Errorf("the provider says %q", there.Name)
 	}
 
-	if got := l.Said(t, "server.rename"); got != "ada: renamed one to uno" {
+	if got := l.LastEvent(t, "server.rename"); got != "ada: renamed one to uno" {
 		t.Error(got)
 	}
 	_, err := l.RenameServer(t.Context(), "test", "uno", "No good")
@@ -162,7 +162,7 @@ func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 	if there := ok(driver.Server(t.Context(), s.ProviderID))(t); there.Name != "uno" {
 		t.Errorf("the provider says %q", there.Name)
 	}
-	l.Becomes(t, "uno", fleet.Ready)
+	l.SetServerState(t, "uno", fleet.Ready)
 	_, err = l.RenameServer(t.Context(), "test", "uno", "eins")
 	assertRefused(t, "a node has the name", err, fleet.Refused, "node of that name", "install it again")
 }
@@ -170,8 +170,8 @@ func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 func TestAnAssignmentMayBeADraft(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	c := l.Cluster(t, "prod")
+	l.RentServers(t, "worker-1")
+	c := l.AddCluster(t, "prod")
 	ctx := t.Context()
 	patch := "machine: {nonsense: 1}\n"
 	_, err := l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Cluster: &c.Name, Patch: &patch})
@@ -181,7 +181,7 @@ func TestAnAssignmentMayBeADraft(t *testing.T) {
 		t.Errorf("assignment %+v", s.Assignment)
 	}
 
-	if got := l.Said(t, "server.assign"); !strings.HasPrefix(got, "ada: draft: worker-1 is assigned as a worker") {
+	if got := l.LastEvent(t, "server.assign"); !strings.HasPrefix(got, "ada: draft: worker-1 is assigned as a worker") {
 		t.Error(got)
 	}
 

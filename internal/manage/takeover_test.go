@@ -117,7 +117,7 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 			for i, n := range running {
 				must(t, l.Store.SetRanAs(t.Context(), n.Server.ID, nodes[i].UUID))
 				must(t, l.Store.SetVersions(t.Context(), n.Server.ID, e.talos, ""))
-				l.Becomes(t, n.Server.Name, fleet.Configured)
+				l.SetServerState(t, n.Server.Name, fleet.Configured)
 			}
 			assertNoDrift(t, l, nodes)
 		})
@@ -129,7 +129,7 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "cp-2")
+	l.RentServers(t, "cp-2")
 	e := externalCluster{talos: "v1.13.9", form: "v1.13.9"}
 	nodes := e.nodes(t)
 	nodes[0].Config = []byte(strings.Replace(string(nodes[0].Config), "type: controlplane", "type: init", 1))
@@ -141,9 +141,9 @@ func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 	ok(l.Assign(t.Context(), "ada", "cp-2", client.AssignmentChange{Cluster: &taken.Cluster.Name, Role: new(string(role))}))(t)
 	for _, patch := range []string{"", "machine: {type: init}"} {
 		if patch != "" {
-			ok(l.AddPatch(t.Context(), "ada", managetest.OnCluster("home"), fleet.Patch{Name: "taken-over", Text: patch, Role: role}, -1, patches.Save{}))(t)
+			ok(l.AddPatch(t.Context(), "ada", managetest.ClusterLayer("home"), fleet.Patch{Name: "taken-over", Text: patch, Role: role}, -1, patches.Save{}))(t)
 		}
-		if made := l.YAML(t, "cp-2"); !strings.Contains(made, "type: controlplane") || strings.Contains(made, "type: init") {
+		if made := l.MachineConfigYAML(t, "cp-2"); !strings.Contains(made, "type: controlplane") || strings.Contains(made, "type: init") {
 			t.Errorf("with the patch %q it is\n%s", patch, made)
 		}
 	}
@@ -170,7 +170,7 @@ func TestThePrivateNetworkOfAClusterIsTakenOver(t *testing.T) {
 		{"none", "v1.12.4", "", "", nil, "", "", []string{"", ""}},
 	} {
 		l := newLab(t)
-		l.Rent(t, "db-1") // its account has the vSwitch
+		l.RentServers(t, "db-1") // its account has the vSwitch
 		e := externalCluster{tool: tc.why, talos: tc.form, form: tc.form, planes: tc.planes, worker: tc.worker}
 		nodes := e.nodes(t)
 		for i, text := range tc.has {

@@ -12,17 +12,17 @@ import (
 func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "spare-1") // spare-1 belongs to no cluster, and is nobody's concern
+	l.RentServers(t, "worker-1", "spare-1") // spare-1 belongs to no cluster, and is nobody's concern
 	_, err := l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all("machine:\n  nonsense: 1\n")})
 	refused(t, "a patch that Talos does not know", err, fleet.Invalid, "nonsense", itself)
 	_, err = l.SaveConfig(t.Context(), "test", fleet.Config{Name: "Base"})
 	refused(t, "no DNS label", err, fleet.Invalid, "DNS label", "63")
 
 	c := ok(l.SaveConfig(t.Context(), "ada", fleet.Config{Name: "base", Contents: all("machine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n")}))(t)
-	if got := l.Said(t, "config.create"); !strings.HasPrefix(got, "ada: base, revision ") {
+	if got := l.LastEvent(t, "config.create"); !strings.HasPrefix(got, "ada: base, revision ") {
 		t.Error(got)
 	}
-	l.Cluster(t, "prod", "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &c.Name}))(t)
 	c.SetPatchText(fleet.PatchWorker, "machine:\n  network:\n    hostname: ${nobody}\n")
 	_, err = l.SaveConfig(t.Context(), "test", c)
@@ -41,8 +41,8 @@ func all(text string) (c fleet.Contents) {
 func TestTheKubernetesOfARunningClusterWins(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	c := l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	c := l.AddCluster(t, "prod", "worker-1")
 	ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "older", Contents: fleet.Contents{KubernetesVersion: "v1.35.0"}}))(t)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: ptr("older")}))(t)
 	version := func() string {

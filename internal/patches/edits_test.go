@@ -16,8 +16,8 @@ import (
 func TestAChangeOfALayerIsLookedAtWithoutBeingWritten(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ref := onCluster("prod")
 	l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
 	c := ok(l.Edited(t.Context(), ref, false, patches.Adding(fleet.Patch{Name: "b", Text: sysctl("vm.b", "2")}, 0)))(t)
@@ -27,7 +27,7 @@ func TestAChangeOfALayerIsLookedAtWithoutBeingWritten(t *testing.T) {
 	if at < 0 || p.Lines[at] != `cluster prod, patch "b"` {
 		t.Errorf("line %d, by %v:\n%s", at, p.Lines, p.YAML)
 	}
-	if strings.Contains(l.YAML(t, "worker-1"), "vm.b") {
+	if strings.Contains(l.MachineConfigYAML(t, "worker-1"), "vm.b") {
 		t.Error("it was written")
 	}
 	c.Patches[0].Text = "machine:\n  sysctls: [1]\n"
@@ -40,8 +40,8 @@ func TestAChangeOfALayerIsLookedAtWithoutBeingWritten(t *testing.T) {
 func TestVariablesOfAServerAreToldWithTheirLayer(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	for layer, value := range map[patches.LayerRef]string{onCluster("prod"): "of-cluster", onServer("worker-1"): "of-server"} {
 		ok(l.SetVariable(t.Context(), "test", layer, "registry", value, patches.Save{}))(t)
 	}
@@ -65,8 +65,8 @@ func TestVariablesOfAServerAreToldWithTheirLayer(t *testing.T) {
 func TestLayersAreListedWithWhoUsesThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1", "worker-2")
-	l.Cluster(t, "prod", "control-plane-1", "worker-1", "worker-2")
+	l.RentServers(t, "control-plane-1", "worker-1", "worker-2")
+	l.AddCluster(t, "prod", "control-plane-1", "worker-1", "worker-2")
 	config := ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.a", "1"))}))(t)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &config.Name}))(t)
 	ok(l.AddPatch(t.Context(), "test", onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "1")}, -1, patches.Save{Draft: true}))(t)

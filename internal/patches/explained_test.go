@@ -12,8 +12,8 @@ import (
 func TestAnExplainedConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	c := l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	c := l.AddCluster(t, "prod", "worker-1")
 	save := func(ref patches.LayerRef, contents fleet.Contents) {
 		t.Helper()
 		ok(l.SetLayer(t.Context(), "ada", ref, contents, patches.Save{}))(t)

@@ -21,7 +21,7 @@ const (
 func TestEachLineHasTheSaveThatBroughtIt(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	ctx, ref := t.Context(), onCluster("prod")
 	save := func(actor, why string, draft bool, all ...fleet.Patch) {
 		t.Helper()
@@ -54,13 +54,13 @@ func TestEachLineHasTheSaveThatBroughtIt(t *testing.T) {
 func TestOldContentsComeBackAsANewRevision(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx, ref := t.Context(), onCluster("prod")
 	first := l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "first")})
 	l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "second")})
 	back := ok(l.Revert(ctx, "ada", ref, first.Revision[:8], patches.Save{Why: "it was better"}))(t)
-	if back.Revision != first.Revision || !strings.Contains(l.YAML(t, "worker-1"), "first") {
+	if back.Revision != first.Revision || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "first") {
 		t.Errorf("reverted to %s", back.Revision)
 	}
 	all := ok(l.Revisions(ctx, ref))(t)
@@ -89,7 +89,7 @@ func TestOldContentsComeBackAsANewRevision(t *testing.T) {
 func TestRevisionsAreCompared(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	ctx, ref := t.Context(), onCluster("prod")
 	password := "correct-horse-battery"
 	auth := "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: registry.example.com\nusername: me\npassword: "

@@ -13,9 +13,9 @@ import (
 func TestANodeIsAskedBeforeASubnetIsRefused(t *testing.T) {
 	t.Parallel()
 	l, ctx := newLab(t), t.Context()
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
-	l.Becomes(t, "worker-1", fleet.Ready)
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
+	l.SetServerState(t, "worker-1", fleet.Ready)
 	var has *fleet.Observed
 	l.Renderer.Observe = func(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
 		if has == nil {

@@ -14,7 +14,7 @@ import (
 func beforeUpgrade(t *testing.T) (*lab, fleet.Cluster, []fleet.Server) {
 	t.Helper()
 	l, ctx := newLab(t), t.Context()
-	l.Rent(t, "control-plane-1", "worker-1", "worker-2")
+	l.RentServers(t, "control-plane-1", "worker-1", "worker-2")
 	c := ok(l.CreateCluster(ctx, "test", client.NewCluster{
 		Name: "prod", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.36.3", Secrets: string(ok(secrets())(t)),
 	}))(t)

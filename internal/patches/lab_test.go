@@ -12,17 +12,17 @@ import (
 const (
 	login    = managetest.Login
 	password = managetest.Password
-	itself   = managetest.Itself
+	itself   = managetest.HintInMessage
 )
 
 var (
 	secrets = managetest.Secrets
 	must    = managetest.Must
-	refused = managetest.Refused
+	refused = managetest.AssertRefused
 
-	sysctl    = managetest.Sysctl
-	onCluster = managetest.OnCluster
-	onServer  = managetest.OnServer
+	sysctl    = managetest.SysctlPatch
+	onCluster = managetest.ClusterLayer
+	onServer  = managetest.ServerLayer
 )
 
 // lab has layers of patches in it.

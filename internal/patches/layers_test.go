@@ -18,8 +18,8 @@ import (
 func TestLaterLayersWinAndLimitsHold(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	config := ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.a", "config"))}))(t)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &config.Name}))(t)
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "cluster")}, fleet.Patch{Name: "b", Text: sysctl("vm.b", "first")}, fleet.Patch{Name: "c", Text: sysctl("vm.b", "second")})
@@ -30,7 +30,7 @@ func TestLaterLayersWinAndLimitsHold(t *testing.T) {
 		fleet.Patch{Name: "plane", Role: fleet.ControlPlane, Text: sysctl("vm.plane", "1")},
 		fleet.Patch{Name: "off", Off: true, Text: sysctl("vm.off", "1")},
 		fleet.Patch{Name: "robot", Provider: fleet.HetznerRobot, Architecture: fleet.AMD64, Role: fleet.Worker, Text: sysctl("vm.robot", "1")})
-	worker, plane := l.YAML(t, "worker-1"), l.YAML(t, "control-plane-1")
+	worker, plane := l.MachineConfigYAML(t, "worker-1"), l.MachineConfigYAML(t, "control-plane-1")
 	for _, tc := range []struct {
 		why, config, text string
 		there             bool
@@ -51,7 +51,7 @@ func TestLaterLayersWinAndLimitsHold(t *testing.T) {
 		}
 	}
 
-	if _, err := l.MovePatch(t.Context(), "test", onCluster("prod"), "c", 0, patches.Save{}); err != nil || !strings.Contains(l.YAML(t, "control-plane-1"), "first") {
+	if _, err := l.MovePatch(t.Context(), "test", onCluster("prod"), "c", 0, patches.Save{}); err != nil || !strings.Contains(l.MachineConfigYAML(t, "control-plane-1"), "first") {
 		t.Errorf("moved to the front, it is not overridden: %v", err)
 	}
 }
@@ -59,7 +59,7 @@ func TestLaterLayersWinAndLimitsHold(t *testing.T) {
 func TestPatchesAreAddedChangedMovedSwitchedAndRemoved(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	ctx, ref := t.Context(), onCluster("prod")
 	names := func(layer fleet.Layer, err error) func(want ...string) {
 		return func(want ...string) {
@@ -81,7 +81,7 @@ func TestPatchesAreAddedChangedMovedSwitchedAndRemoved(t *testing.T) {
 	patch := func(name string) fleet.Patch { return fleet.Patch{Name: name, Text: sysctl("vm."+name, "1")} }
 	names(l.AddPatch(ctx, "ada", ref, patch("b"), -1, patches.Save{}))("b")
 	names(l.AddPatch(ctx, "ada", ref, patch("a"), 0, patches.Save{Why: "first things first"}))("a", "b")
-	if got := l.Said(t, "cluster.patches.save"); !strings.HasPrefix(got, "ada: cluster prod, revision ") || !strings.HasSuffix(got, ": patch a added (first things first)") {
+	if got := l.LastEvent(t, "cluster.patches.save"); !strings.HasPrefix(got, "ada: cluster prod, revision ") || !strings.HasSuffix(got, ": patch a added (first things first)") {
 		t.Error(got)
 	}
 	names(l.AddPatch(ctx, "ada", ref, patch("c"), 99, patches.Save{}))("a", "b", "c")
@@ -121,8 +121,8 @@ func TestPatchesAreAddedChangedMovedSwitchedAndRemoved(t *testing.T) {
 func TestOwnVariablesOfLaterScopesWin(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "worker-2")
-	l.Cluster(t, "prod", "worker-1", "worker-2")
+	l.RentServers(t, "worker-1", "worker-2")
+	l.AddCluster(t, "prod", "worker-1", "worker-2")
 	ctx := t.Context()
 	_, err := l.SetVariable(ctx, "test", onCluster("prod"), "hostname", "x", patches.Save{})
 	refused(t, "a built in name", err, fleet.Invalid, "built in", "another name")
@@ -130,7 +130,7 @@ func TestOwnVariablesOfLaterScopesWin(t *testing.T) {
 	refused(t, "no name", err, fleet.Invalid, "Not-A-Name", "a-z")
 	ok(l.SetVariable(ctx, "test", onCluster("prod"), "pool", "blue", patches.Save{}))(t)
 
-	if got := l.Said(t, "cluster.patches.save"); strings.Contains(got, "blue") || !strings.HasSuffix(got, ": variable pool set") {
+	if got := l.LastEvent(t, "cluster.patches.save"); strings.Contains(got, "blue") || !strings.HasSuffix(got, ": variable pool set") {
 		t.Errorf("the event says %q", got)
 	}
 	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: ptr("10.0.0.0/22")}))(t)
@@ -138,7 +138,7 @@ func TestOwnVariablesOfLaterScopesWin(t *testing.T) {
 	ok(l.SetVariable(ctx, "test", onServer("worker-2"), "pool", "green", patches.Save{}))(t)
 
 	for name, want := range map[string]string{"worker-1": "vm.pool: blue-22", "worker-2": "vm.pool: green-22"} {
-		if got := l.YAML(t, name); !strings.Contains(got, want) {
+		if got := l.MachineConfigYAML(t, name); !strings.Contains(got, want) {
 			t.Errorf("%s lacks %q", name, want)
 		}
 	}
@@ -153,9 +153,9 @@ func TestASaveThatWouldBreakServersNamesThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	names := []string{"worker-1", "worker-2", "worker-3", "worker-4", "worker-5", "worker-6", "worker-7", "worker-8", "control-plane-1"}
-	l.Rent(t, names...)
-	c := l.Cluster(t, "prod", names...)
-	l.Cluster(t, "other")
+	l.RentServers(t, names...)
+	c := l.AddCluster(t, "prod", names...)
+	l.AddCluster(t, "other")
 	ctx := t.Context()
 	ok(l.SetVariable(ctx, "test", onServer("worker-8"), "pool", "blue", patches.Save{}))(t)
 	_, err := l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "pool", Text: "machine:\n  sysctls:\n    vm.pool: ${pool}\n", Role: fleet.Worker}, -1, patches.Save{})
@@ -185,8 +185,8 @@ func TestASaveThatWouldBreakServersNamesThem(t *testing.T) {
 func TestAServerThatIsBrokenAlreadyDoesNotKeepOthersFromBeingChanged(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "worker-2")
-	l.Cluster(t, "prod", "worker-1", "worker-2")
+	l.RentServers(t, "worker-1", "worker-2")
+	l.AddCluster(t, "prod", "worker-1", "worker-2")
 	ctx := t.Context()
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "mac", Text: sysctl("vm.product", "${product}")})
 	worker := ok(l.Store.Server(ctx, "worker-1"))(t)
@@ -205,13 +205,13 @@ func TestAServerThatIsBrokenAlreadyDoesNotKeepOthersFromBeingChanged(t *testing.
 func TestADraftIsInEffectNowhereUntilItIsPublished(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx, ref := t.Context(), onCluster("prod")
 	ok(l.AddPatch(ctx, "ada", ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")}, -1, patches.Save{}))(t)
 	broken := fleet.Patch{Name: "b", Text: "machine: {nonsense: 1}\n"}
 	layer := ok(l.AddPatch(ctx, "ada", ref, broken, -1, patches.Save{Draft: true}))(t)
-	if layer.Draft == "" || layer.Draft == layer.Revision || strings.Contains(l.YAML(t, "worker-1"), "nonsense") {
+	if layer.Draft == "" || layer.Draft == layer.Revision || strings.Contains(l.MachineConfigYAML(t, "worker-1"), "nonsense") {
 		t.Fatalf("layer %+v", layer)
 	}
 
@@ -238,11 +238,11 @@ func TestADraftIsInEffectNowhereUntilItIsPublished(t *testing.T) {
 	current, _, _ := l.Layer(ctx, ref)
 	ok(l.AddPatch(ctx, "bob", ref, fleet.Patch{Name: "c", Text: sysctl("vm.c", "1")}, -1, patches.Save{Draft: true, Base: current.Revision}))(t)
 	published := ok(l.Publish(ctx, "ada", ref, patches.Save{Why: "tested"}))(t)
-	if published.Draft != "" || len(published.Patches) != 3 || !strings.Contains(l.YAML(t, "worker-1"), "vm.b") {
+	if published.Draft != "" || len(published.Patches) != 3 || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "vm.b") {
 		t.Errorf("published %+v", published)
 	}
 
-	if got := l.Said(t, "cluster.patches.publish"); !strings.HasPrefix(got, "ada: cluster prod, draft published, revision ") || !strings.HasSuffix(got, "(tested)") {
+	if got := l.LastEvent(t, "cluster.patches.publish"); !strings.HasPrefix(got, "ada: cluster prod, draft published, revision ") || !strings.HasSuffix(got, "(tested)") {
 		t.Error(got)
 	}
 	_, err = l.Publish(ctx, "ada", ref, patches.Save{})
@@ -265,7 +265,7 @@ func TestADraftIsInEffectNowhereUntilItIsPublished(t *testing.T) {
 func TestANewConfigMayBeADraft(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	ctx := t.Context()
 	c := ok(l.SaveConfigAs(ctx, "ada", fleet.Config{Name: "base", Contents: all("machine: {nonsense: 1}")}, patches.Save{Draft: true}))(t)
 	if c.Draft == "" || c.Revision != "" || !c.Empty() {
@@ -285,7 +285,7 @@ func TestANewConfigMayBeADraft(t *testing.T) {
 func TestWhoSavesOnAnOldRevisionIsTold(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Cluster(t, "prod")
+	l.AddCluster(t, "prod")
 	ctx, ref := t.Context(), onCluster("prod")
 	first := l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
 	second := l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "2")})
@@ -299,8 +299,8 @@ func TestWhoSavesOnAnOldRevisionIsTold(t *testing.T) {
 func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 
 	// A second program on the same database: its changes are seen by no lock of the first.
 	other := patches.New(patches.NewRenderer(l.Store, l.Factory, 1<<20))
@@ -316,7 +316,7 @@ func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
 	}
 
 	wait.Wait()
-	text := l.YAML(t, "worker-1")
+	text := l.MachineConfigYAML(t, "worker-1")
 	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
 		if !strings.Contains(text, "vm."+name) {
 			t.Errorf("the patch %s is lost", name)
@@ -328,8 +328,8 @@ func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
 func TestTwoChangesThatDoNotGoTogetherAreNotBothSaved(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx := t.Context()
 	ok(l.SetVariable(ctx, "test", onCluster("prod"), "pool", "blue", patches.Save{}))(t)
 	other := patches.New(patches.NewRenderer(l.Store, l.Factory, 1<<20))
@@ -352,10 +352,10 @@ func TestTwoChangesThatDoNotGoTogetherAreNotBothSaved(t *testing.T) {
 func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx := t.Context()
-	before := l.YAML(t, "worker-1")
+	before := l.MachineConfigYAML(t, "worker-1")
 	events := len(ok(l.Store.Events(ctx, store.EventFilter{}))(t))
 	if _, err := l.Store.SQLite().ExecContext(ctx, `CREATE TRIGGER broken BEFORE INSERT ON events BEGIN SELECT RAISE(ABORT, 'disk on fire'); END`); err != nil {
 		t.Fatal(err)
@@ -386,7 +386,7 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 	if _, err := l.Store.SQLite().ExecContext(ctx, `DROP TRIGGER broken`); err != nil {
 		t.Fatal(err)
 	}
-	if l.YAML(t, "worker-1") != before || len(ok(l.Store.Configs(ctx))(t)) != 0 || len(ok(l.Revisions(ctx, onCluster("prod")))(t)) != 0 || len(ok(l.Store.Events(ctx, store.EventFilter{}))(t)) != events {
+	if l.MachineConfigYAML(t, "worker-1") != before || len(ok(l.Store.Configs(ctx))(t)) != 0 || len(ok(l.Revisions(ctx, onCluster("prod")))(t)) != 0 || len(ok(l.Store.Events(ctx, store.EventFilter{}))(t)) != events {
 		t.Error("something was written")
 	}
 }
@@ -395,8 +395,8 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 func TestAMistakeElsewhereIsNotThisChanges(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx := t.Context()
 	ok(l.SetVariable(ctx, "test", onServer("worker-1"), "pool", "blue", patches.Save{}))(t)
 	config := ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.pool", "${pool}"))}))(t)

@@ -22,7 +22,7 @@ const (
 func TestALintBeforeAnUpgradeNamesPatchesAndServers(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1", "worker-2", "spare")
+	l.RentServers(t, "control-plane-1", "worker-1", "worker-2", "spare")
 	l.older(t, "control-plane-1", "worker-1", "worker-2")
 	ctx := t.Context()
 	l.set(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: arguments}, fleet.Patch{Name: "registry", Text: registry, Role: fleet.Worker}, fleet.Patch{Name: "fine", Text: "machine: {type: ''}", Off: true})
@@ -70,7 +70,7 @@ func TestALintBeforeAnUpgradeNamesPatchesAndServers(t *testing.T) {
 func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
 	l.older(t, "control-plane-1", "worker-1")
 	ctx := t.Context()
 	l.set(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: arguments}, fleet.Patch{Name: "registry", Text: registry, Architecture: fleet.AMD64}, fleet.Patch{Name: "api", Text: apiserver})
@@ -116,7 +116,7 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 	}
 	_, err = l.Modernise(ctx, "test", onConfig("base"), "nope", manage.ModerniseOptions{}, patches.Save{})
 	refused(t, "no such patch", err, fleet.NotFound, "nope", "")
-	if e := l.Said(t, "config.patches.draft"); strings.Contains(e, "open-sesame") {
+	if e := l.LastEvent(t, "config.patches.draft"); strings.Contains(e, "open-sesame") {
 		t.Errorf("event %s", e)
 	}
 }
@@ -125,8 +125,8 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 func TestAModernisedPatchThatMeansSomethingElseIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx := t.Context()
 	const network = "machine:\n  network:\n    interfaces:\n      - interface: eth1\n        dhcp: true\n"
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "network", Text: network})
@@ -153,7 +153,7 @@ func TestAModernisedPatchThatMeansSomethingElseIsRefused(t *testing.T) {
 func TestARecipeIsUsedForALayer(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1", "worker-2")
+	l.RentServers(t, "control-plane-1", "worker-1", "worker-2")
 	l.older(t, "control-plane-1", "worker-1")
 	ctx := t.Context()
 	use := manage.RecipeOptions{Recipe: "registry-auth", Parameters: registryLogin("r.example.com", "open-sesame-1"), DryRun: true}
@@ -164,7 +164,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	use.DryRun = false
 	out = ok(l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.Save{Why: "new registry"}))(t)
 	layer, _, _ := l.Layer(ctx, onConfig("base"))
-	if !out.Saved || !strings.Contains(layer.PatchText("registry-auth"), "open-sesame-1") || !strings.Contains(l.YAML(t, "worker-1"), "open-sesame-1") {
+	if !out.Saved || !strings.Contains(layer.PatchText("registry-auth"), "open-sesame-1") || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "open-sesame-1") {
 		t.Fatalf("used: %+v", layer)
 	}
 	// Again: replaced in its place; by another name: beside it.
@@ -204,7 +204,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	}
 
 	// A layer of clusters with several versions needs a choice.
-	c := l.Cluster(t, "new", "worker-2")
+	c := l.AddCluster(t, "new", "worker-2")
 	ok(l.Assign(ctx, "test", "worker-2", client.AssignmentChange{Config: ptr("base")}))(t)
 	_, err := l.ApplyRecipe(ctx, "test", onConfig("base"), use, patches.Save{})
 	refused(t, "several versions", err, fleet.Invalid, "new has "+c.TalosVersion+", old has v1.11.6", "for which Talos version")

@@ -13,8 +13,8 @@ import (
 func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	l, ctx := newLab(t), t.Context()
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	s := ok(l.Store.Server(ctx, "worker-1"))(t)
 	stored := fleet.Contents{Patches: []fleet.Patch{{Name: "name", Text: "machine: {network: {hostname: db-3}}"}}}
 	must(t, l.Store.Edit(ctx, "save as an earlier release", nil, func(e *store.Edit) error {
@@ -36,7 +36,7 @@ func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	ok(l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "swap", Text: sysctl("vm.swappiness", "1")}, -1, patches.Save{}))(t)
 
 	ok(l.RemovePatch(ctx, "test", onServer("worker-1"), "name", patches.Save{}))(t)
-	if !strings.Contains(l.YAML(t, "worker-1"), "hostname: worker-1") {
+	if !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "hostname: worker-1") {
 		t.Error("it does not have its name back")
 	}
 }

@@ -14,7 +14,7 @@ import (
 func TestPatchesAreListedWithTheirRecipesAndWhatIsOldAmongThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
 	l.older(t, "control-plane-1", "worker-1")
 	ctx := t.Context()
 	l.set(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: arguments}, fleet.Patch{Name: "fine", Text: sysctl("vm.a", "1"), Off: true})

@@ -44,8 +44,8 @@ func groups(p patches.Plan) (all []string) {
 func TestAPlanSaysWhatAChangeDoesToWhichServers(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1", "worker-2", "worker-3", "spare")
-	l.Cluster(t, "prod", "control-plane-1", "worker-1", "worker-2", "worker-3")
+	l.RentServers(t, "control-plane-1", "worker-1", "worker-2", "worker-3", "spare")
+	l.AddCluster(t, "prod", "control-plane-1", "worker-1", "worker-2", "worker-3")
 	ctx := t.Context()
 	l.set(t, onServer("worker-3"), fleet.Patch{Name: "own", Text: sysctl("vm.a", "own")})
 	l.set(t, onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "2")})
@@ -97,12 +97,12 @@ func TestAPlanSaysWhatAChangeDoesToWhichServers(t *testing.T) {
 func TestAPlanComparesWithWhatNodesRun(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1", "worker-2", "worker-3")
-	l.Cluster(t, "prod", "worker-1", "worker-2", "worker-3")
+	l.RentServers(t, "worker-1", "worker-2", "worker-3")
+	l.AddCluster(t, "prod", "worker-1", "worker-2", "worker-3")
 	ctx := t.Context()
-	runs := []byte(l.YAML(t, "worker-1"))
-	l.Becomes(t, "worker-1", fleet.Ready)
-	l.Becomes(t, "worker-2", fleet.Ready)
+	runs := []byte(l.MachineConfigYAML(t, "worker-1"))
+	l.SetServerState(t, "worker-1", fleet.Ready)
+	l.SetServerState(t, "worker-2", fleet.Ready)
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
 	asked := make(chan string, 9)
 	p := ok(l.Plan(ctx, patches.Change{}, patches.PlanOptions{Running: func(_ context.Context, s fleet.Server) ([]byte, error) {
@@ -156,8 +156,8 @@ func secretsOf(t *testing.T, bundle []byte) (all []string) {
 func TestNoSecretOfTheBundleIsSaid(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	c := l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	c := l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	ctx := t.Context()
 	var said []string
 	keep := func(what string, v any, err error) {

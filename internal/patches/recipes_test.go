@@ -14,8 +14,8 @@ import (
 func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	ctx, ref := t.Context(), onCluster("prod")
 	use := func(name string, with recipe.Params) (fleet.Patch, []string) {
 		t.Helper()

@@ -13,14 +13,14 @@ import (
 // runningOn makes clusters of a node each, which all run a Talos version.
 func (l *lab) runningOn(t *testing.T, talos string, names ...string) {
 	t.Helper()
-	l.Rent(t, names...)
+	l.RentServers(t, names...)
 	for _, name := range names {
 		c := ok(l.CreateCluster(t.Context(), "test", client.NewCluster{
 			Name: name, Endpoint: "https://203.0.113.8:6443", TalosVersion: talos, KubernetesVersion: "v1.36.1", Secrets: string(ok(secrets())(t)),
 		}))(t)
 		role := fleet.ControlPlane
 		s := ok(l.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}))(t)
-		l.Becomes(t, name, fleet.Ready)
+		l.SetServerState(t, name, fleet.Ready)
 		must(t, l.Store.SetVersions(t.Context(), s.ID, talos, "v1.36.1"))
 		must(t, l.Store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 	}
@@ -68,13 +68,13 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	if !strings.Contains(layer.PatchText("kubelet"), "kind: KubeletConfig") || layer.PatchText("other") != sysctl("vm.a", "1") {
 		t.Errorf("the patches are %+v", layer.Patches)
 	}
-	if said := l.Said(t, "cluster.patches.save"); !strings.Contains(said, "ada: role worker of prod, revision") || !strings.Contains(said, "in the form of Talos v1.14.1") {
+	if said := l.LastEvent(t, "cluster.patches.save"); !strings.Contains(said, "ada: role worker of prod, revision") || !strings.Contains(said, "in the form of Talos v1.14.1") {
 		t.Error(said)
 	}
 	if all, _, err := l.Layer(ctx, workers); err != nil || !strings.Contains(all.PatchText("kubelet"), "kind: KubeletConfig") {
 		t.Errorf("the patches of workers, which the cluster does not have, are %+v, %v", all.Patches, err)
 	}
-	if made := l.YAML(t, "prod"); !strings.Contains(made, "kind: KubeletConfig") || !strings.Contains(made, `v: "3"`) {
+	if made := l.MachineConfigYAML(t, "prod"); !strings.Contains(made, "kind: KubeletConfig") || !strings.Contains(made, `v: "3"`) {
 		t.Errorf("the machine config is\n%s", made)
 	}
 }
@@ -116,7 +116,7 @@ func TestTheNewFormSaysWhyAPatchIsNotRewritten(t *testing.T) {
 
 	draft("apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {v: \"4\"}\n")
 	ok(l.UpdateCluster(ctx, "test", "prod", form))(t)
-	if got, _, err := l.Layer(ctx, layer); err != nil || got.Draft != "" || !strings.Contains(l.YAML(t, "prod"), `v: "4"`) {
+	if got, _, err := l.Layer(ctx, layer); err != nil || got.Draft != "" || !strings.Contains(l.MachineConfigYAML(t, "prod"), `v: "4"`) {
 		t.Errorf("the draft is not published: %+v, %v", got, err)
 	}
 }

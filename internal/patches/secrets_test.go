@@ -14,8 +14,8 @@ import (
 func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx := t.Context()
 	layer := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
 	for _, c := range []struct {
@@ -73,7 +73,7 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 		p, err := l.Plan(ctx, patches.Change{Layers: []patches.LayerChange{{LayerRef: layer}}}, patches.PlanOptions{})
 		must(t, err)
 		revisions := ok(l.Revisions(ctx, layer))(t)
-		if said := fmt.Sprint(d, b, groups(p), revisions, l.Said(t, "cluster.patches."+revisions[0].Verb)); strings.Contains(said, "sesame") {
+		if said := fmt.Sprint(d, b, groups(p), revisions, l.LastEvent(t, "cluster.patches."+revisions[0].Verb)); strings.Contains(said, "sesame") {
 			t.Errorf("%s: said %s", c.why, said)
 		}
 		if contents.Draft != "" {
@@ -100,8 +100,8 @@ func first(t *testing.T, l *lab, layer patches.LayerRef) string {
 func TestAnAssignmentKeepsTheSecretsOfAPatchAsShown(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	ctx := t.Context()
 	const own = "apiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: r.io\nusername: u\npassword: open-sesame # mine\n"
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr(own)}))(t)

@@ -12,8 +12,8 @@ import (
 func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1")
-	l.Cluster(t, "prod", "control-plane-1", "worker-1")
+	l.RentServers(t, "control-plane-1", "worker-1")
+	l.AddCluster(t, "prod", "control-plane-1", "worker-1")
 	const guide = "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}, ephemeral: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}}}\n"
 	ctx, p := t.Context(), fleet.Patch{Name: "disks", Text: guide}
 	plan := func(next bool) patches.Plan {
@@ -24,7 +24,7 @@ func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 	if made := plan(false); made.Refusal != nil || len(made.Broken) != 0 {
 		t.Errorf("servers without Talos: %v, %+v", made.Refusal, made.Broken)
 	}
-	l.Becomes(t, "worker-1", fleet.Ready)
+	l.SetServerState(t, "worker-1", fleet.Ready)
 	made := plan(false)
 	refused(t, "plan", made.Refusal, fleet.Invalid, "would break server worker-1: the node runs: STATE is on its disk without encryption", "--next-install")
 	if len(made.Broken) != 1 || len(made.Groups) != 1 || made.Groups[0].Servers[0].Name != "control-plane-1" {
@@ -47,9 +47,9 @@ func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
-	l.Becomes(t, "worker-1", fleet.Ready)
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
+	l.SetServerState(t, "worker-1", fleet.Ready)
 	ctx, s := t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	seen := func() { // its volumes are as the records say now
 		runs := ok(l.Renderer.MachineConfig(ctx, s))(t).YAML
@@ -83,11 +83,11 @@ func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 func TestEncryptionOfAVolumeWithDataIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	const data = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: '!system_disk'}, minSize: 10GiB}\n"
 	l.set(t, onCluster("prod"), fleet.Patch{Name: "data", Text: data})
-	l.Becomes(t, "worker-1", fleet.Ready)
+	l.SetServerState(t, "worker-1", fleet.Ready)
 
 	encrypt := func(p *fleet.Patch) { p.Text += "encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n" }
 	_, err := l.UpdatePatch(t.Context(), "test", onCluster("prod"), "data", encrypt, patches.Save{})

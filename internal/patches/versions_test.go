@@ -15,7 +15,7 @@ import (
 func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "control-plane-1", "worker-1", "worker-2", "worker-3")
+	l.RentServers(t, "control-plane-1", "worker-1", "worker-2", "worker-3")
 	ctx := t.Context()
 	c := ok(l.CreateCluster(ctx, "test", client.NewCluster{
 		Name: "prod", Endpoint: "https://203.0.113.8:6443", TalosVersion: "v1.13.9", KubernetesVersion: "v1.35.1", Secrets: string(ok(secrets())(t)),
@@ -23,7 +23,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	for name, runs := range map[string]string{"control-plane-1": "v1.14.1", "worker-1": "v1.13.9", "worker-2": "", "worker-3": ""} {
 		s := ok(l.Assign(ctx, "test", name, client.AssignmentChange{Cluster: &c.Name}))(t)
 		if name != "worker-3" {
-			l.Becomes(t, name, fleet.Ready)
+			l.SetServerState(t, name, fleet.Ready)
 		}
 		if runs != "" {
 			ok(0, l.Store.SetVersions(ctx, s.ID, runs, "v1.35.1"))(t)
@@ -57,11 +57,11 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	upgraded.TalosVersion, upgraded.WantedTalos, upgraded.ConfigForm = "v1.14.1", "", "v1.13.9"
 	ok(0, l.Store.ChangeCluster(ctx, before, upgraded))(t)
 	ok(0, l.Store.SetVersions(ctx, ok(l.Store.Server(ctx, "worker-1"))(t).ID, "v1.14.1", "v1.35.1"))(t)
-	if strings.Contains(l.YAML(t, "worker-1"), "kind: KubeletConfig") {
+	if strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kind: KubeletConfig") {
 		t.Error("the upgrade changed the form")
 	}
 	now := ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")}))(t)
-	if now.ConfigForm != "" || !strings.Contains(l.YAML(t, "worker-1"), "kind: KubeletConfig") {
+	if now.ConfigForm != "" || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kind: KubeletConfig") {
 		t.Errorf("the form of %s is wanted, the configs have another", now.ConfigFormVersion())
 	}
 }

@@ -13,8 +13,8 @@ import (
 func TestExtensionsThatWaitForEverAreSaid(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.Rent(t, "worker-1")
-	l.Cluster(t, "prod", "worker-1")
+	l.RentServers(t, "worker-1")
+	l.AddCluster(t, "prod", "worker-1")
 	schematic := func(name, extension string) {
 		yaml := "customization:\n  systemExtensions:\n    officialExtensions: [" + extension + "]\n"
 		ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: name, YAML: &yaml}))(t)

@@ -1,4 +1,4 @@
-// Package managetest is a lab for tests of records: a manager over a simulated Hetzner. Nothing runs on its machines.
+// Package managetest provides a manager on a simulated Hetzner for tests of records. Nothing runs on the simulated machines.
 package managetest
 
 import (
@@ -28,23 +28,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// What opens the accounts of the simulated Hetzner.
+// Credentials of the simulated Robot account.
 const (
 	Login    = "#ws+test"
 	Password = "secret"
 )
 
-// Token opens its Cloud project.
+// Token is the API token of the simulated Cloud project.
 var Token = hetzner.Token("test")
 
-// Lab is a manager and the companies that it works with.
+// Lab is a manager with simulated providers.
 type Lab struct {
 	*manage.Manager
 	Sim  *simulator.Simulator
 	http *http.Client
 }
 
-// New makes a lab that ends with its test.
+// New returns a lab that is closed when the test ends.
 func New(t *testing.T) *Lab {
 	t.Helper()
 	sim, err := simulator.New(simulator.Options{
@@ -87,8 +87,8 @@ func (l *Lab) New(a fleet.Account) (provider.Driver, error) {
 	return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: l.Sim.CloudURL(), HTTP: l.http}), nil
 }
 
-// Rent has a dedicated server of each name in an account, and in our records.
-func (l *Lab) Rent(t *testing.T, names ...string) {
+// RentServers adds a Robot account with one dedicated server for each name, and syncs it.
+func (l *Lab) RentServers(t *testing.T, names ...string) {
 	t.Helper()
 	var listed []fleet.Server
 	for _, name := range names {
@@ -101,8 +101,8 @@ func (l *Lab) Rent(t *testing.T, names ...string) {
 	OK(l.Store.SyncServers(t.Context(), a.ID, listed, []fleet.VSwitch{{ProviderID: "4321", Name: "lan", VLAN: 4001}}, time.Now()))(t)
 }
 
-// Cluster makes a cluster, and assigns servers that are rented already to it.
-func (l *Lab) Cluster(t *testing.T, name string, servers ...string) fleet.Cluster {
+// AddCluster creates a cluster and assigns the named servers, which must already be rented.
+func (l *Lab) AddCluster(t *testing.T, name string, servers ...string) fleet.Cluster {
 	t.Helper()
 	c := OK(l.CreateCluster(t.Context(), "test", client.NewCluster{Name: name, Endpoint: "https://203.0.113.9:6443", Secrets: string(OK(Secrets())(t))}))(t)
 	for _, s := range servers {
@@ -111,18 +111,18 @@ func (l *Lab) Cluster(t *testing.T, name string, servers ...string) fleet.Cluste
 	return c
 }
 
-// Secrets are made once for all clusters: looking for RSA primes takes a second.
+// Secrets returns one bundle shared by all clusters, because generating RSA keys takes a second.
 var Secrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
-// Becomes puts a server into a state, as an operation would.
-func (l *Lab) Becomes(t *testing.T, name string, state fleet.State) {
+// SetServerState changes a server's state, as an operation would.
+func (l *Lab) SetServerState(t *testing.T, name string, state fleet.State) {
 	t.Helper()
 	s := OK(l.Store.Server(t.Context(), name))(t)
 	Must(t, l.Store.SetState(t.Context(), s.ID, s.State, state))
 }
 
-// Said finds the newest event of a verb.
-func (l *Lab) Said(t *testing.T, verb string) string {
+// LastEvent returns the newest event with the verb, as "actor: text".
+func (l *Lab) LastEvent(t *testing.T, verb string) string {
 	t.Helper()
 	events := OK(l.Store.Events(t.Context(), store.EventFilter{Verb: verb, Limit: 1}))(t)
 	if len(events) == 0 {
@@ -131,28 +131,26 @@ func (l *Lab) Said(t *testing.T, verb string) string {
 	return events[0].Actor + ": " + events[0].Text
 }
 
-// YAML is a server's machine config as it is now.
-func (l *Lab) YAML(t *testing.T, name string) string {
+// MachineConfigYAML renders a server's current machine config.
+func (l *Lab) MachineConfigYAML(t *testing.T, name string) string {
 	t.Helper()
 	return string(OK(l.Renderer.MachineConfig(t.Context(), OK(l.Store.Server(t.Context(), name))(t)))(t).YAML)
 }
 
-// Sysctl is a patch that sets one.
-func Sysctl(name, value string) string {
+// SysctlPatch returns a patch that sets one sysctl.
+func SysctlPatch(name, value string) string {
 	return "machine:\n  sysctls:\n    " + name + ": \"" + value + "\"\n"
 }
 
-// OnCluster is the layer of a cluster.
-func OnCluster(name string) patches.LayerRef {
+func ClusterLayer(name string) patches.LayerRef {
 	return patches.LayerRef{Scope: fleet.ScopeCluster, Owner: name}
 }
 
-// OnServer is the layer of a server.
-func OnServer(name string) patches.LayerRef {
+func ServerLayer(name string) patches.LayerRef {
 	return patches.LayerRef{Scope: fleet.ScopeServer, Owner: name}
 }
 
-// OK is for calls that have to work.
+// OK returns a function that fails the test if err is not nil, and otherwise returns v.
 func OK[T any](v T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
 		t.Helper()
@@ -161,7 +159,7 @@ func OK[T any](v T, err error) func(*testing.T) T {
 	}
 }
 
-// Must ends a test that cannot go on.
+// Must stops the test if err is not nil.
 func Must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -169,18 +167,18 @@ func Must(t *testing.T, err error) {
 	}
 }
 
-// Itself is the hint of an error whose words say what to write instead.
-const Itself = "-"
+// HintInMessage tells AssertRefused to expect no hint, because the message itself says what to write instead.
+const HintInMessage = "-"
 
-// Refused checks an error for people: its kind, its words, and that it says what to do next.
-func Refused(t *testing.T, why string, err error, kind fleet.Kind, text, hint string) {
+// AssertRefused checks the kind, message and hint of a user-facing error.
+func AssertRefused(t *testing.T, label string, err error, kind fleet.Kind, text, hint string) {
 	t.Helper()
-	if hint == Itself {
+	if hint == HintInMessage {
 		hint = fleet.HintOf(err)
 	} else if err != nil && fleet.HintOf(err) == "" && kind != fleet.NotFound {
-		t.Errorf("%s: %v does not say what to do next", why, err)
+		t.Errorf("%s: %v does not say what to do next", label, err)
 	}
 	if fleet.KindOf(err) != kind || err == nil || !strings.Contains(err.Error(), text) || !strings.Contains(fleet.HintOf(err), hint) {
-		t.Errorf("%s: got %s %v (hint %q), want %s with %q (hint %q)", why, fleet.KindOf(err), err, fleet.HintOf(err), kind, text, hint)
+		t.Errorf("%s: got %s %v (hint %q), want %s with %q (hint %q)", label, fleet.KindOf(err), err, fleet.HintOf(err), kind, text, hint)
 	}
 }
