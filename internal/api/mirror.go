@@ -20,12 +20,12 @@ func (a *api) showMirror(context.Context, *empty) (*body[client.MirrorStatus], e
 	}
 	s := a.Mirror.Status()
 	return &body[client.MirrorStatus]{client.MirrorStatus{
-		Bytes: s.Bytes, MaxBytes: s.MaxBytes, Given: s.Given, Fetched: s.Fetched,
+		Bytes: s.Bytes, MaxBytes: s.MaxBytes, Given: s.ServedBytes, Fetched: s.FetchedBytes,
 		Registries: toList(s.Registries, func(r mirror.Registry) client.MirrorRegistry { return client.MirrorRegistry(r) }).Items,
-		Images: toList(s.Images, func(i mirror.Image) client.MirrorImage {
-			return client.MirrorImage{Name: i.Name, Tags: i.Tags, Given: i.Given, Fetched: i.Fetched, Last: i.Last, Lacked: i.Lacked, LackedAt: i.LackedAt}
+		Images: toList(s.Images, func(i mirror.ImageStatus) client.MirrorImage {
+			return client.MirrorImage{Name: i.Name, Tags: i.Tags, Given: i.ServedBytes, Fetched: i.FetchedBytes, Last: i.LastRequest, Lacked: i.Failure, LackedAt: i.FailedAt}
 		}).Items,
-		Strangers: toList(s.Strangers, func(x mirror.Stranger) client.MirrorStranger {
+		Strangers: toList(s.RejectedClients, func(x mirror.RejectedClient) client.MirrorStranger {
 			return client.MirrorStranger{Address: x.Address.String(), Requests: x.Requests, Last: x.Last}
 		}).Items,
 	}}, nil

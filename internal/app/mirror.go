@@ -60,7 +60,7 @@ func (a *App) newMirror(o Options) (m *mirror.Mirror, runCache func(context.Cont
 	dir := a.mirrorDir()
 	m, err = mirror.New(mirror.Options{
 		Registries: s.Registries, Logins: logins, Dir: dir, MaxBytes: s.MaxBytes, Transport: withDialTimeout(newTransport(o.Dial)),
-		Allowed: (&mirrorAllowlist{store: a.Store, extra: s.AllowFrom}).allows, Log: a.log, Now: time.Now,
+		IsAllowed: (&mirrorAllowlist{store: a.Store, extra: s.AllowFrom}).allows, Log: a.log, Now: time.Now,
 	})
 	if err != nil {
 		return nil, nil, err
@@ -68,7 +68,7 @@ func (a *App) newMirror(o Options) (m *mirror.Mirror, runCache func(context.Cont
 	files := imagecache.New(imagecache.Options{
 		Dir: filepath.Join(dir, mirrorFilesDir), MaxBytes: s.MaxBytes, Client: m.Client(), Log: a.log, ClientAddr: func(r *http.Request) string { return httpd.ClientAddress(r, nil) },
 		MaxReaders: 4096, MaxAttempts: 3, SizeSetting: "mirror-size", BypassHint: "switch the mirror off: nodes ask the registries themselves then",
-		KeyByChecksum: true, OnFetched: m.Fetched, IsPermanent: mirror.Silent,
+		KeyByChecksum: true, OnFetched: m.RecordFetch, IsPermanent: mirror.IsUnreachable,
 	})
 	m.Files = files
 	return m, files.Run, nil

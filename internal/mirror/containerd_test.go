@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// containerd is what pulls images on nodes. It has its mirrors in a file for each registry; Talos writes them from machine configs.
+// Nodes pull with containerd. It reads its mirrors from one file per registry, which Talos writes from the machine config.
 func TestContainerdPullsFromSeveralRegistriesOnOnePort(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("containerd"); err != nil || os.Getuid() != 0 {
@@ -21,9 +21,9 @@ func TestContainerdPullsFromSeveralRegistriesOnOnePort(t *testing.T) {
 	images := map[string]string{
 		"docker.io/library/app:v1": hub.push(t, "library/app:v1", 2), "ghcr.io/library/app:v1": other.push(t, "library/app:v1", 2),
 	}
-	s := start(t, options{dir: t.TempDir(), registries: []string{"docker.io=" + hub.URL, "ghcr.io=" + other.URL}})
+	s := startMirror(t, options{dir: t.TempDir(), registries: []string{"docker.io=" + hub.URL, "ghcr.io=" + other.URL}})
 
-	dir, err := os.MkdirTemp("/tmp", "cd") // containerd takes no long name of a socket
+	dir, err := os.MkdirTemp("/tmp", "cd") // containerd rejects long socket paths
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,25 +13,25 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 )
 
-// Logins are those for registries, in a file as `docker login` writes it. It is read again when it has changed.
+// Logins holds registry credentials from a file in the format of `docker login`. The file is reloaded when it changes.
 type Logins struct {
 	path string
 	log  *slog.Logger
 
 	mu      sync.Mutex
 	file    *configfile.ConfigFile
-	changed time.Time
+	modTime time.Time
 }
 
-// OpenLogins reads the file.
+// OpenLogins loads the credentials at path.
 func OpenLogins(path string, log *slog.Logger) (*Logins, error) {
 	l := &Logins{path: path, log: log}
-	return l, l.read()
+	return l, l.reloadIfChanged()
 }
 
-func (l *Logins) read() error {
+func (l *Logins) reloadIfChanged() error {
 	info, err := os.Stat(l.path)
-	if err != nil || info.ModTime().Equal(l.changed) {
+	if err != nil || info.ModTime().Equal(l.modTime) {
 		return err
 	}
 	file, err := os.Open(l.path)
@@ -43,18 +43,18 @@ func (l *Logins) read() error {
 	if err != nil {
 		return fmt.Errorf("%s is not as `docker login` writes it: %w", l.path, err)
 	}
-	l.file, l.changed = read, info.ModTime()
+	l.file, l.modTime = read, info.ModTime()
 	return nil
 }
 
-// of is the login for a registry. A file that cannot be read now counts as it was.
-func (l *Logins) of(r Registry, host string) authn.AuthConfig {
+// authFor returns the credentials for a registry. If the file has become unreadable, the last loaded version applies.
+func (l *Logins) authFor(r Registry, host string) authn.AuthConfig {
 	if l == nil {
 		return authn.AuthConfig{}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.read(); err != nil {
+	if err := l.reloadIfChanged(); err != nil {
 		l.log.Warn("logins of registries are not read again", "error", err)
 	}
 	keys := []string{r.Name, host}
@@ -67,7 +67,7 @@ func (l *Logins) of(r Registry, host string) authn.AuthConfig {
 			l.log.Warn("a login of a registry is not read", "registry", r.Name, "error", err)
 			continue
 		}
-		got.ServerAddress = "" // it is always there
+		got.ServerAddress = "" // always set, so ignore it in the comparison
 		if got != (types.AuthConfig{}) {
 			return authn.AuthConfig{Username: got.Username, Password: got.Password, Auth: got.Auth, IdentityToken: got.IdentityToken, RegistryToken: got.RegistryToken}
 		}

@@ -1,13 +1,13 @@
-// Package mirror gives nodes the images of containers from near them. Each image is fetched from its registry once, however many nodes want
-// it, and kept; while the registry does not answer, what is there is still given.
+// Package mirror is a pull-through cache of container images for nodes. Each image is fetched from its registry once, however
+// many nodes pull it. While a registry is down, cached images are still served.
 //
-// Several registries answer on one port. containerd says which one it means in the parameter ns, other programs write it before the name of
-// the image: MIRROR:5000/ghcr.io/owner/image.
+// One port serves several registries. containerd names the registry in the parameter ns. Other clients put it before the image
+// name: MIRROR:5000/ghcr.io/owner/image.
 //
-//	node ── distribution's handlers: the protocol ── what tag is it? ── its registry, or what that said last
-//	                                             └── Files: what has a checksum, fetched once
+//	node ── distribution's handlers ─┬─ tags: from the registry, or its last answer
+//	                                 └─ Files: content by checksum, fetched once
 //
-// It serves only registries that the settings name, only to those who may ask, and takes nothing that is pushed.
+// The mirror serves only the configured registries, only to allowed addresses, and accepts no pushes.
 package mirror
 
 import (
@@ -25,43 +25,43 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redirect"
 )
 
-// Files fetches files that have a checksum, once each, and keeps them.
-type Files interface {
+// FileCache downloads each file once, by its checksum, and caches it.
+type FileCache interface {
 	FileSize(ctx context.Context, source, sha256 string) (int64, error)
 	ReadFile(ctx context.Context, source, sha256 string, most int64) ([]byte, error)
 	ServeFile(w http.ResponseWriter, r *http.Request, source, sha256 string)
 	DiskUsage() int64
 }
 
-// Options of a mirror.
+// Options configure a Mirror.
 type Options struct {
 	Registries []Registry
-	Logins     *Logins // nil: none
-	Dir        string  // for what is known of images
-	MaxBytes   int64   // room that Files has, to be told
+	Logins     *Logins // may be nil
+	Dir        string  // holds the catalog
+	MaxBytes   int64   // size limit of Files; only reported in Status
 	Transport  http.RoundTripper
-	// Allowed says who may have images.
-	Allowed func(context.Context, netip.Addr) bool
-	Log     *slog.Logger
-	Now     func() time.Time
+	// IsAllowed reports whether an address may pull images.
+	IsAllowed func(context.Context, netip.Addr) bool
+	Log       *slog.Logger
+	Now       func() time.Time
 }
 
-// Mirror is a registry that gives the images of others.
+// Mirror is a registry that serves the images of other registries.
 type Mirror struct {
 	Options
-	Files Files // fetches by Client; set it before anybody asks
+	Files FileCache // must download with Client; set it before serving
 
 	upstreams []*upstream
-	book      *book
-	strangers strangers
+	catalog   *catalog
+	rejected  rejectedClients
 }
 
-// New makes a mirror. Run must run for it to remember.
+// New returns a mirror. Its catalog is only saved while Run is running.
 func New(o Options) (*Mirror, error) {
-	// distribution logs each request by the standard logger of logrus, and offers no other way. What is worth a line we log ourselves.
+	// distribution logs every request to the standard logrus logger and has no option against it. We log the relevant events ourselves.
 	logrus.SetLevel(logrus.PanicLevel)
-	m := &Mirror{Options: o, book: openBook(o.Dir, o.Log)}
-	m.Transport = redirect.Transport{Base: &ears{RoundTripper: o.Transport, now: o.Now}}
+	m := &Mirror{Options: o, catalog: openCatalog(o.Dir, o.Log)}
+	m.Transport = redirect.Transport{Base: &circuitBreaker{RoundTripper: o.Transport, now: o.Now}}
 	for _, r := range o.Registries {
 		u, err := newUpstream(m, r)
 		if err != nil {
@@ -72,34 +72,34 @@ func New(o Options) (*Mirror, error) {
 	return m, nil
 }
 
-// Run keeps what is known of images until ctx ends.
+// Run saves the catalog periodically, and once more when ctx is done.
 func (m *Mirror) Run(ctx context.Context) {
-	every := time.NewTicker(10 * time.Second)
-	defer every.Stop()
+	ticker := time.NewTicker(10 * time.Second)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-ctx.Done():
-			m.book.save()
+			m.catalog.save()
 			return
 		}
-		m.book.save()
+		m.catalog.save()
 	}
 }
 
-// ServeHTTP answers as a registry does.
+// ServeHTTP implements the pull side of the registry API.
 func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	from := source(r)
-	if !m.Allowed(r.Context(), from) {
-		m.strangers.add(from, m.Now(), m.Log)
-		refuse(w, http.StatusForbidden, "DENIED", "this mirror gives images to the nodes of its clusters, and to addresses in the setting mirror-from")
+	from := remoteIP(r)
+	if !m.IsAllowed(r.Context(), from) {
+		m.rejected.add(from, m.Now(), m.Log)
+		writeRegistryError(w, http.StatusForbidden, "DENIED", "this mirror gives images to the nodes of its clusters, and to addresses in the setting mirror-from")
 		return
 	}
 	path, ok := strings.CutPrefix(r.URL.Path, "/v2/")
-	if !ok || path == "" { // every client looks first whether a registry is there
+	if !ok || path == "" { // clients first check whether this is a registry
 		w.Header().Set("Docker-Distribution-API-Version", "registry/2.0")
 		if !ok && r.URL.Path != "/v2" {
-			refuse(w, http.StatusNotFound, "NOT_FOUND", "this is a mirror of registries: it answers below /v2/")
+			writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this is a mirror of registries: it answers below /v2/")
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -107,25 +107,24 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	u, rest, err := m.choose(r.URL.Query().Get("ns"), path)
+	u, rest, err := m.findUpstream(r.URL.Query().Get("ns"), path)
 	if err != nil {
-		refuse(w, http.StatusNotFound, "NAME_UNKNOWN", err.Error())
+		writeRegistryError(w, http.StatusNotFound, "NAME_UNKNOWN", err.Error())
 		return
 	}
 	if parts := referrersPath.FindStringSubmatch(rest); parts != nil && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
-		images{u, parts[1]}.serveReferrers(w, r, parts[2])
+		upstreamRepo{u, parts[1]}.serveReferrers(w, r, parts[2])
 		return
 	}
-	r = r.Clone(context.WithValue(r.Context(), writer{}, w))
+	r = r.Clone(context.WithValue(r.Context(), responseWriterKey{}, w))
 	r.URL.Path, r.URL.RawPath = "/v2/"+rest, ""
 	u.app.ServeHTTP(w, r)
 }
 
-// writer is the key of a request's own writer: distribution hands on one that knows no deadlines.
-type writer struct{}
+// responseWriterKey is the context key of the original ResponseWriter. The wrapper that distribution passes on does not support deadlines.
+type responseWriterKey struct{}
 
-// source is who asks.
-func source(r *http.Request) netip.Addr {
+func remoteIP(r *http.Request) netip.Addr {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)
 	if err != nil {
 		host = r.RemoteAddr
@@ -134,36 +133,36 @@ func source(r *http.Request) netip.Addr {
 	return a.Unmap().WithZone("")
 }
 
-// refuse answers as registries do, so that clients print the reason.
-func refuse(w http.ResponseWriter, status int, code, why string) {
+// writeRegistryError responds in the error format of registries, so that clients print the reason.
+func writeRegistryError(w http.ResponseWriter, status int, code, reason string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	w.Write(errorsOf(code, why))
+	w.Write(errorBody(code, reason))
 }
 
-// strangers are those who asked and got nothing, since the start.
-type strangers struct {
-	mu   sync.Mutex
-	all  map[netip.Addr]*Stranger
-	told time.Time
+// rejectedClients tracks the addresses that were denied since the start.
+type rejectedClients struct {
+	mu       sync.Mutex
+	byAddr   map[netip.Addr]*RejectedClient
+	warnedAt time.Time
 }
 
-const mostStrangers = 1000
+const maxRejectedClients = 1000
 
-func (s *strangers) add(from netip.Addr, now time.Time, log *slog.Logger) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	one := s.all[from]
+func (c *rejectedClients) add(from netip.Addr, now time.Time, log *slog.Logger) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	one := c.byAddr[from]
 	if one == nil {
-		if s.all == nil || len(s.all) >= mostStrangers {
-			s.all = map[netip.Addr]*Stranger{}
+		if c.byAddr == nil || len(c.byAddr) >= maxRejectedClients {
+			c.byAddr = map[netip.Addr]*RejectedClient{}
 		}
-		one = &Stranger{Address: from}
-		s.all[from] = one
+		one = &RejectedClient{Address: from}
+		c.byAddr[from] = one
 	}
 	one.Requests, one.Last = one.Requests+1, now
-	if now.Sub(s.told) > time.Minute {
-		s.told = now
+	if now.Sub(c.warnedAt) > time.Minute {
+		c.warnedAt = now
 		log.Warn("images are refused: no node has this address; to give them, add it to the setting mirror-from", "from", from)
 	}
 }

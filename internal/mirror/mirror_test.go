@@ -31,12 +31,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/mirror"
 )
 
-// upstream is a registry that counts who asks it for layers.
+// upstream is a test registry that counts requests for layers.
 type upstream struct {
 	*httptest.Server
 	layers atomic.Int64
 	down   atomic.Bool
-	login  string // user:password that it wants; "": none
+	login  string // required user:password, if any
 }
 
 func newUpstream(t *testing.T) *upstream {
@@ -61,7 +61,7 @@ func newUpstream(t *testing.T) *upstream {
 	return u
 }
 
-// push puts an image of some layers there, and gives its digest.
+// push uploads a random image and returns its digest.
 func (u *upstream) push(t *testing.T, image string, layers int64) string {
 	t.Helper()
 	made, err := random.Image(200_000, layers)
@@ -85,28 +85,28 @@ func (u *upstream) push(t *testing.T, image string, layers int64) string {
 	return digest.String()
 }
 
-type mirrored struct {
+type testMirror struct {
 	*httptest.Server
-	mirror *mirror.Mirror
-	stop   func()
-	now    atomic.Int64 // hours that went by
+	mirror     *mirror.Mirror
+	stop       func()
+	hoursAhead atomic.Int64 // added to the clock
 }
 
 type options struct {
 	dir, logins string
 	registries  []string
 	bytes       int64
-	tries       int // to fetch a file; 0: one
-	nobody      bool
-	transport   http.RoundTripper // instead of the usual one
+	tries       int // attempts per file; 0 means one
+	denyAll     bool
+	transport   http.RoundTripper // overrides the default
 }
 
-func start(t *testing.T, o options) *mirrored {
+func startMirror(t *testing.T, o options) *testMirror {
 	t.Helper()
-	s, quiet := &mirrored{}, slog.New(slog.DiscardHandler)
+	s, quiet := &testMirror{}, slog.New(slog.DiscardHandler)
 	settings := mirror.Options{
-		Dir: o.dir, Transport: http.DefaultTransport, Log: quiet, Allowed: func(context.Context, netip.Addr) bool { return !o.nobody },
-		Now: func() time.Time { return time.Now().Add(time.Duration(s.now.Load()) * time.Hour) },
+		Dir: o.dir, Transport: http.DefaultTransport, Log: quiet, IsAllowed: func(context.Context, netip.Addr) bool { return !o.denyAll },
+		Now: func() time.Time { return time.Now().Add(time.Duration(s.hoursAhead.Load()) * time.Hour) },
 	}
 	if o.transport != nil {
 		settings.Transport = o.transport
@@ -130,7 +130,7 @@ func start(t *testing.T, o options) *mirrored {
 	o.bytes, o.tries = cmp.Or(o.bytes, 1<<30), cmp.Or(o.tries, 1)
 	files := imagecache.New(imagecache.Options{
 		Dir: filepath.Join(o.dir, "files"), MaxBytes: o.bytes, Client: s.mirror.Client(), Log: quiet, MaxAttempts: o.tries,
-		KeyByChecksum: true, OnFetched: s.mirror.Fetched, IsPermanent: mirror.Silent,
+		KeyByChecksum: true, OnFetched: s.mirror.RecordFetch, IsPermanent: mirror.IsUnreachable,
 	})
 	s.mirror.Files = files
 
@@ -148,12 +148,12 @@ func start(t *testing.T, o options) *mirrored {
 	return s
 }
 
-// host is where clients that write the registry before an image find it.
-func (s *mirrored) host() string { return strings.TrimPrefix(s.URL, "http://") }
+// host returns the host:port to put before an image name.
+func (m *testMirror) host() string { return strings.TrimPrefix(m.URL, "http://") }
 
-// pull pulls all of an image, as crane does, and gives its digest.
-func (s *mirrored) pull(image string) (string, error) {
-	pulled, err := crane.Pull(s.host() + "/" + image)
+// pull downloads an image with all its layers, as crane does, and returns its digest.
+func (m *testMirror) pull(image string) (string, error) {
+	pulled, err := crane.Pull(m.host() + "/" + image)
 	if err != nil {
 		return "", err
 	}
@@ -166,7 +166,7 @@ func (s *mirrored) pull(image string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		_, err = io.Copy(io.Discard, r) // it proves the checksum
+		_, err = io.Copy(io.Discard, r) // reading verifies the checksum
 		if err := errors.Join(err, r.Close()); err != nil {
 			return "", err
 		}
@@ -179,7 +179,7 @@ func TestAHundredNodesAreOneDownloadOfAnImage(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t)
 	want := u.push(t, "owner/app:v1", 3)
-	s := start(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}})
+	s := startMirror(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}})
 	var all sync.WaitGroup
 	for range 100 {
 		all.Go(func() {
@@ -193,7 +193,7 @@ func TestAHundredNodesAreOneDownloadOfAnImage(t *testing.T) {
 		t.Errorf("the registry gave %d files", n)
 	}
 	status := s.mirror.Status()
-	if len(status.Images) != 1 || status.Images[0].Name != "ghcr.io/owner/app" || status.Images[0].Tags[0] != "v1" || status.Given < 99*status.Fetched || status.Fetched < 600_000 {
+	if len(status.Images) != 1 || status.Images[0].Name != "ghcr.io/owner/app" || status.Images[0].Tags[0] != "v1" || status.ServedBytes < 99*status.FetchedBytes || status.FetchedBytes < 600_000 {
 		t.Errorf("it says %+v", status)
 	}
 }
@@ -203,14 +203,14 @@ func TestImagesAreGivenWhileTheirRegistryIsDown(t *testing.T) {
 	u, dir := newUpstream(t), t.TempDir()
 	want := u.push(t, "owner/app:v1", 1)
 	o := options{dir: dir, registries: []string{"ghcr.io=" + u.URL}}
-	s := start(t, o)
+	s := startMirror(t, o)
 	if _, err := s.pull("ghcr.io/owner/app:v1"); err != nil {
 		t.Fatal(err)
 	}
 	s.stop()
 	u.down.Store(true)
-	s = start(t, o) // it has to remember
-	s.now.Store(24)
+	s = startMirror(t, o) // the catalog must survive a restart
+	s.hoursAhead.Store(24)
 	if got, err := s.pull("ghcr.io/owner/app:v1"); got != want {
 		t.Errorf("got %s, %v", got, err)
 	}
@@ -223,12 +223,12 @@ func TestATagThatWasMovedIsTheNewImage(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t)
 	u.push(t, "owner/app:latest", 1)
-	s := start(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}})
+	s := startMirror(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}})
 	if _, err := s.pull("ghcr.io/owner/app:latest"); err != nil {
 		t.Fatal(err)
 	}
 	want := u.push(t, "owner/app:latest", 1)
-	s.now.Store(1)
+	s.hoursAhead.Store(1)
 	if got, err := s.pull("ghcr.io/owner/app:latest"); got != want {
 		t.Errorf("got %s, %v", got, err)
 	}
@@ -250,11 +250,11 @@ func TestAPrivateImageNeedsTheLoginOfTheFile(t *testing.T) {
 		}
 	}
 	write("ghcr.io", "somebody", time.Hour)
-	s := start(t, options{dir: t.TempDir(), logins: file, registries: []string{"ghcr.io=" + u.URL}})
+	s := startMirror(t, options{dir: t.TempDir(), logins: file, registries: []string{"ghcr.io=" + u.URL}})
 	if _, err := s.pull("ghcr.io/owner/app:v1"); err == nil || !strings.Contains(err.Error(), "see the setting mirror-logins") {
 		t.Errorf("with a wrong login: %v", err)
 	}
-	if lacked := s.mirror.Status().Images[0].Lacked; !strings.Contains(lacked, "mirror-logins") {
+	if lacked := s.mirror.Status().Images[0].Failure; !strings.Contains(lacked, "mirror-logins") {
 		t.Errorf("the page says %q", lacked)
 	}
 	write("ghcr.io", "robot", time.Minute)
@@ -263,10 +263,10 @@ func TestAPrivateImageNeedsTheLoginOfTheFile(t *testing.T) {
 	}
 }
 
-func TestWhatWasUnusedForLongestMakesRoom(t *testing.T) {
+func TestTheLeastRecentlyUsedImageIsEvicted(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t)
-	s := start(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}, bytes: 500_000})
+	s := startMirror(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}, bytes: 500_000})
 	for i := range 5 {
 		image := fmt.Sprintf("owner/app:v%d", i)
 		want := u.push(t, image, 1)
@@ -279,16 +279,16 @@ func TestWhatWasUnusedForLongestMakesRoom(t *testing.T) {
 	}
 }
 
-func TestWhoGetsNothingIsToldWhy(t *testing.T) {
+func TestARejectedRequestGetsAReason(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t)
 	u.push(t, "owner/app:v1", 1)
 	registries := []string{"ghcr.io=" + u.URL}
-	s := start(t, options{dir: t.TempDir(), registries: registries})
-	closed := start(t, options{dir: t.TempDir(), registries: registries, nobody: true})
+	s := startMirror(t, options{dir: t.TempDir(), registries: registries})
+	closed := startMirror(t, options{dir: t.TempDir(), registries: registries, denyAll: true})
 	for _, tc := range []struct {
 		why    string
-		from   *mirrored
+		from   *testMirror
 		image  string
 		status int
 		want   string
@@ -304,7 +304,7 @@ func TestWhoGetsNothingIsToldWhy(t *testing.T) {
 			t.Errorf("%s: %v", tc.why, err)
 		}
 	}
-	if all := closed.mirror.Status().Strangers; len(all) != 1 || all[0].Address.String() != "127.0.0.1" || all[0].Requests == 0 {
+	if all := closed.mirror.Status().RejectedClients; len(all) != 1 || all[0].Address.String() != "127.0.0.1" || all[0].Requests == 0 {
 		t.Errorf("the stranger is %+v", all)
 	}
 	if err := crane.Push(must(random.Image(10, 1)), s.host()+"/ghcr.io/owner/app:v3"); err == nil {

@@ -20,101 +20,101 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// manifestTypes are those that distribution can give on.
+// manifestTypes are the media types that distribution can serve.
 var manifestTypes = []string{v1.MediaTypeImageIndex, v1.MediaTypeImageManifest, manifestlist.MediaTypeManifestList, schema2.MediaTypeManifest}
 
-const largestManifest = 4 << 20 // as distribution takes it
+const maxManifestSize = 4 << 20 // the same limit as in distribution
 
-// namespace are the images of a registry. What a mirror does not do is left to the empty, read-only registry below.
+// namespace exposes an upstream registry to distribution. Unsupported calls go to the embedded empty, read-only registry.
 type namespace struct {
 	distribution.Namespace
 	upstream *upstream
 }
 
-// Repository gives the images of one name.
+// Repository implements distribution.Namespace.
 func (n namespace) Repository(ctx context.Context, named reference.Named) (distribution.Repository, error) {
 	local, err := n.Namespace.Repository(ctx, named)
-	return repository{local, images{n.upstream, named.Name()}}, err
+	return repository{local, upstreamRepo{n.upstream, named.Name()}}, err
 }
 
 type repository struct {
 	distribution.Repository
-	images images
+	repo upstreamRepo
 }
 
-// Manifests say what images are made of.
+// Manifests implements distribution.Repository.
 func (r repository) Manifests(ctx context.Context, o ...distribution.ManifestServiceOption) (distribution.ManifestService, error) {
 	local, err := r.Repository.Manifests(ctx, o...)
-	return manifests{local, r.images}, err
+	return manifestService{local, r.repo}, err
 }
 
-// Blobs are what images are made of.
+// Blobs implements distribution.Repository.
 func (r repository) Blobs(ctx context.Context) distribution.BlobStore {
-	return blobs{r.Repository.Blobs(ctx), r.images}
+	return blobStore{r.Repository.Blobs(ctx), r.repo}
 }
 
-// Tags are names of images.
+// Tags implements distribution.Repository.
 func (r repository) Tags(ctx context.Context) distribution.TagService {
-	return tags{r.Repository.Tags(ctx), r.images}
+	return tagService{r.Repository.Tags(ctx), r.repo}
 }
 
-// images are those of one repository of a registry.
-type images struct {
+// upstreamRepo is one repository of an upstream registry.
+type upstreamRepo struct {
 	upstream *upstream
 	name     string
 }
 
-// String is their name as pods have it.
-func (i images) String() string { return i.upstream.Name + "/" + i.name }
+// String returns the image name as it appears in a pod spec.
+func (i upstreamRepo) String() string { return i.upstream.Name + "/" + i.name }
 
-// at is where the registry has something of them.
-func (i images) at(kind string, d digest.Digest) string {
+// contentURL returns the upstream URL of a manifest, blob or list of referrers.
+func (i upstreamRepo) contentURL(kind string, d digest.Digest) string {
 	return i.upstream.URL + "/v2/" + i.name + "/" + kind + "/" + d.String()
 }
 
-// lacked notes that somebody did not get something, and says why in the words of registries.
-func (i images) lacked(err error, unknown errcode.ErrorCode) error {
+// reportFailure records a failed request in the catalog and converts err to a registry error.
+func (i upstreamRepo) reportFailure(err error, notFoundCode errcode.ErrorCode) error {
 	if errors.Is(err, context.Canceled) {
-		return err // whoever asked is gone
+		return err // the client is gone
 	}
-	i.upstream.mirror.book.lacked(i.String(), err.Error(), i.upstream.mirror.Now())
+	i.upstream.mirror.catalog.recordFailure(i.String(), err.Error(), i.upstream.mirror.Now())
 	code := errcode.ErrorCodeUnavailable
 	switch fleet.KindOf(err) {
 	case fleet.NotFound:
-		code = unknown
+		code = notFoundCode
 	case fleet.Forbidden:
 		code = errcode.ErrorCodeDenied
 	}
 	return code.WithMessage(err.Error())
 }
 
-type manifests struct {
+type manifestService struct {
 	distribution.ManifestService
-	images images
+	repo upstreamRepo
 }
 
-// Get gives a manifest.
-func (m manifests) Get(ctx context.Context, d digest.Digest, _ ...distribution.ManifestServiceOption) (distribution.Manifest, error) {
+// Get implements distribution.ManifestService.
+func (m manifestService) Get(ctx context.Context, d digest.Digest, _ ...distribution.ManifestServiceOption) (distribution.Manifest, error) {
 	if d.Algorithm() != digest.SHA256 {
 		return nil, errcode.ErrorCodeUnsupported.WithMessage("this mirror knows digests of sha256 only")
 	}
-	text, err := m.images.upstream.mirror.Files.ReadFile(ctx, m.images.at("manifests", d), d.Encoded(), largestManifest)
+	text, err := m.repo.upstream.mirror.Files.ReadFile(ctx, m.repo.contentURL("manifests", d), d.Encoded(), maxManifestSize)
 	if err != nil {
-		return nil, m.images.lacked(err, errcode.ErrorCodeManifestUnknown)
+		return nil, m.repo.reportFailure(err, errcode.ErrorCodeManifestUnknown)
 	}
-	m.images.upstream.mirror.book.given(m.images.String(), int64(len(text)), m.images.upstream.mirror.Now())
-	manifest, _, err := distribution.UnmarshalManifest(typeOf(text), text)
+	m.repo.upstream.mirror.catalog.recordServed(m.repo.String(), int64(len(text)), m.repo.upstream.mirror.Now())
+	manifest, _, err := distribution.UnmarshalManifest(manifestMediaType(text), text)
 	return manifest, err
 }
 
-// Exists says whether there is such a manifest.
-func (m manifests) Exists(ctx context.Context, d digest.Digest) (bool, error) {
+// Exists implements distribution.ManifestService.
+func (m manifestService) Exists(ctx context.Context, d digest.Digest) (bool, error) {
 	_, err := m.Get(ctx, d)
 	return err == nil, err
 }
 
-// typeOf is what a manifest says of itself, or else shows by what it has.
-func typeOf(manifest []byte) string {
+// manifestMediaType returns a manifest's declared media type, or infers it from its fields.
+func manifestMediaType(manifest []byte) string {
 	var m struct {
 		MediaType string            `json:"mediaType"`
 		Manifests []json.RawMessage `json:"manifests"`
@@ -128,71 +128,70 @@ func typeOf(manifest []byte) string {
 	return v1.MediaTypeImageManifest
 }
 
-type blobs struct {
+type blobStore struct {
 	distribution.BlobStore
-	images images
+	repo upstreamRepo
 }
 
-// Stat says how long a layer is. From then on it is on its way.
-func (b blobs) Stat(ctx context.Context, d digest.Digest) (v1.Descriptor, error) {
+// Stat returns the size of a blob. It also starts the download.
+func (b blobStore) Stat(ctx context.Context, d digest.Digest) (v1.Descriptor, error) {
 	if d.Algorithm() != digest.SHA256 {
 		return v1.Descriptor{}, errcode.ErrorCodeUnsupported.WithMessage("this mirror knows digests of sha256 only")
 	}
-	size, err := b.images.upstream.mirror.Files.FileSize(ctx, b.images.at("blobs", d), d.Encoded())
+	size, err := b.repo.upstream.mirror.Files.FileSize(ctx, b.repo.contentURL("blobs", d), d.Encoded())
 	if err != nil {
-		return v1.Descriptor{}, b.images.lacked(err, errcode.ErrorCodeBlobUnknown)
+		return v1.Descriptor{}, b.repo.reportFailure(err, errcode.ErrorCodeBlobUnknown)
 	}
 	return v1.Descriptor{MediaType: "application/octet-stream", Digest: d, Size: size}, nil
 }
 
-// ServeBlob gives a layer, also while it is still coming.
-func (b blobs) ServeBlob(ctx context.Context, w http.ResponseWriter, r *http.Request, d digest.Digest) error {
-	if own, ok := ctx.Value(writer{}).(http.ResponseWriter); ok {
+// ServeBlob serves a blob, even while it is still being downloaded.
+func (b blobStore) ServeBlob(ctx context.Context, w http.ResponseWriter, r *http.Request, d digest.Digest) error {
+	if own, ok := ctx.Value(responseWriterKey{}).(http.ResponseWriter); ok {
 		w = own
 	}
 	w.Header().Set("Docker-Content-Digest", d.String())
 	w.Header().Set("ETag", `"`+d.String()+`"`)
-	m, counted := b.images.upstream.mirror, &counter{ResponseWriter: w}
-	defer func() { m.book.given(b.images.String(), counted.n, m.Now()) }()
-	m.Files.ServeFile(counted, r, b.images.at("blobs", d), d.Encoded())
+	m, counted := b.repo.upstream.mirror, &countingWriter{ResponseWriter: w}
+	defer func() { m.catalog.recordServed(b.repo.String(), counted.n, m.Now()) }()
+	m.Files.ServeFile(counted, r, b.repo.contentURL("blobs", d), d.Encoded())
 	return nil
 }
 
-// counter counts what is written.
-type counter struct {
+type countingWriter struct {
 	http.ResponseWriter
 	n int64
 }
 
-// Write writes.
-func (c *counter) Write(p []byte) (int, error) {
+// Write implements io.Writer.
+func (c *countingWriter) Write(p []byte) (int, error) {
 	n, err := c.ResponseWriter.Write(p)
 	c.n += int64(n)
 	return n, err
 }
 
-// Unwrap is for http.ResponseController.
-func (c *counter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+// Unwrap supports http.ResponseController.
+func (c *countingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
-type tags struct {
+type tagService struct {
 	distribution.TagService
-	images images
+	repo upstreamRepo
 }
 
-// Get says which image has a tag now.
-func (t tags) Get(ctx context.Context, tag string) (v1.Descriptor, error) {
-	d, err := t.images.resolve(ctx, tag)
+// Get returns the descriptor that a tag currently points to.
+func (t tagService) Get(ctx context.Context, tag string) (v1.Descriptor, error) {
+	d, err := t.repo.resolveTag(ctx, tag)
 	if err != nil {
-		return d, t.images.lacked(err, errcode.ErrorCodeManifestUnknown)
+		return d, t.repo.reportFailure(err, errcode.ErrorCodeManifestUnknown)
 	}
 	return d, nil
 }
 
-// List gives the tags after one, at most so many; io.EOF says that there are no more.
-func (t tags) List(ctx context.Context, limit int, last string) ([]string, error) {
-	all, err := t.images.tags(ctx)
+// List returns up to limit tags that sort after last. It returns io.EOF with the final page.
+func (t tagService) List(ctx context.Context, limit int, last string) ([]string, error) {
+	all, err := t.repo.listTags(ctx)
 	if err != nil {
-		return nil, t.images.lacked(err, errcode.ErrorCodeNameUnknown)
+		return nil, t.repo.reportFailure(err, errcode.ErrorCodeNameUnknown)
 	}
 	slices.Sort(all)
 	all = slices.DeleteFunc(all, func(tag string) bool { return strings.Compare(tag, last) <= 0 })

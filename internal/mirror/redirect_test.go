@@ -24,7 +24,7 @@ func TestRedirectsAreFollowedWithoutTheLogin(t *testing.T) {
 			r := registry.New(o)
 			defer r.Close()
 			want := must(r.Push("pause:3.10", nil, "")).Digest.String()
-			s := start(t, options{dir: t.TempDir(), logins: logins, registries: []string{"registry.k8s.io=" + r.Front.URL}})
+			s := startMirror(t, options{dir: t.TempDir(), logins: logins, registries: []string{"registry.k8s.io=" + r.Front.URL}})
 
 			for _, image := range []string{"pause@" + want, "pause:3.10"} {
 				got, err := s.pull("registry.k8s.io/" + image)

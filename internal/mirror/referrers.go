@@ -22,25 +22,25 @@ var (
 	nextPageLink  = regexp.MustCompile(`<([^>]+)>;\s*rel="?next`)
 )
 
-const mostReferrerPages = 20
+const maxReferrerPages = 20
 
-// serveReferrers lists the signatures and other manifests that refer to an image; distribution has no handler for that. Talos looks
-// there first when it verifies an image (internal/pkg/containers/image/verify/internal/cosign/cosign.go).
-func (i images) serveReferrers(w http.ResponseWriter, r *http.Request, subject string) {
-	kept, err := i.lookUp(r.Context(), subject, i.fetchReferrers)
+// serveReferrers lists the signatures and other manifests that refer to an image. distribution has no handler for this route,
+// and Talos tries it first when it verifies an image (internal/pkg/containers/image/verify/internal/cosign/cosign.go).
+func (i upstreamRepo) serveReferrers(w http.ResponseWriter, r *http.Request, subject string) {
+	kept, err := i.cachedLookup(r.Context(), subject, i.fetchReferrers)
 	all := []v1.Descriptor{}
 	if err == nil {
 		err = json.Unmarshal(kept.Data, &all)
 	}
 	switch kind := fleet.KindOf(err); {
-	case kind == fleet.NotFound: // the registry has no such route: clients ask for the tag sha256-HEX next
-		refuse(w, http.StatusNotFound, "NOT_FOUND", err.Error())
+	case kind == fleet.NotFound: // the registry lacks this route; clients then try the tag sha256-HEX
+		writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", err.Error())
 		return
 	case kind == fleet.Forbidden:
-		refuse(w, http.StatusForbidden, "DENIED", err.Error())
+		writeRegistryError(w, http.StatusForbidden, "DENIED", err.Error())
 		return
 	case err != nil:
-		refuse(w, http.StatusServiceUnavailable, "UNAVAILABLE", err.Error())
+		writeRegistryError(w, http.StatusServiceUnavailable, "UNAVAILABLE", err.Error())
 		return
 	}
 
@@ -53,18 +53,18 @@ func (i images) serveReferrers(w http.ResponseWriter, r *http.Request, subject s
 	w.Write(text)
 }
 
-// fetchReferrers reads all pages of the list, because containerd reads only one. The result has the list in Data.
-func (i images) fetchReferrers(ctx context.Context, subject string) (v1.Descriptor, error) {
-	t, err := i.upstream.login(ctx, i.name)
+// fetchReferrers fetches all pages of the list, because containerd reads only one. The list is in the result's Data.
+func (i upstreamRepo) fetchReferrers(ctx context.Context, subject string) (v1.Descriptor, error) {
+	t, err := i.upstream.authTransport(ctx, i.name)
 	if err != nil {
-		return v1.Descriptor{}, i.explain(err)
+		return v1.Descriptor{}, i.classifyError(err)
 	}
 
 	all := []v1.Descriptor{}
-	for at, pages := i.at("referrers", digest.Digest(subject)), 0; at != "" && pages < mostReferrerPages; pages++ {
+	for at, pages := i.contentURL("referrers", digest.Digest(subject)), 0; at != "" && pages < maxReferrerPages; pages++ {
 		var page []v1.Descriptor
-		if page, at, err = readReferrers(ctx, &http.Client{Transport: t}, at); err != nil {
-			return v1.Descriptor{}, i.explain(err)
+		if page, at, err = fetchReferrersPage(ctx, &http.Client{Transport: t}, at); err != nil {
+			return v1.Descriptor{}, i.classifyError(err)
 		}
 		all = append(all, page...)
 	}
@@ -72,9 +72,9 @@ func (i images) fetchReferrers(ctx context.Context, subject string) (v1.Descript
 	return v1.Descriptor{Digest: digest.FromBytes(text), Data: text}, err
 }
 
-// readReferrers reads one page, and returns the address of the next one, "" after the last.
-func readReferrers(ctx context.Context, client *http.Client, at string) (page []v1.Descriptor, next string, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
+// fetchReferrersPage returns one page and the URL of the next, or "" after the last.
+func fetchReferrersPage(ctx context.Context, client *http.Client, pageURL string) (page []v1.Descriptor, next string, err error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, pageURL, nil)
 	if err != nil {
 		return nil, "", err
 	}
@@ -84,7 +84,7 @@ func readReferrers(ctx context.Context, client *http.Client, at string) (page []
 		return nil, "", err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusNotAcceptable { // some say so for a route that they lack
+	if resp.StatusCode == http.StatusBadRequest || resp.StatusCode == http.StatusNotAcceptable { // some registries respond this way to an unknown route
 		resp.StatusCode = http.StatusNotFound
 	}
 	if err := transport.CheckError(resp, http.StatusOK); err != nil {
@@ -92,7 +92,7 @@ func readReferrers(ctx context.Context, client *http.Client, at string) (page []
 	}
 
 	var index v1.Index
-	if err := json.NewDecoder(io.LimitReader(resp.Body, largestManifest)).Decode(&index); err != nil {
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxManifestSize)).Decode(&index); err != nil {
 		return nil, "", fmt.Errorf("read referrers: %w", err)
 	}
 	link := nextPageLink.FindStringSubmatch(resp.Header.Get("Link"))
@@ -103,7 +103,7 @@ func readReferrers(ctx context.Context, client *http.Client, at string) (page []
 	if err != nil {
 		return nil, "", err
 	}
-	// The next page is at the host that answered. Only a redirect gets a token there, so the registry is asked again.
+	// The link points at the host that answered. Only a redirect gets a token for that host, so request the next page from the registry.
 	r.URL.RawQuery = to.RawQuery
 	return index.Manifests, r.URL.String(), nil
 }

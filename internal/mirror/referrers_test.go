@@ -18,8 +18,8 @@ func TestReferrersAreKeptLikeTags(t *testing.T) {
 	defer r.Close()
 	image := must(r.Push("library/app:v1", nil, ""))
 	o := options{dir: t.TempDir(), registries: []string{"docker.io=" + r.Front.URL, "ghcr.io=" + old.URL}}
-	s := start(t, o)
-	check := func(why, path string, status int, types ...string) {
+	s := startMirror(t, o)
+	check := func(reason, path string, status int, types ...string) {
 		t.Helper()
 		resp := must(http.Get(s.URL + "/v2/" + path))
 		defer resp.Body.Close()
@@ -31,7 +31,7 @@ func TestReferrersAreKeptLikeTags(t *testing.T) {
 		}
 		slices.Sort(got)
 		if err != nil || resp.StatusCode != status || !slices.Equal(got, types) || status == http.StatusOK && index.Manifests == nil {
-			t.Errorf("%s: %s with %v, %v", why, resp.Status, got, err)
+			t.Errorf("%s: %s with %v, %v", reason, resp.Status, got, err)
 		}
 	}
 
@@ -39,18 +39,18 @@ func TestReferrersAreKeptLikeTags(t *testing.T) {
 	check("none yet", path, http.StatusOK)
 	must(r.Push("library/app:signature", image, signature))
 	must(r.Push("library/app:sbom", image, sbom))
-	s.now.Store(1)
+	s.hoursAhead.Store(1)
 	check("all pages", path, http.StatusOK, sbom, signature)
 	check("as containerd asks", "library/"+path+"?ns=docker.io&artifactType=application/spdx%2Bjson", http.StatusOK, sbom)
 	check("a registry without referrers: clients ask for a tag next", "ghcr.io/app/referrers/"+old.push(t, "app:v1", 1), http.StatusNotFound)
-	if all := s.mirror.Status().Images; len(all) != 1 || len(all[0].Tags) > 0 || all[0].Lacked != "" {
+	if all := s.mirror.Status().Images; len(all) != 1 || len(all[0].Tags) > 0 || all[0].Failure != "" {
 		t.Errorf("the page shows %+v", all)
 	}
 
 	s.stop()
 	r.Down.Store(true)
-	s = start(t, o)
-	s.now.Store(24)
+	s = startMirror(t, o)
+	s.hoursAhead.Store(24)
 	check("the registry is down", path, http.StatusOK, sbom, signature)
 	check("it is down, and was never asked", "other/referrers/"+image.Digest.String(), http.StatusServiceUnavailable)
 }

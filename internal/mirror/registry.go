@@ -9,15 +9,15 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 )
 
-// Registry is one whose images are given.
+// Registry is an upstream registry that the mirror serves.
 type Registry struct {
-	Name string // as images have it, like docker.io
-	URL  string // where it answers, without a path
+	Name string // as in image names, such as docker.io
+	URL  string // base URL without a path
 }
 
 const dockerHub = "docker.io"
 
-// ParseRegistry reads a registry as settings have it: its name, or NAME=URL if it answers elsewhere.
+// ParseRegistry parses a registry from the settings: NAME, or NAME=URL if it is served at another address.
 func ParseRegistry(text string) (Registry, error) {
 	host, address, elsewhere := strings.Cut(strings.TrimSpace(text), "=")
 	if _, err := name.NewRegistry(host, name.StrictValidation); err != nil || !strings.ContainsAny(host, ".:") && host != "localhost" {
@@ -36,9 +36,9 @@ func ParseRegistry(text string) (Registry, error) {
 	return Registry{Name: host, URL: u.String()}, nil
 }
 
-// choose finds the registry that is meant, and what is asked of it. namespace is the parameter ns of containerd; others write the registry
-// first in the path; who does neither means Docker Hub, as Docker's own clients do.
-func (m *Mirror) choose(namespace, path string) (u *upstream, rest string, err error) {
+// findUpstream returns the registry that a request is for, and the remaining path. containerd passes the registry as the
+// parameter ns, and other clients put it first in the path. The default is Docker Hub, as in Docker's own clients.
+func (m *Mirror) findUpstream(namespace, path string) (u *upstream, rest string, err error) {
 	first, after, _ := strings.Cut(path, "/")
 	named := strings.ContainsAny(first, ".:") || first == "localhost"
 	if named && (namespace == "" || namespace == first) {
@@ -49,14 +49,14 @@ func (m *Mirror) choose(namespace, path string) (u *upstream, rest string, err e
 	}
 	for _, u := range m.upstreams {
 		if u.Name == namespace {
-			return u, u.full(path), nil
+			return u, u.qualifyPath(path), nil
 		}
 	}
 	return nil, "", fmt.Errorf("%s is not in the setting mirror-registries of this mirror", namespace)
 }
 
-// full gives images of Docker Hub their full name: nginx is library/nginx.
-func (r Registry) full(path string) string {
+// qualifyPath expands short Docker Hub names: nginx becomes library/nginx.
+func (r Registry) qualifyPath(path string) string {
 	if _, after, _ := strings.Cut(path, "/"); r.Name == dockerHub && !strings.Contains(path, "/blobs/uploads") {
 		for _, kind := range []string{"manifests/", "blobs/", "tags/", "referrers/"} {
 			if strings.HasPrefix(after, kind) {
@@ -67,8 +67,8 @@ func (r Registry) full(path string) string {
 	return path
 }
 
-// errorsOf is an answer of a registry that refuses.
-func errorsOf(code, why string) []byte {
+// errorBody returns the JSON body of a registry error.
+func errorBody(code, why string) []byte {
 	type reason struct {
 		Code    string `json:"code"`
 		Message string `json:"message"`

@@ -8,55 +8,57 @@ import (
 	"time"
 )
 
-// Status is what a mirror has given, and what nodes did not get.
+// Status describes what a mirror has served and which requests failed.
 type Status struct {
-	Registries []Registry
-	Bytes      int64 // on disk
-	MaxBytes   int64
-	Given      int64 // bytes to nodes, of the images below
-	Fetched    int64 // bytes from registries
-	Images     []Image
-	Strangers  []Stranger
+	Registries      []Registry
+	Bytes           int64 // on disk
+	MaxBytes        int64
+	ServedBytes     int64 // to nodes, summed over Images
+	FetchedBytes    int64 // from registries
+	Images          []ImageStatus
+	RejectedClients []RejectedClient
 }
 
-// Image is what is known of the images of one name.
-type Image struct {
-	Name    string   // as pods have it, without a tag
-	Tags    []string // that nodes asked for, the last first
-	Given   int64
-	Fetched int64
-	Last    time.Time // when a node asked
-	Lacked  string    // why a node did not get something the last time; "" if it did
+// ImageStatus holds the statistics of one repository.
+type ImageStatus struct {
+	Name         string   // as in a pod spec, without a tag
+	Tags         []string // requested by nodes, most recent first
+	ServedBytes  int64
+	FetchedBytes int64
+	LastRequest  time.Time
+	Failure      string // why the last request failed; "" if it succeeded
 
-	LackedAt time.Time
+	FailedAt time.Time
 }
 
-// Stranger asked and got nothing, because no node has its address.
-type Stranger struct {
+// RejectedClient is an address that was denied because it belongs to no node.
+type RejectedClient struct {
 	Address  netip.Addr
 	Requests int64
 	Last     time.Time
 }
 
-// Status tells it, the image that was asked for last first.
+// Status returns the current status, with the most recently requested image first.
 func (m *Mirror) Status() Status {
-	s := Status{Registries: m.Registries, Bytes: m.Files.DiskUsage(), MaxBytes: m.MaxBytes, Strangers: m.strangers.list()}
-	m.book.mu.Lock()
-	defer m.book.mu.Unlock()
-	for name, e := range m.book.images {
-		s.Given, s.Fetched = s.Given+e.Given, s.Fetched+e.Fetched
-		tags := slices.DeleteFunc(e.newest(), func(tag string) bool { return e.Tags[tag].Data != nil })
-		s.Images = append(s.Images, Image{Name: name, Tags: tags, Given: e.Given, Fetched: e.Fetched, Last: e.Last, Lacked: e.Lacked, LackedAt: e.LackedAt})
+	s := Status{Registries: m.Registries, Bytes: m.Files.DiskUsage(), MaxBytes: m.MaxBytes, RejectedClients: m.rejected.list()}
+	m.catalog.mu.Lock()
+	defer m.catalog.mu.Unlock()
+	for name, e := range m.catalog.images {
+		s.ServedBytes, s.FetchedBytes = s.ServedBytes+e.ServedBytes, s.FetchedBytes+e.FetchedBytes
+		tags := slices.DeleteFunc(e.tagsByLastUse(), func(tag string) bool { return e.Tags[tag].Data != nil })
+		s.Images = append(s.Images, ImageStatus{Name: name, Tags: tags, ServedBytes: e.ServedBytes, FetchedBytes: e.FetchedBytes, LastRequest: e.LastRequest, Failure: e.Failure, FailedAt: e.FailedAt})
 	}
-	slices.SortFunc(s.Images, func(a, b Image) int { return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Name, b.Name)) })
+	slices.SortFunc(s.Images, func(a, b ImageStatus) int {
+		return cmp.Or(b.LastRequest.Compare(a.LastRequest), cmp.Compare(a.Name, b.Name))
+	})
 	return s
 }
 
-func (s *strangers) list() []Stranger {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := make([]Stranger, 0, len(s.all))
-	for _, one := range slices.SortedFunc(maps.Values(s.all), func(a, b *Stranger) int {
+func (c *rejectedClients) list() []RejectedClient {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	out := make([]RejectedClient, 0, len(c.byAddr))
+	for _, one := range slices.SortedFunc(maps.Values(c.byAddr), func(a, b *RejectedClient) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), a.Address.Compare(b.Address))
 	}) {
 		out = append(out, *one)

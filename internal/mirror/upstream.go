@@ -22,27 +22,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redirect"
 )
 
-// upstream is a registry that is asked, and what answers nodes for it.
+// upstream is a mirrored registry and the handler that serves it to nodes.
 type upstream struct {
 	Registry
 	mirror *Mirror
 	host   name.Registry
 	app    http.Handler
 
-	mu       sync.Mutex
-	loggedIn map[login]http.RoundTripper
+	mu         sync.Mutex
+	transports map[transportKey]http.RoundTripper
 }
 
-// login is what a connection to a registry is allowed: to pull from one repository.
-type login struct {
+// transportKey identifies an authenticated transport. Each may only pull from one repository.
+type transportKey struct {
 	repository string
-	as         authn.AuthConfig
+	auth       authn.AuthConfig
 }
 
-const mostLogins = 1000
+const maxTransports = 1000
 
 func newUpstream(m *Mirror, r Registry) (*upstream, error) {
-	u := &upstream{Registry: r, mirror: m, loggedIn: map[login]http.RoundTripper{}}
+	u := &upstream{Registry: r, mirror: m, transports: map[transportKey]http.RoundTripper{}}
 	at, err := url.Parse(r.URL)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func newUpstream(m *Mirror, r Registry) (*upstream, error) {
 	if u.host, err = name.NewRegistry(at.Host, options...); err != nil {
 		return nil, err
 	}
-	if err := ourMiddleware(); err != nil {
+	if err := registerMiddleware(); err != nil {
 		return nil, err
 	}
 	u.app = handlers.NewApp(context.Background(), &configuration.Configuration{
@@ -63,31 +63,31 @@ func newUpstream(m *Mirror, r Registry) (*upstream, error) {
 			"maintenance": {"uploadpurging": map[any]any{"enabled": false}, "readonly": map[any]any{"enabled": true}},
 		},
 		HTTP:       configuration.HTTP{Secret: "signs uploads, which there are none of", RelativeURLs: true},
-		Middleware: map[string][]configuration.Middleware{"registry": {{Name: middleware, Options: configuration.Parameters{"upstream": u}}}},
+		Middleware: map[string][]configuration.Middleware{"registry": {{Name: middlewareName, Options: configuration.Parameters{"upstream": u}}}},
 	})
 	return u, nil
 }
 
-const middleware = "pull-through"
+const middlewareName = "pull-through"
 
-// ourMiddleware tells distribution who has the images. It knows such parts by their names only, for the whole program.
-var ourMiddleware = sync.OnceValue(func() error {
-	return registry.Register(middleware, func(_ context.Context, local distribution.Namespace, _ driver.StorageDriver, options map[string]any) (distribution.Namespace, error) {
+// registerMiddleware plugs namespace into distribution, which looks up middleware by name in a global table.
+var registerMiddleware = sync.OnceValue(func() error {
+	return registry.Register(middlewareName, func(_ context.Context, local distribution.Namespace, _ driver.StorageDriver, options map[string]any) (distribution.Namespace, error) {
 		return namespace{local, options["upstream"].(*upstream)}, nil
 	})
 })
 
-// Client asks registries, with their logins. It has no time-out of its own: an image may take long.
+// Client returns an HTTP client that authenticates to the upstream registries. It has no timeout, because a download can take long.
 func (m *Mirror) Client() *http.Client { return &http.Client{Transport: m} }
 
-// RoundTrip is a request to a registry, or to where one has sent us.
+// RoundTrip sends a request to a registry, or to a host that a registry redirected to.
 func (m *Mirror) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if _, _, kind := m.of(redirect.Origin(r).URL); kind == "manifests" {
+	if _, _, kind := m.splitUpstreamURL(redirect.Origin(r).URL); kind == "manifests" {
 		r.Header["Accept"] = manifestTypes
 	}
 	resp, err := m.send(r)
-	if refused, ok := errors.AsType[*transport.Error](err); ok { // an answer as any other, not a registry that cannot be reached
+	if refused, ok := errors.AsType[*transport.Error](err); ok { // pass it on as a response, so that it does not look like a network failure
 		return &http.Response{
 			StatusCode: refused.StatusCode, Status: http.StatusText(refused.StatusCode), Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 			Header: http.Header{}, Body: io.NopCloser(strings.NewReader("")), Request: r,
@@ -96,21 +96,22 @@ func (m *Mirror) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// send sends a request with the login of its registry, if it goes to one.
+// send adds the registry's credentials if the request goes to an upstream.
 func (m *Mirror) send(r *http.Request) (*http.Response, error) {
-	u, repository, _ := m.of(r.URL)
+	u, repository, _ := m.splitUpstreamURL(r.URL)
 	if u == nil {
 		return m.Transport.RoundTrip(r)
 	}
-	t, err := u.login(r.Context(), repository)
+	t, err := u.authTransport(r.Context(), repository)
 	if err != nil {
 		return nil, err
 	}
 	return t.RoundTrip(r)
 }
 
-// of says whose address it is, and of what: the repository, and manifests or blobs.
-func (m *Mirror) of(at *url.URL) (u *upstream, repository, kind string) {
+// splitUpstreamURL returns the upstream, the repository and the kind ("manifests" or "blobs") that a URL refers to. u is nil for
+// any other URL.
+func (m *Mirror) splitUpstreamURL(at *url.URL) (u *upstream, repository, kind string) {
 	path, ok := strings.CutPrefix(at.Path, "/v2/")
 	for _, u := range m.upstreams {
 		if ok && u.URL == at.Scheme+"://"+at.Host {
@@ -124,24 +125,24 @@ func (m *Mirror) of(at *url.URL) (u *upstream, repository, kind string) {
 	return nil, "", ""
 }
 
-// login is a connection that may pull from a repository.
-func (u *upstream) login(ctx context.Context, repository string) (http.RoundTripper, error) {
-	wanted := login{repository, u.mirror.Logins.of(u.Registry, u.host.RegistryStr())}
+// authTransport returns a cached transport that may pull from the repository.
+func (u *upstream) authTransport(ctx context.Context, repository string) (http.RoundTripper, error) {
+	key := transportKey{repository, u.mirror.Logins.authFor(u.Registry, u.host.RegistryStr())}
 	u.mu.Lock()
-	t := u.loggedIn[wanted]
+	t := u.transports[key]
 	u.mu.Unlock()
 	if t != nil {
 		return t, nil
 	}
-	t, err := transport.NewWithContext(ctx, u.host, authn.FromConfig(wanted.as), u.mirror.Transport, []string{u.host.Repo(repository).Scope(transport.PullScope)})
+	t, err := transport.NewWithContext(ctx, u.host, authn.FromConfig(key.auth), u.mirror.Transport, []string{u.host.Repo(repository).Scope(transport.PullScope)})
 	if err != nil {
 		return nil, err
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.loggedIn) >= mostLogins {
-		clear(u.loggedIn)
+	if len(u.transports) >= maxTransports {
+		clear(u.transports)
 	}
-	u.loggedIn[wanted] = t
+	u.transports[key] = t
 	return t, nil
 }

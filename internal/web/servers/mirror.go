@@ -35,7 +35,7 @@ func (s *Site) MirrorPage(*http.Request) (page.View, error) {
 		Sheet: func() (page.Sheet, error) {
 			out := page.Sheet{Name: "images", Columns: []string{"image", "tags", "given", "fetched", "last", "lacked"}}
 			for _, i := range d.Images {
-				out.Rows = append(out.Rows, []string{i.Name, strings.Join(i.Tags, " "), strconv.FormatInt(i.Given, 10), strconv.FormatInt(i.Fetched, 10), i.Last.UTC().Format(time.RFC3339), i.Lacked})
+				out.Rows = append(out.Rows, []string{i.Name, strings.Join(i.Tags, " "), strconv.FormatInt(i.ServedBytes, 10), strconv.FormatInt(i.FetchedBytes, 10), i.LastRequest.UTC().Format(time.RFC3339), i.Failure})
 			}
 			return out, nil
 		},
@@ -44,15 +44,15 @@ func (s *Site) MirrorPage(*http.Request) (page.View, error) {
 }
 
 // shown are the images that the page has room for, and how many there are beyond.
-func (d mirrorData) shown() (images []mirror.Image, more int) {
+func (d mirrorData) shown() (images []mirror.ImageStatus, more int) {
 	n := min(imagesShown, len(d.Images))
 	return d.Images[:n], len(d.Images) - n
 }
 
 // warning is who asks and gets nothing.
 func (d mirrorData) warning() page.Notice {
-	who := d.Strangers[0].Address.String()
-	if more := len(d.Strangers) - 1; more > 0 {
+	who := d.RejectedClients[0].Address.String()
+	if more := len(d.RejectedClients) - 1; more > 0 {
 		who += " and " + strconv.Itoa(more) + " more"
 	}
 	return page.Notice{Tone: page.Attention, Text: "No images are given to " + who + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
@@ -61,13 +61,13 @@ func (d mirrorData) warning() page.Notice {
 // saved says what nodes got, and what had to come from far away.
 func (d mirrorData) saved() string {
 	text := page.DiskSize(d.Bytes) + " of " + page.DiskSize(d.MaxBytes) + " on disk"
-	if d.Given > 0 {
-		text += ". Nodes got " + page.DiskSize(d.Given) + "; " + page.DiskSize(d.Fetched) + " came from registries"
+	if d.ServedBytes > 0 {
+		text += ". Nodes got " + page.DiskSize(d.ServedBytes) + "; " + page.DiskSize(d.FetchedBytes) + " came from registries"
 	}
 	return text + "."
 }
 
-func tagsOf(i mirror.Image) string {
+func tagsOf(i mirror.ImageStatus) string {
 	text := strings.Join(i.Tags[:min(3, len(i.Tags))], ", ")
 	if more := len(i.Tags) - 3; more > 0 {
 		text += " and " + strconv.Itoa(more) + " more"

@@ -10,20 +10,20 @@ import (
 	"testing"
 )
 
-// blackHole is a network in which registries are silent until somebody gives up.
+// blackHole is a transport whose requests hang until the test or the client gives up.
 type blackHole struct {
-	asked  atomic.Int64
-	open   atomic.Bool   // it is a network as any other
-	begun  chan struct{} // gets one for each request that is not answered
-	giveUp chan struct{} // ends one of them
+	requests atomic.Int64
+	open     atomic.Bool   // pass requests through
+	started  chan struct{} // signals each hanging request
+	giveUp   chan struct{} // fails one hanging request
 }
 
 func (b *blackHole) RoundTrip(r *http.Request) (*http.Response, error) {
-	b.asked.Add(1)
+	b.requests.Add(1)
 	if b.open.Load() {
 		return http.DefaultTransport.RoundTrip(r)
 	}
-	b.begun <- struct{}{}
+	b.started <- struct{}{}
 	select {
 	case <-b.giveUp:
 		return nil, os.ErrDeadlineExceeded
@@ -32,14 +32,14 @@ func (b *blackHole) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-// One node waits for a registry that is silent. The others hear at once that they have to ask it themselves.
+// Only one node waits for an unreachable registry. The others fail at once and fall back to the registry itself.
 func TestASilentRegistryHoldsUpOneNodeOnly(t *testing.T) {
 	t.Parallel()
 	u := newUpstream(t)
 	first, second := u.push(t, "owner/first:v1", 1), u.push(t, "owner/second:v1", 1)
 	u.push(t, "owner/third:v1", 1)
-	net := &blackHole{begun: make(chan struct{}, 100), giveUp: make(chan struct{})}
-	s := start(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}, transport: net, tries: 3})
+	net := &blackHole{started: make(chan struct{}, 100), giveUp: make(chan struct{})}
+	s := startMirror(t, options{dir: t.TempDir(), registries: []string{"ghcr.io=" + u.URL}, transport: net, tries: 3})
 
 	asks := func(what string) string {
 		resp, err := http.Get(s.URL + "/v2/owner/" + what + "?ns=ghcr.io")
@@ -53,25 +53,25 @@ func TestASilentRegistryHoldsUpOneNodeOnly(t *testing.T) {
 
 	answer := make(chan string)
 	go func() { answer <- asks("first/manifests/" + first) }()
-	<-net.begun // over HTTPS
-	<-net.begun // and without
-	s.now.Store(1)
+	<-net.started // over HTTPS
+	<-net.started // over plain HTTP
+	s.hoursAhead.Store(1)
 	close(net.giveUp)
 	if got := <-answer; !strings.HasPrefix(got, "503 ") {
 		t.Errorf("the first node got %s", got)
 	}
-	asked := net.asked.Load()
+	asked := net.requests.Load()
 	for _, what := range []string{"second/manifests/" + second, "second/manifests/v1", "second/blobs/" + second, "first/manifests/v1"} {
 		if got := asks(what); !strings.HasPrefix(got, "503 ") || !strings.Contains(got, "it did not answer lately") {
 			t.Errorf("%s: %s", what, got)
 		}
 	}
-	if n := net.asked.Load(); n != asked {
+	if n := net.requests.Load(); n != asked {
 		t.Errorf("it was asked %d times more", n-asked)
 	}
 
 	net.open.Store(true)
-	s.now.Store(2)
+	s.hoursAhead.Store(2)
 	if got := asks("third/manifests/v1"); !strings.HasPrefix(got, "200 ") {
 		t.Errorf("when it answers again: %s", got)
 	}
