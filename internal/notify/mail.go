@@ -15,14 +15,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Mail is how e-mail goes out.
+// Mail holds the SMTP settings.
 type Mail struct {
-	Server string // smtp://USER:PASSWORD@HOST:587, or smtps:// for TLS from the first byte; "": none
+	Server string // smtp://USER:PASSWORD@HOST:587, or smtps:// for implicit TLS; "" disables e-mail
 	From   string
-	Dial   func(ctx context.Context, network, addr string) (net.Conn, error) // nil: the system's network
+	Dial   func(ctx context.Context, network, addr string) (net.Conn, error) // nil uses the system's network
 }
 
-// ParseMail checks where e-mail goes to, and from whom it is.
+// ParseMail validates the mail server's URL and the sender address.
 func ParseMail(server, from string) (Mail, error) {
 	m := Mail{Server: server, From: from}
 	if server == "" {
@@ -62,7 +62,7 @@ func (m Mail) send(ctx context.Context, to, subject, text string) error {
 	message.SetUserAgent("talos-manager")
 	message.SetBodyString(mail.TypeTextPlain, text+"\n")
 
-	// STARTTLS where the server has it. go-mail gives a password away over TLS only.
+	// Use STARTTLS if the server offers it. go-mail sends a password only over TLS.
 	options := []mail.Option{mail.WithTimeout(30 * time.Second), mail.WithTLSPortPolicy(mail.TLSOpportunistic)}
 	if u.Scheme == "smtps" {
 		options = append(options, mail.WithSSL(), mail.WithPort(465))

@@ -1,5 +1,5 @@
-// Package notify tells people what needs them: in a chat, by e-mail, by ntfy, or to any program by a webhook. One message says all that is
-// new, and what is alike is one line. It keeps nothing of an answer but whether the message was taken.
+// Package notify alerts people by chat, e-mail or ntfy, and programs by webhook. One message covers everything new, with similar
+// notices merged into one line. It keeps nothing of a response except whether the message was accepted.
 package notify
 
 import (
@@ -19,36 +19,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Sender sends messages.
 type Sender struct {
 	Client *http.Client
 	Mail   Mail
-	URL    string // of this program, for links; "": none
+	URL    string // base URL of this program for links; optional
 }
 
-// Message is what people are told at one time.
+// Message is one notification, with the notices that began and ended since the last.
 type Message struct {
-	Begun []fleet.Notice
-	Over  []fleet.Notice
-	Test  bool // it only shows that messages arrive
+	Begun    []fleet.Notice
+	Resolved []fleet.Notice
+	Test     bool // only verifies delivery
 }
 
-// Send tells a notifier.
+// Send delivers m to a notifier.
 func (s *Sender) Send(ctx context.Context, n fleet.Notifier, m Message) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	var err error
 	switch n.Kind {
 	case fleet.Email:
-		err = s.Mail.send(ctx, n.Address, m.Title(), m.text(s.URL, math.MaxInt))
+		err = s.Mail.send(ctx, n.Address, m.Title(), m.plainText(s.URL, math.MaxInt))
 	case fleet.Slack:
-		err = s.post(ctx, n.Address, map[string]any{"text": slackText(m, s.URL)})
+		err = s.postJSON(ctx, n.Address, map[string]any{"text": slackText(m, s.URL)})
 	case fleet.Ntfy:
-		err = s.ntfy(ctx, n.Address, m)
+		err = s.publishNtfy(ctx, n.Address, m)
 	default:
-		err = s.post(ctx, n.Address, m.document(s.URL))
+		err = s.postJSON(ctx, n.Address, m.webhookPayload(s.URL))
 	}
-	if e, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
+	if e, ok := errors.AsType[*url.Error](err); ok { // its text contains the full, secret address
 		err = e.Err
 	}
 	if err != nil {
@@ -58,8 +57,8 @@ func (s *Sender) Send(ctx context.Context, n fleet.Notifier, m Message) error {
 	return nil
 }
 
-func (s *Sender) post(ctx context.Context, to string, what any) error {
-	text, err := json.Marshal(what)
+func (s *Sender) postJSON(ctx context.Context, to string, payload any) error {
+	text, err := json.Marshal(payload)
 	if err != nil {
 		return err
 	}
@@ -74,30 +73,30 @@ func (s *Sender) post(ctx context.Context, to string, what any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // so that the connection can be used again
+	io.Copy(io.Discard, io.LimitReader(resp.Body, 64<<10)) // drain, so that the connection is reused
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return fleet.Errorf(fleet.Unavailable, "%s answers %s", r.URL.Host, resp.Status)
 	}
 	return nil
 }
 
-// ntfy publishes as JSON (docs.ntfy.sh/publish): headers would have to be ASCII.
-func (s *Sender) ntfy(ctx context.Context, address string, m Message) error {
+// publishNtfy publishes as JSON (docs.ntfy.sh/publish), because headers would have to be ASCII.
+func (s *Sender) publishNtfy(ctx context.Context, address string, m Message) error {
 	u, err := url.Parse(address)
 	if err != nil {
 		return err
 	}
 	topic := path.Base(u.Path)
 	u.Path = path.Dir(strings.TrimSuffix(u.Path, "/"))
-	what := map[string]any{"topic": topic, "title": m.Title(), "message": m.text("", mostOfNtfy), "priority": 3, "tags": []string{"warning"}}
-	if m.urgent() {
-		what["priority"] = 5
+	payload := map[string]any{"topic": topic, "title": m.Title(), "message": m.plainText("", maxNtfyBytes), "priority": 3, "tags": []string{"warning"}}
+	if m.isUrgent() {
+		payload["priority"] = 5
 	}
 	if len(m.Begun) == 0 {
-		what["tags"] = []string{"white_check_mark"}
+		payload["tags"] = []string{"white_check_mark"}
 	}
 	if s.URL != "" {
-		what["click"] = s.URL + m.page()
+		payload["click"] = s.URL + m.linkPath()
 	}
-	return s.post(ctx, u.String(), what)
+	return s.postJSON(ctx, u.String(), payload)
 }

@@ -24,7 +24,7 @@ import (
 
 var noon = time.Date(2027, 1, 31, 12, 0, 0, 0, time.UTC)
 
-func some() Message {
+func sampleMessage() Message {
 	full := "install failed: write the image: no space left <on device> & more"
 	return Message{
 		Begun: []fleet.Notice{
@@ -34,7 +34,7 @@ func some() Message {
 			{Key: "operation/3", Subject: "db-3", Text: full, Page: "/operations/3", Since: noon},
 			{Key: "operation/4", Subject: "db-4", Text: full, Page: "/operations/4", Since: noon},
 		},
-		Over: []fleet.Notice{{Key: "trouble/2", Subject: "test", Text: "node w-1: it is not Ready", Since: noon.Add(-time.Hour), Until: noon}},
+		Resolved: []fleet.Notice{{Key: "trouble/2", Subject: "test", Text: "node w-1: it is not Ready", Since: noon.Add(-time.Hour), Until: noon}},
 	}
 }
 
@@ -43,14 +43,14 @@ db-1, db-2, db-3 and 1 more: install failed: write the image: no space left <on 
 Over, after 1 h: test: node w-1: it is not Ready`
 
 func TestAMessageSaysWhatIsAlikeOnce(t *testing.T) {
-	m := some()
-	if got := m.text("https://tm.example.com", math.MaxInt); got != wantText+"\n\nhttps://tm.example.com/" {
+	m := sampleMessage()
+	if got := m.plainText("https://tm.example.com", math.MaxInt); got != wantText+"\n\nhttps://tm.example.com/" {
 		t.Errorf("got\n%s", got)
 	}
 	for title, m := range map[string]Message{
 		"2 things need you: prod: etcd: it has lost its quorum, …": m,
 		"prod: etcd: it has lost its quorum":                       {Begun: m.Begun[1:2]},
-		"Over: test: node w-1: it is not Ready":                    {Over: m.Over},
+		"Over: test: node w-1: it is not Ready":                    {Resolved: m.Resolved},
 		"Talos Manager can reach you":                              {Test: true},
 	} {
 		if m.Title() != title {
@@ -59,8 +59,8 @@ func TestAMessageSaysWhatIsAlikeOnce(t *testing.T) {
 	}
 }
 
-// outage is a cluster all of whose nodes have lost the same, one after the other.
-func outage(until time.Time) (all []fleet.Notice) {
+// outageNotices returns notices for a cluster whose nodes fail in the same way, one after another.
+func outageNotices(until time.Time) (all []fleet.Notice) {
 	for i := range 100 {
 		node := fmt.Sprint("w-", i+1)
 		for _, why := range []string{"Kubernetes says it is not Ready: cni plugin not initialized", fmt.Sprintf("dial tcp 10.0.0.%d:50000: no answer in time", i+1)} {
@@ -76,17 +76,17 @@ func outage(until time.Time) (all []fleet.Notice) {
 func TestAHundredNodesAreOneLine(t *testing.T) {
 	const want = `prod: nodes w-1, w-2, w-3 and 97 more: Kubernetes says it is not Ready: cni plugin not initialized
 prod: nodes w-1, w-2, w-3 and 97 more: dial tcp 10.0.0.1:50000: no answer in time, or similar`
-	got := Message{Begun: outage(time.Time{})}.text("https://tm.example.com", math.MaxInt)
+	got := Message{Begun: outageNotices(time.Time{})}.plainText("https://tm.example.com", math.MaxInt)
 	if got != want+"\n\nhttps://tm.example.com/clusters/1/health" {
 		t.Errorf("got\n%s", got)
 	}
-	got = Message{Over: outage(noon.Add(time.Hour))}.text("", math.MaxInt)
+	got = Message{Resolved: outageNotices(noon.Add(time.Hour))}.plainText("", math.MaxInt)
 	if got != "Over, after 1 h: "+strings.Replace(want, "\n", "\nOver, after 1 h: ", 1) {
 		t.Errorf("got\n%s", got)
 	}
 }
 
-// Discord answers 400 to more than 2,000 characters; ntfy makes a file of more than 4,096 bytes.
+// Discord responds with 400 to more than 2,000 characters. ntfy turns more than 4,096 bytes into a file.
 func TestAMessageIsCutToWhatItsReceiverTakes(t *testing.T) {
 	got := ""
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -144,7 +144,7 @@ func TestChatsGetTheirOwnForms(t *testing.T) {
 	defer s.Close()
 	sender := &Sender{Client: s.Client(), URL: "https://tm.example.com"}
 	send := func(kind fleet.NotifierKind, address string) error {
-		return sender.Send(t.Context(), fleet.Notifier{Name: "ops", Kind: kind, Address: address}, some())
+		return sender.Send(t.Context(), fleet.Notifier{Name: "ops", Kind: kind, Address: address}, sampleMessage())
 	}
 
 	if err := send(fleet.Slack, s.URL+"/services/T/B/x"); err != nil {
@@ -179,7 +179,7 @@ func TestChatsGetTheirOwnForms(t *testing.T) {
 	}
 }
 
-// mailbox is a mail server that keeps what it gets.
+// mailbox is a mail server that stores what it receives.
 type mailbox struct {
 	to   []string
 	text string
@@ -226,7 +226,7 @@ func TestEmailArrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	to := fleet.Notifier{Name: "people", Kind: fleet.Email, Address: "anna@example.com, Ben <ben@example.com>"}
-	if err := (&Sender{Mail: mail}).Send(t.Context(), to, some()); err != nil {
+	if err := (&Sender{Mail: mail}).Send(t.Context(), to, sampleMessage()); err != nil {
 		t.Fatal(err)
 	}
 	came, err := netmail.ReadMessage(strings.NewReader(box.text))
@@ -234,16 +234,16 @@ func TestEmailArrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	subject, err := new(mime.WordDecoder).DecodeHeader(came.Header.Get("Subject"))
-	if strings.Join(box.to, " ") != "anna@example.com ben@example.com" || err != nil || subject != some().Title() || !strings.Contains(box.text, "prod: etcd: it has lost its quorum") {
+	if strings.Join(box.to, " ") != "anna@example.com ben@example.com" || err != nil || subject != sampleMessage().Title() || !strings.Contains(box.text, "prod: etcd: it has lost its quorum") {
 		t.Errorf("to %v came %q\n%s", box.to, subject, box.text)
 	}
 
-	// A password goes over TLS only.
+	// A password is sent only over TLS.
 	mail.Server = "smtp://me:secret@" + l.Addr().String()
-	if err := (&Sender{Mail: mail}).Send(t.Context(), to, some()); err == nil || strings.Contains(err.Error(), "secret") {
+	if err := (&Sender{Mail: mail}).Send(t.Context(), to, sampleMessage()); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("a password in clear: %v", err)
 	}
-	if err := (&Sender{}).Send(t.Context(), to, some()); err == nil || !strings.Contains(err.Error(), "MAIL_SERVER") {
+	if err := (&Sender{}).Send(t.Context(), to, sampleMessage()); err == nil || !strings.Contains(err.Error(), "MAIL_SERVER") {
 		t.Errorf("without a server: %v", err)
 	}
 }

@@ -13,35 +13,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// group are notices that say the same of several subjects, or of several nodes of one.
-type group struct {
+// noticeGroup merges notices with the same text for several subjects, or for several nodes of one subject.
+type noticeGroup struct {
 	fleet.Notice
-	alike string
-	who   []string
-	vary  bool // their texts differ a little
+	key         string
+	names       []string
+	textsDiffer bool
 }
 
-// particular is what differs between nodes that have the same trouble: addresses, sizes, times.
-var particular = regexp.MustCompile(`\S*[0-9]\S*`)
+// numericWordPattern matches the words that differ between nodes with the same problem: addresses, sizes and times.
+var numericWordPattern = regexp.MustCompile(`\S*[0-9]\S*`)
 
-// groups puts together what is alike, the urgent first.
-func groups(all []fleet.Notice) (out []group) {
+// groupNotices merges similar notices and sorts the urgent groups first.
+func groupNotices(all []fleet.Notice) (out []noticeGroup) {
 	for _, n := range all {
-		one := group{Notice: n, alike: n.Text, who: []string{n.Subject}}
+		one := noticeGroup{Notice: n, key: n.Text, names: []string{n.Subject}}
 		if n.Node != "" {
-			one.Text, one.who = strings.TrimPrefix(n.Text, fleet.NodePrefix(n.Node)), []string{n.Node}
-			one.alike = fmt.Sprint(n.Subject, n.Urgent, particular.ReplaceAllString(one.Text, "0"))
+			one.Text, one.names = strings.TrimPrefix(n.Text, fleet.NodePrefix(n.Node)), []string{n.Node}
+			one.key = fmt.Sprint(n.Subject, n.Urgent, numericWordPattern.ReplaceAllString(one.Text, "0"))
 		}
-		i := slices.IndexFunc(out, func(g group) bool { return g.alike == one.alike })
+		i := slices.IndexFunc(out, func(g noticeGroup) bool { return g.key == one.key })
 		if i < 0 {
 			out = append(out, one)
 			continue
 		}
 		g := &out[i]
-		if !slices.Contains(g.who, one.who[0]) {
-			g.who = append(g.who, one.who[0])
+		if !slices.Contains(g.names, one.names[0]) {
+			g.names = append(g.names, one.names[0])
 		}
-		g.vary = g.vary || g.Text != one.Text
+		g.textsDiffer = g.textsDiffer || g.Text != one.Text
 		g.Urgent = g.Urgent || n.Urgent
 		if n.Since.Before(g.Since) {
 			g.Since = n.Since
@@ -50,7 +50,7 @@ func groups(all []fleet.Notice) (out []group) {
 			g.Until = n.Until
 		}
 	}
-	slices.SortStableFunc(out, func(a, b group) int {
+	slices.SortStableFunc(out, func(a, b noticeGroup) int {
 		switch {
 		case a.Urgent == b.Urgent:
 			return 0
@@ -62,33 +62,33 @@ func groups(all []fleet.Notice) (out []group) {
 	return out
 }
 
-const subjectsShown = 3
+const maxSubjects = 3
 
-func (g group) String() string {
-	text := strings.Join(g.who[:min(subjectsShown, len(g.who))], ", ")
-	if more := len(g.who) - subjectsShown; more > 0 {
+func (g noticeGroup) String() string {
+	text := strings.Join(g.names[:min(maxSubjects, len(g.names))], ", ")
+	if more := len(g.names) - maxSubjects; more > 0 {
 		text += " and " + strconv.Itoa(more) + " more"
 	}
 	switch {
-	case g.Node != "" && len(g.who) == 1:
+	case g.Node != "" && len(g.names) == 1:
 		text = g.Subject + ": node " + text
 	case g.Node != "":
 		text = g.Subject + ": nodes " + text
 	}
 	text += ": " + g.Text
-	if g.vary {
+	if g.textsDiffer {
 		text += ", or similar"
 	}
 	return text
 }
 
-const mostOfTitle = 250
+const maxTitleBytes = 250
 
-// Title is the message in one line.
-func (m Message) Title() string { return cut(m.title(), mostOfTitle) }
+// Title returns a one-line summary.
+func (m Message) Title() string { return truncate(m.fullTitle(), maxTitleBytes) }
 
-func (m Message) title() string {
-	begun, over := groups(m.Begun), groups(m.Over)
+func (m Message) fullTitle() string {
+	begun, over := groupNotices(m.Begun), groupNotices(m.Resolved)
 	switch {
 	case m.Test:
 		return "Talos Manager can reach you"
@@ -102,13 +102,13 @@ func (m Message) title() string {
 	return fmt.Sprintf("Over: %d things that needed you", len(over))
 }
 
-func (m Message) urgent() bool {
+func (m Message) isUrgent() bool {
 	return slices.ContainsFunc(m.Begun, func(n fleet.Notice) bool { return n.Urgent })
 }
 
-// page is the one that says more: of all notices, or the first page.
-func (m Message) page() string {
-	all := slices.Concat(m.Begun, m.Over)
+// linkPath returns the page that all notices share, or the overview.
+func (m Message) linkPath() string {
+	all := slices.Concat(m.Begun, m.Resolved)
 	if len(all) == 0 || slices.ContainsFunc(all, func(n fleet.Notice) bool { return n.Page != all[0].Page }) {
 		return "/"
 	}
@@ -116,22 +116,22 @@ func (m Message) page() string {
 }
 
 const (
-	// linesShown is how many lines a message has; the first page has all.
-	linesShown = 20
-	// A longer message is refused by Discord (2,000 characters), or not shown whole by Slack; ntfy makes a file of it. Both in bytes.
-	mostOfChat = 2000
-	mostOfNtfy = 4096
+	// maxLines limits a message. The overview page shows everything.
+	maxLines = 20
+	// Discord rejects more than 2,000 characters, and Slack collapses long messages. ntfy turns a longer message into a file.
+	maxChatBytes = 2000
+	maxNtfyBytes = 4096
 )
 
-// lines are what a message says, a sentence each.
+// lines returns one sentence for each group of notices.
 func (m Message) lines() (out []string) {
 	if m.Test {
 		return []string{"This is a test. You will be told what needs a person, and when it is over."}
 	}
-	for _, g := range groups(m.Begun) {
+	for _, g := range groupNotices(m.Begun) {
 		out = append(out, g.String())
 	}
-	for _, g := range groups(m.Over) {
+	for _, g := range groupNotices(m.Resolved) {
 		lasted := ""
 		if d := g.Until.Sub(g.Since); d >= time.Minute {
 			lasted = ", after " + fleet.FormatDuration(d.Round(time.Minute))
@@ -141,44 +141,44 @@ func (m Message) lines() (out []string) {
 	return out
 }
 
-// fit puts lines above an end, as many as there is room for, and says how many are left out.
-func fit(lines []string, end string, most int) string {
-	for shown := min(len(lines), linesShown); ; shown-- {
+// joinWithinLimit joins as many lines as fit in maxBytes, then the number omitted and footer.
+func joinWithinLimit(lines []string, footer string, maxBytes int) string {
+	for shown := min(len(lines), maxLines); ; shown-- {
 		text := ""
 		for _, l := range lines[:shown] {
-			text += cut(l, most/2) + "\n"
+			text += truncate(l, maxBytes/2) + "\n"
 		}
 		if more := len(lines) - shown; more > 0 {
 			text += fmt.Sprintf("And %d more.\n", more)
 		}
-		if text = strings.TrimSuffix(text, "\n") + end; shown == 1 || len(text) <= most {
+		if text = strings.TrimSuffix(text, "\n") + footer; shown == 1 || len(text) <= maxBytes {
 			return text
 		}
 	}
 }
 
-// cut shortens a text to so many bytes, between two words if it can.
-func cut(text string, most int) string {
-	if len(text) <= most {
+// truncate shortens text to maxBytes, at a space if possible.
+func truncate(text string, maxBytes int) string {
+	if len(text) <= maxBytes {
 		return text
 	}
-	text = text[:most-len("…")]
-	if i := strings.LastIndexByte(text, ' '); i > most/2 {
+	text = text[:maxBytes-len("…")]
+	if i := strings.LastIndexByte(text, ' '); i > maxBytes/2 {
 		text = text[:i]
 	}
 	return strings.ToValidUTF8(text, "") + "…"
 }
 
-// text is the message for people, of so many bytes at most; base is the address of this program, "" for no link.
-func (m Message) text(base string, most int) string {
+// plainText formats the message in at most maxBytes. base is this program's URL, or "" for no link.
+func (m Message) plainText(base string, maxBytes int) string {
 	end := ""
 	if base != "" {
-		end = "\n\n" + base + m.page()
+		end = "\n\n" + base + m.linkPath()
 	}
-	return fit(m.lines(), end, most)
+	return joinWithinLimit(m.lines(), end, maxBytes)
 }
 
-// slackText is the message with Slack's marks (api.slack.com/reference/surfaces/formatting).
+// slackText formats the message in Slack's markup (api.slack.com/reference/surfaces/formatting).
 func slackText(m Message, base string) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 	lines := m.lines()
@@ -187,15 +187,14 @@ func slackText(m Message, base string) string {
 	}
 	end := ""
 	if base != "" {
-		end = "\n<" + base + m.page() + "|Open Talos Manager>"
+		end = "\n<" + base + m.linkPath() + "|Open Talos Manager>"
 	}
-	return fit(lines, end, mostOfChat)
+	return joinWithinLimit(lines, end, maxChatBytes)
 }
 
-// document is the message for programs.
-func (m Message) document(base string) any {
+func (m Message) webhookPayload(base string) any {
 	type item struct {
-		ID      string     `json:"id"` // the same when it is over, and if a message comes twice
+		ID      string     `json:"id"` // stable across resolution and duplicate deliveries
 		State   string     `json:"state"`
 		Subject string     `json:"subject"`
 		Text    string     `json:"text"`
@@ -218,6 +217,6 @@ func (m Message) document(base string) any {
 		}
 	}
 	add("begun", m.Begun)
-	add("over", m.Over)
-	return map[string]any{"title": m.Title(), "text": m.text(base, math.MaxInt), "urgent": m.urgent(), "test": m.Test, "items": items}
+	add("over", m.Resolved)
+	return map[string]any{"title": m.Title(), "text": m.plainText(base, math.MaxInt), "urgent": m.isUrgent(), "test": m.Test, "items": items}
 }
