@@ -114,7 +114,7 @@ func (a *api) issueKubeconfig(ctx context.Context, in *ByRef) (*rawResponse, err
 	if err != nil {
 		return nil, err
 	}
-	config, err := a.Operations.Kubeconfig(ctx, c.ID)
+	config, err := a.Operations.FetchKubeconfig(ctx, c.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.ClusterHealth], error) {
-	report, err := a.Operations.LookAtCluster(ctx, in.Ref)
+	report, err := a.Operations.InspectCluster(ctx, in.Ref)
 	if err != nil {
 		return nil, err
 	}
@@ -18,13 +18,13 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 		n[v.Server.ID] = v.Server.Name
 	}
 
-	health := report.Etcd()
+	health := report.EtcdHealth()
 	return respond(client.ClusterHealth{
 		At: report.At, Problems: report.Problems(), Notes: report.Notes(),
-		Nodes: toList(report.Nodes, func(v operation.NodeLook) client.NodeHealth {
+		Nodes: toList(report.Nodes, func(v operation.NodeReport) client.NodeHealth {
 			return client.NodeHealth{
 				Server: n.ref(v.Server.ID), Hostname: v.Server.Hostname(), Role: string(v.Server.Assignment.Role),
-				Talos: v.Talos, Etcd: v.Etcd, Ailing: v.Ailing, Problem: v.Problem, Unasked: v.Unasked,
+				Talos: v.Talos, Etcd: v.Etcd, Ailing: v.UnhealthyServices, Problem: v.Problem, Unasked: v.Skipped,
 			}
 		}).Items,
 		Etcd: client.EtcdHealth{
@@ -35,7 +35,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 			Version: report.Kubernetes.Version, Problem: report.Kubernetes.Problem,
 			Nodes: toList(report.Kubernetes.Nodes, func(v operation.KubeNode) client.KubernetesNode {
 				return client.KubernetesNode{
-					Name: v.Name, Server: n.optionalRef(v.Server), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned,
+					Name: v.Name, Server: n.optionalRef(v.ServerID), Ready: v.Ready, Reason: v.Reason, Since: v.Since, Kubelet: v.Kubelet, Cordoned: v.Cordoned,
 				}
 			}).Items,
 		},

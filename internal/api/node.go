@@ -55,14 +55,14 @@ func (a *api) showNode(ctx context.Context, in *struct {
 			parts = append(parts, p)
 		}
 	}
-	found, err := a.Operations.Inside(ctx, s, parts...)
+	found, err := a.Operations.NodeDetails(ctx, s, parts...)
 	if err != nil {
 		return nil, err
 	}
 	out := toNodeInside(found)
 	out.Node = client.Ref{ID: s.ID, Name: s.Name}
 	if slices.Contains(in.Show, "certificates") {
-		out.Certificates = convert(a.Operations.Certificates(ctx, s), func(c operation.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
+		out.Certificates = convert(a.Operations.NodeCertificates(ctx, s), func(c operation.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
 	}
 	return &body[client.NodeInside]{out}, nil
 }
@@ -95,7 +95,7 @@ func (a *api) changeService(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return nil, a.Operations.ChangeService(ctx, access.Actor(ctx), s, in.ID, in.Do)
+	return nil, a.Operations.ControlService(ctx, access.Actor(ctx), s, in.ID, in.Do)
 }
 
 func (a *api) downloadSupportBundle(ctx context.Context, in *struct {
@@ -116,7 +116,7 @@ func (a *api) downloadSupportBundle(ctx context.Context, in *struct {
 		w.Header().Set("Content-Disposition", `attachment; filename="support.zip"`)
 		w.Header().Set("Cache-Control", "no-store")
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Time{}) // the nodes may take long
-		if err := a.Operations.Support(ctx, access.Actor(ctx), all, w); err != nil {
+		if err := a.Operations.WriteSupportBundle(ctx, access.Actor(ctx), all, w); err != nil {
 			a.Log.Warn("support file", "error", err)
 			panic(http.ErrAbortHandler) // otherwise a truncated file would look complete
 		}
@@ -136,7 +136,7 @@ func (a *api) readNodeFile(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	text, err := a.Operations.NodeFile(ctx, s, in.Path)
+	text, err := a.Operations.ReadNodeFile(ctx, s, in.Path)
 	return respond(nodeFile{text}, err)
 }
 
@@ -155,7 +155,7 @@ func (a *api) streamNodeLog(ctx context.Context, in *struct {
 	ctx, stop := context.WithCancel(ctx)
 	lines, ended := make(chan string, 1000), make(chan error, 1)
 	go func() {
-		ended <- a.Operations.NodeLines(ctx, s, strings.TrimSpace(in.Source), cmp.Or(in.Last, 100), in.Follow, func(line string) error {
+		ended <- a.Operations.StreamNodeLog(ctx, s, strings.TrimSpace(in.Source), cmp.Or(in.Last, 100), in.Follow, func(line string) error {
 			select {
 			case lines <- line:
 				return nil

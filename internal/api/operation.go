@@ -76,9 +76,9 @@ func (a *api) retryOperation(ctx context.Context, in *struct {
 	Body *client.RetryChange
 },
 ) (*body[client.Operation], error) {
-	var change operation.RetryChange
+	var change operation.RetryOptions
 	if in.Body != nil {
-		change = operation.RetryChange(*in.Body)
+		change = operation.RetryOptions(*in.Body)
 	}
 	return a.operationAfterAction(ctx, in.ID, a.Operations.RetryWith(ctx, access.Actor(ctx), in.ID, change))
 }
@@ -101,7 +101,7 @@ func (a *api) approveOperation(ctx context.Context, in *struct {
 
 // listSimilarOperations lists the operations that one request can retry or answer together with this one.
 func (a *api) listSimilarOperations(ctx context.Context, in *ByID) (*body[client.List[client.Operation]], error) {
-	stop, err := a.Operations.Alike(ctx, in.ID)
+	stop, err := a.Operations.StopGroupOf(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (a *api) listSimilarOperations(ctx context.Context, in *ByID) (*body[client
 }
 
 func (a *api) retryOperations(ctx context.Context, in *struct{ Body client.SeveralRetries }) (*body[client.List[client.Outcome]], error) {
-	all, err := a.Operations.RetryAll(ctx, access.Actor(ctx), in.Body.Operations, operation.RetryChange(in.Body.RetryChange))
+	all, err := a.Operations.RetryAll(ctx, access.Actor(ctx), in.Body.Operations, operation.RetryOptions(in.Body.RetryChange))
 	return a.outcomesResponse(ctx, all, err)
 }
 
@@ -120,7 +120,7 @@ func (a *api) approveOperations(ctx context.Context, in *struct{ Body client.Sha
 }
 
 // outcomesResponse responds with the result of a bulk action for each operation.
-func (a *api) outcomesResponse(ctx context.Context, all []operation.Outcome, err error) (*body[client.List[client.Outcome]], error) {
+func (a *api) outcomesResponse(ctx context.Context, all []operation.BulkResult, err error) (*body[client.List[client.Outcome]], error) {
 	if err != nil {
 		return nil, err
 	}
@@ -209,7 +209,7 @@ func toCause(c fleet.Cause) *client.Cause {
 // toOperationDetails converts an operation that was loaded with its steps.
 func (a *api) toOperationDetails(ctx context.Context, o fleet.Operation, n names) (out client.Operation, err error) {
 	out = toOperation(o, n)
-	out.Skippable = a.Operations.Skippable(o)
+	out.Skippable = a.Operations.SkipConsequence(o)
 	out.Nodes, err = a.rolloutNodes(ctx, o)
 	return out, err
 }

@@ -56,11 +56,11 @@ func (in *verbInput) optionsJSON() []byte {
 }
 
 func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) (*body[client.OperationPreview], error) {
-	f, err := a.Operations.Foresee(ctx, v.Kind, in.Ref, in.optionsJSON())
+	f, err := a.Operations.DryRun(ctx, v.Kind, in.Ref, in.optionsJSON())
 	return respond(toOperationPreview(f), err)
 }
 
-func toOperationPreview(f operation.Forecast) client.OperationPreview {
+func toOperationPreview(f operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
 		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Takes, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.ExampleAnswer(),
 	}

@@ -30,11 +30,11 @@ func (a *api) showPolicy(ctx context.Context, in *ByRef) (*body[client.PolicySta
 	}
 	out := client.PolicyState{Policy: manage.PolicySettings(p)}
 	out.CanaryCluster = n[p.CanaryCluster]
-	next, err := a.Operations.PolicyOutlook(ctx, c, p)
+	next, err := a.Operations.PolicyStatus(ctx, c, p)
 	if err != nil {
-		next.Says = "Not known now: " + err.Error()
+		next.Summary = "Not known now: " + err.Error()
 	}
-	out.Next, out.Stopped, out.Operation = next.Says, next.Stopped, next.Operation
+	out.Next, out.Stopped, out.Operation = next.Summary, next.Stopped, next.OperationID
 	return respond(out, ctx.Err())
 }
 

@@ -128,7 +128,7 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		_, out.WantedTalosVersion = c.NodeTalosVersions(&s)
 	}
 
-	if trial, trying, err := a.Operations.TrialOf(ctx, s.ID); err != nil {
+	if trial, trying, err := a.Operations.ActiveTrial(ctx, s.ID); err != nil {
 		return out, err
 	} else if trying {
 		out.Trial = &client.Trial{Until: trial.Until, Patch: trial.Patch, Layer: trial.Layer}

@@ -141,7 +141,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	}
 	all := operation.New(operation.Env{
 		Store: a.Store, Drivers: d, Factory: factory, Renderer: renderer, Key: a.Key, Dial: o.Dial,
-		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.SSHPort, PeoplesSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
+		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.SSHPort, UserSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
 		ImageCache: a.Images, ViaManager: a.Settings.ViaManager,
 	})
 	node.New(all)
@@ -156,7 +156,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	if a.Engine, err = a.newEngine(o); err != nil {
 		return err
 	}
-	a.Operations.Use(a.Engine)
+	a.Operations.SetEngine(a.Engine)
 	a.Reconciler = &reconcile.Reconciler{
 		Store: a.Store, Drivers: d, Operations: all, Log: o.Log, Now: time.Now,
 		SyncEvery: a.Settings.SyncInterval, LookEvery: a.Settings.CheckInterval,

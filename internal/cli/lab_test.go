@@ -210,7 +210,7 @@ func cmdBeginTrial(ts *testscript.TestScript, _ bool, args []string) {
 	a := ts.Value("app").(*app.App)
 	s, err := a.Store.Server(context.Background(), args[0])
 	ts.Check(err)
-	ts.Check(a.Operations.BeginTrial(context.Background(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
+	ts.Check(a.Operations.RecordTrial(context.Background(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
 }
 
 // cmdExits implements "exits CODE COMMAND…", which runs a command and checks its exit code.

@@ -55,7 +55,7 @@ func BenchmarkRollout(b *testing.B) {
 			b.Fatal(err)
 		}
 		begun := time.Now()
-		if _, err := s.app.Operations.Foresee(ctx, verb.RebootCluster.Kind, clusters[0].Name, text); err != nil {
+		if _, err := s.app.Operations.DryRun(ctx, verb.RebootCluster.Kind, clusters[0].Name, text); err != nil {
 			b.Fatal(err)
 		}
 		b.ReportMetric(time.Since(begun).Seconds(), "s-plan-of-100")

@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// FindNodes asks one node of a cluster that is in no record for all of them: by discovery, and where that is off, by Kubernetes, which only
-// control planes lead to.
+// FindNodes queries one node of an unmanaged cluster for all its nodes. It uses Talos discovery and falls back to the Kubernetes
+// API, which works only if address is a control plane.
 func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
 	node, err := talos.Open(ctx, talosconfig, address, o.Dial)
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Booted asks a node what it runs.
-func (o *Runner) Booted(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
-	node, err := o.OwnNode(ctx, s)
+// BootInfo queries the node for its current boot.
+func (o *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return b, err
 	}
@@ -21,9 +21,10 @@ func (o *Runner) Booted(ctx context.Context, s fleet.Server) (b talos.Booted, er
 	return b, err
 }
 
-// NotReadySince is NotReady for a node that has rebooted: Kubernetes calls it Ready for most of a minute after it has gone.
-func (o *Runner) NotReadySince(ctx context.Context, s fleet.Server, boot string) (string, error) {
-	if why, err := o.NotReady(ctx, s); why != "" || err != nil {
+// NotReadyAfterBoot is like NotReadyReason but also requires Kubernetes to report bootID. Kubernetes keeps a node Ready for most
+// of a minute after it has gone down.
+func (o *Runner) NotReadyAfterBoot(ctx context.Context, s fleet.Server, bootID string) (string, error) {
+	if why, err := o.NotReadyReason(ctx, s); why != "" || err != nil {
 		return why, err
 	}
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
@@ -32,7 +33,7 @@ func (o *Runner) NotReadySince(ctx context.Context, s fleet.Server, boot string)
 	}
 	defer k.Close()
 	node, err := k.Node(ctx, s.Hostname())
-	if err != nil || node.BootID == boot {
+	if err != nil || node.BootID == bootID {
 		return "", err
 	}
 	return "its kubelet has not said anything since the reboot", nil

@@ -10,44 +10,43 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// KubeletPort is where the kubelet of a node answers.
 const KubeletPort = "10250"
 
-// served is a certificate that nodes present. Each is renewed long before its end, by Talos or at the next boot.
-type served struct {
-	port   string
-	planes bool
-	soon   time.Duration // before its end: nobody has renewed it
-	what   string
-	help   func(cluster string, n NodeLook) fleet.Advice
+// servedCertificate describes a certificate that nodes present. Talos renews each long before it expires, or at the next boot.
+type servedCertificate struct {
+	port             string
+	controlPlaneOnly bool
+	warnBefore       time.Duration // less validity left means that renewal has failed
+	service          string
+	hint             func(cluster string, n NodeReport) fleet.Advice
 }
 
-func servedByNodes() []served {
-	look := func(_ string, n NodeLook) fleet.Advice {
+func servedCertificates() []servedCertificate {
+	talosHint := func(_ string, n NodeReport) fleet.Advice {
 		return fleet.Advicef("Talos renews it by itself, unless its clock is wrong or it cannot reach the control planes: %s", fleet.ExternalCommand("talosctl -n %s logs apid", n.Server.Address()))
 	}
-	return []served{
-		{"50000", false, 6 * time.Hour, "Talos", look},
-		{APIPort, true, 30 * 24 * time.Hour, "the Kubernetes API", look},
-		{KubeletPort, false, 30 * 24 * time.Hour, "the kubelet", func(cluster string, _ NodeLook) fleet.Advice {
+	return []servedCertificate{
+		{"50000", false, 6 * time.Hour, "Talos", talosHint},
+		{APIPort, true, 30 * 24 * time.Hour, "the Kubernetes API", talosHint},
+		{KubeletPort, false, 30 * 24 * time.Hour, "the kubelet", func(cluster string, _ NodeReport) fleet.Advice {
 			return fleet.Advicef("Talos has it renewed at each boot: %s", fleet.Command("cluster reboot", cluster, "--ending"))
 		}},
 	}
 }
 
-// shut are ports of nodes that are closed to us: a firewall that says nothing costs seconds.
-type shut struct{ since sync.Map }
+// closedPorts caches the node ports that we cannot reach. A firewall that drops packets costs seconds per attempt.
+type closedPorts struct{ since sync.Map }
 
-const shutFor = time.Hour
+const closedPortTTL = time.Hour
 
-// KubeletCertificate says until when the certificate of a node's kubelet is valid. Where its port is closed to us, nobody knows.
-func (o *Runner) KubeletCertificate(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
-	return o.certificate(ctx, s, KubeletPort)
+// KubeletCertificateExpiry returns when the kubelet's certificate expires. known is false if its port is unreachable.
+func (o *Runner) KubeletCertificateExpiry(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
+	return o.certificateExpiry(ctx, s, KubeletPort)
 }
 
-func (o *Runner) certificate(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
+func (o *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
 	at := s.Address() + ":" + port
-	if since, closed := o.shut.since.Load(at); closed && o.Now().Sub(since.(time.Time)) < shutFor {
+	if since, closed := o.closedPorts.since.Load(at); closed && o.Now().Sub(since.(time.Time)) < closedPortTTL {
 		return until, false
 	}
 	err := talos.Look(ctx, func(ctx context.Context) (err error) {
@@ -56,35 +55,35 @@ func (o *Runner) certificate(ctx context.Context, s fleet.Server, port string) (
 	})
 	if err != nil {
 		if ctx.Err() == nil {
-			o.shut.since.Store(at, o.Now())
+			o.closedPorts.since.Store(at, o.Now())
 		}
 		return until, false
 	}
 	return until, true
 }
 
-// certificatesEnd says which certificates of nodes end soon, and notes in the look which it could not see.
-func (o *Runner) certificatesEnd(ctx context.Context, look ClusterLook) (all []fleet.Fault) {
-	found := make([][]fleet.Fault, len(look.Nodes))
-	Each(len(look.Nodes), func(i int) {
-		n := &look.Nodes[i]
-		if n.Problem != "" { // it does not answer anyway
+// certificateFaults reports node certificates that expire soon, and marks the unreadable ones as unchecked in the report.
+func (o *Runner) certificateFaults(ctx context.Context, report ClusterReport) (all []fleet.Fault) {
+	found := make([][]fleet.Fault, len(report.Nodes))
+	ForEachParallel(len(report.Nodes), func(i int) {
+		n := &report.Nodes[i]
+		if n.Problem != "" { // the node is unreachable anyway
 			return
 		}
-		for _, c := range servedByNodes() {
-			if c.planes && n.Server.Assignment.Role != fleet.ControlPlane {
+		for _, c := range servedCertificates() {
+			if c.controlPlaneOnly && n.Server.Assignment.Role != fleet.ControlPlane {
 				continue
 			}
-			check := fleet.FaultCertificate + " " + c.what
-			until, known := o.certificate(ctx, n.Server, c.port)
+			check := fleet.FaultCertificate + " " + c.service
+			until, known := o.certificateExpiry(ctx, n.Server, c.port)
 			if !known {
-				n.untold = append(n.untold, check)
+				n.unchecked = append(n.unchecked, check)
 			}
-			if left := until.Sub(o.Now()); known && left < c.soon {
+			if left := until.Sub(o.Now()); known && left < c.warnBefore {
 				found[i] = append(found[i], fleet.Fault{
-					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.soon/4,
-					Reason: fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.what, until.UTC().Format("2006-01-02 15:04")),
-					Hint:   c.help(look.Cluster, *n),
+					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.warnBefore/4,
+					Reason: fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.service, until.UTC().Format("2006-01-02 15:04")),
+					Hint:   c.hint(report.Cluster, *n),
 				})
 			}
 		}

@@ -13,49 +13,49 @@ import (
 )
 
 const (
-	mostFilled = 85 // percent of a file system. At 85 the kubelet deletes images, at 90 it moves pods away
-	// etcd takes no writes any more at 2 GiB, unless its config says otherwise.
-	etcdFull  = 2 << 30
-	etcdFills = etcdFull / 4 * 3
-	// endsSoon is before the end of a certificate authority: to replace one takes planning.
-	endsSoon = 180 * 24 * time.Hour
-	endsNow  = 14 * 24 * time.Hour
+	diskWarnPercent = 85 // the kubelet deletes images at 85% and evicts pods at 90%
+	// etcd rejects writes at 2 GiB unless configured otherwise.
+	etcdQuotaBytes = 2 << 30
+	etcdWarnBytes  = etcdQuotaBytes / 4 * 3
+	// caExpiryWarning is long because replacing a CA takes planning.
+	caExpiryWarning = 180 * 24 * time.Hour
+	caExpiryUrgent  = 14 * 24 * time.Hour
 )
 
-// Checkup is what is not well with a cluster, and what will not be for long; and the look that found it, which knows what it could not find out.
-func (o *Runner) Checkup(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, look ClusterLook, err error) {
-	if look, err = o.LookAtCluster(ctx, cluster.ID); err != nil {
-		return nil, look, err
+// CheckCluster returns the cluster's current and impending faults, and the underlying report, which records what could not be checked.
+func (o *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, report ClusterReport, err error) {
+	if report, err = o.InspectCluster(ctx, cluster.ID); err != nil {
+		return nil, report, err
 	}
-	ends, err := authorityEnds(cluster, o.Now())
+	expiring, err := caExpiryFaults(cluster, o.Now())
 	if err != nil {
-		return nil, look, err
+		return nil, report, err
 	}
-	access, err := o.accessEnds(ctx, cluster)
+	access, err := o.accessFaults(ctx, cluster)
 	if err != nil {
-		return nil, look, err
+		return nil, report, err
 	}
-	backups, err := o.backupTroubles(ctx, cluster)
+	backups, err := o.backupFaults(ctx, cluster)
 	if err != nil {
-		return nil, look, err
+		return nil, report, err
 	}
-	unapproved, read, err := o.unapproved(ctx, cluster)
+	unapproved, read, err := o.unapprovedCSRFaults(ctx, cluster)
 	if err != nil {
-		return nil, look, err
+		return nil, report, err
 	}
-	look.Kubernetes.unread = !read
-	all = slices.Concat(look.Troubles(), look.Cautions(), ends, o.certificatesEnd(ctx, look), access, backups, unapproved)
+	report.Kubernetes.requestsUnread = !read
+	all = slices.Concat(report.Faults(), report.Warnings(), expiring, o.certificateFaults(ctx, report), access, backups, unapproved)
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}
-	look.off, err = o.calm(ctx, look, all)
-	return all, look, err
+	report.poweredOff, err = o.downgradeShutdownFaults(ctx, report, all)
+	return all, report, err
 }
 
-// Cautions are what does not stop anything yet.
-func (l ClusterLook) Cautions() (all []fleet.Fault) {
-	for _, n := range l.Nodes {
-		for _, f := range n.Fills {
+// Warnings returns the faults that do not break anything yet.
+func (r ClusterReport) Warnings() (all []fleet.Fault) {
+	for _, n := range r.Nodes {
+		for _, f := range n.FullFilesystems {
 			all = append(all, fleet.Fault{
 				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.FaultDisk + " " + f.On, Urgent: f.Percent >= 95,
 				Reason: fmt.Sprintf("%s is %d %% full", f.On, f.Percent),
@@ -63,59 +63,58 @@ func (l ClusterLook) Cautions() (all []fleet.Fault) {
 			})
 		}
 	}
-	for _, m := range l.Members {
-		all = append(all, l.memberCautions(m)...)
+	for _, m := range r.Members {
+		all = append(all, r.memberWarnings(m)...)
 	}
-	for _, n := range l.Kubernetes.Nodes {
+	for _, n := range r.Kubernetes.Nodes {
 		if !n.Cordoned || n.HeldBy != "" {
 			continue
 		}
-		all = append(all, CordonTrouble(n.Server, n.Name, l.uncordon(n)))
+		all = append(all, CordonFault(n.ServerID, n.Name, r.uncordonCommand(n)))
 	}
 	return all
 }
 
-func (l ClusterLook) memberCautions(m etcd.Member) (all []fleet.Fault) {
+func (r ClusterReport) memberWarnings(m etcd.Member) (all []fleet.Fault) {
 	add := func(what, why string, hint fleet.Advice) {
 		all = append(all, fleet.Fault{ServerID: m.Server, Node: m.Name(), Check: fleet.FaultDatabase + " " + what, Reason: why, Hint: hint})
 	}
-	if m.Size >= etcdFills {
+	if m.Size >= etcdWarnBytes {
 		add("size", fmt.Sprintf("the database of its etcd has %.1f GB. At 2.1 GB it takes no writes any more, unless its config says otherwise", float64(m.Size)/1e9),
-			fleet.Advicef("make room: %s", fleet.Command("etcd defragment", l.Cluster)))
+			fleet.Advicef("make room: %s", fleet.Command("etcd defragment", r.Cluster)))
 	}
 	if m.Lags() {
-		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advicef("if that stays so, its disk or network is slow: %s", fleet.Command("etcd status", l.Cluster)))
+		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advicef("if that stays so, its disk or network is slow: %s", fleet.Command("etcd status", r.Cluster)))
 	}
 	for _, kind := range m.Alarms {
-		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advicef("see what that means: %s", fleet.Command("etcd alarms", l.Cluster)))
+		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advicef("see what that means: %s", fleet.Command("etcd alarms", r.Cluster)))
 		all[len(all)-1].Urgent = true
 	}
 	return all
 }
 
-// authorityEnds says which certificate authorities of a cluster end soon. Talos renews what they sign by itself, but not them.
-func authorityEnds(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, err error) {
+// caExpiryFaults reports the cluster's CAs that expire soon. Talos renews the certificates they sign, but not the CAs.
+func caExpiryFaults(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, err error) {
 	authorities, err := machineconfig.ListCAs(&cluster)
 	if err != nil {
 		return nil, err
 	}
 	for _, a := range authorities {
-		if left := a.NotAfter.Sub(now); left < endsSoon {
+		if left := a.NotAfter.Sub(now); left < caExpiryWarning {
 			all = append(all, fleet.Fault{
-				Check: fleet.FaultCertificate + " " + a.Component, Urgent: left < endsNow,
+				Check: fleet.FaultCertificate + " " + a.Component, Urgent: left < caExpiryUrgent,
 				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", a.Component, a.NotAfter.UTC().Format(time.DateOnly)),
-				Hint:   renewing(cluster, a.Component),
+				Hint:   caRenewalHint(cluster, a.Component),
 			})
 		}
 	}
 	return all, nil
 }
 
-// renewing is how an authority gets another one in its place.
-func renewing(cluster fleet.Cluster, of string) fleet.Advice {
-	switch of {
+func caRenewalHint(cluster fleet.Cluster, api string) fleet.Advice {
+	switch api {
 	case "Talos", "Kubernetes":
-		return fleet.Advicef("exchange it, which takes minutes and reboots no node: %s", fleet.Command("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(of)))
+		return fleet.Advicef("exchange it, which takes minutes and reboots no node: %s", fleet.Command("cluster rotate-ca", cluster.Name, "--api="+strings.ToLower(api)))
 	}
 	return fleet.Advicef("move to a new cluster before that day: Talos %s cannot exchange this one while the cluster runs", cluster.TalosVersion)
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// accessEnds says whose access to a cluster ends soon, and whether its authorities are half exchanged.
-func (o *Runner) accessEnds(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
+// accessFaults reports access grants that expire soon, and an unfinished CA rotation.
+func (o *Runner) accessFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
 	grants, err := o.Store.Grants(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
 	}
-	for i, g := range grants { // the newest first
+	for i, g := range grants { // newest first
 		later := slices.ContainsFunc(grants[:i], func(o fleet.Grant) bool {
 			return o.Holder == g.Holder && o.API == g.API && slices.Equal(o.Roles, g.Roles)
 		})
 		left, soon := g.ExpiresAt.Sub(o.Now()), min(fleet.GrantRenewalWindow, g.ExpiresAt.Sub(g.At)/4)
-		if later || left <= 0 || left > soon || g.ExpiresAt.Sub(g.At) < shortAccess {
+		if later || left <= 0 || left > soon || g.ExpiresAt.Sub(g.At) < minGrantForWarning {
 			continue
 		}
 		all = append(all, fleet.Fault{
@@ -31,9 +31,9 @@ func (o *Runner) accessEnds(ctx context.Context, cluster fleet.Cluster) (all []f
 		})
 	}
 
-	half, err := o.halfExchanged(ctx, cluster)
+	half, err := o.caRotationFaults(ctx, cluster)
 	return append(all, half...), err
 }
 
-// shortAccess is access that is meant to end: nobody is told of that before.
-const shortAccess = 7 * 24 * time.Hour
+// minGrantForWarning is the shortest grant whose expiry causes a warning. Shorter ones are meant to expire.
+const minGrantForWarning = 7 * 24 * time.Hour

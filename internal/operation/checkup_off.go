@@ -10,27 +10,28 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// noticed is how long after a shutdown its server is known to be off.
-const noticed = 10 * time.Minute
+// shutdownDetectionDelay is how long it may take after a shutdown until the server is recorded as down.
+const shutdownDetectionDelay = 10 * time.Minute
 
-// calm takes the urgency from what is so because somebody has switched servers off here, and has not switched them on again. It gives those.
-func (o *Runner) calm(ctx context.Context, look ClusterLook, all []fleet.Fault) (off map[string]bool, err error) {
-	silent := map[string]fleet.Server{}
-	for _, n := range look.Nodes {
-		if n.Problem != "" && !look.lives(n.Server.Hostname()) {
-			silent[n.Server.ID] = n.Server
+// downgradeShutdownFaults clears Urgent on faults caused only by servers that a user has shut down through the manager. It
+// returns the IDs of these servers.
+func (o *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterReport, all []fleet.Fault) (off map[string]bool, err error) {
+	unreachable := map[string]fleet.Server{}
+	for _, n := range report.Nodes {
+		if n.Problem != "" && !report.isNodeReady(n.Server.Hostname()) {
+			unreachable[n.Server.ID] = n.Server
 		}
 	}
-	latest, err := o.Store.LatestOperations(ctx, slices.Collect(maps.Keys(silent))...)
+	latest, err := o.Store.LatestOperations(ctx, slices.Collect(maps.Keys(unreachable))...)
 	if err != nil {
 		return nil, err
 	}
 	off = map[string]bool{}
 	for id, op := range latest {
-		if silent[id].StateSince.After(op.FinishedAt.Add(noticed)) {
-			continue // it has run since: somebody has switched it on elsewhere
+		if unreachable[id].StateSince.After(op.FinishedAt.Add(shutdownDetectionDelay)) {
+			continue // it has run since; it was powered on elsewhere
 		}
-		if off[id], err = o.switchedOff(ctx, *op); err != nil {
+		if off[id], err = o.leftServerOff(ctx, *op); err != nil {
 			return nil, err
 		}
 	}
@@ -40,8 +41,8 @@ func (o *Runner) calm(ctx context.Context, look ClusterLook, all []fleet.Fault) 
 	return off, nil
 }
 
-// switchedOff says whether an operation has left its server off, as it was told to.
-func (o *Runner) switchedOff(ctx context.Context, op fleet.Operation) (bool, error) {
+// leftServerOff reports whether the operation left its server powered off on request.
+func (o *Runner) leftServerOff(ctx context.Context, op fleet.Operation) (bool, error) {
 	type switching interface{ StaysOff() bool }
 	v := verb.Of(op.Kind)
 	if _, may := v.Options.(switching); !may || op.State != fleet.Succeeded {
@@ -52,5 +53,5 @@ func (o *Runner) switchedOff(ctx context.Context, op fleet.Operation) (bool, err
 		return false, err
 	}
 	options, err := v.Read(input)
-	return err == nil && options.(switching).StaysOff(), nil // a later release may have told it more
+	return err == nil && options.(switching).StaysOff(), nil // a later release may have stored unknown options
 }

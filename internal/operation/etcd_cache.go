@@ -8,49 +8,49 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
-// etcdCache holds what etcd has answered during one check: a dry run, the start of an operation, or one call of a step. All parts of
-// the check then judge the same moment, and a control plane that is off costs its timeout once.
+// etcdCache holds etcd's answer during one check: a dry run, the start of an operation, or one call of a step. All parts of the
+// check then see the same state, and a control plane that is down costs its timeout only once.
 type etcdCache struct {
 	mu   sync.Mutex
-	look *etcd.Look
+	view *etcd.Look
 }
 
-// Part returns the order that a roll-out gives to one of its nodes. Both belong to the same check.
-func (in Order) Part(kind string, s fleet.Server, options any) Order {
-	return Order{Kind: kind, Server: s, Cluster: in.Cluster, Options: options, etcd: in.etcd}
+// ForNode returns a roll-out's request for one of its nodes. Both requests share the etcd cache.
+func (req Request) ForNode(kind string, s fleet.Server, options any) Request {
+	return Request{Kind: kind, Server: s, Cluster: req.Cluster, Options: options, etcd: req.etcd}
 }
 
-// lookAround returns how the etcd of an order's cluster does. It is asked at most once for each check.
-func (o *Runner) lookAround(ctx context.Context, in Order) (etcd.Look, error) {
-	if in.etcd != nil {
-		in.etcd.mu.Lock()
-		look := in.etcd.look
-		in.etcd.mu.Unlock()
-		if look != nil {
-			return *look, nil
+// cachedEtcdView returns the state of the cluster's etcd, querying it at most once per check.
+func (o *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.Look, error) {
+	if req.etcd != nil {
+		req.etcd.mu.Lock()
+		view := req.etcd.view
+		req.etcd.mu.Unlock()
+		if view != nil {
+			return *view, nil
 		}
 	}
-	return o.lookAnew(ctx, in)
+	return o.refreshEtcdView(ctx, req)
 }
 
-// lookAnew asks etcd now, whatever the check has seen. It asks the server of the order, too, even if our records call it no node.
-func (o *Runner) lookAnew(ctx context.Context, in Order) (etcd.Look, error) {
-	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
+// refreshEtcdView queries etcd and updates the cache. It also queries req.Server, even if the records do not list it as a node.
+func (o *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.Look, error) {
+	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return etcd.Look{}, err
 	}
-	if !in.Server.IsNode() {
-		planes = append(planes, in.Server)
+	if !req.Server.IsNode() {
+		planes = append(planes, req.Server)
 	}
-	look := o.Etcd.Look(ctx, in.Cluster, planes)
+	view := o.Etcd.Look(ctx, req.Cluster, planes)
 	if err := ctx.Err(); err != nil {
-		return look, err
+		return view, err
 	}
 
-	if in.etcd != nil {
-		in.etcd.mu.Lock()
-		in.etcd.look = &look
-		in.etcd.mu.Unlock()
+	if req.etcd != nil {
+		req.etcd.mu.Lock()
+		req.etcd.view = &view
+		req.etcd.mu.Unlock()
 	}
-	return look, nil
+	return view, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// A dry run judges one moment of etcd, however many of its parts want to know.
+// All parts of a dry run share one snapshot of etcd's status.
 func TestACheckAsksEtcdOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -23,7 +23,7 @@ func TestACheckAsksEtcdOnce(t *testing.T) {
 			}
 			return false
 		})
-		if _, err := a.Ops.Kubernetes(t.Context(), a.Cluster.ID); err != nil { // fetches the kubeconfig, which is kept
+		if _, err := a.Ops.Kubernetes(t.Context(), a.Cluster.ID); err != nil { // fetches and caches the kubeconfig
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -37,7 +37,7 @@ func TestACheckAsksEtcdOnce(t *testing.T) {
 			{verb.Replace, "control-plane-2", `{"with": "spare-1"}`},
 		} {
 			dials.Store(0)
-			f, err := a.Ops.Foresee(t.Context(), tc.Kind, tc.name, []byte(tc.options))
+			f, err := a.Ops.DryRun(t.Context(), tc.Kind, tc.name, []byte(tc.options))
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In etcd") {
 				t.Fatalf("%s: %v, %v: %s", tc.Kind, err, f.Problem, f.Question.Text)
 			}

@@ -7,10 +7,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// KubeletFailure says why the kubelet of a server does not start, as a clause to append to what a step waits for. It is "" if the
-// kubelet has not failed, or Talos does not answer.
+// KubeletFailure explains why the server's kubelet does not start, as a clause to append to a wait message. It returns "" if the
+// kubelet has not failed or Talos does not answer.
 func (o *Runner) KubeletFailure(ctx context.Context, s fleet.Server) string {
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return ""
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Kubeconfig fetches an admin kubeconfig of a cluster from its control planes: the first that answers gives it.
-func (o *Runner) Kubeconfig(ctx context.Context, clusterRef string) ([]byte, error) {
+// FetchKubeconfig fetches an admin kubeconfig from the first control plane that answers.
+func (o *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte, error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return nil, err
@@ -37,11 +37,11 @@ func (o *Runner) Kubeconfig(ctx context.Context, clusterRef string) ([]byte, err
 		err    error
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // of those that were slower
+	defer cancel() // stops the slower requests
 	answers := make(chan answer, len(planes))
 	for _, s := range planes {
 		go func() {
-			config, err := o.kubeconfigFrom(ctx, &cluster, s)
+			config, err := o.fetchKubeconfigFrom(ctx, &cluster, s)
 			answers <- answer{config, err}
 		}()
 	}
@@ -58,8 +58,8 @@ func (o *Runner) Kubeconfig(ctx context.Context, clusterRef string) ([]byte, err
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable})
 }
 
-func (o *Runner) kubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
-	node, err := o.Node(ctx, cluster, s)
+func (o *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
+	node, err := o.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
@@ -72,15 +72,14 @@ func (o *Runner) kubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s f
 	return config, err
 }
 
-// Kubernetes opens the API of a cluster: at its endpoint, or where that does not answer, at one of its control planes. The
-// admin kubeconfig is fetched once an hour and kept in memory: its certificate ends one day, and the cluster's authority may
-// be exchanged.
+// Kubernetes connects to a cluster's API at its endpoint, falling back to its control planes. The admin kubeconfig is cached for
+// only an hour, because its certificate expires and the cluster's CA may be rotated.
 func (o *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluster, error) {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
 	if err != nil {
 		return nil, err
 	}
-	config, err := o.keptKubeconfig(ctx, cluster)
+	config, err := o.cachedKubeconfig(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -90,30 +89,30 @@ func (o *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluste
 	}
 	var others []string
 	for _, s := range planes {
-		if !s.IsLost() { // its API server would answer from the old etcd
+		if !s.IsLost() { // a lost server's API would answer from the old etcd
 			others = append(others, net.JoinHostPort(s.Address(), APIPort))
 		}
 	}
 	return kube.Open(config, o.Dial, others...)
 }
 
-func (o *Runner) keptKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
+func (o *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
 	return o.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), o.Now(), func() ([]byte, error) {
-		config, err := o.Kubeconfig(ctx, cluster.ID)
+		config, err := o.FetchKubeconfig(ctx, cluster.ID)
 		if fleet.CauseOf(err).Code != fleet.CodeTalosUnreachable || cluster.BootstrappedAt.IsZero() {
 			return config, err
 		}
-		// Kubernetes may answer all the same: a firewall can have closed the port of Talos only.
+		// Kubernetes may still answer: a firewall may block only the Talos port.
 		return machineconfig.AdminKubeconfig(&cluster, 24*time.Hour)
 	})
 }
 
-// APIPort is where Talos has the API server of a control plane listen.
+// APIPort is the port of the Kubernetes API server on a Talos control plane.
 const APIPort = "6443"
 
-// VersionAt asks for the version of a cluster's Kubernetes API at one address, and at no other.
-func (o *Runner) VersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
-	config, err := o.keptKubeconfig(ctx, cluster)
+// KubernetesVersionAt queries the version of the cluster's API server at url, without falling back to other addresses.
+func (o *Runner) KubernetesVersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
+	config, err := o.cachedKubeconfig(ctx, cluster)
 	if err != nil {
 		return "", err
 	}
@@ -132,15 +131,16 @@ func (o *Runner) VersionAt(ctx context.Context, cluster fleet.Cluster, url strin
 	return version, err
 }
 
-// LeadsTo says whether an endpoint is an address of a server.
-func LeadsTo(endpoint string, s fleet.Server) bool {
+// EndpointPointsTo reports whether the endpoint's host is one of the server's addresses.
+func EndpointPointsTo(endpoint string, s fleet.Server) bool {
 	u, err := url.Parse(endpoint)
 	return err == nil && s.HasAddress(u.Hostname())
 }
 
-// EndpointProblem says why the endpoint of a cluster does not answer though its control planes do, "" if it does.
+// EndpointProblem explains why the cluster's endpoint does not answer, or returns "" if it does. The message assumes that the
+// control planes answer.
 func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) string {
-	_, err := o.VersionAt(ctx, cluster, cluster.Endpoint)
+	_, err := o.KubernetesVersionAt(ctx, cluster, cluster.Endpoint)
 	if err == nil {
 		return ""
 	}
@@ -148,29 +148,30 @@ func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) str
 		cluster.Name, cluster.Endpoint, talos.ErrorText(err), APIPort, cluster.Name)
 }
 
-// RunsKubernetes notes which Kubernetes a cluster runs: nodes join it with that version, whatever was configured. While it is upgraded here, API
-// servers of both versions answer.
-func (o *Runner) RunsKubernetes(ctx context.Context, clusterID, version string) error {
+// RecordKubernetesVersion records the Kubernetes version that a cluster runs, so that new nodes join with it whatever was
+// configured. It ignores the versions of an upgrade in progress, during which API servers of both versions answer.
+func (o *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
-	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesUpgrade.Involves(version) { // an upgrade notes itself how far it is
+	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesUpgrade.Involves(version) { // an upgrade records its own progress
 		return err
 	}
 	was := cluster.KubernetesVersion
-	if err := o.Store.SetKubernetes(ctx, cluster, version, unmet(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
+	if err := o.Store.SetKubernetes(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
 		return err
 	}
 	return o.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", our records had "+was)
 }
 
-// RunsTalos notes which Talos all nodes of a cluster run, however they came to it: the next node gets that, too. The form of their
-// machine configs stays, unless an older Talos does not know it. A version that is newer than this program is left out of the record.
-func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error {
+// RecordTalosVersion records the Talos version that all nodes of a cluster run, however they got it, so that the next node gets
+// it too. The form of the machine configs stays unless the version is too old for it. A version newer than this program supports
+// is not recorded.
+func (o *Runner) RecordTalosVersion(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
 	if err != nil || cluster.TalosVersion == version || machineconfig.CheckTalosVersion(version) != nil {
 		return err
 	}
 	installing, err := o.Store.CountServers(ctx, store.ServerFilter{ClusterID: clusterID, States: []fleet.State{fleet.Installing}, IncludeMissing: true})
-	if err != nil || installing > 0 { // with the version that the record has
+	if err != nil || installing > 0 { // installs in progress use the recorded version
 		return err
 	}
 
@@ -179,40 +180,40 @@ func (o *Runner) RunsTalos(ctx context.Context, clusterID, version string) error
 	if machineconfig.IsNewerMinor(version, form) {
 		cluster.ConfigForm = form
 	}
-	cluster.WantedTalos = unmet(cluster.WantedTalos, version)
+	cluster.WantedTalos = stillWantedVersion(cluster.WantedTalos, version)
 	if err := o.Store.ChangeCluster(ctx, was, cluster); err != nil {
 		return err
 	}
 	return o.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", our records had "+was.TalosVersion)
 }
 
-// unmet is what is still wanted of a cluster that runs a version: nothing once it has that, or a later minor.
-func unmet(wanted, runs string) string {
-	if wanted == runs || machineconfig.IsNewerMinor(runs, wanted) {
+// stillWantedVersion returns wanted, or "" if the cluster already runs that version or a later minor.
+func stillWantedVersion(wanted, running string) string {
+	if wanted == running || machineconfig.IsNewerMinor(running, wanted) {
 		return ""
 	}
 	return wanted
 }
 
-// keep remembers for a while what was fetched.
-type keep struct {
-	mu  sync.Mutex
-	all map[string]kept
+// configCache caches kubeconfigs or talosconfigs in memory.
+type configCache struct {
+	mu      sync.Mutex
+	entries map[string]configCacheEntry
 }
 
-type kept struct {
-	value []byte
-	at    time.Time
+type configCacheEntry struct {
+	value     []byte
+	fetchedAt time.Time
 }
 
-const keepFor = time.Hour
+const configCacheTTL = time.Hour
 
-// get gives what was fetched less than an hour ago, or fetches it. What is older serves while it cannot be had anew.
-func (k *keep) get(key string, now time.Time, fetch func() ([]byte, error)) ([]byte, error) {
-	k.mu.Lock()
-	have := k.all[key]
-	k.mu.Unlock()
-	if have.value != nil && now.Sub(have.at) < keepFor {
+// get returns the cached value, calling fetch if it is older than configCacheTTL. If fetch fails, get returns the stale value.
+func (c *configCache) get(key string, now time.Time, fetch func() ([]byte, error)) ([]byte, error) {
+	c.mu.Lock()
+	have := c.entries[key]
+	c.mu.Unlock()
+	if have.value != nil && now.Sub(have.fetchedAt) < configCacheTTL {
 		return have.value, nil
 	}
 	got, err := fetch()
@@ -222,8 +223,8 @@ func (k *keep) get(key string, now time.Time, fetch func() ([]byte, error)) ([]b
 		}
 		return nil, err
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.all[key] = kept{got, now}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entries[key] = configCacheEntry{got, now}
 	return got, nil
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 )
 
-// A real Kubernetes API knows the person of a kubeconfig by name and groups, and lets nobody in when it has ended.
+// A real Kubernetes API identifies a kubeconfig's user by name and groups, and rejects the kubeconfig once it has expired.
 func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 	t.Parallel()
 	api := &kubetest.Server{}
@@ -54,11 +54,11 @@ func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 		}
 		return k.AuthenticationV1().SelfSubjectReviews().Create(t.Context(), &authenticationv1.SelfSubjectReview{}, metav1.CreateOptions{})
 	}
-	is, err := who(time.Hour)
-	if err != nil || is.Status.UserInfo.Username != "anna" || !slices.Contains(is.Status.UserInfo.Groups, "developers") {
-		t.Errorf("it is %+v, %v", is, err)
+	identity, err := who(time.Hour)
+	if err != nil || identity.Status.UserInfo.Username != "anna" || !slices.Contains(identity.Status.UserInfo.Groups, "developers") {
+		t.Errorf("it is %+v, %v", identity, err)
 	}
-	if is, err := who(-30 * time.Second); err == nil {
-		t.Errorf("after its end, it is %+v", is)
+	if identity, err := who(-30 * time.Second); err == nil {
+		t.Errorf("after its end, it is %+v", identity)
 	}
 }

@@ -8,18 +8,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// A snapshot of etcd brings back the nodes that have left since it was made. So it is recorded here, outside of etcd, when a node has left.
+// Restoring an etcd snapshot brings back the nodes that have left since it was taken. So the time at which a node left is
+// recorded here, outside etcd.
 
-func leftSetting(clusterID, node string) string { return "node-left." + clusterID + "." + node }
+func nodeLeftKey(clusterID, node string) string { return "node-left." + clusterID + "." + node }
 
-// RecordLeft records that a node leaves its cluster now.
-func (o *Runner) RecordLeft(ctx context.Context, clusterID, node string) error {
-	return o.Store.SetSetting(ctx, leftSetting(clusterID, node), o.Now().UTC().Format(time.RFC3339Nano))
+// RecordNodeLeft records that a node is leaving its cluster now.
+func (o *Runner) RecordNodeLeft(ctx context.Context, clusterID, node string) error {
+	return o.Store.SetSetting(ctx, nodeLeftKey(clusterID, node), o.Now().UTC().Format(time.RFC3339Nano))
 }
 
-// HasLeft reports whether a node of this name was taken out of its cluster here after n had registered.
-func (o *Runner) HasLeft(ctx context.Context, clusterID string, n kube.Node) (bool, error) {
-	text, err := o.Store.Setting(ctx, leftSetting(clusterID, n.Name))
+// HasNodeLeft reports whether the manager removed a node of this name from the cluster after n registered.
+func (o *Runner) HasNodeLeft(ctx context.Context, clusterID string, n kube.Node) (bool, error) {
+	text, err := o.Store.Setting(ctx, nodeLeftKey(clusterID, n.Name))
 	if err != nil || text == "" {
 		return false, err
 	}

@@ -11,21 +11,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// A node that was given up as lost keeps its disks. A control plane still has the old etcd on them, and two such servers are its quorum.
-// Any node takes over its successor's node in Kubernetes if that has its name.
+// A node that was given up as lost keeps its disks. A control plane still has the old etcd on them, and two such servers form
+// its quorum. Any lost node takes over its successor's Kubernetes node if both have the same name.
 
-// MayBootFromDisk refuses to start the old system of a server that was given up as lost, if that would harm its cluster.
-func (o *Runner) MayBootFromDisk(ctx context.Context, s fleet.Server) error {
+// CheckBootFromDisk refuses to boot the old system of a lost server if that would harm its cluster.
+func (o *Runner) CheckBootFromDisk(ctx context.Context, s fleet.Server) error {
 	harm, err := o.HarmOfReturn(ctx, s)
 	if err != nil || harm == "" {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and must not start from its disks: %s", s.Name, harm).
 		WithCause(fleet.Cause{Code: fleet.CodeLost}).
-		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Name), reuse(s))
+		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Name), reuseHint(s))
 }
 
-// HarmOfReturn says what a lost server does to its cluster when it runs; "" if nothing.
+// HarmOfReturn describes the harm that a lost server would do to its cluster by running, or returns "".
 func (o *Runner) HarmOfReturn(ctx context.Context, s fleet.Server) (string, error) {
 	if !s.IsLost() {
 		return "", nil
@@ -56,8 +56,8 @@ func (o *Runner) HarmOfReturn(ctx context.Context, s fleet.Server) (string, erro
 	return strings.Join(harms, "; "), nil
 }
 
-// reuse advises how a lost server becomes a node again.
-func reuse(s fleet.Server) fleet.Advice {
+// reuseHint explains how to make a lost server a node again.
+func reuseHint(s fleet.Server) fleet.Advice {
 	install := fleet.Command("server install", s.Name)
 	assign := fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder)
 	switch {
@@ -69,8 +69,7 @@ func reuse(s fleet.Server) fleet.Advice {
 	return fleet.Advicef("%s", install)
 }
 
-// switchOff advises how a server is stopped that must not run.
-func switchOff(s fleet.Server) fleet.Advice {
+func switchOffHint(s fleet.Server) fleet.Advice {
 	if s.Provider == fleet.Manual {
 		return fleet.Advicef("switch it off yourself, and keep it off until its disks are wiped")
 	}
@@ -80,8 +79,8 @@ func switchOff(s fleet.Server) fleet.Advice {
 // LostServer is a server that a cluster has given up as lost.
 type LostServer struct {
 	fleet.Server
-	Harm     string // what it does to the cluster when it runs; "" if nothing
-	Returned bool   // it does harm, and its Talos answers with the cluster's certificates
+	Harm     string // see HarmOfReturn
+	Returned bool   // it is harmful and answers with the cluster's certificates
 }
 
 // LostServers lists a cluster's lost servers, and probes the harmful ones to see whether they are running.
@@ -98,40 +97,40 @@ func (o *Runner) LostServers(ctx context.Context, cluster fleet.Cluster) ([]Lost
 		}
 	}
 
-	Each(len(all), func(i int) {
+	ForEachParallel(len(all), func(i int) {
 		s := &all[i]
-		s.Returned = s.Harm != "" && s.State != fleet.Installing && o.answersAs(ctx, cluster, s.Server)
+		s.Returned = s.Harm != "" && s.State != fleet.Installing && o.answersAsClusterNode(ctx, cluster, s.Server)
 	})
 	return all, nil
 }
 
-// answersAs reports whether a server runs Talos with the certificates of a cluster. Its address may be its successor's by now, so
-// a machine with another UUID does not count.
-func (o *Runner) answersAs(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
-	if s.Address() == "" || !o.Door(ctx, s).Configured {
+// answersAsClusterNode reports whether the server runs Talos with the cluster's certificates. Its address may now belong to its
+// successor, so a machine with another UUID does not count.
+func (o *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
+	if s.Address() == "" || !o.ProbeTalos(ctx, s).Configured {
 		return false
 	}
-	node, err := o.Node(ctx, &cluster, s)
+	node, err := o.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return false
 	}
 	defer node.Close()
 
-	var is talos.Identity
+	var identity talos.Identity
 	err = talos.Look(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil {
 			return err
 		}
-		is, _ = node.Identity(ctx) // a machine that does not say counts as the lost one
+		identity, _ = node.Identity(ctx) // an unidentified machine counts as the lost one
 		return nil
 	})
 	known := slices.DeleteFunc([]string{s.LastNodeUUID, s.NodeUUID()}, func(uuid string) bool { return uuid == "" })
-	return err == nil && (is.UUID == "" || len(known) == 0 || slices.Contains(known, is.UUID))
+	return err == nil && (identity.UUID == "" || len(known) == 0 || slices.Contains(known, identity.UUID))
 }
 
-// MayJoinEtcd refuses to have a control plane join etcd while another one runs that was given up as lost: Talos joins whichever
-// etcd answers, and that may be the old one.
-func (o *Runner) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
+// CheckSafeToJoinEtcd refuses to let a control plane join etcd while a lost control plane runs. Talos joins whichever etcd
+// answers, which may be the old one.
+func (o *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
 	all, err := o.LostServers(ctx, cluster)
 	if err != nil {
 		return err
@@ -140,15 +139,15 @@ func (o *Runner) MayJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner 
 		if !s.Returned || s.Lost.Role != fleet.ControlPlane || s.ID == joiner.ID {
 			continue
 		}
-		look, err := o.lookAround(ctx, Order{Server: joiner, Cluster: cluster})
+		view, err := o.cachedEtcdView(ctx, Request{Server: joiner, Cluster: cluster})
 		if err != nil {
 			return err
 		}
-		if look.Confirms(s.Server) {
+		if view.Confirms(s.Server) {
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and runs again: %s could join its old etcd", s.Name, joiner.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOff(s.Server))
+			WithCause(fleet.Cause{Code: fleet.CodeLost, Servers: []string{s.Name}}).WithHint("%s", switchOffHint(s.Server))
 	}
 	return nil
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Addresses move between servers, so a machine is asked who it is right before anything that cannot be undone:
+// Addresses move between servers, so a machine's identity is verified right before any irreversible action:
 //
-//	                    Cloud server   dedicated                 added by hand
-//	rescue system       its number     host keys from Robot      the given host key, else the first one
-//	maintenance mode    its number, and for all: UUID, network cards and disks (AnotherMachine)
-//	node                its number     UUID (verifyNode)         UUID
+//	                  Cloud server  dedicated             added by hand
+//	rescue system     its number    host keys from Robot  the given host key, else the first one
+//	maintenance mode  its number, and for all: UUID, network cards and disks (CheckSameMachine)
+//	node              its number    UUID (verifyNode)     UUID
 
 // CheckSerial refuses a machine that does not report the id of a Cloud server as its SMBIOS serial number. Other servers pass.
 // Source: cloud-init's DataSourceHetzner.py, which makes the same comparison.
@@ -37,54 +37,54 @@ func CheckSerial(s fleet.Server, serial string) error {
 		WithHint("nothing was changed on it. The address may have moved: %s, then try again", fleet.Command("server sync", ""))
 }
 
-// verifyNode refuses a node that does not run on the server.
-func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, is talos.Identity) error {
+// verifyNode returns an error if identity belongs to another machine than s.
+func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.Identity) error {
 	if s.Provider == fleet.HetznerCloud {
-		return CheckSerial(s, is.Serial)
+		return CheckSerial(s, identity.Serial)
 	}
 	uuid := cmp.Or(s.NodeUUID(), s.LastNodeUUID)
-	if uuid == "" || strings.EqualFold(uuid, is.UUID) {
+	if uuid == "" || strings.EqualFold(uuid, identity.UUID) {
 		return nil
 	}
 
-	// A new mainboard brings another UUID. The name alone is not enough: a successor may have taken it over.
-	owners, err := o.Store.ServersByUUID(ctx, is.UUID)
+	// A new mainboard changes the UUID. The name alone is not enough, because a successor may have taken it over.
+	owners, err := o.Store.ServersByUUID(ctx, identity.UUID)
 	if err != nil {
 		return err
 	}
 	taken := slices.ContainsFunc(owners, func(other fleet.Server) bool { return other.ID != s.ID })
-	if name, _, _ := strings.Cut(s.Hostname(), "."); !taken && (is.Hostname == name || is.Hostname == s.Hostname()) {
+	if name, _, _ := strings.Cut(s.Hostname(), "."); !taken && (identity.Hostname == name || identity.Hostname == s.Hostname()) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "another node answers at %s: %s with UUID %s, and not %s with UUID %s", s.Address(), is.Hostname, is.UUID, s.Hostname(), uuid).
+	return fleet.Errorf(fleet.Refused, "another node answers at %s: %s with UUID %s, and not %s with UUID %s", s.Address(), identity.Hostname, identity.UUID, s.Hostname(), uuid).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("nothing was changed on it. Check whose address this is")
 }
 
-// AnotherMachine refuses a machine that is not the server by what is known of that, and says what differs.
-func AnotherMachine(s fleet.Server, is fleet.Facts) error {
+// CheckSameMachine returns an error listing the differences if found does not match the server's recorded hardware.
+func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 	var differs []string
-	if is.UUID != s.NodeUUID() {
-		differs = append(differs, fmt.Sprintf("its UUID is %s, not %s", is.UUID, s.NodeUUID()))
+	if found.UUID != s.NodeUUID() {
+		differs = append(differs, fmt.Sprintf("its UUID is %s, not %s", found.UUID, s.NodeUUID()))
 	}
-	for _, mac := range lacking(s.Facts.NICs, is.NICs) {
+	for _, mac := range missingMACs(s.Facts.NICs, found.NICs) {
 		differs = append(differs, "it has no network card "+mac)
 	}
 	for _, d := range s.Facts.Disks {
-		if !slices.ContainsFunc(is.Disks, func(e fleet.Disk) bool { return sameDisk(d, e) }) {
+		if !slices.ContainsFunc(found.Disks, func(e fleet.Disk) bool { return sameDisk(d, e) }) {
 			differs = append(differs, fmt.Sprintf("it has no disk %s (serial number %s)", d.ID(), d.Serial))
 		}
 	}
 	if len(differs) == 0 {
-		return CheckSerial(s, is.Serial)
+		return CheckSerial(s, found.Serial)
 	}
 	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: %s", s.Address(), s.Name, strings.Join(differs, "; ")).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
 		WithHint("it got nothing. Check whose address this is. If the server was repaired, read its hardware again: %s", fleet.Command("server rescue", s.Name))
 }
 
-// lacking lists the MAC addresses that a machine should have and has not. Those that nobody assigned (the second bit of
-// the first byte) may be of bridges: they count if the machine has none of all.
-func lacking(want, have []fleet.NIC) []string {
+// missingMACs returns the MAC addresses in want that are not in have. Locally administered addresses (second bit of the first
+// byte) may belong to bridges, so they count only if no address matches at all.
+func missingMACs(want, have []fleet.NIC) []string {
 	var all, missing []string
 	for _, n := range want {
 		mac, err := net.ParseMAC(n.MAC)
@@ -104,8 +104,8 @@ func lacking(want, have []fleet.NIC) []string {
 	return missing
 }
 
-// sameDisk compares a disk of the rescue system with one of Talos, which knows no serial number of many, and calls one
-// without a WWN by its model and serial number (t10.…).
+// sameDisk compares a disk as the rescue system and as Talos see it. Talos has no serial number for many disks, and identifies a
+// disk without a WWN by model and serial number (t10.…).
 func sameDisk(rescue, talos fleet.Disk) bool {
 	switch {
 	case rescue.SizeBytes != talos.SizeBytes:
@@ -117,11 +117,11 @@ func sameDisk(rescue, talos fleet.Disk) bool {
 	case rescue.Serial != "" && talos.WWID != "":
 		return strings.Contains(talos.WWID, rescue.Serial)
 	}
-	return true // all that both know of it
+	return true // the size is all that both know
 }
 
-// CodeHash is what is kept of a one-time code.
-func CodeHash(code string) string {
+// HashConfigCode returns the hash under which a one-time code is stored.
+func HashConfigCode(code string) string {
 	sum := sha256.Sum256([]byte(code))
 	return hex.EncodeToString(sum[:])
 }

@@ -33,7 +33,7 @@ func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
 	})
 }
 
-// Both nodes take the cluster's credentials, and the records still have the old addresses.
+// Both nodes accept the cluster's credentials, and the records still have the old addresses.
 func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 	})
 }
 
-// A node with another UUID than its record is taken for the server after a change of its board, but not if it is another server.
+// A node with an unexpected UUID is accepted as the server after a board change, unless the UUID belongs to another server.
 func TestANodeWithoutANumberIsKnownByItsUUID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestANodeWithoutANumberIsKnownByItsUUID(t *testing.T) {
 		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
 		ctx, s := t.Context(), l.Server(t, "control-plane-1")
 		write := func(s fleet.Server) error {
-			n, err := l.Ops.OwnNode(ctx, s)
+			n, err := l.Ops.Connect(ctx, s)
 			if err != nil {
 				t.Fatal(err)
 			}

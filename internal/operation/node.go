@@ -14,8 +14,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Becomes moves a server to a state, if it is not in it yet.
-func (o *Runner) Becomes(ctx context.Context, s fleet.Server, state fleet.State) error {
+// SetServerState moves a server to state unless it is already in it. When a control plane becomes Configured, it wakes the
+// cluster's bootstrap.
+func (o *Runner) SetServerState(ctx context.Context, s fleet.Server, state fleet.State) error {
 	if s.State == state {
 		return nil
 	}
@@ -28,7 +29,7 @@ func (o *Runner) Becomes(ctx context.Context, s fleet.Server, state fleet.State)
 	return nil
 }
 
-// wakeBootstrap has the bootstrap of a cluster look at once: a control plane has come up.
+// wakeBootstrap wakes the cluster's bootstrap operation, if one is active.
 func (o *Runner) wakeBootstrap(ctx context.Context, clusterID string) error {
 	all, err := o.LastBootstrap(ctx, clusterID)
 	if err != nil || len(all) == 0 || all[0].State.IsFinal() {
@@ -37,45 +38,45 @@ func (o *Runner) wakeBootstrap(ctx context.Context, clusterID string) error {
 	return o.Engine.Wake(ctx, all[0].ID)
 }
 
-// LastBootstrap is the one that was ordered last for a cluster, if any was.
+// LastBootstrap returns the cluster's latest bootstrap operation, or an empty slice.
 func (o *Runner) LastBootstrap(ctx context.Context, clusterID string) ([]fleet.Operation, error) {
 	return o.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: verb.Bootstrap.Kind, Limit: 1})
 }
 
-// RanAs remembers by which UUID a server's Talos runs: what it encrypts by nodeID opens with that one only.
-func (o *Runner) RanAs(ctx context.Context, s fleet.Server, uuid string) error {
+// RecordNodeUUID records the UUID under which a server's Talos runs. Volumes encrypted with a nodeID key open only with that UUID.
+func (o *Runner) RecordNodeUUID(ctx context.Context, s fleet.Server, uuid string) error {
 	if uuid = strings.ToLower(uuid); uuid == "" || uuid == s.LastNodeUUID {
 		return nil
 	}
 	return o.Store.SetRanAs(ctx, s.ID, uuid)
 }
 
-// KubeLook is how often Kubernetes is asked for a node, and KubeGiveUp for how long.
+// How often and how long to poll Kubernetes for a node.
 const (
-	KubeLook   = 2 * time.Second
-	KubeGiveUp = 40 * time.Minute
+	NodePollInterval = 2 * time.Second
+	NodeReadyTimeout = 40 * time.Minute
 )
 
-// WakeLook is how often to look at what wakes who waits for it: a wake can be lost.
-const WakeLook = time.Minute
+// WakeFallbackInterval is how often to poll while waiting to be woken, because a wake-up can be lost.
+const WakeFallbackInterval = time.Minute
 
-// ChildLook is how often an operation checks whether its next child operation may begin.
-const ChildLook = 5 * time.Second
+// ChildPollInterval is how often an operation checks whether its next child operation may start.
+const ChildPollInterval = 5 * time.Second
 
-// AwaitReady waits for a node until nothing is against it any more.
-func (o *Runner) AwaitReady(ctx context.Context, run *workflow.Run, s fleet.Server, against func(context.Context, fleet.Server) (string, error)) error {
-	err := o.ReadyOrWait(ctx, run, s, against)
+// WaitForReady pauses the operation until notReadyReason returns "", then logs that the node is Ready.
+func (o *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
+	err := o.WaitForReadyQuietly(ctx, run, s, notReadyReason)
 	if err == nil {
 		run.Log(ctx, "node %s is Ready", s.Hostname())
 	}
 	return err
 }
 
-// ReadyOrWait is AwaitReady for a node that was Ready before: nothing is said of it if it still is.
-func (o *Runner) ReadyOrWait(ctx context.Context, run *workflow.Run, s fleet.Server, against func(context.Context, fleet.Server) (string, error)) error {
+// WaitForReadyQuietly is like WaitForReady but logs nothing. It is for nodes that were Ready before.
+func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
 	why := ""
 	err := talos.Look(ctx, func(ctx context.Context) (err error) {
-		why, err = against(ctx, s)
+		why, err = notReadyReason(ctx, s)
 		return err
 	})
 	if err != nil && fleet.KindOf(err) != fleet.Unavailable && !errors.Is(err, context.DeadlineExceeded) {
@@ -86,34 +87,34 @@ func (o *Runner) ReadyOrWait(ctx context.Context, run *workflow.Run, s fleet.Ser
 		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPIUnreachable
 	}
 	if why != "" {
-		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+o.itsOwnWords(ctx, s), o.Paced(KubeLook)).Within(o.Paced(KubeGiveUp)).
+		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+o.diagnosticsSuffix(ctx, s), o.Paced(NodePollInterval)).Within(o.Paced(NodeReadyTimeout)).
 			Because(fleet.Cause{Code: code}).
-			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), Again(run))
+			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
 	}
 	return nil
 }
 
-// itsOwnWords are what a node says is not well with it, "" if it says nothing.
-func (o *Runner) itsOwnWords(ctx context.Context, s fleet.Server) string {
+// diagnosticsSuffix returns the problems that the node reports, as a clause to append to a wait message, or "".
+func (o *Runner) diagnosticsSuffix(ctx context.Context, s fleet.Server) string {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return ""
 	}
-	look := o.LookAtNode(ctx, &cluster, s)
-	if look.Problem != "" {
+	report := o.InspectNode(ctx, &cluster, s)
+	if report.Problem != "" {
 		return "; Talos on it does not answer"
 	}
-	if failure := o.KubeletFailure(ctx, s); failure != "" { // all else follows from it
+	if failure := o.KubeletFailure(ctx, s); failure != "" { // the other problems follow from it
 		return failure
 	}
-	if all := append(look.Ailing, look.Says...); len(all) > 0 {
+	if all := append(report.UnhealthyServices, report.Diagnostics...); len(all) > 0 {
 		return "; it says: " + strings.Join(all, "; ")
 	}
 	return ""
 }
 
-// NotReady says why the server's node is not Ready, "" if it is.
-func (o *Runner) NotReady(ctx context.Context, s fleet.Server) (string, error) {
+// NotReadyReason explains why the server's node is not Ready, or returns "". A control plane must also vote in etcd and serve the API.
+func (o *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return "", err
@@ -133,13 +134,13 @@ func (o *Runner) NotReady(ctx context.Context, s fleet.Server) (string, error) {
 	if why, err := o.Etcd.NotVoting(ctx, s); why != "" || err != nil {
 		return why, err
 	}
-	return o.notServing(ctx, s)
+	return o.apiServerNotReadyReason(ctx, s)
 }
 
-// notServing says that the API server of a control plane is not ready, "" if it is. It starts after the node is Ready, and clients may know of
-// no other one. The node itself is asked: port 6443 may be closed to us.
-func (o *Runner) notServing(ctx context.Context, s fleet.Server) (string, error) {
-	node, err := o.OwnNode(ctx, s)
+// apiServerNotReadyReason returns "" once the control plane's API server is ready. It starts after the node is Ready, and
+// clients may know no other API server. The check goes through Talos because port 6443 may be closed to us.
+func (o *Runner) apiServerNotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return "", err
 	}
@@ -150,23 +151,23 @@ func (o *Runner) notServing(ctx context.Context, s fleet.Server) (string, error)
 	return "its API server is not ready yet", nil
 }
 
-// Knock is how long a machine has to answer before it counts as not there.
-const Knock = 3 * time.Second
+// ProbeTimeout is how long a machine may take to answer before it counts as unreachable.
+const ProbeTimeout = 3 * time.Second
 
-// TalosDoor is what answers at the port of a machine's Talos API.
-type TalosDoor struct {
-	Pin        string // fingerprint of its certificate
-	Configured bool   // it wants the cluster's certificates
-	Shut       error  // nothing answers
+// TalosProbe is the result of probing a machine's Talos API port.
+type TalosProbe struct {
+	Fingerprint string // of the server certificate
+	Configured  bool   // it requires the cluster's client certificates
+	Err         error  // non-nil if nothing answers
 }
 
-// Door knocks at a machine. Nothing is asked of who opens.
-func (o *Runner) Door(ctx context.Context, s fleet.Server) TalosDoor {
-	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(Knock), 300*time.Millisecond))
+// ProbeTalos makes a TLS handshake with the machine's Talos port. It sends no request.
+func (o *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
+	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(ProbeTimeout), 300*time.Millisecond))
 	defer cancel()
-	pin, configured, err := talos.Fingerprint(ctx, s.Address(), o.Dial)
+	fingerprint, configured, err := talos.Fingerprint(ctx, s.Address(), o.Dial)
 	if configured {
-		err = nil // that it ends the handshake with us is its right
+		err = nil // a configured node is expected to abort the handshake
 	}
-	return TalosDoor{pin, configured, err}
+	return TalosProbe{fingerprint, configured, err}
 }

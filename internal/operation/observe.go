@@ -8,21 +8,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Observe asks a node for what its machine configs are judged by, and records the answer.
+// Observe queries a node for the facts that its machine configs are checked against, and records them.
 func (o *Runner) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
-	_, seen, err := o.observe(ctx, s)
+	_, seen, err := o.observeWithConfigs(ctx, s)
 	return seen, err
 }
 
-func (o *Runner) observe(ctx context.Context, s fleet.Server) (n nodeConfigs, seen fleet.Observed, err error) {
-	node, err := o.OwnNode(ctx, s)
+func (o *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, seen fleet.Observed, err error) {
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return n, seen, err
 	}
 	defer node.Close()
 	err = talos.Look(ctx, func(ctx context.Context) (err error) {
 		if err = n.read(ctx, node); err == nil {
-			seen, err = ObserveNode(ctx, node, n.runs, s.TalosVersion)
+			seen, err = ObserveNode(ctx, node, n.running, s.TalosVersion)
 		}
 		return err
 	})
@@ -32,7 +32,7 @@ func (o *Runner) observe(ctx context.Context, s fleet.Server) (n nodeConfigs, se
 	return n, seen, o.Store.SetNodeFacts(ctx, s.ID, seen)
 }
 
-// ObserveNode is Observe for a caller that has a connection and the running config already. It records nothing.
+// ObserveNode is like Observe for a caller that already has a connection and the running config. It records nothing.
 func ObserveNode(ctx context.Context, node *talos.Node, running []byte, version string) (fleet.Observed, error) {
 	addresses, err := node.Addresses(ctx)
 	if err != nil {

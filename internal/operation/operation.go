@@ -1,12 +1,11 @@
-// Package operation is what an operator does to machines: what all operations share, and the list of them. Each is a list of named steps
-// in a file of its own, run durably by package workflow; package verb describes it. The files are in rooms below this package, which
-// build on it: cluster, install and node. Package rollout runs an operation on node after node; package etcd knows the members of etcd.
+// Package operation holds what all operations on servers share, and their registry. An operation is a list of named steps in a
+// file of its own; package workflow runs it durably and package verb describes it. The operations live in the subpackages
+// cluster, install and node. Package rollout runs an operation on one node after another, and package etcd inspects and changes
+// etcd's membership.
 //
-// It is the only place that touches several systems in one breath. Records alone are package manage's; what happens without being asked,
-// package reconcile's.
+// Only operations touch several systems at once. Package manage changes records alone, and package reconcile does the background work.
 //
-// What it promises: a step looks before it acts, because it will run twice one day; no two control planes of a cluster are taken away at
-// once.
+// Every step checks the current state before it acts, because it may run twice. No two control planes of a cluster are taken down at once.
 package operation
 
 import (
@@ -31,45 +30,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Env is what operations work with.
+// Env holds the dependencies of operations.
 type Env struct {
 	Store   *store.Store
 	Drivers interface {
 		Driver(ctx context.Context, accountID string) (provider.Driver, error)
 	}
 	Factory *imagefactory.Client
-	// Renderer makes machine configs; the program's one.
+	// Renderer makes machine configs. The whole program shares one.
 	Renderer *patches.Renderer
-	Key      ssh.Signer // of the rescue systems we boot
+	Key      ssh.Signer // SSH key for the rescue systems that we boot
 	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
-	SSHPort  int // of rescue systems; 0 is 22
-	// PeoplesSSHPort is where people reach that port; 0 is the same.
-	PeoplesSSHPort int
-	// URL of this program as machines reach it, without a slash at the end; /config is appended.
+	SSHPort  int // of rescue systems; 0 means 22
+	// UserSSHPort is the port at which users reach SSHPort; 0 means the same.
+	UserSSHPort int
+	// URL is this program's URL as machines reach it, without a trailing slash; /config is appended.
 	URL string
 	// Images are plain images to write instead of the factory's, by architecture.
 	Images map[fleet.Architecture]string
-	// ImageCache hands images to machines; nil: they get them from their source. ViaManager has all use it.
+	// ImageCache serves images to machines; if nil, they download from the source. ViaManager makes all installs use it.
 	ImageCache ImageCache
 	ViaManager bool
-	// Pace divides every wait: 1 against the real world, more against a simulator whose clock runs fast.
+	// Pace divides every wait. It is 1 in production and higher for a simulator with a fast clock.
 	Pace float64
 	Log  *slog.Logger
 	Now  func() time.Time
 }
 
-// Runner starts operations and knows their steps.
+// Runner starts operations and provides the helpers that their steps share.
 type Runner struct {
 	Env
 	Engine       *workflow.Engine
 	Etcd         *etcd.Client
-	kubeconfigs  *keep
-	talosconfigs *keep // each has a certificate that is made for it
-	shut         shut
-	added        []Work // of the rooms below this package
+	kubeconfigs  *configCache
+	talosconfigs *configCache // cached because each needs a newly issued certificate
+	closedPorts  closedPorts
+	definitions  []Definition // registered by the subpackages
 }
 
-// New makes the operations; Use must be called with the engine that runs Kinds.
+// New returns a Runner. Call SetEngine with the engine that runs Kinds before using it.
 func New(env Env) *Runner {
 	if env.Pace <= 0 {
 		env.Pace = 1
@@ -80,23 +79,22 @@ func New(env Env) *Runner {
 	if env.Log == nil {
 		env.Log = slog.New(slog.DiscardHandler)
 	}
-	o := &Runner{Env: env, kubeconfigs: &keep{all: map[string]kept{}}, talosconfigs: &keep{all: map[string]kept{}}}
-	o.Etcd = &etcd.Client{Store: env.Store, Node: o.Node, Kubernetes: o.Kubernetes, Now: env.Now}
+	o := &Runner{Env: env, kubeconfigs: &configCache{entries: map[string]configCacheEntry{}}, talosconfigs: &configCache{entries: map[string]configCacheEntry{}}}
+	o.Etcd = &etcd.Client{Store: env.Store, Node: o.ConnectWith, Kubernetes: o.Kubernetes, Now: env.Now}
 	if env.Renderer != nil {
 		env.Renderer.Observe = o.Observe
 	}
 	return o
 }
 
-// Use sets the engine.
-func (o *Runner) Use(engine *workflow.Engine) { o.Engine = engine }
+func (o *Runner) SetEngine(engine *workflow.Engine) { o.Engine = engine }
 
-// Paced scales a duration of the real world to the world we work in.
+// Paced returns d divided by Env.Pace.
 func (o *Runner) Paced(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / o.Pace)
 }
 
-// Cancel stops an operation. What was done to the machine stays done; the log says how far it came.
+// Cancel stops an operation. Changes to the machine are not undone; the log shows how far it got.
 func (o *Runner) Cancel(ctx context.Context, actor, id string) error {
 	if err := o.Engine.Cancel(ctx, id, actor); err != nil {
 		return err
@@ -112,13 +110,13 @@ func (o *Runner) Approve(ctx context.Context, actor, id, answer string) error {
 	return o.Audit(ctx, actor, "operation.approve", "operation", id, "answered: "+answer)
 }
 
-// Audit notes who did what; text is for people.
+// Audit records who did what. text is shown to people.
 func (o *Runner) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
 	return o.Store.Audit(ctx, actor, verb, subject, id, text)
 }
 
-// Server reads the server an operation is about, and the driver of its account.
-func (o *Runner) Server(ctx context.Context, run *workflow.Run) (fleet.Server, provider.Driver, error) {
+// ServerAndDriver loads the operation's server and the driver of its account.
+func (o *Runner) ServerAndDriver(ctx context.Context, run *workflow.Run) (fleet.Server, provider.Driver, error) {
 	s, err := o.Store.Server(ctx, run.Operation().ServerID)
 	if err != nil {
 		return s, nil, err
@@ -127,8 +125,9 @@ func (o *Runner) Server(ctx context.Context, run *workflow.Run) (fleet.Server, p
 	return s, d, err
 }
 
-// Node opens the Talos API of a configured server. Calls that delete, write or stop something are refused if another machine answers.
-func (o *Runner) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
+// ConnectWith opens a server's Talos API with the cluster's certificates. Calls that delete, write or stop something are refused
+// if another machine answers.
+func (o *Runner) ConnectWith(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
 	config, err := o.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), o.Now(), func() ([]byte, error) {
 		return machineconfig.Talosconfig(cluster, []string{s.Address()})
 	})
@@ -137,27 +136,27 @@ func (o *Runner) Node(ctx context.Context, cluster *fleet.Cluster, s fleet.Serve
 	}
 	node, err := talos.Open(ctx, config, s.Address(), o.Dial)
 	if err == nil {
-		node.Verify = func(ctx context.Context, is talos.Identity) error { return o.verifyNode(ctx, s, is) }
+		node.Verify = func(ctx context.Context, identity talos.Identity) error { return o.verifyNode(ctx, s, identity) }
 	}
 	return node, err
 }
 
-// OrderTime is how long a step may take that orders a restart: nodes that are off are asked first, and providers are slow.
-const OrderTime = time.Minute
+// RestartStepTimeout limits a step that requests a restart. Such a step first queries nodes that may be off, and providers are slow.
+const RestartStepTimeout = time.Minute
 
-// OwnNode is node for who has no use for the cluster.
-func (o *Runner) OwnNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
+// Connect is like ConnectWith, using the cluster that the server is assigned to.
+func (o *Runner) Connect(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return nil, err
 	}
-	return o.Node(ctx, &cluster, s)
+	return o.ConnectWith(ctx, &cluster, s)
 }
 
-// ImageCache hands images to machines from our own disk.
+// ImageCache serves images to machines from the manager's disk.
 type ImageCache interface {
-	// Prepare begins to fetch an image and returns once its source has said that it has it; sha256 may be "".
+	// Prepare starts to fetch an image and returns once the source has confirmed that it exists. sha256 may be "".
 	Prepare(ctx context.Context, source, sha256 string) error
-	// URL is where machines get it from us.
+	// URL returns where machines download the image from the manager.
 	URL(source, sha256 string) string
 }

@@ -14,111 +14,113 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// A policy orders the roll-outs that people order, and waits for its maintenance windows in them (room node): so one that ends in the middle, or a
-// program that dies, leaves nothing half done. Here is what it does next.
+// A policy starts the same roll-outs as a person does, and they wait for its maintenance windows themselves (package node). So
+// neither a window that closes nor a crash leaves anything half done. This file decides what a policy does next.
 
-// Outlook is what the policy of a cluster does next.
-type Outlook struct {
-	Says      string // in one sentence
-	Talos     string // that the cluster goes to; "": it stays
-	At        time.Time
-	Operation string // that is at it, or has stopped it, by id
-	Stopped   bool   // a person is needed
+// PolicyStatus describes what a cluster's policy does next.
+type PolicyStatus struct {
+	Summary     string // one sentence
+	Talos       string // the target version; "" if the cluster stays as it is
+	At          time.Time
+	OperationID string // the upgrade that is running or has stopped the policy
+	Stopped     bool   // a person must act
 
-	due   bool
-	first bool // only the nodes that go first
+	due        bool
+	canaryOnly bool // upgrade only the canary nodes
 }
 
-// tryAgain is how long a policy waits when its roll-out was refused.
-const tryAgain = 10 * time.Minute
+// policyRetryDelay is how long a policy waits after its roll-out was refused.
+const policyRetryDelay = 10 * time.Minute
 
-// known is what a policy goes by.
-type known struct {
-	newest string            // Talos of its channel; "": the cluster has it
-	active []fleet.Operation // upgrades of the cluster that run or wait
-	last   fleet.Operation   // that the policy ordered
-	other  fleet.Cluster     // that has to run a version first
-	ran    time.Time         // since when it does
+// policyInputs holds the facts that a policy decides on.
+type policyInputs struct {
+	newest           string            // newest Talos of the channel; "" if the cluster has it
+	active           []fleet.Operation // the cluster's running or waiting upgrades
+	last             fleet.Operation   // the last roll-out that the policy started
+	canaryCluster    fleet.Cluster     // must run a version first
+	canaryUpgradedAt time.Time
 }
 
-// PolicyOutlook says what the policy of a cluster does next.
-func (o *Runner) PolicyOutlook(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
+// PolicyStatus returns what the cluster's policy does next.
+func (o *Runner) PolicyStatus(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
 	if p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
-		return Outlook{Says: fleet.AsSentence(p.Summary())}, nil
+		return PolicyStatus{Summary: fleet.AsSentence(p.Summary())}, nil
 	}
-	if err := o.findBegun(ctx, &p); err != nil {
-		return Outlook{}, err
+	if err := o.findUnrecordedRollout(ctx, &p); err != nil {
+		return PolicyStatus{}, err
 	}
-	return o.outlookOf(ctx, c, p)
+	return o.evaluatePolicy(ctx, c, p)
 }
 
-// outlookOf is PolicyOutlook for who has found its last roll-out.
-func (o *Runner) outlookOf(ctx context.Context, c fleet.Cluster, p fleet.Policy) (Outlook, error) {
-	k, err := o.known(ctx, c, p)
+// evaluatePolicy is like PolicyStatus for a policy that findUnrecordedRollout has already updated.
+func (o *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
+	inputs, err := o.loadPolicyInputs(ctx, c, p)
 	if err != nil {
-		return Outlook{}, err
+		return PolicyStatus{}, err
 	}
-	return outlook(c, p, k, o.Now()), nil
+	return decidePolicy(c, p, inputs, o.Now()), nil
 }
 
-// findBegun finds the last roll-out of a policy where nobody has written it down: the program may have died right after it began it, or a person has changed
-// the policy in that moment. Else it would begin another one, though somebody has stopped the first.
-func (o *Runner) findBegun(ctx context.Context, p *fleet.Policy) error {
-	at := &p.Progress
-	if at.LastAttempt.IsZero() || at.FullOperation != "" {
+// findUnrecordedRollout adds the policy's last roll-out to p if it was never recorded, because the program died right after
+// starting it or a person changed the policy at that moment. Otherwise the policy would start another one even if a person had
+// stopped the first.
+func (o *Runner) findUnrecordedRollout(ctx context.Context, p *fleet.Policy) error {
+	progress := &p.Progress
+	if progress.LastAttempt.IsZero() || progress.FullOperation != "" {
 		return nil
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: p.ClusterID, Kind: verb.UpgradeCluster.Kind, Limit: 10})
 	i := slices.IndexFunc(all, func(op fleet.Operation) bool { return op.Actor == fleet.PolicyActor })
-	if i < 0 || all[i].ID == at.CanaryOperation || all[i].CreatedAt.Before(at.LastAttempt) {
+	if i < 0 || all[i].ID == progress.CanaryOperation || all[i].CreatedAt.Before(progress.LastAttempt) {
 		return err
 	}
-	if p.Canary != "" && at.CanaryOperation == "" {
-		at.CanaryOperation = all[i].ID
+	if p.Canary != "" && progress.CanaryOperation == "" {
+		progress.CanaryOperation = all[i].ID
 	} else {
-		at.FullOperation = all[i].ID
+		progress.FullOperation = all[i].ID
 	}
 	return err
 }
 
-func (o *Runner) known(ctx context.Context, c fleet.Cluster, p fleet.Policy) (k known, err error) {
+func (o *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
 	upTo := machineconfig.NewestTalos()
 	if p.Channel == fleet.PatchChannel {
 		upTo = c.TalosVersion
 	}
-	if k.newest, err = o.NewestTalos(ctx, c, upTo, runsItsKubernetes(c)); err != nil {
-		return k, err
+	if inputs.newest, err = o.NewestTalos(ctx, c, upTo, supportsKubernetesOf(c)); err != nil {
+		return inputs, err
 	}
 	kind := verb.UpgradeCluster.Kind
-	if k.active, err = o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
-		return k, err
+	if inputs.active, err = o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
+		return inputs, err
 	}
 	if id := cmp.Or(p.Progress.FullOperation, p.Progress.CanaryOperation); id != "" {
-		if k.last, err = o.Store.Operation(ctx, id); err != nil && fleet.KindOf(err) != fleet.NotFound {
-			return k, err
+		if inputs.last, err = o.Store.Operation(ctx, id); err != nil && fleet.KindOf(err) != fleet.NotFound {
+			return inputs, err
 		}
 	}
 	if p.CanaryCluster == "" {
-		return k, nil
+		return inputs, nil
 	}
-	if k.other, err = o.Store.Cluster(ctx, p.CanaryCluster); err != nil {
-		return k, err
+	if inputs.canaryCluster, err = o.Store.Cluster(ctx, p.CanaryCluster); err != nil {
+		return inputs, err
 	}
-	ran, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: k.other.ID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: 1})
+	ran, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: inputs.canaryCluster.ID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: 1})
 	if len(ran) > 0 {
-		k.ran = ran[0].FinishedAt
+		inputs.canaryUpgradedAt = ran[0].FinishedAt
 	}
-	return k, err
+	return inputs, err
 }
 
-func runsItsKubernetes(c fleet.Cluster) func(talos string) bool {
+func supportsKubernetesOf(c fleet.Cluster) func(talos string) bool {
 	return func(talos string) bool { return machineconfig.CheckVersions(talos, c.KubernetesVersion) == nil }
 }
 
-// NewestTalos is the newest Talos up to a minor version that fits, "" if the cluster has it.
+// NewestTalos returns the newest Talos release up to the minor version upTo that satisfies fits, or "" if none is newer than the
+// cluster's.
 func (o *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, fits func(talos string) bool) (string, error) {
 	releases, err := o.Factory.Releases(ctx, c.TalosVersion, upTo)
-	for _, v := range releases { // the newest first
+	for _, v := range releases { // newest first
 		if machineconfig.IsOlder(c.TalosVersion, v) && fits(v) {
 			return v, nil
 		}
@@ -126,93 +128,93 @@ func (o *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, 
 	return "", err
 }
 
-// outlook decides what a policy does next.
-func outlook(c fleet.Cluster, p fleet.Policy, k known, now time.Time) (l Outlook) {
-	switch k.last.State {
+// decidePolicy decides what a policy does next.
+func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
+	switch inputs.last.State {
 	case fleet.Failed, fleet.Cancelled:
-		l.Stopped, l.Operation, l.Says = true, k.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To go on: %s", p.Progress.Talos, k.last.State, fleet.Command("operation retry", k.last.ID))
-		return l
+		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Stopped: the upgrade to Talos %s %s. To go on: %s", p.Progress.Talos, inputs.last.State, fleet.Command("operation retry", inputs.last.ID))
+		return status
 	case fleet.Asking:
-		l.Stopped, l.Operation, l.Says = true, k.last.ID, fmt.Sprintf("Waits for your answer: %s", k.last.Question.Title)
-		return l
+		status.Stopped, status.OperationID, status.Summary = true, inputs.last.ID, fmt.Sprintf("Waits for your answer: %s", inputs.last.Question.Title)
+		return status
 	}
-	if len(k.active) > 0 {
-		l.Operation, l.Says = k.active[0].ID, "An upgrade is under way"
-		if waits := k.active[0].WaitingFor; waits != "" {
-			l.Says += ", and waits for " + waits
+	if len(inputs.active) > 0 {
+		status.OperationID, status.Summary = inputs.active[0].ID, "An upgrade is under way"
+		if waits := inputs.active[0].WaitingFor; waits != "" {
+			status.Summary += ", and waits for " + waits
 		}
-		l.Says += "."
-		return l
+		status.Summary += "."
+		return status
 	}
-	if k.newest == "" {
-		l.Says = fmt.Sprintf("Nothing to do: %s has the newest Talos of its channel, %s.", c.Name, c.TalosVersion)
-		return l
-	}
-
-	if p.Progress.Talos == k.newest && p.Progress.FullOperation != "" {
-		l.Says = fmt.Sprintf("Done: the nodes that answered run Talos %s.", k.newest)
-		return l
+	if inputs.newest == "" {
+		status.Summary = fmt.Sprintf("Nothing to do: %s has the newest Talos of its channel, %s.", c.Name, c.TalosVersion)
+		return status
 	}
 
-	l.Talos = k.newest
+	if p.Progress.Talos == inputs.newest && p.Progress.FullOperation != "" {
+		status.Summary = fmt.Sprintf("Done: the nodes that answered run Talos %s.", inputs.newest)
+		return status
+	}
+
+	status.Talos = inputs.newest
 	on, ready := "all nodes", now
 	if p.CanaryCluster != "" {
-		if machineconfig.IsOlder(k.other.TalosVersion, k.newest) {
-			l.Says = fmt.Sprintf("Waits until cluster %s runs Talos %s.", k.other.Name, k.newest)
-			return l
+		if machineconfig.IsOlder(inputs.canaryCluster.TalosVersion, inputs.newest) {
+			status.Summary = fmt.Sprintf("Waits until cluster %s runs Talos %s.", inputs.canaryCluster.Name, inputs.newest)
+			return status
 		}
-		ready = later(now, k.ran.Add(p.Soak))
+		ready = maxTime(now, inputs.canaryUpgradedAt.Add(p.Soak))
 	}
 	if p.Canary != "" {
-		if l.first = p.Progress.Talos != k.newest || p.Progress.CanaryOperation == ""; l.first {
+		if status.canaryOnly = p.Progress.Talos != inputs.newest || p.Progress.CanaryOperation == ""; status.canaryOnly {
 			on = p.Canary
 		} else {
-			ready = later(ready, k.last.FinishedAt.Add(p.Soak))
+			ready = maxTime(ready, inputs.last.FinishedAt.Add(p.Soak))
 		}
 	}
 	window, found := p.NextWindow(ready)
 	if !found {
-		l.Says = "Waits for a maintenance window, and there is none within a year."
-		return l
+		status.Summary = "Waits for a maintenance window, and there is none within a year."
+		return status
 	}
-	l.At = later(window.From, ready)
-	l.due = !ready.After(now) && (window.Contains(now) || p.Approve) && now.Sub(p.Progress.LastAttempt) >= tryAgain
-	l.Says = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.FormatDayAndTime(l.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, k.newest, on)
-	if l.first && p.Soak > 0 {
-		l.Says += fmt.Sprintf(" The others follow after %s.", fleet.FormatDuration(p.Soak))
+	status.At = maxTime(window.From, ready)
+	status.due = !ready.After(now) && (window.Contains(now) || p.Approve) && now.Sub(p.Progress.LastAttempt) >= policyRetryDelay
+	status.Summary = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.FormatDayAndTime(status.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, inputs.newest, on)
+	if status.canaryOnly && p.Soak > 0 {
+		status.Summary += fmt.Sprintf(" The others follow after %s.", fleet.FormatDuration(p.Soak))
 	}
 	if p.Progress.Problem != "" {
-		l.Stopped, l.Says = true, "It could not begin: "+p.Progress.Problem+". Next try: "+l.Says
+		status.Stopped, status.Summary = true, "It could not begin: "+p.Progress.Problem+". Next try: "+status.Summary
 	}
-	return l
+	return status
 }
 
-func later(a, b time.Time) time.Time {
+func maxTime(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}
 	return a
 }
 
-// KeepCurrent has the policy of a cluster do what is due.
-func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
+// RunPolicy starts the roll-out that the cluster's policy has due, if any.
+func (o *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 	p, err := o.Store.Policy(ctx, c.ID)
 	if err != nil || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
 		return err
 	}
-	if err := o.findBegun(ctx, &p); err != nil {
+	if err := o.findUnrecordedRollout(ctx, &p); err != nil {
 		return err
 	}
-	next, err := o.outlookOf(ctx, c, p)
+	next, err := o.evaluatePolicy(ctx, c, p)
 	if err != nil {
 		return err
 	}
-	if next.Stopped && next.Operation != "" && p.Progress.Notified != next.Says { // it is said once
-		p.Progress.Notified = next.Says
+	if next.Stopped && next.OperationID != "" && p.Progress.Notified != next.Summary { // report it only once
+		p.Progress.Notified = next.Summary
 		if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved {
 			return err
 		}
-		return o.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+next.Says)
+		return o.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+next.Summary)
 	}
 	if !next.due {
 		return nil
@@ -222,12 +224,12 @@ func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 		p.Progress = fleet.PolicyProgress{Talos: next.Talos}
 	}
 	p.Progress.LastAttempt, p.Progress.Problem = o.Now(), ""
-	if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica begins
+	if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica is starting it
 		return err
 	}
 	p.Revision++
 	order := verb.UpgradeClusterOptions{Sure: verb.Sure{Yes: !p.Approve}, Talos: next.Talos}
-	if next.first {
+	if next.canaryOnly {
 		order.Nodes = p.Canary
 	}
 	options, err := json.Marshal(order)
@@ -241,7 +243,7 @@ func (o *Runner) KeepCurrent(ctx context.Context, c fleet.Cluster) error {
 		if err := o.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {
 			return err
 		}
-	case next.first:
+	case next.canaryOnly:
 		p.Progress.CanaryOperation = op.ID
 	default:
 		p.Progress.FullOperation = op.ID

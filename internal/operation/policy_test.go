@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// setPolicy gives the cluster a policy, and sets the clock of the program to a time. All looks of policies come from the test.
+// setPolicy sets the manager's clock and the cluster's policy. Policies run only when the test calls runPolicy.
 func setPolicy(t *testing.T, l *operationtest.Lab, at string, p fleet.Policy) {
 	t.Helper()
 	setClock(t, l, at)
@@ -36,7 +36,7 @@ func setClock(t *testing.T, l *operationtest.Lab, at string) {
 	l.ClockOffset.Store(int64(time.Until(to)))
 }
 
-// nextPolicyAction is what the policy says that it does next.
+// nextPolicyAction returns the policy's description of its next action.
 func nextPolicyAction(t *testing.T, l *operationtest.Lab) string {
 	t.Helper()
 	c, err := l.Store.Cluster(t.Context(), "prod")
@@ -47,14 +47,14 @@ func nextPolicyAction(t *testing.T, l *operationtest.Lab) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	next, err := l.Ops.PolicyOutlook(t.Context(), c, p)
+	next, err := l.Ops.PolicyStatus(t.Context(), c, p)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return next.Says
+	return next.Summary
 }
 
-// runPolicy has two replicas look at the policy at once, and gives the roll-outs of the cluster, the newest first.
+// runPolicy runs the policy on two replicas at once and returns the cluster's roll-outs, newest first.
 func runPolicy(t *testing.T, l *operationtest.Lab) (all []fleet.Operation) {
 	t.Helper()
 	done := make(chan error, 2)
@@ -116,7 +116,7 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 		if got := nextPolicyAction(t, l); !strings.Contains(got, "under way, and waits for the maintenance window") {
 			t.Errorf("meanwhile it says %q", got)
 		}
-		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil { // she does not want to wait
+		if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil { // the user does not want to wait
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
@@ -165,7 +165,7 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 		if err != nil || p.Progress.FullOperation != all[0].ID {
 			t.Fatalf("the policy knows of %+v, %v", p.Progress, err)
 		}
-		p.Progress.FullOperation, p.Progress.LastAttempt = "", all[0].CreatedAt // as if the program had died before it wrote that down; the store has a clock of its own here
+		p.Progress.FullOperation, p.Progress.LastAttempt = "", all[0].CreatedAt // as if the manager had crashed before saving this; the store has its own clock here
 		if saved, err := a.Store.SavePolicy(t.Context(), p); err != nil || !saved {
 			t.Fatal(saved, err)
 		}
@@ -176,7 +176,7 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 	})
 }
 
-// A policy that needs a yes asks before the window, so that people answer by day. The roll-out begins in the window all the same.
+// A policy that needs approval asks before the window, so that users can answer by day. The roll-out still starts in the window.
 func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 	})
 }
 
-// Where another cluster goes first, this one waits until that runs the version, and then as long as it is told to.
+// A cluster waits until its canary cluster runs the version, and then for the soak time.
 func TestAPolicyWaitsForTheClusterThatGoesFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

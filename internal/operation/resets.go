@@ -10,14 +10,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// SSHReboot is the mildest reset: a rescue system of ours is told to reboot, and no budget is touched.
+// SSHReboot is the mildest reset: our rescue system reboots on an SSH command, which uses no budget.
 const SSHReboot provider.Reset = "SSH reboot"
 
-// ByTalos is a restart that a node does itself.
-const ByTalos provider.Reset = "restart by Talos"
+// TalosReboot is a restart through the Talos API.
+const TalosReboot provider.Reset = "restart by Talos"
 
-// Force chooses the first order for a server whose system is not asked.
-func Force(offered []provider.Reset) provider.Reset {
+// ChooseForcedReset picks the first reset to try when the server's operating system is bypassed. It returns "" if none is offered.
+func ChooseForcedReset(offered []provider.Reset) provider.Reset {
 	for _, kind := range []provider.Reset{provider.PowerOn, provider.HardReset, provider.PowerCycle, provider.SoftReset} {
 		if slices.Contains(offered, kind) {
 			return kind
@@ -26,15 +26,15 @@ func Force(offered []provider.Reset) provider.Reset {
 	return ""
 }
 
-// Cost says what an order takes from a budget that matters, with a space before it.
-func Cost(p fleet.Provider, kind provider.Reset) string {
-	return []string{"", " (one of the account's 50 resets an hour)", " (two of the account's 50 resets an hour)"}[takes(p, kind)]
+// FormatResetCost describes a reset's share of the account's budget, with a leading space. It returns "" for a free reset.
+func FormatResetCost(p fleet.Provider, kind provider.Reset) string {
+	return []string{"", " (one of the account's 50 resets an hour)", " (two of the account's 50 resets an hour)"}[resetCost(p, kind)]
 }
 
-// takes is how many resets of a budget that matters an order takes.
-func takes(p fleet.Provider, kind provider.Reset) int {
+// resetCost returns how many of a Robot account's hourly resets the given reset uses.
+func resetCost(p fleet.Provider, kind provider.Reset) int {
 	switch {
-	case p != fleet.HetznerRobot || kind == SSHReboot || kind == ByTalos:
+	case p != fleet.HetznerRobot || kind == SSHReboot || kind == TalosReboot:
 		return 0
 	case kind == provider.PowerCycle:
 		return 2
@@ -42,9 +42,9 @@ func takes(p fleet.Provider, kind provider.Reset) int {
 	return 1
 }
 
-// NotTaken says of the answer to an order that nothing is done about it; else nobody can tell.
-func NotTaken(err error) bool {
-	if _, pause := errors.AsType[*workflow.Pause](err); pause { // it is busy
+// WasRejected reports whether err proves that a request had no effect. After any other error the outcome is unknown.
+func WasRejected(err error) bool {
+	if _, pause := errors.AsType[*workflow.Pause](err); pause { // the provider is busy
 		return true
 	}
 	switch fleet.KindOf(err) {
@@ -54,13 +54,14 @@ func NotTaken(err error) bool {
 	return false
 }
 
-// BusyPatience is how long a provider may be busy with a thing.
-const BusyPatience = 15 * time.Minute
+// BusyTimeout is how long to wait for a provider that is busy with a resource.
+const BusyTimeout = 15 * time.Minute
 
-// Busy turns a conflict into a wait: the provider is doing something else with the thing.
-func (o *Runner) Busy(err error, what string) error {
+// WaitIfBusy turns a conflict error, which means that the provider is busy with the resource, into a pause. It returns other
+// errors unchanged.
+func (o *Runner) WaitIfBusy(err error, waitingFor string) error {
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait(what+" ("+err.Error()+")", o.Paced(5*time.Second)).Within(o.Paced(BusyPatience)).
+		return workflow.Wait(waitingFor+" ("+err.Error()+")", o.Paced(5*time.Second)).Within(o.Paced(BusyTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return err

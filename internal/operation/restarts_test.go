@@ -11,15 +11,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// An earlier release noted restarts in the log only: each is found there, and what it took from the budget.
+// An earlier release recorded restarts only in the log. Each is found there, with its cost to the budget.
 func TestRestartsOfAnEarlierReleaseAreFoundInItsLog(t *testing.T) {
 	at := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	late := fmt.Sprintf("%s did not come within %s of the %s: %s ordered%s%s", "the rescue system", fleet.FormatDuration(10*time.Minute), provider.HardReset, provider.PowerCycle, Cost(fleet.HetznerRobot, provider.PowerCycle), "; somebody has to restart it")
+	late := fmt.Sprintf("%s did not come within %s of the %s: %s ordered%s%s", "the rescue system", fleet.FormatDuration(10*time.Minute), provider.HardReset, provider.PowerCycle, FormatResetCost(fleet.HetznerRobot, provider.PowerCycle), "; somebody has to restart it")
 	var lines []fleet.LogLine
 	for _, text := range []string{
 		"rescue system armed for the next boot",
-		fmt.Sprintf("%s ordered at %s%s", provider.HardReset, fleet.HetznerRobot, Cost(fleet.HetznerRobot, provider.HardReset)),
-		late, fmt.Sprintf("%s ordered at %s%s", provider.HardReset, fleet.HetznerCloud, Cost(fleet.HetznerCloud, provider.HardReset)),
+		fmt.Sprintf("%s ordered at %s%s", provider.HardReset, fleet.HetznerRobot, FormatResetCost(fleet.HetznerRobot, provider.HardReset)),
+		late, fmt.Sprintf("%s ordered at %s%s", provider.HardReset, fleet.HetznerCloud, FormatResetCost(fleet.HetznerCloud, provider.HardReset)),
 		"somebody says a hard reset ordered nothing", "the rescue system that runs was told to reboot", "rebooting into Talos",
 	} {
 		lines = append(lines, fleet.LogLine{At: at, Text: text})
@@ -31,7 +31,7 @@ func TestRestartsOfAnEarlierReleaseAreFoundInItsLog(t *testing.T) {
 		{at, "SSH reboot", 0, ""},
 		{at, "SSH reboot", 0, ""},
 	}
-	if diff := cmp.Diff(want, restartsOfEarlierRelease(lines)); diff != "" {
+	if diff := cmp.Diff(want, parseLegacyRestarts(lines)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -9,32 +9,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// RetryChange is what is to be otherwise when an operation is tried again.
-type RetryChange struct {
-	ImageSHA256 *string `json:"ImageSHA256"` // of an install: the checksum of the image file, hex; "" is unknown
+// RetryOptions holds the settings to change when an operation is retried.
+type RetryOptions struct {
+	ImageSHA256 *string `json:"ImageSHA256"` // installs only: hex checksum of the image file; "" means unknown
 }
 
-// Retry takes a failed or cancelled operation up again. What the machine was in the middle of is gone by then: the
-// one-time code was taken back, and the rescue system may have ended. So all that needs them begins anew, and only what
-// asks a node that runs goes on where it stopped.
+// Retry resumes a failed or cancelled operation. By then its one-time code has been revoked and the rescue system may be gone,
+// so the steps that need them start over. Only steps that talk to a running node continue where they stopped.
 func (o *Runner) Retry(ctx context.Context, actor, id string) error {
-	return o.RetryWith(ctx, actor, id, RetryChange{})
+	return o.RetryWith(ctx, actor, id, RetryOptions{})
 }
 
-// RetryWith is Retry with something changed.
-func (o *Runner) RetryWith(ctx context.Context, actor, id string, change RetryChange) error {
+// RetryWith is like Retry with changed settings.
+func (o *Runner) RetryWith(ctx context.Context, actor, id string, change RetryOptions) error {
 	op, err := o.Store.Operation(ctx, id)
 	if err != nil {
 		return err
 	}
-	step, values, err := o.retryFrom(ctx, op)
+	step, values, err := o.retryPoint(ctx, op)
 	if err != nil {
 		return err
 	}
 
 	text := "retried"
 	if change.ImageSHA256 != nil {
-		if !o.workOf(op.Kind).WritesImage {
+		if !o.definitionOf(op.Kind).WritesImage {
 			return fleet.Errorf(fleet.Invalid, "operation %s writes no image: it has no checksum", id)
 		}
 		if err := fleet.CheckImageSHA256(*change.ImageSHA256); err != nil {
@@ -43,7 +42,7 @@ func (o *Runner) RetryWith(ctx context.Context, actor, id string, change RetryCh
 		if values == nil {
 			values = map[string]any{}
 		}
-		values[ChangedKey], text = change, "retried with image checksum "+cmp.Or(*change.ImageSHA256, "none")
+		values[RetryOptionsKey], text = change, "retried with image checksum "+cmp.Or(*change.ImageSHA256, "none")
 	}
 
 	if err := o.Engine.RetryFrom(ctx, id, actor, step, values); err != nil {
@@ -52,13 +51,13 @@ func (o *Runner) RetryWith(ctx context.Context, actor, id string, change RetryCh
 	return o.Audit(ctx, actor, "operation.retry", "operation", id, text)
 }
 
-// ChangedKey is the value of an operation that has its RetryChange.
-const ChangedKey = "changed"
+// RetryOptionsKey is the key of the operation value that holds its RetryOptions.
+const RetryOptionsKey = "changed"
 
-// retryFrom decides where an operation is taken up again ("" is where it stood), and with which values.
-func (o *Runner) retryFrom(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
+// retryPoint returns the step at which to resume an operation ("" for where it stopped) and the values to set.
+func (o *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
 	if op.State != fleet.Failed && op.State != fleet.Cancelled || op.Step == "" {
-		return "", nil, nil // nothing was begun, or the engine refuses it
+		return "", nil, nil // it never started, or the engine will refuse the retry
 	}
 	var s fleet.Server
 	if op.ServerID != "" {
@@ -66,15 +65,15 @@ func (o *Runner) retryFrom(ctx context.Context, op fleet.Operation) (step string
 			return "", nil, err
 		}
 	}
-	w := o.workOf(op.Kind)
-	if w.Retry == nil {
-		return w.ResumesAt, nil, nil
+	def := o.definitionOf(op.Kind)
+	if def.RetryPoint == nil {
+		return def.ResumesAt, nil, nil
 	}
-	return w.Retry(ctx, op, s)
+	return def.RetryPoint(ctx, op, s)
 }
 
-// Forget are the values of an operation that it begins anew without.
-func Forget(keys ...string) map[string]any {
+// ClearValues returns a set of retry values that deletes the given keys.
+func ClearValues(keys ...string) map[string]any {
 	values := map[string]any{}
 	for _, key := range keys {
 		values[key] = nil
@@ -82,8 +81,8 @@ func Forget(keys ...string) map[string]any {
 	return values
 }
 
-// SameCluster refuses to go on with an operation on a server that has another cluster by now.
-func SameCluster(op fleet.Operation, s fleet.Server) error {
+// CheckSameCluster returns an error if the server has moved to another cluster since op was requested.
+func CheckSameCluster(op fleet.Operation, s fleet.Server) error {
 	if s.Assignment.ClusterID == op.ClusterID {
 		return nil
 	}
@@ -91,7 +90,6 @@ func SameCluster(op fleet.Operation, s fleet.Server) error {
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Command(verb.Of(op.Kind).Command(), s.Name))
 }
 
-// Begun reports whether an operation has reached a step.
-func Begun(op fleet.Operation, step string) bool {
+func HasReachedStep(op fleet.Operation, step string) bool {
 	return slices.ContainsFunc(op.Steps, func(st fleet.OperationStep) bool { return st.Name == step && st.State != fleet.Pending })
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// halfExchanged says whether a cluster was left between two authorities.
-func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fleet.Fault, error) {
+// caRotationFaults reports a CA rotation that was left unfinished.
+func (o *Runner) caRotationFaults(ctx context.Context, cluster fleet.Cluster) ([]fleet.Fault, error) {
 	half, _, err := machineconfig.CARotationState(&cluster)
 	if err != nil || len(half) == 0 {
 		return nil, err
@@ -21,15 +21,15 @@ func (o *Runner) halfExchanged(ctx context.Context, cluster fleet.Cluster) ([]fl
 	}
 	return []fleet.Fault{{
 		Check: fleet.FaultAccess + " authorities", Reason: "its certificate authorities are half exchanged: nodes believe the old and the new ones",
-		Hint: fleet.Advicef("finish it: %s", FinishExchange(cluster, half)),
+		Hint: fleet.Advicef("finish it: %s", FinishRotationCommand(cluster, half)),
 	}}, nil
 }
 
-// FinishExchange ends an exchange of authorities that was stopped half-way.
-func FinishExchange(cluster fleet.Cluster, half []fleet.API) fleet.Remedy {
+// FinishRotationCommand returns the command that completes an interrupted CA rotation.
+func FinishRotationCommand(cluster fleet.Cluster, unfinished []fleet.API) fleet.Remedy {
 	options := verb.RotateCAOptions{}
-	if len(half) == 1 {
-		options.API = string(half[0])
+	if len(unfinished) == 1 {
+		options.API = string(unfinished[0])
 	}
 	return fleet.Command(verb.RotateCA.Command(), cluster.Name, verb.RotateCA.Flags(options)...)
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// CompareConfig notes in how many fields what a node runs differs from the settings, and which of them wait for its next boot. What it only tries
-// says nothing.
-func (o *Runner) CompareConfig(ctx context.Context, s fleet.Server, made patches.Made) error {
-	if _, trying, err := o.TrialOf(ctx, s.ID); err != nil || trying {
+// RecordConfigDrift records in how many fields the node's running config differs from the settings, and which changes wait for
+// its next boot. It does nothing during a trial.
+func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made patches.Made) error {
+	if _, trying, err := o.ActiveTrial(ctx, s.ID); err != nil || trying {
 		return err
 	}
-	n, _, err := o.observe(ctx, s)
+	n, _, err := o.observeWithConfigs(ctx, s)
 	if err != nil {
 		return err
 	}
-	fields, err := o.Renderer.Differs(made, n.runs)
+	fields, err := o.Renderer.Differs(made, n.running)
 	if err != nil {
 		return err
 	}
 	if err := o.Store.SetDiffers(ctx, s.ID, fields, made.Hash()); err != nil {
 		return err
 	}
-	volumes, err := patches.VolumesOf(n.runs, n.boots)
+	volumes, err := patches.VolumesOf(n.running, n.persistent)
 	if err == nil {
 		err = o.Store.SetVolumes(ctx, s.ID, volumes)
 	}
@@ -34,24 +34,24 @@ func (o *Runner) CompareConfig(ctx context.Context, s fleet.Server, made patches
 		return err
 	}
 
-	if s, err = o.Store.Server(ctx, s.ID); err != nil { // an operation may have given it a config meanwhile
+	if s, err = o.Store.Server(ctx, s.ID); err != nil { // an operation may have applied a config in the meantime
 		return err
 	}
-	waits, err := n.waiting(s.PendingReboot, o.Now())
+	waits, err := n.pendingReboot(s.PendingReboot, o.Now())
 	if err != nil {
 		return err
 	}
 	return o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, waits)
 }
 
-// nodeConfigs are the machine configs of a node, secrets included: the one that it runs, and the one that it boots with.
+// nodeConfigs holds a node's running machine config and the persistent one that it boots with, secrets included.
 type nodeConfigs struct {
-	runs, boots []byte
-	boot        string // id of its boot
+	running, persistent []byte
+	bootID              string
 }
 
-func (o *Runner) nodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
-	node, err := o.OwnNode(ctx, s)
+func (o *Runner) fetchNodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return n, err
 	}
@@ -61,36 +61,36 @@ func (o *Runner) nodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs
 }
 
 func (n *nodeConfigs) read(ctx context.Context, node *talos.Node) (err error) {
-	if n.runs, n.boots, err = node.MachineConfigs(ctx); err == nil {
-		n.boot, err = node.BootID(ctx)
+	if n.running, n.persistent, err = node.MachineConfigs(ctx); err == nil {
+		n.bootID, err = node.BootID(ctx)
 	}
 	return err
 }
 
-// waiting is what waits for the next boot of the node. What it runs, but does not follow, only the operation knows that gave it the config.
-func (n nodeConfigs) waiting(known fleet.PendingReboot, now time.Time) (fleet.PendingReboot, error) {
-	later, err := patches.Between(n.runs, n.boots)
-	switch same := known.BootID == n.boot; {
+// pendingReboot returns the changes that wait for the node's next boot. Changes that are in the running config but not yet in
+// effect are known only to the operation that applied them, so they are taken from recorded.
+func (n nodeConfigs) pendingReboot(recorded fleet.PendingReboot, now time.Time) (fleet.PendingReboot, error) {
+	later, err := patches.Between(n.running, n.persistent)
+	switch same := recorded.BootID == n.bootID; {
 	case err != nil:
-		return known, err
-	case len(later) == 0 && (!same || known.Staged):
+		return recorded, err
+	case len(later) == 0 && (!same || recorded.Staged):
 		return fleet.PendingReboot{}, nil
-	case len(later) == 0 || same && known.Staged:
-		return known, nil
+	case len(later) == 0 || same && recorded.Staged:
+		return recorded, nil
 	}
-	return fleet.PendingReboot{Settings: later, Staged: true, BootID: n.boot, Since: now.UTC()}, nil
+	return fleet.PendingReboot{Settings: later, Staged: true, BootID: n.bootID, Since: now.UTC()}, nil
 }
 
-// MachineConfigs reads the machine configs of a node, secrets included: the one that it runs, and the one that it boots with.
-func (o *Runner) MachineConfigs(ctx context.Context, s fleet.Server) (runs, boots []byte, err error) {
-	n, err := o.nodeConfigs(ctx, s)
-	return n.runs, n.boots, err
+// MachineConfigs reads a node's running machine config and the persistent one that it boots with, secrets included.
+func (o *Runner) MachineConfigs(ctx context.Context, s fleet.Server) (running, persistent []byte, err error) {
+	n, err := o.fetchNodeConfigs(ctx, s)
+	return n.running, n.persistent, err
 }
 
-// RunningConfig reads the machine config that a node runs with now, secrets included. It is what plans compare with;
-// see patches.Running.
+// RunningConfig reads the node's running machine config, secrets included. Plans compare with it; see patches.RunningConfigFunc.
 func (o *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -103,20 +103,20 @@ func (o *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, err
 	return config, err
 }
 
-// SettledConfig is RunningConfig of a node that boots with the same config. If it does not, one waits for a reboot or is tried, and what the node
-// runs is not what it is to run: that is refused.
+// SettledConfig is like RunningConfig but returns an error if the node boots with another config than it runs. In that case a
+// config is staged or on trial, and the running one is not the intended one.
 func (o *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
-	n, err := o.nodeConfigs(ctx, s)
+	n, err := o.fetchNodeConfigs(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	if same, err := patches.Same(n.runs, n.boots); err != nil || !same {
+	if same, err := patches.Same(n.running, n.persistent); err != nil || !same {
 		refused := fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", s.Hostname())
 		const wait = "a trial ends by itself after a minute. If it does not, reboot the node: "
-		if !s.IsNode() { // it is about to be taken over
+		if !s.IsNode() { // it is about to be adopted
 			return nil, refused.WithHint(wait+"talosctl -n %s reboot", s.Address())
 		}
 		return nil, refused.WithHint(wait+"%s", fleet.Command("server reboot", s.Name))
 	}
-	return n.runs, nil
+	return n.running, nil
 }

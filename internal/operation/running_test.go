@@ -44,12 +44,12 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 		if text := diff.Format(p.Groups[0].Diff, nil); strings.Count(text, "\n") != 3 || !strings.Contains(text, "vm.swappiness") || !strings.Contains(text, `set by cluster prod, patch "swap"`) {
 			t.Errorf("difference:\n%s", text)
 		}
-		// Nodes are never taken back to an older version.
+		// Nodes are never downgraded.
 		_, err := l.Manager.UpdateCluster(t.Context(), "test", "prod", client.ClusterChange{KubernetesVersion: new("v1.35.0")})
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "which runs") {
 			t.Errorf("another version for a running cluster: %v", err)
 		}
-		l.Sim.Close() // nobody answers any more
+		l.Sim.Close() // all nodes become unreachable
 		p, err = l.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: l.Ops.RunningConfig})
 		if err != nil || len(p.Silent) != 1 || len(p.Silent[0].Servers) != 1 {
 			t.Errorf("plan without the node: %+v, %v", p, err)
@@ -64,7 +64,7 @@ func TestWhatNodesRunIsAcceptedIntoTheSettings(t *testing.T) {
 	})
 }
 
-// addDocumentByHand adds a document to the machine configs of nodes, as somebody does with talosctl.
+// addDocumentByHand adds a document to the machine configs of nodes, as a user would with talosctl.
 func addDocumentByHand(t *testing.T, l *operationtest.Lab, name, url string, nodes ...string) {
 	t.Helper()
 	for _, ref := range nodes {
@@ -76,7 +76,7 @@ func addDocumentByHand(t *testing.T, l *operationtest.Lab, name, url string, nod
 		if err != nil {
 			t.Fatal(err)
 		}
-		node, err := l.Ops.OwnNode(t.Context(), s)
+		node, err := l.Ops.Connect(t.Context(), s)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -89,7 +89,8 @@ func addDocumentByHand(t *testing.T, l *operationtest.Lab, name, url string, nod
 	}
 }
 
-// checkAccept takes what nodes run into the settings: of the cluster or a role if all of its nodes run it, else of the server.
+// checkAccept accepts running configs into the settings: into the cluster's or a role's layer if all of its nodes run them,
+// otherwise into the server's.
 func checkAccept(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	planes := []string{"control-plane-1", "control-plane-2", "control-plane-3"}

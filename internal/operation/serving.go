@@ -9,38 +9,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// A machine config can have kubelets ask for the certificate of their server (rotate-server-certificates). Kubernetes approves none of these by itself,
-// and until somebody does, logs, exec and metrics of the node's pods fail. We approve what asks for no more than a node's own name and addresses by our
-// records. Where another program approves them, there is nothing left to do.
+// A machine config can make kubelets request their serving certificates (rotate-server-certificates). Kubernetes does not
+// approve these requests itself, and logs, exec and metrics of the node's pods fail until they are approved. We approve a
+// request that contains only the node's recorded name and addresses. If another program approves them, there is nothing left to
+// do.
 
-// ApproveServing approves what fits. What does not stays as it is, and Checkup says why.
-func (o *Runner) ApproveServing(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
+// ApproveServingRequests approves the requests that match the records. It leaves the others pending, and CheckCluster reports why.
+func (o *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
 	open, err := k.ServingRequests(ctx)
 	if err != nil || len(open) == 0 {
 		return err
 	}
-	servers, err := o.servedNodes(ctx, cluster)
+	servers, err := o.serversByHostname(ctx, cluster)
 	if err != nil {
 		return err
 	}
 	known := map[string][]netip.Addr{}
 	for name, s := range servers {
-		known[name] = addressesOf(s)
+		known[name] = recordedAddresses(s)
 	}
 	all, err := k.ApproveServingRequests(ctx, known)
 	for _, d := range all {
 		switch {
 		case d.Err == nil:
 			o.Log.Info("certificate of a kubelet approved", "cluster", cluster.Name, "node", d.Node)
-		case err == nil && fleet.KindOf(d.Err) != fleet.Refused && fleet.KindOf(d.Err) != fleet.Conflict: // somebody else may have been faster
+		case err == nil && fleet.KindOf(d.Err) != fleet.Refused && fleet.KindOf(d.Err) != fleet.Conflict: // another approver may have been faster
 			err = d.Err
 		}
 	}
 	return err
 }
 
-// servedNodes are the servers that run as nodes of a cluster, by the names of these.
-func (o *Runner) servedNodes(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
+// serversByHostname returns the servers that are nodes of the cluster.
+func (o *Runner) serversByHostname(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	all := map[string]fleet.Server{}
 	for _, s := range servers {
@@ -49,8 +50,8 @@ func (o *Runner) servedNodes(ctx context.Context, cluster fleet.Cluster) (map[st
 	return all, err
 }
 
-// addressesOf are those that our records have of a server: its provider's, the one in the private network, and those of its network cards.
-func addressesOf(s fleet.Server) (all []netip.Addr) {
+// recordedAddresses returns the server's addresses from its provider, its private network and its network cards.
+func recordedAddresses(s fleet.Server) (all []netip.Addr) {
 	for _, text := range []string{s.IPv4, s.IPv6, s.Assignment.PrivateIP} {
 		if at, err := netip.ParseAddr(text); err == nil {
 			all = append(all, at)
@@ -70,8 +71,9 @@ func addressesOf(s fleet.Server) (all []netip.Addr) {
 	return all
 }
 
-// unapproved says which kubelets ask for a certificate that we do not approve, and whether the requests could be read. If not, that is said elsewhere.
-func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, read bool, err error) {
+// unapprovedCSRFaults reports the kubelet certificate requests that we do not approve. read is false if the requests could not
+// be listed; another check reports that.
+func (o *Runner) unapprovedCSRFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, read bool, err error) {
 	k, err := o.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, false, nil
@@ -81,23 +83,23 @@ func (o *Runner) unapproved(ctx context.Context, cluster fleet.Cluster) (all []f
 	if err != nil || len(open) == 0 {
 		return nil, err == nil, nil
 	}
-	servers, err := o.servedNodes(ctx, cluster)
+	servers, err := o.serversByHostname(ctx, cluster)
 	if err != nil {
 		return nil, true, err
 	}
-	said := map[string]bool{}
+	reported := map[string]bool{}
 	for _, r := range open {
 		s, ours := servers[r.Node]
 		why := "is of no server that runs as a node here"
 		if ours {
-			why = r.RejectReason(addressesOf(s))
+			why = r.RejectReason(recordedAddresses(s))
 		}
-		if why == "" || said[r.Node] {
+		if why == "" || reported[r.Node] {
 			continue
 		}
-		said[r.Node] = true
+		reported[r.Node] = true
 		all = append(all, fleet.Fault{
-			ServerID: s.ID, Node: r.Node, Check: unapprovedCheck,
+			ServerID: s.ID, Node: r.Node, Check: unapprovedCSRCheck,
 			Reason: "nobody has approved the certificate that its kubelet wants, and logs of its pods may fail: the request " + why,
 			Hint:   fleet.Advicef("if that is right: %s", fleet.ExternalCommand("kubectl certificate approve %s", r.Name)),
 		})

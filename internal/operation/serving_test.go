@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Kubernetes approves no certificate that a kubelet wants for its server. We do, for nodes of ours.
+// Kubernetes does not approve kubelet serving certificates. The manager does, for its own nodes.
 func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 		}
 		said := func() bool {
 			t.Helper()
-			all, _, err := l.Ops.Checkup(t.Context(), c)
+			all, _, err := l.Ops.CheckCluster(t.Context(), c)
 			if err != nil {
 				t.Error(err)
 			}

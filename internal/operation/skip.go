@@ -8,33 +8,33 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Of all steps only the last ones may be left out: a machine that runs as the node it is to be is waited for and labelled
-// by them, and package reconcile looks after both from then on. What wipes, writes, boots, delivers, bootstraps, or tells
-// machines apart is never left out.
+// Only the last steps may be skipped. They wait for and label a machine that already runs as the intended node, and package
+// reconcile takes care of both afterwards. Steps that wipe, write, boot, deliver, bootstrap or identify a machine are never
+// skipped.
 
-// SkipStep has an operation go on after the step that it waits, or failed, at. Only some may be left out: see Skippable.
+// SkipStep resumes an operation after the step at which it waits or has failed. Only some steps may be skipped; see SkipConsequence.
 func (o *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
 	op, err := o.Store.Operation(ctx, id)
 	if err != nil {
 		return err
 	}
-	notDone := ""
+	consequence := ""
 	if op.Step == step {
-		notDone = o.Skippable(op)
+		consequence = o.SkipConsequence(op)
 	}
-	if op.State == fleet.Failed && notDone != "" {
-		if err := o.mayGoOn(ctx, op); err != nil {
+	if op.State == fleet.Failed && consequence != "" {
+		if err := o.checkResumable(ctx, op); err != nil {
 			return err
 		}
 	}
 	if err := o.Engine.SkipStep(ctx, id, step, actor); err != nil {
 		return err
 	}
-	return o.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+notDone)
+	return o.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+consequence)
 }
 
-// Skippable says what is not done if the step that an operation stands at is skipped now, "" if it cannot be.
-func (o *Runner) Skippable(op fleet.Operation) string {
+// SkipConsequence describes what stays undone if the operation's current step is skipped, or returns "" if it cannot be skipped.
+func (o *Runner) SkipConsequence(op fleet.Operation) string {
 	skip, err := o.Engine.Skippable(op)
 	if err != nil {
 		return ""
@@ -42,9 +42,9 @@ func (o *Runner) Skippable(op fleet.Operation) string {
 	return skip.NotDone
 }
 
-// mayGoOn refuses to take a failed operation up behind the step it failed at, if something else was done to its server
-// meanwhile: what its earlier steps saw is not so any more.
-func (o *Runner) mayGoOn(ctx context.Context, op fleet.Operation) error {
+// checkResumable refuses to resume a failed operation past its failed step if another operation has changed the server since.
+// The findings of its earlier steps would be stale.
+func (o *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 	if op.ServerID == "" {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (o *Runner) mayGoOn(ctx context.Context, op fleet.Operation) error {
 		return err
 	}
 
-	if err := SameCluster(op, s); err != nil {
+	if err := CheckSameCluster(op, s); err != nil {
 		return err
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
@@ -71,20 +71,20 @@ func (o *Runner) mayGoOn(ctx context.Context, op fleet.Operation) error {
 		}
 	}
 
-	w := o.workOf(op.Kind)
+	def := o.definitionOf(op.Kind)
 	switch {
-	case w.May == nil:
+	case def.Precheck == nil:
 		return nil
-	case w.ByHand:
-		return w.May(ctx, Order{Server: s})
+	case def.ByHand:
+		return def.Precheck(ctx, Request{Server: s})
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)
 	if err != nil {
 		return err
 	}
-	_, in, err := o.order(ctx, op.Kind, s.ID, input)
+	_, req, err := o.loadRequest(ctx, op.Kind, s.ID, input)
 	if err != nil {
 		return err
 	}
-	return w.May(ctx, in)
+	return def.Precheck(ctx, req)
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// supportTime is for all nodes.
-const supportTime = 5 * time.Minute
+// supportBundleTimeout covers all nodes together.
+const supportBundleTimeout = 5 * time.Minute
 
-// Support writes a ZIP file with what helps others to find out what is wrong with nodes: their logs, what they run, the resources of Talos, and what
-// Kubernetes says. The secrets of clusters and patches are taken out. What could not be collected is named in it.
-func (o *Runner) Support(ctx context.Context, actor string, servers []fleet.Server, to io.Writer) error {
-	ctx, cancel := context.WithTimeout(ctx, supportTime)
+// WriteSupportBundle writes a ZIP file for troubleshooting nodes: their logs, what they run, their Talos resources and the state
+// of Kubernetes. The secrets of clusters and patches are redacted. The file lists what could not be collected.
+func (o *Runner) WriteSupportBundle(ctx context.Context, actor string, servers []fleet.Server, to io.Writer) error {
+	ctx, cancel := context.WithTimeout(ctx, supportBundleTimeout)
 	defer cancel()
 	hide, err := o.Renderer.Hider(ctx)
 	if err != nil {
@@ -51,9 +51,9 @@ func (o *Runner) Support(ctx context.Context, actor string, servers []fleet.Serv
 		missing = append(missing, fmt.Sprintf("%s: %s", what, talos.ErrorText(err)))
 	}
 
-	Each(len(servers), func(i int) {
+	ForEachParallel(len(servers), func(i int) {
 		s := servers[i]
-		node, err := o.nodeOf(ctx, s)
+		node, err := o.connectIfNode(ctx, s)
 		if err == nil {
 			defer node.Close()
 			err = node.Support(ctx, func(name string, text []byte) error { return write(path.Join(s.Name, name), text) },
@@ -64,7 +64,7 @@ func (o *Runner) Support(ctx context.Context, actor string, servers []fleet.Serv
 		}
 	})
 
-	for _, id := range clustersOf(servers) {
+	for _, id := range clusterIDsOf(servers) {
 		k, err := o.Kubernetes(ctx, id)
 		if err == nil {
 			files, listed := k.SupportFiles(ctx)
@@ -88,7 +88,7 @@ func (o *Runner) Support(ctx context.Context, actor string, servers []fleet.Serv
 	return archive.Close()
 }
 
-func clustersOf(servers []fleet.Server) (ids []string) {
+func clusterIDsOf(servers []fleet.Server) (ids []string) {
 	seen := map[string]bool{}
 	for _, s := range servers {
 		if id := s.Assignment.ClusterID; id != "" && !seen[id] {

@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Trial is a machine config that a node runs for a while, and then takes back by itself. Until then nobody may rehearse another one, or
-// try a second one: Talos would keep the first for good.
+// Trial is a machine config that a node runs for a while and then reverts by itself. Until then no other config may be dry-run
+// or tried, because Talos would keep the first one permanently.
 type Trial struct {
-	Until     time.Time `json:"until"`
-	Operation string    `json:"operation"` // that began it
-	Patch     string    `json:"patch,omitempty"`
-	Layer     string    `json:"layer,omitempty"`   // that the patch is saved in if the node keeps it, as people call it
-	Network   bool      `json:"network,omitempty"` // it changes the network, and may have cut the node off
+	Until          time.Time `json:"until"`
+	OperationID    string    `json:"operation"` // the operation that started it
+	Patch          string    `json:"patch,omitempty"`
+	Layer          string    `json:"layer,omitempty"`   // display name of the layer that gets the patch if it is kept
+	ChangesNetwork bool      `json:"network,omitempty"` // so it may have cut the node off
 }
 
 func trialKey(serverID string) string { return "trial." + serverID }
 
-// TrialOf is what a node tries at this moment; false: nothing that we know of.
-func (o *Runner) TrialOf(ctx context.Context, serverID string) (t Trial, trying bool, err error) {
+// ActiveTrial returns the node's recorded trial, and whether it is still running.
+func (o *Runner) ActiveTrial(ctx context.Context, serverID string) (t Trial, trying bool, err error) {
 	text, err := o.Store.Setting(ctx, trialKey(serverID))
 	if err != nil || text == "" {
 		return t, false, err
@@ -30,8 +30,8 @@ func (o *Runner) TrialOf(ctx context.Context, serverID string) (t Trial, trying 
 	return t, o.Now().Before(t.Until), nil
 }
 
-// BeginTrial notes what a node is about to try.
-func (o *Runner) BeginTrial(ctx context.Context, serverID string, t Trial) error {
+// RecordTrial records the trial that a node is about to start.
+func (o *Runner) RecordTrial(ctx context.Context, serverID string, t Trial) error {
 	text, err := json.Marshal(t)
 	if err != nil {
 		return err
@@ -39,9 +39,8 @@ func (o *Runner) BeginTrial(ctx context.Context, serverID string, t Trial) error
 	return o.Store.SetSetting(ctx, trialKey(serverID), string(text))
 }
 
-// EndTrial notes that a node tries nothing any more.
-func (o *Runner) EndTrial(ctx context.Context, serverID string) error {
-	if _, trying, err := o.TrialOf(ctx, serverID); err != nil || !trying {
+func (o *Runner) ClearTrial(ctx context.Context, serverID string) error {
+	if _, trying, err := o.ActiveTrial(ctx, serverID); err != nil || !trying {
 		return err
 	}
 	return o.Store.SetSetting(ctx, trialKey(serverID), "")

@@ -15,7 +15,7 @@ func (r *Reconciler) BackUp(ctx context.Context) error {
 	}
 	var problems []error
 	for _, c := range clusters {
-		if err := r.Operations.KeepBackedUp(ctx, c); err != nil && fleet.KindOf(err) != fleet.Conflict { // another replica was faster
+		if err := r.Operations.StartBackupIfDue(ctx, c); err != nil && fleet.KindOf(err) != fleet.Conflict { // another replica was faster
 			problems = append(problems, fleet.Errorf(fleet.KindOf(err), "backup of cluster %s: %w", c.Name, err))
 		}
 	}

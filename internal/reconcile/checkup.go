@@ -70,7 +70,7 @@ func (r *Reconciler) checkUpSoon(clusterID string) {
 // checkUp notes the troubles of a cluster. A trouble that nobody could ask about does not end.
 func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	begun := r.Now()
-	found, look, err := r.Operations.Checkup(ctx, c)
+	found, look, err := r.Operations.CheckCluster(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 		if t.Check == fleet.FaultCordon && t.Since.After(begun) { // a drain has noted it since the look began
 			continue
 		}
-		if !slices.ContainsFunc(found, t.SameAs) && (look.Tells(t) || t.Stage == fleet.StageExpected) {
+		if !slices.ContainsFunc(found, t.SameAs) && (look.CouldDetect(t) || t.Stage == fleet.StageExpected) {
 			over = append(over, t.ID)
 		}
 	}
@@ -140,11 +140,11 @@ func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon
 
 // explained reports whether a trouble comes only from servers that operations work on, or that are off on purpose beside those.
 // An operation that asks may do so all night, and explains nothing urgent meanwhile.
-func explained(t fleet.Fault, standing manage.FleetStatus, look operation.ClusterLook) bool {
+func explained(t fleet.Fault, standing manage.FleetStatus, look operation.ClusterReport) bool {
 	busy := func(serverID string) bool {
 		return standing.IsBusy(serverID) && (!t.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
 	}
-	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || look.SwitchedOff(serverID) })
+	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || look.IsSwitchedOff(serverID) })
 }
 
 // firstStage returns the stage at which a trouble begins.

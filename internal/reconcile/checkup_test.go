@@ -398,17 +398,17 @@ func TestManyDeadNodesSayNothingOfTheOthers(t *testing.T) {
 			must(t, err)
 			must(t, l.Store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
 		}
-		look, err := l.app.Operations.LookAtCluster(t.Context(), c.ID)
+		look, err := l.app.Operations.InspectCluster(t.Context(), c.ID)
 		must(t, err)
 		unasked := map[string]bool{}
 		for _, n := range look.Nodes {
-			unasked[n.Server.ID] = n.Unasked
+			unasked[n.Server.ID] = n.Skipped
 			if n.Server.Assignment.Role == fleet.ControlPlane && n.Problem != "" {
 				t.Errorf("%s: %s", n.Server.Name, n.Problem)
 			}
 		}
 		silent := 0
-		for _, trouble := range look.Troubles() {
+		for _, trouble := range look.Faults() {
 			if trouble.Check == fleet.FaultEtcd || trouble.Check == fleet.FaultTalos && unasked[trouble.ServerID] {
 				t.Errorf("nobody can say that %s", trouble)
 			}
@@ -419,9 +419,9 @@ func TestManyDeadNodesSayNothingOfTheOthers(t *testing.T) {
 		if silent == 0 || silent >= 150 {
 			t.Errorf("%d of 150 dead nodes are silent", silent)
 		}
-		one := look.Nodes[slices.IndexFunc(look.Nodes, func(n operation.NodeLook) bool { return n.Unasked })]
+		one := look.Nodes[slices.IndexFunc(look.Nodes, func(n operation.NodeReport) bool { return n.Skipped })]
 		for _, check := range []string{fleet.FaultTalos, "disk /var"} {
-			if look.Tells(fleet.Fault{ServerID: one.Server.ID, Node: one.Server.Hostname(), Check: check}) {
+			if look.CouldDetect(fleet.Fault{ServerID: one.Server.ID, Node: one.Server.Hostname(), Check: check}) {
 				t.Errorf("%s: nobody can say that its trouble %q is over", one.Server.Name, check)
 			}
 		}

@@ -46,7 +46,7 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 		turns <- struct{}{}
 		all.Go(func() {
 			defer func() { <-turns }()
-			err := r.Operations.CompareConfig(ctx, s, made)
+			err := r.Operations.RecordConfigDrift(ctx, s, made)
 			if err == nil {
 				return
 			}

@@ -168,7 +168,7 @@ func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
 // kubernetes is the cluster's API as an administrator has it.
 func (l *lab) kubernetes(t *testing.T, c fleet.Cluster) kubernetes.Interface {
 	t.Helper()
-	text, err := l.app.Operations.Kubeconfig(t.Context(), c.ID)
+	text, err := l.app.Operations.FetchKubeconfig(t.Context(), c.ID)
 	must(t, err)
 	config, err := clientcmd.RESTConfigFromKubeConfig(text)
 	must(t, err)

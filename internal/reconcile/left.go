@@ -17,7 +17,7 @@ func (r *Reconciler) deleteLeft(ctx context.Context, c fleet.Cluster, k *kube.Cl
 		if n.Ready || slices.ContainsFunc(servers, owns) {
 			continue
 		}
-		left, err := r.Operations.HasLeft(ctx, c.ID, n)
+		left, err := r.Operations.HasNodeLeft(ctx, c.ID, n)
 		if err != nil {
 			return err
 		}

@@ -47,7 +47,7 @@ func (r *Reconciler) LookForNodes(ctx context.Context) error {
 		all.Go(func() {
 			turns <- struct{}{}
 			defer func() { <-turns }()
-			_, problems[i] = r.Operations.Recognise(ctx, s)
+			_, problems[i] = r.Operations.DetectUnadoptedNode(ctx, s)
 		})
 	}
 	all.Wait()
@@ -79,7 +79,7 @@ func (r *Reconciler) Assigned(ctx context.Context, s fleet.Server) fleet.Server 
 	if tired || !r.isDue(s.ID) {
 		return s
 	}
-	heard, err := r.Operations.Recognise(ctx, s)
+	heard, err := r.Operations.DetectUnadoptedNode(ctx, s)
 	if err != nil {
 		r.Log.Warn("not known whether a server runs as a node already", "server", s.ID, "error", err)
 		return s
@@ -100,7 +100,7 @@ func (r *Reconciler) Assigned(ctx context.Context, s fleet.Server) fleet.Server 
 func (r *Reconciler) first(ctx context.Context, c fleet.Cluster) error {
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: late, IncludeMissing: true})
 	runs := make([]bool, len(servers))
-	operation.Each(len(servers), func(i int) {
+	operation.ForEachParallel(len(servers), func(i int) {
 		runs[i] = servers[i].State == fleet.Configured || r.Operations.RunsAsNode(ctx, servers[i])
 	})
 	if err != nil || !slices.Contains(runs, true) {

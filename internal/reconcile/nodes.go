@@ -68,7 +68,7 @@ func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
 	dark := r.dark(ctx, k, servers, byName)
 	problems := []error{
 		noted, r.joined(ctx, c, byName), r.uncordon(ctx, c, k, nodes), r.deleteLeft(ctx, c, k, nodes, servers),
-		r.versions(ctx, c, servers, byName), r.Operations.ApproveServing(ctx, k, c),
+		r.versions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c),
 	}
 	var lost []loss
 	for _, s := range servers {
@@ -112,7 +112,7 @@ func (r *Reconciler) nodes(ctx context.Context, c fleet.Cluster) (*kube.Cluster,
 		k.Close()
 		return nil, nil, err
 	}
-	return k, nodes, r.Operations.RunsKubernetes(ctx, c.ID, version)
+	return k, nodes, r.Operations.RecordKubernetesVersion(ctx, c.ID, version)
 }
 
 // versions notes what each node runs, and which Talos the cluster runs once all have the same.
@@ -137,7 +137,7 @@ func (r *Reconciler) versions(ctx context.Context, c fleet.Cluster, servers []fl
 	}
 	if len(all) == 1 {
 		for version := range all {
-			problems = append(problems, r.Operations.RunsTalos(ctx, c.ID, version))
+			problems = append(problems, r.Operations.RecordTalosVersion(ctx, c.ID, version))
 		}
 	}
 	return errors.Join(problems...)
@@ -154,7 +154,7 @@ func (r *Reconciler) outdated(ctx context.Context, s fleet.Server, n kube.Node) 
 	if !n.Ready {
 		return true
 	}
-	b, err := r.Operations.Booted(ctx, s)
+	b, err := r.Operations.BootInfo(ctx, s)
 	return err != nil || b.Tag != n.TalosVersion
 }
 

@@ -154,7 +154,7 @@ func (r *Reconciler) needs(ctx context.Context) (all []fleet.Notice, err error) 
 
 // stops are operations that wait for a person.
 func (r *Reconciler) stops(ctx context.Context, clusters map[string]string) (all []fleet.Notice, err error) {
-	stops, err := r.Operations.Stops(ctx, "")
+	stops, err := r.Operations.StopGroups(ctx, "")
 	if err != nil || len(stops) == 0 {
 		return nil, err
 	}

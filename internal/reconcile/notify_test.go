@@ -175,7 +175,7 @@ func TestALostQuorumIsWorseThanALostMember(t *testing.T) {
 		}
 		return all
 	}
-	grade := func(n int) int64 { return operation.ClusterLook{Members: running(n)}.Troubles()[0].Severity() }
+	grade := func(n int) int64 { return operation.ClusterReport{Members: running(n)}.Faults()[0].Severity() }
 	if grade(2) != 1 || grade(1) != 2 {
 		t.Errorf("with two members it is %d, with one %d", grade(2), grade(1))
 	}

@@ -18,7 +18,7 @@ func (r *Reconciler) KeepCurrent(ctx context.Context) error {
 		if c.BootstrappedAt.IsZero() {
 			continue
 		}
-		if err := r.Operations.KeepCurrent(ctx, c); err != nil {
+		if err := r.Operations.RunPolicy(ctx, c); err != nil {
 			problems = append(problems, fleet.Errorf(fleet.KindOf(err), "policy of cluster %s: %w", c.Name, err))
 		}
 	}

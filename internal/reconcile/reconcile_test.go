@@ -328,8 +328,8 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 		if running, voters := again.CountVoters(); !again.Etcd.OK || running != 2 || voters != 3 {
 			t.Errorf("after one left the records: %+v", again)
 		}
-		look, err := l.app.Operations.LookAtCluster(t.Context(), "prod")
-		if etcd := look.Etcd(); err != nil || etcd.Running != 2 || etcd.Voters != 3 {
+		look, err := l.app.Operations.InspectCluster(t.Context(), "prod")
+		if etcd := look.EtcdHealth(); err != nil || etcd.Running != 2 || etcd.Voters != 3 {
 			t.Errorf("a look says %+v, %v", etcd, err)
 		}
 		if h.Endpoint.OK || !strings.Contains(h.Endpoint.Reason, "talos-manager cluster endpoint prod") {

@@ -33,7 +33,7 @@ func (l *lab) keeps(t *testing.T, server string) {
 	if l.get(t, page, http.StatusOK).hasForm(page + "/keep") {
 		t.Error("it tries nothing, and can keep that")
 	}
-	must(t, l.app.Operations.BeginTrial(t.Context(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
+	must(t, l.app.Operations.RecordTrial(t.Context(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
 	p := l.get(t, page, http.StatusOK)
 	p.has(t, server+" tries patch swap of cluster/prod", "Take it back now")
 	l.submit(t, p, page+"/keep", nil, http.StatusOK).has(t, "Keeping the config of "+server)

@@ -28,7 +28,7 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		return s, err
 	}
 
-	if err := o.RanAs(ctx, s, node.UUID); err != nil {
+	if err := o.RecordNodeUUID(ctx, s, node.UUID); err != nil {
 		return s, err
 	}
 	if s.Assignment.Role == fleet.ControlPlane {
@@ -43,10 +43,10 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	}
 
 	to := fleet.Configured
-	if why, err := o.NotReady(ctx, s); err == nil && why == "" {
+	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" {
 		to = fleet.Ready
 	}
-	if err := o.Becomes(ctx, s, to); err != nil {
+	if err := o.SetServerState(ctx, s, to); err != nil {
 		return s, err
 	}
 	s.State = to
@@ -70,7 +70,7 @@ func mayAdopt(s fleet.Server) error {
 
 // isNodeOf checks that what answers at the server's address is the node that our records say.
 func (o *Operations) isNodeOf(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (operation.RunningNode, error) {
-	n, err := o.AskNode(ctx, cluster, s)
+	n, err := o.IdentifyNode(ctx, cluster, s)
 	if err != nil {
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
 			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Name))

@@ -97,7 +97,7 @@ type readNode struct {
 
 func (f *finder) readAll(ctx context.Context, nodes []talos.ClusterNode) []readNode {
 	found := make([]readNode, len(nodes))
-	operation.Each(len(nodes), func(i int) { found[i] = f.read(ctx, nodes[i]) })
+	operation.ForEachParallel(len(nodes), func(i int) { found[i] = f.read(ctx, nodes[i]) })
 	return found
 }
 

@@ -88,7 +88,7 @@ func (o *Operations) adoptable(ctx context.Context, cluster fleet.Cluster, refs 
 			return nil, err
 		}
 		if of := s.Assignment.ClusterID; of != "" && of != cluster.ID {
-			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", operation.TakeOut(s))
+			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", operation.UnassignCommand(s))
 		}
 		servers = append(servers, s)
 	}
@@ -109,7 +109,7 @@ func (o *Operations) adoptable(ctx context.Context, cluster fleet.Cluster, refs 
 // askWhoRuns asks servers, some at once, whether they run as nodes of a cluster, and with which machine config.
 func (o *Operations) askWhoRuns(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) []AdoptedNode {
 	found := make([]AdoptedNode, len(servers))
-	operation.Each(len(servers), func(i int) { found[i] = o.askWhetherRuns(ctx, cluster, servers[i]) })
+	operation.ForEachParallel(len(servers), func(i int) { found[i] = o.askWhetherRuns(ctx, cluster, servers[i]) })
 	return found
 }
 
@@ -119,12 +119,12 @@ func (o *Operations) askWhetherRuns(ctx context.Context, cluster fleet.Cluster, 
 		n.Err = mayAdopt(s)
 		return n
 	}
-	if door := o.Door(ctx, s); !door.Configured {
+	if door := o.ProbeTalos(ctx, s); !door.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
 			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Command("server adopt", s.Name, "--cluster", cluster.Name))
 		return n
 	}
-	if n.RunningNode, n.Err = o.AskNode(ctx, &cluster, s); n.Err != nil {
+	if n.RunningNode, n.Err = o.IdentifyNode(ctx, &cluster, s); n.Err != nil {
 		if talos.Foreign(n.Err) {
 			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("bring the secrets of its cluster along: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
 		}

@@ -86,7 +86,7 @@ func (o *Operations) settle(ctx context.Context, s fleet.Server, facts []fleet.F
 			o.Log.Warn("facts of a server that was taken over are not noted", "server", s.ID, "error", err)
 		}
 	}
-	if why, err := o.NotReady(ctx, s); err == nil && why == "" && o.Becomes(ctx, s, fleet.Ready) == nil {
+	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" && o.SetServerState(ctx, s, fleet.Ready) == nil {
 		s.State = fleet.Ready
 	}
 	return s

@@ -27,8 +27,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) backupWork() operation.Work {
-	return operation.Work{Verb: verb.Backup, May: o.mayBackup, Retry: backupAgain, Steps: operation.Always(
+func (o *Operations) backupWork() operation.Definition {
+	return operation.Definition{Verb: verb.Backup, Precheck: o.mayBackup, RetryPoint: backupAgain, Steps: operation.FixedSteps(
 		workflow.Step{Name: "store a backup", Do: o.storeBackup, Long: 2 * transferTime},
 		workflow.Step{Name: "delete old backups", Do: o.deleteBackups},
 	)}
@@ -41,10 +41,10 @@ const (
 
 // backupAgain has a backup that is tried again be one of that time.
 func backupAgain(_ context.Context, _ fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	return "", operation.Forget(backupKey), nil
+	return "", operation.ClearValues(backupKey), nil
 }
 
-func (o *Operations) mayBackup(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayBackup(ctx context.Context, in operation.Request) error {
 	p, err := o.Store.BackupPlan(ctx, in.Cluster.ID)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func (o *Operations) mayBackup(ctx context.Context, in operation.Order) error {
 
 // storeBackup does it all in one step: nothing of a snapshot stays on the manager's disk when the program ends.
 func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -229,7 +229,7 @@ func (o *Operations) filesOf(ctx context.Context, c fleet.Cluster, b fleet.Backu
 
 // deleteBackups deletes what the plan does not keep any more.
 func (o *Operations) deleteBackups(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}

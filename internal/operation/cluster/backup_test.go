@@ -167,7 +167,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	note(fleet.DrillNotStarted, "there is no registry")
 	wantWarning(t, l, c, "has failed: its keys do not fit")
 	note(fleet.DrillPassed, "")
-	all, _, err := l.Ops.Checkup(t.Context(), c)
+	all, _, err := l.Ops.CheckCluster(t.Context(), c)
 	if err != nil || slices.ContainsFunc(all, func(f fleet.Fault) bool { return strings.Contains(f.Check, "drill") }) {
 		t.Errorf("after one that has passed: %+v, %v", all, err)
 	}

@@ -45,8 +45,8 @@ func (o *Operations) EnsureBootstrap(ctx context.Context, actor string, s fleet.
 	return err
 }
 
-func (o *Operations) bootstrapWork() operation.Work {
-	return operation.Work{Verb: verb.Bootstrap, Skips: bootstrapSkips(), Steps: operation.Always(
+func (o *Operations) bootstrapWork() operation.Definition {
+	return operation.Definition{Verb: verb.Bootstrap, SkippableSteps: bootstrapSkips(), Steps: operation.FixedSteps(
 		workflow.Step{Name: "choose the control plane", Do: o.chooseControlPlane},
 		workflow.Step{Name: "bootstrap etcd", Do: o.bootstrapEtcd},
 		workflow.Step{Name: "wait for etcd", Do: o.waitEtcd},
@@ -96,10 +96,10 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 
 	again := o.Paced(bootstrapLook)
 	if len(planes) == 0 {
-		again = o.Paced(operation.WakeLook) // the first one wakes it
+		again = o.Paced(operation.WakeFallbackInterval) // the first one wakes it
 	}
 	return workflow.Wait("the first control plane of "+cluster.Name+" to come up", again).Within(bootstrapGiveUp).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 func (o *Operations) claim(ctx context.Context, cluster fleet.Cluster, lost, serverID string) (string, error) {
@@ -161,7 +161,7 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error
 
 	if s.Assignment.ClusterID != cluster.ID {
 		return fleet.Errorf(fleet.Refused, "server %s was chosen to bootstrap cluster %s, and taken out of it", s.Name, cluster.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("choose another: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("choose another: %s", operation.RetryCommand(run))
 	}
 	running, err := o.runsAlready(ctx, run, cluster, s)
 	if err != nil {
@@ -207,7 +207,7 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 		}
 	}
 	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(etcdGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.LogsOf(s, "etcd"), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
 // runsAlready says where the cluster runs, "" if nowhere. A control plane that is known but does not answer may
@@ -301,7 +301,7 @@ func (o *Operations) waitForPlane(run *workflow.Run, err error, what string, s f
 	}
 	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
-		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, operation.TakeOut(s), operation.Again(run))
+		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, operation.UnassignCommand(s), operation.RetryCommand(run))
 }
 
 // waitEtcd waits until the etcd of the chosen server is healthy.
@@ -325,7 +325,7 @@ func (o *Operations) waitEtcd(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.LogsOf(s, "etcd"), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
 func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
@@ -346,7 +346,7 @@ func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
 		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
 			Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
-			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.Again(run))
+			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 	}
 
 	if err != nil {
@@ -364,7 +364,7 @@ func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
 	}
 	run.Log(ctx, "Kubernetes %s answers", version)
 
-	return o.RunsKubernetes(ctx, cluster.ID, version)
+	return o.RecordKubernetesVersion(ctx, cluster.ID, version)
 }
 
 // bootstrapSkips are for the last step of a bootstrap: etcd runs, and that was looked at.

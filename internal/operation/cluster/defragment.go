@@ -14,21 +14,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) defragmentWork() operation.Work {
-	return operation.Work{Verb: verb.Defragment, May: o.mayDefragment, Steps: operation.Always(
+func (o *Operations) defragmentWork() operation.Definition {
+	return operation.Definition{Verb: verb.Defragment, Precheck: o.mayDefragment, Steps: operation.FixedSteps(
 		workflow.Step{Name: "look at the members", Do: o.chooseMembers},
 		workflow.Step{Name: "defragment one after the other", Do: o.defragmentEach},
 	)}
 }
 
-func (o *Operations) mayDefragment(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayDefragment(ctx context.Context, in operation.Request) error {
 	_, err := o.fragmented(ctx, in)
 	return err
 }
 
 // fragmented lists the members that are to be defragmented, the leader last: each is away for a moment, and a leader takes an election
 // with it.
-func (o *Operations) fragmented(ctx context.Context, in operation.Order) ([]etcd.Member, error) {
+func (o *Operations) fragmented(ctx context.Context, in operation.Request) ([]etcd.Member, error) {
 	e, err := o.Etcd.Status(ctx, in.Cluster.ID)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ const (
 )
 
 func (o *Operations) chooseMembers(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (o *Operations) chooseMembers(ctx context.Context, run *workflow.Run) error
 
 // defragmentEach goes from one to the next while etcd is well.
 func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 	}
 
 	for {
-		if err := o.TakePlace(ctx, run, in.Cluster); err != nil { // before it looks: what was seen without the place may have changed
+		if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil { // before it looks: what was seen without the place may have changed
 			return err
 		}
 		e, err := o.Etcd.Status(ctx, in.Cluster.ID)
@@ -113,7 +113,7 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 		}
 		if why := e.Unhealthy(); why != "" {
 			return workflow.Wait("etcd of "+in.Cluster.Name+" to be well: "+why, o.Paced(defragmentLook)).Within(o.Paced(2*defragmentTime)).
-				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.Again(run))
+				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(d.Left) == 0 {
 			if e.Alarmed {

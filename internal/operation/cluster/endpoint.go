@@ -41,8 +41,8 @@ func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, 
 	return op, o.Audit(ctx, actor, verb.Endpoint.Kind, "cluster", cluster.ID, cluster.Name+": endpoint "+cluster.Endpoint+" -> "+options.Endpoint)
 }
 
-func (o *Operations) endpointWork() operation.Work {
-	return operation.Work{Verb: verb.Endpoint, Steps: operation.Always(
+func (o *Operations) endpointWork() operation.Definition {
+	return operation.Definition{Verb: verb.Endpoint, Steps: operation.FixedSteps(
 		workflow.Step{Name: "look at the control planes", Do: o.lookBeforeEndpoint},
 		workflow.Step{Name: "write the endpoint down", Do: o.writeEndpoint},
 		workflow.Step{Name: "tell the control planes", Do: o.tellControlPlanes},
@@ -89,7 +89,7 @@ func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) 
 	}
 
 	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 }
 
 func (o *Operations) newEndpoint(ctx context.Context, run *workflow.Run) (cluster fleet.Cluster, options EndpointOptions, err error) {
@@ -103,7 +103,7 @@ func (o *Operations) newEndpoint(ctx context.Context, run *workflow.Run) (cluste
 // runningConfig reads what a node runs with. One that has another config waiting, or tries one, is left alone: to apply a third
 // would lose it.
 func (o *Operations) runningConfig(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (running []byte, err error) {
-	node, err := o.Node(ctx, cluster, s)
+	node, err := o.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
@@ -189,7 +189,7 @@ func (o *Operations) tellControlPlanes(ctx context.Context, run *workflow.Run) e
 		} else if why != "" {
 			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
 				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
-				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.Again(run))
+				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 		}
 	}
 
@@ -205,10 +205,10 @@ func (o *Operations) restarting(ctx context.Context, run *workflow.Run, cluster 
 	if o.Now().Sub(told) < o.Paced(restartsAfter) {
 		return "it is about to restart", nil
 	}
-	if look := o.LookAtNode(ctx, &cluster, s); slices.ContainsFunc(look.Says, func(words string) bool { return strings.Contains(words, "kube-apiserver") }) {
-		return strings.Join(look.Says, "; "), nil
+	if look := o.InspectNode(ctx, &cluster, s); slices.ContainsFunc(look.Diagnostics, func(words string) bool { return strings.Contains(words, "kube-apiserver") }) {
+		return strings.Join(look.Diagnostics, "; "), nil
 	}
-	if _, err := o.VersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
+	if _, err := o.KubernetesVersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
 		return talos.ErrorText(err), nil
 	}
 	return "", nil
@@ -266,7 +266,7 @@ func (o *Operations) leaveSilent(ctx context.Context, run *workflow.Run, names [
 
 // TellEndpoint gives a node the endpoint of its cluster's record, if it has another one.
 func (o *Operations) TellEndpoint(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (changed bool, err error) {
-	node, err := o.Node(ctx, cluster, s)
+	node, err := o.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return false, err
 	}
@@ -293,20 +293,20 @@ func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error 
 	if err != nil || cluster.BootstrappedAt.IsZero() {
 		return err
 	}
-	version, err := o.VersionAt(ctx, cluster, cluster.Endpoint)
+	version, err := o.KubernetesVersionAt(ctx, cluster, cluster.Endpoint)
 	if err != nil {
 		public, failed := o.publicEndpoint(ctx, cluster)
 		if failed != nil {
 			return failed
 		}
 		if public != "" {
-			version, err = o.VersionAt(ctx, cluster, public)
+			version, err = o.KubernetesVersionAt(ctx, cluster, public)
 		}
 	}
 	if err != nil {
 		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
 			Because(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
-			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.Again(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
+			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.RetryCommand(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
 	}
 	run.Log(ctx, "Kubernetes %s answers at %s", version, cluster.Endpoint)
 	return nil
@@ -316,7 +316,7 @@ func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error 
 func (o *Operations) publicEndpoint(ctx context.Context, cluster fleet.Cluster) (string, error) {
 	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	for _, s := range planes {
-		if ip := s.Assignment.PrivateIP; ip != "" && operation.LeadsTo(cluster.Endpoint, fleet.Server{IPv4: ip}) {
+		if ip := s.Assignment.PrivateIP; ip != "" && operation.EndpointPointsTo(cluster.Endpoint, fleet.Server{IPv4: ip}) {
 			return "https://" + net.JoinHostPort(s.Address(), operation.APIPort), nil
 		}
 	}

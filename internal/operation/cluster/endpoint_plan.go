@@ -13,12 +13,12 @@ import (
 )
 
 // ForeseeEndpoint says what SetEndpoint would do now. It has a question only if nodes run.
-func (o *Operations) ForeseeEndpoint(ctx context.Context, clusterRef string, options EndpointOptions) (operation.Forecast, error) {
+func (o *Operations) ForeseeEndpoint(ctx context.Context, clusterRef string, options EndpointOptions) (operation.DryRunResult, error) {
 	cluster, options, err := o.readEndpointOrder(ctx, clusterRef, options)
 	if err != nil {
-		return operation.Forecast{}, err
+		return operation.DryRunResult{}, err
 	}
-	f := operation.Forecast{Verb: verb.Endpoint, Name: cluster.Name}
+	f := operation.DryRunResult{Verb: verb.Endpoint, Name: cluster.Name}
 	f.Question, f.Problem = o.askEndpoint(ctx, cluster, options)
 	return f, ctx.Err()
 }
@@ -93,7 +93,7 @@ func (o *Operations) checkSettled(ctx context.Context, cluster fleet.Cluster) ([
 		return nil, err
 	}
 	nodes := make([]nodeConfig, len(servers))
-	operation.Each(len(servers), func(i int) {
+	operation.ForEachParallel(len(servers), func(i int) {
 		running, err := o.runningConfig(ctx, &cluster, servers[i])
 		nodes[i] = nodeConfig{servers[i], running, err}
 	})

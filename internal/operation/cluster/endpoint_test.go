@@ -64,7 +64,7 @@ func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
 		if !l.LogContains(t, boot.ID, "its endpoint https://203.0.113.250:6443 does not") {
 			t.Error("nobody says that the endpoint does not answer")
 		}
-		look, err := l.Ops.LookAtCluster(t.Context(), c.ID)
+		look, err := l.Ops.InspectCluster(t.Context(), c.ID)
 		if problems := look.Problems(); err != nil || len(problems) != 1 || !strings.Contains(problems[0], "cluster endpoint prod https://HOST:6443") {
 			t.Errorf("health says %q, %v", problems, err)
 		}

@@ -15,6 +15,6 @@ type Operations struct{ *operation.Runner }
 // New makes the operations of this package known to the others.
 func New(all *operation.Runner) *Operations {
 	o := &Operations{all}
-	all.Add(o.bootstrapWork(), o.endpointWork(), o.defragmentWork(), o.recoverWork(), o.rotateWork(), o.backupWork())
+	all.Register(o.bootstrapWork(), o.endpointWork(), o.defragmentWork(), o.recoverWork(), o.rotateWork(), o.backupWork())
 	return o
 }

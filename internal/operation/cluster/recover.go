@@ -22,8 +22,8 @@ import (
 // From the first deletion on, the snapshot in the store is all there is: it stays there whatever happens, and a recovery that stopped begins
 // again with it.
 
-func (o *Operations) recoverWork() operation.Work {
-	return operation.Work{Verb: verb.Recover, May: o.mayRecover, Ask: o.askRecover, Retry: o.recoverAgain, Steps: operation.Always(
+func (o *Operations) recoverWork() operation.Definition {
+	return operation.Definition{Verb: verb.Recover, Precheck: o.mayRecover, Confirmation: o.askRecover, RetryPoint: o.recoverAgain, Steps: operation.FixedSteps(
 		workflow.Step{Name: firstLook, Do: o.lookAtRuins},
 		workflow.Step{Name: "keep a snapshot", Do: unlessRunning(o.keepSnapshot), Long: transferTime},
 		workflow.Step{Name: "delete the data of etcd", Do: unlessRunning(o.emptyAll)},
@@ -78,7 +78,7 @@ func recoveryOf(run *workflow.Run) (r recovery, err error) {
 	return r, err
 }
 
-func (o *Operations) askRecover(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askRecover(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	r, err := o.ruins(ctx, in.Cluster)
 	if err != nil {
 		return fleet.Question{}, err
@@ -110,11 +110,11 @@ func (o *Operations) askRecover(ctx context.Context, in operation.Order) (fleet.
 
 // lookAtRuins looks once more, with the place of the cluster taken: no control plane is installed, rebooted or taken away meanwhile.
 func (o *Operations) lookAtRuins(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.TakePlace(ctx, run, in.Cluster); err != nil {
+	if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
 		return err
 	}
 	was, err := recoveryOf(run)
@@ -164,7 +164,7 @@ func (o *Operations) serversOf(ctx context.Context, r recovery) (all []fleet.Ser
 
 // at does something with a node.
 func (o *Operations) at(ctx context.Context, cluster fleet.Cluster, s fleet.Server, do func(context.Context, *talos.Node) error) error {
-	node, err := o.Node(ctx, &cluster, s)
+	node, err := o.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 
 func (o *Operations) awaitRuin(run *workflow.Run, r recovery, what string) error {
 	return workflow.Wait(what, o.Paced(recoverLook)).Within(o.Paced(planeGiveUp)).Because(fleet.Cause{Code: fleet.CodeEtcd}).
-		WithHint("the snapshot %s is kept. When the control planes are back: %s", r.Snapshot, operation.Again(run))
+		WithHint("the snapshot %s is kept. When the control planes are back: %s", r.Snapshot, operation.RetryCommand(run))
 }
 
 // awaitMembers waits until all control planes that were left vote in the new etcd.
@@ -259,7 +259,7 @@ func (o *Operations) awaitMembers(ctx context.Context, run *workflow.Run) error 
 	}
 	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverLook)).Within(o.Paced(joinTime)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd}).
-		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.Again(run))
+		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 // awaitNodes waits for the control planes, and says what is left for a person to do.
@@ -276,11 +276,11 @@ func (o *Operations) awaitNodes(ctx context.Context, run *workflow.Run) error {
 		if r.Planes[i].Ready || !s.IsNode() {
 			continue
 		}
-		if err := o.AwaitReady(ctx, run, s, o.NotReady); err != nil {
+		if err := o.WaitForReady(ctx, run, s, o.NotReadyReason); err != nil {
 			return err
 		}
 		if s.State == fleet.Unhealthy {
-			if err := o.Becomes(ctx, s, fleet.Ready); err != nil {
+			if err := o.SetServerState(ctx, s, fleet.Ready); err != nil {
 				return err
 			}
 		}
@@ -303,7 +303,7 @@ func (o *Operations) endpointLost(ctx context.Context, run *workflow.Run, cluste
 	}
 	planes, err := o.Store.ControlPlanes(ctx, cluster)
 	return slices.ContainsFunc(planes, func(s fleet.Server) bool {
-		return slices.Contains(r.Lost, s.Name) && operation.LeadsTo(cluster.Endpoint, s)
+		return slices.Contains(r.Lost, s.Name) && operation.EndpointPointsTo(cluster.Endpoint, s)
 	}), err
 }
 

@@ -29,7 +29,7 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 	}
 
 	failed := make([]error, len(workers))
-	operation.Each(len(workers), func(i int) {
+	operation.ForEachParallel(len(workers), func(i int) {
 		failed[i] = o.at(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
 	})
 	for i, err := range failed {

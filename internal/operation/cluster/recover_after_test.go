@@ -101,11 +101,11 @@ func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
 		recoverByHand(t, l, plane, &data)
 		time.Sleep(l.Ops.Paced(5 * time.Minute))
 
-		look, err := l.Ops.LookAtCluster(t.Context(), "prod")
-		if err != nil || !slices.ContainsFunc(look.Troubles(), func(x fleet.Fault) bool {
+		look, err := l.Ops.InspectCluster(t.Context(), "prod")
+		if err != nil || !slices.ContainsFunc(look.Faults(), func(x fleet.Fault) bool {
 			return strings.Contains(x.Hint.Text, "node service worker-1 restart kubelet. If that does not help, ask the node: talosctl")
 		}) {
-			t.Fatalf("health says %+v, %v", look.Troubles(), err)
+			t.Fatalf("health says %+v, %v", look.Faults(), err)
 		}
 		l.WithNode(t, worker, func(n *talos.Node) error { return n.RestartKubelet(t.Context()) })
 		if n := l.SettledNode(t, worker); !n.Ready {

@@ -105,7 +105,7 @@ func (o *Operations) emptyAll(ctx context.Context, run *workflow.Run) error {
 	}
 	return workflow.Wait(strings.Join(waits, ", ")+" to come back without data of etcd", o.Paced(recoverLook)).Within(o.Paced(emptyTime)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: waits}).
-		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.Snapshot, waits[0], operation.Again(run))
+		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.Snapshot, waits[0], operation.RetryCommand(run))
 }
 
 // plights asks control planes how they stand.
@@ -119,7 +119,7 @@ func (o *Operations) plights(ctx context.Context, cluster *fleet.Cluster, planes
 	asked.Wait()
 
 	// The volumes are asked for last: an etcd that waits for its data has them all.
-	operation.Each(len(all), func(i int) {
+	operation.ForEachParallel(len(all), func(i int) {
 		if all[i].word = words[i]; all[i].err == nil {
 			all[i].volume, all[i].err = o.etcdVolume(ctx, *cluster, planes[i])
 		}
@@ -142,7 +142,7 @@ func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fl
 // emptyThese tells control planes to delete their data of etcd.
 func (o *Operations) emptyThese(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
 	failed := make([]error, len(planes))
-	operation.Each(len(planes), func(i int) {
+	operation.ForEachParallel(len(planes), func(i int) {
 		failed[i] = o.at(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.Look(ctx, node.WipeEtcd) })
 	})
 	for i, s := range planes {

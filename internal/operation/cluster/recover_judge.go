@@ -30,13 +30,13 @@ func (r ruins) data() (all []word) {
 }
 
 // mayRecover refuses while etcd has its quorum or may have it again, and while nobody said what is lost.
-func (o *Operations) mayRecover(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayRecover(ctx context.Context, in operation.Request) error {
 	_, err := o.judge(ctx, in, "")
 	return err
 }
 
 // judge is mayRecover for who may have a snapshot already, and says what there is to recover.
-func (o *Operations) judge(ctx context.Context, in operation.Order, kept string) (ruins, error) {
+func (o *Operations) judge(ctx context.Context, in operation.Request, kept string) (ruins, error) {
 	r, err := o.ruins(ctx, in.Cluster)
 	if err != nil {
 		return r, err
@@ -64,7 +64,7 @@ func (o *Operations) judge(ctx context.Context, in operation.Order, kept string)
 }
 
 // nothingLeft refuses to recover from nothing, and says which snapshot there is.
-func (o *Operations) nothingLeft(ctx context.Context, in operation.Order) error {
+func (o *Operations) nothingLeft(ctx context.Context, in operation.Request) error {
 	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has data of etcd", in.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	kept, err := o.Store.EtcdSnapshots(ctx, in.Cluster.ID)
 	if err != nil {
@@ -79,7 +79,7 @@ func (o *Operations) nothingLeft(ctx context.Context, in operation.Order) error 
 }
 
 // snapshotIn is the one that somebody wants a cluster recovered from, none if nobody chose one.
-func (o *Operations) snapshotIn(ctx context.Context, in operation.Order) (s fleet.EtcdSnapshot, err error) {
+func (o *Operations) snapshotIn(ctx context.Context, in operation.Request) (s fleet.EtcdSnapshot, err error) {
 	id := in.Options.(verb.RecoverOptions).Snapshot
 	if id == "" {
 		return s, nil
@@ -156,7 +156,7 @@ func (r ruins) refuseWell() *fleet.Error {
 // lost yet: so it also refuses to begin where somebody is back who was said to be lost, and may have what is newest. If
 // nobody is, the lost ones are given up.
 func (o *Operations) stillRuined(ctx context.Context, run *workflow.Run, begun bool) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (o *Operations) stillRuined(ctx context.Context, run *workflow.Run, begun b
 }
 
 // lost refuses while a control plane is silent that nobody has named as lost, and where one is named that answers.
-func (r ruins) lost(in operation.Order) error {
+func (r ruins) lost(in operation.Request) error {
 	options := in.Options.(verb.RecoverOptions)
 	named := options.LostServers()
 	for _, name := range named {

@@ -35,7 +35,7 @@ func (o *Operations) recoverAgain(ctx context.Context, op fleet.Operation, _ fle
 
 // resumeIfRunning reports whether a recovery that is tried again finds an etcd with a leader: somebody has recovered it by hand, or its quorum
 // is back. Then only the last steps are left. A roll-back begins with a leader, so there that proves nothing.
-func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, in operation.Order, was recovery) (bool, error) {
+func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, in operation.Request, was recovery) (bool, error) {
 	options, retried := in.Options.(verb.RecoverOptions), false
 	if _, err := run.Get(retriedKey, &retried); err != nil || !retried || options.RollBack {
 		return false, err

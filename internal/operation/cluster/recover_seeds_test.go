@@ -75,7 +75,7 @@ func (a *lostScenario) loseControlPlanes(t *testing.T) {
 
 // installStep is that of every tale, but nobody may join while the old etcd answers.
 func (a *lostScenario) installStep(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.Server(ctx, run)
+	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -127,11 +127,11 @@ func (a *lostScenario) restorePower(t *testing.T, name string) {
 	n.Machine.PowerOn()
 	a.Sleep(20 * time.Second)
 
-	look, err := a.Ops.LookAtCluster(t.Context(), "prod")
+	look, err := a.Ops.InspectCluster(t.Context(), "prod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := look.Troubles()
+	all := look.Faults()
 	if len(all) == 0 || !strings.Contains(all[0].Reason, "was given up as lost, and runs again") || !strings.HasSuffix(all[0].Hint.Remedies[0].Command, " off") {
 		a.Violation("%s runs again, and the look says %q", name, all)
 	}

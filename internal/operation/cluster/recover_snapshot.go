@@ -27,7 +27,7 @@ const dataPatience = 5 * time.Minute
 // keepSnapshot stores the newest data of etcd that a control plane has, also where etcd is to start from another snapshot: it is deleted next. Days may
 // have gone by since the recovery began, and etcd may have run in them: so it looks once more with each retry.
 func (o *Operations) keepSnapshot(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (o *Operations) newestData(ctx context.Context, run *workflow.Run, cluster 
 	words := o.askAll(ctx, &cluster, planes)
 	wait := func(w word) error { // its data is deleted later, too, and may be the newest
 		return workflow.Wait(w.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverLook)).Within(o.Paced(planeGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{w.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.Again(run))
+			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{w.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
 	}
 	for _, w := range words {
 		if w.err != nil {

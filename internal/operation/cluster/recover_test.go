@@ -158,7 +158,7 @@ func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order fu
 // replaceLostControlPlanes gives one lost control plane a successor, and takes the other one out.
 func replaceLostControlPlanes(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	f, err := l.Ops.Foresee(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-1", "lost": true}`))
+	f, err := l.Ops.DryRun(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-1", "lost": true}`))
 	if want := "now 2 of 2 members run, 2 are needed; without control-plane-1 2 of 2 members run, 2 are needed; at the end 3 of 3"; err != nil || !strings.Contains(f.Question.Text, want) {
 		t.Errorf("%v, %v: %s", err, f.Problem, f.Question.Text)
 	}

@@ -23,11 +23,11 @@ import (
 // What each node is to have, the record of the cluster says: see fleet.Cluster.Accepts. So a node that is installed meanwhile gets the right config,
 // and whoever goes on after the program died finds out from the record and from the nodes how far it was.
 
-func (o *Operations) rotateWork() operation.Work {
-	return operation.Work{
-		Verb: verb.RotateCA, May: o.mayRotate, Ask: o.askRotate, Retry: o.retryRotation,
-		Skips: map[string]workflow.Skipping{restartStep: {NotDone: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
-		Steps: operation.Always(
+func (o *Operations) rotateWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.RotateCA, Precheck: o.mayRotate, Confirmation: o.askRotate, RetryPoint: o.retryRotation,
+		SkippableSteps: map[string]workflow.Skipping{restartStep: {NotDone: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
+		Steps: operation.FixedSteps(
 			workflow.Step{Name: "look at the nodes", Do: o.lookBeforeRotation},
 			workflow.Step{Name: makeStep, Do: o.makeAuthorities},
 			workflow.Step{Name: "have all nodes believe them", Do: o.tellAuthorities},
@@ -55,7 +55,7 @@ const (
 func issuedAt(c fleet.Cluster) string { return "authorities.issued." + c.ID }
 
 // mayRotate refuses while a node is away: it would be locked out.
-func (o *Operations) mayRotate(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayRotate(ctx context.Context, in operation.Request) error {
 	c := in.Cluster
 	if c.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("when it does, it can get other authorities")
@@ -69,7 +69,7 @@ func (o *Operations) mayRotate(ctx context.Context, in operation.Order) error {
 	}
 	if len(half) > 0 && !slices.Equal(half, in.Options.(verb.RotateCAOptions).Of()) {
 		return fleet.Errorf(fleet.Refused, "cluster %s is between two authorities of another exchange", c.Name).
-			WithHint("finish that first: %s", operation.FinishExchange(c, half))
+			WithHint("finish that first: %s", operation.FinishRotationCommand(c, half))
 	}
 	return o.allThere(ctx, c)
 }
@@ -117,13 +117,13 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 	}
 	nodes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return !s.IsNode() })
 	away := make([]error, len(nodes))
-	operation.Each(len(nodes), func(i int) { _, away[i] = o.runningConfig(ctx, &c, nodes[i]) })
+	operation.ForEachParallel(len(nodes), func(i int) { _, away[i] = o.runningConfig(ctx, &c, nodes[i]) })
 	for i, err := range away {
 		if fleet.KindOf(err) == fleet.Unavailable {
 			s := nodes[i]
 			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-				WithHint("bring it back, or take it out of the cluster: %s", operation.TakeOut(s))
+				WithHint("bring it back, or take it out of the cluster: %s", operation.UnassignCommand(s))
 		}
 		if err != nil {
 			return err
@@ -136,7 +136,7 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fleet.Server, finish fleet.Remedy, err error) {
 	stopped := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.State != fleet.Broken })
 	answers := make([]bool, len(stopped))
-	operation.Each(len(stopped), func(i int) {
+	operation.ForEachParallel(len(stopped), func(i int) {
 		_, silent := o.BootID(ctx, stopped[i])
 		answers[i] = silent == nil
 	})
@@ -152,7 +152,7 @@ func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fl
 	return s, fleet.Command("operation retry", installs[0].ID), nil
 }
 
-func (o *Operations) askRotate(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
+func (o *Operations) askRotate(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
 	options := in.Options.(verb.RotateCAOptions)
 	var of []string
 	for _, api := range options.Of() {
@@ -184,7 +184,7 @@ func (o *Operations) askRotate(ctx context.Context, in operation.Order) (q fleet
 }
 
 // newFiles are the commands that replace what an exchange makes void.
-func newFiles(in operation.Order) string {
+func newFiles(in operation.Request) string {
 	var commands []string
 	for _, api := range in.Options.(verb.RotateCAOptions).Of() {
 		command := "cluster talosconfig"
@@ -197,11 +197,11 @@ func newFiles(in operation.Order) string {
 }
 
 func (o *Operations) lookBeforeRotation(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.TakePlace(ctx, run, in.Cluster); err != nil {
+	if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
 		return err
 	}
 	return o.mayRotate(ctx, in)
@@ -209,7 +209,7 @@ func (o *Operations) lookBeforeRotation(ctx context.Context, run *workflow.Run) 
 
 // makeAuthorities stores the new ones before any node hears of them. Those of an exchange that was stopped are used again.
 func (o *Operations) makeAuthorities(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -227,7 +227,7 @@ func (o *Operations) makeAuthorities(ctx context.Context, run *workflow.Run) err
 // restartPods has pods learn of the new authority. Kubernetes tells them of one only, the one that issues (Talos gives its controller manager no other),
 // and many programs read it once, when they start.
 func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 		return err
 	} else if !knows {
 		return o.await(run, "Kubernetes to tell pods of the new authority", publishTime).Because(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.Again(run))
+			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.RetryCommand(run))
 	}
 	var since time.Time
 	if _, err := run.Get(restartKey, &since); err != nil {
@@ -271,7 +271,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 	}
 	if len(left) > 0 {
 		return o.await(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podsTime).Because(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.Again(run))
+			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.RetryCommand(run))
 	}
 	if len(byHand) > 0 {
 		run.Warn(ctx, "these restart only when their pods are deleted, and may lose the Kubernetes API until then: %s", strings.Join(byHand, ", "))
@@ -281,7 +281,7 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 
 // issueAnew has the new authorities issue, now that all nodes believe them.
 func (o *Operations) issueAnew(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -305,7 +305,7 @@ func (o *Operations) issueAnew(ctx context.Context, run *workflow.Run) error {
 
 // forgetOld ends what the old authorities open, now that no node has a certificate of them.
 func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -314,7 +314,7 @@ func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
 		return err
 	} else if len(half) > 0 && !issues {
 		return fleet.Errorf(fleet.Refused, "another exchange has begun since, and its authorities issue no certificates yet").
-			WithHint("finish that: %s", operation.FinishExchange(was, half))
+			WithHint("finish that: %s", operation.FinishRotationCommand(was, half))
 	}
 	if err := o.forgetOnWorkers(ctx, run, in); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 // tellAuthorities gives all nodes the authorities that the record of their cluster has, control planes first and one after the other. It is over
 // when each node really works with them, and none is missing.
 func (o *Operations) tellAuthorities(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (o *Operations) tellAuthorities(ctx context.Context, run *workflow.Run) err
 // forgetOnWorkers has the workers forget the old authorities while all API servers still accept them. A kubelet keeps its certificate for as long as
 // its own node accepts the authority (refreshKubeletCerts in Talos), so an API server that forgot first would refuse it. The record keeps both
 // meanwhile: a control plane that gets the settings from somebody else does not forget too early.
-func (o *Operations) forgetOnWorkers(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) forgetOnWorkers(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	var done bool
 	if _, err := run.Get(workersForgotKey, &done); err != nil || done {
 		return err
@@ -63,13 +63,13 @@ func (o *Operations) forgetOnWorkers(ctx context.Context, run *workflow.Run, in 
 	return run.Set(ctx, workersForgotKey, true)
 }
 
-func rotatesKubernetes(in operation.Order) bool {
+func rotatesKubernetes(in operation.Request) bool {
 	return slices.Contains(in.Options.(verb.RotateCAOptions).Of(), fleet.KubernetesAPI)
 }
 
 // holdNodes keeps others from taking a control plane away, and waits for servers that are becoming nodes.
 func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
-	if err := o.TakePlace(ctx, run, c); err != nil { // an exchange that had failed lost it
+	if err := o.LockControlPlane(ctx, run, c); err != nil { // an exchange that had failed lost it
 		return err
 	}
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
@@ -79,7 +79,7 @@ func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.C
 	for _, s := range servers {
 		if s.State == fleet.Installing { // it may have the config of before
 			return o.await(run, "the install of "+s.Name+" to end", rotatePatience).
-				Because(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("end it or cancel it. Then: %s", operation.Again(run))
+				Because(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("end it or cancel it. Then: %s", operation.RetryCommand(run))
 		}
 	}
 
@@ -89,13 +89,13 @@ func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.C
 	}
 	if s.ID != "" { // somebody has stopped its install since the exchange began
 		return o.await(run, "the install of "+s.Name+", which runs as a node already, to be finished", rotatePatience).
-			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.Again(run))
+			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.RetryCommand(run))
 	}
 	return nil
 }
 
 // updatePlanes gives the control planes the authorities of the cluster, one after the other, and returns them when all work with these.
-func (o *Operations) updatePlanes(ctx context.Context, run *workflow.Run, in operation.Order) ([]fleet.Server, error) {
+func (o *Operations) updatePlanes(ctx context.Context, run *workflow.Run, in operation.Request) ([]fleet.Server, error) {
 	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
@@ -122,7 +122,7 @@ func (o *Operations) updateWorkers(ctx context.Context, run *workflow.Run, c fle
 		return nil, err
 	}
 	against, failed := make([]string, len(workers)), make([]error, len(workers))
-	operation.Each(len(workers), func(i int) { against[i], failed[i] = o.takesAuthorities(ctx, &c, workers[i]) })
+	operation.ForEachParallel(len(workers), func(i int) { against[i], failed[i] = o.takesAuthorities(ctx, &c, workers[i]) })
 	for i, s := range workers {
 		if failed[i] != nil {
 			return nil, failed[i]
@@ -138,19 +138,19 @@ func (o *Operations) updateWorkers(ctx context.Context, run *workflow.Run, c fle
 func (o *Operations) awaitNode(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
 	return o.await(run, s.Name+" to work with the authorities: "+why, rotatePatience).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.TakeOut(s), operation.Again(run))
+		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.UnassignCommand(s), operation.RetryCommand(run))
 }
 
 // await waits for something in an exchange, and says how a control plane is rebooted meanwhile. The exchange restarts their API servers, so none may be
 // away: who reboots one waits for the exchange, which may wait for that very node.
 func (o *Operations) await(run *workflow.Run, what string, patience time.Duration) *workflow.Pause {
 	return workflow.Wait(what, o.Paced(rotateLook)).Within(o.Paced(patience)).
-		Meanwhile(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.Again(run)))
+		Meanwhile(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.RetryCommand(run)))
 }
 
 // takesAuthorities gives a node the authorities of its cluster if it has others, and says what keeps it from working with them; "" if it does.
 func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s fleet.Server) (why string, err error) {
-	node, err := o.Node(ctx, c, s)
+	node, err := o.ConnectWith(ctx, c, s)
 	if err != nil {
 		return "", err
 	}
@@ -189,7 +189,7 @@ func (o *Operations) provesAuthorities(ctx context.Context, c fleet.Cluster, s f
 	default:
 		c.Secrets, c.AcceptedSecrets = c.AcceptedSecrets, c.Secrets // ours is
 	}
-	node, err := o.Node(ctx, &c, s)
+	node, err := o.ConnectWith(ctx, &c, s)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (o *Operations) provesAuthorities(ctx context.Context, c fleet.Cluster, s f
 // unrenewed says why a control plane does not run with the authorities of its config yet, "" if it does. Before all do, the old one must not go: a
 // kubelet gets its next certificate from any controller manager.
 func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Server) (string, error) {
-	node, err := o.Node(ctx, &c, s)
+	node, err := o.ConnectWith(ctx, &c, s)
 	if err != nil {
 		return "", err
 	}
@@ -234,7 +234,7 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 			return part + " has not restarted with its new certificates yet", nil
 		}
 	}
-	if _, err := o.VersionAt(ctx, c, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
+	if _, err := o.KubernetesVersionAt(ctx, c, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
 		return soft(err)
 	}
 	return "", nil
@@ -288,5 +288,5 @@ func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fle
 	}
 	what := "the kubelets of " + fleet.JoinTruncated(silent, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // one is asked: there may be hundreds
 	return o.await(run, what, rotatePatience).
-		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: silent}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: silent}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

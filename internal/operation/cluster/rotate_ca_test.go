@@ -51,7 +51,7 @@ func fetchCredentials(t *testing.T, l *operationtest.Lab) (talosconfig, kubeconf
 	if err != nil {
 		t.Fatal(err)
 	}
-	if kubeconfig, err = l.Ops.Kubeconfig(t.Context(), "prod"); err != nil {
+	if kubeconfig, err = l.Ops.FetchKubeconfig(t.Context(), "prod"); err != nil {
 		t.Fatal(err)
 	}
 	return talosconfig, kubeconfig
@@ -73,7 +73,7 @@ func waitForNode(t *testing.T, l *operationtest.Lab, name string) {
 // wantWarning wants health to name something with this text.
 func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text string) {
 	t.Helper()
-	all, _, err := l.Ops.Checkup(t.Context(), c)
+	all, _, err := l.Ops.CheckCluster(t.Context(), c)
 	if !slices.ContainsFunc(all, func(x fleet.Fault) bool { return strings.Contains(x.Reason, text) }) {
 		t.Errorf("health does not say %q: %v, %v", text, all, err)
 	}
@@ -89,7 +89,7 @@ func TestAClusterGetsOtherAuthorities(t *testing.T) {
 			t.Fatal(err)
 		}
 		talosconfig, kubeconfig := fetchCredentials(t, l)
-		f, err := l.Ops.Foresee(t.Context(), verb.RotateCA.Kind, "prod", nil)
+		f, err := l.Ops.DryRun(t.Context(), verb.RotateCA.Kind, "prod", nil)
 		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In its middle, when the new one begins to issue certificates, the files that open it today stop working: 1 that") {
 			t.Fatalf("it asks %q: %v, %v; %s", f.Question.Text, err, f.Problem, fleet.HintOf(f.Problem))
 		}
@@ -125,7 +125,7 @@ func TestAClusterGetsOtherAuthorities(t *testing.T) {
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("the nodes differ in %s", d)
 		}
-		look, err := l.Ops.LookAtCluster(t.Context(), "prod")
+		look, err := l.Ops.InspectCluster(t.Context(), "prod")
 		if problems := look.Problems(); err != nil || len(problems) > 0 {
 			t.Errorf("health says %q, %v", problems, err)
 		}

@@ -226,7 +226,7 @@ func TestEtcdSaysWhatIsNotWellAndWhatHelps(t *testing.T) {
 		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
 	} {
 		look := etcd.Look{Members: tc.members, Why: tc.broken}
-		got := etcd.Status{Look: look, Health: operation.ClusterLook{Members: tc.members}.Etcd()}.Problems()
+		got := etcd.Status{Look: look, Health: operation.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()
 		if len(got) != len(tc.want) {
 			t.Errorf("%s: %q", tc.why, got)
 			continue

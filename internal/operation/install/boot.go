@@ -18,7 +18,7 @@ func (o *Operations) Boot(ctx context.Context, actor, ref string) (fleet.Operati
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := o.MayBootFromDisk(ctx, s); err != nil {
+	if err := o.CheckBootFromDisk(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
 	session, err := o.openLastRescue(ctx, s)
@@ -35,19 +35,19 @@ func (o *Operations) Boot(ctx context.Context, actor, ref string) (fleet.Operati
 	return op, o.Audit(ctx, actor, verb.Boot.Kind, "server", s.ID, "boot "+s.Name+" from its disks")
 }
 
-func (o *Operations) bootWork() operation.Work {
-	return operation.Work{Verb: verb.Boot, Steps: operation.Always(
+func (o *Operations) bootWork() operation.Definition {
+	return operation.Definition{Verb: verb.Boot, Steps: operation.FixedSteps(
 		workflow.Step{Name: "leave the rescue system", Do: o.leaveForDisks},
 		workflow.Step{Name: "see what boots", Do: o.seeBoot},
 	)}
 }
 
 func (o *Operations) leaveForDisks(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.MayBootFromDisk(ctx, s); err != nil { // it may have been given up since this was ordered
+	if err := o.CheckBootFromDisk(ctx, s); err != nil { // it may have been given up since this was ordered
 		return err
 	}
 	session, err := o.openLastRescue(ctx, s)
@@ -66,7 +66,7 @@ const (
 
 // seeBoot waits until something else than the rescue system answers.
 func (o *Operations) seeBoot(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (o *Operations) seeBoot(ctx context.Context, run *workflow.Run) error {
 		}
 	}
 
-	if door := o.Door(ctx, s); door.Shut == nil {
+	if door := o.ProbeTalos(ctx, s); door.Err == nil {
 		run.Log(ctx, "Talos answers at %s", s.Address())
 		return nil
 	}

@@ -18,7 +18,7 @@ const rebootKey = "reboot"
 
 func (o *Operations) bootTalos(ctx context.Context, run *workflow.Run) error {
 	return o.leaveRescue(ctx, run, "rebooting into Talos", func(session *rescue.Session) error {
-		if err := o.Restarted(run, "", operation.SSHReboot, ""); err != nil {
+		if err := o.RecordRestart(run, "", operation.SSHReboot, ""); err != nil {
 			return err
 		}
 		return session.Reboot(ctx)
@@ -27,7 +27,7 @@ func (o *Operations) bootTalos(ctx context.Context, run *workflow.Run) error {
 
 // leaveRescue has the rescue system make way for Talos.
 func (o *Operations) leaveRescue(ctx context.Context, run *workflow.Run, how string, leave func(*rescue.Session) error) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ const (
 
 // handOverConfig waits until /config has given the machine its config, or gives it to the machine.
 func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) erro
 	arm, err := o.Store.ArmOf(ctx, s.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return fleet.Errorf(fleet.Refused, "server %s may not fetch its config any more", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched}).WithHint("give it a new one-time code: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched}).WithHint("give it a new one-time code: %s", operation.RetryCommand(run))
 	}
 
 	if err != nil {
@@ -80,7 +80,7 @@ func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) erro
 	}
 	if !arm.ServedAt.IsZero() {
 		run.Log(ctx, "config handed over to UUID %s", arm.UUID)
-		return o.RanAs(ctx, s, arm.UUID)
+		return o.RecordNodeUUID(ctx, s, arm.UUID)
 	}
 
 	if arm.ExpiresAt.Sub(o.Now()) < window/2 {
@@ -89,7 +89,7 @@ func (o *Operations) handOverConfig(ctx context.Context, run *workflow.Run) erro
 		}
 	}
 
-	hint := fleet.Advicef("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.Again(run))
+	hint := fleet.Advicef("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.RetryCommand(run))
 	what, within := "the machine to fetch its config", o.Paced(talosAsks)
 	if arm.Refusal != "" {
 		what += " (last refused: " + arm.Refusal + "; it asks again, ever more rarely, or at once if it is restarted)"

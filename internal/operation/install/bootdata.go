@@ -16,7 +16,7 @@ import (
 // writeBootData gives the machine a one-time code, and us its hash. A second run makes a new code, so that no
 // half-written one is ever valid.
 func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run) error
 // a code (codeless), the UUID and the server's own address must do.
 func (o *Operations) armCode(ctx context.Context, run *workflow.Run, s fleet.Server, code string, codeless bool) error {
 	_, err := o.Store.Arm(ctx, store.Arm{
-		ID: fleet.NewID(), ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.CodeHash(code), UUID: s.NodeUUID(), NoCode: codeless,
+		ID: fleet.NewID(), ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: codeless,
 		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(window),
 	})
 	return err

@@ -164,7 +164,7 @@ func (o *Operations) rouse(ctx context.Context, run *workflow.Run, s fleet.Serve
 
 	kind := nextReset(offered, r.l.Done)
 	if r.missed && len(r.l.Done) < maxMissed {
-		kind = operation.Force(offered)
+		kind = operation.ChooseForcedReset(offered)
 	}
 	if kind == "" && len(offered) == 0 {
 		r.l.ByHand = true
@@ -184,8 +184,8 @@ func (o *Operations) rouse(ctx context.Context, run *workflow.Run, s fleet.Serve
 	r.l, r.missed = l, false
 	follows = r.follows(o.due(s, r))
 	why := fmt.Sprintf("%s did not come within %s of the %s", r.what, fleet.FormatDuration(o.world(o.Now().Sub(before.At))), before.Kind)
-	run.Warn(ctx, "%s: %s ordered%s%s", why, kind, operation.Cost(s.Provider, kind), follows)
-	return follows, o.Restarted(run, s.Provider, kind, why)
+	run.Warn(ctx, "%s: %s ordered%s%s", why, kind, operation.FormatResetCost(s.Provider, kind), follows)
+	return follows, o.RecordRestart(run, s.Provider, kind, why)
 }
 
 // world is a duration of our program as one of the world it works in, for people.
@@ -211,9 +211,9 @@ func (o *Operations) rouseLater(ctx context.Context, run *workflow.Run, s fleet.
 		r.l.NotBefore = until
 		return r.follows(until), r.keep(ctx, r.l)
 	}
-	err = o.Busy(err, "server "+s.Name+" to be free")
+	err = o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok && r.limited { // of what was waited for so far, nothing was in its way
-		err = pause.Within(o.since(run, o.due(s, r), operation.BusyPatience))
+		err = pause.Within(o.since(run, o.due(s, r), operation.BusyTimeout))
 	}
 	return "", err
 }

@@ -56,7 +56,7 @@ func TestTheFirstRestartAsksNoSystem(t *testing.T) {
 		{[]provider.Reset{provider.SoftReset}, provider.SoftReset},
 		{nil, ""},
 	} {
-		if got := operation.Force(c.offered); got != c.want {
+		if got := operation.ChooseForcedReset(c.offered); got != c.want {
 			t.Errorf("of %v: %q, want %q", c.offered, got, c.want)
 		}
 	}

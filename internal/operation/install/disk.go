@@ -16,7 +16,7 @@ import (
 
 // chooseDisk decides what is overwritten, and refuses to go on with a machine that cannot be told from others.
 func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}

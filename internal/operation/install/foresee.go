@@ -140,10 +140,10 @@ func (o *Operations) inMaintenance(ctx context.Context, servers ...fleet.Server)
 	ctx, cancel := context.WithTimeout(ctx, lookBriefly)
 	defer cancel()
 	found := make([]bool, len(servers))
-	operation.Each(len(servers), func(i int) {
+	operation.ForEachParallel(len(servers), func(i int) {
 		if s := servers[i]; s.Provider == fleet.Manual && !s.IsNode() {
-			door := o.Door(ctx, s)
-			found[i] = door.Shut == nil && !door.Configured
+			door := o.ProbeTalos(ctx, s)
+			found[i] = door.Err == nil && !door.Configured
 		}
 	})
 	out := map[string]bool{}

@@ -24,7 +24,7 @@ func (o *Operations) chooseFiles(ctx context.Context, run *workflow.Run, s fleet
 // processors are ARM's. What was chosen for others is chosen anew.
 func (o *Operations) fitFiles(next func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		s, _, err := o.Server(ctx, run)
+		s, _, err := o.ServerAndDriver(ctx, run)
 		if err != nil {
 			return err
 		}

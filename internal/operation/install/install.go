@@ -107,7 +107,7 @@ func (o *Operations) installable(s fleet.Server) error {
 			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster already; an install would wipe it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), operation.TakeOut(s))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), operation.UnassignCommand(s))
 	case s.IsUnadopted() && !s.WasNode():
 		return runsAlready(s)
 	case s.Address() == "":
@@ -117,16 +117,16 @@ func (o *Operations) installable(s fleet.Server) error {
 	return nil
 }
 
-func (o *Operations) installWork() operation.Work {
-	return operation.Work{
-		Verb:        verb.Install,
-		Steps:       o.stepsOfInstall,
-		OnFail:      o.installStopped,
-		OnCancel:    o.installStopped,
-		Skips:       o.nodeSkips(),
-		May:         func(_ context.Context, in operation.Order) error { return o.installable(in.Server) },
-		Retry:       o.retryInstall,
-		WritesImage: true,
+func (o *Operations) installWork() operation.Definition {
+	return operation.Definition{
+		Verb:           verb.Install,
+		Steps:          o.stepsOfInstall,
+		OnFail:         o.installStopped,
+		OnCancel:       o.installStopped,
+		SkippableSteps: o.nodeSkips(),
+		Precheck:       func(_ context.Context, in operation.Request) error { return o.installable(in.Server) },
+		RetryPoint:     o.retryInstall,
+		WritesImage:    true,
 	}
 }
 
@@ -143,7 +143,7 @@ func (o *Operations) stepsOfInstall(run *workflow.Run) ([]workflow.Step, error) 
 	if p.Installer != "" {
 		steps = o.withUpgrade(steps)
 	}
-	hold, err := o.Hold(run)
+	hold, err := o.HoldSteps(run)
 	chosen := slices.IndexFunc(steps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
 	return slices.Insert(steps, chosen+1, hold...), err
 }
@@ -163,7 +163,7 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 		steps = append(steps, o.imageSteps()...)
 	}
 	return append(steps,
-		workflow.Step{Name: "hand over the config", Do: o.handOverConfig, Long: operation.OrderTime},
+		workflow.Step{Name: "hand over the config", Do: o.handOverConfig, Long: operation.RestartStepTimeout},
 		workflow.Step{Name: "wait for the control plane", Do: o.waitControlPlane},
 		workflow.Step{Name: "check the node", Do: o.checkNode},
 		workflow.Step{Name: stepWaitKubernetes, Do: o.waitKubernetes},
@@ -218,7 +218,7 @@ func (p *plan) installs(tag string) bool {
 }
 
 func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -233,7 +233,7 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 	if s, err = o.refreshAddresses(ctx, run, s, driver); err != nil {
 		return err
 	}
-	if err := o.NoMember(ctx, s); err != nil {
+	if err := o.CheckNotEtcdMember(ctx, s); err != nil {
 		return err
 	}
 	if err := o.noLiveNode(ctx, s); err != nil {
@@ -273,7 +273,7 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 	if err := run.Set(ctx, planKey, p); err != nil {
 		return err
 	}
-	return o.Becomes(ctx, s, fleet.Installing)
+	return o.SetServerState(ctx, s, fleet.Installing)
 }
 
 // token names a write in the rescue system: what an earlier attempt wrote there, perhaps something else to another disk,

@@ -159,7 +159,7 @@ func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s flee
 // loadKernel has the rescue system load the kernel and wipe the disk, and watches. That goes on while we are dead, and is
 // not started twice for one operation.
 func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -182,7 +182,7 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 
 	if status.Token != k.Token {
 		if err := o.startLoading(ctx, run, session, s, p, k); err != nil {
-			return o.Busy(err, "the write of an earlier attempt to end")
+			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
 		}
 		return workflow.Wait("Talos' kernel to be loaded", o.Paced(writeLook))
 	}
@@ -253,7 +253,7 @@ func (o *Operations) loadFailed(ctx context.Context, run *workflow.Run, options 
 	if never && options.Boot == fleet.BootAuto {
 		p.NoKexec = true
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.RetryCommand(run))
 	}
 	return o.writeFailed(ctx, run, p, status.Untouched(), never, err)
 }

@@ -23,7 +23,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	if _, err := run.Get(planKey, &p); err != nil {
 		return err
 	}
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	// A question may have stood for days. The writer of an earlier attempt may still be at work.
 	if what := verdict.Differs(p.Disk, disk); what != "" && !p.Writing {
 		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, what).
-			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
 
 	stopped, err := session.Release(ctx, disk)
@@ -71,7 +71,7 @@ func (o *Operations) inRescue(ctx context.Context, run *workflow.Run, s fleet.Se
 func (o *Operations) chosen(run *workflow.Run, s fleet.Server, p plan, facts fleet.Facts) (fleet.Disk, error) {
 	if s.Facts.UUID != facts.UUID {
 		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the machine that answers at %s has UUID %s, server %s has %s", s.Address(), facts.UUID, s.Name, s.Facts.UUID).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner whose address this is; then boot the rescue system again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner whose address this is; then boot the rescue system again: %s", operation.RetryCommand(run))
 	}
 	for _, d := range facts.Disks {
 		if d.Name == p.Disk.Name && d.ID() == p.Disk.ID() && d.SizeBytes == p.Disk.SizeBytes {
@@ -79,7 +79,7 @@ func (o *Operations) chosen(run *workflow.Run, s fleet.Server, p plan, facts fle
 		}
 	}
 	return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the disk that was chosen, %s, is not at /dev/%s any more", p.Disk.ID(), p.Disk.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("choose it again: %s", operation.Again(run))
+		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("choose it again: %s", operation.RetryCommand(run))
 }
 
 // clearBoot hides what would win the boot, and puts the firmware's boot order right.
@@ -92,7 +92,7 @@ func (o *Operations) clearBoot(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}

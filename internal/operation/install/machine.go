@@ -37,7 +37,7 @@ func (o *Operations) refreshAddresses(ctx context.Context, run *workflow.Run, s 
 	}
 	listed, err := driver.Server(ctx, s.ProviderID)
 	if err != nil || listed.IPv4 == s.IPv4 && listed.IPv6Net == s.IPv6Net {
-		return s, o.Busy(err, "server "+s.Name+" to be free")
+		return s, o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 
 	moved := s
@@ -47,7 +47,7 @@ func (o *Operations) refreshAddresses(ctx context.Context, run *workflow.Run, s 
 	}
 	if moved.Address() == "" {
 		return s, fleet.Errorf(fleet.Refused, "server %s has no address any more", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("assign it a Primary IP at Hetzner, then %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("assign it a Primary IP at Hetzner, then %s", operation.RetryCommand(run))
 	}
 	if moved.Address() != s.Address() {
 		run.Warn(ctx, "the address of %s is %s now, not %s", s.Name, moved.Address(), s.Address())

@@ -20,7 +20,7 @@ const clusterGiveUp = 24 * time.Hour
 // waitControlPlane has a worker wait until its cluster is bootstrapped: only a control plane gives it the certificate
 // with which its API answers (trustd). From then on the node's own time counts.
 func (o *Operations) waitControlPlane(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -44,8 +44,8 @@ func (o *Operations) waitControlPlane(ctx context.Context, run *workflow.Run) er
 	case len(all) > 0:
 		what = "the bootstrap of " + cluster.Name + ", operation " + all[0].ID
 	}
-	return workflow.Wait(what, o.Paced(operation.KubeLook)).Within(clusterGiveUp).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.Again(run))
+	return workflow.Wait(what, o.Paced(operation.NodePollInterval)).Within(clusterGiveUp).
+		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 const (
@@ -55,11 +55,11 @@ const (
 
 // checkNode looks whether the node that came up is the one that was installed.
 func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
 		if err := o.tellNewcomer(ctx, run, s); err != nil {
 			return err
 		}
-		return o.Becomes(ctx, s, fleet.Configured)
+		return o.SetServerState(ctx, s, fleet.Configured)
 	}
 
 	if fleet.KindOf(err) != fleet.Unavailable {
@@ -89,7 +89,7 @@ func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
 
 	hint, code := fleet.Advicef("it fetched its config, but port 50000 does not answer: %v", err), fleet.CodeTalosUnreachable
 	if arm, err := o.Store.ArmOf(ctx, s.ID); err == nil && arm.Useless() {
-		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", p.TalosVersion, operation.Again(run))
+		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", p.TalosVersion, operation.RetryCommand(run))
 		code = fleet.CodeConfigRefused
 	}
 	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodeLook)).Within(o.Paced(nodeGiveUp)).
@@ -122,8 +122,8 @@ func (o *Operations) lostItsConfig(ctx context.Context, run *workflow.Run, s fle
 		return false, err
 	}
 
-	door := o.Door(ctx, s)
-	if door.Configured || door.Shut != nil {
+	door := o.ProbeTalos(ctx, s)
+	if door.Configured || door.Err != nil {
 		return false, nil
 	}
 	if p.Lost.IsZero() {
@@ -133,15 +133,15 @@ func (o *Operations) lostItsConfig(ctx context.Context, run *workflow.Run, s fle
 		}
 	}
 
-	if err := o.recognise(ctx, run, s, door.Pin, p.Lost); err != nil { // the certificate is a new one
+	if err := o.recognise(ctx, run, s, door.Fingerprint, p.Lost); err != nil { // the certificate is a new one
 		return false, err
 	}
 	run.Warn(ctx, "%s is in maintenance mode, without its config: the power may have been lost while Talos installed itself. It gets the config once more", s.Name)
-	if err := run.Set(ctx, pushKey, pushed{Seen: o.Now(), Pin: door.Pin}); err != nil {
+	if err := run.Set(ctx, pushKey, pushed{Seen: o.Now(), Pin: door.Fingerprint}); err != nil {
 		return false, err
 	}
 
-	_, driver, err := o.Server(ctx, run)
+	_, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return false, err
 	}
@@ -175,7 +175,7 @@ func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talo
 	}
 	if id.UUID != s.NodeUUID() {
 		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, server %s has %s: another machine answers", s.Address(), id.UUID, s.Name, s.NodeUUID()).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("check at Hetzner whose address this is; then install again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("check at Hetzner whose address this is; then install again: %s", operation.RetryCommand(run))
 	}
 	run.Log(ctx, "Talos %s runs, hostname %s", version.Tag, id.Hostname)
 	if s.TalosVersion != version.Tag {
@@ -184,22 +184,22 @@ func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talo
 		}
 	}
 
-	return o.RanAs(ctx, s, id.UUID)
+	return o.RecordNodeUUID(ctx, s, id.UUID)
 }
 
 func (o *Operations) waitKubernetes(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.Becomes(ctx, s, fleet.Configured); err != nil { // it may be broken, and tried again
+	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be broken, and tried again
 		return err
 	}
-	return o.AwaitReady(ctx, run, s, o.NotReady)
+	return o.WaitForReady(ctx, run, s, o.NotReadyReason)
 }
 
 func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -210,9 +210,9 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	err = o.mark(ctx, run, s)
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
-		return o.Becomes(ctx, s, state)
+		return o.SetServerState(ctx, s, state)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // as nobody waited for it
-		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.KubeLook)).Within(o.Paced(operation.KubeGiveUp)).
+		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).Within(o.Paced(operation.NodeReadyTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err

@@ -15,6 +15,6 @@ type Operations struct{ *cluster.Operations }
 // New makes the operations of this package known to the others.
 func New(all *cluster.Operations) *Operations {
 	o := &Operations{all}
-	all.Add(o.installWork(), o.rescueWork(), o.recoverUUIDWork(), o.vswitchWork(), o.bootWork())
+	all.Register(o.installWork(), o.rescueWork(), o.recoverUUIDWork(), o.vswitchWork(), o.bootWork())
 	return o
 }

@@ -61,7 +61,7 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (Probed, erro
 	}
 	again := fleet.Advicef("%s", fleet.Command("server install", s.Name))
 	if s.IsNode() {
-		again = fleet.Advicef("%s, then assign it to its cluster again, and %s", operation.TakeOut(s), again)
+		again = fleet.Advicef("%s, then assign it to its cluster again, and %s", operation.UnassignCommand(s), again)
 	}
 
 	if was, is := s.Facts.UUID, p.Facts.UUID; was != "" && is != was && is != s.NodeUUID() {
@@ -127,21 +127,21 @@ func (o *Operations) lookSSH(ctx context.Context, s fleet.Server) Probed {
 func (o *Operations) lookTalos(ctx context.Context, s fleet.Server, facts bool) Probed {
 	nothing := Probed{Found: FoundNothing, Text: "neither SSH nor Talos answers at " + s.Address()}.advised(
 		fleet.Advicef("boot the server's rescue system with the program's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
-	door := o.Door(ctx, s)
+	door := o.ProbeTalos(ctx, s)
 	switch {
 	case door.Configured:
 		p := o.lookNode(ctx, s)
-		p.Certificate = door.Pin
+		p.Certificate = door.Fingerprint
 		return p
-	case door.Shut != nil:
+	case door.Err != nil:
 		return nothing
 	}
 
-	p := Probed{Found: FoundMaintenance, Certificate: door.Pin, Text: "a Talos in maintenance mode answers at " + s.Address()}
+	p := Probed{Found: FoundMaintenance, Certificate: door.Fingerprint, Text: "a Talos in maintenance mode answers at " + s.Address()}
 	if !facts {
 		return p
 	}
-	_, said, err := o.ask(ctx, s, door.Pin)
+	_, said, err := o.ask(ctx, s, door.Fingerprint)
 	if err != nil {
 		p.Text += ", and does not say what machine it is: " + err.Error()
 		return p
@@ -168,7 +168,7 @@ func (o *Operations) lookNode(ctx context.Context, s fleet.Server) Probed {
 		clusters[0], clusters[own] = clusters[own], clusters[0] // asked first
 	}
 	for _, c := range clusters {
-		node, err := o.Node(ctx, &c, s)
+		node, err := o.ConnectWith(ctx, &c, s)
 		if err != nil {
 			continue
 		}

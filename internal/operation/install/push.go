@@ -116,19 +116,19 @@ func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.
 	if p.Pin == "" {
 		p.Pin = b.Maintenance // it was made sure of when its facts were read
 	}
-	door := o.Door(ctx, s)
+	door := o.ProbeTalos(ctx, s)
 	switch {
-	case !p.Sending.IsZero() && (door.Configured || door.Shut != nil && o.Now().Sub(p.Sending) > o.Paced(pushTaken)):
+	case !p.Sending.IsZero() && (door.Configured || door.Err != nil && o.Now().Sub(p.Sending) > o.Paced(pushTaken)):
 		return o.wasSent(ctx, run, s, p, "it has left maintenance mode")
 	case door.Configured:
 		return fleet.Errorf(fleet.Refused, "the machine at %s has a config already, and not from this install", s.Address()).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos, Address: s.Address()}).
-			WithHint("an older Talos may have booted from another disk, or another machine answers there: look at the server's screen, and wipe its other disks. Then: %s", operation.Again(run))
-	case door.Shut != nil:
+			WithHint("an older Talos may have booted from another disk, or another machine answers there: look at the server's screen, and wipe its other disks. Then: %s", operation.RetryCommand(run))
+	case door.Err != nil:
 		return o.notInMaintenance(ctx, run, s, driver, p)
-	case p.Pin != "" && p.Pin != door.Pin:
-		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s, pinned was %s: it has booted once more, or another machine answers", s.Address(), door.Pin, p.Pin).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("it got nothing. To check it again: %s", operation.Again(run))
+	case p.Pin != "" && p.Pin != door.Fingerprint:
+		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s, pinned was %s: it has booted once more, or another machine answers", s.Address(), door.Fingerprint, p.Pin).
+			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("it got nothing. To check it again: %s", operation.RetryCommand(run))
 	case p.Pin == "":
 		if p.Seen.IsZero() {
 			p.Seen = o.Now()
@@ -136,10 +136,10 @@ func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.
 				return err
 			}
 		}
-		if err := o.recognise(ctx, run, s, door.Pin, p.Seen); err != nil {
+		if err := o.recognise(ctx, run, s, door.Fingerprint, p.Seen); err != nil {
 			return err
 		}
-		p.Pin = door.Pin
+		p.Pin = door.Fingerprint
 	}
 
 	return o.send(ctx, run, s, p)
@@ -157,7 +157,7 @@ func (o *Operations) notInMaintenance(ctx context.Context, run *workflow.Run, s 
 	if !p.Sending.IsZero() {
 		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushLook))
 	}
-	hint := fleet.Advicef("is port 50000 of %s open to us? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.Again(run))
+	hint := fleet.Advicef("is port 50000 of %s open to us? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
 	silent := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Pin != "" { // it was there
@@ -181,7 +181,7 @@ func (o *Operations) recognise(ctx context.Context, run *workflow.Run, s fleet.S
 		return o.notTold(run, err, seen)
 	}
 
-	if err := operation.AnotherMachine(s, facts); err != nil {
+	if err := operation.CheckSameMachine(s, facts); err != nil {
 		return o.notAllFound(err, seen)
 	}
 	if version.Tag == "" { // only Talos before 1.10 does not tell in maintenance mode
@@ -281,14 +281,14 @@ func (o *Operations) send(ctx context.Context, run *workflow.Run, s fleet.Server
 		return failed
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
-		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.Again(run))
+		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.RetryCommand(run))
 	}
 	return err
 }
 
 // wasSent notes that the machine has the config.
 func (o *Operations) wasSent(ctx context.Context, run *workflow.Run, s fleet.Server, p pushed, said string) error {
-	if err := o.RanAs(ctx, s, s.NodeUUID()); err != nil {
+	if err := o.RecordNodeUUID(ctx, s, s.NodeUUID()); err != nil {
 		return err
 	}
 	run.Log(ctx, "config handed over to UUID %s: %s", s.NodeUUID(), said)
@@ -306,7 +306,7 @@ func (o *Operations) readMaintenance(ctx context.Context, run *workflow.Run, s f
 
 	known := fmt.Sprintf("nothing is known of server %s to compare it with", s.Name)
 	if !s.Facts.At.IsZero() {
-		if err := operation.AnotherMachine(s, facts); err != nil {
+		if err := operation.CheckSameMachine(s, facts); err != nil {
 			if o.Now().Sub(run.StepStarted()) < o.Paced(lateNames) {
 				return o.notAllFound(err, run.StepStarted())
 			}

@@ -37,7 +37,7 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 func mayRescue(s fleet.Server) error {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster; the rescue system would stop it without warning", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.TakeOut(s))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.UnassignCommand(s))
 	}
 	if s.IsUnadopted() && !s.WasNode() {
 		return runsAlready(s)
@@ -45,17 +45,17 @@ func mayRescue(s fleet.Server) error {
 	return nil
 }
 
-func (o *Operations) rescueWork() operation.Work {
+func (o *Operations) rescueWork() operation.Definition {
 	steps := o.rescueSteps()
-	return operation.Work{
-		Verb: verb.Rescue, Steps: operation.Always(steps...), Retry: rescueAgain(verb.Rescue), OnFail: o.rescueStopped, OnCancel: o.rescueStopped, Free: unarmed(steps),
+	return operation.Definition{
+		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: rescueAgain(verb.Rescue), OnFail: o.rescueStopped, OnCancel: o.rescueStopped, NeedsNoCleanup: unarmed(steps),
 	}
 }
 
 // rescueAgain boots the rescue system anew when an operation that needs it is tried again.
 func rescueAgain(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
 	return func(_ context.Context, _ fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-		return v.ResumesAt, operation.Forget(bootKey, rebootKey, talosOrdersKey), mayRescue(s)
+		return v.ResumesAt, operation.ClearValues(bootKey, rebootKey, talosOrdersKey), mayRescue(s)
 	}
 }
 
@@ -84,9 +84,9 @@ func unarmed(steps []workflow.Step) func(fleet.Operation) bool {
 // system that ran is stopped by force.
 func (o *Operations) rescueSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: stepAskRescue, Do: o.askRescue, Long: operation.OrderTime},
-		{Name: stepBootRescue, Do: o.bootRescue, Long: operation.OrderTime},
-		{Name: stepReach, Do: o.reachRescue, Long: operation.OrderTime},
+		{Name: stepAskRescue, Do: o.askRescue, Long: operation.RestartStepTimeout},
+		{Name: stepBootRescue, Do: o.bootRescue, Long: operation.RestartStepTimeout},
+		{Name: stepReach, Do: o.reachRescue, Long: operation.RestartStepTimeout},
 		{Name: "read the facts", Do: o.readFacts, Long: longFacts},
 	}
 }
@@ -120,7 +120,7 @@ const bootKey = "rescue"
 const armedFor = 45 * time.Minute
 
 func (o *Operations) askRescue(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (o *Operations) arm(ctx context.Context, run *workflow.Run, s fleet.Server,
 	}
 	replaced, err := driver.ArmRescue(ctx, s.ProviderID, o.Key.PublicKey())
 	if err != nil {
-		return b, o.Busy(err, "server "+s.Name+" to be free")
+		return b, o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 	if replaced != "" {
 		run.Warn(ctx, "armed before was %s: it was taken away", replaced)
@@ -200,7 +200,7 @@ func (o *Operations) arm(ctx context.Context, run *workflow.Run, s fleet.Server,
 }
 
 func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -228,19 +228,19 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 	}
 	offered, err := driver.Resets(ctx, s.ProviderID)
 	if err != nil {
-		return o.Busy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 	if len(b.Ours) > 0 {
 		err := o.restart(ctx, run, s, driver, b, orders{}.with(operation.SSHReboot, o.Now(), offered))
 		if err == nil {
 			run.Log(ctx, "the rescue system that runs was told to reboot")
-			return o.Restarted(run, s.Provider, operation.SSHReboot, "")
+			return o.RecordRestart(run, s.Provider, operation.SSHReboot, "")
 		}
 		run.Warn(ctx, "the rescue system that ran cannot be told to reboot: %v", err)
 		b.Ours = nil
 	}
 
-	kind := operation.Force(offered)
+	kind := operation.ChooseForcedReset(offered)
 	if kind == "" {
 		run.Warn(ctx, "%s cannot be restarted from here: boot its rescue system yourself. Its address is %s", s.Name, s.RescueAddress())
 		b.Ordered, b.Orders.ByHand = o.Now(), true
@@ -250,8 +250,8 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 	if err := o.restart(ctx, run, s, driver, b, orders{}.with(kind, o.Now(), offered)); err != nil {
 		return err
 	}
-	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.Cost(s.Provider, kind))
-	return o.Restarted(run, s.Provider, kind, "")
+	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
+	return o.RecordRestart(run, s.Provider, kind, "")
 }
 
 // firstLook is when the first look at a rescue boot is worth it, and nextLook how long after one the next: sshd
@@ -269,7 +269,7 @@ const maxStrange = 3
 // provider is asked for its keys only when something answers: Robot allows 500 such calls an hour for all servers of
 // an account.
 func (o *Operations) reachRescue(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -349,7 +349,7 @@ func (o *Operations) trustPublished(ctx context.Context, run *workflow.Run, s fl
 
 // answers says whether something listens on the machine's SSH port.
 func (o *Operations) answers(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(operation.Knock), 100*time.Millisecond))
+	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(operation.ProbeTimeout), 100*time.Millisecond))
 	defer cancel()
 	return rescue.Answers(ctx, o.rescueOptions(s, nil))
 }
@@ -397,7 +397,7 @@ func (o *Operations) rescueNotYet(ctx context.Context, run *workflow.Run, s flee
 	}
 	next, err := o.rouse(ctx, run, s, driver, rouse{
 		what: "the rescue system", code: fleet.CodeRescueUnreachable, l: b.Orders, missed: b.missed || b.Lost,
-		hint: fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.Again(run)),
+		hint: fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.RetryCommand(run)),
 		press: func(ctx context.Context, l orders) error {
 			if err := o.restart(ctx, run, s, driver, b, l); err != nil {
 				return err
@@ -414,7 +414,7 @@ func (o *Operations) rescueNotYet(ctx context.Context, run *workflow.Run, s flee
 	if b.Orders.ByHand {
 		pause = workflow.Wait(what+next, o.Paced(handLook)).Within(o.Paced(handPatience)).
 			Because(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
-			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.Again(run))
+			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
 	}
 	return pause
 }
@@ -434,7 +434,7 @@ func (o *Operations) session(ctx context.Context, run *workflow.Run, s fleet.Ser
 	}
 	if len(b.Pins) == 0 {
 		return nil, fleet.Errorf(fleet.Refused, "server %s: no host key is pinned for its rescue system", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it again: %s", operation.Again(run))
+			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it again: %s", operation.RetryCommand(run))
 	}
 	return o.open(ctx, s, b.Pins)
 }

@@ -16,7 +16,7 @@ const longFacts = 5 * time.Minute
 
 // readFacts asks the rescue system what the machine is.
 func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -45,7 +45,7 @@ func (o *Operations) checkLost(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 
 	switch {
-	case o.Door(ctx, s).Shut == nil:
+	case o.ProbeTalos(ctx, s).Err == nil:
 		run.Warn(ctx, "%s runs another system: the rescue system that was armed is used up", s.Name)
 	case b.Booted && len(b.Orders.Done) == 1 && o.Now().Sub(b.UsedUp) > o.Paced(sshdTime): // once: a firewall looks the same
 		run.Warn(ctx, "the rescue system of %s has booted and does not answer: somebody may have restarted the server", s.Name)

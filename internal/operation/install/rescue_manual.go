@@ -48,7 +48,7 @@ func (o *Operations) manualNotYet(run *workflow.Run, s fleet.Server, p Probed) e
 		look = manualRarely
 	}
 	return workflow.Wait("somebody to boot the rescue system of "+s.Name+": "+p.Text, o.Paced(look)).Within(o.Paced(manualGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.RetryCommand(run))
 }
 
 // reachManual pins the host key of the rescue system: one that the operator gave, or the first that answers.

@@ -40,13 +40,13 @@ func (o *Operations) restart(ctx context.Context, run *workflow.Run, s fleet.Ser
 		return nil
 	}
 
-	if !operation.NotTaken(err) {
+	if !operation.WasRejected(err) {
 		b.Armed = time.Time{}
 	}
 	if err := run.Set(ctx, bootKey, b); err != nil {
 		return err
 	}
-	return o.Busy(err, "server "+s.Name+" to be free")
+	return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 }
 
 // stillArmed says whether the rescue system that was armed can be relied on: another boot than the one to be ordered may have

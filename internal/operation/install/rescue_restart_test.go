@@ -249,7 +249,7 @@ func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
 			l.WaitForReason(t, op.ID, "the rescue system to answer SSH")
 			l.Sim.Cloud.Hold(l.Machine(t, "worker-1"), "migrating", 10*time.Hour)
 			op = l.Wait(t, op.ID, 10*time.Minute)
-			if own := "waited " + fleet.FormatDuration(l.Ops.Paced(operation.BusyPatience)) + " for server worker-1 to be free"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
+			if own := "waited " + fleet.FormatDuration(l.Ops.Paced(operation.BusyTimeout)) + " for server worker-1 to be free"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
 				t.Errorf("it is %s, and does not say that it %s: %s", op.State, own, op.Error)
 			}
 		})

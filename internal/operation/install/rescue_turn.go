@@ -23,12 +23,12 @@ func (o *Operations) mayStop(ctx context.Context, s fleet.Server) error {
 	if err != nil || !v.Runs || !v.Lost() {
 		return err
 	}
-	return operation.QuorumLost(in, v, shutDownFirst(s))
+	return operation.QuorumLostError(in, v, shutDownFirst(s))
 }
 
-func (o *Operations) rescued(ctx context.Context, s fleet.Server) (operation.Order, error) {
+func (o *Operations) rescued(ctx context.Context, s fleet.Server) (operation.Request, error) {
 	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
-	return operation.Order{Server: s, Cluster: c}, err
+	return operation.Request{Server: s, Cluster: c}, err
 }
 
 // shutDownFirst is how the loss of the quorum is accepted: of a server that is off, nothing is lost.
@@ -47,19 +47,19 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, s fleet.S
 		return nil
 	}
 	if run.Operation().Kind == verb.Install.Kind {
-		return o.NoMember(ctx, s)
+		return o.CheckNotEtcdMember(ctx, s)
 	}
 	in, err := o.rescued(ctx, s)
 	if err != nil {
 		return err
 	}
 	runs := false
-	if err := o.AwaitTurn(ctx, run, in, shutDownFirst(s), func(v etcd.Votes) bool { runs = v.Runs; return !runs }); err != nil || !runs {
+	if err := o.WaitUntilSafeToStop(ctx, run, in, shutDownFirst(s), func(v etcd.Votes) bool { runs = v.Runs; return !runs }); err != nil || !runs {
 		return err
 	}
-	ended := operation.EndedBoot{Ordered: o.Now()}
-	if ended.Before, err = o.BootID(ctx, s); err != nil {
+	ended := operation.ShutdownRecord{RequestedAt: o.Now()}
+	if ended.BootID, err = o.BootID(ctx, s); err != nil {
 		return nil //nolint:nilerr // it has gone just now
 	}
-	return run.Set(ctx, operation.EndedBootKey, ended)
+	return run.Set(ctx, operation.ShutdownKey, ended)
 }

@@ -21,15 +21,15 @@ func installOptions(run *workflow.Run) (options Options, err error) {
 	if err := run.Input(&options); err != nil {
 		return options, err
 	}
-	var change operation.RetryChange
-	if _, err := run.Get(operation.ChangedKey, &change); err != nil {
+	var change operation.RetryOptions
+	if _, err := run.Get(operation.RetryOptionsKey, &change); err != nil {
 		return options, err
 	}
 	return with(options, change), nil
 }
 
 // with is how an install goes with what was changed when it was tried again.
-func with(options Options, c operation.RetryChange) Options {
+func with(options Options, c operation.RetryOptions) Options {
 	if c.ImageSHA256 != nil {
 		options.ImageSHA256 = *c.ImageSHA256
 	}
@@ -46,11 +46,11 @@ func (o *Operations) Checksum(ctx context.Context, op fleet.Operation) (string, 
 	if err != nil {
 		return "", err
 	}
-	changed, err := o.Store.OperationValue(ctx, op.ID, operation.ChangedKey)
+	changed, err := o.Store.OperationValue(ctx, op.ID, operation.RetryOptionsKey)
 	if err != nil {
 		return "", err
 	}
-	options, change := Options{}, operation.RetryChange{}
+	options, change := Options{}, operation.RetryOptions{}
 	if err := json.Unmarshal(input, &options); err != nil {
 		return "", err
 	}
@@ -66,10 +66,10 @@ func (o *Operations) retryInstall(ctx context.Context, op fleet.Operation, s fle
 	if err := o.sameInstall(ctx, op, s); err != nil {
 		return "", nil, err
 	}
-	values = operation.Forget(rebootKey, talosOrdersKey, pushKey, bootKey, keptKey)
+	values = operation.ClearValues(rebootKey, talosOrdersKey, pushKey, bootKey, keptKey)
 	switch op.Step {
 	case stepUpgrade:
-		return "", operation.Forget(operation.EndedBootKey), nil
+		return "", operation.ClearValues(operation.ShutdownKey), nil
 	case stepWaitKubernetes, stepLabel:
 		return "", nil, o.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":
@@ -100,7 +100,7 @@ func (o *Operations) sameInstall(ctx context.Context, op fleet.Operation, s flee
 	if err := o.installable(s); err != nil && !joined {
 		return err
 	}
-	if err := operation.SameCluster(op, s); err != nil {
+	if err := operation.CheckSameCluster(op, s); err != nil {
 		return err
 	}
 	newest, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Limit: 1})

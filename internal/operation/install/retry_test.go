@@ -229,10 +229,10 @@ func TestAWrongChecksumIsPutRightAtTheRetry(t *testing.T) {
 			t.Fatalf("it is %s at %q, and compares with %q, %v", op.State, op.Step, sum, err)
 		}
 		boots, none, wrong := m.Boots(), "", "abc"
-		if err := l.Ops.RetryWith(t.Context(), "test", op.ID, operation.RetryChange{ImageSHA256: &wrong}); fleet.KindOf(err) != fleet.Invalid {
+		if err := l.Ops.RetryWith(t.Context(), "test", op.ID, operation.RetryOptions{ImageSHA256: &wrong}); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("what is no checksum: %v", err)
 		}
-		if err := l.Ops.RetryWith(t.Context(), "test", op.ID, operation.RetryChange{ImageSHA256: &none}); err != nil {
+		if err := l.Ops.RetryWith(t.Context(), "test", op.ID, operation.RetryOptions{ImageSHA256: &none}); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)

@@ -29,23 +29,23 @@ func (o *Operations) nodeSkips() map[string]workflow.Skipping {
 
 // leaveUnready is instead of waitKubernetes: the server may be broken, and tried again.
 func (o *Operations) leaveUnready(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	return o.Becomes(ctx, s, fleet.Configured)
+	return o.SetServerState(ctx, s, fleet.Configured)
 }
 
 // leaveUnlabelled is instead of labelNode.
 func (o *Operations) leaveUnlabelled(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
 	if err := o.Store.Disarm(ctx, s.ID); err != nil { // as labelNode does
 		return err
 	}
-	return o.Becomes(ctx, s, joinedAs(run))
+	return o.SetServerState(ctx, s, joinedAs(run))
 }
 
 // joinedAs is what a server is at the end of what makes it a node: nobody knows that it is Ready if that was skipped.

@@ -45,7 +45,7 @@ func blockKubernetes(t *testing.T, l *operationtest.Lab, off *atomic.Bool) {
 // waitSkippable waits until an operation can be skipped at a step.
 func waitSkippable(t *testing.T, l *operationtest.Lab, id, step string) fleet.Operation {
 	t.Helper()
-	return l.WaitUntil(t, id, 60*time.Second, func(op fleet.Operation) bool { return op.Step == step && l.Ops.Skippable(op) != "" })
+	return l.WaitUntil(t, id, 60*time.Second, func(op fleet.Operation) bool { return op.Step == step && l.Ops.SkipConsequence(op) != "" })
 }
 
 func TestOnlyTheLastStepsOfANodeCanBeSkipped(t *testing.T) {
@@ -213,7 +213,7 @@ func TestASkippedInstallSurvivesDeath(t *testing.T) {
 				return op.ID, err
 			},
 			Person: func(ctx context.Context, _ *workflow.Engine, op fleet.Operation) {
-				if l.Ops.Skippable(op) != "" {
+				if l.Ops.SkipConsequence(op) != "" {
 					_ = l.Ops.SkipStep(ctx, "anna", op.ID, op.Step) // refused if it went on meanwhile
 				}
 			},

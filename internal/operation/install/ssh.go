@@ -37,7 +37,7 @@ func (o *Operations) LetIn(ctx context.Context, actor, ref, publicKey string) (S
 	if err := session.LetIn(ctx, key); err != nil {
 		return SSHAccess{}, err
 	}
-	access := SSHAccess{Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.PeoplesSSHPort, o.SSHPort, 22), HostKey: session.HostLine()}
+	access := SSHAccess{Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.UserSSHPort, o.SSHPort, 22), HostKey: session.HostLine()}
 	return access, o.Audit(ctx, actor, "server.ssh", "server", s.ID, "key "+ssh.FingerprintSHA256(key)+" may log in to the rescue system of "+s.Name)
 }
 

@@ -73,7 +73,7 @@ func (o *Operations) rescueStopped(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	return o.owed(ctx, run, "a restart within an hour may end in the rescue system", func() error {
-		s, driver, err := o.Server(ctx, run)
+		s, driver, err := o.ServerAndDriver(ctx, run)
 		if err != nil || s.Provider == fleet.Manual {
 			return err
 		}

@@ -17,7 +17,7 @@ func (o *Operations) noLiveNode(ctx context.Context, s fleet.Server) error {
 	if s.WasNode() {
 		return nil
 	}
-	if _, err := o.Recognise(ctx, s); err != nil {
+	if _, err := o.DetectUnadoptedNode(ctx, s); err != nil {
 		return err
 	}
 	s, err := o.Store.Server(ctx, s.ID)

@@ -98,8 +98,8 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	if _, err := run.Get(planKey, &p); err != nil {
 		return err
 	}
-	var ended operation.EndedBoot
-	if _, err := run.Get(operation.EndedBootKey, &ended); err != nil {
+	var ended operation.ShutdownRecord
+	if _, err := run.Get(operation.ShutdownKey, &ended); err != nil {
 		return err
 	}
 	in, err := o.orderOf(ctx, run)
@@ -108,8 +108,8 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	}
 
 	s := in.Server
-	b, err := o.Booted(ctx, s)
-	rebooted := ended.Before != "" && b.Boot != ended.Before
+	b, err := o.BootInfo(ctx, s)
+	rebooted := ended.BootID != "" && b.Boot != ended.BootID
 	switch {
 	case err != nil, b.Leaving:
 		return o.upgradeNotYet(run, s)
@@ -117,8 +117,8 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 		return o.awaitUpgraded(ctx, run, in, b)
 	case rebooted:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with schematic %q after its upgrade to %s: the new one was not installed, or did not start", s.Name, b.Tag, b.Schematic, p.Installer).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.LogsOf(s, "machined"), operation.Again(run))
-	case o.Now().Before(ended.Ordered.Add(o.Paced(upgradeStartTime))):
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.ServiceLogsCommand(s, "machined"), operation.RetryCommand(run))
+	case o.Now().Before(ended.RequestedAt.Add(o.Paced(upgradeStartTime))):
 		return o.upgradeNotYet(run, s)
 	}
 
@@ -165,13 +165,13 @@ func (p *plan) runs(b talos.Booted, rebooted bool) bool {
 }
 
 // orderOf reads the server and the cluster of an install, and refuses a server that has left the cluster meanwhile.
-func (o *Operations) orderOf(ctx context.Context, run *workflow.Run) (in operation.Order, err error) {
+func (o *Operations) orderOf(ctx context.Context, run *workflow.Run) (in operation.Request, err error) {
 	op := run.Operation()
 	in.Kind = op.Kind
 	if in.Server, err = o.Store.Server(ctx, op.ServerID); err != nil {
 		return in, err
 	}
-	if err := operation.SameCluster(op, in.Server); err != nil {
+	if err := operation.CheckSameCluster(op, in.Server); err != nil {
 		return in, err
 	}
 	in.Cluster, err = o.Store.Cluster(ctx, op.ClusterID)
@@ -179,18 +179,18 @@ func (o *Operations) orderOf(ctx context.Context, run *workflow.Run) (in operati
 }
 
 func (o *Operations) upgradeNotYet(run *workflow.Run, s fleet.Server) error {
-	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodeLook)).Within(o.Paced(operation.KubeGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.Again(run))
+	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodeLook)).Within(o.Paced(operation.NodeReadyTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
 // awaitRebootTurn has a control plane wait until etcd can do without it. The only member does not wait. One of two waits for a
 // third one that is being installed, or asks.
-func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	name := in.Server.Name
 	answer, _ := run.Answer()
 	pair := false
 	way := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
-	err := o.AwaitTurn(ctx, run, in, way, func(v etcd.Votes) bool {
+	err := o.WaitUntilSafeToStop(ctx, run, in, way, func(v etcd.Votes) bool {
 		whole := v.Why == "" && v.Own && v.Left == v.Voters-1
 		pair = whole && v.Voters == 2
 		return whole && v.Voters == 1 || pair && strings.TrimSpace(answer) == name
@@ -204,7 +204,7 @@ func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in 
 		return err
 	}
 	if third != "" {
-		return workflow.Wait(third+" to join etcd, which has no quorum while one of two members reboots", o.Paced(operation.KubeLook))
+		return workflow.Wait(third+" to join etcd, which has no quorum while one of two members reboots", o.Paced(operation.NodePollInterval))
 	}
 	title := fmt.Sprintf("Reboot control plane %s into its new Talos?", name)
 	return workflow.Ask(fleet.Question{Title: title, Answers: []string{name}, Text: fmt.Sprintf(
@@ -212,7 +212,7 @@ func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in 
 }
 
 // joiningControlPlane returns the name of another control plane whose install has yet to bring it into etcd; "" if there is none.
-func (o *Operations) joiningControlPlane(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) joiningControlPlane(ctx context.Context, in operation.Request) (string, error) {
 	installs, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: verb.Install.Kind, Active: true})
 	if err != nil {
 		return "", err
@@ -231,7 +231,7 @@ func (o *Operations) joiningControlPlane(ctx context.Context, in operation.Order
 
 // orderUpgrade notes the boot before it gives the order, so that a second run does not give it again.
 func (o *Operations) orderUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, b talos.Booted, installer string) error {
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -240,26 +240,26 @@ func (o *Operations) orderUpgrade(ctx context.Context, run *workflow.Run, s flee
 		installer = strings.Replace(installer, "installer/", "installer-secureboot/", 1)
 	}
 
-	if err := run.Set(ctx, operation.EndedBootKey, operation.EndedBoot{Before: b.Boot, Ordered: o.Now()}); err != nil {
+	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.Boot, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
 	const force, cold = true, false // awaitRebootTurn has looked at etcd
 	if err := node.Upgrade(ctx, installer, force, cold); err != nil {
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", b.Tag, installer, operation.Again(run))
+			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", b.Tag, installer, operation.RetryCommand(run))
 	}
 	run.Log(ctx, "Talos %s, which was on the disk, was told to upgrade itself to %s, and to restart", b.Tag, installer)
-	if err := run.Set(ctx, operation.EndedBootKey, operation.EndedBoot{Before: b.Boot, Ordered: o.Now()}); err != nil {
+	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.Boot, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
-	if err := o.Restarted(run, s.Provider, operation.ByTalos, ""); err != nil {
+	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 		return err
 	}
 	return o.upgradeNotYet(run, s)
 }
 
 // awaitUpgraded waits until Kubernetes and etcd have the node back in the boot that runs the planned Talos.
-func (o *Operations) awaitUpgraded(ctx context.Context, run *workflow.Run, in operation.Order, b talos.Booted) error {
+func (o *Operations) awaitUpgraded(ctx context.Context, run *workflow.Run, in operation.Request, b talos.Booted) error {
 	s := in.Server
 	if s.TalosVersion != b.Tag {
 		if err := o.Store.SetVersions(ctx, s.ID, b.Tag, s.KubernetesVersion); err != nil {
@@ -267,11 +267,11 @@ func (o *Operations) awaitUpgraded(ctx context.Context, run *workflow.Run, in op
 		}
 	}
 	if joinedAs(run) == fleet.Ready { // else a person has skipped that wait
-		err := o.ReadyOrWait(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) { return o.NotReadySince(ctx, s, b.Boot) })
+		err := o.WaitForReadyQuietly(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) { return o.NotReadyAfterBoot(ctx, s, b.Boot) })
 		if err != nil {
 			return err
 		}
-		if err := o.AwaitBack(ctx, in); err != nil {
+		if err := o.WaitForEtcdRejoin(ctx, in); err != nil {
 			return err
 		}
 	}

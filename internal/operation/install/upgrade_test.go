@@ -35,7 +35,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, l.StartInstall(t, "worker-1").ID)
-		n, err := l.Ops.OwnNode(ctx, l.Server(t, "worker-1"))
+		n, err := l.Ops.Connect(ctx, l.Server(t, "worker-1"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -33,7 +33,7 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 	if uuid, err = mayRecover(s, uuid); err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := o.MayBootFromDisk(ctx, s); err != nil {
+	if err := o.CheckBootFromDisk(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recovery{uuid}})
@@ -101,24 +101,24 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 	return s, o.Audit(ctx, actor, "server.override-uuid", "server", s.ID, text)
 }
 
-func (o *Operations) recoverUUIDWork() operation.Work {
+func (o *Operations) recoverUUIDWork() operation.Definition {
 	steps := append(o.rescueSteps(),
 		workflow.Step{Name: "find the disk of Talos", Do: o.findTalosDisk},
 		workflow.Step{Name: "write the UUID", Do: o.writeUUID, Long: longFacts},
 		workflow.Step{Name: "boot Talos", Do: o.bootTalos, Long: longFacts},
-		workflow.Step{Name: "wait for the node", Do: o.waitRecovered, Long: operation.OrderTime},
+		workflow.Step{Name: "wait for the node", Do: o.waitRecovered, Long: operation.RestartStepTimeout},
 		workflow.Step{Name: stepWaitKubernetes, Do: o.waitKubernetes},
 		workflow.Step{Name: stepLabel, Do: o.labelNode},
 	)
-	return operation.Work{
-		Verb: verb.RecoverUUID, Steps: operation.Always(steps...), Skips: o.nodeSkips(), Retry: rescueAgain(verb.RecoverUUID),
-		OnFail: o.rescueStopped, OnCancel: o.rescueStopped, Free: unarmed(steps),
+	return operation.Definition{
+		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.nodeSkips(), RetryPoint: rescueAgain(verb.RecoverUUID),
+		OnFail: o.rescueStopped, OnCancel: o.rescueStopped, NeedsNoCleanup: unarmed(steps),
 	}
 }
 
 // findTalosDisk finds the disk that Talos boots from: the one that was installed last, or else the only one with META.
 func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 
 // writeUUID has META say the UUID, unless the board says it.
 func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -193,11 +193,11 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
 
 // waitRecovered waits for the node to answer with its cluster's certificates and the old UUID.
 func (o *Operations) waitRecovered(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -212,10 +212,10 @@ func (o *Operations) waitRecovered(ctx context.Context, run *workflow.Run) error
 	case err == nil && id.UUID != s.NodeUUID():
 		return fleet.Errorf(fleet.Refused, "the node at %s has UUID %s, META was to give it %s", s.Address(), id.UUID, s.NodeUUID()).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-			WithHint("another disk may have booted, or another machine answers: look at the server's screen. Then: %s", operation.Again(run))
+			WithHint("another disk may have booted, or another machine answers: look at the server's screen. Then: %s", operation.RetryCommand(run))
 	case err == nil:
 		run.Log(ctx, "node %s runs by UUID %s again", id.Hostname, id.UUID)
-		return o.RanAs(ctx, s, id.UUID)
+		return o.RecordNodeUUID(ctx, s, id.UUID)
 	case fleet.KindOf(err) != fleet.Unavailable:
 		return err
 	}

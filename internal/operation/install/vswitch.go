@@ -63,11 +63,11 @@ func (o *Operations) mayMove(ctx context.Context, s fleet.Server, vswitchID stri
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is a node of cluster %s, whose private network is another vSwitch", s.Name, c.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.TakeOut(s))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.UnassignCommand(s))
 }
 
-func (o *Operations) vswitchWork() operation.Work {
-	return operation.Work{Verb: verb.VSwitch, Steps: operation.Always(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Long: longMove})}
+func (o *Operations) vswitchWork() operation.Definition {
+	return operation.Definition{Verb: verb.VSwitch, Steps: operation.FixedSteps(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Long: longMove})}
 }
 
 // Robot allows 100 changes of vSwitches an hour, and one at a time at each: of the operations that move servers of an account
@@ -93,7 +93,7 @@ const (
 )
 
 func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error {
-	s, driver, err := o.Server(ctx, run)
+	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (o *Operations) moveTogether(ctx context.Context, run *workflow.Run, s flee
 	}
 	if fleet.KindOf(err) == fleet.Conflict {
 		err = workflow.Wait(fmt.Sprintf("Robot to move %s (%v)", some(all), err), o.Paced(vswitchLook)).
-			Within(o.Paced(operation.BusyPatience)).Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
+			Within(o.Paced(operation.BusyTimeout)).Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return false, err
 }

@@ -17,7 +17,7 @@ func TestDescriptionsAndWorksAgree(t *testing.T) {
 	t.Parallel()
 	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
 	node.New(o.Runner)
-	works := o.Works()
+	works := o.Definitions()
 	if len(works) != len(verb.All()) {
 		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(works))
 	}

@@ -20,7 +20,7 @@ const (
 // writeImage has the rescue system write the image, and watches. The write is detached: it goes on while we are
 // dead, and is not started twice for one operation.
 func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 
 	if status.Token != w.Token {
 		if err := o.startWrite(ctx, run, session, s, p, w); err != nil {
-			return o.Busy(err, "the write of an earlier attempt to end")
+			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
 		}
 		return workflow.Wait("the image to be written", o.Paced(writeLook))
 	}

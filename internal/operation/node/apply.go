@@ -14,9 +14,9 @@ import (
 
 // A node that runs gets the machine config that the records make. Talos never reboots it for that: what needs a reboot is written to its
 // disk once its pods have left, and then the node is rebooted as by Reboot. A node that needs none passes these steps without a stop.
-func (o *Operations) applyWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Apply, May: o.mayApplyToNode, Ask: o.askApply, Retry: o.applyAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+func (o *Operations) applyWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Apply, Precheck: o.mayApplyToNode, Confirmation: o.askApply, RetryPoint: o.applyAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ApplyOptions
 			err := run.Input(&options)
@@ -70,7 +70,7 @@ func appliedIn(run *workflow.Run) (a applied, err error) {
 }
 
 // mayApplyToNode is mayApply that also refuses a node that somebody has renamed: its name would change back, and its pods stop with that.
-func (o *Operations) mayApplyToNode(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayApplyToNode(ctx context.Context, in operation.Request) error {
 	if err := o.mayApply(ctx, in); err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func ifReboots(do func(context.Context, *workflow.Run) error) func(context.Conte
 
 // compare decides what is to be done. Of the control planes of a cluster, one at a time gets its config: their API servers may restart.
 func (o *Operations) compare(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (o *Operations) compare(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 	if operation.HasVote(in) {
-		if err := o.TakePlace(ctx, run, in.Cluster); err != nil {
+		if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func (o *Operations) compare(ctx context.Context, run *workflow.Run) error {
 
 // give gives the node the config as the records make it at this moment.
 func (o *Operations) give(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (o *Operations) give(ctx context.Context, run *workflow.Run) error {
 }
 
 // giveNew is give for a node that is not on probation.
-func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operation.Order, a applied) error {
+func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operation.Request, a applied) error {
 	if err := o.awaitTriedNetwork(ctx, in); err != nil { // this apply may keep it
 		return err
 	}
@@ -153,9 +153,9 @@ func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operatio
 	case err != nil:
 		return o.notNow(in, err)
 	case l.reboots && !a.Reboots && l.how != "":
-		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", in.Server.Name).WithHint("%s", operation.Again(run))
+		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", in.Server.Name).WithHint("%s", operation.RetryCommand(run))
 	case l.changesNetwork() && (l.reboots || l.how == talos.AtOnce):
-		err = o.AwaitFirst(ctx, run, in, l.Diff.NetworkChanges().ChangeNames())
+		err = o.WaitForNetworkCanary(ctx, run, in, l.Diff.NetworkChanges().ChangeNames())
 	}
 	if err != nil || l.how == "" {
 		return err
@@ -179,7 +179,7 @@ func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operatio
 	case l.how == talos.OnTrial:
 		err = o.begin(ctx, run, in, l)
 	default:
-		err = o.EndTrial(ctx, in.Server.ID) // any other config ends it
+		err = o.ClearTrial(ctx, in.Server.ID) // any other config ends it
 	}
 	if err != nil {
 		return err
@@ -191,7 +191,7 @@ func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operatio
 }
 
 // sayGiven logs what is in effect. later: some of it waits for a reboot.
-func (o *Operations) sayGiven(ctx context.Context, run *workflow.Run, in operation.Order, a applied, later bool) error {
+func (o *Operations) sayGiven(ctx context.Context, run *workflow.Run, in operation.Request, a applied, later bool) error {
 	switch {
 	case in.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
 		run.Log(ctx, "%s After %s, the node takes back what it ran before. To keep it: %s. To take it back now: %s",
@@ -218,8 +218,8 @@ func (o *Operations) takeUp(ctx context.Context, run *workflow.Run, s fleet.Serv
 	return err
 }
 
-func (o *Operations) hand(ctx context.Context, in operation.Order, l outlook) error {
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+func (o *Operations) hand(ctx context.Context, in operation.Request, l outlook) error {
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func (o *Operations) hand(ctx context.Context, in operation.Order, l outlook) er
 }
 
 // notNow waits for a node that does not answer, or is busy with another config.
-func (o *Operations) notNow(in operation.Order, err error) error {
+func (o *Operations) notNow(in operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
@@ -244,7 +244,7 @@ func (o *Operations) notNow(in operation.Order, err error) error {
 }
 
 func (o *Operations) rebootConfigured(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -253,10 +253,10 @@ func (o *Operations) rebootConfigured(ctx context.Context, run *workflow.Run) er
 
 // applyAgain compares anew: the node may have the config by now, or the settings are others.
 func (o *Operations) applyAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	if !operation.Begun(op, compareStep) { // nobody has agreed to it
+	if !operation.HasReachedStep(op, compareStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
-	values := operation.Forget(awayKey, decisionKey, applyKey, probationKey)
+	values := operation.ClearValues(awayKey, decisionKey, applyKey, probationKey)
 	values[operation.RetriedKey] = o.Now()
 	parts, err := o.partsOf(ctx, op.ID)
 	if len(parts) > 0 {

@@ -58,7 +58,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 
 	// One that does not answer keeps nobody from it.
 	l.Unreachable.Store(l.Machine(t, "control-plane-2").IPv4.String())
-	f, err := l.Ops.Foresee(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
+	f, err := l.Ops.DryRun(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
 	if want := "Give the new machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: In effect: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
 		t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 	}

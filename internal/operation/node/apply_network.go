@@ -62,13 +62,13 @@ func (l *outlook) networkNote() string {
 }
 
 // beginProbation gives the node the config on trial.
-func (o *Operations) beginProbation(ctx context.Context, run *workflow.Run, in operation.Order, l outlook) error {
+func (o *Operations) beginProbation(ctx context.Context, run *workflow.Run, in operation.Request, l outlook) error {
 	network := l.Diff.NetworkChanges()
 	by, err := o.layers.SetBy(ctx, in.Server, network)
 	if err != nil {
 		return err
 	}
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return err
 	}
@@ -104,9 +104,9 @@ func (o *Operations) beginProbation(ctx context.Context, run *workflow.Run, in o
 }
 
 // prove returns nil once the node keeps the config that it tries. A trial that has ended without a verdict begins anew.
-func (o *Operations) prove(ctx context.Context, run *workflow.Run, in operation.Order, p probation) error {
+func (o *Operations) prove(ctx context.Context, run *workflow.Run, in operation.Request, p probation) error {
 	ripe := !p.Taken.IsZero() && o.Now().Sub(p.Taken) >= o.Paced(holdsAfter) // before the connection is made
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return err
 	}
@@ -144,12 +144,12 @@ func (o *Operations) prove(ctx context.Context, run *workflow.Run, in operation.
 		return o.notNow(in, err)
 	}
 	run.Log(ctx, "%s answers a new connection, and keeps the config", in.Server.Name)
-	return o.EndTrial(ctx, in.Server.ID)
+	return o.ClearTrial(ctx, in.Server.ID)
 }
 
 // takenBack ends the trial of a node that runs its old config. If no connection has failed, the manager was away, or the node never got the
 // new one.
-func (o *Operations) takenBack(ctx context.Context, run *workflow.Run, in operation.Order, p probation, node *talos.Node, runs, boots []byte) error {
+func (o *Operations) takenBack(ctx context.Context, run *workflow.Run, in operation.Request, p probation, node *talos.Node, runs, boots []byte) error {
 	if tried := !p.Taken.IsZero() || o.Now().Sub(p.Ordered) >= o.Paced(talos.TrialTime); !tried || !p.Silent {
 		return o.endProbation(ctx, run, in, workflow.Wait(in.Server.Name+" to try the config again", o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)))
 	}
@@ -159,7 +159,7 @@ func (o *Operations) takenBack(ctx context.Context, run *workflow.Run, in operat
 		err = talos.Look(ctx, func(ctx context.Context) error { return node.Give(ctx, runs, talos.AtOnce) })
 	}
 	if err == nil {
-		err = o.EndTrial(ctx, in.Server.ID)
+		err = o.ClearTrial(ctx, in.Server.ID)
 	}
 	if err != nil {
 		return o.notNow(in, err)
@@ -170,12 +170,12 @@ func (o *Operations) takenBack(ctx context.Context, run *workflow.Run, in operat
 	}
 	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new machine config, so it has taken it back and runs what it ran before. The config changes %s", in.Server.Name, what).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
-		WithHint("the node needs its address %s, a default route, and port 50000 open to the manager. Change the settings, then: %s", in.Server.Address(), operation.Again(run))
+		WithHint("the node needs its address %s, a default route, and port 50000 open to the manager. Change the settings, then: %s", in.Server.Address(), operation.RetryCommand(run))
 }
 
 // endProbation forgets a trial that does not run, and returns outcome.
-func (o *Operations) endProbation(ctx context.Context, run *workflow.Run, in operation.Order, outcome error) error {
-	if err := o.EndTrial(ctx, in.Server.ID); err != nil {
+func (o *Operations) endProbation(ctx context.Context, run *workflow.Run, in operation.Request, outcome error) error {
+	if err := o.ClearTrial(ctx, in.Server.ID); err != nil {
 		return err
 	}
 	if err := run.Set(ctx, probationKey, probation{}); err != nil {
@@ -184,14 +184,14 @@ func (o *Operations) endProbation(ctx context.Context, run *workflow.Run, in ope
 	return outcome
 }
 
-func (o *Operations) waitInEffect(in operation.Order, after time.Duration) error {
+func (o *Operations) waitInEffect(in operation.Request, after time.Duration) error {
 	return workflow.Wait("the new config to be in effect on "+in.Server.Name, o.Paced(after)).Within(o.Paced(serviceGiveUp))
 }
 
 // awaitTriedNetwork waits until the network that a person has a node try is in effect, and the node answers a new connection with it.
-func (o *Operations) awaitTriedNetwork(ctx context.Context, in operation.Order) error {
-	trial, trying, err := o.TrialOf(ctx, in.Server.ID)
-	if err != nil || !trying || !trial.Network {
+func (o *Operations) awaitTriedNetwork(ctx context.Context, in operation.Request) error {
+	trial, trying, err := o.ActiveTrial(ctx, in.Server.ID)
+	if err != nil || !trying || !trial.ChangesNetwork {
 		return err
 	}
 	if trial.Until.Sub(o.Now()) > o.Paced(talos.TrialTime-holdsAfter) {
@@ -204,5 +204,5 @@ func (o *Operations) awaitTriedNetwork(ctx context.Context, in operation.Order) 
 	if same, err := patches.Same(runs, boots); err != nil || !same {
 		return err
 	}
-	return o.EndTrial(ctx, in.Server.ID) // the node has taken it back
+	return o.ClearTrial(ctx, in.Server.ID) // the node has taken it back
 }

@@ -41,7 +41,7 @@ func wantFailure(t *testing.T, l *operationtest.Lab, op fleet.Operation, words .
 // wantQuestion checks the question of an operation.
 func wantQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, name, options, words string) {
 	t.Helper()
-	f, err := l.Ops.Foresee(t.Context(), v.Kind, name, []byte(options))
+	f, err := l.Ops.DryRun(t.Context(), v.Kind, name, []byte(options))
 	if err != nil || !strings.Contains(f.Question.Text, words) {
 		t.Errorf("%s: %q, %v, %v", options, f.Question.Text, f.Problem, err)
 	}

@@ -38,8 +38,8 @@ type stored struct {
 func (l *outlook) nothing() bool { return l.how == "" && !l.reboots }
 
 // outlook asks a node what it runs, and what it says to the new config. Nothing changes.
-func (o *Operations) outlook(ctx context.Context, in operation.Order) (l outlook, err error) {
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+func (o *Operations) outlook(ctx context.Context, in operation.Request) (l outlook, err error) {
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return l, err
 	}
@@ -73,7 +73,7 @@ func (o *Operations) outlook(ctx context.Context, in operation.Order) (l outlook
 	if l.settled, err = patches.Same(running, persistent); err != nil {
 		return l, l.Hide(err)
 	}
-	_, trying, err := o.TrialOf(ctx, in.Server.ID) // one may have begun since the configs were read
+	_, trying, err := o.ActiveTrial(ctx, in.Server.ID) // one may have begun since the configs were read
 	if err != nil {
 		return l, err
 	}
@@ -166,7 +166,7 @@ func changes(n int) string {
 }
 
 // says is what becomes of a node that has the config already.
-func (l *outlook) says(in operation.Order) string {
+func (l *outlook) says(in operation.Request) string {
 	switch {
 	case !l.runs:
 		return fmt.Sprintf("%s has the machine config of the settings, and runs it from its next reboot on: %s", in.Server.Name, rebootOf(in.Server))
@@ -177,7 +177,7 @@ func (l *outlook) says(in operation.Order) string {
 }
 
 // mayApply refuses what a node would not take, or not survive.
-func (o *Operations) mayApply(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayApply(ctx context.Context, in operation.Request) error {
 	s := in.Server
 	switch {
 	case !s.Assignment.Assigned():
@@ -198,11 +198,11 @@ func (o *Operations) mayApply(ctx context.Context, in operation.Order) error {
 	case err != nil || !l.reboots || in.Options.(verb.ApplyOptions).LoseQuorum:
 		return err
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
 // silentNode says of a server that cannot be asked what it runs what to do.
-func silentNode(in operation.Order, err error) error {
+func silentNode(in operation.Request, err error) error {
 	e := fleet.Errorf(fleet.Refused, "Talos on %s does not say what it runs: %s", in.Server.Name, talos.ErrorText(err)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address()})
 	if in.Server.IsNode() {
@@ -212,7 +212,7 @@ func silentNode(in operation.Order, err error) error {
 }
 
 // askApply says what changes, and what stops for it.
-func (o *Operations) askApply(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askApply(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	l, err := o.outlook(ctx, in)
 	if err != nil {
 		return fleet.Question{}, err

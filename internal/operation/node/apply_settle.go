@@ -22,7 +22,7 @@ func (o *Operations) settle(ctx context.Context, run *workflow.Run) error {
 	if err := o.waitWell(ctx, run); err != nil {
 		return err
 	}
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (o *Operations) settle(ctx context.Context, run *workflow.Run) error {
 	}
 	made, err := o.Renderer.MachineConfig(ctx, in.Server)
 	if err == nil {
-		err = o.CompareConfig(ctx, in.Server, made)
+		err = o.RecordConfigDrift(ctx, in.Server, made)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return nil // it is asked again soon
@@ -44,7 +44,7 @@ func (o *Operations) settle(ctx context.Context, run *workflow.Run) error {
 
 // waitWell waits until a node that was well is so again with its new config.
 func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 		return workflow.Wait("Talos on "+in.Server.Name+" to answer with its new config: "+talos.ErrorText(silent), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address(), Servers: []string{in.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
-				operation.TakeOut(in.Server), fleet.Command("server install", in.Server.Name))
+				operation.UnassignCommand(in.Server), fleet.Command("server install", in.Server.Name))
 	}
 	if a.Unwell {
 		run.Warn(ctx, "%s was not well before it got this config, so it is not waited for: see whether it recovers", in.Server.Name)
@@ -78,23 +78,23 @@ func (o *Operations) waitWell(ctx context.Context, run *workflow.Run) error {
 	}
 
 	if in.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(a.Services, "kube-apiserver") {
-		if _, err := o.VersionAt(ctx, in.Cluster, "https://"+net.JoinHostPort(in.Server.Address(), operation.APIPort)); err != nil {
+		if _, err := o.KubernetesVersionAt(ctx, in.Cluster, "https://"+net.JoinHostPort(in.Server.Address(), operation.APIPort)); err != nil {
 			return workflow.Wait("the API server of "+in.Server.Name+" to be back: "+talos.ErrorText(err), o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{in.Server.Name}}).
-				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.Again(run))
+				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.RetryCommand(run))
 		}
 	}
 	if err := o.waitHeard(ctx, run, in, a); err != nil {
 		return err
 	}
-	if err := o.AwaitReady(ctx, run, in.Server, o.NotReady); err != nil {
+	if err := o.WaitForReady(ctx, run, in.Server, o.NotReadyReason); err != nil {
 		return err
 	}
-	return o.AwaitBack(ctx, in)
+	return o.WaitForEtcdRejoin(ctx, in)
 }
 
 // waitHeard waits until the kubelet of a node has told Kubernetes of itself since its config is in effect. It does so every ten seconds.
-func (o *Operations) waitHeard(ctx context.Context, run *workflow.Run, in operation.Order, a applied) error {
+func (o *Operations) waitHeard(ctx context.Context, run *workflow.Run, in operation.Request, a applied) error {
 	var last time.Time
 	err := o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) (err error) {
 		last, err = k.Heartbeat(ctx, in.Server.Hostname())
@@ -115,5 +115,5 @@ func (o *Operations) waitHeard(ctx context.Context, run *workflow.Run, in operat
 	what := "the kubelet of " + in.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailure(ctx, in.Server)
 	return workflow.Wait(what, o.Paced(serviceLook)).Within(o.Paced(serviceGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{in.Server.Name}}).
-		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", in.Server.Name, "kubelet"), operation.Again(run))
+		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", in.Server.Name, "kubelet"), operation.RetryCommand(run))
 }

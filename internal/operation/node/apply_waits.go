@@ -19,7 +19,7 @@ func (l *outlook) inert() []string {
 }
 
 // noteWaiting notes what was inert when the node was given its config: nobody can see that on the node.
-func (o *Operations) noteWaiting(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) noteWaiting(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	a, err := appliedIn(run)
 	if err != nil || len(a.Later) == 0 {
 		return err

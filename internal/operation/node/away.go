@@ -62,14 +62,14 @@ const (
 
 // away is what is remembered of a node that is taken away.
 type away struct {
-	operation.EndedBoot
+	operation.ShutdownRecord
 	Node    string `json:"node,omitempty"`    // of Kubernetes, that our cordon is on, or was just about to be
 	After   string `json:"after,omitempty"`   // id of the boot that came
 	Foreign bool   `json:"foreign,omitempty"` // somebody else had cordoned it
 	Leaves  bool   `json:"leaves,omitempty"`  // our cordon is to stay, or was just about to
 }
 
-const awayKey = operation.EndedBootKey
+const awayKey = operation.ShutdownKey
 
 func awayOf(run *workflow.Run) (a away, err error) {
 	_, err = run.Get(awayKey, &a)
@@ -78,7 +78,7 @@ func awayOf(run *workflow.Run) (a away, err error) {
 
 // lookFirst asks a person about pods that can never leave while nothing is changed yet.
 func (o *Operations) lookFirst(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !o.moves(in) {
 		return err
 	}
@@ -94,7 +94,7 @@ func (o *Operations) lookFirst(ctx context.Context, run *workflow.Run) error {
 }
 
 // moves says whether the pods of a node are moved before it goes.
-func (o *Operations) moves(in operation.Order) bool {
+func (o *Operations) moves(in operation.Request) bool {
 	t, ok := in.Options.(taking)
 	return ok && t.MovesPods() && in.Server.IsNode() && !in.Cluster.BootstrappedAt.IsZero()
 }
@@ -102,17 +102,17 @@ func (o *Operations) moves(in operation.Order) bool {
 // takeTurn has a node wait until those are back that could take its pods, and a control plane until no other one is away, and etcd is well
 // without it.
 func (o *Operations) takeTurn(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	if err := o.awaitTurn(ctx, run, in); err != nil || !o.moves(in) {
 		return err
 	}
-	return o.TakeTurn(ctx, run, in)
+	return o.LockPodMoves(ctx, run, in)
 }
 
-func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	if power, ok := in.Options.(verb.PowerOptions); ok && power.State == "on" { // it is away already
 		return nil
 	}
@@ -121,7 +121,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operat
 	}
 	loses := in.Options.(taking).LosesQuorum()
 	leaves, _ := o.leavesEtcd(ctx, in) // in doubt it stays a member, for which the others need more votes
-	err := o.AwaitTurn(ctx, run, in, lossAccepted(in), func(v etcd.Votes) bool {
+	err := o.WaitUntilSafeToStop(ctx, run, in, lossAccepted(in), func(v etcd.Votes) bool {
 		return loses || leaves && v.Lost() && v.GoesOn() // of two members, one can go on alone
 	})
 	if leaves && fleet.KindOf(err) == fleet.Refused { // whoever leaves cannot accept the loss
@@ -131,7 +131,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operat
 }
 
 // endBoot gives an order that ends the boot of a node, unless it has ended already, or is about to.
-func (o *Operations) endBoot(ctx context.Context, run *workflow.Run, in operation.Order, hard bool, order func() error) error {
+func (o *Operations) endBoot(ctx context.Context, run *workflow.Run, in operation.Request, hard bool, order func() error) error {
 	a, err := awayOf(run)
 	if err != nil {
 		return err
@@ -141,13 +141,13 @@ func (o *Operations) endBoot(ctx context.Context, run *workflow.Run, in operatio
 		boot, silent = o.BootID(ctx, in.Server)
 	}
 
-	died := !a.Ordered.IsZero() && !a.Ordered.Before(run.StepStarted())
+	died := !a.RequestedAt.IsZero() && !a.RequestedAt.Before(run.StepStarted())
 	switch {
-	case !a.Ordered.IsZero() && boot != "" && boot != a.Before: // it has come back
+	case !a.RequestedAt.IsZero() && boot != "" && boot != a.BootID: // it has come back
 		return nil
-	case died && silent != nil && a.Before != "": // on its way; one that was silent before says nothing by that
+	case died && silent != nil && a.BootID != "": // on its way; one that was silent before says nothing by that
 		return nil
-	case died && o.Now().Before(a.Ordered.Add(o.Paced(takesOrder))):
+	case died && o.Now().Before(a.RequestedAt.Add(o.Paced(takesOrder))):
 		return workflow.Wait("a sign that this was ordered before this program ended", o.Paced(takesOrder/4))
 	case silent != nil && !hard:
 		return silentTalos(in.Server, silent)
@@ -165,12 +165,12 @@ func (o *Operations) endBoot(ctx context.Context, run *workflow.Run, in operatio
 	}
 
 	was := a
-	a.Before, a.Ordered = boot, o.Now()
+	a.BootID, a.RequestedAt = boot, o.Now()
 	if err := run.Set(ctx, awayKey, a); err != nil {
 		return err
 	}
 	switch err = order(); {
-	case operation.NotTaken(err) || talos.Answered(err):
+	case operation.WasRejected(err) || talos.Answered(err):
 		return cmp.Or(run.Set(ctx, awayKey, was), err)
 	case hard: // its provider may have taken it: that shows by then, or it is ordered again
 		return workflow.Retry(err, o.Paced(takesOrder))
@@ -189,7 +189,7 @@ const (
 
 // waitBooted waits until Talos answers after another boot.
 func (o *Operations) waitBooted(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -203,10 +203,10 @@ func (o *Operations) waitBooted(ctx context.Context, run *workflow.Run) error {
 	}
 
 	boot, err := o.BootID(ctx, s)
-	if a.Before == "" && o.Now().Before(a.Ordered.Add(o.Paced(takesOrder))) {
+	if a.BootID == "" && o.Now().Before(a.RequestedAt.Add(o.Paced(takesOrder))) {
 		boot = "" // it was silent before: what answers so soon may be the boot that is to end
 	}
-	if err == nil && boot != a.Before {
+	if err == nil && boot != a.BootID {
 		run.Log(ctx, "Talos answers after a new boot")
 		if err := o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, fleet.PendingReboot{}); err != nil {
 			return err
@@ -226,7 +226,7 @@ func (o *Operations) waitBooted(ctx context.Context, run *workflow.Run) error {
 // waitBack waits until Kubernetes knows of the new boot and says that the node is Ready: for most of a minute it believes that a node
 // that has gone is still there.
 func (o *Operations) waitBack(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !in.Server.IsNode() || in.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}
@@ -234,30 +234,30 @@ func (o *Operations) waitBack(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if err := o.AwaitReady(ctx, run, in.Server, func(ctx context.Context, s fleet.Server) (string, error) {
-		return o.NotReadySince(ctx, s, a.After)
+	if err := o.WaitForReady(ctx, run, in.Server, func(ctx context.Context, s fleet.Server) (string, error) {
+		return o.NotReadyAfterBoot(ctx, s, a.After)
 	}); err != nil || in.Server.State != fleet.Unhealthy {
 		return err
 	}
-	return o.Becomes(ctx, in.Server, fleet.Ready)
+	return o.SetServerState(ctx, in.Server, fleet.Ready)
 }
 
 // waitVote keeps the place of a control plane until its etcd has caught up: the next one may go only then.
 func (o *Operations) waitVote(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	return o.AwaitBack(ctx, in)
+	return o.WaitForEtcdRejoin(ctx, in)
 }
 
 // again takes such an operation up: behind its order if the node came back meanwhile. Else it begins anew, because the node takes pods
 // again since it stopped.
 func (o *Operations) again(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !operation.Begun(op, firstStep) { // nobody has agreed to it
+	if !operation.HasReachedStep(op, firstStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
-	anew := operation.Forget(awayKey, decisionKey)
+	anew := operation.ClearValues(awayKey, decisionKey)
 	if !slices.Contains([]string{"wait for Talos", "wait for the node", "wait for etcd", waitOff, "uncordon the node"}, op.Step) {
 		return firstStep, anew, nil
 	}
@@ -266,14 +266,14 @@ func (o *Operations) again(ctx context.Context, op fleet.Operation, s fleet.Serv
 		return "", nil, err
 	}
 	boot, silent := o.BootID(ctx, s)
-	if silent == nil && boot != a.Before || silent != nil && op.Step == waitOff || op.Step == "uncordon the node" || !s.IsNode() {
+	if silent == nil && boot != a.BootID || silent != nil && op.Step == waitOff || op.Step == "uncordon the node" || !s.IsNode() {
 		return "", nil, nil
 	}
 	return firstStep, anew, nil
 }
 
 // parting says what stops, and what moves, when a node goes.
-func (o *Operations) parting(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) parting(ctx context.Context, in operation.Request) (string, error) {
 	pods, err := o.foretell(ctx, in)
 	if err != nil {
 		return "", err
@@ -302,12 +302,12 @@ func (o *Operations) parting(ctx context.Context, in operation.Order) (string, e
 }
 
 // lossAccepted is the command that orders the same, and accepts the loss of the quorum.
-func lossAccepted(in operation.Order) fleet.Advice {
+func lossAccepted(in operation.Request) fleet.Advice {
 	return fleet.Advicef("%s", ordered(in, "--lose-quorum"))
 }
 
 // ordered is the command that orders the same with one flag more.
-func ordered(in operation.Order, flag string) fleet.Remedy {
+func ordered(in operation.Request, flag string) fleet.Remedy {
 	v := verb.Of(in.Kind)
 	return fleet.Command(v.Command(), in.Server.Name, append(v.Flags(in.Options), flag)...)
 }

@@ -40,7 +40,7 @@ func TestAWipeLosesNothingThatNobodyNamed(t *testing.T) {
 	} {
 		p := wipePlan{Wipe: tc.wipe, volumes: volumes, others: others}
 		got := p.String()
-		if err := p.check(operation.Order{Server: fleet.Server{Name: "db-1"}}); err != nil {
+		if err := p.check(operation.Request{Server: fleet.Server{Name: "db-1"}}); err != nil {
 			got = err.Error() + ": " + fleet.HintOf(err)
 		}
 		if !strings.Contains(got, tc.want) {
@@ -49,7 +49,7 @@ func TestAWipeLosesNothingThatNobodyNamed(t *testing.T) {
 	}
 
 	l := insight{volumes: volumes, changes: []diff.EncryptionChange{{Volume: "STATE", RecreateReason: "it is not encrypted"}}}
-	if err := (&Operations{}).mayBecome(t.Context(), operation.Order{}, l); err == nil || !strings.Contains(err.Error(), "it has the key of u-data") {
+	if err := (&Operations{}).mayBecome(t.Context(), operation.Request{}, l); err == nil || !strings.Contains(err.Error(), "it has the key of u-data") {
 		t.Errorf("encrypting STATE anew deletes %q: %v", l.anew(), err)
 	}
 }

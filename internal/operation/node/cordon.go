@@ -10,12 +10,12 @@ import (
 
 // noteCordon records that a node is cordoned, or is not any more. The checkup would find the same, but only after a minute or two, and
 // pages would say "Ready" until then.
-func (o *Operations) noteCordon(ctx context.Context, in operation.Order, cordoned bool) error {
+func (o *Operations) noteCordon(ctx context.Context, in operation.Request, cordoned bool) error {
 	open, err := o.Store.OpenTroubles(ctx, in.Cluster.ID)
 	if err != nil {
 		return err
 	}
-	t := operation.CordonTrouble(in.Server.ID, in.Server.Hostname(), fleet.Command("server uncordon", in.Server.Name))
+	t := operation.CordonFault(in.Server.ID, in.Server.Hostname(), fleet.Command("server uncordon", in.Server.Name))
 	t.ClusterID, t.Since, t.Stage = in.Cluster.ID, o.Now(), fleet.StageConfirmed
 
 	i := slices.IndexFunc(open, t.SameAs)

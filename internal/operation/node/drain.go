@@ -12,17 +12,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) drainWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Drain, May: mayEmpty, Ask: o.askDrain, Retry: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
-		Steps: operation.Always(slices.Concat(
+func (o *Operations) drainWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Drain, Precheck: mayEmpty, Confirmation: o.askDrain, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Steps: operation.FixedSteps(slices.Concat(
 			[]workflow.Step{{Name: firstStep, Do: o.lookFirst}}, o.emptying(), []workflow.Step{{Name: "leave it cordoned", Do: o.leaveCordoned}},
 		)...),
 	}
 }
 
 // mayEmpty refuses a server that Kubernetes knows nothing of.
-func mayEmpty(_ context.Context, in operation.Order) error {
+func mayEmpty(_ context.Context, in operation.Request) error {
 	if in.Server.IsNode() && !in.Cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
@@ -30,7 +30,7 @@ func mayEmpty(_ context.Context, in operation.Order) error {
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", in.Server.Name))
 }
 
-func (o *Operations) askDrain(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askDrain(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	q := fleet.Question{Title: fmt.Sprintf("Drain node %s?", in.Server.Hostname()), Answers: []string{in.Server.Name}}
 	guests, err := o.guests(ctx, in)
 	if err != nil {
@@ -42,7 +42,7 @@ func (o *Operations) askDrain(ctx context.Context, in operation.Order) (fleet.Qu
 
 // leaveCordoned makes our cordon one that only a person ends.
 func (o *Operations) leaveCordoned(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -34,12 +34,12 @@ const (
 
 // handOver saves the cluster the second or two that an election takes. That it fails matters to nobody.
 func (o *Operations) handOver(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !operation.HasVote(in) {
 		return err
 	}
 	to := ""
-	node, err := o.OwnNode(ctx, in.Server)
+	node, err := o.Connect(ctx, in.Server)
 	if err == nil {
 		defer node.Close()
 		err = talos.Look(ctx, func(ctx context.Context) error {
@@ -58,7 +58,7 @@ func (o *Operations) handOver(ctx context.Context, run *workflow.Run) error {
 
 // cordonOwn cordons a node whose pods move.
 func (o *Operations) cordonOwn(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !o.moves(in) {
 		return err
 	}
@@ -66,7 +66,7 @@ func (o *Operations) cordonOwn(ctx context.Context, run *workflow.Run) error {
 }
 
 // hold writes down on which node our cordon is before it is there.
-func (o *Operations) hold(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) hold(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	a, err := awayOf(run)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 
 // movePods asks the guests of a node to leave, and waits until those have gone that can.
 func (o *Operations) movePods(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !o.moves(in) {
 		return err
 	}
@@ -150,7 +150,7 @@ func (o *Operations) movePods(ctx context.Context, run *workflow.Run) error {
 
 // waitVolumes waits until the volumes of the pods that left are detached. Not for ever: what detaches them may be what is broken.
 func (o *Operations) waitVolumes(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !o.moves(in) {
 		return err
 	}
@@ -187,7 +187,7 @@ const decisionKey = "stuck pods"
 
 // decide waits for pods that cannot leave, then asks a person what becomes of them. Whenever one of them has left, the others have their time anew.
 // No error: all that are left stay until the node stops them.
-func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation.Order, stuck []kube.DrainPod) error {
+func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation.Request, stuck []kube.DrainPod) error {
 	var d decision
 	if _, err := run.Get(decisionKey, &d); err != nil {
 		return err
@@ -200,7 +200,7 @@ func (o *Operations) decide(ctx context.Context, run *workflow.Run, in operation
 		switch strings.ToLower(strings.TrimSpace(answer)) {
 		case answerGiveUp:
 			return fleet.Errorf(fleet.Refused, "given up: %s cannot leave node %s", some(stuck), in.Server.Hostname()).
-				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.Again(run))
+				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.RetryCommand(run))
 		case answerLeave:
 			d.stay(ctx, run, stuck)
 		default:
@@ -249,7 +249,7 @@ func podNames(all []kube.DrainPod) (names []string) {
 }
 
 // questionOf says which pods cannot leave, why, and who can change that.
-func questionOf(in operation.Order, stuck []kube.DrainPod) fleet.Question {
+func questionOf(in operation.Request, stuck []kube.DrainPod) fleet.Question {
 	q := fleet.Question{
 		Title:   fmt.Sprintf("What is to become of the pods that cannot leave node %s?", in.Server.Hostname()),
 		Answers: []string{answerWait, answerLeave, answerGiveUp},
@@ -294,7 +294,7 @@ func listed(all []kube.DrainPod, say func(kube.DrainPod) string) string {
 }
 
 // guests are the pods that would have to leave a node, as Kubernetes has them now.
-func (o *Operations) guests(ctx context.Context, in operation.Order) (all []kube.DrainPod, err error) {
+func (o *Operations) guests(ctx context.Context, in operation.Request) (all []kube.DrainPod, err error) {
 	if err := o.checkNameIfUp(ctx, in); err != nil {
 		return nil, err
 	}
@@ -307,7 +307,7 @@ func (o *Operations) guests(ctx context.Context, in operation.Order) (all []kube
 }
 
 // podsUnknown says what helps if Kubernetes does not say which pods have to leave.
-func podsUnknown(in operation.Order, err error) error {
+func podsUnknown(in operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
@@ -316,7 +316,7 @@ func podsUnknown(in operation.Order, err error) error {
 }
 
 // foretell says what becomes of the pods of a node, for the question before it is taken away.
-func (o *Operations) foretell(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) foretell(ctx context.Context, in operation.Request) (string, error) {
 	if !o.moves(in) {
 		return podsStop, nil
 	}
@@ -328,7 +328,7 @@ func (o *Operations) foretell(ctx context.Context, in operation.Order) (string, 
 }
 
 // foretellAll is foretell for the nodes of a roll-out that are away for a while.
-func (o *Operations) foretellAll(ctx context.Context, in operation.Order, due []rollout.Planned) error {
+func (o *Operations) foretellAll(ctx context.Context, in operation.Request, due []rollout.Planned) error {
 	if err := o.checkNames(ctx, due); err != nil {
 		return err
 	}

@@ -19,9 +19,9 @@ import (
 //
 //	compare ──▶ its pods move ──▶ other keys, reboot (again and again) ──▶ EPHEMERAL deleted, reboot             ──▶ it is back ──▶ look
 //	                                                                       STATE deleted, reboot, config once more
-func (o *Operations) encryptWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Encrypt, May: o.mayEncrypt, Ask: o.askEncrypt, Retry: o.encryptAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
+func (o *Operations) encryptWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Encrypt, Precheck: o.mayEncrypt, Confirmation: o.askEncrypt, RetryPoint: o.encryptAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.EncryptOptions
 			err := run.Input(&options)
@@ -72,7 +72,7 @@ func ifDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.C
 }
 
 func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error 
 }
 
 // mayEncrypt refuses what a node would not come back from.
-func (o *Operations) mayEncrypt(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayEncrypt(ctx context.Context, in operation.Request) error {
 	if !in.Server.IsNode() {
 		return noNode(in, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", in.Server.Name)))
 	}
@@ -117,11 +117,11 @@ func (o *Operations) mayEncrypt(ctx context.Context, in operation.Order) error {
 	if in.Options.(verb.EncryptOptions).LoseQuorum {
 		return nil
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
 // askEncrypt names what is deleted, and how often the node reboots.
-func (o *Operations) askEncrypt(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askEncrypt(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	l, err := o.lookInto(ctx, in)
 	if err != nil {
 		return fleet.Question{}, err
@@ -140,7 +140,7 @@ func (o *Operations) askEncrypt(ctx context.Context, in operation.Order) (fleet.
 
 // lookAtDisks makes sure that the disks are what they were to become.
 func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
 	}
 	for _, c := range grouped(l.changes) {
 		return fleet.Errorf(fleet.Refused, "the disks of %s are not as its settings say: %s", in.Server.Name, changeOf(c...)).
-			WithHint("if the settings have changed meanwhile: %s", operation.Again(run))
+			WithHint("if the settings have changed meanwhile: %s", operation.RetryCommand(run))
 	}
 	if why := l.failed(); why != "" {
 		return fleet.Errorf(fleet.Refused, "%s opens its disks, but has not all keys that its settings name: %s", in.Server.Name, why).
@@ -167,7 +167,7 @@ func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
 	}
 	made, err := o.Renderer.MachineConfig(ctx, in.Server)
 	if err == nil {
-		err = o.CompareConfig(ctx, in.Server, made)
+		err = o.RecordConfigDrift(ctx, in.Server, made)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return nil // it is asked again soon
@@ -177,17 +177,17 @@ func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
 
 // encryptAgain compares the disks anew. A node that has no machine config gets it first.
 func (o *Operations) encryptAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !operation.Begun(op, compareDisks) { // nobody has agreed to it
+	if !operation.HasReachedStep(op, compareDisks) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	a, err := o.awayIn(ctx, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
-	if _, silent := o.BootID(ctx, s); silent != nil && !a.Ordered.IsZero() && operation.Begun(op, makeAnew) { // on its way
+	if _, silent := o.BootID(ctx, s); silent != nil && !a.RequestedAt.IsZero() && operation.HasReachedStep(op, makeAnew) { // on its way
 		return "", nil, nil
 	}
-	return compareDisks, operation.Forget(awayKey, decisionKey, disksKey), nil
+	return compareDisks, operation.ClearValues(awayKey, decisionKey, disksKey), nil
 }
 
 // grouped has together volumes to which the same happens.

@@ -18,7 +18,7 @@ import (
 
 // makeAnew deletes the volumes that are to be encrypted otherwise. Talos makes them again at its next boot.
 func (o *Operations) makeAnew(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -30,7 +30,7 @@ func (o *Operations) makeAnew(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if a.Ordered.IsZero() { // it is decided by what is so now
+	if a.RequestedAt.IsZero() { // it is decided by what is so now
 		l, err := o.lookInto(ctx, in)
 		if err == nil {
 			err = o.mayBecome(ctx, in, l)
@@ -57,12 +57,12 @@ func (o *Operations) makeAnew(ctx context.Context, run *workflow.Run) error {
 func (o *Operations) armAgain(ctx context.Context, run *workflow.Run, s fleet.Server, source string) error {
 	code := rand.Text()
 	if _, err := o.Store.Arm(ctx, store.Arm{
-		ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.CodeHash(code), UUID: s.NodeUUID(), NoCode: !strings.Contains(source, "${code}"),
+		ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: !strings.Contains(source, "${code}"),
 		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(asksFor),
 	}); err != nil {
 		return err
 	}
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -71,8 +71,8 @@ func (o *Operations) armAgain(ctx context.Context, run *workflow.Run, s fleet.Se
 }
 
 // deleteVolumes has Talos delete volumes, and reboot. A node that keeps its machine config gets it first with the new encryption, for its next boot.
-func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, in operation.Order, volumes []string) error {
-	node, err := o.OwnNode(ctx, in.Server)
+func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, in operation.Request, volumes []string) error {
+	node, err := o.Connect(ctx, in.Server)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, in op
 }
 
 // stageDisks has the node boot with other encryption of its disks the next time. It gives the config that the node runs.
-func (o *Operations) stageDisks(ctx context.Context, in operation.Order, node *talos.Node) (has []byte, err error) {
+func (o *Operations) stageDisks(ctx context.Context, in operation.Request, node *talos.Node) (has []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	version, err := node.Version(ctx)
@@ -127,7 +127,7 @@ func hasEtcd(some []string, all []talos.Volume) bool {
 }
 
 // losesEtcd says whether a control plane loses its copy of etcd with these volumes, and can leave etcd before.
-func (o *Operations) losesEtcd(ctx context.Context, in operation.Order, node *talos.Node, volumes []string) (bool, error) {
+func (o *Operations) losesEtcd(ctx context.Context, in operation.Request, node *talos.Node, volumes []string) (bool, error) {
 	if !operation.HasVote(in) {
 		return false, nil
 	}
@@ -141,7 +141,7 @@ func (o *Operations) losesEtcd(ctx context.Context, in operation.Order, node *ta
 // configureAgain gives a node its machine config whose volume for it was made anew. Most fetch it. One that nobody has told where waits in maintenance
 // mode, and gets it if it is the server.
 func (o *Operations) configureAgain(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -156,16 +156,16 @@ func (o *Operations) configureAgain(ctx context.Context, run *workflow.Run) erro
 
 	s := in.Server
 	boot, silent := o.BootID(ctx, s)
-	if silent == nil && boot != a.Before {
+	if silent == nil && boot != a.BootID {
 		run.Log(ctx, "%s has its machine config", s.Name)
 		return o.Store.Disarm(ctx, s.ID)
 	}
 	what := "to stop what runs on it"
 	if silent != nil {
 		what = "to ask for its machine config"
-		if door := o.Door(ctx, s); door.Shut == nil && !door.Configured {
+		if door := o.ProbeTalos(ctx, s); door.Err == nil && !door.Configured {
 			if o.Now().Sub(d.Pushed) > o.Paced(takesConfig) {
-				if err := o.pushAgain(ctx, run, in, door.Pin); err != nil {
+				if err := o.pushAgain(ctx, run, in, door.Fingerprint); err != nil {
 					return err
 				}
 				d.Pushed = o.Now()
@@ -182,7 +182,7 @@ func (o *Operations) configureAgain(ctx context.Context, run *workflow.Run) erro
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootLook)).Within(o.Paced(wipeGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. To wait on: %s. To install it again: %s, then %s",
-			operation.Again(run), fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
+			operation.RetryCommand(run), fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 }
 
 const (
@@ -191,7 +191,7 @@ const (
 )
 
 // pushAgain hands a machine in maintenance mode the config of the server, if that is what it is.
-func (o *Operations) pushAgain(ctx context.Context, run *workflow.Run, in operation.Order, pin string) error {
+func (o *Operations) pushAgain(ctx context.Context, run *workflow.Run, in operation.Request, pin string) error {
 	node, err := talos.OpenMaintenance(ctx, in.Server.Address(), pin, o.Dial)
 	if err != nil {
 		return err
@@ -204,7 +204,7 @@ func (o *Operations) pushAgain(ctx context.Context, run *workflow.Run, in operat
 	}); err != nil {
 		return o.notNow(in, err)
 	}
-	if err := operation.AnotherMachine(in.Server, facts); err != nil {
+	if err := operation.CheckSameMachine(in.Server, facts); err != nil {
 		if o.Now().Sub(run.StepStarted()) > o.Paced(wipeGiveUp) {
 			return err
 		}

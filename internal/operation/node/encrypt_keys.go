@@ -16,7 +16,7 @@ import (
 // changeKeys gives the node other keys for its disks, and reboots it, until it has those of its settings. A key is taken away only when it is sure
 // that others are on the disk: after a boot with them.
 func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	case same && l.keys() > 0:
 		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", in.Server.Hostname(), l.failed()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("it opens them as before. Mend what Talos says, or choose another key, then %s", operation.Again(run))
+			WithHint("it opens them as before. Mend what Talos says, or choose another key, then %s", operation.RetryCommand(run))
 	case same && d.Settled:
 		return nil
 	case same || drops && !d.Settled:
@@ -69,8 +69,8 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 
 // giveKeys gives the node a config with other keys. Where Talos takes it with a reboot only, STATE is opened at that with the keys from before, and has
 // the new ones after yet another boot.
-func (o *Operations) giveKeys(ctx context.Context, run *workflow.Run, in operation.Order, d *disks, config []byte) error {
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+func (o *Operations) giveKeys(ctx context.Context, run *workflow.Run, in operation.Request, d *disks, config []byte) error {
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return err
 	}
@@ -96,13 +96,13 @@ func (o *Operations) giveKeys(ctx context.Context, run *workflow.Run, in operati
 }
 
 // backWithKeys waits for a node that reboots, and for its etcd.
-func (o *Operations) backWithKeys(ctx context.Context, run *workflow.Run, in operation.Order, d *disks) error {
+func (o *Operations) backWithKeys(ctx context.Context, run *workflow.Run, in operation.Request, d *disks) error {
 	a, err := awayOf(run)
-	if err != nil || a.Ordered.IsZero() {
+	if err != nil || a.RequestedAt.IsZero() {
 		return err
 	}
 	if err = o.waitBooted(ctx, run); err == nil {
-		err = o.AwaitBack(ctx, in)
+		err = o.WaitForEtcdRejoin(ctx, in)
 	}
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok { // each boot has its own time
 		return pause.Within(o.Paced(bootGiveUp) * time.Duration(d.Given+2))
@@ -117,6 +117,6 @@ func (o *Operations) backWithKeys(ctx context.Context, run *workflow.Run, in ope
 	if a, err = awayOf(run); err != nil {
 		return err
 	}
-	a.EndedBoot = operation.EndedBoot{}
+	a.ShutdownRecord = operation.ShutdownRecord{}
 	return run.Set(ctx, awayKey, a)
 }

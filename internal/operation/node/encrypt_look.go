@@ -32,8 +32,8 @@ type insight struct {
 }
 
 // lookInto asks a node about its disks. Nothing changes.
-func (o *Operations) lookInto(ctx context.Context, in operation.Order) (l insight, err error) {
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+func (o *Operations) lookInto(ctx context.Context, in operation.Request) (l insight, err error) {
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return l, err
 	}
@@ -149,7 +149,7 @@ func reboots(n int) string {
 }
 
 // mayBecome refuses disks that the node could not open, and the end of the last copy of etcd.
-func (o *Operations) mayBecome(ctx context.Context, in operation.Order, l insight) error {
+func (o *Operations) mayBecome(ctx context.Context, in operation.Request, l insight) error {
 	s := in.Server
 	for _, c := range l.changes {
 		by := strings.Split(c.NewKeys, ", ")
@@ -204,7 +204,7 @@ func refuseOthersVolumes(s fleet.Server, anew []string, all []talos.Volume) erro
 }
 
 // mayForget refuses to delete the machine config of a node that would get another one from elsewhere, or more than other disks with it.
-func (o *Operations) mayForget(in operation.Order, l insight) error {
+func (o *Operations) mayForget(in operation.Request, l insight) error {
 	s := in.Server
 	if l.source != "" && !o.isOwnSource(l.source) {
 		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be made anew: its Talos would ask %s for its machine config, and not this program", stateful, s.Hostname(), l.source).

@@ -17,15 +17,15 @@ import (
 // nodes that are installed later, find nobody there.
 
 // noteEndpoint remembers the endpoint of the cluster if it is an address of the server that goes: later its record may not tell any more.
-func (next *succession) noteEndpoint(in operation.Order) {
-	if operation.HasVote(in) && operation.LeadsTo(in.Cluster.Endpoint, in.Server) {
+func (next *succession) noteEndpoint(in operation.Request) {
+	if operation.HasVote(in) && operation.EndpointPointsTo(in.Cluster.Endpoint, in.Server) {
 		next.Endpoint, next.Private = in.Cluster.Endpoint, hostOf(in.Cluster.Endpoint) == in.Server.Assignment.PrivateIP
 	}
 }
 
 // endpointMoves says what becomes of the endpoint when a server goes, with a space before it; "" if it is no address of that.
-func endpointMoves(in operation.Order) string {
-	if !operation.HasVote(in) || !operation.LeadsTo(in.Cluster.Endpoint, in.Server) {
+func endpointMoves(in operation.Request) string {
+	if !operation.HasVote(in) || !operation.EndpointPointsTo(in.Cluster.Endpoint, in.Server) {
 		return ""
 	}
 	return fmt.Sprintf(" The endpoint %s is an address of %s: the cluster gets the one of another control plane, and kubeconfigs that people have need it, too.", in.Cluster.Endpoint, in.Server.Name)
@@ -41,7 +41,7 @@ func (o *Operations) rememberEndpoint(ctx context.Context, run *workflow.Run) er
 	if _, err := run.Get(successionKey, &next); err != nil || next.Endpoint != "" {
 		return err
 	}
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run) error 
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}
-	return workflow.Wait("the nodes to know the new endpoint "+next.To, o.Paced(operation.WakeLook))
+	return workflow.Wait("the nodes to know the new endpoint "+next.To, o.Paced(operation.WakeFallbackInterval))
 }
 
 // endpointChanged says whether the cluster has got another endpoint since this operation began, by it or by a person.
@@ -100,13 +100,13 @@ func (o *Operations) otherPlane(ctx context.Context, run *workflow.Run, cluster 
 		if p.ID == run.Operation().ServerID {
 			continue
 		}
-		if _, err := o.VersionAt(ctx, cluster, "https://"+net.JoinHostPort(p.Address(), operation.APIPort)); err == nil {
+		if _, err := o.KubernetesVersionAt(ctx, cluster, "https://"+net.JoinHostPort(p.Address(), operation.APIPort)); err == nil {
 			return p, nil
 		}
 	}
-	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildLook)).
+	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildPollInterval)).
 		Within(o.Paced(patience)).Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).
-		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.Again(run))
+		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.RetryCommand(run))
 }
 
 func hostOf(endpoint string) string {

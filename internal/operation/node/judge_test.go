@@ -35,7 +35,7 @@ func TestRebootsAndUpgradesTellOfAConfigThatFailsAfterTheBoot(t *testing.T) {
 
 		saveUnchecked("cluster: {etcd: {advertisedSubnets: [10.0.0.0/16]}}")
 		wantQuestion(t, l, verb.RebootCluster, "prod", `{"loseQuorum": true}`, "no address in 10.0.0.0/16")
-		f, err := l.Ops.Foresee(t.Context(), verb.Upgrade.Kind, name, []byte(upgrade))
+		f, err := l.Ops.DryRun(t.Context(), verb.Upgrade.Kind, name, []byte(upgrade))
 		if err != nil || fleet.CauseOf(f.Problem).Code != fleet.CodeConfigRefused {
 			t.Errorf("an upgrade: %q, %v, %v", f.Question.Text, f.Problem, err)
 		}

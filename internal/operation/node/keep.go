@@ -11,15 +11,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) keepWork() operation.Work {
-	return operation.Work{Verb: verb.Keep, May: o.mayKeep, Steps: operation.Always(
+func (o *Operations) keepWork() operation.Definition {
+	return operation.Definition{Verb: verb.Keep, Precheck: o.mayKeep, Steps: operation.FixedSteps(
 		workflow.Step{Name: "save the patch", Do: o.savePatch},
 		workflow.Step{Name: "keep the config", Do: o.keepConfig},
 		workflow.Step{Name: "compare it with the settings", Do: o.settle},
 	)}
 }
 
-func (o *Operations) mayKeep(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayKeep(ctx context.Context, in operation.Request) error {
 	if err := o.mayEndTrial(ctx, in); err != nil {
 		return err
 	}
@@ -27,8 +27,8 @@ func (o *Operations) mayKeep(ctx context.Context, in operation.Order) error {
 }
 
 // staysReadable refuses a config that a node could not boot with if it went back to the Talos before. Who is silent is asked again before it gets one.
-func (o *Operations) staysReadable(ctx context.Context, in operation.Order) error {
-	b, err := o.Booted(ctx, in.Server)
+func (o *Operations) staysReadable(ctx context.Context, in operation.Request) error {
+	b, err := o.BootInfo(ctx, in.Server)
 	if err != nil {
 		return nil
 	}
@@ -41,14 +41,14 @@ func (o *Operations) staysReadable(ctx context.Context, in operation.Order) erro
 
 // savePatch writes the patch down that was tried.
 func (o *Operations) savePatch(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	if err := o.awaitTriedNetwork(ctx, in); err != nil {
 		return err
 	}
-	trial, trying, err := o.TrialOf(ctx, in.Server.ID)
+	trial, trying, err := o.ActiveTrial(ctx, in.Server.ID)
 	switch {
 	case err != nil:
 		return err
@@ -59,7 +59,7 @@ func (o *Operations) savePatch(ctx context.Context, run *workflow.Run) error {
 	}
 
 	var t tried
-	data, err := o.Store.OperationValue(ctx, trial.Operation, triedKey)
+	data, err := o.Store.OperationValue(ctx, trial.OperationID, triedKey)
 	if err == nil {
 		err = json.Unmarshal(data, &t)
 	}
@@ -75,7 +75,7 @@ func (o *Operations) savePatch(ctx context.Context, run *workflow.Run) error {
 
 // keepConfig gives the node for good what it runs.
 func (o *Operations) keepConfig(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -19,10 +19,10 @@ import (
 // Kubernetes is upgraded part by part: none may be newer than an API server. For each part, the records say first that machine configs have its new
 // version. Then the nodes whose config differs by that get it one after the other, each by an Apply of its own, which waits until the part runs. So a
 // person who applies the settings meanwhile, or a node that joins, does the same as this operation.
-func (o *Operations) upgradeKubernetesWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Kubernetes, May: o.mayUpgradeKubernetes, Ask: o.askUpgradeKubernetes, Writes: o.staleManifests, Retry: o.kubernetesAgain, OnCancel: cancelEach,
-		Steps: operation.Always(
+func (o *Operations) upgradeKubernetesWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Kubernetes, Precheck: o.mayUpgradeKubernetes, Confirmation: o.askUpgradeKubernetes, TextChanges: o.staleManifests, RetryPoint: o.kubernetesAgain, OnCancel: cancelEach,
+		Steps: operation.FixedSteps(
 			workflow.Step{Name: noteKubernetesStep, Do: o.noteKubernetes},
 			workflow.Step{Name: "check the cluster", Do: o.checkKubernetes},
 			workflow.Step{Name: "fetch the images", Do: o.fetchKubernetes},
@@ -60,11 +60,11 @@ func (o *Operations) kubernetesSeries() rollout.Series {
 
 // noteKubernetes writes down what the cluster is to run, before any node does.
 func (o *Operations) noteKubernetes(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.TakeVersions(ctx, run, in.Cluster); err != nil {
+	if err := o.LockVersions(ctx, run, in.Cluster); err != nil {
 		return err
 	}
 	u, err := kubernetesFor(in)
@@ -117,7 +117,7 @@ func (o *Operations) upgradePart(part string) func(context.Context, *workflow.Ru
 }
 
 // beginPart has the machine configs name the new version of a part, and finds the nodes that it changes.
-func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operation.Order, u kubernetesUpgrade, part string) error {
+func (o *Operations) beginPart(ctx context.Context, run *workflow.Run, in operation.Request, u kubernetesUpgrade, part string) error {
 	parts := fleet.KubernetesComponents()
 	if err := o.awaitPlanes(ctx, run, in, u.To, parts[:slices.Index(parts, part)]); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (o *Operations) notePart(ctx context.Context, c fleet.Cluster, u kubernetes
 }
 
 // awaitPlanes waits until all control planes run the parts that come before another one: one of them may have been left out.
-func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in operation.Order, version string, parts []string) error {
+func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in operation.Request, version string, parts []string) error {
 	if len(parts) == 0 {
 		return nil
 	}
@@ -173,10 +173,10 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 		return err
 	}
 	behind := make([]string, len(planes))
-	operation.Each(len(planes), func(i int) {
+	operation.ForEachParallel(len(planes), func(i int) {
 		why, err := o.configBehind(ctx, planes[i], version, parts)
 		if err == nil && why == "" {
-			why, err = o.KubernetesBehind(ctx, in.Cluster, planes[i], parts)
+			why, err = o.ComponentsPendingReason(ctx, in.Cluster, planes[i], parts)
 		}
 		if err != nil {
 			why = talos.ErrorText(err)
@@ -187,7 +187,7 @@ func (o *Operations) awaitPlanes(ctx context.Context, run *workflow.Run, in oper
 		if why != "" {
 			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", planes[i].Name, why), o.Paced(serviceLook)).Within(o.Paced(partsGiveUp)).
 				Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{planes[i].Name}}).
-				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", planes[i].Address()), operation.Again(run))
+				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", planes[i].Address()), operation.RetryCommand(run))
 		}
 	}
 	return ctx.Err()
@@ -256,7 +256,7 @@ func (o *Operations) checkKubernetesRuns(ctx context.Context, run *workflow.Run)
 
 // kubernetesAgain goes on with the part at which it stopped: the nodes that have it are found out anew.
 func (o *Operations) kubernetesAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	if !operation.Begun(op, noteKubernetesStep) { // nobody has agreed to it
+	if !operation.HasReachedStep(op, noteKubernetesStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	if op.Step != noteKubernetesStep {
@@ -264,5 +264,5 @@ func (o *Operations) kubernetesAgain(ctx context.Context, op fleet.Operation, _ 
 			return "", nil, err
 		}
 	}
-	return "", operation.Forget(partKey, rolledKey, rollout.StateKey), o.rollouts.ForgetPause(ctx, op.ID)
+	return "", operation.ClearValues(partKey, rolledKey, rollout.StateKey), o.rollouts.ForgetPause(ctx, op.ID)
 }

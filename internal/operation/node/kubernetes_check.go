@@ -28,7 +28,7 @@ const (
 )
 
 // kubernetesFor decides which Kubernetes a cluster is upgraded to: the one that was asked for, or is wanted already, or that its Talos brings.
-func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
+func kubernetesFor(in operation.Request) (u kubernetesUpgrade, err error) {
 	c := in.Cluster
 	u.From = c.KubernetesVersion
 	asked := in.Options.(verb.KubernetesOptions).To
@@ -48,7 +48,7 @@ func kubernetesFor(in operation.Order) (u kubernetesUpgrade, err error) {
 }
 
 // mayUpgradeKubernetes refuses what a cluster cannot run, and a cluster that is not well.
-func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Request) error {
 	if _, err := rollout.MaxAway(in.Options, 0); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Orde
 }
 
 // fitsKubernetes refuses a version that a node, or a patch of the settings, does not go along with.
-func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Order, u kubernetesUpgrade) error {
+func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Request, u kubernetesUpgrade) error {
 	servers, err := o.rollouts.Servers(ctx, in)
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (o *Operations) takesKubernetes(ctx context.Context, s fleet.Server, versio
 }
 
 // unready says why a cluster cannot be upgraded now, "" if it can.
-func (o *Operations) unready(ctx context.Context, in operation.Order) (why string, err error) {
+func (o *Operations) unready(ctx context.Context, in operation.Request) (why string, err error) {
 	silent, others, err := o.driftsFrom(ctx, in)
 	switch {
 	case err != nil:
@@ -161,10 +161,10 @@ func (o *Operations) unready(ctx context.Context, in operation.Order) (why strin
 }
 
 // driftsFrom names the nodes that differ from the settings by more than the images of Kubernetes, and those that do not answer.
-func (o *Operations) driftsFrom(ctx context.Context, in operation.Order) (silent, others []string, err error) {
+func (o *Operations) driftsFrom(ctx context.Context, in operation.Request) (silent, others []string, err error) {
 	var mu sync.Mutex
 	sr := o.kubernetesSeries()
-	sr.Preview = func(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
+	sr.Preview = func(ctx context.Context, _ any, in operation.Request) (g rollout.Change, err error) {
 		l, err := o.outlook(ctx, in)
 		if err != nil || l.runs || !slices.ContainsFunc(l.Diff.ChangeNames(), func(name string) bool { return !slices.Contains(imagesOfKubernetes, name) }) {
 			return g, err
@@ -201,7 +201,7 @@ func (o *Operations) checkKubernetes(ctx context.Context, run *workflow.Run) err
 	return o.awaitNodes(in, why)
 }
 
-func (o *Operations) awaitNodes(in operation.Order, why string) error {
+func (o *Operations) awaitNodes(in operation.Request, why string) error {
 	return workflow.Wait(fmt.Sprintf("%s to be ready for the upgrade: %s", in.Cluster.Name, why), o.Paced(clusterLook)).Within(o.Paced(clusterPatient)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
 }

@@ -40,7 +40,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		if slices.Contains(fetched, s.ID) {
 			continue
 		}
-		if len(missing) == operation.LooksAtOnce {
+		if len(missing) == operation.MaxParallelQueries {
 			break
 		}
 		_, over, err := o.calls.make(ctx, "images "+s.ID+tryOf(run), o.withNode(s, func(ctx context.Context, node *talos.Node) (string, error) {
@@ -49,7 +49,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		switch {
 		case err != nil && fleet.KindOf(err) != fleet.Unavailable:
 			return fleet.Errorf(fleet.Refused, "%s cannot fetch the images of Kubernetes %s: %w", s.Name, u.To, err).WithCause(fleet.Cause{Code: fleet.CodeImage}).
-				WithHint("nothing has changed yet. When the reason is gone: %s", operation.Again(run))
+				WithHint("nothing has changed yet. When the reason is gone: %s", operation.RetryCommand(run))
 		case err != nil:
 			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, talos.ErrorText(err)))
 		case !over:
@@ -67,7 +67,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		return nil
 	}
 	return workflow.Wait(fleet.JoinTruncated(missing, mostNames)+" to fetch the images", o.Paced(fetchLook)).Within(o.Paced(fetchGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.Again(run))
+		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.RetryCommand(run))
 }
 
 // fetchOn has one node fetch the images that its machine config will name.

@@ -38,7 +38,7 @@ func (o *Operations) manifests(ctx context.Context, cluster fleet.Cluster) ([]ma
 
 // manifestsOn are those of one control plane, and from where it fetches some of them.
 func (o *Operations) manifestsOn(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (all []map[string]any, from string, err error) {
-	node, err := o.Node(ctx, &cluster, s)
+	node, err := o.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return nil, "", err
 	}
@@ -112,7 +112,7 @@ func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *ku
 }
 
 // staleManifests are the objects that differ from their manifests now, for who looks before the upgrade, and those that it deletes.
-func (o *Operations) staleManifests(ctx context.Context, in operation.Order) (all []operation.TextChange, err error) {
+func (o *Operations) staleManifests(ctx context.Context, in operation.Request) (all []operation.TextChange, err error) {
 	err = o.eachManifest(ctx, in.Cluster, true, func(d kube.Drift, err error) {
 		text := operation.TextChange{Name: d.Object, Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
 		if err != nil {
@@ -142,7 +142,7 @@ func (o *Operations) staleManifests(ctx context.Context, in operation.Order) (al
 	return all, err
 }
 
-func prunes(in operation.Order) bool {
+func prunes(in operation.Request) bool {
 	switch options := in.Options.(type) {
 	case verb.KubernetesOptions:
 		return options.Prune
@@ -153,7 +153,7 @@ func prunes(in operation.Order) bool {
 }
 
 // onTheWay is staleManifests for an upgrade of a cluster, which may leave Kubernetes as it is.
-func (o *Operations) onTheWay(ctx context.Context, in operation.Order) ([]operation.TextChange, error) {
+func (o *Operations) onTheWay(ctx context.Context, in operation.Request) ([]operation.TextChange, error) {
 	if wantedKubernetes(in) == "" {
 		return nil, nil
 	}

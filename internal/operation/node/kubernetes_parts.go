@@ -56,7 +56,7 @@ func (o *Operations) partsOf(ctx context.Context, id string) ([]string, error) {
 }
 
 // waitParts waits until the parts of Kubernetes that were given another version run it.
-func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	a, err := appliedIn(run)
 	if err != nil || len(a.Parts) == 0 || in.Cluster.BootstrappedAt.IsZero() {
 		return err
@@ -66,7 +66,7 @@ func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operat
 	}
 	why := ""
 	err = talos.Look(ctx, func(ctx context.Context) (err error) {
-		why, err = o.KubernetesBehind(ctx, in.Cluster, in.Server, a.Parts)
+		why, err = o.ComponentsPendingReason(ctx, in.Cluster, in.Server, a.Parts)
 		return err
 	})
 	if err != nil {
@@ -82,5 +82,5 @@ func (o *Operations) waitParts(ctx context.Context, run *workflow.Run, in operat
 	why += o.KubeletFailure(ctx, in.Server)
 	return workflow.Wait(in.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(serviceLook)).Within(o.Paced(partsGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{in.Server.Name}}).
-		WithHint("look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", in.Server.Address()), operation.Again(run))
+		WithHint("look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", in.Server.Address()), operation.RetryCommand(run))
 }

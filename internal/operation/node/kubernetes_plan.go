@@ -14,7 +14,7 @@ import (
 )
 
 // askUpgradeKubernetes is the plan: what is upgraded in which order, what restarts, how long it takes, and what cannot be undone.
-func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
+func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
 	u, err := kubernetesFor(in)
 	if err != nil {
 		return q, err
@@ -74,7 +74,7 @@ func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
 }
 
 // removedFor names the objects that somebody still writes by a version of an API which the new Kubernetes does not serve, "" if there are none.
-func (o *Operations) removedFor(ctx context.Context, in operation.Order, u kubernetesUpgrade) (string, error) {
+func (o *Operations) removedFor(ctx context.Context, in operation.Request, u kubernetesUpgrade) (string, error) {
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
 	if err != nil {
 		return "", err
@@ -93,7 +93,7 @@ func (o *Operations) removedFor(ctx context.Context, in operation.Order, u kuber
 }
 
 // leftFor names the objects that the machine configs have no more, and what becomes of them; "" if there are none.
-func (o *Operations) leftFor(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) leftFor(ctx context.Context, in operation.Request) (string, error) {
 	k, err := o.Kubernetes(ctx, in.Cluster.ID)
 	if err != nil {
 		return "", err
@@ -122,15 +122,15 @@ func (o *Operations) leftFor(ctx context.Context, in operation.Order) (string, e
 }
 
 // kubernetesTakes says how long it takes by what earlier config changes of the cluster took: each control plane has one for each part.
-func (o *Operations) kubernetesTakes(ctx context.Context, in operation.Order, planes, all []fleet.Server) string {
+func (o *Operations) kubernetesTakes(ctx context.Context, in operation.Request, planes, all []fleet.Server) string {
 	var due []rollout.Planned
 	for range fleet.KubernetesComponents()[1:] {
 		for _, s := range planes {
-			due = append(due, rollout.Planned{Order: operation.Order{Server: s}})
+			due = append(due, rollout.Planned{Order: operation.Request{Server: s}})
 		}
 	}
 	for _, s := range all {
-		due = append(due, rollout.Planned{Order: operation.Order{Server: s}})
+		due = append(due, rollout.Planned{Order: operation.Request{Server: s}})
 	}
 	return o.rollouts.Estimate(ctx, in, o.kubernetesSeries(), due)
 }

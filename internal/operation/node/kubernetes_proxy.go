@@ -51,5 +51,5 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 	}
 	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.CountNodes(left)), o.Paced(proxyLook)).Within(o.Paced(proxyGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady}).
-		WithHint("look why: %s. When it is well: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.Again(run))
+		WithHint("look why: %s. When it is well: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
 }

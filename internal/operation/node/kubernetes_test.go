@@ -39,7 +39,7 @@ func componentVersions(t *testing.T, l *operationtest.Lab, name string) map[stri
 		t.Fatal(err)
 	}
 	all[fleet.Kubelet] = n.Version
-	node, err := l.Ops.OwnNode(t.Context(), s)
+	node, err := l.Ops.Connect(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
-		f, err := l.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "1.37.0"}`))
+		f, err := l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "1.37.0"}`))
 		if err != nil || f.Problem != nil {
 			t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
 		}
@@ -117,7 +117,7 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("the nodes differ in %s", d)
 		}
-		f, err = l.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "v1.37.0"}`))
+		f, err = l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "v1.37.0"}`))
 		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "runs Kubernetes v1.37.0 already") || len(f.Texts) > 0 {
 			t.Errorf("after it, it asks %+v, %v", f, err)
 		}
@@ -133,7 +133,7 @@ func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"kubernetes": "v1.37.0", "yes": true}`))
 		operationtest.WantError(t, "a Kubernetes that its Talos does not run", err, "too new", "")
 		options := []byte(`{"talos": "newest", "kubernetes": "newest", "loseQuorum": true, "yes": true}`)
-		f, err := l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
+		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
 		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.13.9 becomes v1.14.1.") || !strings.Contains(f.Question.Text, "v1.36.3, then v1.37.0") {
 			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}
@@ -162,7 +162,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1", "loseQuorum": true, "yes": true}`))
 		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes=newest")
 		options := []byte(`{"talos": "newest", "kubernetes": "v1.32.4", "loseQuorum": true, "yes": true}`)
-		f, err := l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
+		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
 		if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "Talos v1.14.1 does not run Kubernetes v1.31.4, so that goes first.") {
 			t.Fatalf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}
@@ -188,7 +188,7 @@ func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
 		l.SetPatch(t, "no-dns", "apiVersion: v1alpha1\nkind: KubeCoreDNSConfig\nenabled: false\n")
 		l.WaitSuccess(t, applyConfig(t, l, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
 		says := func(options, words string, deleted bool) {
-			f, err := l.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(options))
+			f, err := l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(options))
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, words) {
 				t.Errorf("%s: %v, %v, %q", options, err, f.Problem, f.Question.Text)
 			}

@@ -16,8 +16,8 @@ import (
 // or order another one, while it runs or before it is retried.
 
 // wantedUpgrade reads the order and the versions of a running upgrade. It refuses if the cluster is to run another version by now.
-func (o *Operations) wantedUpgrade(ctx context.Context, run *workflow.Run) (in operation.Order, u kubernetesUpgrade, err error) {
-	if in, err = o.Ordered(ctx, run); err != nil {
+func (o *Operations) wantedUpgrade(ctx context.Context, run *workflow.Run) (in operation.Request, u kubernetesUpgrade, err error) {
+	if in, err = o.RequestOf(ctx, run); err != nil {
 		return in, u, err
 	}
 	known, err := run.Get(kubernetesKey, &u)
@@ -25,7 +25,7 @@ func (o *Operations) wantedUpgrade(ctx context.Context, run *workflow.Run) (in o
 		return in, u, err
 	}
 	if !known {
-		return in, u, fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.Again(run))
+		return in, u, fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.RetryCommand(run))
 	}
 	return in, u, checkTarget(in.Cluster, u.To)
 }

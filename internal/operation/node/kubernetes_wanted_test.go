@@ -46,7 +46,7 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 		operationtest.WantError(t, "a third version", err, "only an upgrade can give it another target", "cluster kubernetes prod --to=v1.36.5")
 
 		back := `{"yes": true, "to": "` + operationtest.SmallKubernetes + `"}`
-		f, err := a.Ops.Foresee(t.Context(), verb.Kubernetes.Kind, "prod", []byte(back))
+		f, err := a.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(back))
 		if err != nil || !strings.Contains(f.Question.Text, "Take Kubernetes of prod back to v1.36.3?") {
 			t.Errorf("it asks %q: %v, %v", f.Question.Text, err, f.Problem)
 		}

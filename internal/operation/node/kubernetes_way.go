@@ -20,12 +20,12 @@ import (
 // way is a part of the way that Kubernetes goes.
 type way struct {
 	step, key string
-	to        func(o *Operations, ctx context.Context, in operation.Order) (string, error) // "": no further
+	to        func(o *Operations, ctx context.Context, in operation.Request) (string, error) // "": no further
 }
 
 var (
 	wayBefore = way{"bring Kubernetes to what that Talos runs", "leg before", (*Operations).neededKubernetes}
-	wayAfter  = way{"upgrade Kubernetes minor by minor", "leg", func(_ *Operations, _ context.Context, in operation.Order) (string, error) {
+	wayAfter  = way{"upgrade Kubernetes minor by minor", "leg", func(_ *Operations, _ context.Context, in operation.Request) (string, error) {
 		return wantedKubernetes(in), nil
 	}}
 )
@@ -41,7 +41,7 @@ func (w way) stepOf(o *Operations) workflow.Step {
 }
 
 // neededKubernetes is the Kubernetes that a cluster has to have before it goes to its next Talos, "" if it has it.
-func (o *Operations) neededKubernetes(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) neededKubernetes(ctx context.Context, in operation.Request) (string, error) {
 	talos, err := o.talosFor(ctx, in)
 	if needed := machineconfig.MinKubernetesForTalos(talos, in.Cluster.KubernetesVersion); err == nil && needed != in.Cluster.KubernetesVersion {
 		return needed, nil
@@ -50,7 +50,7 @@ func (o *Operations) neededKubernetes(ctx context.Context, in operation.Order) (
 }
 
 // fitsOnTheWay says which Talos a cluster can go to. If its Kubernetes comes along, these are more.
-func fitsOnTheWay(in operation.Order) func(talos string) bool {
+func fitsOnTheWay(in operation.Request) func(talos string) bool {
 	c, to := in.Cluster, in.Options.(verb.UpgradeClusterOptions).Kubernetes
 	return func(talos string) bool {
 		if to == "" {
@@ -63,7 +63,7 @@ func fitsOnTheWay(in operation.Order) func(talos string) bool {
 
 // wantedKubernetes is the Kubernetes that an upgrade of a cluster is to come to, "" if it leaves that as it is. The newest is the one that belongs to
 // the Talos which the cluster has then.
-func wantedKubernetes(in operation.Order) string {
+func wantedKubernetes(in operation.Request) string {
 	switch version := in.Options.(verb.UpgradeClusterOptions).Kubernetes; version {
 	case "":
 		return ""
@@ -79,14 +79,14 @@ func wantedKubernetes(in operation.Order) string {
 }
 
 // legOf is the order for the next minor on the way to a version.
-func legOf(in operation.Order, to string) operation.Order {
+func legOf(in operation.Request, to string) operation.Request {
 	options := in.Options.(verb.UpgradeClusterOptions)
 	to = machineconfig.NextKubernetes(in.Cluster.KubernetesVersion, to)
-	return operation.Order{Kind: verb.Kubernetes.Kind, Cluster: in.Cluster, Options: verb.KubernetesOptions{Sure: verb.Sure{Yes: true}, To: to, Prune: options.Prune, AtOnce: options.AtOnce}}
+	return operation.Request{Kind: verb.Kubernetes.Kind, Cluster: in.Cluster, Options: verb.KubernetesOptions{Sure: verb.Sure{Yes: true}, To: to, Prune: options.Prune, AtOnce: options.AtOnce}}
 }
 
 // mayGoTheWay refuses a Kubernetes that the Talos does not run which the cluster has then.
-func (o *Operations) mayGoTheWay(ctx context.Context, in operation.Order, talos string) error {
+func (o *Operations) mayGoTheWay(ctx context.Context, in operation.Request, talos string) error {
 	to := wantedKubernetes(in)
 	if machineconfig.IsNewerMinor(in.Cluster.KubernetesVersion, to) {
 		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, in.Cluster.KubernetesVersion, in.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
@@ -108,7 +108,7 @@ func (o *Operations) mayGoTheWay(ctx context.Context, in operation.Order, talos 
 }
 
 // mayGoBefore refuses a Talos to which Kubernetes cannot come with the one that the cluster has.
-func (o *Operations) mayGoBefore(ctx context.Context, in operation.Order, needed string) error {
+func (o *Operations) mayGoBefore(ctx context.Context, in operation.Request, needed string) error {
 	c := in.Cluster
 	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).
@@ -119,7 +119,7 @@ func (o *Operations) mayGoBefore(ctx context.Context, in operation.Order, needed
 }
 
 // askBefore is the plan where Kubernetes has to go first: its first minor as by itself, and what follows.
-func (o *Operations) askBefore(ctx context.Context, in operation.Order, needed, talos string) (q fleet.Question, err error) {
+func (o *Operations) askBefore(ctx context.Context, in operation.Request, needed, talos string) (q fleet.Question, err error) {
 	to := wantedKubernetes(in) // by the next Talos
 	in.Cluster.WantedTalos = ""
 	first := legOf(in, needed)
@@ -133,7 +133,7 @@ func (o *Operations) askBefore(ctx context.Context, in operation.Order, needed, 
 }
 
 // askTheWay is the plan for Kubernetes: the next minor as by itself, and those that follow.
-func (o *Operations) askTheWay(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
+func (o *Operations) askTheWay(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
 	to := wantedKubernetes(in)
 	first := legOf(in, to)
 	if q, err = o.askUpgradeKubernetes(ctx, first); err != nil || q.Text == "" {
@@ -163,7 +163,7 @@ func (o *Operations) goTheWay(ctx context.Context, run *workflow.Run, w way) err
 		return err
 	}
 	for {
-		in, err := o.Ordered(ctx, run)
+		in, err := o.RequestOf(ctx, run)
 		if err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (o *Operations) goTheWay(ctx context.Context, run *workflow.Run, w way) err
 			return err
 		}
 		if l.Key == "" {
-			if err := o.TakeVersions(ctx, run, in.Cluster); err != nil {
+			if err := o.LockVersions(ctx, run, in.Cluster); err != nil {
 				return err
 			}
 			if err := o.rollouts.HeedWish(ctx, run); err != nil {
@@ -197,12 +197,12 @@ func (o *Operations) goTheWay(ctx context.Context, run *workflow.Run, w way) err
 }
 
 // goLeg upgrades Kubernetes to one version, and waits for that.
-func (o *Operations) goLeg(ctx context.Context, run *workflow.Run, in operation.Order, l leg) error {
+func (o *Operations) goLeg(ctx context.Context, run *workflow.Run, in operation.Request, l leg) error {
 	options := legOf(in, l.To).Options.(verb.KubernetesOptions)
 	options.To = l.To
 	id, err := run.Start(ctx, workflow.New{Kind: verb.Kubernetes.Kind, Key: l.Key, ClusterID: in.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildLook))
+		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildPollInterval))
 	}
 	if err != nil {
 		return err
@@ -215,10 +215,10 @@ func (o *Operations) goLeg(ctx context.Context, run *workflow.Run, in operation.
 		run.Log(ctx, "%s runs Kubernetes %s", in.Cluster.Name, l.To)
 		return nil
 	case op.State.IsFinal():
-		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", l.To, operation.Ending(op)).
-			WithHint("see what stopped it: %s. To go on: %s", fleet.Command("operation show", id), operation.Again(run))
+		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", l.To, operation.DescribeOutcome(op)).
+			WithHint("see what stopped it: %s. To go on: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
 	case op.State == fleet.Asking:
-		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+l.To+": "+fleet.Command("operation approve", id).Command, o.Paced(operation.WakeLook))
+		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+l.To+": "+fleet.Command("operation approve", id).Command, o.Paced(operation.WakeFallbackInterval))
 	}
-	return workflow.Wait("the upgrade to Kubernetes "+l.To, o.Paced(operation.WakeLook))
+	return workflow.Wait("the upgrade to Kubernetes "+l.To, o.Paced(operation.WakeFallbackInterval))
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) leaveWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Leave, May: o.mayLeave, Ask: o.askLeave, Retry: o.leaveAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
+func (o *Operations) leaveWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Leave, Precheck: o.mayLeave, Confirmation: o.askLeave, RetryPoint: o.leaveAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.LeaveOptions
 			err := run.Input(&options)
@@ -41,7 +41,7 @@ func (o *Operations) moveEndpointFirst(ctx context.Context, run *workflow.Run) e
 
 // freeAndMoveEndpoint frees the server, and moves the endpoint if moveEndpointFirst could not.
 func (o *Operations) freeAndMoveEndpoint(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err == nil && s.Assignment.ClusterID == run.Operation().ClusterID {
 		err = o.free(ctx, run)
 	}
@@ -52,7 +52,7 @@ func (o *Operations) freeAndMoveEndpoint(ctx context.Context, run *workflow.Run)
 }
 
 // mayLeave refuses what is no node, what is not as the order says, and what the cluster cannot do without.
-func (o *Operations) mayLeave(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayLeave(ctx context.Context, in operation.Request) error {
 	s, lost := in.Server, isLost(in)
 	if !s.IsNode() {
 		return noNode(in, fleet.Advicef("take it out of the records of its cluster: %s", fleet.UnassignCommand(s.Name)))
@@ -70,13 +70,13 @@ func (o *Operations) mayLeave(ctx context.Context, in operation.Order) error {
 }
 
 // isLost says whether the server of an order is said to be lost for good.
-func isLost(in operation.Order) bool {
+func isLost(in operation.Request) bool {
 	l, ok := in.Options.(interface{ IsLost() bool })
 	return ok && l.IsLost()
 }
 
 // noNode says of a server that it has nothing to leave, or to lose. way is what is done to one that is assigned.
-func noNode(in operation.Order, way fleet.Advice) error {
+func noNode(in operation.Request, way fleet.Advice) error {
 	s := in.Server
 	hint := fleet.Advicef("see what it is: %s", fleet.Command("server show", s.Name))
 	if s.Assignment.Assigned() {
@@ -86,7 +86,7 @@ func noNode(in operation.Order, way fleet.Advice) error {
 }
 
 // mayLeaveEtcd refuses to take a control plane away for good without which etcd ends, or has no quorum.
-func (o *Operations) mayLeaveEtcd(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayLeaveEtcd(ctx context.Context, in operation.Request) error {
 	if !operation.HasVote(in) {
 		return nil
 	}
@@ -107,13 +107,13 @@ func (o *Operations) mayLeaveEtcd(ctx context.Context, in operation.Order) error
 }
 
 // otherPlanes are the control planes of its cluster that are nodes, but for the server itself.
-func (o *Operations) otherPlanes(ctx context.Context, in operation.Order) ([]fleet.Server, error) {
+func (o *Operations) otherPlanes(ctx context.Context, in operation.Request) ([]fleet.Server, error) {
 	all, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
 	return slices.DeleteFunc(all, func(s fleet.Server) bool { return s.ID == in.Server.ID }), err
 }
 
 // lastPlane refuses to end a cluster, and says how one ends.
-func lastPlane(in operation.Order) error {
+func lastPlane(in operation.Request) error {
 	return fleet.Errorf(fleet.Refused, "server %s is the last control plane of cluster %s: without it, the cluster and all its data are lost", in.Server.Name, in.Cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("install another control plane first. If the cluster is to end: %s, then %s, then %s",
@@ -121,7 +121,7 @@ func lastPlane(in operation.Order) error {
 }
 
 // askLeave says what is deleted, and what becomes of the cluster.
-func (o *Operations) askLeave(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askLeave(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	s, c := in.Server, in.Cluster.Name
 	q := fleet.Question{Title: fmt.Sprintf("Take server %s out of cluster %s, and delete what is on it?", s.Name, c), Answers: []string{s.Name}}
 	if isLost(in) {
@@ -143,7 +143,7 @@ func (o *Operations) askLeave(ctx context.Context, in operation.Order) (fleet.Qu
 }
 
 // etcdWithout says how etcd does without a control plane, with a space before it; "" for a worker.
-func (o *Operations) etcdWithout(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) etcdWithout(ctx context.Context, in operation.Request) (string, error) {
 	if !operation.HasVote(in) {
 		return "", nil
 	}
@@ -155,7 +155,7 @@ func (o *Operations) etcdWithout(ctx context.Context, in operation.Order) (strin
 }
 
 // farewell says which volumes of a node go and which stay, and what becomes of its pods.
-func (o *Operations) farewell(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) farewell(ctx context.Context, in operation.Request) (string, error) {
 	p, err := o.planWipe(ctx, in)
 	if err != nil && o.isWiped(ctx, in) {
 		return "It is wiped already: its Talos has no machine config any more. Nothing is deleted on it, and no pod is moved.", nil
@@ -189,7 +189,7 @@ func (o *Operations) leaveAgain(ctx context.Context, op fleet.Operation, s fleet
 	if err != nil {
 		return "", nil, err
 	}
-	if _, silent := o.BootID(ctx, s); silent != nil && !a.Ordered.IsZero() {
+	if _, silent := o.BootID(ctx, s); silent != nil && !a.RequestedAt.IsZero() {
 		return waitWiped, nil, nil
 	}
 	step, values, err := o.again(ctx, op, s)

@@ -26,7 +26,7 @@ func (o *Operations) forgetting() []workflow.Step {
 
 // lookIfLost looks once more at a server that is said to be lost.
 func (o *Operations) lookIfLost(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func ownMember(look etcd.Look, s fleet.Server) int {
 // leaveEtcd asks the others whether a control plane has left etcd, and takes it out if it has not: one whose etcd did not run is wiped
 // without a word to them.
 func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !operation.HasVote(in) {
 		return err
 	}
@@ -65,7 +65,7 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 	}
 	if unwell {
 		return workflow.Wait("etcd of "+in.Cluster.Name+" to say who its members are: "+look.Why, o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.Again(run))
+			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.RetryCommand(run))
 	}
 
 	i := ownMember(look, in.Server)
@@ -82,14 +82,14 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 
 // deleteNode deletes the node from Kubernetes, which starts its pods elsewhere.
 func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil || !in.Server.Assignment.Assigned() || in.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}
 	if err := o.stillLost(ctx, in); err != nil {
 		return err
 	}
-	if err := o.RecordLeft(ctx, in.Cluster.ID, in.Server.Hostname()); err != nil {
+	if err := o.RecordNodeLeft(ctx, in.Cluster.ID, in.Server.Hostname()); err != nil {
 		return err
 	}
 	err = o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, in.Server.Hostname()) })
@@ -106,7 +106,7 @@ func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
 
 // free takes the server out of the records of its cluster.
 func (o *Operations) free(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -131,12 +131,12 @@ func (o *Operations) stayAway(ctx context.Context, run *workflow.Run) error {
 	if err != nil || a.Node == "" {
 		return err
 	}
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
 	boot, silent := o.BootID(ctx, s)
-	if !a.Ordered.IsZero() && (silent != nil || boot == a.Before) {
+	if !a.RequestedAt.IsZero() && (silent != nil || boot == a.BootID) {
 		return nil
 	}
 	return o.uncordonOwn(ctx, run)

@@ -12,7 +12,7 @@ import (
 )
 
 // awaitLoss waits until nobody believes in a lost node any more: this program may be the only one that does not reach it.
-func (o *Operations) awaitLoss(ctx context.Context, in operation.Order) error {
+func (o *Operations) awaitLoss(ctx context.Context, in operation.Request) error {
 	why, err := o.Etcd.Lives(ctx, in.Cluster, etcd.Member{Server: in.Server.ID, Hostname: in.Server.Hostname()})
 	if err != nil || why == "" {
 		return err
@@ -36,7 +36,7 @@ func (o *Operations) goesAsSaid(ctx context.Context, s fleet.Server, isLost bool
 }
 
 // stillLost refuses to go on without a server that answers again: from here on its cluster would forget a node that runs.
-func (o *Operations) stillLost(ctx context.Context, in operation.Order) error {
+func (o *Operations) stillLost(ctx context.Context, in operation.Request) error {
 	if !isLost(in) {
 		return nil
 	}

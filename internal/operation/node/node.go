@@ -31,7 +31,7 @@ type Operations struct {
 // New makes the operations of this package known to the others.
 func New(all *operation.Runner) *Operations {
 	o := &Operations{Runner: all, layers: patches.New(all.Renderer), rollouts: rollout.New(all)}
-	all.Add(o.rebootWork(), o.rebootClusterWork(), o.applyWork(), o.applyClusterWork(), o.keepWork(), o.revertWork(), o.encryptWork(), o.encryptClusterWork(), o.upgradeWork(), o.upgradeClusterWork(), o.upgradeKubernetesWork(), o.rollbackWork(), o.drainWork(), o.uncordonWork(), o.shutdownWork(), o.powerWork(), o.renewEtcdWork(), o.resetWork(), o.leaveWork(), o.replaceWork())
+	all.Register(o.rebootWork(), o.rebootClusterWork(), o.applyWork(), o.applyClusterWork(), o.keepWork(), o.revertWork(), o.encryptWork(), o.encryptClusterWork(), o.upgradeWork(), o.upgradeClusterWork(), o.upgradeKubernetesWork(), o.rollbackWork(), o.drainWork(), o.uncordonWork(), o.shutdownWork(), o.powerWork(), o.renewEtcdWork(), o.resetWork(), o.leaveWork(), o.replaceWork())
 	return o
 }
 

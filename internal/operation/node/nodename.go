@@ -12,11 +12,11 @@ import (
 
 // checkName refuses a node whose pods are to move and that has another name in Kubernetes than the records say: a drain would empty a
 // node object that is left over, and the real pods would stop unasked. It fails with fleet.Unavailable if Talos does not answer.
-func (o *Operations) checkName(ctx context.Context, in operation.Order) error {
+func (o *Operations) checkName(ctx context.Context, in operation.Request) error {
 	if !o.moves(in) {
 		return nil
 	}
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return err
 	}
@@ -39,7 +39,7 @@ func (o *Operations) checkName(ctx context.Context, in operation.Order) error {
 
 // checkNameIfUp is checkName that lets a node pass whose Talos does not answer: a dead node can be drained, too. Talos is asked again
 // before it is told to stop.
-func (o *Operations) checkNameIfUp(ctx context.Context, in operation.Order) error {
+func (o *Operations) checkNameIfUp(ctx context.Context, in operation.Request) error {
 	if err := o.checkName(ctx, in); fleet.CauseOf(err).Code == fleet.CodePods {
 		return err
 	}
@@ -49,6 +49,6 @@ func (o *Operations) checkNameIfUp(ctx context.Context, in operation.Order) erro
 // checkNames is checkNameIfUp for the nodes of a roll-out.
 func (o *Operations) checkNames(ctx context.Context, due []rollout.Planned) error {
 	refusals := make([]error, len(due))
-	operation.Each(len(due), func(i int) { refusals[i] = o.checkNameIfUp(ctx, due[i].Order) })
+	operation.ForEachParallel(len(due), func(i int) { refusals[i] = o.checkNameIfUp(ctx, due[i].Order) })
 	return cmp.Or(refusals...)
 }

@@ -162,14 +162,14 @@ func TestARenamedNodeGetsItsNameBack(t *testing.T) {
 		a.StartManager(t)
 		a.renameByHand(t, a.Node("worker-2"))
 		for kind, ref := range map[string]string{verb.Reboot.Kind: "worker-2", verb.Drain.Kind: "worker-2", verb.Apply.Kind: "worker-2", verb.RebootCluster.Kind: "prod"} {
-			f, err := a.Ops.Foresee(t.Context(), kind, ref, nil)
+			f, err := a.Ops.DryRun(t.Context(), kind, ref, nil)
 			if err != nil || fleet.KindOf(f.Problem) != fleet.Refused || !strings.Contains(f.Problem.Error(), "runs as node other-worker-2") ||
 				!strings.Contains(fleet.HintOf(f.Problem), "server apply worker-2 --pods=stop") {
 				t.Errorf("%s: %v; %s; %v", kind, f.Problem, fleet.HintOf(f.Problem), err)
 			}
 		}
 		applyConfig(t, a.Lab, "test", "worker-2", `{"yes": true, "pods": "stop"}`)
-		if f, err := a.Ops.Foresee(t.Context(), verb.Reboot.Kind, "worker-2", nil); err != nil || f.Problem != nil {
+		if f, err := a.Ops.DryRun(t.Context(), verb.Reboot.Kind, "worker-2", nil); err != nil || f.Problem != nil {
 			t.Errorf("with its name back: %v; %v", f.Problem, err)
 		}
 	})

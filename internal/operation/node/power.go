@@ -12,13 +12,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) powerWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Power, May: o.maySwitch, Ask: o.askSwitch, Retry: o.again,
+func (o *Operations) powerWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Power, Precheck: o.maySwitch, Confirmation: o.askSwitch, RetryPoint: o.again,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.PowerOptions
 			err := run.Input(&options)
-			act := workflow.Step{Name: "switch the server", Do: o.switchServer, Long: operation.OrderTime}
+			act := workflow.Step{Name: "switch the server", Do: o.switchServer, Long: operation.RestartStepTimeout}
 			switch options.State {
 			case "on": // it is away already: nobody has to wait for it
 				return slices.Concat([]workflow.Step{{Name: firstStep, Do: o.lookFirst}, act}, o.returning()), err
@@ -30,7 +30,7 @@ func (o *Operations) powerWork() operation.Work {
 	}
 }
 
-func (o *Operations) maySwitch(ctx context.Context, in operation.Order) error {
+func (o *Operations) maySwitch(ctx context.Context, in operation.Request) error {
 	s, options := in.Server, in.Options.(verb.PowerOptions)
 	switch {
 	case !s.MissingAt.IsZero():
@@ -41,18 +41,18 @@ func (o *Operations) maySwitch(ctx context.Context, in operation.Order) error {
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("press its button yourself")
 	}
 	if !options.StaysOff() {
-		if err := o.MayBootFromDisk(ctx, s); err != nil {
+		if err := o.CheckBootFromDisk(ctx, s); err != nil {
 			return err
 		}
 	}
 	if options.State == "on" || options.LoseQuorum {
 		return nil
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
 // askSwitch says what stops; nothing does on a server that is switched on.
-func (o *Operations) askSwitch(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
+func (o *Operations) askSwitch(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
 	s, options := in.Server, in.Options.(verb.PowerOptions)
 	if options.State == "on" {
 		return q, nil
@@ -72,13 +72,13 @@ func (o *Operations) askSwitch(ctx context.Context, in operation.Order) (q fleet
 }
 
 func (o *Operations) switchServer(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	state := in.Options.(verb.PowerOptions).State
 	if state != "off" {
-		if err := o.MayBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
+		if err := o.CheckBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
 			return err
 		}
 	}
@@ -96,7 +96,7 @@ func (o *Operations) switchServer(ctx context.Context, run *workflow.Run) error 
 
 // orderPower gives the order that leads to a state from where the server is now.
 func (o *Operations) orderPower(ctx context.Context, run *workflow.Run, s fleet.Server, state string) error {
-	_, driver, err := o.Server(ctx, run)
+	_, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (o *Operations) orderPower(ctx context.Context, run *workflow.Run, s fleet.
 	if state != "off" {
 		offered, err := driver.Resets(ctx, s.ProviderID)
 		if err != nil {
-			return o.Busy(err, "server "+s.Name+" to be free")
+			return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 		}
 		switch kind = provider.PowerOn; {
 		case slices.Contains(offered, kind):
@@ -121,9 +121,9 @@ func (o *Operations) orderPower(ctx context.Context, run *workflow.Run, s fleet.
 
 func (o *Operations) order(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
 	if err := driver.Reset(ctx, s.ProviderID, kind); err != nil {
-		return o.Busy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
-	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.Cost(s.Provider, kind))
+	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
 
 	power := fleet.PowerOn // lists would show the old state until the next sync
 	if kind == provider.PowerOff {
@@ -158,7 +158,7 @@ func (o *Operations) surelyOff(ctx context.Context, s fleet.Server) error {
 func (o *Operations) wake(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, offered []provider.Reset) error {
 	power, err := driver.Power(ctx, s.ProviderID)
 	if err != nil {
-		return o.Busy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 	if power != fleet.PowerUnknown || !s.IsNode() || !slices.Contains(offered, provider.HardReset) {
 		run.Log(ctx, "its provider does not say that %s is off: nothing was switched", s.Name)

@@ -11,19 +11,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) rebootWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Reboot, May: o.mayReboot, Ask: o.askReboot, Retry: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+func (o *Operations) rebootWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Reboot, Precheck: o.mayReboot, Confirmation: o.askReboot, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RebootOptions
 			err := run.Input(&options)
-			return o.around(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Long: operation.OrderTime}), err
+			return o.around(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Long: operation.RestartStepTimeout}), err
 		},
 	}
 }
 
 // mayReboot refuses what cannot reboot, and what would stop more than this server.
-func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayReboot(ctx context.Context, in operation.Request) error {
 	s, options := in.Server, in.Options.(verb.RebootOptions)
 	hard := fleet.Command("server reboot", s.Name, "--hard")
 	switch {
@@ -40,7 +40,7 @@ func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
 		return fleet.Errorf(fleet.Refused, "server %s runs no Talos of a cluster here: only its provider can reboot it", s.Name).WithHint("%s", hard)
 	}
 
-	if err := o.MayBootFromDisk(ctx, s); err != nil {
+	if err := o.CheckBootFromDisk(ctx, s); err != nil {
 		return err
 	}
 	if !options.Hard {
@@ -52,7 +52,7 @@ func (o *Operations) mayReboot(ctx context.Context, in operation.Order) error {
 	if options.LoseQuorum {
 		return nil
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
 // silentTalos says of a node that cannot be asked to reboot who can do that.
@@ -73,7 +73,7 @@ func byForce(s fleet.Server) fleet.Advice {
 }
 
 // askReboot says what stops with the server.
-func (o *Operations) askReboot(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askReboot(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	s, hard := in.Server, in.Options.(verb.RebootOptions).Hard
 	q := fleet.Question{Title: fmt.Sprintf("Reboot server %s?", s.Name), Answers: []string{s.Name}}
 	if !s.IsNode() {
@@ -89,11 +89,11 @@ func (o *Operations) askReboot(ctx context.Context, in operation.Order) (fleet.Q
 }
 
 func (o *Operations) reboot(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.MayBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
+	if err := o.CheckBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
 		return err
 	}
 	hard := in.Options.(verb.RebootOptions).Hard
@@ -103,34 +103,34 @@ func (o *Operations) reboot(ctx context.Context, run *workflow.Run) error {
 // orderReboot has the provider, or else Talos, reboot a server.
 func (o *Operations) orderReboot(ctx context.Context, run *workflow.Run, s fleet.Server, hard bool) error {
 	if !hard {
-		node, err := o.OwnNode(ctx, s)
+		node, err := o.Connect(ctx, s)
 		if err != nil {
 			return err
 		}
 		defer node.Close()
 		run.Log(ctx, "Talos was told to restart")
-		if err := o.Restarted(run, s.Provider, operation.ByTalos, ""); err != nil {
+		if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
 		return talos.Look(ctx, node.Reboot)
 	}
 
-	_, driver, err := o.Server(ctx, run)
+	_, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
 	offered, err := driver.Resets(ctx, s.ProviderID)
 	if err != nil {
-		return o.Busy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
-	kind := operation.Force(offered)
+	kind := operation.ChooseForcedReset(offered)
 	if kind == "" {
 		return fleet.Errorf(fleet.Refused, "the provider of %s offers no reboot for it now", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart}).WithHint("reboot it yourself")
 	}
 	if err := driver.Reset(ctx, s.ProviderID, kind); err != nil {
-		return o.Busy(err, "server "+s.Name+" to be free")
+		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
-	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.Cost(s.Provider, kind))
-	return o.Restarted(run, s.Provider, kind, "")
+	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
+	return o.RecordRestart(run, s.Provider, kind, "")
 }

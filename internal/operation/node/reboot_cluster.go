@@ -15,19 +15,19 @@ import (
 // endsWithin is before the end of a certificate that a reboot renews in time.
 const endsWithin = 90 * 24 * time.Hour
 
-func (o *Operations) rebootClusterWork() operation.Work {
+func (o *Operations) rebootClusterWork() operation.Definition {
 	sr := rollout.Series{Each: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.foreseeReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).Each() }}
-	return operation.Work{
-		Verb: verb.RebootCluster, Retry: o.rollouts.Retry(sr), OnCancel: cancelEach, Steps: operation.Always(o.rollouts.Steps(sr, "reboot one after the other")...),
-		May: func(ctx context.Context, in operation.Order) error { return o.rollouts.Check(ctx, in, sr) },
-		Ask: func(ctx context.Context, in operation.Order) (fleet.Question, error) {
+	return operation.Definition{
+		Verb: verb.RebootCluster, RetryPoint: o.rollouts.Retry(sr), OnCancel: cancelEach, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "reboot one after the other")...),
+		Precheck: func(ctx context.Context, in operation.Request) error { return o.rollouts.Check(ctx, in, sr) },
+		Confirmation: func(ctx context.Context, in operation.Request) (fleet.Question, error) {
 			return o.rollouts.Plan(ctx, in, sr, fmt.Sprintf("Reboot %%s of %s?", in.Cluster.Name), o.foretellAll)
 		},
 	}
 }
 
 // foreseeReboot says what takes effect when a node reboots.
-func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.Order) (g rollout.Change, err error) {
+func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.Request) (g rollout.Change, err error) {
 	version, err := o.armed(ctx, in.Server)
 	if err != nil {
 		return g, err
@@ -41,7 +41,7 @@ func (o *Operations) foreseeReboot(ctx context.Context, whole any, in operation.
 	}
 	ends := ""
 	if options := whole.(verb.RebootClusterOptions); options.Ending {
-		until, known := o.KubeletCertificate(ctx, in.Server)
+		until, known := o.KubeletCertificateExpiry(ctx, in.Server)
 		if known && until.Sub(o.Now()) < endsWithin {
 			ends = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
 		}

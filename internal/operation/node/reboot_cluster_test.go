@@ -24,7 +24,7 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 			t.Fatal(err)
 		}
 		ending := func() (nodes []string) {
-			all, _, err := l.Ops.Checkup(t.Context(), c)
+			all, _, err := l.Ops.CheckCluster(t.Context(), c)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -44,7 +44,7 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 		}
 
 		options := []byte(`{"ending": true, "loseQuorum": true, "yes": true}`)
-		f, err := l.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", options)
+		f, err := l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", options)
 		if err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, "Reboot 2 nodes of prod? ") || !strings.Contains(f.Question.Text, "The certificate of its kubelet ends on ") {
 			t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 		}
@@ -54,7 +54,7 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 		}
 		l.ClockOffset.Store(0)
 		l.WaitSuccess(t, op.ID)
-		if f, err = l.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", options); err != nil || f.Question.Text != "" || f.Question.Title != "The nodes of prod need no reboot." {
+		if f, err = l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", options); err != nil || f.Question.Text != "" || f.Question.Title != "The nodes of prod need no reboot." {
 			t.Errorf("afterwards it asks %+v, %v", f.Question, err)
 		}
 	})

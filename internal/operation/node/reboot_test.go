@@ -68,7 +68,7 @@ func checkReboots(t *testing.T, l *operationtest.Lab) {
 	wantRestartedBy(t, l, l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true}`).ID, "power on")
 	prod, err := l.Store.Cluster(t.Context(), "prod")
 	if err == nil { // the endpoint of a cluster may lead to this one only
-		_, err = l.Ops.VersionAt(t.Context(), prod, "https://"+late.IPv4.String()+":6443")
+		_, err = l.Ops.KubernetesVersionAt(t.Context(), prod, "https://"+late.IPv4.String()+":6443")
 	}
 	late.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
 	if err != nil {

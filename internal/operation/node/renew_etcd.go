@@ -13,9 +13,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) renewEtcdWork() operation.Work {
-	return operation.Work{
-		Verb: verb.RenewEtcd, May: o.mayRenewEtcd, Ask: o.askRenewEtcd, Retry: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+func (o *Operations) renewEtcdWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.RenewEtcd, Precheck: o.mayRenewEtcd, Confirmation: o.askRenewEtcd, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RenewEtcdOptions
 			err := run.Input(&options)
@@ -26,7 +26,7 @@ func (o *Operations) renewEtcdWork() operation.Work {
 }
 
 // mayRenewEtcd refuses where nothing is stuck, and where the others could not take the node in again.
-func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Request) error {
 	s := in.Server
 	if !operation.HasVote(in) {
 		return fleet.Errorf(fleet.Refused, "server %s is no control plane of a cluster that runs", s.Name).
@@ -40,9 +40,9 @@ func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Order) error
 }
 
 // stuckMember finds the members of etcd that a node has, to remove them: none if somebody has done that.
-func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look etcd.Look, err error) {
+func (o *Operations) stuckMember(ctx context.Context, in operation.Request) (look etcd.Look, err error) {
 	s, status := in.Server, fleet.Command("etcd status", in.Cluster.Name)
-	if err := o.MayJoinEtcd(ctx, in.Cluster, s); err != nil {
+	if err := o.CheckSafeToJoinEtcd(ctx, in.Cluster, s); err != nil {
 		return look, err
 	}
 	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
@@ -71,7 +71,7 @@ func (o *Operations) stuckMember(ctx context.Context, in operation.Order) (look 
 	return look, nil
 }
 
-func (o *Operations) askRenewEtcd(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askRenewEtcd(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	q := fleet.Question{Title: fmt.Sprintf("Delete the etcd data of server %s, and have it join again?", in.Server.Name), Answers: []string{in.Server.Name}}
 	text, err := o.parting(ctx, in)
 	q.Text = q.Title + " " + text + " What its pods keep on its disk outside of volumes is lost."
@@ -79,7 +79,7 @@ func (o *Operations) askRenewEtcd(ctx context.Context, in operation.Order) (flee
 }
 
 func (o *Operations) removeMember(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -100,12 +100,12 @@ func (o *Operations) removeMember(ctx context.Context, run *workflow.Run) error 
 }
 
 func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	return o.endBoot(ctx, run, in, false, func() error {
-		node, err := o.OwnNode(ctx, in.Server)
+		node, err := o.Connect(ctx, in.Server)
 		if err != nil {
 			return err
 		}

@@ -15,9 +15,9 @@ import (
 // A server takes the place of a node. Where both can be there at once, the new one comes first: etcd has all its votes at every moment, and pods
 // have somewhere to go. A control plane that joins under the name of another one throws that out of etcd, alive or not: so whoever is to
 // have the old name or address comes when the old one has left. So it is with a lost one: etcd would wait for it with every vote.
-func (o *Operations) replaceWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Replace, May: o.mayReplace, Ask: o.askReplace, Retry: o.replaceAgain, OnFail: o.stopReplacing, OnCancel: o.cancelReplacing,
+func (o *Operations) replaceWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Replace, Precheck: o.mayReplace, Confirmation: o.askReplace, RetryPoint: o.replaceAgain, OnFail: o.stopReplacing, OnCancel: o.cancelReplacing,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ReplaceOptions
 			err := run.Input(&options)
@@ -42,13 +42,13 @@ func (o *Operations) parted(options verb.ReplaceOptions) []workflow.Step {
 }
 
 // inheritance is who takes the place of whom, as it was ordered.
-func inheritance(in operation.Order) manage.ReplaceRequest {
+func inheritance(in operation.Request) manage.ReplaceRequest {
 	options := in.Options.(verb.ReplaceOptions)
 	return manage.ReplaceRequest{Old: in.Server.ID, New: options.With, KeepName: options.KeepName, KeepAddress: options.KeepAddress}
 }
 
 // mayReplace refuses a server that cannot take the place, and an old one that cannot go as the order says.
-func (o *Operations) mayReplace(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayReplace(ctx context.Context, in operation.Request) error {
 	if err := mayEmpty(ctx, in); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (o *Operations) mayReplace(ctx context.Context, in operation.Order) error {
 }
 
 // heir is the new server as it would be.
-func (o *Operations) heir(ctx context.Context, in operation.Order) (manage.Replacement, fleet.Server, error) {
+func (o *Operations) heir(ctx context.Context, in operation.Request) (manage.Replacement, fleet.Server, error) {
 	want := inheritance(in)
 	if want.New == "" {
 		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", in.Server.Name).
@@ -94,15 +94,15 @@ func (o *Operations) mayTakeIn(ctx context.Context, s fleet.Server) error {
 		return fleet.Errorf(fleet.Conflict, "another operation has server %s", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
 	}
-	all := o.Works()
-	if i := slices.IndexFunc(all, func(w operation.Work) bool { return w.Kind == verb.Install.Kind }); i >= 0 {
-		return all[i].May(ctx, operation.Order{Kind: verb.Install.Kind, Server: s})
+	all := o.Definitions()
+	if i := slices.IndexFunc(all, func(w operation.Definition) bool { return w.Kind == verb.Install.Kind }); i >= 0 {
+		return all[i].Precheck(ctx, operation.Request{Kind: verb.Install.Kind, Server: s})
 	}
 	return nil
 }
 
 // asOrdered refuses an old server that answers though it is said to be lost, and one that does not though it is to leave by itself.
-func (o *Operations) asOrdered(ctx context.Context, in operation.Order) error {
+func (o *Operations) asOrdered(ctx context.Context, in operation.Request) error {
 	s, options := in.Server, in.Options.(verb.ReplaceOptions)
 	well := options
 	well.Lost = false
@@ -132,7 +132,7 @@ func (o *Operations) mustBeOff(ctx context.Context, s fleet.Server) error {
 }
 
 // mayJoinEtcd refuses to add a control plane while another one is not well: one more member needs one more vote.
-func (o *Operations) mayJoinEtcd(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayJoinEtcd(ctx context.Context, in operation.Request) error {
 	if !operation.HasVote(in) {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (o *Operations) replaceAgain(ctx context.Context, op fleet.Operation, s fle
 
 // stopReplacing has the old node take pods again if it is still there.
 func (o *Operations) stopReplacing(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil || s.Assignment.ClusterID != run.Operation().ClusterID { // its name may be another one's by now
 		return err
 	}

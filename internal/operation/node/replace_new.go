@@ -42,7 +42,7 @@ func (o *Operations) succeeding() []workflow.Step {
 
 // lookAtBoth decides what the new server takes over, while the old one is there to tell.
 func (o *Operations) lookAtBoth(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (o *Operations) installNew(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 	}
-	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeLook)))
+	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeFallbackInterval)))
 }
 
 // installPart starts the install of the new server, or finds it.
@@ -146,7 +146,7 @@ func (o *Operations) awaitInstall(ctx context.Context, run *workflow.Run, next s
 			return err
 		}
 	}
-	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(operation.ChildLook))
+	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(operation.ChildPollInterval))
 }
 
 // takesPlace refuses a new server that is not in the cluster any more.
@@ -160,11 +160,11 @@ func (o *Operations) takesPlace(ctx context.Context, run *workflow.Run, s fleet.
 	}
 	return fleet.Errorf(fleet.Refused, "server %s, which was to take the place, is not in cluster %s any more", s.Name, c.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).
-		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Name, "--cluster", c.Name), fleet.Command("server install", s.Name), operation.Again(run))
+		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Name, "--cluster", c.Name), fleet.Command("server install", s.Name), operation.RetryCommand(run))
 }
 
 // heirStands has the old node stay until the new one has its place, or is ready to take it, also where a person has let days go by.
-func (o *Operations) heirStands(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) heirStands(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	options, ok := in.Options.(verb.ReplaceOptions)
 	if !ok {
 		return nil
@@ -179,14 +179,14 @@ func (o *Operations) heirStands(ctx context.Context, run *workflow.Run, in opera
 	if err := o.takesPlace(ctx, run, s); err != nil {
 		return err
 	}
-	return o.ReadyOrWait(ctx, run, s, o.NotReady)
+	return o.WaitForReadyQuietly(ctx, run, s, o.NotReadyReason)
 }
 
 // part runs an operation as a part of this one, and says how it stands. One that has stopped is tried again once with each retry of this one.
 func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New, name string) (fleet.Operation, error) {
 	id, err := run.Start(ctx, n)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildLook))
+		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildPollInterval))
 	}
 	if err != nil {
 		return fleet.Operation{}, err
@@ -209,8 +209,8 @@ func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New
 		}
 		return o.Store.Operation(ctx, id)
 	}
-	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.Of(op.Kind).Noun, name, operation.Ending(op)).WithCause(op.Cause).
-		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.Again(run))
+	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.Of(op.Kind).Noun, name, operation.DescribeOutcome(op)).WithCause(op.Cause).
+		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 
 // labelNew gives the new node the labels and taints that people gave the old one. What it has from its machine config stays.

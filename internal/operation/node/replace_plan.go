@@ -11,7 +11,7 @@ import (
 )
 
 // askReplace says what comes and what goes, in order, how many votes etcd has at each moment, and what the new server does not take over.
-func (o *Operations) askReplace(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askReplace(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	heir, next, err := o.heir(ctx, in)
 	if err != nil {
 		return fleet.Question{}, err
@@ -67,7 +67,7 @@ func at(s fleet.Server) string {
 }
 
 // departure says what becomes of the old server.
-func (o *Operations) departure(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) departure(ctx context.Context, in operation.Request) (string, error) {
 	if in.Options.(verb.ReplaceOptions).Lost {
 		return fmt.Sprintf("%s leaves the cluster without being asked. %s", in.Server.Name, unasked(in.Server)), nil
 	}
@@ -76,7 +76,7 @@ func (o *Operations) departure(ctx context.Context, in operation.Order) (string,
 }
 
 // votesMeanwhile says how many members etcd has, and needs, at each moment; "" for a worker.
-func (o *Operations) votesMeanwhile(ctx context.Context, in operation.Order, next string) (string, error) {
+func (o *Operations) votesMeanwhile(ctx context.Context, in operation.Request, next string) (string, error) {
 	if !operation.HasVote(in) {
 		return "", nil
 	}

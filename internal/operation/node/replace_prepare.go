@@ -44,7 +44,7 @@ func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	if s.IsNode() {
-		old, _, err := o.Server(ctx, run)
+		old, _, err := o.ServerAndDriver(ctx, run)
 		if err != nil {
 			return err
 		}
@@ -57,5 +57,5 @@ func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error
 	if err != nil || op.Step == operation.HoldStep {
 		return err
 	}
-	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildLook)))
+	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildPollInterval)))
 }

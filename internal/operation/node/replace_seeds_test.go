@@ -90,7 +90,7 @@ func (a *replaceScenario) chooseDisk(_ context.Context, run *workflow.Run) error
 
 // write is where the successor would get its config: by then it has the name, and nobody else has.
 func (a *replaceScenario) write(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.Server(ctx, run)
+	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Ope
 // checkReplaceControlPlane replaces the control plane that the endpoint of the cluster leads to.
 func checkReplaceControlPlane(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	f, err := l.Ops.Foresee(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-2"}`))
+	f, err := l.Ops.DryRun(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-2"}`))
 	if err != nil || f.Problem != nil {
 		t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
 	}

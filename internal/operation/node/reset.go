@@ -14,10 +14,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) resetWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Reset, May: o.mayReset, Ask: o.askReset, Retry: o.resetAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
-		Skips: map[string]workflow.Skipping{waitQuiet: {NotDone: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
+func (o *Operations) resetWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Reset, Precheck: o.mayReset, Confirmation: o.askReset, RetryPoint: o.resetAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
+		SkippableSteps: map[string]workflow.Skipping{waitQuiet: {NotDone: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)
@@ -34,7 +34,7 @@ func (o *Operations) resetWork() operation.Work {
 }
 
 // mayReset refuses what cannot be wiped, and what the cluster cannot do without.
-func (o *Operations) mayReset(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayReset(ctx context.Context, in operation.Request) error {
 	s, options := in.Server, in.Options.(verb.ResetOptions)
 	if !s.IsNode() {
 		return noNode(in, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Name)))
@@ -55,19 +55,19 @@ func (o *Operations) mayReset(ctx context.Context, in operation.Order) error {
 	case leaves:
 		return o.mayLeaveEtcd(ctx, in)
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
 // mayWipe refuses what a node cannot delete as it is ordered. silent is the refusal of a node that does not answer, nil if it does. It does not
 // apply to one that is wiped already.
-func (o *Operations) mayWipe(ctx context.Context, in operation.Order, silent error) error {
+func (o *Operations) mayWipe(ctx context.Context, in operation.Request, silent error) error {
 	if silent == nil {
 		_, err := o.planWipe(ctx, in)
 		return err
 	}
 
 	s := in.Server
-	switch blank := o.identifyBlank(ctx, s, o.Door(ctx, s), beforeReset{}); {
+	switch blank := o.identifyBlank(ctx, s, o.ProbeTalos(ctx, s), beforeReset{}); {
 	case blank == blankNobody:
 		return silent
 	case blank != blankItself:
@@ -82,7 +82,7 @@ func (o *Operations) mayWipe(ctx context.Context, in operation.Order, silent err
 }
 
 // askReset names what is deleted.
-func (o *Operations) askReset(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askReset(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	s, options := in.Server, in.Options.(verb.ResetOptions)
 	q := fleet.Question{Title: fmt.Sprintf("Delete data of server %s?", s.Name), Answers: []string{s.Name}}
 	lost, err := o.farewell(ctx, in)
@@ -109,7 +109,7 @@ func (o *Operations) askReset(ctx context.Context, in operation.Order) (fleet.Qu
 
 // noteWiped has the records say that the server is no node any more. Its place in the cluster stays.
 func (o *Operations) noteWiped(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil || s.State == fleet.Known {
 		return err
 	}
@@ -129,7 +129,7 @@ func (o *Operations) resetAgain(ctx context.Context, op fleet.Operation, s fleet
 		return "", nil, err
 	}
 	if op.Step == lookEmpty { // it came back with its data
-		return firstStep, operation.Forget(awayKey, decisionKey, wipedKey), nil
+		return firstStep, operation.ClearValues(awayKey, decisionKey, wipedKey), nil
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)
 	if err != nil {
@@ -147,7 +147,7 @@ func (o *Operations) resetAgain(ctx context.Context, op fleet.Operation, s fleet
 	if err != nil {
 		return "", nil, err
 	}
-	if _, silent := o.BootID(ctx, s); silent != nil && !a.Ordered.IsZero() && op.Step == resetStep { // on its way
+	if _, silent := o.BootID(ctx, s); silent != nil && !a.RequestedAt.IsZero() && op.Step == resetStep { // on its way
 		return "wait for Talos", nil, nil
 	}
 	return o.again(ctx, op, s)

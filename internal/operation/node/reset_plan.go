@@ -20,9 +20,9 @@ type wipePlan struct {
 }
 
 // planWipe reads a node's volumes and selects the ones to delete. The default is the system volumes.
-func (o *Operations) planWipe(ctx context.Context, in operation.Order) (p wipePlan, err error) {
+func (o *Operations) planWipe(ctx context.Context, in operation.Request) (p wipePlan, err error) {
 	options, _ := in.Options.(verb.ResetOptions)
-	node, err := o.OwnNode(ctx, in.Server)
+	node, err := o.Connect(ctx, in.Server)
 	if err != nil {
 		return p, err
 	}
@@ -93,7 +93,7 @@ func chosenDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []stri
 }
 
 // check refuses a plan that deletes nothing, and one that loses data which nobody has named.
-func (p wipePlan) check(in operation.Order) error {
+func (p wipePlan) check(in operation.Request) error {
 	s := in.Server
 	if !p.Whole && len(p.Volumes)+len(p.Disks) == 0 {
 		return fleet.Errorf(fleet.Invalid, "nothing is chosen to be deleted on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
@@ -173,7 +173,7 @@ func (p wipePlan) String() string {
 
 // leavesEtcd reports whether the server of an order gives up its member of etcd. If the node keeps its machine config, that depends on
 // which volume has the data of etcd.
-func (o *Operations) leavesEtcd(ctx context.Context, in operation.Order) (bool, error) {
+func (o *Operations) leavesEtcd(ctx context.Context, in operation.Request) (bool, error) {
 	if options, ok := in.Options.(verb.ResetOptions); ok && !options.Forgets() && operation.HasVote(in) {
 		p, err := o.planWipe(ctx, in)
 		return err == nil && hasEtcd(p.Deleted(p.volumes), p.volumes), err

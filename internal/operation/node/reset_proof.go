@@ -41,7 +41,7 @@ func beforeResetOf(run *workflow.Run) (b beforeReset, err error) {
 }
 
 // prepareProof writes down what the proof will need.
-func (o *Operations) prepareProof(ctx context.Context, run *workflow.Run, in operation.Order, node *talos.Node, p wipePlan) error {
+func (o *Operations) prepareProof(ctx context.Context, run *workflow.Run, in operation.Request, node *talos.Node, p wipePlan) error {
 	var id talos.Identity
 	_ = talos.Look(ctx, func(ctx context.Context) (err error) { // without an answer, the server is known by the records
 		id, err = node.Identity(ctx)
@@ -72,7 +72,7 @@ const lookEmpty = "look if its volumes are new"
 
 // lookEmpty makes sure that the volumes of a node that came back are others than before.
 func (o *Operations) lookEmpty(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -111,7 +111,7 @@ func (o *Operations) lookEmpty(ctx context.Context, run *workflow.Run) error {
 }
 
 func (o *Operations) volumesOf(ctx context.Context, s fleet.Server) (all []talos.Volume, err error) {
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func (o *Operations) oldPartitions(ctx context.Context, run *workflow.Run, s fle
 	if err != nil || len(before.Partitions) == 0 {
 		return nil, err
 	}
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -173,7 +173,7 @@ func (o *Operations) asked(ctx context.Context, run *workflow.Run, s fleet.Serve
 
 // waitWiped waits until a server has no machine config any more.
 func (o *Operations) waitWiped(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (o *Operations) waitWiped(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 
-	what, door := "to come back without a machine config", o.Door(ctx, s)
+	what, door := "to come back without a machine config", o.ProbeTalos(ctx, s)
 	switch blank := o.identifyBlank(ctx, s, door, before); {
 	case blank == blankItself, blank == blankUnknown && !knownIdentity(s, before):
 		run.Log(ctx, "%s is wiped: its Talos is in maintenance mode", s.Name)
@@ -220,7 +220,7 @@ func (o *Operations) awaitSilence(ctx context.Context, run *workflow.Run, s flee
 	switch {
 	case silent != nil:
 		return nil
-	case boot == a.Before:
+	case boot == a.BootID:
 		return o.notWipedYet(run, s, "to stop what runs on it", bootLook)
 	}
 
@@ -253,7 +253,7 @@ func (o *Operations) awaitOff(ctx context.Context, run *workflow.Run, s fleet.Se
 
 // waitQuiet waits for longer than a boot takes, unless the provider says that the server is off.
 func (o *Operations) waitQuiet(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -279,12 +279,12 @@ const (
 func (o *Operations) notWipedYet(run *workflow.Run, s fleet.Server, what string, again time.Duration) error {
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(again)).Within(o.Paced(wipeGiveUp)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.Again(run))
+		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
 // unwiped returns the error for a server that rebooted with its data intact.
 func unwiped(s fleet.Server, how string, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, how).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.Again(run))
+		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.RetryCommand(run))
 }

@@ -35,7 +35,7 @@ func (o *Operations) foreignSource(ctx context.Context, s fleet.Server, p wipePl
 	if !slices.Contains(p.Volumes, stateful) {
 		return ""
 	}
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return ""
 	}
@@ -64,10 +64,10 @@ func (o *Operations) isOwnSource(source string) bool {
 
 // awaitAskingElsewhere waits until a server has been up without an API for so long that it has no machine config. It counts looks and not
 // time, because nobody knows what the server did while this program was down.
-func (o *Operations) awaitAskingElsewhere(ctx context.Context, run *workflow.Run, in operation.Order, door operation.TalosDoor, before beforeReset) error {
+func (o *Operations) awaitAskingElsewhere(ctx context.Context, run *workflow.Run, in operation.Request, door operation.TalosProbe, before beforeReset) error {
 	s, was := in.Server, before.Refusals
 	before.Refusals = 0
-	if errors.Is(door.Shut, syscall.ECONNREFUSED) {
+	if errors.Is(door.Err, syscall.ECONNREFUSED) {
 		before.Refusals = was + 1
 	}
 
@@ -90,7 +90,7 @@ func (o *Operations) awaitAskingElsewhere(ctx context.Context, run *workflow.Run
 }
 
 // doubtAsking returns why the machine that refuses connections at a server's address may not be its wiped Talos, "" if nothing says so.
-func (o *Operations) doubtAsking(ctx context.Context, in operation.Order) string {
+func (o *Operations) doubtAsking(ctx context.Context, in operation.Request) string {
 	s := in.Server
 	if o.answersSSH(ctx, s) {
 		return "a system with SSH answers at " + s.Address() + ", and Talos has none"
@@ -109,7 +109,7 @@ func (o *Operations) doubtAsking(ctx context.Context, in operation.Order) string
 }
 
 func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
-	ctx, cancel := context.WithTimeout(ctx, operation.Knock)
+	ctx, cancel := context.WithTimeout(ctx, operation.ProbeTimeout)
 	defer cancel()
 	dial := o.Dial
 	if dial == nil {
@@ -126,5 +126,5 @@ func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
 func configuredAgain(s fleet.Server, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s was wiped, and is a node again: its Talos got a machine config from its user data, or from the tool that installed it", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.Again(run), fleet.Command("server reset", s.Name, "--whole-disk"), fleet.UnassignCommand(s.Name))
+		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.RetryCommand(run), fleet.Command("server reset", s.Name, "--whole-disk"), fleet.UnassignCommand(s.Name))
 }

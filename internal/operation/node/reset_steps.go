@@ -23,7 +23,7 @@ func (o *Operations) wiping() []workflow.Step {
 
 // resetNode has Talos delete data of a node.
 func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 		if p.Leaves, err = o.leavesByItself(ctx, in); err != nil {
 			return err
 		}
-		node, err := o.OwnNode(ctx, in.Server)
+		node, err := o.Connect(ctx, in.Server)
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 }
 
 // leavesByItself says whether a control plane leaves etcd before it is wiped.
-func (o *Operations) leavesByItself(ctx context.Context, in operation.Order) (bool, error) {
+func (o *Operations) leavesByItself(ctx context.Context, in operation.Request) (bool, error) {
 	if leaves, err := o.leavesEtcd(ctx, in); !leaves || !operation.HasVote(in) {
 		return false, err
 	}
@@ -62,7 +62,7 @@ func (o *Operations) leavesByItself(ctx context.Context, in operation.Order) (bo
 
 // partsWithEtcd says whether a control plane can leave etcd before its data goes. Without a quorum it cannot: Talos would try for minutes, and delete
 // nothing. Who deletes it all the same may end etcd for good: so it waits for the others, unless a person wants that.
-func (o *Operations) partsWithEtcd(ctx context.Context, in operation.Order, ends bool) (bool, error) {
+func (o *Operations) partsWithEtcd(ctx context.Context, in operation.Request, ends bool) (bool, error) {
 	v, err := o.VotesWithout(ctx, in)
 	if err != nil || v.Apart || v.GoesOn() || ends {
 		return v.GoesOn() && !v.Apart, err

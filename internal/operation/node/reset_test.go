@@ -28,7 +28,7 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 		l.ConfigServer.Close()
 		l.Ops.URL = "http://new-manager.sim"
 
-		f, err := l.Ops.Foresee(t.Context(), verb.Leave.Kind, "worker-1", nil)
+		f, err := l.Ops.DryRun(t.Context(), verb.Leave.Kind, "worker-1", nil)
 		if err != nil || !strings.Contains(f.Question.Text, "its Talos asks bootconfig.sim:80 for a machine config") {
 			t.Errorf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) revertWork() operation.Work {
-	return operation.Work{Verb: verb.Revert, May: o.mayEndTrial, Steps: operation.Always(workflow.Step{Name: "take the config back", Do: o.takeBack})}
+func (o *Operations) revertWork() operation.Definition {
+	return operation.Definition{Verb: verb.Revert, Precheck: o.mayEndTrial, Steps: operation.FixedSteps(workflow.Step{Name: "take the config back", Do: o.takeBack})}
 }
 
 // takeBack gives the node what it would take back by itself.

@@ -17,9 +17,9 @@ import (
 
 // Talos keeps the version before on its disk. A node goes back to it, or gives up one that is installed and was never booted: for the boot loader
 // that is the same.
-func (o *Operations) rollbackWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Rollback, May: o.mayRollBack, Ask: o.askRollBack, Retry: o.rollBackAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+func (o *Operations) rollbackWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Rollback, Precheck: o.mayRollBack, Confirmation: o.askRollBack, RetryPoint: o.rollBackAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RollbackOptions
 			err := run.Input(&options)
@@ -69,12 +69,12 @@ func (o *Operations) noteBefore(ctx context.Context, s fleet.Server, w wayBack) 
 func beforeKey(s fleet.Server) string { return "talos-before." + s.ID }
 
 // foreseeRollback finds where a node goes back to, and refuses where it could not run.
-func (o *Operations) foreseeRollback(ctx context.Context, in operation.Order) (w wayBack, err error) {
+func (o *Operations) foreseeRollback(ctx context.Context, in operation.Request) (w wayBack, err error) {
 	s := in.Server
 	if err := mayEmpty(ctx, in); err != nil {
 		return w, err
 	}
-	b, err := o.Booted(ctx, s)
+	b, err := o.BootInfo(ctx, s)
 	if err != nil {
 		return w, silentTalos(s, err)
 	}
@@ -164,7 +164,7 @@ func laterTalos(s fleet.Server) fleet.Advice {
 
 // fallsOn refuses a machine config for a node that goes back to the Talos before by itself if something fails, as it does until it was Ready once, where
 // that Talos does not take it.
-func (o *Operations) fallsOn(ctx context.Context, in operation.Order, runs string, config []byte) error {
+func (o *Operations) fallsOn(ctx context.Context, in operation.Request, runs string, config []byte) error {
 	s := in.Server
 	to, err := o.before(ctx, s, runs)
 	if err != nil || to == "" {
@@ -174,7 +174,7 @@ func (o *Operations) fallsOn(ctx context.Context, in operation.Order, runs strin
 	if why == "" {
 		return nil
 	}
-	if b, err := o.Booted(ctx, s); err != nil || !b.OnTrial {
+	if b, err := o.BootInfo(ctx, s); err != nil || !b.OnTrial {
 		return err
 	}
 	way := fleet.Advicef("have the node be well first: %s", fleet.Command("cluster health", in.Cluster.Name))
@@ -187,7 +187,7 @@ func (o *Operations) fallsOn(ctx context.Context, in operation.Order, runs strin
 
 // readsEtcd refuses to have a control plane go back to a Talos whose etcd cannot read what is on its disk. Once all members run another minor of
 // etcd, they write in its form.
-func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBack) error {
+func (o *Operations) readsEtcd(ctx context.Context, in operation.Request, w wayBack) error {
 	if !operation.HasVote(in) {
 		return nil
 	}
@@ -216,14 +216,14 @@ func (o *Operations) readsEtcd(ctx context.Context, in operation.Order, w wayBac
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), reads))
 }
 
-func (o *Operations) mayRollBack(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayRollBack(ctx context.Context, in operation.Request) error {
 	if _, err := o.foreseeRollback(ctx, in); err != nil || in.Options.(verb.RollbackOptions).LoseQuorum {
 		return err
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
-func (o *Operations) askRollBack(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askRollBack(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	w, err := o.foreseeRollback(ctx, in)
 	if err != nil {
 		return fleet.Question{}, err
@@ -248,7 +248,7 @@ func (o *Operations) askRollBack(ctx context.Context, in operation.Order) (fleet
 
 // rollBack orders the other Talos once: the next order would switch back to the first.
 func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -256,10 +256,10 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if b, err := o.Booted(ctx, in.Server); !a.Ordered.IsZero() && (err != nil || b.Leaving) { // on its way
+	if b, err := o.BootInfo(ctx, in.Server); !a.RequestedAt.IsZero() && (err != nil || b.Leaving) { // on its way
 		return nil
 	}
-	if a.Ordered.IsZero() {
+	if a.RequestedAt.IsZero() {
 		w, err := o.foreseeRollback(ctx, in)
 		if err == nil {
 			err = run.Set(ctx, rollbackKey, w)
@@ -271,7 +271,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 
 	return o.endBoot(ctx, run, in, false, func() error {
 		run.Log(ctx, "Talos was told to boot the version before")
-		if err := o.Restarted(run, in.Server.Provider, operation.ByTalos, ""); err != nil {
+		if err := o.RecordRestart(run, in.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
 		_, err := o.withNode(in.Server, func(ctx context.Context, node *talos.Node) (string, error) { return "", node.Rollback(ctx) })(ctx)
@@ -289,7 +289,7 @@ func onlyTalos(s fleet.Server, err error) error {
 }
 
 func (o *Operations) checkRollback(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -297,13 +297,13 @@ func (o *Operations) checkRollback(ctx context.Context, run *workflow.Run) error
 	if _, err := run.Get(rollbackKey, &w); err != nil {
 		return err
 	}
-	b, err := o.Booted(ctx, in.Server)
+	b, err := o.BootInfo(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}
 	if w.To != "" && b.Tag != w.To {
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", in.Server.Name, b.Tag, w.To).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("look why: %s", operation.LogsOf(in.Server, "machined"))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("look why: %s", operation.ServiceLogsCommand(in.Server, "machined"))
 	}
 	run.Log(ctx, "it runs Talos %s", b.Tag)
 	if w.From != b.Tag {
@@ -317,7 +317,7 @@ func (o *Operations) checkRollback(ctx context.Context, run *workflow.Run) error
 // rollBackAgain goes on behind the reboot if the node has rebooted by now. Else it begins anew.
 func (o *Operations) rollBackAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
 	if op.Step == "check the Talos before" {
-		return firstStep, operation.Forget(awayKey, decisionKey, rollbackKey), nil
+		return firstStep, operation.ClearValues(awayKey, decisionKey, rollbackKey), nil
 	}
 	return o.again(ctx, op, s)
 }

@@ -25,7 +25,7 @@ func TestANodeThatMayGoBackGetsNoConfigThatEndsIt(t *testing.T) {
 			a.Mu.Lock()
 			a.Node("worker-1").OnTrial = trial
 			a.Mu.Unlock()
-			f, err := a.Ops.Foresee(t.Context(), verb.Apply.Kind, "worker-1", nil)
+			f, err := a.Ops.DryRun(t.Context(), verb.Apply.Kind, "worker-1", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -81,7 +81,7 @@ func TestWhatANodeGoesBackToIsWhatIsOnItsDisk(t *testing.T) {
 		a.StartEngine(t, workflow.Options{})
 		back := func(why, title, problem, hint string) {
 			t.Helper()
-			f, err := a.Ops.Foresee(t.Context(), verb.Rollback.Kind, "worker-1", nil)
+			f, err := a.Ops.DryRun(t.Context(), verb.Rollback.Kind, "worker-1", nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -143,14 +143,14 @@ func TestANodeThatMayGoBackKeepsNoConfigThatEndsIt(t *testing.T) {
 		recordDiskVersions(t, a, "v1.14.0", "v1.13.9")
 		a.SetPatch(t, "new", newInTalos14)
 		giveConfig(t, a, operationtest.SmallKubernetes, true)
-		if err := a.Ops.BeginTrial(t.Context(), a.ServerID(t, "worker-1"), operation.Trial{Until: time.Now().Add(time.Minute)}); err != nil {
+		if err := a.Ops.RecordTrial(t.Context(), a.ServerID(t, "worker-1"), operation.Trial{Until: time.Now().Add(time.Minute)}); err != nil {
 			t.Fatal(err)
 		}
 		for _, trial := range []bool{true, false} {
 			a.Mu.Lock()
 			a.Node("worker-1").OnTrial = trial
 			a.Mu.Unlock()
-			f, err := a.Ops.Foresee(t.Context(), verb.Keep.Kind, "worker-1", nil)
+			f, err := a.Ops.DryRun(t.Context(), verb.Keep.Kind, "worker-1", nil)
 			switch {
 			case err != nil:
 				t.Fatal(err)

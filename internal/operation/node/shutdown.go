@@ -14,9 +14,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) shutdownWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Shutdown, May: o.mayShutDown, Ask: o.askShutdown, Retry: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+func (o *Operations) shutdownWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Shutdown, Precheck: o.mayShutDown, Confirmation: o.askShutdown, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ShutdownOptions
 			err := run.Input(&options)
@@ -29,7 +29,7 @@ func (o *Operations) shutdownWork() operation.Work {
 
 const waitOff = "wait until it is off"
 
-func (o *Operations) mayShutDown(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayShutDown(ctx context.Context, in operation.Request) error {
 	if !in.Server.IsNode() {
 		return mayEmpty(ctx, in)
 	}
@@ -40,11 +40,11 @@ func (o *Operations) mayShutDown(ctx context.Context, in operation.Order) error 
 	if in.Options.(verb.ShutdownOptions).LoseQuorum {
 		return nil
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
 // askShutdown says who can switch the server on again: after its shutdown Talos cannot.
-func (o *Operations) askShutdown(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askShutdown(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	s := in.Server
 	q := fleet.Question{Title: fmt.Sprintf("Shut down server %s?", s.Name), Answers: []string{s.Name}}
 	text, err := o.parting(ctx, in)
@@ -61,7 +61,7 @@ func (o *Operations) wayOn(ctx context.Context, s fleet.Server) string {
 	can, told := false, fleet.PowerUnknown
 	if driver, err := o.Drivers.Driver(ctx, s.AccountID); err == nil && s.Provider != fleet.Manual {
 		offered, err := driver.Resets(ctx, s.ProviderID)
-		can = err == nil && operation.Force(offered) != ""
+		can = err == nil && operation.ChooseForcedReset(offered) != ""
 		told, _ = driver.Power(ctx, s.ProviderID)
 	}
 	if !can {
@@ -75,12 +75,12 @@ func (o *Operations) wayOn(ctx context.Context, s fleet.Server) string {
 }
 
 func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	return o.endBoot(ctx, run, in, false, func() error {
-		node, err := o.OwnNode(ctx, in.Server)
+		node, err := o.Connect(ctx, in.Server)
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
 
 // waitOff waits until Talos is silent, and the provider says that the server is off. Where none can tell, time has to pass.
 func (o *Operations) waitOff(ctx context.Context, run *workflow.Run) error {
-	s, _, err := o.Server(ctx, run)
+	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}

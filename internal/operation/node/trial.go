@@ -24,7 +24,7 @@ type tried struct {
 }
 
 // patchOf is the patch that somebody wants to try; none if it is only what is saved.
-func patchOf(in operation.Order) (t tried, err error) {
+func patchOf(in operation.Request) (t tried, err error) {
 	options, _ := in.Options.(verb.ApplyOptions)
 	if options.Patch == "" {
 		return t, nil
@@ -41,7 +41,7 @@ func patchOf(in operation.Order) (t tried, err error) {
 }
 
 // withPatch is the change of settings that a trial is of; none if it is of what is saved.
-func (o *Operations) withPatch(ctx context.Context, in operation.Order) ([]patches.LayerChange, error) {
+func (o *Operations) withPatch(ctx context.Context, in operation.Request) ([]patches.LayerChange, error) {
 	t, err := patchOf(in)
 	if err != nil || t.Text == "" {
 		return nil, err
@@ -51,7 +51,7 @@ func (o *Operations) withPatch(ctx context.Context, in operation.Order) ([]patch
 }
 
 // maySavePatch refuses to try a patch that could not be kept.
-func (o *Operations) maySavePatch(ctx context.Context, in operation.Order) error {
+func (o *Operations) maySavePatch(ctx context.Context, in operation.Request) error {
 	change, err := o.withPatch(ctx, in)
 	if err != nil || len(change) == 0 {
 		return err
@@ -60,12 +60,12 @@ func (o *Operations) maySavePatch(ctx context.Context, in operation.Order) error
 }
 
 // begin notes a trial before the node begins with it: nobody may ask the node about another config from then on.
-func (o *Operations) begin(ctx context.Context, run *workflow.Run, in operation.Order, l outlook) error {
+func (o *Operations) begin(ctx context.Context, run *workflow.Run, in operation.Request, l outlook) error {
 	t, err := patchOf(in)
 	if err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), Operation: run.ID(), Network: !l.Diff.NetworkChanges().Empty()}
+	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), OperationID: run.ID(), ChangesNetwork: !l.Diff.NetworkChanges().Empty()}
 	if t.Text != "" {
 		layer := t.Layer
 		if layer.Scope == fleet.ScopeServer {
@@ -76,12 +76,12 @@ func (o *Operations) begin(ctx context.Context, run *workflow.Run, in operation.
 			return err
 		}
 	}
-	return o.BeginTrial(ctx, in.Server.ID, trial)
+	return o.RecordTrial(ctx, in.Server.ID, trial)
 }
 
 // mayEndTrial refuses where nothing is tried.
-func (o *Operations) mayEndTrial(ctx context.Context, in operation.Order) error {
-	_, trying, err := o.TrialOf(ctx, in.Server.ID)
+func (o *Operations) mayEndTrial(ctx context.Context, in operation.Request) error {
+	_, trying, err := o.ActiveTrial(ctx, in.Server.ID)
 	if err != nil || trying {
 		return err
 	}
@@ -91,11 +91,11 @@ func (o *Operations) mayEndTrial(ctx context.Context, in operation.Order) error 
 
 // endTrial gives a node one of the two configs that it has, for good.
 func (o *Operations) endTrial(ctx context.Context, run *workflow.Run, which func(running, before []byte) []byte, done string) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	node, err := o.Node(ctx, &in.Cluster, in.Server)
+	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
 	if err != nil {
 		return err
 	}
@@ -113,11 +113,11 @@ func (o *Operations) endTrial(ctx context.Context, run *workflow.Run, which func
 	}
 	if same {
 		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", in.Server.Name, fleet.Command("server apply", in.Server.Name))
-		return o.EndTrial(ctx, in.Server.ID)
+		return o.ClearTrial(ctx, in.Server.ID)
 	}
 	if err := node.Give(bounded, which(running, before), talos.AtOnce); err != nil {
 		return o.notNow(in, err)
 	}
 	run.Log(ctx, done, in.Server.Name)
-	return o.EndTrial(ctx, in.Server.ID)
+	return o.ClearTrial(ctx, in.Server.ID)
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) uncordonWork() operation.Work {
-	return operation.Work{Verb: verb.Uncordon, May: mayEmpty, Steps: operation.Always(workflow.Step{Name: "uncordon the node", Do: o.uncordon})}
+func (o *Operations) uncordonWork() operation.Definition {
+	return operation.Definition{Verb: verb.Uncordon, Precheck: mayEmpty, Steps: operation.FixedSteps(workflow.Step{Name: "uncordon the node", Do: o.uncordon})}
 }
 
 func (o *Operations) uncordon(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}

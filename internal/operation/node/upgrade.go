@@ -15,9 +15,9 @@ import (
 
 // A node gets another Talos. What may fail without harm comes first: the version, the machine config and the image are looked at, and the installer
 // is fetched, while everything runs on. Nothing is installed before the pods have left: a node on which a new Talos waits boots it at any power cut.
-func (o *Operations) upgradeWork() operation.Work {
-	return operation.Work{
-		Verb: verb.Upgrade, May: o.mayUpgrade, Ask: o.askUpgrade, Writes: o.renewed, Retry: o.upgradeAgain, OnFail: o.leaveUpgrade, OnCancel: o.leaveUpgrade,
+func (o *Operations) upgradeWork() operation.Definition {
+	return operation.Definition{
+		Verb: verb.Upgrade, Precheck: o.mayUpgrade, Confirmation: o.askUpgrade, TextChanges: o.renewed, RetryPoint: o.upgradeAgain, OnFail: o.leaveUpgrade, OnCancel: o.leaveUpgrade,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.UpgradeOptions
 			err := run.Input(&options)
@@ -60,15 +60,15 @@ func unlessUpgraded(do func(context.Context, *workflow.Run) error) func(context.
 }
 
 // mayUpgrade refuses what the node would refuse, or not survive.
-func (o *Operations) mayUpgrade(ctx context.Context, in operation.Order) error {
+func (o *Operations) mayUpgrade(ctx context.Context, in operation.Request) error {
 	u, err := o.foreseeUpgrade(ctx, in)
 	if err != nil || u.Done || in.Options.(verb.UpgradeOptions).LoseQuorum {
 		return err
 	}
-	return o.MayTakeAway(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
 }
 
-func (o *Operations) askUpgrade(ctx context.Context, in operation.Order) (fleet.Question, error) {
+func (o *Operations) askUpgrade(ctx context.Context, in operation.Request) (fleet.Question, error) {
 	u, err := o.foreseeUpgrade(ctx, in)
 	if err != nil {
 		return fleet.Question{}, err
@@ -119,7 +119,7 @@ const talosDocs = "https://docs.siderolabs.com/talos"
 
 // chooseTalos decides what is installed, and sees to it that the image factory can make it.
 func (o *Operations) chooseTalos(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (o *Operations) chooseTalos(ctx context.Context, run *workflow.Run) error {
 
 // upgradeAgain goes on behind the reboot if the node runs the new Talos by now. Else it begins anew.
 func (o *Operations) upgradeAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !operation.Begun(op, chooseStep) { // nobody has agreed to it
+	if !operation.HasReachedStep(op, chooseStep) { // nobody has agreed to it
 		return "", nil, nil
 	}
 	u, err := o.upgradeOf(ctx, op.ID)
@@ -150,11 +150,11 @@ func (o *Operations) upgradeAgain(ctx context.Context, op fleet.Operation, s fle
 		return "", nil, err
 	}
 	if slices.Contains([]string{"wait for Talos", "check the new Talos", "wait for the node", "wait for etcd", "wait until it is kept", "uncordon the node"}, op.Step) {
-		if b, err := o.Booted(ctx, s); err == nil && b.Boot != u.Boot && b.Tag == u.To {
+		if b, err := o.BootInfo(ctx, s); err == nil && b.Boot != u.Boot && b.Tag == u.To {
 			return "", nil, nil
 		}
 	}
-	return chooseStep, operation.Forget(awayKey, decisionKey, upgradeKey), nil
+	return chooseStep, operation.ClearValues(awayKey, decisionKey, upgradeKey), nil
 }
 
 // leaveUpgrade has the node take pods again, and says if a Talos waits on it.

@@ -72,7 +72,7 @@ func goOn(ctx context.Context, do func(context.Context)) {
 // withNode makes a call to the node of a server.
 func (o *Operations) withNode(s fleet.Server, do func(context.Context, *talos.Node) (string, error)) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
-		node, err := o.OwnNode(ctx, s)
+		node, err := o.Connect(ctx, s)
 		if err != nil {
 			return "", err
 		}
@@ -139,7 +139,7 @@ func installerKey(s fleet.Server) string { return "installer." + s.ID }
 
 // runInstaller installs, and writes down how that ended. Where nobody heard that, it says nothing: the installer may work on.
 func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, i installer) error {
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}

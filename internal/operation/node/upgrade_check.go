@@ -21,19 +21,19 @@ func (o *Operations) waitUpgraded(ctx context.Context, run *workflow.Run) error 
 	if !waits {
 		return err
 	}
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	s := in.Server
 	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and nothing takes it back. Install it anew: %s, then %s, then %s",
-		byForce(s), operation.Again(run), fleet.Command("server leave", s.Name, "--lost"), fleet.Command("server assign", s.Name, "--cluster", in.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Name))
+		byForce(s), operation.RetryCommand(run), fleet.Command("server leave", s.Name, "--lost"), fleet.Command("server assign", s.Name, "--cluster", in.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Name))
 }
 
 // checkUpgrade looks whether a node that has rebooted runs what was installed. One on which the new Talos failed has gone back by itself, and is
 // well otherwise.
 func (o *Operations) checkUpgrade(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (o *Operations) checkUpgrade(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return err
 	}
-	b, err := o.Booted(ctx, in.Server)
+	b, err := o.BootInfo(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}
@@ -50,7 +50,7 @@ func (o *Operations) checkUpgrade(ctx context.Context, run *workflow.Run) error 
 	case b.Tag == u.From && u.From != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s again: the new one was not installed, or did not start, and the node went back by itself", in.Server.Name, b.Tag).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-			WithHint("look why: %s. Then try again: %s", operation.LogsOf(in.Server, "machined"), operation.Again(run))
+			WithHint("look why: %s. Then try again: %s", operation.ServiceLogsCommand(in.Server, "machined"), operation.RetryCommand(run))
 	case b.Tag != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", in.Server.Name, b.Tag, u.To).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", in.Server.Name, "--to", u.To))
@@ -89,11 +89,11 @@ const keptGiveUp = 10 * time.Minute
 
 // waitKept waits until Talos has given up its way back. Until then, it goes back at the next thing that fails, if that is months later.
 func (o *Operations) waitKept(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	b, err := o.Booted(ctx, in.Server)
+	b, err := o.BootInfo(ctx, in.Server)
 	if err != nil {
 		return o.notNow(in, err)
 	}

@@ -15,19 +15,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) upgradeClusterWork() operation.Work {
+func (o *Operations) upgradeClusterWork() operation.Definition {
 	sr := rollout.Series{
 		Each: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.foreseeUpgraded,
 		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).Each() },
 	}
-	return operation.Work{
-		Verb: verb.UpgradeCluster, OnCancel: cancelEach, Writes: o.onTheWay,
-		Retry: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	return operation.Definition{
+		Verb: verb.UpgradeCluster, OnCancel: cancelEach, TextChanges: o.onTheWay,
+		RetryPoint: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
 			if op.Step == wayBefore.step || op.Step == wayAfter.step {
 				if err := o.checkLegStillWanted(ctx, op); err != nil {
 					return "", nil, err
 				}
-				return "", operation.Forget(wayBefore.key, wayAfter.key), o.rollouts.ForgetPause(ctx, op.ID)
+				return "", operation.ClearValues(wayBefore.key, wayAfter.key), o.rollouts.ForgetPause(ctx, op.ID)
 			}
 			return o.rollouts.Retry(sr)(ctx, op, s)
 		},
@@ -43,7 +43,7 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 			}
 			return steps, err
 		},
-		May: func(ctx context.Context, in operation.Order) (err error) {
+		Precheck: func(ctx context.Context, in operation.Request) (err error) {
 			options := in.Options.(verb.UpgradeClusterOptions)
 			if options.Kubernetes != "" && options.Talos == "" {
 				return o.mayGoTheWay(ctx, in, in.Cluster.TalosVersion)
@@ -63,7 +63,7 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 			}
 			return o.rollouts.Check(ctx, in, sr)
 		},
-		Ask: func(ctx context.Context, in operation.Order) (q fleet.Question, err error) {
+		Confirmation: func(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
 			options := in.Options.(verb.UpgradeClusterOptions)
 			if options.Kubernetes != "" && options.Talos == "" {
 				return o.askTheWay(ctx, in)
@@ -88,7 +88,7 @@ func (o *Operations) upgradeClusterWork() operation.Work {
 }
 
 // talosFor is the Talos that a cluster is to run: the one that was asked for, or is wanted already, or the newest that runs its Kubernetes.
-func (o *Operations) talosFor(ctx context.Context, in operation.Order) (string, error) {
+func (o *Operations) talosFor(ctx context.Context, in operation.Request) (string, error) {
 	c := in.Cluster
 	wanted := in.Options.(verb.UpgradeClusterOptions).Talos
 	if wanted == "" || wanted == verb.Newest {
@@ -109,11 +109,11 @@ func (o *Operations) talosFor(ctx context.Context, in operation.Order) (string, 
 
 // noteTalos writes down what the cluster is to run, before any node does: who looks meanwhile, or adds a node, knows where it goes.
 func (o *Operations) noteTalos(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.TakeVersions(ctx, run, in.Cluster); err != nil {
+	if err := o.LockVersions(ctx, run, in.Cluster); err != nil {
 		return err
 	}
 	to, err := o.talosFor(ctx, in)
@@ -144,7 +144,7 @@ func (o *Operations) noteMet(ctx context.Context, run *workflow.Run) error {
 }
 
 // foreseeUpgraded says what the upgrade of one node would do. One that runs a later Talos already stays as it is.
-func (o *Operations) foreseeUpgraded(ctx context.Context, _ any, in operation.Order) (g rollout.Change, err error) {
+func (o *Operations) foreseeUpgraded(ctx context.Context, _ any, in operation.Request) (g rollout.Change, err error) {
 	if g.Nothing = machineconfig.IsOlder(in.Cluster.WantedTalos, in.Server.TalosVersion); g.Nothing {
 		return g, nil
 	}

@@ -33,7 +33,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1"}`))
 		operationtest.WantError(t, "the only control plane", err, "has no quorum", "cluster upgrade prod --talos=v1.14.1 --lose-quorum")
 		options := []byte(`{"talos": "1.14.1", "loseQuorum": true, "yes": true}`)
-		f, err := l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
+		f, err := l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", options)
 		if err != nil || f.Problem != nil {
 			t.Fatalf("%v, %v", err, f.Problem)
 		}
@@ -62,7 +62,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || c.WantedTalos != "" {
 			t.Errorf("the cluster runs %s, and is to run %s, %v", c.TalosVersion, c.WantedTalos, err)
 		}
-		f, err = l.Ops.Foresee(t.Context(), verb.UpgradeCluster.Kind, "prod", nil)
+		f, err = l.Ops.DryRun(t.Context(), verb.UpgradeCluster.Kind, "prod", nil)
 		if err != nil || f.Problem != nil || f.Question.Text != "" || !strings.Contains(f.Question.Title, "run that Talos already") {
 			t.Errorf("after it, it asks %+v, %v", f, err)
 		}

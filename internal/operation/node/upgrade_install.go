@@ -23,7 +23,7 @@ const (
 
 // fetchInstaller has the node fetch the installer while everything runs on. That also shows that there is one, and that the node reaches it.
 func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	switch {
 	case err != nil:
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.Again(run))
+			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run))
 	case !over:
 		return workflow.Wait(in.Server.Name+" to fetch the installer", o.Paced(installLook)).Within(o.Paced(installGiveUp)).Because(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
@@ -47,7 +47,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 	return run.Set(ctx, upgradeKey, u)
 }
 
-func (o *Operations) pullInstaller(ctx context.Context, run *workflow.Run, in operation.Order, u upgrade) (name string, over bool, err error) {
+func (o *Operations) pullInstaller(ctx context.Context, run *workflow.Run, in operation.Request, u upgrade) (name string, over bool, err error) {
 	return o.calls.make(ctx, "fetch "+tryOf(run), o.withNode(in.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return node.PullInstaller(ctx, u.Image)
 	}))
@@ -55,7 +55,7 @@ func (o *Operations) pullInstaller(ctx context.Context, run *workflow.Run, in op
 
 // installTalos has a node install the new Talos beside the one that runs, once in a boot.
 func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -96,14 +96,14 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 	}
 	failed := fleet.Errorf(fleet.Refused, "Talos %s was not installed on %s: %s", u.To, in.Server.Name, i.Problem).WithCause(fleet.Cause{Code: fleet.CodeImage})
 	if i.Untouched {
-		return failed.WithHint("nothing has changed on its disk. When the reason is gone: %s", operation.Again(run))
+		return failed.WithHint("nothing has changed on its disk. When the reason is gone: %s", operation.RetryCommand(run))
 	}
-	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", in.Server.Name), operation.Again(run))
+	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", in.Server.Name), operation.RetryCommand(run))
 }
 
 // beginInstaller writes down that one begins before it does: it works on if this program ends. Talos deletes images that nothing has used for an hour,
 // and the pods may have taken longer to leave: so the node fetches what it may not have any more.
-func (o *Operations) beginInstaller(ctx context.Context, run *workflow.Run, in operation.Order, u upgrade, boot string) error {
+func (o *Operations) beginInstaller(ctx context.Context, run *workflow.Run, in operation.Request, u upgrade, boot string) error {
 	if err := o.awaitTurn(ctx, run, in); err != nil { // while its pods moved, another one may have been lost
 		return err
 	}
@@ -129,7 +129,7 @@ func (o *Operations) beginInstaller(ctx context.Context, run *workflow.Run, in o
 
 // awaitInstaller waits for an installer whose end is not written down. If none works any more, the next boot shows what it did: a second one could
 // write over the Talos that runs.
-func (o *Operations) awaitInstaller(ctx context.Context, run *workflow.Run, in operation.Order, i installer) error {
+func (o *Operations) awaitInstaller(ctx context.Context, run *workflow.Run, in operation.Request, i installer) error {
 	busy, err := o.installs(ctx, in.Server)
 	why := ""
 	switch {
@@ -189,7 +189,7 @@ func (o *Operations) awaitsReboot(ctx context.Context, s fleet.Server, version, 
 
 // rebootUpgraded reboots a node into what was installed on it. Talos before 1.13 installs now, too.
 func (o *Operations) rebootUpgraded(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (o *Operations) rebootUpgraded(ctx context.Context, run *workflow.Run) erro
 			return o.orderReboot(ctx, run, in.Server, false)
 		}
 		run.Log(ctx, "Talos was told to restart through the firmware: this is the first %s with Talos %s", kindOf(in.Server), u.To)
-		if err := o.Restarted(run, in.Server.Provider, operation.ByTalos, ""); err != nil {
+		if err := o.RecordRestart(run, in.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
 		_, err := o.withNode(in.Server, func(ctx context.Context, node *talos.Node) (string, error) {
@@ -219,9 +219,9 @@ func (o *Operations) rebootUpgraded(ctx context.Context, run *workflow.Run) erro
 }
 
 // rebootedSince says whether a node has rebooted by itself since something was installed on it: then it runs that already.
-func (o *Operations) rebootedSince(ctx context.Context, run *workflow.Run, in operation.Order) (bool, error) {
+func (o *Operations) rebootedSince(ctx context.Context, run *workflow.Run, in operation.Request) (bool, error) {
 	a, err := awayOf(run)
-	if err != nil || !a.Ordered.IsZero() {
+	if err != nil || !a.RequestedAt.IsZero() {
 		return false, err
 	}
 	i, err := o.installerOn(ctx, in.Server)
@@ -232,13 +232,13 @@ func (o *Operations) rebootedSince(ctx context.Context, run *workflow.Run, in op
 	if err != nil || boot == i.Boot {
 		return false, nil // endBoot says what is wrong
 	}
-	a.Before, a.Ordered = i.Boot, o.Now()
+	a.BootID, a.RequestedAt = i.Boot, o.Now()
 	return true, run.Set(ctx, awayKey, a)
 }
 
 // upgradeWhole has Talos install and reboot in one. It answers when it has the installer, which it fetches once more; what was ordered then goes on
 // by itself, and ends in a reboot.
-func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in operation.Order, u upgrade) error {
+func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in operation.Request, u upgrade) error {
 	if err := o.cordonForTalos(ctx, run, in); err != nil {
 		return err
 	}
@@ -246,10 +246,10 @@ func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in ope
 	if err != nil {
 		return err
 	}
-	b, silent := o.Booted(ctx, in.Server)
-	ordered := !a.Ordered.IsZero()
+	b, silent := o.BootInfo(ctx, in.Server)
+	ordered := !a.RequestedAt.IsZero()
 	switch {
-	case ordered && (silent != nil || b.Boot != a.Before || b.Leaving): // on its way, or there
+	case ordered && (silent != nil || b.Boot != a.BootID || b.Leaving): // on its way, or there
 		return nil
 	case silent != nil:
 		return silentTalos(in.Server, silent)
@@ -259,7 +259,7 @@ func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in ope
 		if err := o.awaitTurn(ctx, run, in); err != nil {
 			return err
 		}
-		a.Before, a.Ordered = b.Boot, o.Now()
+		a.BootID, a.RequestedAt = b.Boot, o.Now()
 		if err := run.Set(ctx, awayKey, a); err != nil {
 			return err
 		}
@@ -270,23 +270,23 @@ func (o *Operations) upgradeWhole(ctx context.Context, run *workflow.Run, in ope
 	}))
 	switch {
 	case err != nil:
-		a.Before, a.Ordered = "", time.Time{}
+		a.BootID, a.RequestedAt = "", time.Time{}
 		if err := run.Set(ctx, awayKey, a); err != nil {
 			return err
 		}
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When the reason is gone: %s", operation.Again(run))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When the reason is gone: %s", operation.RetryCommand(run))
 	case !over:
 		return workflow.Wait("Talos to begin with its upgrade", o.Paced(installLook)).Within(o.Paced(installGiveUp))
 	}
 	run.Log(ctx, "Talos was told to upgrade itself, and to restart")
-	return o.Restarted(run, in.Server.Provider, operation.ByTalos, "")
+	return o.RecordRestart(run, in.Server.Provider, operation.TalosReboot, "")
 }
 
 // cordonForTalos cordons a worker whose pods we do not move. Talos gives up its upgrade unless the node is cordoned within a minute, and its own
 // cordon is refused together with a taint or label of the config that a worker may not set (talos controllers/k8s/node_apply.go).
-func (o *Operations) cordonForTalos(ctx context.Context, run *workflow.Run, in operation.Order) error {
+func (o *Operations) cordonForTalos(ctx context.Context, run *workflow.Run, in operation.Request) error {
 	a, err := awayOf(run)
-	if err != nil || !a.Ordered.IsZero() || o.moves(in) || in.Server.Assignment.Role != fleet.Worker || in.Cluster.BootstrappedAt.IsZero() {
+	if err != nil || !a.RequestedAt.IsZero() || o.moves(in) || in.Server.Assignment.Role != fleet.Worker || in.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}
 	if err := o.hold(ctx, run, in); fleet.KindOf(err) != fleet.NotFound {

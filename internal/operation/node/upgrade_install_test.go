@@ -27,7 +27,7 @@ func downgradeWorker(t *testing.T, l *operationtest.Lab) fleet.Operation {
 // wantWorkerQuestion is the question before an operation on the worker begins.
 func wantWorkerQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, text string) {
 	t.Helper()
-	f, err := l.Ops.Foresee(t.Context(), v.Kind, "worker-1", nil)
+	f, err := l.Ops.DryRun(t.Context(), v.Kind, "worker-1", nil)
 	if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, text) {
 		t.Errorf("%s asks %q, not %q: %v, %v", v.Kind, f.Question.Text, text, f.Problem, err)
 	}

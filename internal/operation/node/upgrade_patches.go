@@ -15,7 +15,7 @@ import (
 // versions take, and is on the node before anything is installed. It is in effect from the reboot on.
 
 // renewed are the patches that an upgrade brings up to date, for who looks before.
-func (o *Operations) renewed(ctx context.Context, in operation.Order) (all []operation.TextChange, err error) {
+func (o *Operations) renewed(ctx context.Context, in operation.Request) (all []operation.TextChange, err error) {
 	if !in.Options.(verb.UpgradeOptions).Modernise {
 		return nil, nil
 	}
@@ -32,7 +32,7 @@ func (o *Operations) renewed(ctx context.Context, in operation.Order) (all []ope
 
 // renewPatches saves the patches in their new form. Nodes that have them go on with what they run.
 func (o *Operations) renewPatches(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (o *Operations) renewPatches(ctx context.Context, run *workflow.Run) error 
 // giveRenewed stages the updated machine config if the new Talos would reject the current one. It applies it immediately if
 // the installer would reject it too, because the installer reads the running config.
 func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 	if mode == verb.ApplyNoReboot && operation.HasVote(in) { // its API server may restart
-		if err := o.TakePlace(ctx, run, in.Cluster); err != nil {
+		if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
 			return err
 		}
 	}
@@ -94,7 +94,7 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	case l.how == "", l.changesNetwork(): // an apply gives a change of the network on trial
 		return refusedOnNode(in.Server, u.To, why)
 	}
-	if err := o.EndTrial(ctx, in.Server.ID); err != nil {
+	if err := o.ClearTrial(ctx, in.Server.ID); err != nil {
 		return err
 	}
 	if err := o.hand(ctx, in, l); err != nil {

@@ -56,17 +56,17 @@ func (o *Operations) upgradeOf(ctx context.Context, id string) (u upgrade, err e
 	return u, json.Unmarshal(data, &u)
 }
 
-func (u *upgrade) says(in operation.Order) string {
+func (u *upgrade) says(in operation.Request) string {
 	return fmt.Sprintf("%s runs Talos %s already", in.Server.Name, u.To)
 }
 
 // foreseeUpgrade decides what a node is upgraded to, and refuses what it would refuse, or not survive. Nothing changes.
-func (o *Operations) foreseeUpgrade(ctx context.Context, in operation.Order) (u upgrade, err error) {
+func (o *Operations) foreseeUpgrade(ctx context.Context, in operation.Request) (u upgrade, err error) {
 	s := in.Server
 	if err := mayEmpty(ctx, in); err != nil {
 		return u, err
 	}
-	b, err := o.Booted(ctx, s)
+	b, err := o.BootInfo(ctx, s)
 	if err != nil {
 		return u, silentTalos(s, err)
 	}
@@ -113,7 +113,7 @@ func (o *Operations) mayInstall(ctx context.Context, s fleet.Server, u *upgrade)
 }
 
 // chooseVersion finds the Talos to install: the one that was asked for, or on the way to the one that the cluster is to run, or the newest.
-func (o *Operations) chooseVersion(ctx context.Context, in operation.Order, u *upgrade) error {
+func (o *Operations) chooseVersion(ctx context.Context, in operation.Request, u *upgrade) error {
 	options := in.Options.(verb.UpgradeOptions)
 	_, tag := named(options.Image)
 	asked := cmp.Or(options.To, tag)
@@ -175,7 +175,7 @@ func named(image string) (name, version string) {
 }
 
 // chooseImage finds the installer that brings what the node has: the schematic of the settings, or where they have none, the one that it runs.
-func (o *Operations) chooseImage(ctx context.Context, in operation.Order, b *talos.Booted, u *upgrade) error {
+func (o *Operations) chooseImage(ctx context.Context, in operation.Request, b *talos.Booted, u *upgrade) error {
 	if u.Image = in.Options.(verb.UpgradeOptions).Image; u.Image != "" {
 		if name, _ := named(u.Image); len(path.Base(name)) == len(fleet.VanillaSchematic) { // it is from an image factory
 			u.Schematic = path.Base(name)
@@ -237,7 +237,7 @@ func (o *Operations) chooseImage(ctx context.Context, in operation.Order, b *tal
 
 // customizationOf is what is special about the image that a node runs, without the address that it had its first machine config from. Where nobody
 // knows that, its schematic must be in the settings.
-func (o *Operations) customizationOf(ctx context.Context, in operation.Order, b *talos.Booted) (c fleet.Customization, known bool, err error) {
+func (o *Operations) customizationOf(ctx context.Context, in operation.Request, b *talos.Booted) (c fleet.Customization, known bool, err error) {
 	why := "it is not from an image factory"
 	if b.Schematic != "" {
 		text, err := o.Factory.Schematic(ctx, b.Schematic)
@@ -270,7 +270,7 @@ func without(all, others []string) []string {
 
 // takesConfig refuses a Talos that does not run the Kubernetes of the cluster, or does not take the machine config: neither the one on the node, which
 // the installer reads, nor the one that the settings make for it then.
-func (o *Operations) takesConfig(ctx context.Context, in operation.Order, u *upgrade) error {
+func (o *Operations) takesConfig(ctx context.Context, in operation.Request, u *upgrade) error {
 	s := in.Server
 	runs := cmp.Or(s.KubernetesVersion, in.Cluster.KubernetesVersion)
 	if err := machineconfig.CheckVersions(u.To, runs); err != nil {

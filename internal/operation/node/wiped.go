@@ -27,8 +27,8 @@ const (
 )
 
 // identifyBlank asks a machine in maintenance mode who it is. Any machine may have got the server's address.
-func (o *Operations) identifyBlank(ctx context.Context, s fleet.Server, door operation.TalosDoor, before beforeReset) blank {
-	if door.Shut != nil || door.Configured {
+func (o *Operations) identifyBlank(ctx context.Context, s fleet.Server, door operation.TalosProbe, before beforeReset) blank {
+	if door.Err != nil || door.Configured {
 		return blankNobody
 	}
 	var is talos.Identity
@@ -49,8 +49,8 @@ func (o *Operations) identifyBlank(ctx context.Context, s fleet.Server, door ope
 	return blankStranger
 }
 
-func (o *Operations) askBlank(ctx context.Context, s fleet.Server, door operation.TalosDoor, ask func(context.Context, *talos.Node) error) error {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), door.Pin, o.Dial)
+func (o *Operations) askBlank(ctx context.Context, s fleet.Server, door operation.TalosProbe, ask func(context.Context, *talos.Node) error) error {
+	node, err := talos.OpenMaintenance(ctx, s.Address(), door.Fingerprint, o.Dial)
 	if err != nil {
 		return err
 	}
@@ -75,12 +75,12 @@ func knownIdentity(s fleet.Server, before beforeReset) bool {
 }
 
 // isWiped reports whether the server of an order is in maintenance mode, and that is all that the order wants.
-func (o *Operations) isWiped(ctx context.Context, in operation.Order) bool {
-	return !choosesVolumes(in) && o.identifyBlank(ctx, in.Server, o.Door(ctx, in.Server), beforeReset{}) == blankItself
+func (o *Operations) isWiped(ctx context.Context, in operation.Request) bool {
+	return !choosesVolumes(in) && o.identifyBlank(ctx, in.Server, o.ProbeTalos(ctx, in.Server), beforeReset{}) == blankItself
 }
 
 // choosesVolumes reports whether an order deletes anything else than just the system volumes.
-func choosesVolumes(in operation.Order) bool {
+func choosesVolumes(in operation.Request) bool {
 	options, _ := in.Options.(verb.ResetOptions)
 	return options.Volumes != "" || options.Disks != "" || options.WholeDisk
 }
@@ -98,7 +98,7 @@ func (o *Operations) leavingForGood(moves bool) []workflow.Step {
 
 func (o *Operations) unlessWiped(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		in, err := o.Ordered(ctx, run)
+		in, err := o.RequestOf(ctx, run)
 		if err != nil || o.isWiped(ctx, in) {
 			return err
 		}
@@ -108,7 +108,7 @@ func (o *Operations) unlessWiped(do func(context.Context, *workflow.Run) error) 
 
 // resetUnlessWiped resets a node, or says what is left on one that somebody else has wiped.
 func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run) error {
-	in, err := o.Ordered(ctx, run)
+	in, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run) er
 	s := in.Server
 	run.Log(ctx, "Talos on %s has no machine config any more: it needs no reset", s.Name)
 	var facts fleet.Facts
-	_ = o.askBlank(ctx, s, o.Door(ctx, s), func(ctx context.Context, node *talos.Node) (err error) { // before 1.8 it tells nothing of its disks
+	_ = o.askBlank(ctx, s, o.ProbeTalos(ctx, s), func(ctx context.Context, node *talos.Node) (err error) { // before 1.8 it tells nothing of its disks
 		facts, err = node.Facts(ctx)
 		return err
 	})

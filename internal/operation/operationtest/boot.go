@@ -27,7 +27,7 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 	l.retry(t, "the bootstrap", func(ctx context.Context) error { return l.bootstrap(ctx, first) })
 	for _, name := range names {
 		l.retry(t, name+" to be Ready", func(ctx context.Context) error {
-			why, err := l.Ops.NotReady(ctx, l.Server(t, name))
+			why, err := l.Ops.NotReadyReason(ctx, l.Server(t, name))
 			if why != "" {
 				return errors.New(why)
 			}
@@ -110,7 +110,7 @@ func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
 }
 
 func (l *Lab) bootstrap(ctx context.Context, s fleet.Server) error {
-	node, err := l.Ops.OwnNode(ctx, s)
+	node, err := l.Ops.Connect(ctx, s)
 	if err != nil {
 		return err
 	}

@@ -257,7 +257,7 @@ func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 	}
 	e, err := workflow.NewEngine(riversqlite.New(l.Store.SQLite()), l.Store, kinds, o)
 	if err == nil {
-		l.Ops.Use(e)
+		l.Ops.SetEngine(e)
 	}
 	return e, err
 }
@@ -275,7 +275,7 @@ func growQuickly(requested, unchanged time.Duration) time.Duration {
 
 // replacedInstallSteps returns InstallSteps. Like a real install, they can be held after the disk is chosen.
 func (l *Lab) replacedInstallSteps(run *workflow.Run) ([]workflow.Step, error) {
-	hold, err := l.Ops.Hold(run)
+	hold, err := l.Ops.HoldSteps(run)
 	chosen := slices.IndexFunc(l.InstallSteps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
 	return slices.Insert(slices.Clone(l.InstallSteps), chosen+1, hold...), err
 }

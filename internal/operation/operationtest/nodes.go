@@ -20,7 +20,7 @@ import (
 // WithNode calls do with the Talos API of a node, and ends the test if do fails.
 func (l *Lab) WithNode(t *testing.T, name string, do func(n *talos.Node) error) {
 	t.Helper()
-	node, err := l.Ops.OwnNode(t.Context(), l.Server(t, name))
+	node, err := l.Ops.Connect(t.Context(), l.Server(t, name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func (l *Lab) TalosVersion(t *testing.T, name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := l.Ops.OwnNode(t.Context(), s)
+	n, err := l.Ops.Connect(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func (l *Lab) Clientset(t *testing.T) kubernetes.Interface {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := l.Ops.Kubeconfig(t.Context(), c.ID)
+	text, err := l.Ops.FetchKubeconfig(t.Context(), c.ID)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -283,11 +283,11 @@ func NewSettled(t *testing.T, seed uint64) *SmallLab {
 
 // InstallStep stands in for an install: it gives a server the machine config of its records and boots it.
 func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.Server(ctx, run)
+	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil || s.IsNode() {
 		return err
 	}
-	if err := a.Ops.NoMember(ctx, s); err != nil {
+	if err := a.Ops.CheckNotEtcdMember(ctx, s); err != nil {
 		return err
 	}
 	made, err := a.Ops.Renderer.MachineConfig(ctx, s)
@@ -316,12 +316,12 @@ func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
 }
 
 func (a *SmallLab) awaitInstalled(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.Server(ctx, run)
+	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := a.Ops.AwaitReady(ctx, run, s, a.Ops.NotReady); err != nil {
+	if err := a.Ops.WaitForReady(ctx, run, s, a.Ops.NotReadyReason); err != nil {
 		return err
 	}
-	return a.Ops.Becomes(ctx, s, fleet.Ready)
+	return a.Ops.SetServerState(ctx, s, fleet.Ready)
 }

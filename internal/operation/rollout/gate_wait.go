@@ -131,7 +131,7 @@ func (w *walk) decideGate(ctx context.Context, s Seen) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", s.Gate.Name, s.Saw).
-		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", w.in.Cluster.Name), operation.Again(w.run))
+		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", w.in.Cluster.Name), operation.RetryCommand(w.run))
 }
 
 func (w *walk) gateQuestion(s Seen) fleet.Question {

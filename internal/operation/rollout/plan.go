@@ -37,7 +37,7 @@ type Change struct {
 // Planned is a node of a roll-out before that begins.
 type Planned struct {
 	Change
-	Order operation.Order
+	Order operation.Request
 	err   error // it does not answer, or would refuse
 }
 
@@ -47,7 +47,7 @@ func (p *Planned) silent() bool {
 }
 
 // Servers are the nodes that a roll-out is about: workers by location, then control planes.
-func (c *Controller) Servers(ctx context.Context, in operation.Order) ([]fleet.Server, error) {
+func (c *Controller) Servers(ctx context.Context, in operation.Request) ([]fleet.Server, error) {
 	servers, err := c.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: in.Cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	if err != nil {
 		return nil, err
@@ -114,7 +114,7 @@ func MaxAway(options any, nodes int) (int, error) {
 }
 
 // Scan asks the nodes that a roll-out is about what it would do to them. Those that need nothing are left out.
-func (c *Controller) Scan(ctx context.Context, in operation.Order, sr Series) (due []Planned, silent []string, err error) {
+func (c *Controller) Scan(ctx context.Context, in operation.Request, sr Series) (due []Planned, silent []string, err error) {
 	servers, err := c.Servers(ctx, in)
 	if err != nil {
 		return nil, nil, err
@@ -122,8 +122,8 @@ func (c *Controller) Scan(ctx context.Context, in operation.Order, sr Series) (d
 	all := make([]Planned, len(servers))
 	bounded, cancel := context.WithTimeout(ctx, compareTime)
 	defer cancel()
-	operation.Each(len(servers), func(i int) {
-		p := Planned{Order: in.Part(sr.Each.Kind, servers[i], sr.Options(in.Options))}
+	operation.ForEachParallel(len(servers), func(i int) {
+		p := Planned{Order: in.ForNode(sr.Each.Kind, servers[i], sr.Options(in.Options))}
 		if p.Change, p.err = sr.Preview(bounded, in.Options, p.Order); p.err != nil && bounded.Err() != nil {
 			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
 		}
@@ -151,7 +151,7 @@ func (c *Controller) Scan(ctx context.Context, in operation.Order, sr Series) (d
 }
 
 // Check refuses what a node would not take, and control planes without which etcd has no quorum.
-func (c *Controller) Check(ctx context.Context, in operation.Order, sr Series) error {
+func (c *Controller) Check(ctx context.Context, in operation.Request, sr Series) error {
 	if _, err := MaxAway(in.Options, 0); err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (c *Controller) Check(ctx context.Context, in operation.Order, sr Series) e
 		}
 		v := verb.Of(in.Kind)
 		way := fleet.Command(v.Command(), in.Cluster.Name, append(v.Flags(in.Options), "--lose-quorum")...)
-		if err := c.ops.MayTakeAway(ctx, p.Order, fleet.Advicef("%s", way)); err != nil {
+		if err := c.ops.CheckQuorumWithout(ctx, p.Order, fleet.Advicef("%s", way)); err != nil {
 			return err
 		}
 	}
@@ -174,7 +174,7 @@ func (c *Controller) Check(ctx context.Context, in operation.Order, sr Series) e
 
 // Plan is the question before a roll-out: what happens to which nodes, in which order, what stops, and how long it takes. does has a place for
 // how many nodes there are. addPods adds to each node's What what becomes of its pods.
-func (c *Controller) Plan(ctx context.Context, in operation.Order, sr Series, does string, addPods func(context.Context, operation.Order, []Planned) error) (fleet.Question, error) {
+func (c *Controller) Plan(ctx context.Context, in operation.Request, sr Series, does string, addPods func(context.Context, operation.Request, []Planned) error) (fleet.Question, error) {
 	due, silent, err := c.Scan(ctx, in, sr)
 	if err != nil {
 		return fleet.Question{}, err
@@ -251,7 +251,7 @@ func alike(all []Planned) (groups []same) {
 const enoughEarlier = 20
 
 // Estimate says how long it takes by what earlier operations of the cluster took, "" if there were none.
-func (c *Controller) Estimate(ctx context.Context, in operation.Order, sr Series, due []Planned) string {
+func (c *Controller) Estimate(ctx context.Context, in operation.Request, sr Series, due []Planned) string {
 	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: sr.Each.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: enoughEarlier})
 	if err != nil || len(earlier) == 0 {
 		return ""
@@ -279,7 +279,7 @@ func (c *Controller) Estimate(ctx context.Context, in operation.Order, sr Series
 
 // chooseNodes decides which nodes a roll-out is about, and in which order.
 func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Series) error {
-	in, err := c.ops.Ordered(ctx, run)
+	in, err := c.ops.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func BenchmarkRolloutPlan(b *testing.B) {
 	a := operationtest.NewSmallOf(b, names)
 	for b.Loop() {
 		begun := time.Now()
-		f, err := a.Ops.Foresee(b.Context(), verb.RebootCluster.Kind, "prod", nil)
+		f, err := a.Ops.DryRun(b.Context(), verb.RebootCluster.Kind, "prod", nil)
 		if err != nil || f.Problem != nil || f.Question.Text == "" {
 			b.Fatalf("%v, %v, %q", err, f.Problem, f.Question.Text)
 		}

@@ -25,7 +25,7 @@ type Series struct {
 	// Options derives the options for one node from the options of the roll-out.
 	Options func(whole any) any
 	// Preview returns what the operation would change on one node.
-	Preview     func(ctx context.Context, whole any, in operation.Order) (Change, error)
+	Preview     func(ctx context.Context, whole any, in operation.Request) (Change, error)
 	CompareStep string // name of the step that chooses the nodes
 	UpToDate    string // ends the sentence "The nodes of prod …" if no node needs anything
 	Recompare   bool   // a retry compares all nodes again, because finished nodes then need nothing
@@ -42,7 +42,7 @@ func (c *Controller) Steps(sr Series, name string) []workflow.Step {
 // Retry goes on with the nodes that are left.
 func (c *Controller) Retry(sr Series) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
 	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-		if !operation.Begun(op, sr.CompareStep) { // nobody has agreed to it
+		if !operation.HasReachedStep(op, sr.CompareStep) { // nobody has agreed to it
 			return "", nil, nil
 		}
 		if err := c.ForgetPause(ctx, op.ID); err != nil {
@@ -50,7 +50,7 @@ func (c *Controller) Retry(sr Series) func(context.Context, fleet.Operation, fle
 		}
 		r, err := c.State(ctx, op.ID)
 		if err != nil || sr.Recompare || len(r.Nodes) == 0 {
-			return sr.CompareStep, operation.Forget(StateKey), err
+			return sr.CompareStep, operation.ClearValues(StateKey), err
 		}
 		r.Round, r.Asked, r.Gates = fleet.NewID(), "", Gated{Pods: r.Gates.Pods, Known: r.Gates.Known}
 		for _, i := range r.In(TurnIsOn, TurnFailed) {

@@ -27,11 +27,11 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			a.Mu.Lock()
 			a.Leader = a.Node("control-plane-1").MemberID
 			a.Mu.Unlock()
-			f, err := a.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", nil)
+			f, err := a.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", nil)
 			if want := "Reboot 5 nodes of prod? "; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) || !slices.Equal(f.Question.Answers, []string{"prod"}) {
 				t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 			}
-			f, err = a.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"waiting": true}`))
+			f, err = a.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"waiting": true}`))
 			if err != nil || f.Question.Text != "" || f.Question.Title != "The nodes of prod need no reboot." {
 				t.Errorf("where nothing waits, it asks %+v, %v", f.Question, err)
 			}
@@ -47,7 +47,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			if got, want := strings.Join(order, " "), "worker-1 worker-2 control-plane-2 control-plane-3 control-plane-1"; got != want {
 				t.Errorf("they go in the order %s", got)
 			}
-			f, err = a.Ops.Foresee(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"nodes": "role=worker"}`))
+			f, err = a.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"nodes": "role=worker"}`))
 			if err != nil || !strings.Contains(f.Question.Text, "Reboot 2 nodes of prod?") || !strings.Contains(f.Question.Text, "Earlier ones took") {
 				t.Errorf("it asks %q, %v", f.Question.Text, err)
 			}

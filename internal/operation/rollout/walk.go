@@ -19,7 +19,7 @@ type walk struct {
 	Series
 	c       *Controller
 	run     *workflow.Run
-	in      operation.Order
+	in      operation.Request
 	r       State
 	wish    Wish
 	most    int           // workers that are away at the same time
@@ -31,11 +31,11 @@ type walk struct {
 func (c *Controller) Advance(ctx context.Context, run *workflow.Run, sr Series) error {
 	w := walk{Series: sr, c: c, run: run}
 	var err error
-	if w.in, err = c.ops.Ordered(ctx, run); err != nil {
+	if w.in, err = c.ops.RequestOf(ctx, run); err != nil {
 		return err
 	}
 	if known, err := run.Get(StateKey, &w.r); err != nil || !known {
-		return fleet.Errorf(fleet.Refused, "it is not written down which nodes are left").WithHint("%s", operation.Again(run))
+		return fleet.Errorf(fleet.Refused, "it is not written down which nodes are left").WithHint("%s", operation.RetryCommand(run))
 	}
 	if w.wish, err = c.WishOf(ctx, run.ID()); err != nil {
 		return err
@@ -50,7 +50,7 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, sr Series) 
 		}
 		failed, away, left := w.r.In(TurnFailed), w.r.In(TurnIsOn), w.r.In(TurnWaits)
 		if len(away) == 0 {
-			if err := c.ops.GiveTurn(ctx, run, w.in.Cluster); err != nil {
+			if err := c.ops.UnlockPodMoves(ctx, run, w.in.Cluster); err != nil {
 				return err
 			}
 		}
@@ -85,9 +85,9 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, sr Series) 
 func (w *walk) wait(away []int) error {
 	switch {
 	case len(away) > 0:
-		again := w.c.ops.Paced(operation.WakeLook)
+		again := w.c.ops.Paced(operation.WakeFallbackInterval)
 		if len(away) < w.most && len(w.r.In(TurnWaits)) > 0 { // the next one may begin beside them
-			again = w.c.ops.Paced(operation.ChildLook)
+			again = w.c.ops.Paced(operation.ChildPollInterval)
 		}
 		for _, i := range away {
 			if w.r.Nodes[i].Asked {
@@ -98,7 +98,7 @@ func (w *walk) wait(away []int) error {
 	case w.wish.Paused != "":
 		return workflow.Wait("somebody to resume it: "+w.wish.Paused+" has paused it", w.c.ops.Paced(pausedLook))
 	}
-	return workflow.Wait(w.against, cmp.Or(w.again, w.c.ops.Paced(operation.ChildLook)))
+	return workflow.Wait(w.against, cmp.Or(w.again, w.c.ops.Paced(operation.ChildPollInterval)))
 }
 
 func (w *walk) save(ctx context.Context) error { return w.run.Set(ctx, StateKey, w.r) }
@@ -118,7 +118,7 @@ func (w *walk) follow(ctx context.Context) error {
 			n.Turn, n.Why, w.r.Gates.Open = TurnDone, "", false
 			w.run.Log(ctx, "%s is done", n.Name)
 		case fleet.Failed, fleet.Cancelled:
-			n.Turn, n.Why = TurnFailed, fmt.Sprintf("its %s %s", w.Each.Noun, operation.Ending(op))
+			n.Turn, n.Why = TurnFailed, fmt.Sprintf("its %s %s", w.Each.Noun, operation.DescribeOutcome(op))
 		case fleet.Asking:
 			if !was.Asked {
 				w.run.Warn(ctx, "%s asks: %s To answer: %s", n.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
@@ -155,7 +155,7 @@ func (w *walk) begin(ctx context.Context, away, left []int) (begun bool, err err
 	}
 	plane := s.Assignment.Role == fleet.ControlPlane
 	if w.most > 1 && !plane { // before the gates: each time that these are waited for, the time of other waits begins anew
-		if err := w.c.ops.AwaitLost(ctx, w.run, w.in.Cluster); err != nil {
+		if err := w.c.ops.WaitForFailedNode(ctx, w.run, w.in.Cluster); err != nil {
 			return false, err
 		}
 	}
@@ -170,7 +170,7 @@ func (w *walk) begin(ctx context.Context, away, left []int) (begun bool, err err
 			return false, err
 		}
 	case w.most > 1:
-		if err := w.c.ops.TakeTurn(ctx, w.run, w.in); err != nil {
+		if err := w.c.ops.LockPodMoves(ctx, w.run, w.in); err != nil {
 			return false, err
 		}
 	}
@@ -183,7 +183,7 @@ func (w *walk) begin(ctx context.Context, away, left []int) (begun bool, err err
 		if len(away) > 0 {
 			return false, nil
 		}
-		return false, w.c.ops.GiveTurn(ctx, w.run, w.in.Cluster) // which that one may wait for
+		return false, w.c.ops.UnlockPodMoves(ctx, w.run, w.in.Cluster) // which that one may wait for
 	}
 	if err != nil {
 		return false, err
@@ -268,7 +268,7 @@ func (w *walk) decide(ctx context.Context, n *Node) error {
 		return w.leave(ctx, n, n.Why)
 	}
 	return fleet.Errorf(fleet.Refused, "ended at %s: %s", n.Name, n.Why).
-		WithHint("see what stopped it: %s. To go on with the nodes that are left: %s", fleet.Command("operation show", n.Operation), operation.Again(w.run))
+		WithHint("see what stopped it: %s. To go on with the nodes that are left: %s", fleet.Command("operation show", n.Operation), operation.RetryCommand(w.run))
 }
 
 func (w *walk) question(ctx context.Context, n *Node) fleet.Question {

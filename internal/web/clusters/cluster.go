@@ -166,7 +166,7 @@ func (s *Site) clusterData(ctx context.Context, ref string) (d clusterData, err 
 		return d, err
 	}
 
-	stops, err := s.Operations.Stops(ctx, c.ID)
+	stops, err := s.Operations.StopGroups(ctx, c.ID)
 	if err != nil {
 		return d, err
 	}
@@ -321,7 +321,7 @@ func (s *Site) Kubeconfig(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) kubeconfig(r *http.Request, c fleet.Cluster) ([]byte, error) {
 	ctx, user := r.Context(), strings.TrimSpace(r.PostFormValue("user"))
 	if user == "" {
-		config, err := s.Operations.Kubeconfig(ctx, c.ID)
+		config, err := s.Operations.FetchKubeconfig(ctx, c.ID)
 		if err != nil {
 			return nil, err
 		}

@@ -18,7 +18,7 @@ import (
 type nodesData struct {
 	Row   records.ClusterRow
 	Nodes []nodeRow
-	Look  *operation.ClusterLook // nil: they were not asked
+	Look  *operation.ClusterReport // nil: they were not asked
 	Etcd  etcdRow
 	Kube  []operation.KubeNode // of Kubernetes, that no server of ours is
 }
@@ -59,7 +59,7 @@ func (s *Site) ClusterNodesPage(r *http.Request) (page.View, error) {
 
 	v := clusterView(b, "/nodes")
 	if page.Asking(r) {
-		look, err := s.Operations.LookAtCluster(r.Context(), b.Cluster.ID)
+		look, err := s.Operations.InspectCluster(r.Context(), b.Cluster.ID)
 		if err != nil {
 			return page.View{}, err
 		}
@@ -84,17 +84,17 @@ func (s *Site) ClusterNodesPage(r *http.Request) (page.View, error) {
 }
 
 // answered puts into the rows what was said.
-func (d *nodesData) answered(look operation.ClusterLook) {
+func (d *nodesData) answered(look operation.ClusterReport) {
 	d.Look = &look
-	listed := operation.ClusterLook{Members: look.Members} // what a removal costs is known of those of before, too
-	d.Etcd = etcdRow{Status: etcdStatus(look), Health: listed.Etcd(), Members: look.Members}
-	said := map[string]operation.NodeLook{}
+	listed := operation.ClusterReport{Members: look.Members} // what a removal costs is known of those of before, too
+	d.Etcd = etcdRow{Status: etcdStatus(look), Health: listed.EtcdHealth(), Members: look.Members}
+	said := map[string]operation.NodeReport{}
 	for _, n := range look.Nodes {
 		said[n.Server.ID] = n
 	}
 
 	for _, n := range look.Kubernetes.Nodes {
-		if n.Server == "" {
+		if n.ServerID == "" {
 			d.Kube = append(d.Kube, n)
 		}
 	}
@@ -105,7 +105,7 @@ func (d *nodesData) answered(look operation.ClusterLook) {
 		if row.Asked = asked; !asked {
 			continue
 		}
-		row.Talos, row.Ailing, row.Says = n.Talos, n.Ailing, talosStatus(n)
+		row.Talos, row.Ailing, row.Says = n.Talos, n.UnhealthyServices, talosStatus(n)
 		k := look.KubeNodeOf(row.ID)
 		row.Kubernetes = kubeStatus(k, look.Kubernetes)
 		if k != nil {
@@ -115,24 +115,24 @@ func (d *nodesData) answered(look operation.ClusterLook) {
 }
 
 // talosStatus says what Talos of a node says.
-func talosStatus(n operation.NodeLook) page.Status {
+func talosStatus(n operation.NodeReport) page.Status {
 	switch {
-	case n.Foreign:
+	case n.OtherCluster:
 		return page.Status{Tone: page.Broken, Word: "Another cluster’s", Detail: n.Problem}
-	case n.Unasked:
+	case n.Skipped:
 		return page.Status{Tone: page.Attention, Word: "Not asked", Detail: n.Problem}
 	case n.Problem != "" && n.Talos == "":
 		return page.Status{Tone: page.Broken, Word: "No answer", Detail: n.Problem}
 	case n.Problem != "":
 		return page.Status{Tone: page.Attention, Word: "Answers in part", Detail: n.Problem}
-	case len(n.Ailing) > 0:
-		return page.Status{Tone: page.Attention, Word: "Answers", Detail: strings.Join(n.Ailing, "; ")}
+	case len(n.UnhealthyServices) > 0:
+		return page.Status{Tone: page.Attention, Word: "Answers", Detail: strings.Join(n.UnhealthyServices, "; ")}
 	}
 	return page.Status{Tone: page.Ok, Word: "Answers", Detail: ""}
 }
 
 // kubeStatus says what Kubernetes says of a node.
-func kubeStatus(n *operation.KubeNode, all operation.KubernetesLook) page.Status {
+func kubeStatus(n *operation.KubeNode, all operation.KubernetesReport) page.Status {
 	switch {
 	case n == nil && all.Problem != "":
 		return page.Status{Tone: page.Attention, Word: "Unknown", Detail: ""}
@@ -147,8 +147,8 @@ func kubeStatus(n *operation.KubeNode, all operation.KubernetesLook) page.Status
 }
 
 // etcdStatus says how many losses etcd survives.
-func etcdStatus(look operation.ClusterLook) page.Status {
-	switch h := look.Etcd(); {
+func etcdStatus(look operation.ClusterReport) page.Status {
+	switch h := look.EtcdHealth(); {
 	case h.Voters == 0:
 		return page.Status{Tone: page.Attention, Word: "Unknown", Detail: "No control plane told of members"}
 	case h.Split:

@@ -105,9 +105,9 @@ func clusterHealth(d nodesData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var4 string
-			templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(" in " + page.Span(d.Look.Took) + ": " + heard(*d.Look))
+			templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(" in " + page.Span(d.Look.Duration) + ": " + heard(*d.Look))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 30, Col: 63}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 30, Col: 67}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var4))
 			if templ_7745c5c3_Err != nil {
@@ -210,7 +210,7 @@ func clusterHealth(d nodesData) templ.Component {
 }
 
 // heard counts who answered.
-func heard(l operation.ClusterLook) string {
+func heard(l operation.ClusterReport) string {
 	answered := 0
 	for _, n := range l.Nodes {
 		if n.Problem == "" {
@@ -1043,7 +1043,7 @@ func strangeNodes(all []operation.KubeNode) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.StatusBadge(kubeStatus(&n, operation.KubernetesLook{})).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(kubeStatus(&n, operation.KubernetesReport{})).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -25,8 +25,8 @@ func (s *Site) policyOf(ctx context.Context, c fleet.Cluster, d *rolloutsData) (
 	}
 	bounded, cancel := context.WithTimeout(ctx, outlookTime)
 	defer cancel()
-	if d.Next, err = s.Operations.PolicyOutlook(bounded, c, d.Policy); err != nil {
-		d.Next.Says = "What is next is not known now: " + err.Error()
+	if d.Next, err = s.Operations.PolicyStatus(bounded, c, d.Policy); err != nil {
+		d.Next.Summary = "What is next is not known now: " + err.Error()
 	}
 	return ctx.Err()
 }

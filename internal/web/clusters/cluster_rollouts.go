@@ -24,7 +24,7 @@ type rolloutsData struct {
 	Asked bool // the gates were asked now
 
 	Policy   fleet.Policy
-	Next     operation.Outlook
+	Next     operation.PolicyStatus
 	Clusters []page.Option // that may go first
 }
 

@@ -109,7 +109,7 @@ func few(all []need, where string) []need {
 
 // operationNeeds are questions, and failures nobody has dealt with: those that are alike are one.
 func (s *Site) operationNeeds(ctx context.Context, shown *overviewData) ([]need, error) {
-	stops, err := s.Operations.Stops(ctx, "")
+	stops, err := s.Operations.StopGroups(ctx, "")
 	if err != nil {
 		return nil, err
 	}

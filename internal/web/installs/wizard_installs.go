@@ -125,11 +125,11 @@ func (s *Site) installCards(ctx context.Context, d *installsData, all []fleet.Op
 // alikeInstalls finds those that one button helps together.
 func (s *Site) alikeInstalls(ctx context.Context, d *installsData, all []fleet.Operation) error {
 	slices.Reverse(all)
-	stops, err := s.Operations.StopsAmong(ctx, all)
+	stops, err := s.Operations.GroupStopped(ctx, all)
 	if err != nil {
 		return err
 	}
-	stops = slices.DeleteFunc(stops, func(stop operation.Stop) bool { return len(stop.Operations) < 2 })
+	stops = slices.DeleteFunc(stops, func(stop operation.StopGroup) bool { return len(stop.Operations) < 2 })
 	above := map[string]bool{}
 	for _, stop := range stops {
 		for _, id := range stop.IDs() {

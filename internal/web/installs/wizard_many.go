@@ -31,7 +31,7 @@ func (s *Site) installsOfMany(r *http.Request, d installsData, all []fleet.Opera
 	m.At = squaresOfInstalls(m.Cards)
 	newest := slices.Clone(all)
 	slices.Reverse(newest)
-	stops, err := s.Operations.StopsAmong(ctx, newest)
+	stops, err := s.Operations.GroupStopped(ctx, newest)
 	if err != nil {
 		return page.View{}, err
 	}

@@ -72,7 +72,7 @@ func (s *Site) operationData(ctx context.Context, op fleet.Operation) (d operati
 	if err != nil {
 		return d, err
 	}
-	d = operationData{Title: rows[0].Title(), Row: rows[0], ParentID: op.ParentID, NotDone: s.Operations.Skippable(op)}
+	d = operationData{Title: rows[0].Title(), Row: rows[0], ParentID: op.ParentID, NotDone: s.Operations.SkipConsequence(op)}
 	if d.Run, err = s.ops.RunData(ctx, op); err != nil {
 		return d, err
 	}

@@ -46,7 +46,7 @@ func (s *Site) RetryOperation(w http.ResponseWriter, r *http.Request) error {
 }
 
 // changeOfRetry reads what is to be otherwise when an operation is tried again.
-func changeOfRetry(r *http.Request) (change operation.RetryChange) {
+func changeOfRetry(r *http.Request) (change operation.RetryOptions) {
 	if r.PostForm.Has("sha256") {
 		sum := strings.TrimSpace(r.PostForm.Get("sha256"))
 		change.ImageSHA256 = &sum
@@ -125,7 +125,7 @@ func (s *Site) AnswerAlike(w http.ResponseWriter, r *http.Request) error {
 }
 
 // one is what became of a single operation.
-func one(all []operation.Outcome, err error) error {
+func one(all []operation.BulkResult, err error) error {
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (s *Site) RunData(ctx context.Context, op fleet.Operation) (d RunData, err 
 	if d.Rate = speed.text(op); d.Rate != "" {
 		d.RateAt = speed.at
 	}
-	d.Since, err = s.Operations.WaitsSince(ctx, op)
+	d.Since, err = s.Operations.WaitingSince(ctx, op)
 	return d, err
 }
 

@@ -183,7 +183,7 @@ func IDsOf(rows []StopRow) []string {
 }
 
 // Stops are what waits for a person, for a page that is at back.
-func (s *Site) Stops(ctx context.Context, all []operation.Stop, back string) ([]StopData, error) {
+func (s *Site) Stops(ctx context.Context, all []operation.StopGroup, back string) ([]StopData, error) {
 	out := make([]StopData, 0, len(all))
 	for _, stop := range all {
 		rows, err := s.stopRows(ctx, stop)
@@ -194,7 +194,7 @@ func (s *Site) Stops(ctx context.Context, all []operation.Stop, back string) ([]
 		if err != nil {
 			return nil, err
 		}
-		d := StopData{Run: RunOf(op), Rows: rows, Shared: stop.Shared}
+		d := StopData{Run: RunOf(op), Rows: rows, Shared: stop.BulkAnswer}
 		d.Run.Ways = WaysOn{Back: back, Name: rows[0].Name}
 		if d.Run.Ways.Checksum, err = s.Operations.Checksum(ctx, op); err != nil {
 			return nil, err
@@ -204,7 +204,7 @@ func (s *Site) Stops(ctx context.Context, all []operation.Stop, back string) ([]
 	return out, nil
 }
 
-func (s *Site) stopRows(ctx context.Context, stop operation.Stop) ([]StopRow, error) {
+func (s *Site) stopRows(ctx context.Context, stop operation.StopGroup) ([]StopRow, error) {
 	rows, err := s.OperationRows(ctx, stop.Operations, page.Names{})
 	out := make([]StopRow, len(rows))
 	for i, row := range rows {
@@ -228,7 +228,7 @@ func (s *Site) WaysOn(ctx context.Context, op fleet.Operation, back string) (w W
 		return w, err
 	}
 	w.Server = called[op.ServerID]
-	stop, err := s.Operations.Alike(ctx, op.ID)
+	stop, err := s.Operations.StopGroupOf(ctx, op.ID)
 	if err != nil || len(stop.Operations) < 2 {
 		return w, err
 	}
@@ -237,7 +237,7 @@ func (s *Site) WaysOn(ctx context.Context, op fleet.Operation, back string) (w W
 }
 
 // Helped leads back to where several operations were helped from, and says which of them were refused.
-func (s *Site) Helped(w http.ResponseWriter, r *http.Request, all []operation.Outcome, err error, said string) error {
+func (s *Site) Helped(w http.ResponseWriter, r *http.Request, all []operation.BulkResult, err error, said string) error {
 	var problems []error
 	for _, o := range all {
 		if o.Err != nil {

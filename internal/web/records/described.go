@@ -68,7 +68,7 @@ func (s *Site) TriedDescribed(r *http.Request, on verb.On) (*Trial, error) {
 	form := r.PostFormValue("form")
 	for _, v := range verb.Described(on) {
 		if v.Name() == form {
-			f, err := s.Operations.Foresee(r.Context(), v.Kind, r.PathValue("ref"), ToldBy(r, v))
+			f, err := s.Operations.DryRun(r.Context(), v.Kind, r.PathValue("ref"), ToldBy(r, v))
 			f.Problem = InForm(v, f.Problem)
 			return &Trial{Form: form, Forecast: &f}, err
 		}
@@ -201,7 +201,7 @@ type Trial struct {
 	Form     string // "assign", "install", or the name of an operation that is described
 	Plan     *patches.Plan
 	Install  *install.Preview
-	Forecast *operation.Forecast
+	Forecast *operation.DryRunResult
 }
 
 // OnlyTried says whether a form asks what would be done, and nothing else.

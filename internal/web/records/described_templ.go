@@ -208,7 +208,7 @@ func toldField(v verb.Verb, o verb.Option, choices []page.Option) templ.Componen
 }
 
 // forecastShown is what an operation would do now.
-func forecastShown(f operation.Forecast) templ.Component {
+func forecastShown(f operation.DryRunResult) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

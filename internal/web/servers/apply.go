@@ -39,16 +39,16 @@ func (s *Site) ApplyMany(r *http.Request) (page.View, error) {
 }
 
 // foretold says what an apply would do to nodes, some of which are asked at once.
-func (s *Site) foretold(ctx context.Context, ids []string) map[string]operation.Forecast {
+func (s *Site) foretold(ctx context.Context, ids []string) map[string]operation.DryRunResult {
 	const atOnce = 16
-	all, turns := map[string]operation.Forecast{}, make(chan struct{}, atOnce)
+	all, turns := map[string]operation.DryRunResult{}, make(chan struct{}, atOnce)
 	var mu sync.Mutex
 	var wait sync.WaitGroup
 	for _, id := range ids {
 		turns <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-turns }()
-			f, err := s.Operations.Foresee(ctx, verb.Apply.Kind, id, nil)
+			f, err := s.Operations.DryRun(ctx, verb.Apply.Kind, id, nil)
 			if err != nil {
 				f.Problem = err
 			}

@@ -86,7 +86,7 @@ func (s *Site) Inside(r *http.Request) (page.View, error) {
 	}
 	soon, cancel := context.WithTimeout(ctx, insidePatience)
 	defer cancel()
-	if d.Inside, err = s.Operations.Inside(soon, top.Server, parts...); err == nil && d.Source != "" {
+	if d.Inside, err = s.Operations.NodeDetails(soon, top.Server, parts...); err == nil && d.Source != "" {
 		err = s.lastLines(soon, &d)
 	}
 	if ctx.Err() != nil {
@@ -114,7 +114,7 @@ func (s *Site) Inside(r *http.Request) (page.View, error) {
 
 // lastLines reads the end of a log.
 func (s *Site) lastLines(ctx context.Context, d *insideData) error {
-	return s.Operations.NodeLines(ctx, d.Server, d.Source, insideLines, false, func(line string) error {
+	return s.Operations.StreamNodeLog(ctx, d.Server, d.Source, insideLines, false, func(line string) error {
 		d.Lines = append(d.Lines, line)
 		return nil
 	})
@@ -140,7 +140,7 @@ func (s *Site) ServeService(w http.ResponseWriter, r *http.Request) error {
 		err = fleet.Errorf(fleet.Invalid, "nobody can %s a service", do)
 	}
 	if err == nil {
-		err = s.Operations.ChangeService(ctx, access.Actor(ctx), v, id, do)
+		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, do)
 	}
 	if err != nil {
 		return s.Again(w, r, s.Inside, err)

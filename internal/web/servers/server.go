@@ -139,7 +139,7 @@ func (s *Site) serverWith(r *http.Request, tried *records.Trial) (page.View, err
 		return page.View{}, err
 	}
 	d.Trial = tried
-	if trial, trying, err := s.Operations.TrialOf(ctx, d.Server.ID); err != nil {
+	if trial, trying, err := s.Operations.ActiveTrial(ctx, d.Server.ID); err != nil {
 		return page.View{}, err
 	} else if trying {
 		d.Tries = &trial

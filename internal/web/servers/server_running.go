@@ -51,7 +51,7 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 	if !d.Empty() {
 		out.Boots = records.DiffLines(d)
 	}
-	if t, trying, err := s.Operations.TrialOf(ctx, v.ID); err != nil {
+	if t, trying, err := s.Operations.ActiveTrial(ctx, v.ID); err != nil {
 		return nil, err
 	} else if trying {
 		out.Tries = t

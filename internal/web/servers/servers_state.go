@@ -65,6 +65,6 @@ func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 	if len(stopped) == 0 {
 		return s.Done(w, r, r.PostForm.Get("back"), page.Count(len(asking), "server")+" asked something")
 	}
-	all, err := s.Operations.RetryAll(ctx, access.Actor(ctx), stopped, operation.RetryChange{})
+	all, err := s.Operations.RetryAll(ctx, access.Actor(ctx), stopped, operation.RetryOptions{})
 	return s.ops.Helped(w, r, all, err, "Tried again: ")
 }

@@ -10,31 +10,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Recognise looks whether Talos answers on a server as a node of the cluster it is assigned to, though by our records it is none,
-// and notes what it finds: an install would wipe a node that works. heard says that anything answered there; who is silent keeps
-// what was noted of it.
-func (o *Runner) Recognise(ctx context.Context, s fleet.Server) (heard bool, err error) {
+// DetectUnadoptedNode checks whether a server already runs as a node of its assigned cluster although the records say otherwise,
+// and records the result: an install would wipe a working node. answered reports whether anything responded. An unreachable
+// server keeps its previous record.
+func (o *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answered bool, err error) {
 	if s.State != fleet.Known || !s.Assignment.Assigned() || s.Address() == "" {
 		return true, nil
 	}
-	door := o.Door(ctx, s)
-	if door.Shut != nil {
-		return errors.Is(door.Shut, syscall.ECONNREFUSED), nil // another system runs, or Talos restarts its API
+	probe := o.ProbeTalos(ctx, s)
+	if probe.Err != nil {
+		return errors.Is(probe.Err, syscall.ECONNREFUSED), nil // another OS runs, or Talos is restarting its API
 	}
 	why := ""
-	if door.Configured {
+	if probe.Configured {
 		cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 		if err != nil {
 			return true, err
 		}
-		n, err := o.AskNode(ctx, &cluster, s)
+		n, err := o.IdentifyNode(ctx, &cluster, s)
 		switch {
 		case err == nil && CheckSerial(s, n.Serial) != nil:
-			return false, nil // its address has moved to another server since the last sync
+			return false, nil // the address has moved to another server since the last sync
 		case err == nil:
 			why = fleet.UnadoptedReason(n.Hostname)
 		case !talos.Foreign(err):
-			return true, nil // it is busy with itself: it may be a node
+			return true, nil // Talos is busy; it may be a node
 		}
 	}
 
@@ -43,16 +43,16 @@ func (o *Runner) Recognise(ctx context.Context, s fleet.Server) (heard bool, err
 	}
 	if err := o.Store.SetStateWhy(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {
 		if fleet.KindOf(err) == fleet.Conflict {
-			err = nil // an operation was faster
+			err = nil // an operation changed the state first
 		}
 		return true, err
 	}
 	return true, o.Audit(ctx, "talos-manager", "server.runs-already", "server", s.ID, s.Name+": "+why)
 }
 
-// RunsAsNode says whether the server runs Talos with its cluster's certificates, whatever our records say.
+// RunsAsNode reports whether the server runs Talos with its cluster's certificates, regardless of the records.
 func (o *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
-	node, err := o.OwnNode(ctx, s)
+	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return false
 	}
@@ -66,17 +66,17 @@ func (o *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
 	}) == nil
 }
 
-// RunningNode is what a node says of itself.
+// RunningNode is the identity, version and role that a node reports.
 type RunningNode struct {
 	talos.Identity
-	Talos          string // v1.14.1; "" if it did not answer
+	Talos          string // such as v1.14.1; "" if the node did not answer
 	Role           fleet.Role
-	KubernetesName string // "" while Talos has chosen none
+	KubernetesName string // "" until Talos has chosen one
 }
 
-// AskNode asks whoever answers at a server's address with the certificates of a cluster.
-func (o *Runner) AskNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
-	node, err := o.Node(ctx, cluster, s)
+// IdentifyNode queries the machine at the server's address, using the cluster's certificates.
+func (o *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
+	node, err := o.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return n, err
 	}

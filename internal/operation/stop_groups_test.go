@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// What differs from server to server in one reason does not make it another one; another step or another cause does.
-func TestOperationsAreAlikeByWhatStoppedThem(t *testing.T) {
+// Server-specific details in a reason do not split a group. A different step or cause does.
+func TestStoppedOperationsAreGroupedByCause(t *testing.T) {
 	failed := func(step, text string) fleet.Operation {
 		return fleet.Operation{Kind: verb.Install.Kind, State: fleet.Failed, Step: step, Error: text}
 	}
@@ -17,7 +17,7 @@ func TestOperationsAreAlikeByWhatStoppedThem(t *testing.T) {
 		op.Cause.Code = code
 		return op
 	}
-	first := reason(failed("reach the rescue system", "waited 20 min for SSH of db (203.0.113.4:22), db.example.com"), "db", "db.example.com")
+	first := stopGroupKey(failed("reach the rescue system", "waited 20 min for SSH of db (203.0.113.4:22), db.example.com"), "db", "db.example.com")
 	for _, tc := range []struct {
 		why   string
 		op    fleet.Operation
@@ -31,13 +31,13 @@ func TestOperationsAreAlikeByWhatStoppedThem(t *testing.T) {
 		{"another kind", fleet.Operation{Kind: verb.Rescue.Kind, State: fleet.Failed, Step: "reach the rescue system", Error: "waited 20 min for SSH of db (203.0.113.4:22), db.example.com"}, []string{"db", "db.example.com"}, false},
 		{"one with a cause", caused("reach the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets"), nil, false},
 	} {
-		if got := reason(tc.op, tc.names...); (got == first) != tc.alike {
+		if got := stopGroupKey(tc.op, tc.names...); (got == first) != tc.alike {
 			t.Errorf("%s: %q and %q", tc.why, got, first)
 		}
 	}
 
-	one := reason(caused("reach the rescue system", fleet.CodeRescueUnreachable, "waited 20 min"))
-	if one != reason(caused("reach the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets")) || one == reason(caused("reach the rescue system", fleet.CodeHostKey, "waited 20 min")) {
+	one := stopGroupKey(caused("reach the rescue system", fleet.CodeRescueUnreachable, "waited 20 min"))
+	if one != stopGroupKey(caused("reach the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets")) || one == stopGroupKey(caused("reach the rescue system", fleet.CodeHostKey, "waited 20 min")) {
 		t.Error("what has a cause is not told apart by it")
 	}
 }

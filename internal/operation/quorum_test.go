@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The cluster itself notes who is taken away while another one is away.
-func TestControlPlanesAreTakenAwayInTurn(t *testing.T) {
+// The simulated cluster records a violation if a control plane is stopped while another is down.
+func TestControlPlanesAreStoppedOneAtATime(t *testing.T) {
 	t.Parallel()
 	for why, happens := range map[string]func(t *testing.T, a *operationtest.SmallLab){
 		"who went first was cancelled right after its order": func(t *testing.T, a *operationtest.SmallLab) {
@@ -50,7 +50,7 @@ func TestControlPlanesAreTakenAwayInTurn(t *testing.T) {
 			operationtest.WantError(t, "the rescue system", err, "has no quorum", "server shutdown control-plane-1 --pods=stop --lose-quorum")
 			a.WaitSuccess(t, a.RunToStep(t, verb.Shutdown.Kind, "control-plane-1", `{"yes": true, "pods": "stop", "loseQuorum": true}`, "wait until it is off").ID)
 			a.WaitSuccess(t, a.StartRescue(t, "control-plane-1").ID)
-			a.Violations = nil // it was agreed to
+			a.Violations = nil // the user accepted this
 		},
 	} {
 		t.Run(why, func(t *testing.T) {

@@ -1,0 +1,74 @@
+package operation
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Definition is the implementation of an operation that package verb describes.
+type Definition struct {
+	verb.Verb
+	// Steps, SkippableSteps, OnFail, OnCancel and NeedsNoCleanup are passed to the engine; see workflow.Kind.
+	Steps            func(run *workflow.Run) ([]workflow.Step, error)
+	SkippableSteps   map[string]workflow.Skipping
+	OnFail, OnCancel func(ctx context.Context, run *workflow.Run) error
+	NeedsNoCleanup   func(fleet.Operation) bool
+	// Precheck, if set, validates a request before anything is stored, and again before a stopped operation continues.
+	Precheck func(ctx context.Context, in Request) error
+	// Confirmation, if set, returns the question to ask before the first step, unless the request already confirms it. An empty
+	// question is not asked.
+	Confirmation func(ctx context.Context, in Request) (fleet.Question, error)
+	// TextChanges, if set, returns the settings texts that the operation would change, for a dry run.
+	TextChanges func(ctx context.Context, in Request) ([]TextChange, error)
+	// RetryPoint returns the step at which to resume a stopped operation ("" for where it stopped) and the values to set. If
+	// nil, ResumesAt is used.
+	RetryPoint func(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error)
+	// WritesImage is set if the operation accepts RetryOptions.
+	WritesImage bool
+}
+
+// Register adds the operations of a subpackage.
+func (o *Runner) Register(defs ...Definition) { o.definitions = append(o.definitions, defs...) }
+
+// Definitions returns all registered operations.
+func (o *Runner) Definitions() []Definition {
+	return o.definitions
+}
+
+// definitionOf returns the definition of a kind of operation. It has no steps if only a later release knows the kind.
+func (o *Runner) definitionOf(kind string) Definition {
+	all := o.Definitions()
+	if i := slices.IndexFunc(all, func(def Definition) bool { return def.Kind == kind }); i >= 0 {
+		return all[i]
+	}
+	return Definition{Verb: verb.Of(kind)}
+}
+
+// Kinds lists the operations for the engine.
+func (o *Runner) Kinds() []workflow.Kind {
+	var all []workflow.Kind
+	for _, def := range o.Definitions() {
+		all = append(all, workflow.Kind{Name: def.Kind, Steps: o.stepsOf(def), Skips: def.SkippableSteps, OnFail: def.OnFail, OnCancel: def.OnCancel, Free: def.NeedsNoCleanup})
+	}
+	return all
+}
+
+// stepsOf returns the operation's steps, preceded by its confirmation step if it has one.
+func (o *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, error) {
+	if def.Confirmation == nil {
+		return def.Steps
+	}
+	return func(run *workflow.Run) ([]workflow.Step, error) {
+		steps, err := def.Steps(run)
+		return append([]workflow.Step{o.confirmationStep(def.Confirmation)}, steps...), err
+	}
+}
+
+// FixedSteps returns a Steps function for steps that do not depend on the request.
+func FixedSteps(steps ...workflow.Step) func(*workflow.Run) ([]workflow.Step, error) {
+	return func(*workflow.Run) ([]workflow.Step, error) { return steps, nil }
+}

@@ -1,0 +1,24 @@
+package operation
+
+import (
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Commands that many hints suggest.
+
+func RetryCommand(run *workflow.Run) fleet.Remedy { return fleet.Command("operation retry", run.ID()) }
+
+func UnassignCommand(s fleet.Server) fleet.Remedy { return fleet.UnassignCommand(s.Name) }
+
+func ServiceLogsCommand(s fleet.Server, service string) fleet.Remedy {
+	return fleet.ExternalCommand("talosctl -n %s logs %s", s.Address(), service)
+}
+
+// DescribeOutcome describes how an operation ended, such as "cancelled" or "failed: no route to host".
+func DescribeOutcome(op fleet.Operation) string {
+	if op.Error == "" {
+		return string(op.State)
+	}
+	return string(op.State) + ": " + op.Error
+}

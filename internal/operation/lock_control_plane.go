@@ -1,0 +1,79 @@
+package operation
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// lockPollInterval is how often a waiting operation checks a lock or etcd again.
+const lockPollInterval = 5 * time.Second
+
+// LockControlPlane takes the cluster's lock for taking a control plane down, and holds it until the operation ends. An operation
+// that ended before its control plane was back leaves etcd a member short, and the next one waits for that: see
+// WaitUntilSafeToStop.
+func (o *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+	waitingFor := "another control plane of " + cluster.Name + " to be back"
+	return o.acquireLock(ctx, run, "control-plane-away."+cluster.ID, waitingFor, func(last fleet.Operation) error {
+		pending, err := o.isShutdownPending(ctx, last)
+		if err == nil && pending {
+			return workflow.Wait(waitingFor, o.Paced(lockPollInterval))
+		}
+		return err
+	})
+}
+
+// isShutdownPending reports whether a finished operation may still take its control plane down. It may have been cancelled right
+// after requesting the shutdown.
+func (o *Runner) isShutdownPending(ctx context.Context, op fleet.Operation) (bool, error) {
+	var ended ShutdownRecord
+	data, err := o.Store.OperationValue(ctx, op.ID, ShutdownKey)
+	if err != nil || len(data) == 0 {
+		return false, err
+	}
+	if err := json.Unmarshal(data, &ended); err != nil {
+		return false, err
+	}
+	if ended.BootID == "" || o.Now().After(ended.RequestedAt.Add(o.Paced(maxShutdownDelay))) {
+		return false, nil
+	}
+	s, err := o.Store.Server(ctx, op.ServerID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	boot, bootErr := o.BootID(ctx, s)
+	return bootErr == nil && boot == ended.BootID, nil
+}
+
+// ShutdownRecord records a request to reboot or stop a node. It is stored under ShutdownKey.
+type ShutdownRecord struct {
+	BootID      string    `json:"before,omitempty"` // the boot that should end; "" if the node did not report it
+	RequestedAt time.Time `json:"ordered,omitzero"` // just before the request was sent
+}
+
+// ShutdownKey is the key of the operation value that holds its ShutdownRecord.
+const ShutdownKey = "away"
+
+// maxShutdownDelay is how long a node may keep running after a stop request. Its pods get some minutes to terminate.
+const maxShutdownDelay = 5 * time.Minute
+
+// BootID queries the ID of the node's current boot.
+func (o *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
+	node, err := o.Connect(ctx, s)
+	if err != nil {
+		return "", err
+	}
+	defer node.Close()
+	err = talos.Look(ctx, func(ctx context.Context) error {
+		id, err = node.BootID(ctx)
+		return err
+	})
+	return id, err
+}

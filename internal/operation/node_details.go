@@ -1,0 +1,160 @@
+package operation
+
+import (
+	"context"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// Node details are queried on demand and never stored.
+
+const nodeDetailsTimeout = 10 * time.Second
+
+func (o *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details talos.Inside, err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
+	defer cancel()
+	node, err := o.connectIfNode(ctx, s)
+	if err != nil {
+		return details, err
+	}
+	defer node.Close()
+	return node.Inside(ctx, parts...)
+}
+
+// connectIfNode is like Connect but refuses a server that is not a node.
+func (o *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
+	if !s.IsNode() {
+		return nil, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Name))
+	}
+	return o.Connect(ctx, s)
+}
+
+// Certificate describes a certificate that a node presents.
+type Certificate struct {
+	Of    string
+	Until time.Time
+}
+
+// NodeCertificates returns the certificates that a node presents on its reachable ports.
+func (o *Runner) NodeCertificates(ctx context.Context, s fleet.Server) (all []Certificate) {
+	for _, c := range servedCertificates() {
+		if c.controlPlaneOnly && s.Assignment.Role != fleet.ControlPlane {
+			continue
+		}
+		if until, known := o.certificateExpiry(ctx, s, c.port); known {
+			all = append(all, Certificate{c.service, until})
+		}
+	}
+	return all
+}
+
+// ControlService starts, stops or restarts a service of a node.
+func (o *Runner) ControlService(ctx context.Context, actor string, s fleet.Server, id, action string) error {
+	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
+	defer cancel()
+	node, err := o.connectIfNode(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	details, err := node.Inside(ctx, talos.PartServices)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(details.Services, func(x talos.ServiceInside) bool { return x.ID == id })
+	if i < 0 {
+		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), id).WithHint("see which it has: %s", fleet.Command("node services", s.Name))
+	}
+	if can := details.Services[i].Can; !slices.Contains(can, action) {
+		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", action, id).WithHint("%s", serviceActionHint(s, can))
+	}
+	if err := node.ChangeService(ctx, id, action); err != nil {
+		return err
+	}
+	return o.Audit(ctx, actor, "server.service", "server", s.ID, action+" service "+id+" of "+s.Name)
+}
+
+func serviceActionHint(s fleet.Server, allowed []string) fleet.Advice {
+	if len(allowed) > 0 {
+		return fleet.Advicef("it can be done: %s", strings.Join(allowed, ", "))
+	}
+	return fleet.Advicef("Talos restarts it by itself if it fails. To have all begin anew: %s", fleet.Command("server reboot", s.Name))
+}
+
+// Only files without secrets may be read. The per-process directories in /proc lead to all other files.
+var (
+	readableDirs = []string{"/proc/", "/sys/", "/usr/", "/var/log/", "/etc/"}
+	secretPaths  = regexp.MustCompile(`^/proc/(\d+|self|thread-self|kcore|kmsg)(/|$)|^/etc/(kubernetes|ssl|ssh|cri|machine-id)(/|$)|^/sys/kernel/debug(/|$)`)
+)
+
+// ReadNodeFile reads a file from a node. It refuses paths that may hold secrets.
+func (o *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
+	name = path.Clean("/" + strings.TrimSpace(name))
+	if secretPaths.MatchString(name) || !slices.ContainsFunc(readableDirs, func(f string) bool { return strings.HasPrefix(name, f) }) {
+		return nil, fleet.Errorf(fleet.Refused, "%s may have secrets", name).
+			WithHint("files below %s can be read. For others, use your own access: %s", strings.Join(readableDirs, ", "), fleet.ExternalCommand("talosctl -n %s read %s", s.Address(), name))
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
+	defer cancel()
+	node, err := o.connectIfNode(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	defer node.Close()
+	text, err := node.File(ctx, name)
+	if kind := fleet.KindOf(err); err != nil && kind != fleet.Unavailable {
+		return nil, fleet.Errorf(kind, "node %s: %s", s.Hostname(), talos.ErrorText(err))
+	}
+	return text, err
+}
+
+// StreamNodeLog calls emit for the last lines of a node's log and, with follow, for each new line. See talos.Node.StreamLogs.
+func (o *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source string, last int32, follow bool, emit func(line string) error) error {
+	node, err := o.connectIfNode(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	switch source {
+	case "events":
+		return node.Events(ctx, last, func(e talos.Event) error { return emit(e.Kind + "  " + e.Text) })
+	case "kernel":
+		return streamKernelLog(ctx, node, int(last), follow, emit)
+	}
+	err = node.Lines(ctx, source, last, follow, emit)
+	if talos.Answered(err) {
+		return fleet.Errorf(fleet.NotFound, "node %s has no log of %q", s.Hostname(), source).
+			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Name), fleet.Command("node containers", s.Name))
+	}
+	return err
+}
+
+// streamKernelLog selects the last lines itself, because Talos returns either the whole kernel log or none of it.
+func streamKernelLog(ctx context.Context, node *talos.Node, last int, follow bool, emit func(string) error) error {
+	var lines []string
+	if err := node.Lines(ctx, "kernel", -1, false, func(line string) error {
+		lines = append(lines, line)
+		return nil
+	}); err != nil {
+		return err
+	}
+	if last >= 0 {
+		lines = lines[max(0, len(lines)-last):]
+	}
+	for _, line := range lines {
+		if err := emit(line); err != nil {
+			return err
+		}
+	}
+	if !follow {
+		return nil
+	}
+	return node.Lines(ctx, "kernel", 0, true, emit)
+}

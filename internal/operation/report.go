@@ -1,0 +1,275 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// ClusterReport is what a cluster's nodes and Kubernetes API report at one moment. It includes the nodes that did not answer,
+// with the reason.
+type ClusterReport struct {
+	At         time.Time
+	Duration   time.Duration
+	Cluster    string       // name
+	Talos      string       // the version that the nodes should run
+	Nodes      []NodeReport // the recorded nodes, sorted by hostname
+	Members    []etcd.Member
+	Kubernetes KubernetesReport
+	Lost       []LostServer
+	poweredOff map[string]bool // IDs of servers shut down on purpose; set only by CheckCluster
+}
+
+// IsSwitchedOff reports whether a user has shut the server down through the manager and not started it again.
+func (r ClusterReport) IsSwitchedOff(serverID string) bool { return r.poweredOff[serverID] }
+
+// NodeReport is what Talos reports on one server.
+type NodeReport struct {
+	Server            fleet.Server
+	Talos             string         // v1.14.1
+	Etcd              string         // state of the etcd service, such as Running; "" on workers
+	UnhealthyServices []string       // such as "kubelet: Failed (exit code 1)"
+	Diagnostics       []string       // what its boot stage waits for, and Talos' own diagnostics
+	Problem           string         // why it did not answer; "" if it did
+	Skipped           bool           // time ran out before it could answer; its state is unknown
+	OtherCluster      bool           // Talos answers with another cluster's certificates
+	FullFilesystems   []talos.Filled // at least diskWarnPercent full
+	Joining           bool           // it is an etcd learner, without a vote
+	etcdAnswer        etcd.Answer
+	unchecked         []string // fault checks that could not be made although it answered
+}
+
+// KubernetesReport is what the Kubernetes API reports.
+type KubernetesReport struct {
+	Version string
+	Nodes   []KubeNode
+	Problem string // why it did not answer; "" if it did
+	// EndpointProblem is why the cluster's endpoint does not answer although a control plane does; "" if it answers.
+	EndpointProblem  string
+	endpointServerID string // the control plane that the endpoint points to, if any
+	requestsUnread   bool   // the kubelets' certificate requests could not be read
+}
+
+// KubeNode is a node as Kubernetes reports it.
+type KubeNode struct {
+	Name     string
+	Ready    bool
+	Reason   string // why it is not Ready
+	Since    time.Time
+	Kubelet  string // v1.36.3
+	Cordoned bool
+	HeldBy   string // ID of the operation that cordoned it and will uncordon it, if any
+	ServerID string // the server with this hostname; "" if there is none
+
+	addresses []string
+}
+
+const (
+	inspectTimeout     = 10 * time.Second // for the whole cluster; a person is waiting
+	MaxParallelQueries = 32
+)
+
+// InspectCluster queries the Talos API of each node and the Kubernetes API. Anything that has not answered within inspectTimeout
+// is reported as such. Nothing is stored.
+func (o *Runner) InspectCluster(ctx context.Context, ref string) (ClusterReport, error) {
+	cluster, err := o.Store.Cluster(ctx, ref)
+	if err != nil {
+		return ClusterReport{}, err
+	}
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return ClusterReport{}, err
+	}
+
+	l := ClusterReport{At: o.Now(), Cluster: cluster.Name, Talos: cluster.NextTalos(), Nodes: make([]NodeReport, len(servers))}
+	begun := time.Now()
+	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Hostname(), b.Hostname()) })
+	bounded, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	var others sync.WaitGroup
+	others.Go(func() { l.Kubernetes = o.inspectKubernetes(bounded, cluster, servers) })
+	others.Go(func() { l.Lost, err = o.LostServers(ctx, cluster) })
+	order := queryOrder(servers)
+	ForEachParallel(len(order), func(i int) { l.Nodes[order[i]] = o.InspectNode(bounded, &cluster, servers[order[i]]) })
+	others.Wait()
+	l.Members = o.mergeEtcdMembers(ctx, cluster, l.Nodes)
+	l.Duration = time.Since(begun)
+	return l, cmp.Or(err, ctx.Err())
+}
+
+// queryOrder returns the indexes of servers in the order to query them. Control planes come first because they report on the
+// whole cluster. Unhealthy servers come last because they may use up the time.
+func queryOrder(servers []fleet.Server) []int {
+	indexes := make([]int, len(servers))
+	for i := range indexes {
+		indexes[i] = i
+	}
+	rank := func(i int) int {
+		switch s := servers[i]; {
+		case s.Assignment.Role == fleet.ControlPlane:
+			return 0
+		case s.State == fleet.Unhealthy:
+			return 2
+		}
+		return 1
+	}
+	slices.SortStableFunc(indexes, func(a, b int) int { return cmp.Compare(rank(a), rank(b)) })
+	return indexes
+}
+
+// InspectNode queries one node. It requests the etcd members only from a control plane whose etcd is running, because the call
+// hangs before that.
+func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeReport {
+	l := NodeReport{Server: s, etcdAnswer: etcd.NotAsked(s)}
+	if ctx.Err() != nil {
+		l.Skipped, l.Problem = true, skippedMessage
+		return l
+	}
+
+	node, err := o.ConnectWith(ctx, cluster, s)
+	if err != nil {
+		l.Problem = talos.ErrorText(err)
+		return l
+	}
+	defer node.Close()
+
+	err = talos.Look(ctx, func(ctx context.Context) error {
+		version, err := node.Version(ctx)
+		if err != nil {
+			return err
+		}
+		l.Talos = version.Tag
+		services, err := node.Services(ctx)
+		l.recordServices(services)
+		if says, failed := node.Trouble(ctx); failed == nil { // older versions have no diagnostics
+			l.Diagnostics = says
+		} else if ctx.Err() != nil {
+			l.unchecked = append(l.unchecked, fleet.FaultDiagnostic)
+		}
+		full, failed := node.Filled(ctx, diskWarnPercent)
+		if l.FullFilesystems = full; failed != nil {
+			l.unchecked = append(l.unchecked, fleet.FaultDisk)
+		}
+		if err != nil || s.Assignment.Role != fleet.ControlPlane || l.Etcd != "Running" || cluster.BootstrappedAt.IsZero() {
+			return err
+		}
+		l.etcdAnswer = etcd.Ask(ctx, node, s)
+		l.Joining = l.Joining || l.etcdAnswer.Learner()
+		return l.etcdAnswer.Err()
+	})
+	switch {
+	case err != nil && ctx.Err() != nil: // it had less time than the others
+		l.Skipped, l.Problem = true, skippedMessage
+	case err != nil:
+		l.Problem = talos.ErrorText(talos.Reason(err))
+	}
+
+	if l.OtherCluster = talos.Foreign(err); l.OtherCluster {
+		l.Problem = "Talos answers there, but with the certificates of another cluster"
+	}
+	return l
+}
+
+const skippedMessage = "it was not asked any more: the others took too long"
+
+func (r *NodeReport) recordServices(services []talos.Service) {
+	for _, s := range services {
+		if s.ID == "etcd" {
+			r.Etcd = s.State
+		}
+		switch {
+		case s.ID == "etcd" && etcd.IsLearner(s):
+			r.Joining = true
+		case s.Known && !s.Healthy:
+			r.UnhealthyServices = append(r.UnhealthyServices, fmt.Sprintf("%s: not healthy (%s)", s.ID, s.Message))
+		case s.State == "Failed":
+			r.UnhealthyServices = append(r.UnhealthyServices, fmt.Sprintf("%s: %s (%s)", s.ID, s.State, s.Message))
+		}
+	}
+}
+
+// mergeEtcdMembers merges the control planes' member lists and links each member to its server.
+func (o *Runner) mergeEtcdMembers(ctx context.Context, cluster fleet.Cluster, reports []NodeReport) []etcd.Member {
+	var answers []etcd.Answer
+	for _, l := range reports {
+		if l.Server.Assignment.Role == fleet.ControlPlane {
+			answers = append(answers, l.etcdAnswer)
+		}
+	}
+	members := o.Etcd.Merge(ctx, cluster, answers).Members
+
+	for i := range members {
+		m := &members[i]
+		for _, l := range reports {
+			if m.Hostname != "" && l.Server.Hostname() == m.Hostname {
+				m.Server, m.State = l.Server.ID, l.Etcd
+			}
+		}
+	}
+	return members
+}
+
+// inspectKubernetes queries the cluster's API. A cluster that was never bootstrapped has none.
+func (o *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) (l KubernetesReport) {
+	if cluster.BootstrappedAt.IsZero() {
+		l.Problem = "etcd is not bootstrapped yet: there is no Kubernetes API"
+		return l
+	}
+	k, err := o.Kubernetes(ctx, cluster.ID)
+	if err != nil {
+		l.Problem = talos.ErrorText(err)
+		return l
+	}
+	defer k.Close()
+
+	if l.Version, err = k.Version(ctx); err != nil {
+		l.Problem = talos.ErrorText(err)
+		return l
+	}
+	l.EndpointProblem = o.EndpointProblem(ctx, cluster)
+	if i := slices.IndexFunc(servers, func(s fleet.Server) bool { return EndpointPointsTo(cluster.Endpoint, s) }); i >= 0 {
+		l.endpointServerID = servers[i].ID
+	}
+
+	listed, err := k.Nodes(ctx)
+	if err != nil {
+		l.Problem = talos.ErrorText(err)
+	}
+	for _, n := range listed {
+		l.Nodes = append(l.Nodes, newKubeNode(n, servers))
+	}
+	return l
+}
+
+func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
+	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, HeldBy: n.HeldBy, addresses: n.InternalIPs}
+	for _, s := range servers {
+		if s.Hostname() == n.Name {
+			out.ServerID = s.ID
+		}
+	}
+	return out
+}
+
+// ForEachParallel calls do for 0 to n-1, starting the calls in order, at most MaxParallelQueries at a time, and waits for all of them.
+func ForEachParallel(n int, do func(i int)) {
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, MaxParallelQueries)
+	for i := range n {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			do(i)
+		})
+	}
+	wg.Wait()
+}

@@ -1,0 +1,253 @@
+package operation
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+)
+
+// EtcdHealth evaluates the reported etcd members. Zero voters means that no control plane reported any; the members known
+// earlier may or may not be running.
+func (r ClusterReport) EtcdHealth() etcd.Health {
+	h := etcd.HealthOf(r.Members, r.isMemberRunning)
+	if h.Running < h.Quorum && r.noControlPlaneAnswered() {
+		return etcd.HealthOf(nil, r.isMemberRunning)
+	}
+	return h
+}
+
+// noControlPlaneAnswered reports whether all control planes were unreachable. They may be down, or we may be cut off from a
+// healthy cluster.
+func (r ClusterReport) noControlPlaneAnswered() bool {
+	planes := r.controlPlanes()
+	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n NodeReport) bool { return n.Problem == "" || n.Talos != "" }) &&
+		!slices.ContainsFunc(r.Members, func(m etcd.Member) bool { return m.State != "" })
+}
+
+// isMemberRunning reports whether an etcd member runs as far as is known. A member whose Talos is unreachable counts as running
+// if its node is Ready.
+func (r ClusterReport) isMemberRunning(m etcd.Member) bool {
+	return m.State == "Running" || m.State == "" && r.isNodeReady(m.Hostname)
+}
+
+// isNodeReady reports whether Kubernetes lists the node as Ready. Kubernetes lists nodes only while etcd has a quorum.
+func (r ClusterReport) isNodeReady(node string) bool {
+	return r.Kubernetes.Problem == "" && slices.ContainsFunc(r.Kubernetes.Nodes, func(n KubeNode) bool { return n.Name == node && n.Ready })
+}
+
+// KubeNodeOf returns the server's Kubernetes node, or nil if it has none.
+func (r ClusterReport) KubeNodeOf(serverID string) *KubeNode {
+	for i := range r.Kubernetes.Nodes {
+		if n := &r.Kubernetes.Nodes[i]; n.ServerID == serverID {
+			return n
+		}
+	}
+	return nil
+}
+
+// Problems describes the faults in sentences, most urgent first: lost servers that run, etcd, the Kubernetes API, then each
+// node. It is empty if everything queried answered and is healthy.
+func (r ClusterReport) Problems() (all []string) {
+	for _, t := range r.Faults() {
+		text := t.String()
+		if slices.Contains([]string{fleet.FaultVote, fleet.FaultReturned, fleet.FaultAddress}, t.Check) {
+			text += ". " + fleet.Capitalize(t.Hint.Text)
+		}
+		all = append(all, text)
+	}
+	return all
+}
+
+// Faults returns the same problems as Problems, each with a hint.
+func (r ClusterReport) Faults() []fleet.Fault {
+	all := append(r.lostServerFaults(), r.etcdFaults()...)
+	if r.Kubernetes.Problem != "" {
+		t := r.urgentFault(fleet.FaultAPI, r.Kubernetes.Problem, fleet.Advicef("look at its control planes: %s", fleet.Command("etcd status", r.Cluster)))
+		if r.lacksQuorum() { // with a quorum, the API should answer regardless
+			t.CausedBy = r.downVoterServerIDs()
+		}
+		all = append(all, t)
+	}
+	if r.Kubernetes.EndpointProblem != "" {
+		t := r.urgentFault(fleet.FaultEndpoint, r.Kubernetes.EndpointProblem,
+			fleet.Advicef("give it another one: %s", fleet.Command("cluster endpoint", r.Cluster, "https://HOST:6443")))
+		if r.Kubernetes.endpointServerID != "" {
+			t.CausedBy = []string{r.Kubernetes.endpointServerID}
+		}
+		all = append(all, t)
+	}
+	if r.areControlPlanesFirewalled() {
+		t := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
+			fleet.Advicef("see whether a firewall keeps the manager away from it, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))
+		t.Urgent = false
+		all = append(all, t)
+	}
+
+	for _, n := range r.Nodes {
+		all = append(all, r.nodeFaults(n)...)
+	}
+	for _, n := range r.Kubernetes.Nodes {
+		if !n.Ready {
+			t := r.urgentFault(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", r.Cluster)))
+			t.Node, t.ServerID = n.Name, n.ServerID
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// areControlPlanesFirewalled reports whether isFirewalled holds for every control plane.
+func (r ClusterReport) areControlPlanesFirewalled() bool {
+	planes := r.controlPlanes()
+	return len(planes) > 0 && !slices.ContainsFunc(planes, func(n NodeReport) bool { return !r.isFirewalled(n) })
+}
+
+// isFirewalled reports whether the node is Ready in Kubernetes while its Talos port does not answer us.
+func (r ClusterReport) isFirewalled(n NodeReport) bool {
+	return n.Problem != "" && n.Talos == "" && !n.Skipped && !n.OtherCluster && r.isNodeReady(n.Server.Hostname())
+}
+
+func (r ClusterReport) controlPlanes() (all []NodeReport) {
+	for _, n := range r.Nodes {
+		if n.Server.Assignment.Role == fleet.ControlPlane {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+func (r ClusterReport) urgentFault(check, why string, hint fleet.Advice) fleet.Fault {
+	return fleet.Fault{Check: check, Reason: why, Hint: hint, Urgent: true}
+}
+
+func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
+	add := func(check, why string, hint fleet.Advice) {
+		t := r.urgentFault(check, why, hint)
+		t.Node, t.ServerID = n.Server.Hostname(), n.Server.ID
+		all = append(all, t)
+	}
+	name, talosctlHint := n.Server.Name, func(what string) fleet.Advice {
+		return fleet.Advicef("ask the node: %s", fleet.ExternalCommand("talosctl -n %s %s", n.Server.Address(), what))
+	}
+
+	switch {
+	case n.Problem == "" || n.Skipped || r.isFirewalled(n) && r.areControlPlanesFirewalled(): // healthy, unknown, or reported for the whole cluster
+	case n.Server.IsLost():
+		add(fleet.FaultTalos, "it was given up as lost", fleet.Advicef("give it a successor: %s. Without one: %s",
+			fleet.Command("server replace", name, "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", name, "--lost")))
+	case r.isFirewalled(n):
+		add(fleet.FaultTalos, n.Problem,
+			fleet.Advicef("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Command("server show", name)))
+		all[0].Urgent = false
+	case len(r.Nodes) > 1 && r.Kubernetes.Problem != "" && !slices.ContainsFunc(r.Nodes, func(n NodeReport) bool { return n.Problem == "" }): // the cluster may be healthy
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall keeps the manager away from it, before you reboot a server: %s", fleet.Command("server show", name)))
+	case n.Server.Provider == fleet.Manual:
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen: %s", fleet.Command("server show", name)))
+	default:
+		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", name, "--hard")))
+	}
+	if len(all) > 0 && n.Server.Assignment.Role == fleet.Worker && r.noControlPlaneAnswered() { // workers get their API certificates from the control planes
+		all[0].CausedBy = r.downVoterServerIDs()
+	}
+	if n.Joining && !r.joinedRecently(n) {
+		add(fleet.FaultVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advicef("have it join anew: %s", fleet.Command("server renew-etcd", name)))
+	}
+	for _, service := range n.UnhealthyServices {
+		id, _, _ := strings.Cut(service, ":")
+		add(fleet.FaultService+" "+id, "service "+service, talosctlHint("logs "+id))
+		if id == "etcd" && r.lacksQuorum() { // etcd is waiting for the other members
+			all[len(all)-1].CausedBy = r.downVoterServerIDs()
+		}
+	}
+	diagnostics := n.Diagnostics
+	if n.Joining { // already reported
+		diagnostics = slices.DeleteFunc(slices.Clone(diagnostics), func(text string) bool { return strings.Contains(text, "etcd") })
+	}
+	if len(n.UnhealthyServices) == 0 && len(diagnostics) > 0 {
+		add(fleet.FaultDiagnostic, strings.Join(diagnostics, "; "), talosctlHint("dmesg"))
+	}
+	if r.KubeNodeOf(n.Server.ID) == nil && r.Kubernetes.Problem == "" {
+		add(fleet.FaultNode, "Kubernetes has no node of its name", // also after an etcd restore: a kubelet registers only at startup
+			fleet.Advicef("have its kubelet register again: %s. If that does not help, %s", fleet.Command("node service", name, "restart", "kubelet"), talosctlHint("logs kubelet")))
+	}
+	return all
+}
+
+func (r ClusterReport) joinedRecently(n NodeReport) bool { return etcd.StillJoins(n.Server, r.At) }
+
+// Notes returns remarks on healthy nodes, such as a cordon or a differing Talos version.
+func (r ClusterReport) Notes() (all []string) {
+	for _, n := range r.Nodes {
+		name := n.Server.Hostname()
+		if n.Joining && r.joinedRecently(n) {
+			all = append(all, name+" is joining etcd: it has no vote yet, which takes up to a minute")
+		}
+		if n.Talos != "" && r.Talos != "" && n.Talos != r.Talos {
+			all = append(all, fmt.Sprintf("%s runs Talos %s, the cluster %s", name, n.Talos, r.Talos))
+		}
+	}
+	for _, n := range r.Kubernetes.Nodes {
+		if n.Cordoned && n.HeldBy != "" {
+			all = append(all, fmt.Sprintf("%s takes no new pods while an operation works on it (%s)", n.Name, fleet.Command("operation show", n.HeldBy)))
+		} else if n.Cordoned {
+			all = append(all, n.Name+" takes no new pods: it is cordoned ("+r.uncordonCommand(n).Command+")")
+		}
+	}
+	return all
+}
+
+func (r ClusterReport) uncordonCommand(n KubeNode) fleet.Remedy {
+	if i := slices.IndexFunc(r.Nodes, func(own NodeReport) bool { return own.Server.ID == n.ServerID }); i >= 0 {
+		return fleet.Command("server uncordon", r.Nodes[i].Server.Name)
+	}
+	return fleet.ExternalCommand("kubectl uncordon %s", n.Name)
+}
+
+func (r ClusterReport) etcdFaults() []fleet.Fault {
+	one := func(why string, hint fleet.Advice) []fleet.Fault {
+		t := r.urgentFault(fleet.FaultEtcd, why, hint)
+		t.CausedBy = r.downVoterServerIDs()
+		return []fleet.Fault{t}
+	}
+	statusHint := fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", r.Cluster))
+	switch h := r.EtcdHealth(); {
+	case h.Voters == 0 && (len(r.Nodes) == 0 || r.areControlPlanesFirewalled()):
+		return nil // nothing runs yet, or other faults report it as unreachable
+	case h.Voters == 0:
+		return one("no control plane told of members", statusHint)
+	case h.Split:
+		return one("control planes list different members, it may be split; restore none of them before you know why", statusHint)
+	case h.Running < h.Quorum:
+		return one(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
+			fleet.Advicef("bring one back that is missing. If none comes back: %s", fleet.Command("cluster recover", r.Cluster)))
+	case h.Running < h.Voters:
+		return one(fmt.Sprintf("%d of %d members run", h.Running, h.Voters), statusHint)
+	}
+	return nil
+}
+
+// lacksQuorum reports whether fewer etcd members are known to run than the quorum needs.
+func (r ClusterReport) lacksQuorum() bool {
+	h := r.EtcdHealth()
+	return h.Running < h.Quorum
+}
+
+// downVoterServerIDs returns the servers whose etcd voters do not run or, if no members are known, the unreachable control planes.
+func (r ClusterReport) downVoterServerIDs() (servers []string) {
+	for _, m := range r.Members {
+		if !m.Learner && !r.isMemberRunning(m) {
+			servers = append(servers, m.Server)
+		}
+	}
+	if len(r.Members) == 0 {
+		for _, n := range r.controlPlanes() {
+			if n.Problem != "" {
+				servers = append(servers, n.Server.ID)
+			}
+		}
+	}
+	return servers
+}

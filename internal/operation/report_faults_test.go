@@ -1,0 +1,192 @@
+package operation_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+)
+
+func TestFaultsAreReportedAsSentences(t *testing.T) {
+	t.Parallel()
+	node := func(name, problem string, ailing ...string) operation.NodeReport {
+		return operation.NodeReport{Server: fleet.Server{ID: name, Name: name}, Problem: problem, UnhealthyServices: ailing}
+	}
+	plane := func(name, problem string) operation.NodeReport {
+		n := node(name, problem)
+		n.Server.Assignment.Role = fleet.ControlPlane
+		return n
+	}
+	member := func(name, state string, missed ...string) etcd.Member {
+		return etcd.Member{Hostname: name, Server: name, State: state, Missed: missed}
+	}
+	kube := func(names ...string) (k operation.KubernetesReport) {
+		for _, name := range names {
+			k.Nodes = append(k.Nodes, operation.KubeNode{Name: name, ServerID: name, Ready: true})
+		}
+		return k
+	}
+	down := kube("a")
+	down.Nodes[0].Ready, down.Nodes[0].Reason = false, "KubeletNotReady"
+
+	strangers := kube("a")
+	strangers.Nodes = append(strangers.Nodes, operation.KubeNode{Name: "b", Ready: true}, operation.KubeNode{Name: "c"})
+
+	for _, tc := range []struct {
+		why  string
+		look operation.ClusterReport
+		want []string
+	}{
+		{"all is well", operation.ClusterReport{Nodes: []operation.NodeReport{node("a", "")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a")}, nil},
+		{"nothing runs yet", operation.ClusterReport{Kubernetes: operation.KubernetesReport{Problem: "no API"}}, []string{"Kubernetes API: no API"}},
+		{
+			"nobody tells of etcd",
+			operation.ClusterReport{Nodes: []operation.NodeReport{plane("a", "no answer")}, Kubernetes: down},
+			[]string{"etcd: no control plane told", "node a: no answer", "node a: Kubernetes says"},
+		},
+		{
+			"only we do not reach Talos",
+			operation.ClusterReport{
+				Nodes:   []operation.NodeReport{plane("a", "no answer"), node("b", "no answer")},
+				Members: []etcd.Member{member("a", "")}, Kubernetes: kube("a", "b"),
+			},
+			[]string{"Talos does not answer on port 50000"},
+		},
+		{
+			"we do not reach Talos of one",
+			operation.ClusterReport{
+				Nodes:   []operation.NodeReport{plane("a", ""), plane("b", "no answer")},
+				Members: []etcd.Member{member("a", "Running"), member("b", "")}, Kubernetes: kube("a", "b"),
+			},
+			[]string{"node b: no answer"},
+		},
+		{
+			"we reach nothing of it",
+			operation.ClusterReport{
+				Nodes: []operation.NodeReport{plane("a", "no answer"), plane("b", "no answer")}, Members: []etcd.Member{member("a", ""), member("b", "")},
+				Kubernetes: operation.KubernetesReport{Problem: "no answer"},
+			},
+			[]string{"etcd: no control plane told of members", "Kubernetes API: no answer", "node a: no answer", "node b: no answer"},
+		},
+		{
+			"a member that is no server here is dead, and another is not",
+			operation.ClusterReport{
+				Nodes: []operation.NodeReport{plane("a", "")}, Members: []etcd.Member{member("a", "Running"), {Hostname: "b"}, {Hostname: "c"}}, Kubernetes: strangers,
+			},
+			[]string{"etcd: 2 of 3 members run", "node c: Kubernetes says it is not Ready"},
+		},
+		{
+			"a node was not asked",
+			operation.ClusterReport{
+				Nodes:   []operation.NodeReport{{Skipped: true, Problem: "no time", Server: fleet.Server{ID: "a"}}},
+				Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube("a"),
+			},
+			nil,
+		},
+		{
+			"two of three run",
+			operation.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", "Running"), member("c", "")}, Kubernetes: kube()},
+			[]string{"etcd: 2 of 3 members run"},
+		},
+		{
+			"one of three runs",
+			operation.ClusterReport{Members: []etcd.Member{member("a", "Running"), member("b", ""), member("c", "")}, Kubernetes: kube()},
+			[]string{"etcd: no quorum, 1 of 3 members run and 2 are needed"},
+		},
+		{
+			"a learner has no vote", operation.ClusterReport{Members: []etcd.Member{member("a", "Running"), {Learner: true}}, Kubernetes: kube()}, nil,
+		},
+		{
+			"control planes differ",
+			operation.ClusterReport{Members: []etcd.Member{member("a", "Running", "b")}, Kubernetes: kube()},
+			[]string{"etcd: control planes list different members"},
+		},
+		{
+			"a service ails, and Kubernetes lacks the node",
+			operation.ClusterReport{Nodes: []operation.NodeReport{node("a", "", "kubelet: Failed")}, Members: []etcd.Member{member("a", "Running")}, Kubernetes: kube()},
+			[]string{"node a: service kubelet: Failed", "node a: Kubernetes has no node of its name"},
+		},
+		{"a node is not Ready", operation.ClusterReport{Kubernetes: down, Members: []etcd.Member{member("a", "Running")}}, []string{"node a: Kubernetes says it is not Ready: KubeletNotReady"}},
+	} {
+		got := tc.look.Problems()
+		if len(got) != len(tc.want) {
+			t.Errorf("%s: %q, want %q", tc.why, got, tc.want)
+			continue
+		}
+		for i := range got {
+			if !strings.HasPrefix(got[i], tc.want[i]) {
+				t.Errorf("%s: %q, want %q", tc.why, got[i], tc.want[i])
+			}
+		}
+	}
+}
+
+// A control plane that is joining, cordoned or on another Talos version gets a note, not a fault. A long-time learner is a
+// fault, because it keeps all others from joining.
+func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	report := func(installed time.Duration) operation.ClusterReport {
+		joins := operation.NodeReport{
+			Server: fleet.Server{ID: "b", Name: "b", Installed: fleet.InstallRecord{At: now.Add(-installed)}}, Talos: "v1.14.1", Joining: true,
+			Diagnostics: []string{"services: etcd not healthy"},
+		}
+		return operation.ClusterReport{
+			At: now, Talos: "v1.14.1", Members: []etcd.Member{{Hostname: "a", State: "Running"}, {Learner: true}},
+			Nodes: []operation.NodeReport{{Server: fleet.Server{ID: "a", Name: "a"}, Talos: "v1.13.9"}, joins},
+			Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{
+				{Name: "a", ServerID: "a", Ready: true, Cordoned: true}, {Name: "b", ServerID: "b", Ready: true, Cordoned: true, HeldBy: "op-1"},
+			}},
+		}
+	}
+	young := report(time.Minute)
+	if p := young.Problems(); len(p) > 0 {
+		t.Errorf("not well: %q", p)
+	}
+
+	notes := strings.Join(young.Notes(), "\n")
+	for _, want := range []string{"b is joining etcd", "a runs Talos v1.13.9, the cluster v1.14.1", "a takes no new pods: it is cordoned (talos-manager server uncordon a)", "b takes no new pods while an operation works on it (talos-manager operation show op-1)"} {
+		if !strings.Contains(notes, want) {
+			t.Errorf("nobody says %q: %s", want, notes)
+		}
+	}
+
+	if p := report(time.Hour).Problems(); len(p) != 1 || !strings.Contains(p[0], "node b: it joined etcd long ago") {
+		t.Errorf("a stuck learner: %q", p)
+	}
+}
+
+// Faults that an operation is expected to cause are matched by server, so a cluster's fault must name its servers too.
+func TestAClusterFaultNamesTheServersThatCauseIt(t *testing.T) {
+	t.Parallel()
+	report := func(silent string, states ...string) (l operation.ClusterReport) {
+		for i, state := range states {
+			id := string(rune('a' + i))
+			l.Members = append(l.Members, etcd.Member{Hostname: id, Server: id, State: state})
+			l.Nodes = append(l.Nodes, operation.NodeReport{Server: fleet.Server{ID: id, Assignment: fleet.Assignment{Role: fleet.ControlPlane}}})
+		}
+		l.Kubernetes.Problem = silent
+		return l
+	}
+	for _, tc := range []struct {
+		why, check, causes string
+		look               operation.ClusterReport
+	}{
+		{"one of three is missing", fleet.FaultEtcd, "c", report("", "Running", "Running", "")},
+		{"two of three are", fleet.FaultEtcd, "b c", report("no answer", "Running", "", "")},
+		{"Kubernetes is silent without them", fleet.FaultAPI, "b c", report("no answer", "Running", "", "")},
+		{"the only one is", fleet.FaultEtcd, "a", report("no answer", "")},
+		{"Kubernetes is silent without its only control plane", fleet.FaultAPI, "a", report("no answer", "")},
+		{"Kubernetes is silent, and has three", fleet.FaultAPI, "", report("no answer", "Running", "Running", "")},
+	} {
+		all := tc.look.Faults()
+		i := slices.IndexFunc(all, func(t fleet.Fault) bool { return t.Check == tc.check })
+		if i < 0 || strings.Join(all[i].SourceServerIDs(), " ") != tc.causes {
+			t.Errorf("%s: %+v", tc.why, all)
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package operation
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Request is a request to start or dry-run an operation, with its records loaded.
+type Request struct {
+	Kind    string
+	Server  fleet.Server  // the target; zero if the target is a cluster
+	Cluster fleet.Cluster // the target or the server's cluster; zero if there is none
+	Options any           // of the type in verb.Verb.Options
+
+	etcd *etcdCache // if nil, etcd is queried every time
+}
+
+func (req Request) targetName() string {
+	if req.Server.ID != "" {
+		return req.Server.Name
+	}
+	return req.Cluster.Name
+}
+
+// DryRunResult describes what an operation would do if started.
+type DryRunResult struct {
+	verb.Verb
+	Name     string         // of the server or cluster
+	Question fleet.Question // asked before it starts; without a text, its title describes what is already the case
+	Texts    []TextChange   // the settings that it changes
+	Problem  error          // why it would be refused, or nil
+}
+
+// TextChange is a settings text before and after an operation. It holds no secrets.
+type TextChange struct {
+	Name    string // "config base, patch all"
+	Was, Is string // "" if the text does not exist
+}
+
+// Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
+func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
+	def, req, err := o.loadRequest(ctx, kind, ref, options)
+	if err != nil {
+		return fleet.Operation{}, err
+	}
+	if def.Precheck != nil {
+		if err := def.Precheck(ctx, req); err != nil {
+			return fleet.Operation{}, err
+		}
+	}
+
+	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: req.Options})
+	if err != nil {
+		return op, err
+	}
+	subject := req.Server.ID
+	if def.On() == verb.Cluster {
+		subject = req.Cluster.ID
+	}
+	return op, o.Audit(ctx, actor, kind, string(def.On()), subject, def.Noun+" of "+req.targetName())
+}
+
+// DryRun reports what Start would do now.
+func (o *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (DryRunResult, error) {
+	def, req, err := o.loadRequest(ctx, kind, ref, options)
+	if err != nil {
+		return DryRunResult{}, err
+	}
+	f := DryRunResult{Verb: def.Verb, Name: req.targetName()}
+	if def.Precheck != nil {
+		f.Problem = def.Precheck(ctx, req)
+	}
+	if f.Problem == nil && def.Confirmation != nil {
+		f.Question, f.Problem = def.Confirmation(ctx, req)
+	}
+	if f.Problem == nil && def.TextChanges != nil {
+		f.Texts, f.Problem = def.TextChanges(ctx, req)
+	}
+	return f, ctx.Err()
+}
+
+// loadRequest finds the operation's definition, parses its options and loads its target.
+func (o *Runner) loadRequest(ctx context.Context, kind, ref string, options []byte) (def Definition, req Request, err error) {
+	def, req.Kind, req.etcd = o.definitionOf(kind), kind, &etcdCache{}
+	if def.Steps == nil || def.ByHand {
+		return def, req, fleet.Errorf(fleet.NotFound, "there is no operation %s to order in this way", kind)
+	}
+	if req.Options, err = def.Read(options); err != nil {
+		return def, req, err
+	}
+	if def.On() == verb.Cluster {
+		req.Cluster, err = o.Store.Cluster(ctx, ref)
+		return def, req, err
+	}
+	if req.Server, err = o.Store.Server(ctx, ref); err == nil && req.Server.Assignment.Assigned() {
+		req.Cluster, err = o.Store.Cluster(ctx, req.Server.Assignment.ClusterID)
+	}
+	return def, req, err
+}
+
+// RequestOf returns the request of a running operation, with freshly loaded records.
+func (o *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, error) {
+	var options json.RawMessage
+	if err := run.Input(&options); err != nil {
+		return Request{}, err
+	}
+	op := run.Operation()
+	ref := op.ServerID
+	if ref == "" {
+		ref = op.ClusterID
+	}
+	_, req, err := o.loadRequest(ctx, op.Kind, ref, options)
+	return req, err
+}
+
+// confirmationStep returns the first step of a disruptive operation. It asks a person to confirm, unless the request already did.
+func (o *Runner) confirmationStep(ask func(context.Context, Request) (fleet.Question, error)) workflow.Step {
+	return workflow.Step{Name: "ask before it begins", Do: func(ctx context.Context, run *workflow.Run) error {
+		in, err := o.RequestOf(ctx, run)
+		if err != nil {
+			return err
+		}
+		q, err := ask(ctx, in)
+		if err != nil || q.Text == "" {
+			return err
+		}
+		if verb.IsSure(in.Options) {
+			run.Log(ctx, "agreed to beforehand: %s", q.Text)
+			return nil
+		}
+		if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
+			return nil
+		}
+		q.Text += " To go on, answer " + q.ExampleAnswer()
+		return workflow.Ask(q)
+	}}
+}

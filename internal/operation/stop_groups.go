@@ -1,0 +1,191 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"sync"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// Neighbouring servers often stop for the same reason: a missing image, a closed network, the same choice of two disks.
+// Operations of one kind are grouped if they stopped at the same step for the same cause or ask the same question, so that a
+// person can handle them together. An answer that would lose data is never applied to a whole group.
+
+// StopGroup is a set of operations, oldest first, that wait for a person for the same reason.
+type StopGroup struct {
+	Operations []fleet.Operation
+	BulkAnswer string // answers all of them, if they ask and the answer loses no data
+}
+
+// IsAsking reports whether the operations ask a question. Otherwise they have failed.
+func (s StopGroup) IsAsking() bool { return s.Operations[0].State == fleet.Asking }
+
+func (s StopGroup) IDs() []string {
+	ids := make([]string, len(s.Operations))
+	for i, op := range s.Operations {
+		ids[i] = op.ID
+	}
+	return ids
+}
+
+// StopGroups groups the operations that wait for a person, in one cluster or, if clusterID is "", in all. Questions come first,
+// then failures that no later operation has followed.
+func (o *Runner) StopGroups(ctx context.Context, clusterID string) ([]StopGroup, error) {
+	all, err := o.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, ClusterID: clusterID, Latest: true})
+	if err != nil {
+		return nil, err
+	}
+	return o.GroupStopped(ctx, all)
+}
+
+// GroupStopped is like StopGroups for the given operations, which must be ordered newest first.
+func (o *Runner) GroupStopped(ctx context.Context, all []fleet.Operation) ([]StopGroup, error) {
+	if len(all) == 0 {
+		return nil, nil
+	}
+	ids := make([]string, len(all))
+	for i, op := range all {
+		ids[i] = op.ServerID
+	}
+
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+	names := map[string][]string{}
+	for _, s := range servers {
+		names[s.ID] = []string{s.Name, s.Hostname()}
+	}
+
+	index := map[string]int{}
+	var stops []StopGroup
+	for _, op := range slices.Backward(all) {
+		if op.State != fleet.Asking && op.State != fleet.Failed {
+			continue
+		}
+		key := stopGroupKey(op, names[op.ServerID]...)
+		i, known := index[key]
+		if !known {
+			i, index[key] = len(stops), len(stops)
+			stops = append(stops, StopGroup{BulkAnswer: op.Question.BulkAnswer()})
+		}
+		stops[i].Operations = append(stops[i].Operations, op)
+	}
+
+	slices.SortStableFunc(stops, func(a, b StopGroup) int {
+		switch {
+		case a.IsAsking() == b.IsAsking():
+			return 0
+		case a.IsAsking():
+			return -1
+		}
+		return 1
+	})
+
+	return stops, nil
+}
+
+// StopGroupOf returns the group that contains the operation. An operation that neither asks nor has failed forms a group of its own.
+func (o *Runner) StopGroupOf(ctx context.Context, id string) (StopGroup, error) {
+	op, err := o.Store.Operation(ctx, id)
+	if err != nil {
+		return StopGroup{}, err
+	}
+	alone := StopGroup{Operations: []fleet.Operation{op}, BulkAnswer: op.Question.BulkAnswer()}
+	if op.State != fleet.Asking && op.State != fleet.Failed {
+		return alone, nil
+	}
+	all, err := o.StopGroups(ctx, "")
+	for _, stop := range all {
+		if slices.Contains(stop.IDs(), id) {
+			return stop, err
+		}
+	}
+	return alone, err // a later operation has followed it
+}
+
+// wordWithDigit matches the parts of an error text that differ between servers: addresses, disks, sizes, times.
+var wordWithDigit = regexp.MustCompile(`[^\s]*[0-9][^\s]*`)
+
+// stopGroupKey returns the same key for operations that failed with the same cause code or ask for the same type of answer.
+// Failures without a code, such as an earlier release left, are compared by their text with the server-specific parts removed.
+func stopGroupKey(op fleet.Operation, names ...string) string {
+	prefix := fmt.Sprint(op.Kind, op.State, op.Step)
+	switch q := op.Question; {
+	case op.State == fleet.Asking:
+		return fmt.Sprint(prefix, q.BulkAnswer(), q.IsDiskChoice(), q.RequireAll, len(q.Disks) > 0)
+	case op.Cause.Code != "":
+		return fmt.Sprint(prefix, op.Cause.Code)
+	}
+	text := op.Error
+	for _, name := range names {
+		if name != "" {
+			text = regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`($|[^\w-])`).ReplaceAllString(text, "${1}0${2}")
+		}
+	}
+	return fmt.Sprint(prefix, wordWithDigit.ReplaceAllString(text, "0"))
+}
+
+// BulkResult is the result of RetryAll or ApproveAll for one operation.
+type BulkResult struct {
+	ID  string
+	Err error // nil on success
+}
+
+// maxParallelBulk limits how many operations a bulk action handles concurrently. Some contact their machines, which may not answer.
+const maxParallelBulk = 8
+
+// RetryAll calls RetryWith for each operation. A refusal does not affect the others, and an operation that was already retried
+// concurrently counts as a success. An unknown id is an error, and nothing is retried.
+func (o *Runner) RetryAll(ctx context.Context, actor string, ids []string, change RetryOptions) ([]BulkResult, error) {
+	return o.runBulk(ctx, ids, func(id string) error { return o.RetryWith(ctx, actor, id, change) }, func(fleet.Operation) bool { return true })
+}
+
+// ApproveAll calls Approve for each operation, with the same rules as RetryAll. An answer that names a disk fits at most one
+// operation; StopGroup.BulkAnswer fits all.
+func (o *Runner) ApproveAll(ctx context.Context, actor string, ids []string, answer string) ([]BulkResult, error) {
+	return o.runBulk(ctx, ids, func(id string) error { return o.Approve(ctx, actor, id, answer) }, func(op fleet.Operation) bool { return op.Answer != "" })
+}
+
+// runBulk calls do once for each distinct id and returns the results in order. After a conflict, alreadyDone reports whether
+// another caller has just done the same to the now active operation.
+func (o *Runner) runBulk(ctx context.Context, ids []string, do func(id string) error, alreadyDone func(fleet.Operation) bool) ([]BulkResult, error) {
+	var all []string
+	seen := map[string]bool{}
+	for _, id := range ids {
+		if seen[id] {
+			continue
+		}
+		seen[id] = true
+		if _, err := o.Store.Operation(ctx, id); err != nil {
+			return nil, err
+		}
+		all = append(all, id)
+	}
+
+	if len(all) == 0 {
+		return nil, fleet.Errorf(fleet.Invalid, "name an operation").WithHint("see which there are: %s", fleet.Command("operation list", ""))
+	}
+	results, slots := make([]BulkResult, len(all)), make(chan struct{}, maxParallelBulk)
+	var wg sync.WaitGroup
+	for i, id := range all {
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			err := do(id)
+			if fleet.KindOf(err) == fleet.Conflict {
+				if op, e := o.Store.Operation(ctx, id); e == nil && !op.State.IsFinal() && op.State != fleet.Asking && alreadyDone(op) {
+					err = nil
+				}
+			}
+			results[i] = BulkResult{ID: id, Err: err}
+		})
+	}
+	wg.Wait()
+
+	return results, nil
+}
