@@ -31,19 +31,19 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings are for nodes of a cluster that is here already").
 			WithHint("leave them out: a cluster that is taken over by its talosconfig comes whole, with the settings of its nodes")
 	}
-	var done cluster.Adoption
+	var done cluster.AdoptResult
 	var err error
 	if whole {
-		done, err = a.Operations.AdoptWhole(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.WholeOptions{
+		done, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
 			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: b.Nodes, Try: b.DryRun, Sure: b.Yes,
 		})
 	} else {
-		done, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, LeaveSettings: b.LeaveSettings})
+		done, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: done.Silent, TakenOver: done.Imported, NotTakenOver: done.Skipped, DryRun: b.DryRun}
+	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: done.Unanswered, TakenOver: done.Imported, NotTakenOver: done.Skipped, DryRun: b.DryRun}
 	for _, n := range done.Nodes {
 		v := client.AdoptedNode{Server: client.Ref{ID: n.Server.ID, Name: n.Server.Name}, TalosVersion: n.Talos, Adopted: n.Err == nil && !b.DryRun, Added: n.Added}
 		if n.Talos != "" {

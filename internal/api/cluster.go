@@ -100,7 +100,7 @@ func (a *api) previewEndpoint(ctx context.Context, in *struct {
 	Body client.ClusterEndpoint
 },
 ) (*body[client.OperationPreview], error) {
-	f, err := a.Operations.ForeseeEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
+	f, err := a.Operations.DryRunEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
 	return respond(toOperationPreview(f), err)
 }
 

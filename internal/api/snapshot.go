@@ -51,7 +51,7 @@ func (i *uploadInput) Resolve(c huma.Context) []error {
 }
 
 func (a *api) uploadSnapshot(ctx context.Context, in *uploadInput) (*body[client.EtcdSnapshot], error) {
-	s, err := a.Operations.TakeSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.data)
+	s, err := a.Operations.ImportSnapshot(ctx, access.Actor(ctx), in.Ref, in.File, in.data)
 	return respond(toSnapshot(s), err)
 }
 

@@ -8,14 +8,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
-// Adopt takes over a server that runs Talos already: assigned to a cluster whose secrets were brought along, it has to
-// answer with that cluster's certificates, as the node that the assignment says. Nothing of the machine is changed.
+// Adopt takes over a server that already runs Talos. The server must be assigned to a cluster whose secrets were imported, and
+// must answer with that cluster's certificates as the assigned node. The machine is not changed.
 func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
 		return s, err
 	}
-	if err := mayAdopt(s); err != nil {
+	if err := checkAdoptable(s); err != nil {
 		return s, err
 	}
 
@@ -23,7 +23,7 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	if err != nil {
 		return s, err
 	}
-	node, err := o.isNodeOf(ctx, &cluster, s)
+	node, err := o.verifyAssignedNode(ctx, &cluster, s)
 	if err != nil {
 		return s, err
 	}
@@ -37,7 +37,7 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		}
 	}
 
-	s.Assignment.Hostname = cmp.Or(node.Hostname, s.Hostname()) // the node keeps its name whatever the server's becomes
+	s.Assignment.Hostname = cmp.Or(node.Hostname, s.Hostname()) // the node keeps its name even if the server is renamed
 	if _, err := o.Store.Assign(ctx, s.ID, s.Assignment); err != nil {
 		return s, err
 	}
@@ -53,7 +53,7 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 	return s, o.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
 }
 
-func mayAdopt(s fleet.Server) error {
+func checkAdoptable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
@@ -68,18 +68,17 @@ func mayAdopt(s fleet.Server) error {
 	return nil
 }
 
-// isNodeOf checks that what answers at the server's address is the node that our records say.
-func (o *Operations) isNodeOf(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (operation.RunningNode, error) {
+// verifyAssignedNode checks that the machine at the server's address is the node that the records describe.
+func (o *Operations) verifyAssignedNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (operation.RunningNode, error) {
 	n, err := o.IdentifyNode(ctx, cluster, s)
 	if err != nil {
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
 			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Name))
 	}
-	return n, isAs(s, n)
+	return n, checkMatchesAssignment(s, n)
 }
 
-// isAs compares a node with what its server is assigned to be.
-func isAs(s fleet.Server, n operation.RunningNode) error {
+func checkMatchesAssignment(s fleet.Server, n operation.RunningNode) error {
 	if err := operation.CheckSerial(s, n.Serial); err != nil {
 		return err
 	}
@@ -90,15 +89,15 @@ func isAs(s fleet.Server, n operation.RunningNode) error {
 	case n.Role != s.Assignment.Role:
 		return fleet.Errorf(fleet.Refused, "server %s runs as %s and is assigned to be %s", s.Name, n.Role, s.Assignment.Role).
 			WithHint("%s", fleet.Command("server assign", s.Name, "--role", string(n.Role)))
-	case s.Assignment.Hostname != "" && n.Hostname != s.Hostname(): // a name that nobody chose gives way to the node's
+	case s.Assignment.Hostname != "" && n.Hostname != s.Hostname(): // a default name yields to the node's own
 		return fleet.Errorf(fleet.Refused, "server %s runs as node %s and is assigned to be %s", s.Name, n.Hostname, s.Hostname()).
 			WithHint("%s", fleet.Command("server assign", s.Name, "--hostname", n.Hostname))
 	}
-	return checkOneName(n.Hostname, n.KubernetesName)
+	return checkSameNodeName(n.Hostname, n.KubernetesName)
 }
 
-// checkOneName refuses a node that Kubernetes knows by another name than its hostname: the records have one name for both.
-func checkOneName(hostname, inKubernetes string) error {
+// checkSameNodeName refuses a node whose Kubernetes name differs from its hostname, because the records have one name for both.
+func checkSameNodeName(hostname, inKubernetes string) error {
 	if inKubernetes == "" || inKubernetes == hostname {
 		return nil
 	}
@@ -107,7 +106,7 @@ func checkOneName(hostname, inKubernetes string) error {
 			"If it joins under a new name then, delete the old one: %s", fleet.ExternalCommand("kubectl delete node %s", inKubernetes))
 }
 
-// adoptEtcd notes that a cluster runs when its control plane has an etcd with data: it is never bootstrapped then.
+// adoptEtcd marks the cluster as bootstrapped if the control plane has etcd data, so that it is never bootstrapped again.
 func (o *Operations) adoptEtcd(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
 	state, err := o.Etcd.Service(ctx, &cluster, s)
 	if err != nil || !state.Data || !cluster.BootstrappedAt.IsZero() {

@@ -15,16 +15,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// finder looks for the nodes of a cluster that is in no record.
-type finder struct {
+// nodeFinder discovers the nodes of an unmanaged cluster.
+type nodeFinder struct {
 	o         *Operations
 	config    []byte // talosconfig
 	inventory []fleet.Server
 	facts     []fleet.Facts
 }
 
-// nodes asks at these addresses, one after the other, who belongs to the cluster. named are those that somebody says are all.
-func (f *finder) nodes(ctx context.Context, addresses, named []string) (all []talos.ClusterNode, err error) {
+// listNodes queries the addresses in order until one lists the cluster's nodes. If the user gave a complete list in named, it
+// returns that instead.
+func (f *nodeFinder) listNodes(ctx context.Context, addresses, named []string) (all []talos.ClusterNode, err error) {
 	for _, text := range named {
 		at, err := netip.ParseAddr(strings.Trim(text, "[]"))
 		if err != nil {
@@ -37,7 +38,7 @@ func (f *finder) nodes(ctx context.Context, addresses, named []string) (all []ta
 	}
 
 	var problems []error
-	foreign := 0
+	otherCluster := 0
 	for _, address := range addresses {
 		all, err := f.o.FindNodes(ctx, f.config, address)
 		if err == nil {
@@ -45,14 +46,14 @@ func (f *finder) nodes(ctx context.Context, addresses, named []string) (all []ta
 		}
 		if talos.Foreign(err) {
 			err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster", address)
-			foreign++
+			otherCluster++
 		}
 		problems = append(problems, err)
 	}
 	if len(problems) == 0 {
 		return nil, fleet.Errorf(fleet.Invalid, "it is not known where the nodes of the cluster are").WithHint("name them: --nodes 203.0.113.10,203.0.113.11")
 	}
-	if foreign == len(problems) {
+	if otherCluster == len(problems) {
 		return nil, fleet.Errorf(fleet.Refused, "what you gave does not open the cluster: %w", errors.Join(problems...)).
 			WithHint("give the talosconfig of this cluster, or its context: --talos-context. If its certificates were exchanged since, the old file does not do")
 	}
@@ -60,24 +61,25 @@ func (f *finder) nodes(ctx context.Context, addresses, named []string) (all []ta
 		WithHint("is port 50000 open to this manager? Behind a load balancer, or if discovery is off, name all nodes: --nodes 203.0.113.10,203.0.113.11")
 }
 
-// askOthers asks the other servers of the inventory for nodes that do not answer where the cluster says: its nodes may know each other by the
-// addresses of a private network only, which does not lead here, and have names that their servers do not have.
-func (f *finder) askOthers(ctx context.Context, nodes []talos.ClusterNode, found []readNode) {
-	silent := func(n readNode) bool { return fleet.KindOf(n.err) == fleet.Unavailable }
-	if !slices.ContainsFunc(found, silent) {
+// searchInventory looks among the other servers of the inventory for nodes that are unreachable at the addresses that the
+// cluster reports. Nodes may know each other only by private addresses that we cannot reach, and their names may differ from
+// their servers'.
+func (f *nodeFinder) searchInventory(ctx context.Context, nodes []talos.ClusterNode, found []nodeInfo) {
+	unreachable := func(n nodeInfo) bool { return fleet.KindOf(n.err) == fleet.Unavailable }
+	if !slices.ContainsFunc(found, unreachable) {
 		return
 	}
 	var others []talos.ClusterNode
 	for _, s := range f.inventory {
 		at, err := netip.ParseAddr(s.Address())
-		known := slices.ContainsFunc(found, func(n readNode) bool { return n.err == nil && n.Server.ID == s.ID })
+		known := slices.ContainsFunc(found, func(n nodeInfo) bool { return n.err == nil && n.Server.ID == s.ID })
 		if err == nil && !known && !s.Assignment.Assigned() && s.State != fleet.Installing {
 			others = append(others, talos.ClusterNode{Addresses: []netip.Addr{at}})
 		}
 	}
-	for _, other := range f.readAll(ctx, others) {
+	for _, other := range f.readNodes(ctx, others) {
 		for i, n := range nodes {
-			if !silent(other) && silent(found[i]) && n.Hostname != "" && n.Hostname == other.Hostname {
+			if !unreachable(other) && unreachable(found[i]) && n.Hostname != "" && n.Hostname == other.Hostname {
 				other.Addresses = append(other.Addresses, n.Addresses...)
 				found[i] = other
 			}
@@ -85,27 +87,27 @@ func (f *finder) askOthers(ctx context.Context, nodes []talos.ClusterNode, found
 	}
 }
 
-// readNode is what a node says of itself, or why it says nothing.
-type readNode struct {
+// nodeInfo is what a node reports about itself, or the error from querying it.
+type nodeInfo struct {
 	manage.FoundNode
 	facts          fleet.Facts
-	etcd           bool // it has data of etcd
+	hasEtcdData    bool
 	serial         string
 	kubernetesName string
 	err            error
 }
 
-func (f *finder) readAll(ctx context.Context, nodes []talos.ClusterNode) []readNode {
-	found := make([]readNode, len(nodes))
-	operation.ForEachParallel(len(nodes), func(i int) { found[i] = f.read(ctx, nodes[i]) })
+func (f *nodeFinder) readNodes(ctx context.Context, nodes []talos.ClusterNode) []nodeInfo {
+	found := make([]nodeInfo, len(nodes))
+	operation.ForEachParallel(len(nodes), func(i int) { found[i] = f.readNode(ctx, nodes[i]) })
 	return found
 }
 
-// read asks a node at each of its addresses until it answers: first at that of its server, which is where it will be asked from now on.
-func (f *finder) read(ctx context.Context, n talos.ClusterNode) (r readNode) {
+// readNode tries each of a node's addresses until one answers. It starts with the server's address, which the manager uses from then on.
+func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (r nodeInfo) {
 	var addresses []string
 	for _, s := range f.inventory {
-		if s.Address() != "" && (f.isAt(s, n) || called(s, n.Hostname)) {
+		if s.Address() != "" && (f.hasNodeAddress(s, n) || matchesHostname(s, n.Hostname)) {
 			addresses = append(addresses, s.Address())
 		}
 	}
@@ -117,14 +119,14 @@ func (f *finder) read(ctx context.Context, n talos.ClusterNode) (r readNode) {
 
 	name, foreign, shared := cmp.Or(n.Hostname, strings.Join(addresses, ", ")), "", ""
 	for _, address := range addresses {
-		if r = f.ask(ctx, address); r.err == nil && (n.Hostname == "" || r.Hostname == n.Hostname) {
-			if r.shares(address) { // another control plane may have it tomorrow
+		if r = f.queryAddress(ctx, address); r.err == nil && (n.Hostname == "" || r.Hostname == n.Hostname) {
+			if r.isVIP(address) { // the address may move to another control plane
 				name, shared = r.Hostname, address
 				continue
 			}
 			r.Addresses = append(r.Addresses, n.Addresses...)
-			if r.Server, r.err = f.server(r, address); r.err == nil {
-				r.err = checkOneName(r.Hostname, r.kubernetesName)
+			if r.Server, r.err = f.findServer(r, address); r.err == nil {
+				r.err = checkSameNodeName(r.Hostname, r.kubernetesName)
 			}
 			return r
 		}
@@ -146,96 +148,97 @@ func (f *finder) read(ctx context.Context, n talos.ClusterNode) (r readNode) {
 	return r
 }
 
-// shares says whether an address is one that the control planes pass on among them.
-func (r readNode) shares(address string) bool {
+// isVIP reports whether address is a virtual IP that the control planes share.
+func (i nodeInfo) isVIP(address string) bool {
 	at, err := netip.ParseAddr(address)
-	shared, unread := takeover.VIPs(r.Config)
-	return err == nil && unread == nil && slices.Contains(shared, at)
+	shared, unreadable := takeover.VIPs(i.Config)
+	return err == nil && unreadable == nil && slices.Contains(shared, at)
 }
 
-func (f *finder) isAt(s fleet.Server, n talos.ClusterNode) bool {
+func (f *nodeFinder) hasNodeAddress(s fleet.Server, n talos.ClusterNode) bool {
 	return slices.ContainsFunc(n.Addresses, func(at netip.Addr) bool { return manage.ServerHasAddress(s, at) })
 }
 
-// called says whether a server has the name of a node, with or without a domain.
-func called(s fleet.Server, hostname string) bool {
+// matchesHostname reports whether the server's name, with or without its domain, is hostname.
+func matchesHostname(s fleet.Server, hostname string) bool {
 	short, _, _ := strings.Cut(s.Name, ".")
 	return hostname != "" && (s.Name == hostname || short == hostname)
 }
 
-func (f *finder) ask(ctx context.Context, address string) (r readNode) {
+func (f *nodeFinder) queryAddress(ctx context.Context, address string) (r nodeInfo) {
 	node, err := talos.Open(ctx, f.config, address, f.o.Dial)
 	if err != nil {
 		r.err = err
 		return r
 	}
 	defer node.Close()
-	r.err = talos.Look(ctx, func(ctx context.Context) error { return r.from(ctx, node) })
+	r.err = talos.Look(ctx, func(ctx context.Context) error { return r.fetch(ctx, node) })
 	r.Server.Name, r.facts.At = address, f.o.Now()
 	return r
 }
 
-func (r *readNode) from(ctx context.Context, node *talos.Node) error {
+func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 	version, err := node.Version(ctx)
 	if err != nil {
 		return err
 	}
-	is, err := node.Identity(ctx)
+	identity, err := node.Identity(ctx)
 	if err != nil {
 		return err
 	}
-	r.Talos, r.UUID, r.Hostname, r.Server.Architecture = version.Tag, is.UUID, is.Hostname, fleet.Architecture(version.Arch)
-	r.serial = is.Serial
-	if r.kubernetesName, err = node.KubernetesName(ctx); err != nil {
+	i.Talos, i.UUID, i.Hostname, i.Server.Architecture = version.Tag, identity.UUID, identity.Hostname, fleet.Architecture(version.Arch)
+	i.serial = identity.Serial
+	if i.kubernetesName, err = node.KubernetesName(ctx); err != nil {
 		return err
 	}
 	running, boots, err := node.MachineConfigs(ctx)
 	if err != nil {
 		return err
 	}
-	if r.Config, err = manage.SettledConfig(node.Address, running, boots); err != nil {
+	if i.Config, err = manage.SettledConfig(node.Address, running, boots); err != nil {
 		return err
 	}
 	extensions, err := node.Extensions(ctx)
 	if err != nil {
 		return err
 	}
-	r.Schematic, r.SchematicYAML, r.Extensions = extensions.Schematic, extensions.SchematicYAML, extensions.Names
+	i.Schematic, i.SchematicYAML, i.Extensions = extensions.Schematic, extensions.SchematicYAML, extensions.Names
 
 	etcd, err := node.EtcdState(ctx)
 	if errors.Is(err, talos.ErrNoEtcd) { // a worker
 		err = nil
 	}
-	r.etcd = etcd.Data
-	if facts, err := node.Facts(ctx); err == nil { // a Talos before 1.8 does not tell
-		r.facts = facts
+	i.hasEtcdData = etcd.Data
+	if facts, err := node.Facts(ctx); err == nil { // Talos before 1.8 does not report them
+		i.facts = facts
 		for _, card := range facts.NICs {
 			for _, text := range card.Addresses {
 				if at, err := netip.ParsePrefix(text); err == nil {
-					r.Addresses = append(r.Addresses, at.Addr())
+					i.Addresses = append(i.Addresses, at.Addr())
 				}
 			}
 		}
 		for _, d := range facts.Disks {
 			if slices.ContainsFunc(d.Partitions, func(p fleet.Partition) bool { return p.Label == "STATE" }) {
-				r.Disk = d.ID()
+				i.Disk = d.ID()
 			}
 		}
 	}
 	return err
 }
 
-// server finds the server that a node runs on: by its address, its UUID or its name. Where there is none, one is made of the address.
-func (f *finder) server(r readNode, address string) (fleet.Server, error) {
+// findServer finds the server that a node runs on by address, UUID or name. If none matches, it returns a new manual server with
+// that address.
+func (f *nodeFinder) findServer(r nodeInfo, address string) (fleet.Server, error) {
 	at, _ := netip.ParseAddr(address)
-	for _, is := range []func(fleet.Server) bool{
+	for _, matches := range []func(fleet.Server) bool{
 		func(s fleet.Server) bool { return manage.ServerHasAddress(s, at) },
 		func(s fleet.Server) bool { return s.NodeUUID() == r.UUID && fleet.CheckUUID(s.Name, r.UUID) == nil },
 		func(s fleet.Server) bool {
-			return called(s, r.Hostname) && s.NodeUUID() == "" && !s.Assignment.Assigned()
+			return matchesHostname(s, r.Hostname) && s.NodeUUID() == "" && !s.Assignment.Assigned()
 		},
 	} {
-		i := slices.IndexFunc(f.inventory, is)
+		i := slices.IndexFunc(f.inventory, matches)
 		if i < 0 {
 			continue
 		}

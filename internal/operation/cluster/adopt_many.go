@@ -13,52 +13,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// AdoptOptions say what is taken over of a cluster that runs already.
+// AdoptOptions selects what to adopt from a running cluster.
 type AdoptOptions struct {
-	// Servers by name or id. None: all of the cluster that are no nodes by our records, and all that belong to no cluster.
+	// Servers lists names or IDs. If empty, all unassigned servers and the cluster's servers that are not yet nodes are tried.
 	Servers []string
-	// LeaveSettings: what nodes run otherwise than our records say is listed, and no patch is made of it.
-	LeaveSettings bool
+	// SkipSettings only lists the differences between the nodes' configs and the records, and creates no patches for them.
+	SkipSettings bool
 }
 
-// Adoption is what became of it.
-type Adoption struct {
-	Nodes  []AdoptedNode // that answered, or were named; by name
-	Silent int           // others that were asked: no node of the cluster answers there
+// AdoptResult is the result of AdoptNodes or AdoptCluster.
+type AdoptResult struct {
+	Nodes      []AdoptedNode // the servers that answered or were named, sorted by name
+	Unanswered int           // other queried servers on which no node of the cluster answers
 	manage.TakeoverReport
 }
 
-// AdoptedNode is a server that was asked whether it runs as a node of the cluster.
+// AdoptedNode is the result of trying to adopt one server.
 type AdoptedNode struct {
 	Server fleet.Server
-	Err    error // why it was not taken over
-	Added  bool  // no account lists it: it was added by its address
+	Err    error // why it was not adopted
+	Added  bool  // no account lists it, so it was added by its address
 	operation.RunningNode
 	config []byte
 }
 
-// AdoptNodes takes over the nodes of a cluster that somebody else made and whose secrets were brought along: who answers with its
-// certificates is assigned to it as what it is, its versions and settings are put into records, and it counts as a node from then
-// on. Nothing of the machines is changed.
-func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, ref string, options AdoptOptions) (out Adoption, err error) {
+// AdoptNodes adopts the nodes of an externally created cluster whose secrets were imported. Each server that answers with the
+// cluster's certificates is assigned with its actual role, its versions and settings are recorded, and it counts as a node from
+// then on. The machines are not changed.
+func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, ref string, options AdoptOptions) (out AdoptResult, err error) {
 	cluster, err := o.Store.Cluster(ctx, ref)
 	if err != nil {
 		return out, err
 	}
-	servers, err := o.adoptable(ctx, cluster, options.Servers)
+	servers, err := o.adoptionCandidates(ctx, cluster, options.Servers)
 	if err != nil {
 		return out, err
 	}
-	for _, n := range o.askWhoRuns(ctx, cluster, servers) {
+	for _, n := range o.probeCandidates(ctx, cluster, servers) {
 		if n.Talos == "" && len(options.Servers) == 0 {
-			out.Silent++
+			out.Unanswered++
 			continue
 		}
 		if n.Err == nil && !n.Server.Assignment.Assigned() {
 			n.Server, n.Err = m.Assign(ctx, actor, n.Server.ID, client.AssignmentChange{Cluster: &cluster.ID, Role: new(string(n.Role)), Hostname: &n.Hostname})
 		}
 		if n.Err == nil {
-			n.Err = cmp.Or(mayAdopt(n.Server), isAs(n.Server, n.RunningNode))
+			n.Err = cmp.Or(checkAdoptable(n.Server), checkMatchesAssignment(n.Server, n.RunningNode))
 		}
 		if n.Err == nil && n.Server.Assignment.Hostname == "" {
 			n.Server.Assignment.Hostname = n.Hostname
@@ -69,7 +69,7 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 		return cmp.Or(cmp.Compare(a.Role, b.Role), fleet.CompareNames(a.Server.Name, b.Server.Name))
 	})
 
-	if out.TakeoverReport, err = o.takeRecords(ctx, m, actor, cluster, out.Nodes, !options.LeaveSettings); err != nil {
+	if out.TakeoverReport, err = o.importVersionsAndSettings(ctx, m, actor, cluster, out.Nodes, !options.SkipSettings); err != nil {
 		return out, err
 	}
 	for i := range out.Nodes {
@@ -80,8 +80,8 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 	return out, ctx.Err()
 }
 
-// adoptable lists the servers that may be nodes of the cluster without being known as such.
-func (o *Operations) adoptable(ctx context.Context, cluster fleet.Cluster, refs []string) (servers []fleet.Server, err error) {
+// adoptionCandidates lists the servers that may be unrecorded nodes of the cluster.
+func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Cluster, refs []string) (servers []fleet.Server, err error) {
 	for _, ref := range refs {
 		s, err := o.Store.Server(ctx, ref)
 		if err != nil {
@@ -106,20 +106,20 @@ func (o *Operations) adoptable(ctx context.Context, cluster fleet.Cluster, refs 
 	return servers, nil
 }
 
-// askWhoRuns asks servers, some at once, whether they run as nodes of a cluster, and with which machine config.
-func (o *Operations) askWhoRuns(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) []AdoptedNode {
+// probeCandidates checks in parallel which servers run as nodes of the cluster, and reads their machine configs.
+func (o *Operations) probeCandidates(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) []AdoptedNode {
 	found := make([]AdoptedNode, len(servers))
-	operation.ForEachParallel(len(servers), func(i int) { found[i] = o.askWhetherRuns(ctx, cluster, servers[i]) })
+	operation.ForEachParallel(len(servers), func(i int) { found[i] = o.probeCandidate(ctx, cluster, servers[i]) })
 	return found
 }
 
-func (o *Operations) askWhetherRuns(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (n AdoptedNode) {
+func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (n AdoptedNode) {
 	n.Server = s
 	if s.IsNode() {
-		n.Err = mayAdopt(s)
+		n.Err = checkAdoptable(s)
 		return n
 	}
-	if door := o.ProbeTalos(ctx, s); !door.Configured {
+	if probe := o.ProbeTalos(ctx, s); !probe.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
 			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Command("server adopt", s.Name, "--cluster", cluster.Name))
 		return n
@@ -135,8 +135,8 @@ func (o *Operations) askWhetherRuns(ctx context.Context, cluster fleet.Cluster, 
 	return n
 }
 
-// takeRecords puts versions and settings of nodes that are about to be taken over into records.
-func (o *Operations) takeRecords(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, settings bool) (taken manage.TakeoverReport, err error) {
+// importVersionsAndSettings records the versions and settings of the nodes that are about to be adopted.
+func (o *Operations) importVersionsAndSettings(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, settings bool) (taken manage.TakeoverReport, err error) {
 	var running []manage.RunningNode
 	for _, n := range nodes {
 		if n.Err != nil {

@@ -22,15 +22,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// manualPatch is what somebody set in the config of a cluster.
+// manualPatch is a user's manual change to a cluster's config.
 const manualPatch = `machine:
   sysctls: {net.core.somaxconn: "65535"}
 cluster:
   network: {podSubnets: [10.42.0.0/16], serviceSubnets: [10.43.0.0/16], dnsDomain: home.arpa}
 `
 
-// createUnmanagedCluster rents a control plane, a worker and a server that runs something else, and makes a cluster of the first two with
-// talosctl: without us.
+// createUnmanagedCluster rents a control plane, a worker and an unrelated server, and builds a cluster from the first two as
+// talosctl would, without the manager.
 func createUnmanagedCluster(t *testing.T, l *operationtest.Lab, version string) (endpoint string, files machineconfig.Files) {
 	t.Helper()
 	plane, worker := l.Sim.AddDedicated(operationtest.RobotUser, "metal-1"), l.Sim.AddCloud(operationtest.CloudToken, "cloud-1")
@@ -67,7 +67,7 @@ func createUnmanagedCluster(t *testing.T, l *operationtest.Lab, version string) 
 	return endpoint, files
 }
 
-// checkStagedConfigStopsAdoption has a node wait for another config, which it would run after its next boot: what it runs now is not what it is to run.
+// checkStagedConfigStopsAdoption stages a config on a node, so that its running and boot configs differ.
 func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.Cluster, files machineconfig.Files) {
 	t.Helper()
 	node, err := talos.Open(t.Context(), files.Talosconfig, l.Machine(t, "cloud-1").IPv4.String(), l.Dial)
@@ -96,8 +96,8 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 	}
 }
 
-// A cluster that somebody made with talosctl is found by the certificates of its nodes. Nothing is installed over them, and what they
-// run is in the records afterwards.
+// A cluster made with talosctl is recognised by its nodes' certificates. Nothing is installed over the nodes, and their running
+// settings end up in the records.
 func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -109,7 +109,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 
-		// Assigned, it is found by the loop, and not installed over.
+		// Once assigned, the server is detected by the reconciler and not installed over.
 		boots := l.Machine(t, "metal-1").Boots()
 		plane := fleet.ControlPlane
 		if _, err := l.Manager.Assign(t.Context(), "ada", "metal-1", client.AssignmentChange{Cluster: &c.Name, Role: new(string(plane)), InstallDisk: &l.Machine(t, "metal-1").Disks[0].WWN}); err != nil {
@@ -141,7 +141,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 
 		checkStagedConfigStopsAdoption(t, l, c, files)
 		done, err := l.Ops.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{})
-		if err != nil || len(done.Nodes) != 2 || done.Silent != 1 {
+		if err != nil || len(done.Nodes) != 2 || done.Unanswered != 1 {
 			t.Fatalf("%+v, %v", done, err)
 		}
 		for i, want := range []struct {
@@ -153,7 +153,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 				t.Errorf("%+v", n)
 			}
 		}
-		if len(done.Skipped) > 0 || !strings.Contains(strings.Join(done.Imported, "\n"), "somaxconn") { // of the worker: its own config was not given
+		if len(done.Skipped) > 0 || !strings.Contains(strings.Join(done.Imported, "\n"), "somaxconn") { // from the worker, whose config was not supplied
 			t.Errorf("taken over %q, left %q", done.Imported, done.Skipped)
 		}
 		err = wait.Until(t.Context(), "both to be Ready", l.WorldSecond(), func(ctx context.Context) (bool, error) {
@@ -170,18 +170,18 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 	})
 }
 
-// Discovery lists a node with the domain of its hostname. The node keeps that domain, unless Kubernetes has it in the node's name, too.
+// Discovery lists a node with the domain in its hostname. The node keeps that domain, unless its Kubernetes name has the domain too.
 func TestNodesWithADomainAreTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
 		for _, m := range h.machines[2:] {
 			h.patch(t, m, operationtest.HostnamePatch+m.Name+".example.com")
-			m.PowerCut() // simulated nodes tell discovery of themselves when they boot
+			m.PowerCut() // simulated nodes register with discovery when they boot
 			m.PowerOn()
 		}
 		time.Sleep(h.Sim.World.Real(10 * time.Minute))
-		options := cluster.WholeOptions{Talosconfig: string(h.talosconfig())}
+		options := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}
 
 		h.patch(t, h.machines[3], "machine: {kubelet: {registerWithFQDN: true}}")
 		_, err := h.adopt(t, options)
@@ -199,7 +199,7 @@ func TestNodesWithADomainAreTakenOver(t *testing.T) {
 	})
 }
 
-// A server that somebody installed before, in a cluster whose secrets were brought along.
+// The server was installed earlier, in a cluster whose secrets were imported.
 func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -212,7 +212,7 @@ func TestAServerThatRunsAlreadyIsTakenOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range []string{"control-plane-1", "worker-1"} { // forgotten by us, as if we had never seen them
+		for _, name := range []string{"control-plane-1", "worker-1"} { // reset the records, as if the manager had never seen these nodes
 			if _, err := l.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: new(string), Force: true}); err != nil {
 				t.Fatal(err)
 			}

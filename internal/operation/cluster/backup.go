@@ -27,76 +27,76 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) backupWork() operation.Definition {
-	return operation.Definition{Verb: verb.Backup, Precheck: o.mayBackup, RetryPoint: backupAgain, Steps: operation.FixedSteps(
-		workflow.Step{Name: "store a backup", Do: o.storeBackup, Long: 2 * transferTime},
-		workflow.Step{Name: "delete old backups", Do: o.deleteBackups},
+func (o *Operations) backupDefinition() operation.Definition {
+	return operation.Definition{Verb: verb.Backup, Precheck: o.checkBackup, RetryPoint: backupRetryPoint, Steps: operation.FixedSteps(
+		workflow.Step{Name: "store a backup", Do: o.storeBackup, Long: 2 * snapshotTransferTimeout},
+		workflow.Step{Name: "delete old backups", Do: o.deleteOldBackups},
 	)}
 }
 
 const (
-	backupKey    = "backup"
-	backupAccess = 2 * transferTime // how long the certificate is valid that reads the snapshot
+	backupKey          = "backup"
+	backupCertLifetime = 2 * snapshotTransferTimeout // of the certificate that reads the snapshot
 )
 
-// backupAgain has a backup that is tried again be one of that time.
-func backupAgain(_ context.Context, _ fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+// backupRetryPoint clears the backup's timestamp, so that a retry gets a new one.
+func backupRetryPoint(_ context.Context, _ fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
 	return "", operation.ClearValues(backupKey), nil
 }
 
-func (o *Operations) mayBackup(ctx context.Context, in operation.Request) error {
-	p, err := o.Store.BackupPlan(ctx, in.Cluster.ID)
+func (o *Operations) checkBackup(ctx context.Context, req operation.Request) error {
+	p, err := o.Store.BackupPlan(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
 	if p.Destination == "" {
-		return fleet.Errorf(fleet.Refused, "nobody has said where backups of cluster %s go", in.Cluster.Name).
-			WithHint("say it: %s", fleet.Command("cluster backup plan", in.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
+		return fleet.Errorf(fleet.Refused, "nobody has said where backups of cluster %s go", req.Cluster.Name).
+			WithHint("say it: %s", fleet.Command("cluster backup plan", req.Cluster.Name, "--to=/var/lib/talos-manager/backups", "--recipient=age1…"))
 	}
-	if in.Cluster.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", in.Cluster.Name).WithHint("back it up when it does")
+	if req.Cluster.BootstrappedAt.IsZero() {
+		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", req.Cluster.Name).WithHint("back it up when it does")
 	}
-	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: verb.Backup.Kind, Active: true})
+	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: verb.Backup.Kind, Active: true})
 	if err == nil && len(active) > 0 {
-		return fleet.Errorf(fleet.Conflict, "a backup of cluster %s is being made", in.Cluster.Name).WithHint("follow it: %s", fleet.Command("operation logs", active[0].ID, "--follow"))
+		return fleet.Errorf(fleet.Conflict, "a backup of cluster %s is being made", req.Cluster.Name).WithHint("follow it: %s", fleet.Command("operation logs", active[0].ID, "--follow"))
 	}
 	return err
 }
 
-// storeBackup does it all in one step: nothing of a snapshot stays on the manager's disk when the program ends.
+// storeBackup takes, seals and stores a snapshot in one step, so that none of it stays on the manager's disk when the program ends.
 func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	p, err := o.Store.BackupPlan(ctx, in.Cluster.ID)
+	p, err := o.Store.BackupPlan(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
-	place, err := backup.OpenDestination(p)
+	storage, err := backup.OpenDestination(p)
 	if err != nil {
 		return err
 	}
-	b := fleet.Backup{ID: run.ID(), ClusterID: in.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), Destination: p.Destination}
+	b := fleet.Backup{ID: run.ID(), ClusterID: req.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), Destination: p.Destination}
 	if _, err := run.Get(backupKey, &b.At); err != nil {
 		return err
 	}
-	if err := run.Set(ctx, backupKey, b.At); err != nil { // who goes on writes to the same file
+	if err := run.Set(ctx, backupKey, b.At); err != nil { // a resumed step writes to the same file
 		return err
 	}
-	b.Name = fmt.Sprintf("%s-%s-%s.tar.age", in.Cluster.Name, b.At.Format("20060102T150405Z"), b.ID[max(0, len(b.ID)-5):]) // two of a second are two files
+	b.Name = fmt.Sprintf("%s-%s-%s.tar.age", req.Cluster.Name, b.At.Format("20060102T150405Z"), b.ID[max(0, len(b.ID)-5):]) // the suffix separates two backups in the same second
 
-	taken, facts, err := o.snapshotOf(ctx, run, in.Cluster)
+	taken, facts, err := o.takeSnapshot(ctx, run, req.Cluster)
 	if err != nil {
 		return err
 	}
 	defer taken.Close()
 	b.Source, b.Revision, b.Members = taken.Source, facts.Revision, facts.Members
-	files, err := o.filesOf(ctx, in.Cluster, b, taken)
+	files, err := o.backupFiles(ctx, req.Cluster, b, taken)
 	if err != nil {
 		return err
 	}
-	sealed, err := newScratch()
+	sealed, err := newTempSnapshot()
 	if err != nil {
 		return err
 	}
@@ -109,16 +109,16 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	b.Sum = hex.EncodeToString(sum.Sum(nil))
-	if err := place.Put(ctx, b.Name, sealed.file, b.Size); err != nil {
+	if err := storage.Put(ctx, b.Name, sealed.file, b.Size); err != nil {
 		return err
 	}
 	run.Log(ctx, "%s is in %s: revision %d of etcd, as %s had it, %s", b.Name, p.Destination, b.Revision, b.Source, megabytes(b.Size))
 	return o.Store.AddBackup(ctx, b)
 }
 
-// snapshotOf reads a snapshot from the member of etcd that has most to give, a follower before the leader, and looks whether it is whole and of
-// this cluster.
-func (o *Operations) snapshotOf(ctx context.Context, run *workflow.Run, c fleet.Cluster) (*scratch, snapshot.Facts, error) {
+// takeSnapshot reads a snapshot from the most up-to-date etcd member, preferring followers to the leader. It verifies that the
+// snapshot is complete and belongs to this cluster.
+func (o *Operations) takeSnapshot(ctx context.Context, run *workflow.Run, c fleet.Cluster) (*tempSnapshot, snapshot.Facts, error) {
 	e, err := o.Etcd.Status(ctx, c.ID)
 	if err != nil {
 		return nil, snapshot.Facts{}, err
@@ -136,7 +136,7 @@ func (o *Operations) snapshotOf(ctx context.Context, run *workflow.Run, c fleet.
 		if err == nil {
 			return taken, facts, nil
 		}
-		if kind := fleet.KindOf(err); kind == fleet.Internal || kind == fleet.Exhausted { // of this program, or of its disk
+		if kind := fleet.KindOf(err); kind == fleet.Internal || kind == fleet.Exhausted { // a fault of this program or its disk
 			return nil, facts, err
 		}
 		why = m.Name() + ": " + talos.ErrorText(err)
@@ -146,12 +146,12 @@ func (o *Operations) snapshotOf(ctx context.Context, run *workflow.Run, c fleet.
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", c.Name))
 }
 
-func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.Member) (_ *scratch, facts snapshot.Facts, err error) {
+func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.Member) (_ *tempSnapshot, facts snapshot.Facts, err error) {
 	server, err := o.Etcd.ServerOf(ctx, m)
 	if err != nil {
 		return nil, facts, err
 	}
-	access, err := machineconfig.TalosconfigWithRoles(&c, []string{"os:etcd:backup"}, backupAccess, []string{server.Address()}, nil)
+	access, err := machineconfig.TalosconfigWithRoles(&c, []string{"os:etcd:backup"}, backupCertLifetime, []string{server.Address()}, nil)
 	if err != nil {
 		return nil, facts, err
 	}
@@ -160,13 +160,13 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 		return nil, facts, err
 	}
 	defer node.Close()
-	s, err := newScratch()
+	s, err := newTempSnapshot()
 	if err != nil {
 		return nil, facts, err
 	}
-	s.ClusterID, s.Source, s.etcd = c.ID, m.Name(), m.Version
+	s.ClusterID, s.Source, s.etcdVersion = c.ID, m.Name(), m.Version
 	if err = node.EtcdSnapshot(ctx, s); err == nil {
-		facts, err = s.look()
+		facts, err = s.inspect()
 	}
 	if err == nil && !facts.Hashed {
 		err = fleet.Errorf(fleet.Invalid, "the snapshot ended early")
@@ -184,14 +184,14 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 	return s, facts, nil
 }
 
-// Write adds to the file. A full disk is that of the manager, and no fault of etcd: fleet.Exhausted.
-func (s *scratch) Write(b []byte) (int, error) {
+// Write appends to the file. It returns a fleet.Exhausted error if the manager's disk is full, so that etcd is not blamed.
+func (s *tempSnapshot) Write(b []byte) (int, error) {
 	n, err := s.file.Write(b)
-	return n, ofOurDisk(err)
+	return n, wrapDiskFullError(err)
 }
 
-// ofOurDisk says what to do when a snapshot does not fit on the disk of the manager.
-func ofOurDisk(err error) error {
+// wrapDiskFullError adds a hint if a snapshot does not fit on the manager's disk.
+func wrapDiskFullError(err error) error {
 	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
 		return err
 	}
@@ -199,14 +199,14 @@ func ofOurDisk(err error) error {
 		WithHint("make room there, or start the manager with TMPDIR=FOLDER for one on another disk: it needs twice what the snapshot of etcd has")
 }
 
-// filesOf are what is needed to have the cluster live again: a snapshot alone has secrets in it that nobody can read.
-func (o *Operations) filesOf(ctx context.Context, c fleet.Cluster, b fleet.Backup, taken *scratch) ([]backup.File, error) {
+// backupFiles returns the files needed to restore the cluster. A snapshot alone is not enough, because the secrets in it are encrypted.
+func (o *Operations) backupFiles(ctx context.Context, c fleet.Cluster, b fleet.Backup, taken *tempSnapshot) ([]backup.File, error) {
 	text := func(name string, data []byte) backup.File {
 		return backup.File{Name: name, Size: int64(len(data)), Data: bytes.NewReader(data)}
 	}
 	about, err := json.MarshalIndent(map[string]any{
 		"cluster": c.Name, "endpoint": c.Endpoint, "talos": c.TalosVersion, "kubernetes": c.KubernetesVersion, "at": b.At,
-		"revision": b.Revision, "members": b.Members, "source": b.Source, "etcd": taken.etcd,
+		"revision": b.Revision, "members": b.Members, "source": b.Source, "etcd": taken.etcdVersion,
 	}, "", "  ")
 	if err != nil {
 		return nil, err
@@ -227,31 +227,31 @@ func (o *Operations) filesOf(ctx context.Context, c fleet.Cluster, b fleet.Backu
 	return append(files, backup.File{Name: "etcd.db", Size: taken.Size, Data: io.NewSectionReader(taken.file, 0, taken.Size)}), nil
 }
 
-// deleteBackups deletes what the plan does not keep any more.
-func (o *Operations) deleteBackups(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// deleteOldBackups deletes the backups that the plan no longer retains.
+func (o *Operations) deleteOldBackups(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	p, err := o.Store.BackupPlan(ctx, in.Cluster.ID)
+	p, err := o.Store.BackupPlan(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
-	all, err := o.Store.Backups(ctx, in.Cluster.ID)
+	all, err := o.Store.Backups(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
-	drills, err := o.Store.Drills(ctx, in.Cluster.ID)
+	drills, err := o.Store.Drills(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
 	for _, b := range p.Outdated(all, drills, o.Now()) {
-		place, err := backup.OpenDestinationOf(p, b)
+		storage, err := backup.OpenDestinationOf(p, b)
 		if fleet.KindOf(err) == fleet.Refused {
 			run.Warn(ctx, "%s is forgotten, but its file stays: %s", b.Name, talos.ErrorText(err))
 		} else if err != nil {
 			return err
-		} else if err := place.Remove(ctx, b.Name); errors.Is(err, backup.ErrLocked) {
+		} else if err := storage.Remove(ctx, b.Name); errors.Is(err, backup.ErrLocked) {
 			run.Log(ctx, "%s stays until its retention in the storage ends", b.Name)
 			continue
 		} else if err != nil {

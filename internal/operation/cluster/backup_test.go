@@ -24,7 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Backups are made when they are due, though the program dies, and hold what a cluster needs to live again. Old ones go.
+// Backups are made when due, despite crashes, and hold everything needed to restore the cluster. Old ones are deleted.
 func TestAClusterIsBackedUp(t *testing.T) {
 	t.Parallel()
 	who, err := age.GenerateX25519Identity()
@@ -57,12 +57,12 @@ func TestAClusterIsBackedUp(t *testing.T) {
 		_, err = back("test")
 		operationtest.WantError(t, "a second one at once", err, "a backup of cluster prod is being made", "operation logs "+op.ID)
 		l.WaitSuccessAfterCrashes(t, op.ID)
-		for i := range 3 { // it is due by the plan
+		for i := range 3 { // due by the plan
 			l.ClockOffset.Add(int64(7 * time.Hour))
 			if err := l.Reconciler.BackUp(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Reconciler.BackUp(t.Context()); err != nil { // nothing is due while one is made
+			if err := l.Reconciler.BackUp(t.Context()); err != nil { // nothing is due while a backup is running
 				t.Fatal(err)
 			}
 			operationtest.Eventually(t, "the next backup", func() error {
@@ -76,7 +76,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 
 		all, err := l.Store.Backups(t.Context(), c.ID)
 		files, _ := os.ReadDir(dir)
-		if err != nil || len(all) != 2 || len(files) != 3 || files[2].Name() != all[0].Name { // the first one marks the folder
+		if err != nil || len(all) != 2 || len(files) != 3 || files[2].Name() != all[0].Name { // the first file marks the folder
 			t.Fatalf("there are %+v, and the files %v: %v", all, files, err)
 		}
 		checkDrills(t, l, c, all[0])
@@ -121,14 +121,15 @@ func TestAClusterIsBackedUp(t *testing.T) {
 	})
 }
 
-// checkRecoverFromBackup loses a quorum for good, and recovers the cluster from the snapshot in a backup, though the program dies everywhere.
-func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, taken []byte) {
+// checkRecoverFromBackup loses the quorum permanently and recovers the cluster from a backup's snapshot, while the manager
+// crashes at every point.
+func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, snapshotData []byte) {
 	t.Helper()
 	l.Machine(t, "control-plane-2").PowerCut()
 	for len(l.EtcdStatus(t).Problems()) == 0 {
 		time.Sleep(time.Second)
 	}
-	kept, err := l.Ops.TakeSnapshot(t.Context(), "test", "prod", "etcd.db", bytes.NewReader(taken))
+	kept, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", bytes.NewReader(snapshotData))
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
@@ -137,7 +138,7 @@ func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, taken []byte) {
 	l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), started)
 	l.WantMembers(t, "control-plane-1")
 
-	// It goes back once more while etcd is well, as one does whose servers were all installed anew.
+	// Restore once more while etcd is healthy, as after a reinstall of all servers.
 	again := func(options string) (fleet.Operation, error) {
 		return l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-2", "snapshot": "`+kept.ID+`"`+options+`}`))
 	}
@@ -150,7 +151,7 @@ func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, taken []byte) {
 	l.WantMembers(t, "control-plane-1")
 }
 
-// checkDrills has somebody try a backup: a cluster whose backups nobody has tried for months, or could not start, is not well.
+// checkDrills records drills. A cluster has a fault if its backups were not tested for months, or failed the test.
 func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Backup) {
 	t.Helper()
 	note := func(result fleet.DrillResult, why string) {
@@ -176,7 +177,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 	}
 }
 
-// A backup that does not fit into the temporary folder of the manager says so, and blames no member of etcd.
+// If a backup does not fit into the manager's temporary folder, the error says so and does not blame etcd.
 func TestAFullFolderOfTheManagerIsNoFaultOfEtcd(t *testing.T) {
 	small := t.TempDir()
 	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=16k"); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Bootstrap starts etcd of a new cluster, once in its life.
+// Bootstrap starts the operation that bootstraps a new cluster's etcd. A cluster is bootstrapped only once.
 func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (fleet.Operation, error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
@@ -32,7 +32,7 @@ func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (f
 	return op, o.Audit(ctx, actor, verb.Bootstrap.Kind, "cluster", cluster.ID, "bootstrap "+cluster.Name)
 }
 
-// EnsureBootstrap has a new cluster bootstrapped as soon as its first control plane is up.
+// EnsureBootstrap starts the bootstrap of a control plane's cluster, unless it is done or under way.
 func (o *Operations) EnsureBootstrap(ctx context.Context, actor string, s fleet.Server) error {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil || !cluster.BootstrappedAt.IsZero() || s.Assignment.Role != fleet.ControlPlane {
@@ -40,40 +40,40 @@ func (o *Operations) EnsureBootstrap(ctx context.Context, actor string, s fleet.
 	}
 	_, err = o.Bootstrap(ctx, actor, cluster.ID)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return nil // it is under way
+		return nil // already under way
 	}
 	return err
 }
 
-func (o *Operations) bootstrapWork() operation.Definition {
+func (o *Operations) bootstrapDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Bootstrap, SkippableSteps: bootstrapSkips(), Steps: operation.FixedSteps(
 		workflow.Step{Name: "choose the control plane", Do: o.chooseControlPlane},
 		workflow.Step{Name: "bootstrap etcd", Do: o.bootstrapEtcd},
-		workflow.Step{Name: "wait for etcd", Do: o.waitEtcd},
-		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitAPI},
+		workflow.Step{Name: "wait for etcd", Do: o.waitForEtcdHealthy},
+		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitForAPI},
 	)}
 }
 
 const (
-	bootstrapLook   = 2 * time.Second
-	bootstrapGiveUp = 24 * time.Hour // installs of control planes may wait for restart budgets
-	planeGiveUp     = 30 * time.Minute
-	etcdGiveUp      = 45 * time.Minute // its image may take 20
-	endpointTime    = 10 * time.Minute
+	bootstrapPollInterval    = 2 * time.Second
+	firstControlPlaneTimeout = 24 * time.Hour // installs of control planes may wait for restart budgets
+	controlPlaneTimeout      = 30 * time.Minute
+	etcdStartTimeout         = 45 * time.Minute // pulling its image may take 20 minutes
+	endpointGracePeriod      = 10 * time.Minute
 )
 
-// chooseControlPlane takes the first control plane that has come up and writes the choice down.
+// chooseControlPlane picks the first control plane that is up and records the choice.
 func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) error {
 	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil || !cluster.BootstrappedAt.IsZero() {
 		return err
 	}
-	lost := cluster.BootstrapServerID
-	if lost != "" {
-		if stays, err := o.belongs(ctx, cluster, lost); err != nil || stays {
+	previous := cluster.BootstrapServerID
+	if previous != "" {
+		if stays, err := o.isControlPlaneOf(ctx, cluster, previous); err != nil || stays {
 			return err
 		}
-		if err := o.mayChooseAgain(ctx, run, cluster, lost); err != nil {
+		if err := o.confirmNewChoice(ctx, run, cluster, previous); err != nil {
 			return err
 		}
 	}
@@ -82,35 +82,35 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 	if err != nil {
 		return err
 	}
-	for _, w := range o.askAll(ctx, &cluster, planes) {
-		if w.err != nil || w.etcd.State == "" {
+	for _, report := range o.queryEtcdServices(ctx, &cluster, planes) {
+		if report.err != nil || report.etcd.State == "" {
 			continue
 		}
-		chosen, err := o.claim(ctx, cluster, lost, w.server.ID)
+		chosen, err := o.claimBootstrap(ctx, cluster, previous, report.server.ID)
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "chosen: %s (%s)", w.server.Name, chosen)
+		run.Log(ctx, "chosen: %s (%s)", report.server.Name, chosen)
 		return nil
 	}
 
-	again := o.Paced(bootstrapLook)
+	interval := o.Paced(bootstrapPollInterval)
 	if len(planes) == 0 {
-		again = o.Paced(operation.WakeFallbackInterval) // the first one wakes it
+		interval = o.Paced(operation.WakeFallbackInterval) // the first control plane wakes the operation
 	}
-	return workflow.Wait("the first control plane of "+cluster.Name+" to come up", again).Within(bootstrapGiveUp).
+	return workflow.Wait("the first control plane of "+cluster.Name+" to come up", interval).Within(firstControlPlaneTimeout).
 		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
-func (o *Operations) claim(ctx context.Context, cluster fleet.Cluster, lost, serverID string) (string, error) {
-	if lost == "" {
+func (o *Operations) claimBootstrap(ctx context.Context, cluster fleet.Cluster, previous, serverID string) (string, error) {
+	if previous == "" {
 		return o.Store.ClaimBootstrap(ctx, cluster.ID, serverID)
 	}
-	return o.Store.ClaimBootstrapAgain(ctx, cluster.ID, lost, serverID)
+	return o.Store.ClaimBootstrapAgain(ctx, cluster.ID, previous, serverID)
 }
 
-// belongs says whether a server is a control plane of the cluster still, as our records have it.
-func (o *Operations) belongs(ctx context.Context, cluster fleet.Cluster, serverID string) (bool, error) {
+// isControlPlaneOf reports whether the server is still assigned to the cluster as a control plane.
+func (o *Operations) isControlPlaneOf(ctx context.Context, cluster fleet.Cluster, serverID string) (bool, error) {
 	s, err := o.Store.Server(ctx, serverID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
@@ -118,15 +118,15 @@ func (o *Operations) belongs(ctx context.Context, cluster fleet.Cluster, serverI
 	return s.Assignment.ClusterID == cluster.ID && s.Assignment.Role == fleet.ControlPlane, err
 }
 
-// mayChooseAgain lets another control plane bootstrap when somebody took the chosen one out of the cluster. If the
-// call to it was never made, nothing can be split. Else only a person knows whether its etcd runs somewhere.
-func (o *Operations) mayChooseAgain(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, lost string) error {
-	called, err := o.called(ctx, cluster)
+// confirmNewChoice allows another control plane to bootstrap after the chosen one was unassigned. If the bootstrap call was
+// never made, etcd cannot split. Otherwise it asks, because only a person knows whether that etcd still runs.
+func (o *Operations) confirmNewChoice(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, previous string) error {
+	called, err := o.bootstrapCalledOn(ctx, cluster)
 	if err != nil || called == "" {
 		return err
 	}
-	name := lost
-	if s, err := o.Store.Server(ctx, lost); err == nil {
+	name := previous
+	if s, err := o.Store.Server(ctx, previous); err == nil {
 		name = s.Name
 	}
 	if answer, ok := run.Answer(); ok && strings.TrimSpace(answer) == name {
@@ -136,19 +136,19 @@ func (o *Operations) mayChooseAgain(ctx context.Context, run *workflow.Run, clus
 		"splits the cluster. Wipe it or switch it off for good; then answer with %s", name, cluster.Name, name)})
 }
 
-// callKey is the setting that remembers that a cluster's bootstrap was called, or was just about to be, and on which
-// server.
-func callKey(cluster fleet.Cluster) string { return "bootstrap-called." + cluster.ID }
+// bootstrapCalledKey is the setting that holds the server on which the bootstrap was called, or was about to be.
+func bootstrapCalledKey(cluster fleet.Cluster) string { return "bootstrap-called." + cluster.ID }
 
-func (o *Operations) called(ctx context.Context, cluster fleet.Cluster) (serverID string, err error) {
-	return o.Store.Setting(ctx, callKey(cluster))
+func (o *Operations) bootstrapCalledOn(ctx context.Context, cluster fleet.Cluster) (serverID string, err error) {
+	return o.Store.Setting(ctx, bootstrapCalledKey(cluster))
 }
 
-// takenKey is the setting that remembers in which boot the server took the call. Until etcd has data, only the memory of that boot knows of it.
-func takenKey(cluster fleet.Cluster) string { return "bootstrap-taken." + cluster.ID }
+// bootstrapAcceptedKey is the setting that holds the ID of the boot that accepted the bootstrap call. Until etcd has data, a
+// reboot makes the node forget the call.
+func bootstrapAcceptedKey(cluster fleet.Cluster) string { return "bootstrap-taken." + cluster.ID }
 
-// bootstrapEtcd calls until etcd has data somewhere in the cluster: from then on, never again. It is never called on another server than the chosen
-// one, whatever crashes.
+// bootstrapEtcd repeats the bootstrap call until etcd has data somewhere in the cluster, and never after that. Even across
+// crashes, it calls only the chosen server.
 func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error {
 	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil || !cluster.BootstrappedAt.IsZero() {
@@ -163,7 +163,7 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error
 		return fleet.Errorf(fleet.Refused, "server %s was chosen to bootstrap cluster %s, and taken out of it", s.Name, cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).WithHint("choose another: %s", operation.RetryCommand(run))
 	}
-	running, err := o.runsAlready(ctx, run, cluster, s)
+	running, err := o.findRunningEtcd(ctx, run, cluster, s)
 	if err != nil {
 		return err
 	}
@@ -175,46 +175,45 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error
 	return o.startEtcd(ctx, run, cluster, s)
 }
 
-// startEtcd calls once in each boot, and again if etcd has failed since: without its image, for example.
+// startEtcd calls the bootstrap once per boot, and again if etcd has failed since, for example to pull its image.
 func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, s fleet.Server) error {
 	boot, err := o.BootID(ctx, s)
 	if err != nil {
-		return o.waitForPlane(run, err, "Talos on "+s.Name+" to answer", s)
+		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to answer", s)
 	}
 	state, err := o.Etcd.Service(ctx, &cluster, s)
 	if err != nil {
-		return o.waitForPlane(run, err, "Talos on "+s.Name+" to answer", s)
+		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to answer", s)
 	}
-	taken, err := o.Store.Setting(ctx, takenKey(cluster))
+	acceptedIn, err := o.Store.Setting(ctx, bootstrapAcceptedKey(cluster))
 	if err != nil {
 		return err
 	}
 
 	what := fmt.Sprintf("etcd on %s to wait for its bootstrap (it is %s)", s.Name, state.State)
-	if taken == boot {
+	if acceptedIn == boot {
 		what = fmt.Sprintf("etcd on %s to start (it is %s: %s)", s.Name, state.State, state.Message)
 	}
-	if awaitsData(state) && (state.State == "Failed" || taken != boot) {
-		if err := o.noteKubernetes(ctx, cluster, s); err != nil {
+	if isAwaitingBootstrap(state) && (state.State == "Failed" || acceptedIn != boot) {
+		if err := o.recordInitialKubernetes(ctx, cluster, s); err != nil {
 			return err
 		}
 		if err := o.callBootstrap(ctx, cluster, s, boot); err != nil {
-			return o.waitForPlane(run, err, "Talos on "+s.Name+" to take the bootstrap", s)
+			return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to take the bootstrap", s)
 		}
-		if taken != boot {
+		if acceptedIn != boot {
 			run.Log(ctx, "%s bootstraps etcd", s.Name)
 			what = "etcd on " + s.Name + " to start"
 		}
 	}
-	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(etcdGiveUp)).
+	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).Within(o.Paced(etcdStartTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
-// runsAlready says where the cluster runs, "" if nowhere. A control plane that is known but does not answer may
-// be the one, so nothing is certain until all have answered: those that run as nodes, and once the call was made, those
-// whose install broke later, too.
-func (o *Operations) runsAlready(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, chosen fleet.Server) (string, error) {
-	called, err := o.called(ctx, cluster)
+// findRunningEtcd describes where the cluster already runs, or returns "". An unreachable control plane may have the data, so it
+// waits for all nodes to answer. Once the bootstrap was called, it also waits for control planes whose install has failed.
+func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, chosen fleet.Server) (string, error) {
+	called, err := o.bootstrapCalledOn(ctx, cluster)
 	if err != nil {
 		return "", err
 	}
@@ -223,36 +222,36 @@ func (o *Operations) runsAlready(ctx context.Context, run *workflow.Run, cluster
 		return "", err
 	}
 
-	var silent *word
-	for _, w := range o.askAll(ctx, &cluster, planes) {
-		must := w.server.IsNode() || w.server.ID == chosen.ID || called != "" && w.server.State == fleet.Broken
+	var unreachable *etcdReport
+	for _, report := range o.queryEtcdServices(ctx, &cluster, planes) {
+		mustAnswer := report.server.IsNode() || report.server.ID == chosen.ID || called != "" && report.server.State == fleet.Broken
 		switch {
-		case w.etcd.Data && called == "":
-			return "etcd has data on " + w.server.Name + ": there is nothing to bootstrap", nil
-		case w.etcd.Data:
-			return "etcd runs on " + w.server.Name, nil
-		case w.err == nil && w.server.ID != chosen.ID && slices.Contains([]string{"Initialized", "Starting", "Waiting"}, w.etcd.State):
-			w.err = fleet.Errorf(fleet.Unavailable, "etcd there is %s", w.etcd.State) // its disk may not be mounted
+		case report.etcd.Data && called == "":
+			return "etcd has data on " + report.server.Name + ": there is nothing to bootstrap", nil
+		case report.etcd.Data:
+			return "etcd runs on " + report.server.Name, nil
+		case report.err == nil && report.server.ID != chosen.ID && slices.Contains([]string{"Initialized", "Starting", "Waiting"}, report.etcd.State):
+			report.err = fleet.Errorf(fleet.Unavailable, "etcd there is %s", report.etcd.State) // its disk may not be mounted yet
 		}
-		if w.err != nil && must && silent == nil {
-			silent = &w
+		if report.err != nil && mustAnswer && unreachable == nil {
+			unreachable = &report
 		}
 	}
 
-	if silent != nil {
-		return "", o.waitForPlane(run, silent.err, "control plane "+silent.server.Name+" to say whether its etcd has data", silent.server)
+	if unreachable != nil {
+		return "", o.waitIfUnreachable(run, unreachable.err, "control plane "+unreachable.server.Name+" to say whether its etcd has data", unreachable.server)
 	}
 
-	// Secrets may have been brought along from a cluster whose control planes are not in our records.
-	if version := o.answersAsKubernetes(ctx, cluster); version != "" {
+	// The secrets may have been imported from a cluster whose control planes are not in our records.
+	if version := o.probeKubernetesVersion(ctx, cluster); version != "" {
 		return "Kubernetes " + version + " answers at " + cluster.Endpoint + " with the cluster's certificates: there is nothing to bootstrap", nil
 	}
 	return "", nil
 }
 
-// answersAsKubernetes gives the version of the Kubernetes API at the cluster's endpoint, "" if none answers with its
-// certificates. There is no API without an etcd.
-func (o *Operations) answersAsKubernetes(ctx context.Context, cluster fleet.Cluster) (version string) {
+// probeKubernetesVersion returns the version of the cluster's API, or "" if none answers with its certificates. A working API
+// implies a running etcd.
+func (o *Operations) probeKubernetesVersion(ctx context.Context, cluster fleet.Cluster) (version string) {
 	err := talos.Look(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, cluster.ID)
 		if err != nil {
@@ -268,44 +267,45 @@ func (o *Operations) answersAsKubernetes(ctx context.Context, cluster fleet.Clus
 	return version
 }
 
-// noteKubernetes writes down which Kubernetes the cluster begins with: from its bootstrap on, all join with that.
-func (o *Operations) noteKubernetes(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
+// recordInitialKubernetes records the Kubernetes version that the cluster starts with. All nodes join with it from the bootstrap on.
+func (o *Operations) recordInitialKubernetes(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
 	made, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil || made.Input.KubernetesVersion == cluster.KubernetesVersion {
 		return err
 	}
-	begins := cluster
-	begins.KubernetesVersion = made.Input.KubernetesVersion
-	return o.Store.ChangeCluster(ctx, cluster, begins)
+	updated := cluster
+	updated.KubernetesVersion = made.Input.KubernetesVersion
+	return o.Store.ChangeCluster(ctx, cluster, updated)
 }
 
-// callBootstrap has the node begin a new etcd, and notes in which boot it took that.
+// callBootstrap tells the node to start a new etcd, and records the boot that accepted the call.
 func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s fleet.Server, boot string) error {
-	if err := o.Store.SetSetting(ctx, callKey(cluster), s.ID); err != nil {
+	if err := o.Store.SetSetting(ctx, bootstrapCalledKey(cluster), s.ID); err != nil {
 		return err
 	}
-	err := o.at(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error { return talos.Look(ctx, node.Bootstrap) })
-	if fleet.KindOf(err) == fleet.Conflict { // it has data since a moment ago
+	err := o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error { return talos.Look(ctx, node.Bootstrap) })
+	if fleet.KindOf(err) == fleet.Conflict { // etcd has just got data
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return o.Store.SetSetting(ctx, takenKey(cluster), boot)
+	return o.Store.SetSetting(ctx, bootstrapAcceptedKey(cluster), boot)
 }
 
-// waitForPlane waits for a control plane that may never answer again, and says how to go on without it.
-func (o *Operations) waitForPlane(run *workflow.Run, err error, what string, s fleet.Server) error {
+// waitIfUnreachable turns an Unavailable error from a control plane into a pause, with a hint on how to continue if it never
+// answers again.
+func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, what string, s fleet.Server) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
+	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).Within(o.Paced(controlPlaneTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
 		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, operation.UnassignCommand(s), operation.RetryCommand(run))
 }
 
-// waitEtcd waits until the etcd of the chosen server is healthy.
-func (o *Operations) waitEtcd(ctx context.Context, run *workflow.Run) error {
+// waitForEtcdHealthy waits for the etcd of the chosen server.
+func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run) error {
 	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil || cluster.BootstrapServerID == "" {
 		return err
@@ -324,11 +324,11 @@ func (o *Operations) waitEtcd(ctx context.Context, run *workflow.Run) error {
 	case state.State == "Running" && state.Healthy:
 		return nil
 	}
-	return workflow.Wait(what, o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
+	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).Within(o.Paced(controlPlaneTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
-func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
@@ -344,7 +344,7 @@ func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
 		return err
 	})
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
-		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapLook)).Within(o.Paced(planeGiveUp)).
+		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapPollInterval)).Within(o.Paced(controlPlaneTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
 			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 	}
@@ -353,12 +353,12 @@ func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if why := o.EndpointProblem(ctx, cluster); why != "" {
-		lost, err := o.endpointLost(ctx, run, cluster)
+		lost, err := o.isEndpointLost(ctx, run, cluster)
 		if err != nil {
 			return err
 		}
-		if !lost && o.Now().Sub(run.StepStarted()) < o.Paced(endpointTime) { // it may be that of a control plane that joins later
-			return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane", o.Paced(bootstrapLook))
+		if !lost && o.Now().Sub(run.StepStarted()) < o.Paced(endpointGracePeriod) { // the endpoint may be a control plane that joins later
+			return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint+", as it does on a control plane", o.Paced(bootstrapPollInterval))
 		}
 		run.Warn(ctx, "%s", why)
 	}
@@ -367,7 +367,7 @@ func (o *Operations) waitAPI(ctx context.Context, run *workflow.Run) error {
 	return o.RecordKubernetesVersion(ctx, cluster.ID, version)
 }
 
-// bootstrapSkips are for the last step of a bootstrap: etcd runs, and that was looked at.
+// bootstrapSkips allows skipping only the last step, when etcd is known to run.
 func bootstrapSkips() map[string]workflow.Skipping {
 	return map[string]workflow.Skipping{"wait for the Kubernetes API": {
 		NotDone: "Nobody waits for the Kubernetes API to answer at the cluster's endpoint. Which Kubernetes the cluster runs is noted once one of its nodes is Ready.",

@@ -20,8 +20,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The control plane that was chosen dies for good before etcd was started. A person takes it out, and another bootstraps; if
-// the call may have reached it, only after they said that it is off.
+// The chosen control plane fails permanently before etcd starts. A user unassigns it, and another one bootstraps. If the call
+// may have reached the first, the user must confirm that it is off.
 func TestALostControlPlaneDoesNotBlockTheBootstrap(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -74,7 +74,7 @@ func TestALostControlPlaneDoesNotBlockTheBootstrap(t *testing.T) {
 	}
 }
 
-// Until etcd has data, the call that began it is only in the memory of its node: whoever reboots that, or whose etcd gives up, needs another one.
+// Until etcd has data, the bootstrap call exists only in the node's memory. It must be repeated if the node reboots or its etcd gives up.
 func TestABootstrapThatIsLostIsCalledAgain(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -115,7 +115,7 @@ func TestABootstrapThatIsLostIsCalledAgain(t *testing.T) {
 	}
 }
 
-// approveWithName answers an operation's question, first wrong, then with the name it asks for.
+// approveWithName answers an operation's question, first wrongly, then with the name that it asks for.
 func approveWithName(t *testing.T, l *operationtest.Lab, id, name string) {
 	t.Helper()
 	op := l.Wait(t, id, 60*time.Second)
@@ -131,7 +131,7 @@ func approveWithName(t *testing.T, l *operationtest.Lab, id, name string) {
 	}
 }
 
-// Somebody's cluster runs already, and its secrets were brought along. A new control plane must join it.
+// The cluster already runs elsewhere, and its secrets were imported. A new control plane must join it.
 func TestAClusterThatRunsElsewhereIsNotBootstrapped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -171,7 +171,7 @@ func TestAClusterThatRunsElsewhereIsNotBootstrapped(t *testing.T) {
 	})
 }
 
-// A cluster's config says another Kubernetes than the cluster: what it began with is what everybody joins with.
+// A config overrides the cluster's Kubernetes version. Later nodes join with the version that the cluster started with.
 func TestTheKubernetesThatTheClusterBeganWithIsNoted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,26 +14,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) defragmentWork() operation.Definition {
-	return operation.Definition{Verb: verb.Defragment, Precheck: o.mayDefragment, Steps: operation.FixedSteps(
-		workflow.Step{Name: "look at the members", Do: o.chooseMembers},
+func (o *Operations) defragmentDefinition() operation.Definition {
+	return operation.Definition{Verb: verb.Defragment, Precheck: o.checkDefragment, Steps: operation.FixedSteps(
+		workflow.Step{Name: "look at the members", Do: o.chooseMembersToDefragment},
 		workflow.Step{Name: "defragment one after the other", Do: o.defragmentEach},
 	)}
 }
 
-func (o *Operations) mayDefragment(ctx context.Context, in operation.Request) error {
-	_, err := o.fragmented(ctx, in)
+func (o *Operations) checkDefragment(ctx context.Context, req operation.Request) error {
+	_, err := o.membersToDefragment(ctx, req)
 	return err
 }
 
-// fragmented lists the members that are to be defragmented, the leader last: each is away for a moment, and a leader takes an election
-// with it.
-func (o *Operations) fragmented(ctx context.Context, in operation.Request) ([]etcd.Member, error) {
-	e, err := o.Etcd.Status(ctx, in.Cluster.ID)
+// membersToDefragment lists the members to defragment, the leader last. Each is briefly unavailable, which for the leader causes
+// an election.
+func (o *Operations) membersToDefragment(ctx context.Context, req operation.Request) ([]etcd.Member, error) {
+	e, err := o.Etcd.Status(ctx, req.Cluster.ID)
 	if err != nil {
 		return nil, err
 	}
-	options, chosen := in.Options.(verb.DefragmentOptions), e.Members
+	options, chosen := req.Options.(verb.DefragmentOptions), e.Members
 	if options.Member != "" {
 		m, err := e.Find(options.Member)
 		if err != nil {
@@ -56,90 +56,90 @@ func (o *Operations) fragmented(ctx context.Context, in operation.Request) ([]et
 		}
 	}
 	if all = append(all, leader...); len(all) == 0 {
-		flags := append(verb.Defragment.Flags(in.Options), "--always")
-		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s: more than half of the database is in use, so this would free little", in.Cluster.Name).
-			WithHint("to do it all the same: %s", fleet.Command("etcd defragment", in.Cluster.Name, flags...))
+		flags := append(verb.Defragment.Flags(req.Options), "--always")
+		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s: more than half of the database is in use, so this would free little", req.Cluster.Name).
+			WithHint("to do it all the same: %s", fleet.Command("etcd defragment", req.Cluster.Name, flags...))
 	}
 	return all, nil
 }
 
-// defragmenting is what is left to do.
-type defragmenting struct {
-	Left []uint64  `json:"left"`          // members, in their order
-	Told time.Time `json:"told,omitzero"` // just before the first of them was told to
-	Size int64     `json:"size"`          // of its database then
+// defragmentState is the stored progress of a defragmentation.
+type defragmentState struct {
+	Remaining   []uint64  `json:"left"`          // member IDs, in order
+	RequestedAt time.Time `json:"told,omitzero"` // just before the call to the first of them
+	SizeBefore  int64     `json:"size"`          // its database size at that time
 }
 
 const (
-	defragmentKey  = "members"
-	defragmentLook = 2 * time.Second
-	defragmentTime = 5 * time.Minute // that a member may take which has not said that it is done
+	defragmentKey          = "members"
+	defragmentPollInterval = 2 * time.Second
+	defragmentTimeout      = 5 * time.Minute // for a member that has not confirmed completion
 )
 
-func (o *Operations) chooseMembers(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	all, err := o.fragmented(ctx, in)
+	all, err := o.membersToDefragment(ctx, req)
 	if err != nil {
 		return err
 	}
-	var d defragmenting
+	var d defragmentState
 	for _, m := range all {
-		d.Left = append(d.Left, m.ID)
+		d.Remaining = append(d.Remaining, m.ID)
 	}
 	return run.Set(ctx, defragmentKey, d)
 }
 
-// defragmentEach goes from one to the next while etcd is well.
+// defragmentEach defragments one member after another, as long as etcd is healthy.
 func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	var d defragmenting
+	var d defragmentState
 	if _, err := run.Get(defragmentKey, &d); err != nil {
 		return err
 	}
 
 	for {
-		if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil { // before it looks: what was seen without the place may have changed
+		if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil { // lock first; the status may change until then
 			return err
 		}
-		e, err := o.Etcd.Status(ctx, in.Cluster.ID)
+		e, err := o.Etcd.Status(ctx, req.Cluster.ID)
 		if err != nil {
 			return err
 		}
 		if why := e.Unhealthy(); why != "" {
-			return workflow.Wait("etcd of "+in.Cluster.Name+" to be well: "+why, o.Paced(defragmentLook)).Within(o.Paced(2*defragmentTime)).
-				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.RetryCommand(run))
+			return workflow.Wait("etcd of "+req.Cluster.Name+" to be well: "+why, o.Paced(defragmentPollInterval)).Within(o.Paced(2*defragmentTimeout)).
+				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
-		if len(d.Left) == 0 {
+		if len(d.Remaining) == 0 {
 			if e.Alarmed {
-				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Why, fleet.Command("etcd alarms", in.Cluster.Name, "--disarm"))
+				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Why, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
 			}
 			return nil
 		}
 
-		if i := slices.IndexFunc(e.Members, func(m etcd.Member) bool { return m.ID == d.Left[0] }); i >= 0 {
-			if err := o.defragment(ctx, run, e, e.Members[i], &d); err != nil {
+		if i := slices.IndexFunc(e.Members, func(m etcd.Member) bool { return m.ID == d.Remaining[0] }); i >= 0 {
+			if err := o.defragmentMember(ctx, run, e, e.Members[i], &d); err != nil {
 				return err
 			}
 		}
-		d = defragmenting{Left: d.Left[1:]}
+		d = defragmentState{Remaining: d.Remaining[1:]}
 		if err := run.Set(ctx, defragmentKey, d); err != nil {
 			return err
 		}
 	}
 }
 
-// defragment has a member do it, once: the call may be cut off, and the member works on.
-func (o *Operations) defragment(ctx context.Context, run *workflow.Run, e etcd.Status, m etcd.Member, d *defragmenting) error {
-	busy := workflow.Wait(m.Name()+" to be done", o.Paced(defragmentLook))
+// defragmentMember sends the request only once, because the member keeps working even if the call is cut off.
+func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, e etcd.Status, m etcd.Member, d *defragmentState) error {
+	busy := workflow.Wait(m.Name()+" to be done", o.Paced(defragmentPollInterval))
 
-	if d.Told.IsZero() {
-		d.Told, d.Size = o.Now(), m.Size
+	if d.RequestedAt.IsZero() {
+		d.RequestedAt, d.SizeBefore = o.Now(), m.Size
 		if err := run.Set(ctx, defragmentKey, *d); err != nil {
 			return err
 		}
@@ -150,17 +150,17 @@ func (o *Operations) defragment(ctx context.Context, run *workflow.Run, e etcd.S
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "%s is done: %s of its %s were in use", m.Name(), megabytes(m.InUse), megabytes(d.Size))
+		run.Log(ctx, "%s is done: %s of its %s were in use", m.Name(), megabytes(m.InUse), megabytes(d.SizeBefore))
 		return nil
 	}
 
 	switch {
-	case m.Size < d.Size:
-		run.Log(ctx, "%s is done: its database had %s, and has %s now", m.Name(), megabytes(d.Size), megabytes(m.Size))
-	case o.Now().Before(d.Told.Add(o.Paced(defragmentTime))):
+	case m.Size < d.SizeBefore:
+		run.Log(ctx, "%s is done: its database had %s, and has %s now", m.Name(), megabytes(d.SizeBefore), megabytes(m.Size))
+	case o.Now().Before(d.RequestedAt.Add(o.Paced(defragmentTimeout))):
 		return busy
 	default:
-		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.FormatDuration(defragmentTime))
+		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.FormatDuration(defragmentTimeout))
 	}
 	return nil
 }

@@ -18,20 +18,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// EndpointOptions are a cluster's new endpoint, and what may be lost by it.
+// EndpointOptions are the options of SetEndpoint.
 type EndpointOptions struct {
 	Endpoint string `json:"endpoint"` // https://HOST:6443
-	// InvalidateTokens lets pods lose their tokens, until they are restarted: before Talos 1.14 a new endpoint means that.
+	// InvalidateTokens accepts that pods' tokens are invalid until the pods restart. Before Talos 1.14 a new endpoint has that effect.
 	InvalidateTokens bool `json:"invalidateTokens,omitempty"`
 }
 
-// SetEndpoint gives a cluster another address for its Kubernetes API, and tells the nodes that run. No node reboots; the API servers restart.
+// SetEndpoint starts an operation that changes the address of a cluster's Kubernetes API and updates the running nodes. No node
+// reboots, but the API servers restart.
 func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, options EndpointOptions) (fleet.Operation, error) {
-	cluster, options, err := o.readEndpointOrder(ctx, clusterRef, options)
+	cluster, options, err := o.loadEndpointRequest(ctx, clusterRef, options)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	if _, err := o.checkSettled(ctx, cluster); err != nil {
+	if _, err := o.fetchSettledConfigs(ctx, cluster); err != nil {
 		return fleet.Operation{}, err
 	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Endpoint.Kind, ClusterID: cluster.ID, Actor: actor, Input: options})
@@ -41,34 +42,34 @@ func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, 
 	return op, o.Audit(ctx, actor, verb.Endpoint.Kind, "cluster", cluster.ID, cluster.Name+": endpoint "+cluster.Endpoint+" -> "+options.Endpoint)
 }
 
-func (o *Operations) endpointWork() operation.Definition {
+func (o *Operations) endpointDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Endpoint, Steps: operation.FixedSteps(
-		workflow.Step{Name: "look at the control planes", Do: o.lookBeforeEndpoint},
-		workflow.Step{Name: "write the endpoint down", Do: o.writeEndpoint},
-		workflow.Step{Name: "tell the control planes", Do: o.tellControlPlanes},
-		workflow.Step{Name: "tell the workers", Do: o.tellWorkers},
-		workflow.Step{Name: "wait for the endpoint", Do: o.waitEndpoint},
+		workflow.Step{Name: "look at the control planes", Do: o.checkEndpointChange},
+		workflow.Step{Name: "write the endpoint down", Do: o.saveEndpoint},
+		workflow.Step{Name: "tell the control planes", Do: o.setEndpointOnControlPlanes},
+		workflow.Step{Name: "tell the workers", Do: o.setEndpointOnWorkers},
+		workflow.Step{Name: "wait for the endpoint", Do: o.waitForEndpoint},
 	)}
 }
 
 const (
-	issuerKey    = "issuer"
-	toldKey      = "told"          // when a control plane was told last
-	silentTime   = 2 * time.Minute // that nodes which do not answer are waited for
-	endpointLook = 2 * time.Second
-	// restartsAfter is how long after a config Talos has begun to restart what it changes.
-	restartsAfter = 15 * time.Second
-	toldAtOnce    = 32
+	issuerKey              = "issuer"
+	lastUpdateKey          = "told" // when the last control plane was updated
+	unreachableNodeTimeout = 2 * time.Minute
+	endpointPollInterval   = 2 * time.Second
+	// serviceRestartDelay is how long Talos may take to begin restarting the services that a new config affects.
+	serviceRestartDelay = 15 * time.Second
+	maxParallelUpdates  = 32
 )
 
-// lookBeforeEndpoint refuses what would stop the change half-way, and finds out who issues the tokens of the cluster's service accounts: that must
-// not change with the endpoint.
-func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) error {
-	cluster, options, err := o.newEndpoint(ctx, run)
+// checkEndpointChange refuses anything that would stop the change halfway. It also records the issuer of the cluster's service
+// account tokens, which must not change with the endpoint.
+func (o *Operations) checkEndpointChange(ctx context.Context, run *workflow.Run) error {
+	cluster, options, err := o.loadEndpointInput(ctx, run)
 	if err != nil {
 		return err
 	}
-	nodes, err := o.checkSettled(ctx, cluster)
+	nodes, err := o.fetchSettledConfigs(ctx, cluster)
 	if err != nil || cluster.BootstrappedAt.IsZero() {
 		return err // no pod has a token yet
 	}
@@ -77,8 +78,8 @@ func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) 
 	for _, n := range nodes {
 		switch {
 		case n.server.Assignment.Role != fleet.ControlPlane:
-		case n.silent != nil:
-			why = talos.ErrorText(n.silent)
+		case n.err != nil:
+			why = talos.ErrorText(n.err)
 		default:
 			issuer, err := checkIssuer(cluster, n.running, options)
 			if err != nil {
@@ -88,11 +89,11 @@ func (o *Operations) lookBeforeEndpoint(ctx context.Context, run *workflow.Run) 
 		}
 	}
 
-	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
+	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointPollInterval)).Within(o.Paced(controlPlaneTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 }
 
-func (o *Operations) newEndpoint(ctx context.Context, run *workflow.Run) (cluster fleet.Cluster, options EndpointOptions, err error) {
+func (o *Operations) loadEndpointInput(ctx context.Context, run *workflow.Run) (cluster fleet.Cluster, options EndpointOptions, err error) {
 	if err := run.Input(&options); err != nil {
 		return cluster, options, err
 	}
@@ -100,22 +101,22 @@ func (o *Operations) newEndpoint(ctx context.Context, run *workflow.Run) (cluste
 	return cluster, options, err
 }
 
-// runningConfig reads what a node runs with. One that has another config waiting, or tries one, is left alone: to apply a third
-// would lose it.
-func (o *Operations) runningConfig(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (running []byte, err error) {
+// fetchSettledConfig returns the node's running config. It refuses a node with a staged or trial config, which applying a third
+// one would lose.
+func (o *Operations) fetchSettledConfig(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (running []byte, err error) {
 	node, err := o.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
 	defer node.Close()
 	err = talos.Look(ctx, func(ctx context.Context) error {
-		running, err = settled(ctx, node, s)
+		running, err = readSettledConfig(ctx, node, s)
 		return err
 	})
 	return running, err
 }
 
-func settled(ctx context.Context, node *talos.Node, s fleet.Server) ([]byte, error) {
+func readSettledConfig(ctx context.Context, node *talos.Node, s fleet.Server) ([]byte, error) {
 	running, persistent, err := node.MachineConfigs(ctx)
 	if err != nil {
 		return nil, err
@@ -128,15 +129,15 @@ func settled(ctx context.Context, node *talos.Node, s fleet.Server) ([]byte, err
 	return running, nil
 }
 
-// writeEndpoint changes the record: from here on new nodes get the new endpoint.
-func (o *Operations) writeEndpoint(ctx context.Context, run *workflow.Run) error {
-	cluster, options, err := o.newEndpoint(ctx, run)
+// saveEndpoint updates the cluster's record. New nodes get the new endpoint from then on.
+func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error {
+	cluster, options, err := o.loadEndpointInput(ctx, run)
 	if err != nil {
 		return err
 	}
-	issuer := cmp.Or(cluster.Issuer, cluster.Endpoint) // control planes that are being installed may have it already
+	issuer := cmp.Or(cluster.Issuer, cluster.Endpoint) // control planes being installed may already have it
 	if machineconfig.IsNewerMinor("v1.14.0", cluster.ConfigFormVersion()) {
-		issuer = "" // it is the endpoint, always
+		issuer = "" // the issuer is always the endpoint
 	}
 	if _, err := run.Get(issuerKey, &issuer); err != nil {
 		return err
@@ -153,10 +154,10 @@ func (o *Operations) writeEndpoint(ctx context.Context, run *workflow.Run) error
 	return o.Store.ChangeCluster(ctx, cluster, moved)
 }
 
-// tellControlPlanes goes from one to the next once its API server is back: some seconds after it was told, Talos restarts it, which
-// takes half a minute.
-func (o *Operations) tellControlPlanes(ctx context.Context, run *workflow.Run) error {
-	cluster, _, err := o.newEndpoint(ctx, run)
+// setEndpointOnControlPlanes updates one control plane at a time and waits for its API server. Talos restarts the API server
+// some seconds after the update, which takes half a minute.
+func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workflow.Run) error {
+	cluster, _, err := o.loadEndpointInput(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -165,11 +166,11 @@ func (o *Operations) tellControlPlanes(ctx context.Context, run *workflow.Run) e
 		return err
 	}
 
-	var silent []string
+	var unreachable []string
 	for _, s := range planes {
-		changed, err := o.TellEndpoint(ctx, &cluster, s)
+		changed, err := o.ApplyEndpoint(ctx, &cluster, s)
 		if fleet.KindOf(err) == fleet.Unavailable {
-			silent = append(silent, s.Name)
+			unreachable = append(unreachable, s.Name)
 			continue
 		}
 		if err != nil {
@@ -177,36 +178,36 @@ func (o *Operations) tellControlPlanes(ctx context.Context, run *workflow.Run) e
 		}
 		if changed {
 			run.Log(ctx, "%s knows it", s.Name)
-			if err := run.Set(ctx, toldKey, o.Now()); err != nil {
+			if err := run.Set(ctx, lastUpdateKey, o.Now()); err != nil {
 				return err
 			}
 		}
 		if cluster.BootstrappedAt.IsZero() {
 			continue
 		}
-		if why, err := o.restarting(ctx, run, cluster, s); err != nil {
+		if why, err := o.apiServerPendingReason(ctx, run, cluster, s); err != nil {
 			return err
 		} else if why != "" {
-			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
+			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointPollInterval)).Within(o.Paced(controlPlaneTimeout)).
 				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
 				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 		}
 	}
 
-	return o.leaveSilent(ctx, run, silent)
+	return o.waitThenSkipUnreachable(ctx, run, unreachable)
 }
 
-// restarting says why the next control plane is not to be told yet, "" if it may be.
-func (o *Operations) restarting(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, s fleet.Server) (string, error) {
-	var told time.Time
-	if _, err := run.Get(toldKey, &told); err != nil {
+// apiServerPendingReason explains why the control plane's API server does not count as restarted yet, or returns "".
+func (o *Operations) apiServerPendingReason(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, s fleet.Server) (string, error) {
+	var updatedAt time.Time
+	if _, err := run.Get(lastUpdateKey, &updatedAt); err != nil {
 		return "", err
 	}
-	if o.Now().Sub(told) < o.Paced(restartsAfter) {
+	if o.Now().Sub(updatedAt) < o.Paced(serviceRestartDelay) {
 		return "it is about to restart", nil
 	}
-	if look := o.InspectNode(ctx, &cluster, s); slices.ContainsFunc(look.Diagnostics, func(words string) bool { return strings.Contains(words, "kube-apiserver") }) {
-		return strings.Join(look.Diagnostics, "; "), nil
+	if report := o.InspectNode(ctx, &cluster, s); slices.ContainsFunc(report.Diagnostics, func(text string) bool { return strings.Contains(text, "kube-apiserver") }) {
+		return strings.Join(report.Diagnostics, "; "), nil
 	}
 	if _, err := o.KubernetesVersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
 		return talos.ErrorText(err), nil
@@ -214,65 +215,65 @@ func (o *Operations) restarting(ctx context.Context, run *workflow.Run, cluster 
 	return "", nil
 }
 
-func (o *Operations) tellWorkers(ctx context.Context, run *workflow.Run) error {
-	cluster, _, err := o.newEndpoint(ctx, run)
+func (o *Operations) setEndpointOnWorkers(ctx context.Context, run *workflow.Run) error {
+	cluster, _, err := o.loadEndpointInput(ctx, run)
 	if err != nil {
 		return err
 	}
-	workers, err := o.workers(ctx, cluster)
+	workers, err := o.listWorkers(ctx, cluster)
 	if err != nil {
 		return err
 	}
 
 	problems := make([]error, len(workers))
-	turns := make(chan struct{}, toldAtOnce)
+	slots := make(chan struct{}, maxParallelUpdates)
 	var all sync.WaitGroup
 	for i, s := range workers {
 		all.Go(func() {
-			turns <- struct{}{}
-			defer func() { <-turns }()
-			_, problems[i] = o.TellEndpoint(ctx, &cluster, s)
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			_, problems[i] = o.ApplyEndpoint(ctx, &cluster, s)
 		})
 	}
 
 	all.Wait()
-	var silent []string
+	var unreachable []string
 	for i, err := range problems {
 		if fleet.KindOf(err) == fleet.Unavailable {
-			silent = append(silent, workers[i].Name)
+			unreachable = append(unreachable, workers[i].Name)
 		} else if err != nil {
 			return err
 		}
 	}
-	run.Log(ctx, "%d of %d workers know it", len(workers)-len(silent), len(workers))
+	run.Log(ctx, "%d of %d workers know it", len(workers)-len(unreachable), len(workers))
 
-	return o.leaveSilent(ctx, run, silent)
+	return o.waitThenSkipUnreachable(ctx, run, unreachable)
 }
 
-// leaveSilent waits a while for nodes that do not answer, and goes on without them: one that is dead may be the reason for the
-// new endpoint.
-func (o *Operations) leaveSilent(ctx context.Context, run *workflow.Run, names []string) error {
+// waitThenSkipUnreachable waits a while for unreachable nodes and then continues without them. A dead node may be the reason for
+// the new endpoint.
+func (o *Operations) waitThenSkipUnreachable(ctx context.Context, run *workflow.Run, names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
 	slices.SortFunc(names, fleet.CompareNames)
 	list := strings.Join(names, ", ")
-	if o.Now().Sub(run.StepStarted()) < o.Paced(silentTime) {
-		return workflow.Wait("Talos on "+list+" to answer", o.Paced(endpointLook))
+	if o.Now().Sub(run.StepStarted()) < o.Paced(unreachableNodeTimeout) {
+		return workflow.Wait("Talos on "+list+" to answer", o.Paced(endpointPollInterval))
 	}
 	run.Warn(ctx, "%s did not answer and have the old endpoint. When they are back, give the cluster the same endpoint again", list)
 	return nil
 }
 
-// TellEndpoint gives a node the endpoint of its cluster's record, if it has another one.
-func (o *Operations) TellEndpoint(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (changed bool, err error) {
+// ApplyEndpoint sets the cluster's recorded endpoint in the node's config, unless the node already has it.
+func (o *Operations) ApplyEndpoint(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (changed bool, err error) {
 	node, err := o.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return false, err
 	}
 	defer node.Close()
 	err = talos.Look(ctx, func(ctx context.Context) error {
-		running, err := settled(ctx, node, s)
+		running, err := readSettledConfig(ctx, node, s)
 		if err != nil {
 			return err
 		}
@@ -286,10 +287,10 @@ func (o *Operations) TellEndpoint(ctx context.Context, cluster *fleet.Cluster, s
 	return changed, err
 }
 
-// waitEndpoint waits until the Kubernetes API answers at the new address itself. Where that is a private one of a control plane, which this
-// program may not reach, the API has to answer at the public address of the same server.
-func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error {
-	cluster, _, err := o.newEndpoint(ctx, run)
+// waitForEndpoint waits until the Kubernetes API answers at the new endpoint itself. If that is a control plane's private
+// address, which we may not reach, an answer at the same server's public address is enough.
+func (o *Operations) waitForEndpoint(ctx context.Context, run *workflow.Run) error {
+	cluster, _, err := o.loadEndpointInput(ctx, run)
 	if err != nil || cluster.BootstrappedAt.IsZero() {
 		return err
 	}
@@ -304,7 +305,7 @@ func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error 
 		}
 	}
 	if err != nil {
-		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointLook)).Within(o.Paced(planeGiveUp)).
+		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointPollInterval)).Within(o.Paced(controlPlaneTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
 			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.RetryCommand(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
 	}
@@ -312,7 +313,7 @@ func (o *Operations) waitEndpoint(ctx context.Context, run *workflow.Run) error 
 	return nil
 }
 
-// publicEndpoint is where the Kubernetes API answers that an endpoint leads to which is a private address of a control plane; "" for any other.
+// publicEndpoint returns the public API URL of the control plane whose private address is the cluster's endpoint, or "" if there is none.
 func (o *Operations) publicEndpoint(ctx context.Context, cluster fleet.Cluster) (string, error) {
 	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	for _, s := range planes {

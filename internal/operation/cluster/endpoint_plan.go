@@ -12,18 +12,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// ForeseeEndpoint says what SetEndpoint would do now. It has a question only if nodes run.
-func (o *Operations) ForeseeEndpoint(ctx context.Context, clusterRef string, options EndpointOptions) (operation.DryRunResult, error) {
-	cluster, options, err := o.readEndpointOrder(ctx, clusterRef, options)
+// DryRunEndpoint reports what SetEndpoint would do now. The result has a question only if nodes are running.
+func (o *Operations) DryRunEndpoint(ctx context.Context, clusterRef string, options EndpointOptions) (operation.DryRunResult, error) {
+	cluster, options, err := o.loadEndpointRequest(ctx, clusterRef, options)
 	if err != nil {
 		return operation.DryRunResult{}, err
 	}
 	f := operation.DryRunResult{Verb: verb.Endpoint, Name: cluster.Name}
-	f.Question, f.Problem = o.askEndpoint(ctx, cluster, options)
+	f.Question, f.Problem = o.endpointQuestion(ctx, cluster, options)
 	return f, ctx.Err()
 }
 
-func (o *Operations) readEndpointOrder(ctx context.Context, clusterRef string, options EndpointOptions) (fleet.Cluster, EndpointOptions, error) {
+func (o *Operations) loadEndpointRequest(ctx context.Context, clusterRef string, options EndpointOptions) (fleet.Cluster, EndpointOptions, error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return cluster, options, err
@@ -32,8 +32,8 @@ func (o *Operations) readEndpointOrder(ctx context.Context, clusterRef string, o
 	return cluster, options, fleet.CheckEndpoint(cluster.Name, options.Endpoint)
 }
 
-func (o *Operations) askEndpoint(ctx context.Context, cluster fleet.Cluster, options EndpointOptions) (q fleet.Question, err error) {
-	nodes, err := o.checkSettled(ctx, cluster)
+func (o *Operations) endpointQuestion(ctx context.Context, cluster fleet.Cluster, options EndpointOptions) (q fleet.Question, err error) {
+	nodes, err := o.fetchSettledConfigs(ctx, cluster)
 	if err != nil {
 		return q, err
 	}
@@ -41,11 +41,11 @@ func (o *Operations) askEndpoint(ctx context.Context, cluster fleet.Cluster, opt
 		return fleet.Question{Title: fmt.Sprintf("No node of %s runs: only its record changes.", cluster.Name)}, nil
 	}
 
-	var planes, silent []string
+	var planes, unreachable []string
 	losesTokens := false
 	for _, n := range nodes {
-		if n.silent != nil {
-			silent = append(silent, n.server.Name)
+		if n.err != nil {
+			unreachable = append(unreachable, n.server.Name)
 			continue
 		}
 		if n.server.Assignment.Role != fleet.ControlPlane || cluster.BootstrappedAt.IsZero() {
@@ -72,41 +72,41 @@ func (o *Operations) askEndpoint(ctx context.Context, cluster fleet.Cluster, opt
 	if losesTokens {
 		q.Text += " Pods cannot use the Kubernetes API until you restart them."
 	}
-	if len(silent) > 0 {
-		q.Text += fmt.Sprintf(" These do not answer, and keep the endpoint that they have: %s.", fleet.JoinTruncated(silent, 5))
+	if len(unreachable) > 0 {
+		q.Text += fmt.Sprintf(" These do not answer, and keep the endpoint that they have: %s.", fleet.JoinTruncated(unreachable, 5))
 	}
 	return q, nil
 }
 
-// nodeConfig is the machine config that a node runs, or why it does not say.
+// nodeConfig is a node's running machine config, or the error from reading it.
 type nodeConfig struct {
 	server  fleet.Server
 	running []byte
-	silent  error
+	err     error
 }
 
-// checkSettled reads what all nodes of a cluster run. It refuses if one has a config staged or on trial. Nodes that do not answer are no reason:
-// a dead one may be why the endpoint changes.
-func (o *Operations) checkSettled(ctx context.Context, cluster fleet.Cluster) ([]nodeConfig, error) {
+// fetchSettledConfigs reads the running configs of all nodes of a cluster. It fails if one has a config staged or on trial.
+// Unreachable nodes are tolerated, because a dead one may be the reason for the new endpoint.
+func (o *Operations) fetchSettledConfigs(ctx context.Context, cluster fleet.Cluster) ([]nodeConfig, error) {
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return nil, err
 	}
 	nodes := make([]nodeConfig, len(servers))
 	operation.ForEachParallel(len(servers), func(i int) {
-		running, err := o.runningConfig(ctx, &cluster, servers[i])
+		running, err := o.fetchSettledConfig(ctx, &cluster, servers[i])
 		nodes[i] = nodeConfig{servers[i], running, err}
 	})
 	for _, n := range nodes {
-		if n.silent != nil && fleet.KindOf(n.silent) != fleet.Unavailable {
-			return nil, n.silent
+		if n.err != nil && fleet.KindOf(n.err) != fleet.Unavailable {
+			return nil, n.err
 		}
 	}
 	return nodes, nil
 }
 
-// checkIssuer returns the issuer of tokens in the config of a control plane. If that is the endpoint itself, it returns "", and refuses unless
-// pods may lose their tokens.
+// checkIssuer returns the token issuer in a control plane's config. If the issuer is the endpoint itself, it returns "", and an
+// error unless InvalidateTokens is set.
 func checkIssuer(cluster fleet.Cluster, running []byte, options EndpointOptions) (string, error) {
 	issuer, err := machineconfig.ServiceAccountIssuer(running)
 	if err != nil || issuer != "" || options.InvalidateTokens {

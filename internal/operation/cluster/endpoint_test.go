@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// nodeEndpoint is what a node's own config says.
+// nodeEndpoint returns the endpoint in a node's running config.
 func nodeEndpoint(t *testing.T, l *operationtest.Lab, c fleet.Cluster, name string) string {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
@@ -47,8 +47,8 @@ func nodeEndpoint(t *testing.T, l *operationtest.Lab, c fleet.Cluster, name stri
 	return config.K8sClusterConfig().ClusterEndpoint().String()
 }
 
-// An endpoint with a typing error: the cluster comes up all the same, says so, and is given the right one.
-func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
+// With a typo in its endpoint, the cluster still comes up, reports the problem, and accepts the right endpoint.
+func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
@@ -69,7 +69,7 @@ func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
 			t.Errorf("health says %q, %v", problems, err)
 		}
 
-		l.Machine(t, "control-plane-2").PowerCut() // who is dead does not keep the others from it
+		l.Machine(t, "control-plane-2").PowerCut() // a dead node does not block the others
 		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: right + "/"})
 		if err != nil {
 			t.Fatal(err)
@@ -89,7 +89,7 @@ func TestAWrongEndpointIsToldAndChanged(t *testing.T) {
 	})
 }
 
-// Before Talos 1.14 a new endpoint takes the tokens from the pods: that is said, and done only if somebody wants it.
+// Before Talos 1.14, a new endpoint invalidates the pods' tokens. The user is warned and must opt in.
 func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
 		if op, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", options); err != nil {
 			t.Fatal(err)
 		}
-		op = l.Wait(t, op.ID, 60*time.Second) // nobody is there yet
+		op = l.Wait(t, op.ID, 60*time.Second) // nothing answers there yet
 		if op.State != fleet.Failed || op.Step != "wait for the endpoint" || !strings.Contains(op.Hint, "lead to port 6443") {
 			t.Errorf("it is %s at %q: %s; %s", op.State, op.Step, op.Error, op.Hint)
 		}
@@ -124,7 +124,7 @@ func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
 	})
 }
 
-func TestAnEndpointThatIsNoneIsRefused(t *testing.T) {
+func TestAnInvalidEndpointIsRefused(t *testing.T) {
 	t.Parallel()
 	l := operationtest.New(t)
 	l.CreateCluster(t, nil, []string{"control-plane-1"})
@@ -146,7 +146,7 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 			a.Node("worker-2").BootConfig = a.Node("worker-2").Configs[1]
 		}
 
-		a.Crash.Dead.Store(true) // it is ordered, and the config is staged before it begins
+		a.Crash.Dead.Store(true) // so that the config is staged after the request, but before the first step
 		op, err := a.Ops.SetEndpoint(t.Context(), "test", "prod", options)
 		if err != nil {
 			t.Fatal(err)
@@ -159,7 +159,7 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 
 		_, err = a.Ops.SetEndpoint(t.Context(), "test", "prod", options)
 		operationtest.WantError(t, "an order", err, "worker-2 has a machine config that waits", "server reboot worker-2")
-		f, err := a.Ops.ForeseeEndpoint(t.Context(), "prod", options)
+		f, err := a.Ops.DryRunEndpoint(t.Context(), "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,20 +1,19 @@
-// Package cluster is what is done to a cluster as a whole: its one bootstrap, another endpoint for its Kubernetes API, its etcd, and taking over
-// one that somebody else made. What it shares with other operations is package operation's.
+// Package cluster implements the operations on a whole cluster: bootstrap, endpoint change, etcd maintenance and recovery, CA
+// rotation, and adoption of an externally created cluster. Package operation has the shared parts.
 //
-// What it promises: etcd of a cluster is bootstrapped once in its life; no living member is removed from it, and none without which it
-// has no quorum.
+// A cluster's etcd is bootstrapped only once. No member is removed that is alive or that the quorum needs.
 package cluster
 
 import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
-// Operations are all operations, those of this package among them.
+// Operations extends the shared Runner with the operations of this package.
 type Operations struct{ *operation.Runner }
 
-// New makes the operations of this package known to the others.
-func New(all *operation.Runner) *Operations {
-	o := &Operations{all}
-	all.Register(o.bootstrapWork(), o.endpointWork(), o.defragmentWork(), o.recoverWork(), o.rotateWork(), o.backupWork())
+// New registers this package's operations with the runner.
+func New(runner *operation.Runner) *Operations {
+	o := &Operations{runner}
+	runner.Register(o.bootstrapDefinition(), o.endpointDefinition(), o.defragmentDefinition(), o.recoverDefinition(), o.rotateCADefinition(), o.backupDefinition())
 	return o
 }

@@ -11,26 +11,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Talos restores a snapshot without raising its revision. A program that watches Kubernetes then waits for a revision that the new history has
-// not reached, and misses all changes until it does. Source: talos internal/app/machined/pkg/system/services/etcd.go, recoverFromSnapshot.
+// Talos restores a snapshot without raising its revision. A program that watches Kubernetes then waits for a revision that the
+// new history has not reached, and misses all changes until it does. Source: talos
+// internal/app/machined/pkg/system/services/etcd.go, recoverFromSnapshot.
 
-const restartSystem = "restart the pods of kube-system"
+const restartSystemPodsStep = "restart the pods of kube-system"
 
-// restartKubelets has the workers forget what they know of a Kubernetes that was newer: the recovered one may call other things by the same
-// revision. Those of the control planes have just begun.
+// restartKubelets makes the workers drop their cached, newer state, because the recovered etcd may reuse revisions for other
+// changes. The control planes' kubelets have just started anyway.
 func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) error {
 	cluster, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil {
 		return err
 	}
-	workers, err := o.workers(ctx, cluster)
+	workers, err := o.listWorkers(ctx, cluster)
 	if err != nil {
 		return err
 	}
 
 	failed := make([]error, len(workers))
 	operation.ForEachParallel(len(workers), func(i int) {
-		failed[i] = o.at(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
+		failed[i] = o.withNode(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
 	})
 	for i, err := range failed {
 		if err != nil {
@@ -40,27 +41,28 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 	return ctx.Err()
 }
 
-// restartSystemPods has kube-proxy, the CNI and DNS read Kubernetes anew. It does not wait for them: their pods on lost nodes never start.
+// restartSystemPods makes kube-proxy, the CNI and DNS reload their state from Kubernetes. It does not wait for them, because
+// their pods on lost nodes never start.
 func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) error {
 	var since time.Time
 	if _, err := run.Get(restartKey, &since); err != nil {
 		return err
 	}
-	if since.Before(run.StepStarted()) { // a retry may have restored etcd once more
+	if since.Before(run.StepStarted()) { // a retry may have restored etcd again
 		since = o.Now()
 		if err := run.Set(ctx, restartKey, since); err != nil {
 			return err
 		}
 	}
 
-	byHand, err := o.restartNamespace(ctx, run.Operation().ClusterID, "kube-system", since)
+	manual, err := o.restartNamespace(ctx, run.Operation().ClusterID, "kube-system", since)
 	switch {
-	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.Paced(planeGiveUp):
-		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverLook))
+	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.Paced(controlPlaneTimeout):
+		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverPollInterval))
 	case err != nil:
 		run.Warn(ctx, "the pods of kube-system were not restarted: %s. Until they are, Services may lead to pods that are gone", talos.ErrorText(err))
-	case len(byHand) > 0:
-		run.Warn(ctx, "the pods of kube-system restart, but for these, whose pods you have to delete: %s", strings.Join(byHand, ", "))
+	case len(manual) > 0:
+		run.Warn(ctx, "the pods of kube-system restart, but for these, whose pods you have to delete: %s", strings.Join(manual, ", "))
 	default:
 		run.Log(ctx, "the pods of kube-system restart")
 	}
@@ -69,14 +71,14 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 	return ctx.Err()
 }
 
-func (o *Operations) restartNamespace(ctx context.Context, clusterID, namespace string, since time.Time) (byHand []string, err error) {
+func (o *Operations) restartNamespace(ctx context.Context, clusterID, namespace string, since time.Time) (manual []string, err error) {
 	k, err := o.Kubernetes(ctx, clusterID)
 	if err != nil {
 		return nil, err
 	}
 	defer k.Close()
-	if _, byHand, err = k.RestartWorkloads(ctx, namespace, since); err != nil {
+	if _, manual, err = k.RestartWorkloads(ctx, namespace, since); err != nil {
 		return nil, err
 	}
-	return byHand, k.DeleteDaemonPods(ctx, namespace, since, byHand)
+	return manual, k.DeleteDaemonPods(ctx, namespace, since, manual)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Since a snapshot was made, nodes have joined and left, cordons have come and gone, and there is a new rule. Kubernetes forgets all of it.
-func TestWhatChangedSinceASnapshotIsMadeGoodAfterARecovery(t *testing.T) {
+// After the snapshot, nodes joined and left, cordons changed and a rule was added. The restore loses all of this in Kubernetes.
+func TestChangesSinceASnapshotAreReappliedAfterARecovery(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-repaired", "worker-drained", "worker-left")
@@ -43,7 +43,7 @@ func TestWhatChangedSinceASnapshotIsMadeGoodAfterARecovery(t *testing.T) {
 		l.AddRule(t, "worker", map[string]string{"tier": "web"})
 		joined := l.SettledNode(t, "worker-joined")
 
-		snapshot, err := l.Ops.TakeSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		snapshot, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,7 +63,7 @@ func TestWhatChangedSinceASnapshotIsMadeGoodAfterARecovery(t *testing.T) {
 	})
 }
 
-// Right after a recovery, the Node of a snapshot from before an upgrade names the Talos of that time.
+// Right after a recovery from a snapshot that predates an upgrade, the Node object shows the old Talos version.
 func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -114,7 +114,7 @@ func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
 	})
 }
 
-// recoverByHand does to the only control plane what people do with talosctl.
+// recoverByHand recovers etcd on the only control plane, as a user would with talosctl.
 func recoverByHand(t *testing.T, l *operationtest.Lab, name string, snapshot *bytes.Buffer) {
 	t.Helper()
 	l.WithNode(t, name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })

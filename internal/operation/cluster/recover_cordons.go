@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// lastCordons returns, by the name of each node that was ever seen cordoned, whether it still is.
+// lastCordons returns, for each node that was ever seen cordoned, whether it still is.
 func (o *Operations) lastCordons(ctx context.Context, clusterID string) (map[string]bool, error) {
 	history, err := o.Store.Troubles(ctx, clusterID, time.Unix(1, 0))
 	cordons := map[string]bool{}
@@ -20,8 +20,8 @@ func (o *Operations) lastCordons(ctx context.Context, clusterID string) (map[str
 	return cordons, err
 }
 
-// restoreCordons cordons and uncordons nodes as they were before the recovery. With the cordons of an older snapshot, pods would go to a node
-// that is being repaired, and not to one that is well again. Talos and package reconcile end their own cordons.
+// restoreCordons restores the cordons from before the recovery. With an older snapshot's cordons, pods would go to a node under
+// repair and avoid a healthy one. Talos and package reconcile remove their own cordons.
 func (o *Operations) restoreCordons(ctx context.Context, run *workflow.Run, clusterID string, cordons map[string]bool) error {
 	if len(cordons) == 0 {
 		return nil

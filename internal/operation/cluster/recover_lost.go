@@ -11,16 +11,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// giveUp records which control planes a recovery goes on without, so that nobody starts them here again. It comes right before the
-// first deletion: until then each of them is welcome back.
-func (o *Operations) giveUp(ctx context.Context, run *workflow.Run, r ruins, names []string) error {
-	lost := slices.DeleteFunc(slices.Clone(r.Servers), func(s fleet.Server) bool { return s.IsLost() || !slices.Contains(names, s.Name) })
+// markLost records the control planes that a recovery continues without, so that the manager does not start them again. It runs
+// right before the first deletion; until then they may come back.
+func (o *Operations) markLost(ctx context.Context, run *workflow.Run, survey memberSurvey, names []string) error {
+	lost := slices.DeleteFunc(slices.Clone(survey.Servers), func(s fleet.Server) bool { return s.IsLost() || !slices.Contains(names, s.Name) })
 	for _, s := range lost {
 		busy, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true, Limit: 1})
 		if err != nil {
 			return err
 		}
-		if len(busy) > 0 { // somebody may be switching it on
+		if len(busy) > 0 { // the operation may be powering it on
 			return fleet.Errorf(fleet.Refused, "%s was said to be lost, and another operation works on it: %s", s.Name, verb.Of(busy[0].Kind).Noun).
 				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).
 				WithHint("nothing is deleted yet. See whether it comes back: %s. If not, cancel that, then: %s", fleet.Command("operation show", busy[0].ID), operation.RetryCommand(run))
@@ -36,9 +36,9 @@ func (o *Operations) giveUp(ctx context.Context, run *workflow.Run, r ruins, nam
 	return nil
 }
 
-// clearLoss ends the loss of control planes that an earlier recovery gave up, and that this one has emptied.
-func (o *Operations) clearLoss(ctx context.Context, emptied []fleet.Server) error {
-	for _, s := range emptied {
+// clearLostMarks clears the lost record of control planes that an earlier recovery gave up and this one has wiped.
+func (o *Operations) clearLostMarks(ctx context.Context, wiped []fleet.Server) error {
+	for _, s := range wiped {
 		if !s.IsLost() {
 			continue
 		}

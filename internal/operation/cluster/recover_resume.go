@@ -11,17 +11,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// recoverAgain begins anew with the newest data that is left, which may be the snapshot that is kept, unless etcd runs by now: then only what follows is
-// left.
-func (o *Operations) recoverAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	begun := func(s fleet.OperationStep) bool { return s.Name == firstLook && s.State != fleet.Pending }
-	if !slices.ContainsFunc(op.Steps, begun) { // nobody has agreed to it
+// recoverRetryPoint starts over with the newest remaining data, which may be the stored snapshot. If etcd is running by now,
+// only the last steps remain.
+func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+	begun := func(s fleet.OperationStep) bool { return s.Name == surveyStep && s.State != fleet.Pending }
+	if !slices.ContainsFunc(op.Steps, begun) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	after := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", restartSystem, "wait for the nodes"}, op.Step)
-	anew := map[string]any{retriedKey: true}
+	after := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", restartSystemPodsStep, "wait for the nodes"}, op.Step)
+	values := map[string]any{retriedKey: true}
 	if !after {
-		return firstLook, anew, nil
+		return surveyStep, values, nil
 	}
 	e, err := o.Etcd.Status(ctx, op.ClusterID)
 	if err != nil {
@@ -30,49 +30,49 @@ func (o *Operations) recoverAgain(ctx context.Context, op fleet.Operation, _ fle
 	if _, leads := e.Leader(); leads {
 		return "", nil, nil
 	}
-	return firstLook, anew, nil
+	return surveyStep, values, nil
 }
 
-// resumeIfRunning reports whether a recovery that is tried again finds an etcd with a leader: somebody has recovered it by hand, or its quorum
-// is back. Then only the last steps are left. A roll-back begins with a leader, so there that proves nothing.
-func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, in operation.Request, was recovery) (bool, error) {
-	options, retried := in.Options.(verb.RecoverOptions), false
+// resumeIfRunning reports whether a retried recovery finds an etcd with a leader, because it was recovered by hand or regained
+// its quorum. Then only the last steps remain. A roll-back starts with a leader, so the check does not apply to it.
+func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, req operation.Request, was recoveryState) (bool, error) {
+	options, retried := req.Options.(verb.RecoverOptions), false
 	if _, err := run.Get(retriedKey, &retried); err != nil || !retried || options.RollBack {
 		return false, err
 	}
-	r, err := o.ruins(ctx, in.Cluster)
-	if _, leads := r.Leader(); err != nil || !leads {
+	survey, err := o.surveyMembers(ctx, req.Cluster)
+	if _, leads := survey.Leader(); err != nil || !leads {
 		return false, err
 	}
 
-	now := recovery{Snapshot: was.Snapshot, Running: true}
-	for _, w := range r.answer {
-		now.Planes = append(now.Planes, ruin{Server: w.server.ID})
+	now := recoveryState{SnapshotID: was.SnapshotID, FoundRunning: true}
+	for _, report := range survey.reachable {
+		now.ControlPlanes = append(now.ControlPlanes, wipeState{ServerID: report.server.ID})
 	}
-	var outside []string // of the etcd that runs: their disks have another one
+	var outside []string // not in the running etcd; their disks hold another one
 	for _, name := range options.LostServers() {
-		if _, silent := r.silent[name]; !silent {
+		if _, unreachable := survey.unreachable[name]; !unreachable {
 			continue
 		}
 		now.Lost = append(now.Lost, name)
 		member := func(s fleet.Server) bool {
-			return s.Name == name && slices.ContainsFunc(r.Members, func(m etcd.Member) bool { return m.Of(s) })
+			return s.Name == name && slices.ContainsFunc(survey.Members, func(m etcd.Member) bool { return m.Of(s) })
 		}
-		if !slices.ContainsFunc(r.Servers, member) {
+		if !slices.ContainsFunc(survey.Servers, member) {
 			outside = append(outside, name)
 		}
 	}
-	if err := o.giveUp(ctx, run, r, outside); err != nil {
+	if err := o.markLost(ctx, run, survey, outside); err != nil {
 		return false, err
 	}
-	run.Warn(ctx, "etcd of %s runs again: it keeps the data that it has, no snapshot is restored, and only the last steps are done", in.Cluster.Name)
+	run.Warn(ctx, "etcd of %s runs again: it keeps the data that it has, no snapshot is restored, and only the last steps are done", req.Cluster.Name)
 	return true, run.Set(ctx, recoveryKey, now)
 }
 
-// unlessRunning makes a step do nothing if the recovery has found etcd running.
+// unlessRunning wraps a step so that it does nothing if the recovery found etcd running.
 func unlessRunning(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		if r, err := recoveryOf(run); err != nil || r.Running {
+		if r, err := loadRecoveryState(run); err != nil || r.FoundRunning {
 			return err
 		}
 		return do(ctx, run)

@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// One control plane leaves, and another one is lost right after it. The last one refuses to delete its data, so somebody recovers etcd by
-// hand from the snapshot that was kept.
+// One control plane leaves, and another is lost right afterwards. The last one refuses to delete its data, so a user recovers
+// etcd by hand from the stored snapshot.
 func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -35,7 +35,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 
 		last := a.Node("control-plane-1")
 		last.RefuseResets(true)
-		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the one that has left is not asked for
+		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the node that left need not be named
 		if op.State != fleet.Failed || a.LogContains(t, op.ID, "was told to delete") || !a.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
 			a.Dump(t, op)
 			t.Fatalf("the recovery is %s", op.State)

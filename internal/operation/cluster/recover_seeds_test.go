@@ -16,18 +16,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Control planes die and are given up. Two people then switch, reboot and replace them at random, their power returns, and the program
-// dies. The program never starts the old etcd, names it first when it comes back by itself, and has nobody join meanwhile.
+// Control planes fail and are given up. Two users then power, reboot and replace them at random, their power returns, and the
+// manager crashes. The manager must never start the old etcd. If it comes back by itself, the manager must report that first and
+// let no node join meanwhile.
 func TestLostControlPlanesNeverSplitTheCluster(t *testing.T) {
 	operationtest.EachSeed(t, 10, func(t *testing.T, seed uint64) {
-		(&lostScenario{SmallLab: operationtest.NewSmall(t, seed), back: map[string]time.Time{}}).run(t)
+		(&lostScenario{SmallLab: operationtest.NewSmall(t, seed), poweredOnAt: map[string]time.Time{}}).run(t)
 	})
 }
 
 type lostScenario struct {
 	*operationtest.SmallLab
-	lost []string
-	back map[string]time.Time // when the power of a lost one returned by itself; the cluster's mutex guards it
+	lost        []string
+	poweredOnAt map[string]time.Time // when a lost node's power returned by itself; guarded by Mu
 }
 
 func (a *lostScenario) run(t *testing.T) {
@@ -73,7 +74,7 @@ func (a *lostScenario) loseControlPlanes(t *testing.T) {
 	}
 }
 
-// installStep is that of every tale, but nobody may join while the old etcd answers.
+// installStep is the usual install step, but records a violation if a node joins while the old etcd runs.
 func (a *lostScenario) installStep(ctx context.Context, run *workflow.Run) error {
 	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
@@ -117,11 +118,11 @@ func (a *lostScenario) startRandom(t *testing.T) {
 	people.Wait()
 }
 
-// restorePower starts a lost control plane behind the program's back. The next look names it, and its advice can be followed.
+// restorePower starts a lost control plane without the manager's knowledge. The next inspection must report it, with a hint that works.
 func (a *lostScenario) restorePower(t *testing.T, name string) {
 	n := a.Node(name)
 	a.Mu.Lock()
-	a.back[name] = time.Now()
+	a.poweredOnAt[name] = time.Now()
 	a.Record("the power of %s returns", name)
 	a.Mu.Unlock()
 	n.Machine.PowerOn()
@@ -147,13 +148,13 @@ func (a *lostScenario) restorePower(t *testing.T, name string) {
 	}
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	delete(a.back, name)
+	delete(a.poweredOnAt, name)
 }
 
 func (a *lostScenario) checkStillOff() {
 	for _, name := range a.lost {
 		a.Mu.Lock()
-		_, back := a.back[name]
+		_, back := a.poweredOnAt[name]
 		a.Mu.Unlock()
 		if !back && a.Node(name).Machine.On() {
 			a.Violation("%s was started with the old etcd", name)

@@ -21,85 +21,85 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// dataPatience is how long a control plane may fail to hand over its data of etcd before a person decides.
-const dataPatience = 5 * time.Minute
+// dataFetchTimeout is how long fetching a control plane's etcd data may keep failing before a person must decide.
+const dataFetchTimeout = 5 * time.Minute
 
-// keepSnapshot stores the newest data of etcd that a control plane has, also where etcd is to start from another snapshot: it is deleted next. Days may
-// have gone by since the recovery began, and etcd may have run in them: so it looks once more with each retry.
-func (o *Operations) keepSnapshot(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// saveNewestData stores the newest etcd data of any control plane, even if etcd will start from another snapshot, because that
+// data is deleted next. It checks again on each retry, since etcd may have run in the meantime.
+func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	r, err := recoveryOf(run)
-	if err != nil || r.Looked {
+	r, err := loadRecoveryState(run)
+	if err != nil || r.DataCollected {
 		return err
 	}
-	wanted, err := o.snapshotIn(ctx, in)
+	wanted, err := o.requestedSnapshot(ctx, req)
 	if err != nil {
 		return err
 	}
-	from, err := o.Store.EtcdSnapshot(ctx, r.Snapshot)
-	if fleet.KindOf(err) == fleet.NotFound { // it has just begun
+	from, err := o.Store.EtcdSnapshot(ctx, r.SnapshotID)
+	if fleet.KindOf(err) == fleet.NotFound { // the recovery has just started
 		from, err = wanted, nil
 	}
 	if err != nil {
 		return err
 	}
 
-	best, unread, err := o.newestData(ctx, run, in.Cluster, r)
+	best, unreadable, err := o.fetchNewestData(ctx, run, req.Cluster, r)
 	if err != nil {
 		return err
 	}
 	if best != nil {
 		defer best.Close()
 	}
-	if (best != nil || from.ID != "") && (wanted.ID == "" || r.Started) {
-		if err := goOnWithout(ctx, run, unread); err != nil {
+	if (best != nil || from.ID != "") && (wanted.ID == "" || r.EtcdRanSince) {
+		if err := confirmUnreadableData(ctx, run, unreadable); err != nil {
 			return err
 		}
 	}
-	if best != nil && (r.Snapshot == "" || r.Started || best.Revision > from.Revision) {
-		kept, err := o.keep(ctx, best)
+	if best != nil && (r.SnapshotID == "" || r.EtcdRanSince || best.Revision > from.Revision) {
+		kept, err := o.saveSnapshot(ctx, best)
 		if err != nil {
 			return err
 		}
 		run.Log(ctx, "the snapshot of %s is kept as %s: %s, revision %d", kept.Source, kept.ID, megabytes(kept.Size), kept.Revision)
-		if wanted.ID == "" || r.Started {
+		if wanted.ID == "" || r.EtcdRanSince {
 			from = kept
 		}
 	}
 
 	switch {
 	case from.ID != "":
-	case len(unread) > 0:
-		return unread[0].err
+	case len(unreadable) > 0:
+		return unreadable[0].err
 	default:
-		return o.nothingLeft(ctx, in)
+		return o.noDataError(ctx, req)
 	}
 	run.Log(ctx, "etcd is to start from revision %d, as %s had it", from.Revision, from.Source)
-	r.Snapshot, r.Looked, r.Started = from.ID, true, false
+	r.SnapshotID, r.DataCollected, r.EtcdRanSince = from.ID, true, false
 	return run.Set(ctx, recoveryKey, r)
 }
 
-// keep stores a snapshot, unless it is kept already.
-func (o *Operations) keep(ctx context.Context, s *scratch) (fleet.EtcdSnapshot, error) {
-	if kept, err := o.sameSnapshot(ctx, s); err != nil || kept.ID != "" {
+// saveSnapshot stores a snapshot unless an identical one is stored.
+func (o *Operations) saveSnapshot(ctx context.Context, s *tempSnapshot) (fleet.EtcdSnapshot, error) {
+	if kept, err := o.findIdenticalSnapshot(ctx, s); err != nil || kept.ID != "" {
 		return kept, err
 	}
 	return o.Store.KeepEtcdSnapshot(ctx, s.EtcdSnapshot, io.NewSectionReader(s.file, 0, s.Size))
 }
 
-// goOnWithout asks before the data of control planes is given up that cannot be read: it may be the newest, and is deleted next.
-func goOnWithout(ctx context.Context, run *workflow.Run, unread []word) error {
-	if len(unread) == 0 {
+// confirmUnreadableData asks before giving up etcd data that cannot be read. It may be the newest, and is deleted next.
+func confirmUnreadableData(ctx context.Context, run *workflow.Run, unreadable []etcdReport) error {
+	if len(unreadable) == 0 {
 		return nil
 	}
 	q := fleet.Question{RequireAll: true}
 	var why []string
-	for _, w := range unread {
-		q.Answers = append(q.Answers, w.server.Name)
-		why = append(why, w.server.Name+": "+talos.ErrorText(w.err))
+	for _, report := range unreadable {
+		q.Answers = append(q.Answers, report.server.Name)
+		why = append(why, report.server.Name+": "+talos.ErrorText(report.err))
 	}
 	names := strings.Join(q.Answers, ", ")
 	if answer, ok := run.Answer(); ok && q.CheckAnswer(answer) == nil {
@@ -111,20 +111,21 @@ func goOnWithout(ctx context.Context, run *workflow.Run, unread []word) error {
 	return workflow.Ask(q)
 }
 
-// newestData fetches what control planes have of etcd, and gives the newest, nil if there is none, and those whose data cannot be read, with why.
-func (o *Operations) newestData(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, r recovery) (best *scratch, unread []word, err error) {
-	planes, err := o.serversOf(ctx, r)
+// fetchNewestData fetches the etcd data of all control planes. It returns the newest, or nil if there is none, and the control
+// planes whose data cannot be read.
+func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, r recoveryState) (best *tempSnapshot, unreadable []etcdReport, err error) {
+	planes, err := o.recoveryServers(ctx, r)
 	if err != nil {
 		return nil, nil, err
 	}
-	words := o.askAll(ctx, &cluster, planes)
-	wait := func(w word) error { // its data is deleted later, too, and may be the newest
-		return workflow.Wait(w.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverLook)).Within(o.Paced(planeGiveUp)).
-			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{w.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
+	reports := o.queryEtcdServices(ctx, &cluster, planes)
+	wait := func(report etcdReport) error { // its data may be the newest, and will be deleted too
+		return workflow.Wait(report.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverPollInterval)).Within(o.Paced(controlPlaneTimeout)).
+			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
 	}
-	for _, w := range words {
-		if w.err != nil {
-			return nil, nil, wait(w)
+	for _, report := range reports {
+		if report.err != nil {
+			return nil, nil, wait(report)
 		}
 	}
 
@@ -134,26 +135,26 @@ func (o *Operations) newestData(ctx context.Context, run *workflow.Run, cluster 
 			best = nil
 		}
 	}()
-	for _, w := range words {
-		got, err := o.dataOf(ctx, cluster, w)
-		if err != nil && !talos.OnItsWay(err) { // a node ends what it cannot send on as if it were whole
-			got, err = o.dataOf(ctx, cluster, w)
+	for _, report := range reports {
+		got, err := o.fetchEtcdData(ctx, cluster, report)
+		if err != nil && !talos.OnItsWay(err) { // a node ends a broken transfer as if it were complete
+			got, err = o.fetchEtcdData(ctx, cluster, report)
 		}
 		_, ours := errors.AsType[*fs.PathError](err)
 		switch {
 		case ours:
 			return best, nil, err
-		case talos.OnItsWay(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataPatience):
-			return best, nil, wait(w)
-		case err != nil && (etcd.HasData(w.etcd) || talos.OnItsWay(err)): // one that was just started may have data as well
-			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", w.server.Name, err)
-			w.err = err
-			unread = append(unread, w)
+		case talos.OnItsWay(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataFetchTimeout):
+			return best, nil, wait(report)
+		case err != nil && (etcd.HasData(report.etcd) || talos.OnItsWay(err)): // an etcd that has just started may have data too
+			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", report.server.Name, err)
+			report.err = err
+			unreadable = append(unreadable, report)
 			continue
 		case err != nil:
 			continue
 		}
-		run.Log(ctx, "%s has revision %d", w.server.Name, got.Revision)
+		run.Log(ctx, "%s has revision %d", report.server.Name, got.Revision)
 		if best == nil {
 			best = got
 			continue
@@ -163,21 +164,21 @@ func (o *Operations) newestData(ctx context.Context, run *workflow.Run, cluster 
 		}
 		got.Close()
 	}
-	return best, unread, nil
+	return best, unreadable, nil
 }
 
-// TakeSnapshot keeps a snapshot of etcd that somebody has as a file, to recover its cluster from. One that is not whole is refused, and one of
-// another cluster.
-func (o *Operations) TakeSnapshot(ctx context.Context, actor, clusterRef, name string, data io.Reader) (kept fleet.EtcdSnapshot, err error) {
+// ImportSnapshot stores an etcd snapshot file that a user supplies for a recovery. It rejects a snapshot that is incomplete or
+// belongs to another cluster.
+func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name string, data io.Reader) (kept fleet.EtcdSnapshot, err error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return kept, err
 	}
-	authority, err := machineconfig.KubernetesCABundle(&cluster)
+	ca, err := machineconfig.KubernetesCABundle(&cluster)
 	if err != nil {
 		return kept, err
 	}
-	s, err := newScratch()
+	s, err := newTempSnapshot()
 	if err != nil {
 		return kept, err
 	}
@@ -187,22 +188,22 @@ func (o *Operations) TakeSnapshot(ctx context.Context, actor, clusterRef, name s
 		return kept, fleet.Errorf(fleet.Unavailable, "take the snapshot %s: %w", name, err)
 	}
 	s.ClusterID, s.Source = cluster.ID, cmp.Or(name, "a file")
-	facts, err := s.look()
+	facts, err := s.inspect()
 	if err != nil {
 		return kept, err
 	}
-	if !facts.Of(authority) {
+	if !facts.Of(ca) {
 		return kept, fleet.Errorf(fleet.Refused, "%s is no snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
 			WithHint("take a snapshot of this cluster")
 	}
 
-	if kept, err = o.keep(ctx, s); err != nil {
+	if kept, err = o.saveSnapshot(ctx, s); err != nil {
 		return kept, err
 	}
 	return kept, o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", cluster.ID, fmt.Sprintf("%s: snapshot %s of etcd taken from %s", cluster.Name, kept.ID, kept.Source))
 }
 
-// ReadSnapshot gives somebody a snapshot of etcd that is kept, and writes down who that was: it has secrets of the cluster.
+// ReadSnapshot opens a stored etcd snapshot. It audits the access, because the snapshot contains the cluster's secrets.
 func (o *Operations) ReadSnapshot(ctx context.Context, actor, clusterRef, id string) (kept fleet.EtcdSnapshot, data io.Reader, err error) {
 	c, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
@@ -217,22 +218,23 @@ func (o *Operations) ReadSnapshot(ctx context.Context, actor, clusterRef, id str
 	return kept, o.Store.OpenEtcdSnapshot(ctx, kept), o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", c.ID, c.Name+": snapshot "+kept.ID+" of etcd read")
 }
 
-// sameSnapshot finds the one that is kept already, none if there is none: who looks at a plan first sends a file twice.
-func (o *Operations) sameSnapshot(ctx context.Context, s *scratch) (fleet.EtcdSnapshot, error) {
+// findIdenticalSnapshot returns the stored snapshot with the same content, or the zero value. A user who does a dry run first
+// uploads the file twice.
+func (o *Operations) findIdenticalSnapshot(ctx context.Context, s *tempSnapshot) (fleet.EtcdSnapshot, error) {
 	all, err := o.Store.EtcdSnapshots(ctx, s.ClusterID)
 	for _, kept := range all {
 		if kept.Size != s.Size || kept.Revision != s.Revision {
 			continue
 		}
-		if same, err := equal(o.Store.OpenEtcdSnapshot(ctx, kept), io.NewSectionReader(s.file, 0, s.Size)); same || err != nil {
+		if same, err := readersEqual(o.Store.OpenEtcdSnapshot(ctx, kept), io.NewSectionReader(s.file, 0, s.Size)); same || err != nil {
 			return kept, err
 		}
 	}
 	return fleet.EtcdSnapshot{}, err
 }
 
-// equal compares two texts of one length.
-func equal(a, b io.Reader) (bool, error) {
+// readersEqual reports whether two streams of the same length have the same content.
+func readersEqual(a, b io.Reader) (bool, error) {
 	one, other := make([]byte, 1<<20), make([]byte, 1<<20)
 	for {
 		n, err := io.ReadFull(a, one)
@@ -249,32 +251,31 @@ func equal(a, b io.Reader) (bool, error) {
 	}
 }
 
-// scratch is a snapshot in a file of this program, which is gone when it is closed.
-type scratch struct {
+// tempSnapshot is a snapshot in a temporary file that Close removes.
+type tempSnapshot struct {
 	fleet.EtcdSnapshot
-	etcd string // version of the one that wrote it, if somebody asked
-	file *os.File
+	etcdVersion string // of the member that wrote it, if known
+	file        *os.File
 }
 
-func newScratch() (*scratch, error) {
+func newTempSnapshot() (*tempSnapshot, error) {
 	file, err := os.CreateTemp("", "talos-manager-etcd-")
 	if err != nil {
-		return nil, fmt.Errorf("make a file for a snapshot of etcd: %w", ofOurDisk(err))
+		return nil, fmt.Errorf("make a file for a snapshot of etcd: %w", wrapDiskFullError(err))
 	}
-	_ = os.Remove(file.Name()) // so that nothing stays of the secrets in it, however this program ends. Windows keeps it until it is closed
-	return &scratch{file: file}, nil
+	_ = os.Remove(file.Name()) // leaves no secrets behind after a crash; Windows keeps it until it is closed
+	return &tempSnapshot{file: file}, nil
 }
 
-// Close removes it.
-func (s *scratch) Close() {
+func (s *tempSnapshot) Close() {
 	s.file.Close()
 	_ = os.Remove(s.file.Name())
 }
 
-// dataOf fetches the data that a control plane has of etcd, and looks whether it is whole. A member that does not run makes no snapshot: its file is
-// taken.
-func (o *Operations) dataOf(ctx context.Context, cluster fleet.Cluster, w word) (_ *scratch, err error) {
-	s, err := newScratch()
+// fetchEtcdData fetches a control plane's etcd data and verifies it. A member that is not running cannot make a snapshot, so its
+// database file is copied instead.
+func (o *Operations) fetchEtcdData(ctx context.Context, cluster fleet.Cluster, report etcdReport) (_ *tempSnapshot, err error) {
+	s, err := newTempSnapshot()
 	if err != nil {
 		return nil, err
 	}
@@ -284,8 +285,8 @@ func (o *Operations) dataOf(ctx context.Context, cluster fleet.Cluster, w word) 
 		}
 	}()
 
-	err = o.at(ctx, cluster, w.server, func(ctx context.Context, node *talos.Node) error {
-		if w.etcd.State == "Running" {
+	err = o.withNode(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
+		if report.etcd.State == "Running" {
 			return node.EtcdSnapshot(ctx, s)
 		}
 		return node.EtcdFile(ctx, s)
@@ -293,13 +294,13 @@ func (o *Operations) dataOf(ctx context.Context, cluster fleet.Cluster, w word) 
 	if err != nil {
 		return nil, err
 	}
-	s.ClusterID, s.Source = cluster.ID, w.server.Name
-	_, err = s.look()
+	s.ClusterID, s.Source = cluster.ID, report.server.Name
+	_, err = s.inspect()
 	return s, err
 }
 
-// look finds out whether it is whole, how new, and whose.
-func (s *scratch) look() (facts snapshot.Facts, err error) {
+// inspect verifies the file and records its size and revision.
+func (s *tempSnapshot) inspect() (facts snapshot.Facts, err error) {
 	info, err := s.file.Stat()
 	if err != nil {
 		return facts, err

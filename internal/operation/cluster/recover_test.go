@@ -34,8 +34,8 @@ func startFourControlPlanes(t *testing.T, l *operationtest.Lab) fleet.Cluster {
 	return c
 }
 
-// Two of four control planes are lost for good, and one of them is where the endpoint leads: the cluster goes on from what the others have, though
-// the program dies after each step. What its log says about the lost ones works right away.
+// Two of four control planes are lost permanently, including the one at the endpoint. The cluster recovers from the survivors'
+// data, while the manager crashes after each step. The logged advice about the lost nodes works immediately.
 func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%v; %s", err, fleet.HintOf(err))
 		}
-		approveWithName(t, l, op.ID, "control-plane-4") // whose data would be deleted
+		approveWithName(t, l, op.ID, "control-plane-4") // its data would be deleted
 		l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), "the data of etcd on control-plane-4 is given up", "is kept as", "etcd starts on control-plane-", "control-plane-4 still has its data of etcd: it is told once more",
 			"server replace control-plane-1 --with=NAME --lost", "server leave control-plane-3 --lost", "the pods of kube-system restart", "programs in other namespaces")
 		l.WantMembers(t, "control-plane-2", "control-plane-4")
@@ -90,7 +90,7 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 	})
 }
 
-// wantDaemonsRestarted checks that kube-proxy on a node was made anew after the restore, though the DaemonSet has pods on lost nodes.
+// wantDaemonsRestarted checks that kube-proxy on a node was restarted after the restore, even though the DaemonSet has pods on lost nodes.
 func wantDaemonsRestarted(t *testing.T, l *operationtest.Lab, k *kube.Cluster, node string) {
 	t.Helper()
 	time.Sleep(2 * time.Second)
@@ -106,7 +106,7 @@ func wantDaemonsRestarted(t *testing.T, l *operationtest.Lab, k *kube.Cluster, n
 	}
 }
 
-// checkBadSnapshotsAreRefused sends files that a cluster cannot be recovered from.
+// checkBadSnapshotsAreRefused uploads files that the cluster cannot be recovered from.
 func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz")
@@ -118,22 +118,22 @@ func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = l.Ops.TakeSnapshot(t.Context(), "test", "prod", "other.db", foreign)
+	_, err = l.Ops.ImportSnapshot(t.Context(), "test", "prod", "other.db", foreign)
 	operationtest.WantError(t, "a snapshot of another cluster", err, "other.db is no snapshot of cluster prod", "of this cluster")
 
 	var own bytes.Buffer
 	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &own) })
-	_, err = l.Ops.TakeSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
+	_, err = l.Ops.ImportSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
 	operationtest.WantError(t, "a snapshot that was cut short", err, "cut short", "etcd snapshot")
 	if kept, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(kept) > 0 {
 		t.Errorf("kept are %+v, %v", kept, err)
 	}
-	if kept, err := l.Ops.TakeSnapshot(t.Context(), "test", "prod", "own.db", &own); err != nil || kept.Revision == 0 {
+	if kept, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "own.db", &own); err != nil || kept.Revision == 0 {
 		t.Errorf("a snapshot of its own: %+v, %v", kept, err)
 	}
 }
 
-// checkRecoverFromStoredSnapshot loses the last data of etcd, and recovers the cluster from the snapshot that the manager has.
+// checkRecoverFromStoredSnapshot wipes the last etcd data and recovers the cluster from the manager's stored snapshot.
 func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order func(string) (fleet.Operation, error)) {
 	t.Helper()
 	for _, name := range []string{"control-plane-2", "control-plane-4"} {
@@ -141,7 +141,7 @@ func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order fu
 	}
 	const lost = `{"yes": true, "lost": "control-plane-1,control-plane-3"`
 	_, err := order(lost + "}")
-	for n := 0; n < 100 && !strings.Contains(fmt.Sprint(err), "has data of etcd"); n++ { // until it is back
+	for n := 0; n < 100 && !strings.Contains(fmt.Sprint(err), "has data of etcd"); n++ { // until the node is back
 		time.Sleep(time.Second)
 		_, err = order(lost + "}")
 	}
@@ -155,7 +155,7 @@ func checkRecoverFromStoredSnapshot(t *testing.T, l *operationtest.Lab, order fu
 	l.WaitSuccessAfterCrashes(t, op.ID)
 }
 
-// replaceLostControlPlanes gives one lost control plane a successor, and takes the other one out.
+// replaceLostControlPlanes replaces one lost control plane and removes the other.
 func replaceLostControlPlanes(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	f, err := l.Ops.DryRun(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-1", "lost": true}`))
@@ -174,7 +174,8 @@ func replaceLostControlPlanes(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkRecoverToOneControlPlane loses all control planes but one, which has nobody then who could say that it votes. Its node counts as Ready all the same.
+// checkRecoverToOneControlPlane loses all control planes but one. No other member can then confirm its vote, but its node still
+// counts as Ready.
 func checkRecoverToOneControlPlane(t *testing.T, l *operationtest.Lab, order func(string) (fleet.Operation, error)) {
 	t.Helper()
 	l.Machine(t, "control-plane-4").PowerCut()
@@ -190,8 +191,8 @@ func checkRecoverToOneControlPlane(t *testing.T, l *operationtest.Lab, order fun
 	l.WantMembers(t, "control-plane-2")
 }
 
-// One control plane is lost, and etcd of another one has failed: of both that are left, one begins, and the other joins. There is never a second
-// etcd.
+// One control plane is lost, and etcd has failed on another. One of the two survivors bootstraps and the other joins; there is
+// never a second etcd.
 func TestARecoverySurvivesDeathAtEveryPoint(t *testing.T) {
 	before := func(a *operationtest.SmallLab) {
 		a.Mu.Lock()

@@ -16,66 +16,67 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The nodes of a cluster go from one certificate authority to the next in three rounds, and pods restart before the last one:
+// A cluster moves from one CA to the next in three rounds, and pods restart before the last one:
 //
-//	all believe both → the new one issues → pods restart → workers forget the old one → control planes do
+//	all trust both → the new one issues → pods restart → workers drop the old one → control planes do
 //
-// What each node is to have, the record of the cluster says: see fleet.Cluster.Accepts. So a node that is installed meanwhile gets the right config,
-// and whoever goes on after the program died finds out from the record and from the nodes how far it was.
+// The cluster's record defines what each node should have; see fleet.Cluster.AcceptedSecrets. So a node installed in the
+// meantime gets the right config, and after a crash the progress can be derived from the record and the nodes.
 
-func (o *Operations) rotateWork() operation.Definition {
+func (o *Operations) rotateCADefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.RotateCA, Precheck: o.mayRotate, Confirmation: o.askRotate, RetryPoint: o.retryRotation,
-		SkippableSteps: map[string]workflow.Skipping{restartStep: {NotDone: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
+		Verb: verb.RotateCA, Precheck: o.checkRotate, Confirmation: o.rotateQuestion, RetryPoint: o.rotateRetryPoint,
+		SkippableSteps: map[string]workflow.Skipping{restartPodsStep: {NotDone: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
 		Steps: operation.FixedSteps(
-			workflow.Step{Name: "look at the nodes", Do: o.lookBeforeRotation},
-			workflow.Step{Name: makeStep, Do: o.makeAuthorities},
-			workflow.Step{Name: "have all nodes believe them", Do: o.tellAuthorities},
-			workflow.Step{Name: "issue certificates by them", Do: o.issueAnew},
-			workflow.Step{Name: restartStep, Do: o.restartPods},
-			workflow.Step{Name: "forget the old ones", Do: o.forgetOld},
+			workflow.Step{Name: "look at the nodes", Do: o.lockAndCheckRotate},
+			workflow.Step{Name: generateCAsStep, Do: o.generateCAs},
+			workflow.Step{Name: "have all nodes believe them", Do: o.distributeCAs},
+			workflow.Step{Name: "issue certificates by them", Do: o.switchToNewCAs},
+			workflow.Step{Name: restartPodsStep, Do: o.restartPodsForNewCA},
+			workflow.Step{Name: "forget the old ones", Do: o.dropOldCAs},
 		),
 	}
 }
 
 const (
-	makeStep         = "make the authorities"
-	restartStep      = "restart pods that remember the old one"
-	restartKey       = "restart"
-	workersForgotKey = "workers forgot"
+	generateCAsStep     = "make the authorities"
+	restartPodsStep     = "restart pods that remember the old one"
+	restartKey          = "restart"
+	workersDroppedCAKey = "workers forgot"
 
-	rotateLook = 5 * time.Second
-	// rotatePatience is how long a person may take to bring back a node. Meanwhile no node is locked out.
-	rotatePatience = 2 * time.Hour
-	podsTime       = rotatePatience // that pods have to restart
-	publishTime    = time.Hour      // until Kubernetes tells pods of another authority
+	rotatePollInterval = 5 * time.Second
+	// rotateNodeTimeout is how long a person has to bring a node back. No node is locked out in the meantime.
+	rotateNodeTimeout = 2 * time.Hour
+	podRestartTimeout = rotateNodeTimeout
+	caPublishTimeout  = time.Hour // until Kubernetes publishes the new CA to pods
 )
 
-// issuedAt is the setting that says since when the new authorities of a cluster issue. It outlives the operation: another one may finish the exchange.
-func issuedAt(c fleet.Cluster) string { return "authorities.issued." + c.ID }
+// issuingSinceKey is the setting that holds when the cluster's new CAs began to issue. It outlives the operation, because
+// another one may finish the rotation.
+func issuingSinceKey(c fleet.Cluster) string { return "authorities.issued." + c.ID }
 
-// mayRotate refuses while a node is away: it would be locked out.
-func (o *Operations) mayRotate(ctx context.Context, in operation.Request) error {
-	c := in.Cluster
+// checkRotate refuses, among other things, while a node is unreachable, because it would be locked out.
+func (o *Operations) checkRotate(ctx context.Context, req operation.Request) error {
+	c := req.Cluster
 	if c.BootstrappedAt.IsZero() {
 		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", c.Name).WithHint("when it does, it can get other authorities")
 	}
 	if machineconfig.IsNewerMinor("v1.7.0", c.TalosVersion) {
 		return fleet.Errorf(fleet.Refused, "Talos %s cannot believe two authorities at a time", c.TalosVersion).WithHint("upgrade it first: %s", fleet.Command("cluster upgrade", c.Name))
 	}
-	half, _, err := machineconfig.CARotationState(&c)
+	unfinished, _, err := machineconfig.CARotationState(&c)
 	if err != nil {
 		return err
 	}
-	if len(half) > 0 && !slices.Equal(half, in.Options.(verb.RotateCAOptions).Of()) {
+	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.(verb.RotateCAOptions).Of()) {
 		return fleet.Errorf(fleet.Refused, "cluster %s is between two authorities of another exchange", c.Name).
-			WithHint("finish that first: %s", operation.FinishRotationCommand(c, half))
+			WithHint("finish that first: %s", operation.FinishRotationCommand(c, unfinished))
 	}
-	return o.allThere(ctx, c)
+	return o.checkAllNodesReachable(ctx, c)
 }
 
-// retryRotation refuses an exchange that a later one has gone on with: its steps would act on a record that is in another round.
-func (o *Operations) retryRotation(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+// rotateRetryPoint refuses to retry a rotation that a later one has continued. Its steps would act on a record that is in another round.
+func (o *Operations) rotateRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: op.ClusterID, Kind: op.Kind})
 	if err != nil {
 		return "", nil, err
@@ -87,7 +88,7 @@ func (o *Operations) retryRotation(ctx context.Context, op fleet.Operation, _ fl
 		if later, err = o.Store.Operation(ctx, later.ID); err != nil {
 			return "", nil, err
 		}
-		if slices.ContainsFunc(later.Steps, func(s fleet.OperationStep) bool { return s.Name == makeStep && s.State != fleet.Pending }) {
+		if slices.ContainsFunc(later.Steps, func(s fleet.OperationStep) bool { return s.Name == generateCAsStep && s.State != fleet.Pending }) {
 			return "", nil, fleet.Errorf(fleet.Refused, "a later exchange of authorities has taken its place: operation %s", later.ID).
 				WithHint("if that one has stopped, go on with it: %s", fleet.Command("operation retry", later.ID))
 		}
@@ -95,8 +96,9 @@ func (o *Operations) retryRotation(ctx context.Context, op fleet.Operation, _ fl
 	return "", nil, nil
 }
 
-// allThere refuses if a server of a cluster is not a node that answers.
-func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
+// checkAllNodesReachable returns an error if a server of the cluster is being installed, is half installed, or is a node that
+// does not answer.
+func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster) error {
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
@@ -107,18 +109,18 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 				WithHint("let it end first: %s", fleet.Command("cluster health", c.Name))
 		}
 	}
-	s, way, err := o.halfNode(ctx, servers)
+	s, finish, err := o.findHalfInstalledNode(ctx, servers)
 	if err != nil {
 		return err
 	}
 	if s.ID != "" {
 		return fleet.Errorf(fleet.Refused, "%s runs as a node, though its install has stopped: it would be locked out", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("have the install end first: %s", way)
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("have the install end first: %s", finish)
 	}
 	nodes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return !s.IsNode() })
-	away := make([]error, len(nodes))
-	operation.ForEachParallel(len(nodes), func(i int) { _, away[i] = o.runningConfig(ctx, &c, nodes[i]) })
-	for i, err := range away {
+	errs := make([]error, len(nodes))
+	operation.ForEachParallel(len(nodes), func(i int) { _, errs[i] = o.fetchSettledConfig(ctx, &c, nodes[i]) })
+	for i, err := range errs {
 		if fleet.KindOf(err) == fleet.Unavailable {
 			s := nodes[i]
 			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
@@ -132,13 +134,14 @@ func (o *Operations) allThere(ctx context.Context, c fleet.Cluster) error {
 	return nil
 }
 
-// halfNode finds a server that works as a node though its install was stopped, and how that is finished. Nobody else counts it as one.
-func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fleet.Server, finish fleet.Remedy, err error) {
+// findHalfInstalledNode finds a server that runs as a node although its install has stopped, and the command that finishes the
+// install. The records do not count it as a node.
+func (o *Operations) findHalfInstalledNode(ctx context.Context, servers []fleet.Server) (s fleet.Server, finish fleet.Remedy, err error) {
 	stopped := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.State != fleet.Broken })
 	answers := make([]bool, len(stopped))
 	operation.ForEachParallel(len(stopped), func(i int) {
-		_, silent := o.BootID(ctx, stopped[i])
-		answers[i] = silent == nil
+		_, bootErr := o.BootID(ctx, stopped[i])
+		answers[i] = bootErr == nil
 	})
 	i := slices.Index(answers, true)
 	if i < 0 {
@@ -152,13 +155,13 @@ func (o *Operations) halfNode(ctx context.Context, servers []fleet.Server) (s fl
 	return s, fleet.Command("operation retry", installs[0].ID), nil
 }
 
-func (o *Operations) askRotate(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
-	options := in.Options.(verb.RotateCAOptions)
+func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+	options := req.Options.(verb.RotateCAOptions)
 	var of []string
 	for _, api := range options.Of() {
 		of = append(of, strings.ToUpper(string(api[:1]))+string(api[1:]))
 	}
-	grants, err := o.Store.Grants(ctx, in.Cluster.ID)
+	grants, err := o.Store.Grants(ctx, req.Cluster.ID)
 	if err != nil {
 		return q, err
 	}
@@ -168,9 +171,9 @@ func (o *Operations) askRotate(ctx context.Context, in operation.Request) (q fle
 			files++
 		}
 	}
-	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(of, " and "), in.Cluster.Name), Answers: []string{in.Cluster.Name}}
+	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(of, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
 	q.Text = fmt.Sprintf("%s In its middle, when the new one begins to issue certificates, the files that open it today stop working: %d that the manager has handed out, and all others. "+
-		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newFiles(in))
+		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newCredentialsCommands(req))
 	if slices.Contains(options.Of(), fleet.KubernetesAPI) {
 		q.Text += " The API servers and the kubelets restart three times."
 		switch options.Restart {
@@ -183,73 +186,73 @@ func (o *Operations) askRotate(ctx context.Context, in operation.Request) (q fle
 	return q, nil
 }
 
-// newFiles are the commands that replace what an exchange makes void.
-func newFiles(in operation.Request) string {
+// newCredentialsCommands returns the commands that replace the config files which the rotation invalidates.
+func newCredentialsCommands(req operation.Request) string {
 	var commands []string
-	for _, api := range in.Options.(verb.RotateCAOptions).Of() {
+	for _, api := range req.Options.(verb.RotateCAOptions).Of() {
 		command := "cluster talosconfig"
 		if api == fleet.KubernetesAPI {
 			command = "cluster kubeconfig"
 		}
-		commands = append(commands, fleet.Command(command, in.Cluster.Name, "--merge").Command)
+		commands = append(commands, fleet.Command(command, req.Cluster.Name, "--merge").Command)
 	}
 	return strings.Join(commands, ", ")
 }
 
-func (o *Operations) lookBeforeRotation(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) lockAndCheckRotate(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
+	if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	return o.mayRotate(ctx, in)
+	return o.checkRotate(ctx, req)
 }
 
-// makeAuthorities stores the new ones before any node hears of them. Those of an exchange that was stopped are used again.
-func (o *Operations) makeAuthorities(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// generateCAs stores the new CAs before any node gets them. It reuses the CAs of a stopped rotation.
+func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	was := in.Cluster
+	was := req.Cluster
 	if len(was.AcceptedSecrets) > 0 {
 		run.Log(ctx, "it goes on with the authorities that were made for it before")
 		return nil
 	}
-	if in.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, in.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
+	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, req.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
 		return err
 	}
-	return o.Store.SetAuthorities(ctx, was, in.Cluster)
+	return o.Store.SetAuthorities(ctx, was, req.Cluster)
 }
 
-// restartPods has pods learn of the new authority. Kubernetes tells them of one only, the one that issues (Talos gives its controller manager no other),
-// and many programs read it once, when they start.
-func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// restartPodsForNewCA makes pods load the new CA. Kubernetes publishes only the issuing CA (Talos gives its controller manager
+// no other), and many programs read it only at startup.
+func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	options := in.Options.(verb.RotateCAOptions)
-	if !rotatesKubernetes(in) || options.Restart == "none" {
+	options := req.Options.(verb.RotateCAOptions)
+	if !rotatesKubernetes(req) || options.Restart == "none" {
 		return nil
 	}
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
 	defer k.Close()
 
-	told, err := k.PodTrustedCAs(ctx)
+	published, err := k.PodTrustedCAs(ctx)
 	if err != nil {
 		return err
 	}
-	if knows, err := machineconfig.ContainsKubernetesCA(told, &in.Cluster); err != nil {
+	if knows, err := machineconfig.ContainsKubernetesCA(published, &req.Cluster); err != nil {
 		return err
 	} else if !knows {
-		return o.await(run, "Kubernetes to tell pods of the new authority", publishTime).Because(fleet.Cause{Code: fleet.CodePods}).
-			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", in.Cluster.Name), operation.RetryCommand(run))
+		return o.rotationPause(run, "Kubernetes to tell pods of the new authority", caPublishTimeout).Because(fleet.Cause{Code: fleet.CodePods}).
+			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 	}
 	var since time.Time
 	if _, err := run.Get(restartKey, &since); err != nil {
@@ -265,71 +268,71 @@ func (o *Operations) restartPods(ctx context.Context, run *workflow.Run) error {
 	if options.Restart == "all" {
 		namespace = ""
 	}
-	left, byHand, err := k.RestartWorkloads(ctx, namespace, since)
+	left, manual, err := k.RestartWorkloads(ctx, namespace, since)
 	if err != nil {
 		return err
 	}
 	if len(left) > 0 {
-		return o.await(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podsTime).Because(fleet.Cause{Code: fleet.CodePods}).
+		return o.rotationPause(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podRestartTimeout).Because(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.RetryCommand(run))
 	}
-	if len(byHand) > 0 {
-		run.Warn(ctx, "these restart only when their pods are deleted, and may lose the Kubernetes API until then: %s", strings.Join(byHand, ", "))
+	if len(manual) > 0 {
+		run.Warn(ctx, "these restart only when their pods are deleted, and may lose the Kubernetes API until then: %s", strings.Join(manual, ", "))
 	}
 	return nil
 }
 
-// issueAnew has the new authorities issue, now that all nodes believe them.
-func (o *Operations) issueAnew(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// switchToNewCAs makes the new CAs the issuing ones, now that all nodes trust them.
+func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if _, issues, err := machineconfig.CARotationState(&in.Cluster); err != nil {
+	if _, issues, err := machineconfig.CARotationState(&req.Cluster); err != nil {
 		return err
 	} else if !issues {
-		was := in.Cluster
-		if err := machineconfig.PromoteNewCAs(&in.Cluster); err != nil {
+		was := req.Cluster
+		if err := machineconfig.PromoteNewCAs(&req.Cluster); err != nil {
 			return err
 		}
-		if err := o.Store.SetSetting(ctx, issuedAt(was), o.Now().UTC().Format(time.RFC3339Nano)); err != nil {
+		if err := o.Store.SetSetting(ctx, issuingSinceKey(was), o.Now().UTC().Format(time.RFC3339Nano)); err != nil {
 			return err
 		}
-		if err := o.Store.SetAuthorities(ctx, was, in.Cluster); err != nil {
+		if err := o.Store.SetAuthorities(ctx, was, req.Cluster); err != nil {
 			return err
 		}
-		run.Warn(ctx, "files that people have stop working now. For new ones: %s", newFiles(in))
+		run.Warn(ctx, "files that people have stop working now. For new ones: %s", newCredentialsCommands(req))
 	}
-	return o.tellAuthorities(ctx, run)
+	return o.distributeCAs(ctx, run)
 }
 
-// forgetOld ends what the old authorities open, now that no node has a certificate of them.
-func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// dropOldCAs ends the trust in the old CAs, now that no node has a certificate from them.
+func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	was := in.Cluster
-	if half, issues, err := machineconfig.CARotationState(&was); err != nil {
+	was := req.Cluster
+	if unfinished, issues, err := machineconfig.CARotationState(&was); err != nil {
 		return err
-	} else if len(half) > 0 && !issues {
+	} else if len(unfinished) > 0 && !issues {
 		return fleet.Errorf(fleet.Refused, "another exchange has begun since, and its authorities issue no certificates yet").
-			WithHint("finish that: %s", operation.FinishRotationCommand(was, half))
+			WithHint("finish that: %s", operation.FinishRotationCommand(was, unfinished))
 	}
-	if err := o.forgetOnWorkers(ctx, run, in); err != nil {
+	if err := o.dropOldCAsOnWorkers(ctx, run, req); err != nil {
 		return err
 	}
 	if len(was.AcceptedSecrets) > 0 {
-		in.Cluster.AcceptedSecrets = nil
-		if err := o.Store.SetAuthorities(ctx, was, in.Cluster); err != nil {
+		req.Cluster.AcceptedSecrets = nil
+		if err := o.Store.SetAuthorities(ctx, was, req.Cluster); err != nil {
 			return err
 		}
 	}
-	if err := o.tellAuthorities(ctx, run); err != nil {
+	if err := o.distributeCAs(ctx, run); err != nil {
 		return err
 	}
 
-	text, err := o.Store.Setting(ctx, issuedAt(in.Cluster))
+	text, err := o.Store.Setting(ctx, issuingSinceKey(req.Cluster))
 	if err != nil {
 		return err
 	}
@@ -337,10 +340,10 @@ func (o *Operations) forgetOld(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return fmt.Errorf("since when the new authorities issue: %w", err)
 	}
-	ended, err := o.Store.EndGrants(ctx, in.Cluster.ID, in.Options.(verb.RotateCAOptions).Of(), issued)
+	ended, err := o.Store.EndGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).Of(), issued)
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s", ended, newFiles(in))
+	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s", ended, newCredentialsCommands(req))
 	return nil
 }

@@ -16,60 +16,61 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// tellAuthorities gives all nodes the authorities that the record of their cluster has, control planes first and one after the other. It is over
-// when each node really works with them, and none is missing.
-func (o *Operations) tellAuthorities(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// distributeCAs applies the cluster's recorded CAs to all nodes, starting with the control planes, one at a time. It finishes
+// when every node works with them.
+func (o *Operations) distributeCAs(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.holdNodes(ctx, run, in.Cluster); err != nil {
+	if err := o.lockAndWaitForInstalls(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	planes, err := o.updatePlanes(ctx, run, in)
+	planes, err := o.applyCAsToControlPlanes(ctx, run, req)
 	if err != nil {
 		return err
 	}
-	workers, err := o.updateWorkers(ctx, run, in.Cluster)
-	if err != nil || !rotatesKubernetes(in) {
+	workers, err := o.applyCAsToWorkers(ctx, run, req.Cluster)
+	if err != nil || !rotatesKubernetes(req) {
 		return err
 	}
-	return o.awaitKubelets(ctx, run, in.Cluster, "told", slices.Concat(planes, workers))
+	return o.waitForKubeletHeartbeats(ctx, run, req.Cluster, "told", slices.Concat(planes, workers))
 }
 
-// forgetOnWorkers has the workers forget the old authorities while all API servers still accept them. A kubelet keeps its certificate for as long as
-// its own node accepts the authority (refreshKubeletCerts in Talos), so an API server that forgot first would refuse it. The record keeps both
-// meanwhile: a control plane that gets the settings from somebody else does not forget too early.
-func (o *Operations) forgetOnWorkers(ctx context.Context, run *workflow.Run, in operation.Request) error {
+// dropOldCAsOnWorkers removes the old CAs from the workers while all API servers still accept them. A kubelet keeps its
+// certificate as long as its own node accepts the CA (refreshKubeletCerts in Talos), so an API server that dropped the CA first
+// would reject it. The record keeps both CAs for now, so that a control plane configured by another operation does not drop the
+// old one too early.
+func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	var done bool
-	if _, err := run.Get(workersForgotKey, &done); err != nil || done {
+	if _, err := run.Get(workersDroppedCAKey, &done); err != nil || done {
 		return err
 	}
-	if err := o.holdNodes(ctx, run, in.Cluster); err != nil {
+	if err := o.lockAndWaitForInstalls(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	after := in.Cluster
+	after := req.Cluster
 	after.AcceptedSecrets = nil
-	workers, err := o.updateWorkers(ctx, run, after)
+	workers, err := o.applyCAsToWorkers(ctx, run, after)
 	if err != nil {
 		return err
 	}
-	if rotatesKubernetes(in) && len(workers) > 0 {
-		if err := o.awaitKubelets(ctx, run, in.Cluster, "workers told", workers); err != nil {
+	if rotatesKubernetes(req) && len(workers) > 0 {
+		if err := o.waitForKubeletHeartbeats(ctx, run, req.Cluster, "workers told", workers); err != nil {
 			return err
 		}
 		run.Log(ctx, "the kubelets of all workers log in by the new authority: the control planes follow")
 	}
-	return run.Set(ctx, workersForgotKey, true)
+	return run.Set(ctx, workersDroppedCAKey, true)
 }
 
-func rotatesKubernetes(in operation.Request) bool {
-	return slices.Contains(in.Options.(verb.RotateCAOptions).Of(), fleet.KubernetesAPI)
+func rotatesKubernetes(req operation.Request) bool {
+	return slices.Contains(req.Options.(verb.RotateCAOptions).Of(), fleet.KubernetesAPI)
 }
 
-// holdNodes keeps others from taking a control plane away, and waits for servers that are becoming nodes.
-func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
-	if err := o.LockControlPlane(ctx, run, c); err != nil { // an exchange that had failed lost it
+// lockAndWaitForInstalls takes the control plane lock and waits for servers that are becoming nodes.
+func (o *Operations) lockAndWaitForInstalls(ctx context.Context, run *workflow.Run, c fleet.Cluster) error {
+	if err := o.LockControlPlane(ctx, run, c); err != nil { // a rotation that failed has lost the lock
 		return err
 	}
 	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
@@ -77,86 +78,86 @@ func (o *Operations) holdNodes(ctx context.Context, run *workflow.Run, c fleet.C
 		return err
 	}
 	for _, s := range servers {
-		if s.State == fleet.Installing { // it may have the config of before
-			return o.await(run, "the install of "+s.Name+" to end", rotatePatience).
+		if s.State == fleet.Installing { // it may have the previous config
+			return o.rotationPause(run, "the install of "+s.Name+" to end", rotateNodeTimeout).
 				Because(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("end it or cancel it. Then: %s", operation.RetryCommand(run))
 		}
 	}
 
-	s, finish, err := o.halfNode(ctx, servers)
+	s, finish, err := o.findHalfInstalledNode(ctx, servers)
 	if err != nil {
 		return err
 	}
-	if s.ID != "" { // somebody has stopped its install since the exchange began
-		return o.await(run, "the install of "+s.Name+", which runs as a node already, to be finished", rotatePatience).
+	if s.ID != "" { // its install was stopped after the rotation began
+		return o.rotationPause(run, "the install of "+s.Name+", which runs as a node already, to be finished", rotateNodeTimeout).
 			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.RetryCommand(run))
 	}
 	return nil
 }
 
-// updatePlanes gives the control planes the authorities of the cluster, one after the other, and returns them when all work with these.
-func (o *Operations) updatePlanes(ctx context.Context, run *workflow.Run, in operation.Request) ([]fleet.Server, error) {
-	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
+// applyCAsToControlPlanes updates one control plane at a time, and returns them once all work with the cluster's CAs.
+func (o *Operations) applyCAsToControlPlanes(ctx context.Context, run *workflow.Run, req operation.Request) ([]fleet.Server, error) {
+	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
 	for _, s := range planes {
-		why, err := o.takesAuthorities(ctx, &in.Cluster, s)
-		if err == nil && why == "" && rotatesKubernetes(in) {
-			why, err = o.unrenewed(ctx, in.Cluster, s)
+		why, err := o.applyCAs(ctx, &req.Cluster, s)
+		if err == nil && why == "" && rotatesKubernetes(req) {
+			why, err = o.staleCertificatesReason(ctx, req.Cluster, s)
 		}
 		if err != nil {
 			return nil, err
 		}
 		if why != "" {
-			return nil, o.awaitNode(run, in.Cluster, s, why)
+			return nil, o.waitForNodeCAs(run, req.Cluster, s, why)
 		}
 	}
 	return planes, nil
 }
 
-// updateWorkers gives all workers the authorities of c at the same time, and returns them when all have these.
-func (o *Operations) updateWorkers(ctx context.Context, run *workflow.Run, c fleet.Cluster) ([]fleet.Server, error) {
-	workers, err := o.workers(ctx, c)
+// applyCAsToWorkers updates all workers in parallel, and returns them once all have the CAs of c.
+func (o *Operations) applyCAsToWorkers(ctx context.Context, run *workflow.Run, c fleet.Cluster) ([]fleet.Server, error) {
+	workers, err := o.listWorkers(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	against, failed := make([]string, len(workers)), make([]error, len(workers))
-	operation.ForEachParallel(len(workers), func(i int) { against[i], failed[i] = o.takesAuthorities(ctx, &c, workers[i]) })
+	reasons, failed := make([]string, len(workers)), make([]error, len(workers))
+	operation.ForEachParallel(len(workers), func(i int) { reasons[i], failed[i] = o.applyCAs(ctx, &c, workers[i]) })
 	for i, s := range workers {
 		if failed[i] != nil {
 			return nil, failed[i]
 		}
-		if against[i] != "" {
-			return nil, o.awaitNode(run, c, s, against[i])
+		if reasons[i] != "" {
+			return nil, o.waitForNodeCAs(run, c, s, reasons[i])
 		}
 	}
 	return workers, nil
 }
 
-// awaitNode waits for a node for as long as a person may take to bring it back: without it, the exchange does not go on.
-func (o *Operations) awaitNode(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
-	return o.await(run, s.Name+" to work with the authorities: "+why, rotatePatience).
+// waitForNodeCAs waits long enough for a person to bring the node back. The rotation cannot continue without it.
+func (o *Operations) waitForNodeCAs(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
+	return o.rotationPause(run, s.Name+" to work with the authorities: "+why, rotateNodeTimeout).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
 		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.UnassignCommand(s), operation.RetryCommand(run))
 }
 
-// await waits for something in an exchange, and says how a control plane is rebooted meanwhile. The exchange restarts their API servers, so none may be
-// away: who reboots one waits for the exchange, which may wait for that very node.
-func (o *Operations) await(run *workflow.Run, what string, patience time.Duration) *workflow.Pause {
-	return workflow.Wait(what, o.Paced(rotateLook)).Within(o.Paced(patience)).
+// rotationPause returns a pause with a note on how to reboot a control plane in the meantime. The rotation restarts API servers
+// and so holds the control plane lock. A reboot would wait for the rotation, which may be waiting for that very node.
+func (o *Operations) rotationPause(run *workflow.Run, what string, timeout time.Duration) *workflow.Pause {
+	return workflow.Wait(what, o.Paced(rotatePollInterval)).Within(o.Paced(timeout)).
 		Meanwhile(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.RetryCommand(run)))
 }
 
-// takesAuthorities gives a node the authorities of its cluster if it has others, and says what keeps it from working with them; "" if it does.
-func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s fleet.Server) (why string, err error) {
+// applyCAs sets the cluster's CAs in the node's config if they differ. It returns why the node does not work with them yet, or "".
+func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Server) (why string, err error) {
 	node, err := o.ConnectWith(ctx, c, s)
 	if err != nil {
 		return "", err
 	}
 	defer node.Close()
 	err = talos.Look(ctx, func(ctx context.Context) error {
-		running, err := settled(ctx, node, s)
+		running, err := readSettledConfig(ctx, node, s)
 		if err != nil {
 			return err
 		}
@@ -167,7 +168,7 @@ func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s f
 		return node.ApplyRunning(ctx, config)
 	})
 	if err == nil {
-		err = o.provesAuthorities(ctx, *c, s)
+		err = o.verifyNextRoundLogin(ctx, *c, s)
 	}
 	switch {
 	case talos.Foreign(err):
@@ -178,16 +179,16 @@ func (o *Operations) takesAuthorities(ctx context.Context, c *fleet.Cluster, s f
 	return "", err
 }
 
-// provesAuthorities logs in to a node as it will have to be done after the next round: so nobody is locked out by it.
-func (o *Operations) provesAuthorities(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
+// verifyNextRoundLogin logs in to the node as will be required after the next round, so that the round locks nobody out.
+func (o *Operations) verifyNextRoundLogin(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
 	_, issues, err := machineconfig.CARotationState(&c)
 	switch {
 	case err != nil || len(c.AcceptedSecrets) == 0:
 		return err
 	case issues:
-		c.AcceptedSecrets = nil // its certificate is of the new one
+		c.AcceptedSecrets = nil // the node's certificate must be from the new CA
 	default:
-		c.Secrets, c.AcceptedSecrets = c.AcceptedSecrets, c.Secrets // ours is
+		c.Secrets, c.AcceptedSecrets = c.AcceptedSecrets, c.Secrets // our certificate is from the new CA
 	}
 	node, err := o.ConnectWith(ctx, &c, s)
 	if err != nil {
@@ -200,9 +201,9 @@ func (o *Operations) provesAuthorities(ctx context.Context, c fleet.Cluster, s f
 	})
 }
 
-// unrenewed says why a control plane does not run with the authorities of its config yet, "" if it does. Before all do, the old one must not go: a
-// kubelet gets its next certificate from any controller manager.
-func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Server) (string, error) {
+// staleCertificatesReason explains why a control plane does not yet run with the CAs in its config, or returns "". The old CA
+// must stay until all do, because a kubelet gets its next certificate from any controller manager.
+func (o *Operations) staleCertificatesReason(ctx context.Context, c fleet.Cluster, s fleet.Server) (string, error) {
 	node, err := o.ConnectWith(ctx, &c, s)
 	if err != nil {
 		return "", err
@@ -214,7 +215,7 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 		return err
 	})
 	if err != nil {
-		return soft(err)
+		return transientAsReason(err)
 	}
 	if why, err := machineconfig.KubeconfigStaleReason(made.Manager, &c); why != "" || err != nil {
 		return why, err
@@ -222,12 +223,12 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 
 	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
-		return soft(err)
+		return transientAsReason(err)
 	}
 	defer k.Close()
 	has, err := k.StaticPodSecretsVersions(ctx, s.Hostname())
 	if err != nil {
-		return soft(err)
+		return transientAsReason(err)
 	}
 	for _, part := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
 		if version, ready := has[part]; !ready || version < made.Version {
@@ -235,58 +236,58 @@ func (o *Operations) unrenewed(ctx context.Context, c fleet.Cluster, s fleet.Ser
 		}
 	}
 	if _, err := o.KubernetesVersionAt(ctx, c, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
-		return soft(err)
+		return transientAsReason(err)
 	}
 	return "", nil
 }
 
-// soft makes of an answer that is not there yet why it is waited.
-func soft(err error) (string, error) {
+// transientAsReason turns an error that may go away into a reason to wait. It returns other errors unchanged.
+func transientAsReason(err error) (string, error) {
 	if kind := fleet.KindOf(err); kind == fleet.Unavailable || kind == fleet.NotFound || kind == fleet.Forbidden {
 		return talos.ErrorText(err), nil
 	}
 	return "", err
 }
 
-// awaitKubelets waits until all kubelets have told Kubernetes of themselves since all nodes have their authorities. A node stays Ready for a while that
-// cannot do so any more. name tells the waits of one step apart.
-func (o *Operations) awaitKubelets(ctx context.Context, run *workflow.Run, c fleet.Cluster, name string, nodes []fleet.Server) error {
+// waitForKubeletHeartbeats waits until every kubelet has sent a heartbeat since all nodes got their CAs. A node stays Ready for
+// a while after its kubelet is locked out. name distinguishes the waits within one step.
+func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow.Run, c fleet.Cluster, name string, nodes []fleet.Server) error {
 	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
 		return err
 	}
 	defer k.Close()
-	signs, err := k.Heartbeats(ctx)
+	heartbeats, err := k.Heartbeats(ctx)
 	if err != nil {
 		return err
 	}
 	key := fmt.Sprintf("%s %d", name, run.StepStarted().UnixMilli())
-	var told time.Time // by the clocks of the nodes
-	if known, err := run.Get(key, &told); err != nil {
+	var baseline time.Time // by the nodes' clocks
+	if known, err := run.Get(key, &baseline); err != nil {
 		return err
 	} else if !known {
-		for _, at := range signs {
-			if at.After(told) {
-				told = at
+		for _, at := range heartbeats {
+			if at.After(baseline) {
+				baseline = at
 			}
 		}
-		if err := run.Set(ctx, key, told); err != nil {
+		if err := run.Set(ctx, key, baseline); err != nil {
 			return err
 		}
 	}
 
 	nodes = slices.DeleteFunc(nodes, func(s fleet.Server) bool {
-		at, known := signs[s.Hostname()]
-		return !known || at.After(told)
+		at, known := heartbeats[s.Hostname()]
+		return !known || at.After(baseline)
 	})
 	if len(nodes) == 0 {
 		return nil
 	}
-	var silent []string
+	var unreachable []string
 	for _, s := range nodes {
-		silent = append(silent, s.Name)
+		unreachable = append(unreachable, s.Name)
 	}
-	what := "the kubelets of " + fleet.JoinTruncated(silent, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // one is asked: there may be hundreds
-	return o.await(run, what, rotatePatience).
-		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: silent}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
+	what := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // query only one; there may be hundreds
+	return o.rotationPause(run, what, rotateNodeTimeout).
+		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

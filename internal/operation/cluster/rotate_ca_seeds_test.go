@@ -13,16 +13,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// In the last round of an exchange of authorities, API servers hang and nodes lose their power. One person cancels the exchange; another one
-// applies the settings to control planes, or begins anew. A worker can always log in to each API server, and a control plane to its own.
-func TestAnExchangeOfAuthoritiesShutsNoKubeletOut(t *testing.T) {
+// In the last round of a CA rotation, API servers hang and nodes lose power. One user cancels the rotation; another applies the
+// settings to control planes or restarts the rotation. A worker must always be able to log in to every API server, and a control
+// plane to its own.
+func TestACARotationLocksNoKubeletOut(t *testing.T) {
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		e := &rotationScenario{rand: rand.New(rand.NewPCG(seed, 6)), names: []string{"control-plane-1", "worker-1"}}
-		if seed%2 == 0 { // which costs more
+		if seed%2 == 0 { // this case is slower
 			e.names = append(e.names, "control-plane-2")
 		}
 		e.Lab = operationtest.NewRunning(t, workflow.Options{}, e.names...)
-		e.Ops.Pace = 60 // it looks less often, which is what a seed costs
+		e.Ops.Pace = 60 // poll less often, since polling dominates a seed's cost
 		e.id = e.Start(t, verb.RotateCA, "prod", rotationOptions).ID
 		e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.Step == "forget the old ones" })
 		for range 1 + e.rand.IntN(2) {
@@ -36,18 +37,18 @@ func TestAnExchangeOfAuthoritiesShutsNoKubeletOut(t *testing.T) {
 
 const rotationOptions = `{"yes": true, "api": "kubernetes", "restart": "none"}`
 
-// rotationScenario is an exchange of authorities that a seed disturbs.
+// rotationScenario is a CA rotation with random disturbances.
 type rotationScenario struct {
 	*operationtest.Lab
 	rand  *rand.Rand
 	names []string
-	id    string // of the newest operation
+	id    string // ID of the newest operation
 }
 
-// watch looks who is refused, each second of the world, until the time is over or the operation is as wanted.
-func (e *rotationScenario) watch(t *testing.T, most time.Duration, done func(fleet.Operation) bool) {
+// watch checks for rejected kubelets every simulated second, until the timeout or until done returns true.
+func (e *rotationScenario) watch(t *testing.T, timeout time.Duration, done func(fleet.Operation) bool) {
 	t.Helper()
-	for passed := time.Duration(0); passed < most; passed += time.Second {
+	for passed := time.Duration(0); passed < timeout; passed += time.Second {
 		for kubelet, servers := range e.Sim.Kubernetes.Refusals() {
 			if kubelet == "worker-1" || slices.Contains(servers, kubelet) {
 				t.Fatalf("the kubelet of %s cannot log in to the API servers of %v", kubelet, servers)
@@ -86,11 +87,11 @@ func (e *rotationScenario) disturb(t *testing.T) {
 	}
 }
 
-// interrupt cancels the exchange, applies the settings to the control planes, and goes on with it or orders it again.
+// interrupt cancels the rotation, applies the settings to the control planes, and then retries or restarts the rotation.
 func (e *rotationScenario) interrupt(t *testing.T) {
 	t.Helper()
 	if err := e.Ops.Cancel(t.Context(), "test", e.id); err != nil {
-		return // it is over
+		return // already finished
 	}
 	t.Log("it is cancelled")
 	for _, name := range e.names {

@@ -19,8 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// tryCredentials says whether files that somebody has open the APIs of a cluster.
-func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig []byte, name string) (ofTalos, ofKubernetes error) {
+// tryCredentials logs in to the Talos and Kubernetes APIs of a node and returns both errors.
+func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig []byte, name string) (talosErr, kubeErr error) {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
 	if err != nil {
@@ -31,7 +31,7 @@ func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig 
 		t.Fatal(err)
 	}
 	defer node.Close()
-	_, ofTalos = node.Version(t.Context())
+	_, talosErr = node.Version(t.Context())
 	if kubeconfig, err = kube.WithServer(kubeconfig, "https://"+s.Address()+":6443"); err != nil {
 		t.Fatal(err)
 	}
@@ -40,11 +40,11 @@ func tryCredentials(t *testing.T, l *operationtest.Lab, talosconfig, kubeconfig 
 		t.Fatal(err)
 	}
 	defer k.Close()
-	_, ofKubernetes = k.Nodes(t.Context())
-	return ofTalos, ofKubernetes
+	_, kubeErr = k.Nodes(t.Context())
+	return talosErr, kubeErr
 }
 
-// fetchCredentials are those that people fetch to open the cluster.
+// fetchCredentials returns a talosconfig and a kubeconfig, as a user would fetch them.
 func fetchCredentials(t *testing.T, l *operationtest.Lab) (talosconfig, kubeconfig []byte) {
 	t.Helper()
 	talosconfig, err := l.Manager.IssueGrant(t.Context(), "test", "prod", manage.GrantRequest{API: fleet.TalosAPI, Holder: "anna"})
@@ -70,7 +70,7 @@ func waitForNode(t *testing.T, l *operationtest.Lab, name string) {
 	})
 }
 
-// wantWarning wants health to name something with this text.
+// wantWarning checks that the cluster has a fault whose reason contains text.
 func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text string) {
 	t.Helper()
 	all, _, err := l.Ops.CheckCluster(t.Context(), c)
@@ -79,8 +79,8 @@ func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text strin
 	}
 }
 
-// A cluster gets other authorities. Nothing that opened it before does so afterwards, and all nodes are well.
-func TestAClusterGetsOtherAuthorities(t *testing.T) {
+// After the rotation, no old credential works, and all nodes are healthy.
+func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
@@ -134,28 +134,28 @@ func TestAClusterGetsOtherAuthorities(t *testing.T) {
 	})
 }
 
-// checkRebootDuringRotation has the API server of a control plane not come back during an exchange. Who reboots it then would wait for the exchange, which waits for
-// the node; both say so.
-func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, exchange fleet.Operation) {
+// checkRebootDuringRotation keeps a control plane's API server down during a rotation. A reboot of that node would wait for the
+// rotation, which waits for the node; both operations must say so.
+func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, rotation fleet.Operation) {
 	t.Helper()
 	m := l.Machine(t, "control-plane-2")
 	m.Fault(func(f *world.Faults) { f.APIServerTime = 10 * time.Hour })
-	l.WaitForReason(t, exchange.ID, "To reboot a control plane, cancel this first. When it is back: talos-manager operation retry "+exchange.ID)
+	l.WaitForReason(t, rotation.ID, "To reboot a control plane, cancel this first. When it is back: talos-manager operation retry "+rotation.ID)
 	reboot := l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true, "pods": "leave"}`)
-	l.WaitForReason(t, reboot.ID, "operation "+exchange.ID+" (exchange of authorities) has its place")
+	l.WaitForReason(t, reboot.ID, "operation "+rotation.ID+" (exchange of authorities) has its place")
 	m.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
-	if err := l.Ops.Cancel(t.Context(), "test", exchange.ID); err != nil {
+	if err := l.Ops.Cancel(t.Context(), "test", rotation.ID); err != nil {
 		t.Fatal(err)
 	}
 	l.WaitSuccess(t, reboot.ID)
-	if err := l.Ops.Retry(t.Context(), "test", exchange.ID); err != nil {
+	if err := l.Ops.Retry(t.Context(), "test", rotation.ID); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// An exchange waits for a node that goes away in its middle, which would be locked out. Who stops it loses nothing; the next one goes on with the same
-// authorities, though the program dies all the time.
-func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
+// A rotation waits for a node that goes down midway, which would otherwise be locked out. Cancelling loses nothing: the next
+// rotation continues with the same CAs, despite constant crashes.
+func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "worker-1")
@@ -175,11 +175,11 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		half, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || len(half.AcceptedSecrets) == 0 {
+		unfinished, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil || len(unfinished.AcceptedSecrets) == 0 {
 			t.Fatalf("the new authorities are not kept: %v", err)
 		}
-		wantWarning(t, l, half, "half exchanged")
+		wantWarning(t, l, unfinished, "half exchanged")
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos != nil || ofKubernetes != nil {
 			t.Errorf("in between, old files open nothing: %v, %v", ofTalos, ofKubernetes)
 		}
@@ -192,7 +192,7 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.RotateCA, "prod", `{"yes": true}`).ID)
 		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later exchange of authorities has taken its place", "operation retry")
 		whole, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || string(whole.Secrets) != string(half.AcceptedSecrets) {
+		if err != nil || string(whole.Secrets) != string(unfinished.AcceptedSecrets) {
 			t.Errorf("it has made others once more: %v", err)
 		}
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "worker-1"); ofTalos == nil || ofKubernetes == nil {
@@ -201,8 +201,8 @@ func TestAnExchangeOfAuthoritiesLocksNobodyOut(t *testing.T) {
 	})
 }
 
-// The install of a worker was stopped when all was done but the last look.
-func TestNoNodeIsLockedOutByNewAuthorities(t *testing.T) {
+// A worker's install was cancelled just before its last check.
+func TestNoNodeIsLockedOutByNewCAs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

@@ -102,7 +102,7 @@ func (o *Operations) tellNewcomer(ctx context.Context, run *workflow.Run, s flee
 	if err != nil {
 		return err
 	}
-	changed, err := o.TellEndpoint(ctx, &cluster, s)
+	changed, err := o.ApplyEndpoint(ctx, &cluster, s)
 	if err != nil {
 		run.Warn(ctx, "it is not certain that the node has the endpoint %s: %v", cluster.Endpoint, err)
 	} else if changed {

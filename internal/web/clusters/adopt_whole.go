@@ -38,13 +38,13 @@ func (s *Site) AdoptWhole(w http.ResponseWriter, r *http.Request) error {
 		return s.Again(w, r, s.WholePage, err)
 	}
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	o := cluster.WholeOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), separates), Try: value("do") == "try", Sure: value("sure") == "true"}
+	o := cluster.AdoptClusterOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), separates), Try: value("do") == "try", Sure: value("sure") == "true"}
 	if s.Manager.IsTalosconfig(text) {
 		o.Talosconfig = string(text)
 	} else {
 		o.Secrets = string(text)
 	}
-	done, err := s.Operations.AdoptWhole(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
+	done, err := s.Operations.AdoptCluster(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
 	if err != nil && (o.Sure || len(done.Skipped) == 0) { // else it is asked whether that is all right
 		return s.Again(w, r, s.WholePage, err)
 	}

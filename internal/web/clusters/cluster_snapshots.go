@@ -49,7 +49,7 @@ func (s *Site) sentSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSna
 			return kept, fleet.Errorf(fleet.Invalid, "read the form: %w", err)
 		}
 		if part.FormName() == "file" && part.FileName() != "" {
-			return s.Operations.TakeSnapshot(r.Context(), access.Actor(r.Context()), cluster, part.FileName(), part)
+			return s.Operations.ImportSnapshot(r.Context(), access.Actor(r.Context()), cluster, part.FileName(), part)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // Adopt takes nodes of a cluster over, and leads to the page that says what became of it.
 func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load page.Loader, servers ...string) error {
-	options := cluster.AdoptOptions{Servers: servers, LeaveSettings: r.PostFormValue("leave") == "true"}
+	options := cluster.AdoptOptions{Servers: servers, SkipSettings: r.PostFormValue("leave") == "true"}
 	done, err := s.Operations.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
 	if err == nil && len(servers) == 1 {
 		err = done.Nodes[0].Err
@@ -24,8 +24,8 @@ func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load pa
 }
 
 // Adopted is what became of taking nodes over, for its card.
-func Adopted(done cluster.Adoption) page.Adopted {
-	out := page.Adopted{Asked: true, Silent: done.Silent, Over: done.Imported, Left: done.Skipped}
+func Adopted(done cluster.AdoptResult) page.Adopted {
+	out := page.Adopted{Asked: true, Silent: done.Unanswered, Over: done.Imported, Left: done.Skipped}
 	for _, n := range done.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}
 		if n.Err != nil {

@@ -24,21 +24,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// unmanagedCluster is a cluster of three control planes and a worker that somebody made with talosctl. An account lists the control planes; no account
-// lists the worker.
+// unmanagedCluster has three control planes and a worker, made with talosctl. An account lists the control planes, but not the worker.
 type unmanagedCluster struct {
 	*operationtest.Lab
 	files    machineconfig.Files
 	machines []*world.Machine
 }
 
-func newUnmanagedCluster(t *testing.T, version, hand string) *unmanagedCluster {
+func newUnmanagedCluster(t *testing.T, version, patch string) *unmanagedCluster {
 	t.Helper()
-	return newUnmanagedClusterWith(t, version, hand, func(*world.Machine) {})
+	return newUnmanagedClusterWith(t, version, patch, func(*world.Machine) {})
 }
 
-// newUnmanagedClusterWith is newHome of other machines.
-func newUnmanagedClusterWith(t *testing.T, version, hand string, change func(*world.Machine)) *unmanagedCluster {
+// newUnmanagedClusterWith is like newUnmanagedCluster, but lets change modify the machines.
+func newUnmanagedClusterWith(t *testing.T, version, patch string, change func(*world.Machine)) *unmanagedCluster {
 	t.Helper()
 	h := &unmanagedCluster{Lab: operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})}
 	for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
@@ -53,7 +52,7 @@ func newUnmanagedClusterWith(t *testing.T, version, hand string, change func(*wo
 		t.Fatal(err)
 	}
 	h.files, err = machineconfig.Generate(machineconfig.GenerateOptions{
-		ClusterName: "home", Endpoint: "https://" + net.JoinHostPort(h.address(0), "6443"), TalosVersion: version, Secrets: bundle, Patches: []machineconfig.Patch{{Name: "hand", Text: hand}},
+		ClusterName: "home", Endpoint: "https://" + net.JoinHostPort(h.address(0), "6443"), TalosVersion: version, Secrets: bundle, Patches: []machineconfig.Patch{{Name: "hand", Text: patch}},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +73,7 @@ func newUnmanagedClusterWith(t *testing.T, version, hand string, change func(*wo
 	return h
 }
 
-// waitForMembers waits until the first control plane knows of all nodes.
+// waitForMembers waits until the first control plane has discovered all nodes.
 func (h *unmanagedCluster) waitForMembers(t *testing.T) {
 	t.Helper()
 	err := wait.Until(t.Context(), "the nodes to know each other", h.WorldSecond(), func(ctx context.Context) (bool, error) {
@@ -86,12 +85,11 @@ func (h *unmanagedCluster) waitForMembers(t *testing.T) {
 	}
 }
 
-// talosconfig is that of the person who made the cluster; it leads to the first control plane.
+// talosconfig returns the cluster creator's talosconfig, with the first control plane as its endpoint.
 func (h *unmanagedCluster) talosconfig() []byte {
 	return []byte(strings.Replace(string(h.files.Talosconfig), "endpoints: []", "endpoints: ['"+h.address(0)+"']", 1))
 }
 
-// address is where a machine is reached.
 func (h *unmanagedCluster) address(i int) string { return h.machines[i].Addresses()[0].String() }
 
 // patch changes the machine config of one node, as talosctl patch does.
@@ -114,12 +112,12 @@ func (h *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
 	}
 }
 
-func (h *unmanagedCluster) adopt(t *testing.T, o cluster.WholeOptions) (cluster.Adoption, error) {
+func (h *unmanagedCluster) adopt(t *testing.T, o cluster.AdoptClusterOptions) (cluster.AdoptResult, error) {
 	t.Helper()
-	return h.Ops.AdoptWhole(t.Context(), h.Manager, "ada", "home", o)
+	return h.Ops.AdoptCluster(t.Context(), h.Manager, "ada", "home", o)
 }
 
-// wantNoRecords fails if something of the cluster is in the records.
+// wantNoRecords fails the test if any part of the cluster was recorded.
 func (h *unmanagedCluster) wantNoRecords(t *testing.T) {
 	t.Helper()
 	clusters, err := h.Store.Clusters(t.Context())
@@ -132,7 +130,7 @@ func (h *unmanagedCluster) wantNoRecords(t *testing.T) {
 	}
 }
 
-// A cluster is taken over by nothing but its talosconfig, though somebody changed each node by hand. Then no plan changes a node.
+// The talosconfig alone is enough, even though each node was changed by hand. Afterwards a plan changes no node.
 func TestAWholeClusterIsTakenOver(t *testing.T) {
 	t.Parallel()
 	for version, hand := range map[string]string{
@@ -146,13 +144,13 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 				h.patch(t, h.machines[0], "machine: {registries: {config: {registry.example.org: {auth: {username: ada, password: not-for-all}}}}}")
 				h.patch(t, h.machines[1], "machine: {sysctls: {vm.max_map_count: '262144'}}")
 				h.patch(t, h.machines[3], "machine: {sysctls: {vm.max_map_count: '262144'}}")
-				tried, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Try: true})
+				tried, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Try: true})
 				if err != nil || len(tried.Nodes) != 4 || len(tried.Skipped) > 0 {
 					t.Fatalf("%+v, %v", tried, err)
 				}
 				h.wantNoRecords(t)
 
-				done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+				done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
 				if err != nil || !slices.Equal(done.Imported, tried.Imported) || strings.Contains(strings.Join(done.Imported, " "), "not-for-all") {
 					t.Fatalf("%q, %v", done.Imported, err)
 				}
@@ -162,7 +160,7 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 					}
 				}
 				h.wantNoDiff(t)
-				if _, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())}); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "cluster adopt home") {
+				if _, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(fleet.HintOf(err), "cluster adopt home") {
 					t.Errorf("once more: %v; %s", err, fleet.HintOf(err))
 				}
 			})
@@ -179,12 +177,12 @@ func (h *unmanagedCluster) wantNoDiff(t *testing.T) {
 	}
 }
 
-// Where discovery is off, a control plane has Kubernetes say who there is.
+// Without discovery, the nodes are listed through Kubernetes on a control plane.
 func TestAClusterWithoutDiscoveryIsTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch+"  discovery: {enabled: false}\n")
-		if done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())}); err != nil || len(done.Nodes) != 4 {
+		if done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}); err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
 		h.wantNoDiff(t)
@@ -200,7 +198,7 @@ func TestAClusterWithIPv6OnlyIsTakenOver(t *testing.T) {
 			m.IPv4, m.AutoIPv6 = netip.Addr{}, true
 			m.PowerOn()
 		})
-		done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+		done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
 		if err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -215,14 +213,14 @@ func TestAClusterWithIPv6OnlyIsTakenOver(t *testing.T) {
 	})
 }
 
-// An address that nodes pass on among them is not recorded as that of a server, though one answers there.
-func TestASharedAddressIsNoServers(t *testing.T) {
+// A virtual IP is not recorded as a server's address, even though a server answers there.
+func TestAVirtualIPIsNotRecordedForAServer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedClusterWith(t, "v1.13.9", manualPatch, func(m *world.Machine) { m.AutoIPv6 = true })
 		addresses := h.machines[3].Addresses()
 		h.patch(t, h.machines[3], "apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: "+addresses[0].String()+"\nlink: eth0\n")
-		done, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+		done, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
 		if err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
@@ -232,7 +230,7 @@ func TestASharedAddressIsNoServers(t *testing.T) {
 	})
 }
 
-// A file of another cluster is not taken for a port that is shut.
+// Another cluster's talosconfig is not mistaken for a closed port.
 func TestATalosconfigOfAnotherClusterIsNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -246,14 +244,14 @@ func TestATalosconfigOfAnotherClusterIsNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := strings.Replace(string(files.Talosconfig), "endpoints: []", "endpoints: ["+h.address(0)+", "+h.address(1)+"]", 1)
-		if _, err := h.adopt(t, cluster.WholeOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is of another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
+		if _, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: text}); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "is of another cluster") || !strings.Contains(fleet.HintOf(err), "--talos-context") {
 			t.Errorf("%v; %s", err, fleet.HintOf(err))
 		}
 		h.wantNoRecords(t)
 	})
 }
 
-// Nothing is written while nodes do not have the same secrets, or one waits for another config.
+// Nothing is written while the nodes have different secrets or one has a staged config.
 func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -266,20 +264,20 @@ func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ca := func(text []byte) string { // of Kubernetes
+		ca := func(text []byte) string { // the Kubernetes CA
 			_, rest, _ := strings.Cut(string(text), "\ncluster:")
 			_, rest, _ = strings.Cut(rest, "\n    ca:\n")
 			lines := strings.SplitN(rest, "\n", 3)
 			return "cluster:\n    ca:\n" + lines[0] + "\n" + lines[1] + "\n"
 		}
 		h.patch(t, h.machines[1], ca(files.ControlPlane))
-		o := cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Sure: true}
+		o := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Sure: true}
 		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not have the same secrets") {
 			t.Errorf("with two authorities: %v", err)
 		}
 		h.patch(t, h.machines[1], ca(h.files.ControlPlane))
 
-		// What is left out is said before.
+		// Omitted nodes are reported in advance.
 		h.machines[3].PowerCut()
 		o.Sure = false
 		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not answer") {
@@ -293,22 +291,22 @@ func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
 	})
 }
 
-// Where a talosconfig does not open the secrets, it is said why, and the config of a control plane does instead.
+// If a talosconfig cannot read the secrets, the error says why, and a control plane's config works instead.
 func TestAClusterIsTakenOverByTheConfigOfAControlPlane(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
-		if _, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig()), Context: "work"}); !strings.Contains(fleet.HintOf(err), "it has home") {
+		if _, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Context: "work"}); !strings.Contains(fleet.HintOf(err), "it has home") {
 			t.Errorf("another context: %v; %s", err, fleet.HintOf(err))
 		}
 		h.ClockOffset.Store(int64(2 * 365 * 24 * time.Hour))
 		h.Manager.Now = h.Now
-		_, err := h.adopt(t, cluster.WholeOptions{Talosconfig: string(h.talosconfig())})
+		_, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())})
 		if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "ended on") || !strings.Contains(fleet.HintOf(err), "--secrets @controlplane.yaml") {
 			t.Errorf("an old certificate: %v; %s", err, fleet.HintOf(err))
 		}
 		h.ClockOffset.Store(0)
-		if done, err := h.adopt(t, cluster.WholeOptions{Secrets: string(h.files.ControlPlane)}); err != nil || len(done.Nodes) != 4 {
+		if done, err := h.adopt(t, cluster.AdoptClusterOptions{Secrets: string(h.files.ControlPlane)}); err != nil || len(done.Nodes) != 4 {
 			t.Fatalf("%+v, %v", done, err)
 		}
 		h.wantNoDiff(t)

@@ -9,17 +9,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// WholeOptions say how a cluster that somebody else made is reached, and what of it is taken over.
-type WholeOptions struct {
+// AdoptClusterOptions describes how to reach an externally created cluster and what to adopt from it.
+type AdoptClusterOptions struct {
 	Talosconfig, Context string
 	Secrets              string   // the machine config of a control plane, or a secrets bundle
-	Nodes                []string // addresses; none: the nodes themselves say who there is
+	Nodes                []string // addresses; if empty, the nodes are discovered
 	Try, Sure            bool     // see manage.AdoptRequest
 }
 
-// AdoptWhole takes over a cluster that is in no record yet: it asks one node for the others, reads from each what it runs, and puts all of it
-// into records that make the same. No node changes.
-func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, name string, options WholeOptions) (out Adoption, err error) {
+// AdoptCluster adopts a cluster that has no record yet. It discovers the nodes from one of them, reads what each runs, and
+// creates records that render the same configs. No node is changed.
+func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor, name string, options AdoptClusterOptions) (out AdoptResult, err error) {
 	if err := fleet.CheckName("cluster", name); err != nil {
 		return out, err
 	}
@@ -31,16 +31,16 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 	if err != nil {
 		return out, err
 	}
-	f := finder{o: o, config: config, inventory: inventory}
-	all, err := f.nodes(ctx, slices.Concat(options.Nodes, addresses), options.Nodes)
+	f := nodeFinder{o: o, config: config, inventory: inventory}
+	all, err := f.listNodes(ctx, slices.Concat(options.Nodes, addresses), options.Nodes)
 	if err != nil {
 		return out, err
 	}
 
 	whole := manage.AdoptRequest{Name: name, DryRun: options.Try, Confirmed: options.Sure}
 	started := false
-	found := f.readAll(ctx, all)
-	f.askOthers(ctx, all, found)
+	found := f.readNodes(ctx, all)
+	f.searchInventory(ctx, all, found)
 	for _, n := range found {
 		if n.err != nil && fleet.KindOf(n.err) != fleet.Unavailable {
 			return out, n.err
@@ -49,7 +49,7 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 			whole.Notes = append(whole.Notes, n.err.Error()+". It is left out; when it answers: talos-manager cluster adopt "+name)
 			continue
 		}
-		started = started || n.etcd
+		started = started || n.hasEtcdData
 		whole.Nodes = append(whole.Nodes, n.FoundNode)
 		f.facts = append(f.facts, n.facts)
 	}
@@ -71,15 +71,15 @@ func (o *Operations) AdoptWhole(ctx context.Context, m *manage.Manager, actor, n
 		n := AdoptedNode{Server: s, Added: !known[s.ID]}
 		n.Talos, n.Role, n.Hostname, n.UUID = s.TalosVersion, s.Assignment.Role, s.Hostname(), s.LastNodeUUID
 		if !options.Try {
-			n.Server = o.settle(ctx, s, f.facts)
+			n.Server = o.finishAdoption(ctx, s, f.facts)
 		}
 		out.Nodes = append(out.Nodes, n)
 	}
 	return out, ctx.Err()
 }
 
-// settle notes what else is known of a server that was taken over. What fails here is found out later.
-func (o *Operations) settle(ctx context.Context, s fleet.Server, facts []fleet.Facts) fleet.Server {
+// finishAdoption records an adopted server's facts and readiness. Failures are tolerated, because both are detected again later.
+func (o *Operations) finishAdoption(ctx context.Context, s fleet.Server, facts []fleet.Facts) fleet.Server {
 	i := slices.IndexFunc(facts, func(f fleet.Facts) bool { return f.UUID == s.LastNodeUUID })
 	if s.Facts.At.IsZero() && i >= 0 {
 		if err := o.Store.SetFacts(ctx, s.ID, facts[i]); err != nil {

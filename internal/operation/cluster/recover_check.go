@@ -1,0 +1,244 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// memberSurvey is the state of a cluster's control planes before an etcd recovery.
+type memberSurvey struct {
+	etcd.Status
+	reachable   []etcdReport      // the control planes whose Talos answers
+	unreachable map[string]string // reason by name; includes members that have no server record
+}
+
+// withData returns the reachable control planes that have etcd data.
+func (survey memberSurvey) withData() (all []etcdReport) {
+	return slices.DeleteFunc(slices.Clone(survey.reachable), func(report etcdReport) bool { return !etcd.HasData(report.etcd) })
+}
+
+// checkRecover refuses while etcd has a quorum or may regain it, and while an unreachable control plane is not declared lost.
+func (o *Operations) checkRecover(ctx context.Context, req operation.Request) error {
+	_, err := o.surveyAndCheck(ctx, req, "")
+	return err
+}
+
+// surveyAndCheck is like checkRecover for a caller that may have saved a snapshot already, and also returns the survey.
+func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, savedSnapshotID string) (memberSurvey, error) {
+	survey, err := o.surveyMembers(ctx, req.Cluster)
+	if err != nil {
+		return survey, err
+	}
+	wanted, err := o.requestedSnapshot(ctx, req)
+	if err != nil {
+		return survey, err
+	}
+	options := req.Options.(verb.RecoverOptions)
+	if err := survey.checkQuorumLost(); err != nil && (wanted.ID == "" || !options.RollBack) {
+		if wanted.ID != "" {
+			options.RollBack = true
+			err = err.WithHint("it says how it does: %s. To go back to the snapshot all the same, and lose what etcd has now: %s",
+				fleet.Command("etcd status", survey.Cluster.Name), fleet.Command(verb.Recover.Command(), survey.Cluster.Name, verb.Recover.Flags(options)...))
+		}
+		return survey, err
+	}
+	if err := survey.checkDeclaredLost(req); err != nil {
+		return survey, err
+	}
+	if savedSnapshotID == "" && wanted.ID == "" && len(survey.withData()) == 0 {
+		return survey, o.noDataError(ctx, req)
+	}
+	return survey, o.checkNoOtherOperation(ctx, survey)
+}
+
+// noDataError returns the refusal to recover without data. Its hint names a stored snapshot, if there is one.
+func (o *Operations) noDataError(ctx context.Context, req operation.Request) error {
+	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has data of etcd", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
+	kept, err := o.Store.EtcdSnapshots(ctx, req.Cluster.ID)
+	if err != nil {
+		return err
+	}
+	if len(kept) == 0 {
+		return refused.WithHint("bring back one that has: %s", fleet.Command("cluster health", req.Cluster.Name))
+	}
+	options := req.Options.(verb.RecoverOptions)
+	options.Snapshot = kept[0].ID
+	return refused.WithHint("the manager keeps a snapshot of %s: %s", kept[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.Flags(options)...))
+}
+
+// requestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
+func (o *Operations) requestedSnapshot(ctx context.Context, req operation.Request) (s fleet.EtcdSnapshot, err error) {
+	id := req.Options.(verb.RecoverOptions).Snapshot
+	if id == "" {
+		return s, nil
+	}
+	if s, err = o.Store.EtcdSnapshot(ctx, id); err == nil && s.ClusterID != req.Cluster.ID {
+		err = fleet.Errorf(fleet.Refused, "snapshot %s is of another cluster than %s", id, req.Cluster.Name)
+	}
+	return s, err
+}
+
+// surveyMembers queries all control planes of a cluster and any other etcd members.
+func (o *Operations) surveyMembers(ctx context.Context, cluster fleet.Cluster) (survey memberSurvey, err error) {
+	planes, err := o.Etcd.Candidates(ctx, cluster)
+	if err != nil {
+		return survey, err
+	}
+	var reports []etcdReport
+	var wg sync.WaitGroup // in parallel: a server that is off takes seconds to time out
+	wg.Go(func() { reports = o.queryEtcdServices(ctx, &cluster, planes) })
+	survey.Status, err = o.Etcd.Status(ctx, cluster.ID)
+	wg.Wait()
+	if err != nil {
+		return survey, err
+	}
+	survey.unreachable = map[string]string{}
+	for _, report := range reports {
+		member := slices.ContainsFunc(survey.Members, func(m etcd.Member) bool { return m.Hostname == report.server.Hostname() })
+		switch {
+		case report.err == nil:
+			survey.reachable = append(survey.reachable, report)
+		case report.server.IsNode() || member: // other servers' installs are too early to have data
+			survey.unreachable[report.server.Name] = talos.ErrorText(report.err)
+		}
+	}
+
+	for _, m := range survey.Members {
+		known := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.Hostname() == m.Hostname })
+		if !known && !m.Replaced {
+			survey.unreachable[m.Name()] = "it is no server of this cluster by our records"
+		}
+	}
+	return survey, ctx.Err()
+}
+
+// checkQuorumLost returns an error if etcd has a quorum, or enough running members for one.
+func (survey memberSurvey) checkQuorumLost() *fleet.Error {
+	name := survey.Cluster.Name
+	running, voters := survey.Health.Running, survey.Health.Voters
+	if voters == 0 { // no member list was ever seen
+		voters = len(survey.reachable) + len(survey.unreachable)
+		for _, report := range survey.reachable {
+			if report.etcd.State == "Running" {
+				running++
+			}
+		}
+	}
+	needed := voters/2 + 1
+
+	refused := func(text string, args ...any) *fleet.Error {
+		return fleet.Errorf(fleet.Refused, "etcd of cluster %s %s", name, fmt.Sprintf(text, args...)).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
+	}
+	_, leads := survey.Leader()
+	switch {
+	case leads || survey.Why == "" || survey.Alarmed:
+		return refused("has its quorum: there is nothing to recover").WithHint("it says how it does: %s", fleet.Command("etcd status", name))
+	case running >= needed:
+		return refused("has no leader, but %d of %d members run and %d are needed: they choose one as soon as they reach each other", running, voters, needed).
+			WithHint("look at the network between the control planes, and again in a minute: %s", fleet.Command("etcd status", name))
+	}
+	return nil
+}
+
+// recheckBeforeWipe refuses to delete more data once etcd has regained its quorum. Fetching a snapshot can take long, so before
+// the first deletion it also refuses if a server declared lost is back, since that may have the newest data. If none is back, it
+// records them as lost.
+func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, wipeStarted bool) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	now, err := o.surveyMembers(ctx, req.Cluster)
+	if err != nil {
+		return err
+	}
+	options := req.Options.(verb.RecoverOptions)
+	if well := now.checkQuorumLost(); well != nil && !options.RollBack {
+		return well
+	}
+
+	lost := options.LostServers()
+	back := func(name string) bool {
+		return slices.ContainsFunc(now.reachable, func(report etcdReport) bool { return report.server.Name == name })
+	}
+	i := slices.IndexFunc(lost, back)
+	if wipeStarted {
+		return nil
+	}
+	if i < 0 {
+		return o.markLost(ctx, run, now, lost)
+	}
+	name := lost[i]
+	options.Lost = strings.Join(slices.DeleteFunc(lost, back), ",")
+	return fleet.Errorf(fleet.Refused, "%s was said to be lost, and answers again: its data of etcd may be the newest", name).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
+		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.Flags(options)...))
+}
+
+// checkDeclaredLost returns an error if an unreachable control plane is not declared lost, or a declared one answers.
+func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
+	options := req.Options.(verb.RecoverOptions)
+	named := options.LostServers()
+	for _, name := range named {
+		if _, unreachable := survey.unreachable[name]; !unreachable {
+			return fleet.Errorf(fleet.Invalid, "%s is no control plane of cluster %s that is lost: it answers, or there is none of this name", name, req.Cluster.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look who answers: %s", fleet.Command("cluster health", req.Cluster.Name))
+		}
+	}
+
+	var left []string
+	for name := range survey.unreachable {
+		givenUp := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.Name == name && s.IsLost() })
+		if !slices.Contains(named, name) && !givenUp {
+			left = append(left, name)
+		}
+	}
+	if len(left) == 0 {
+		return nil
+	}
+	slices.SortFunc(left, fleet.CompareNames)
+	all := strings.Join(slices.SortedFunc(slices.Values(append(named, left...)), fleet.CompareNames), ",")
+	options.Lost = all
+	v := verb.Of(req.Kind)
+	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", left[0], req.Cluster.Name, survey.unreachable[left[0]]).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: left}).
+		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(left[0]), fleet.Command(v.Command(), req.Cluster.Name, v.Flags(options)...))
+}
+
+func (survey memberSurvey) powerOnHint(name string) fleet.Advice {
+	rented := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.Name == name && s.Provider != fleet.Manual })
+	if !rented {
+		return fleet.Advicef("switch it on")
+	}
+	return fleet.Advicef("%s", fleet.Command("server power", name, "on"))
+}
+
+// checkNoOtherOperation refuses while another operation is active on the cluster or one of its control planes. It may be waiting
+// for the quorum and would resume in the middle of the recovery.
+func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSurvey) error {
+	all, err := o.Store.Operations(ctx, store.OperationFilter{Active: true, ClusterID: survey.Cluster.ID})
+	if err != nil {
+		return err
+	}
+	for _, op := range all {
+		plane := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.ID == op.ServerID })
+		if op.Kind == verb.Recover.Kind || op.ServerID != "" && !plane {
+			continue
+		}
+		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.Of(op.Kind).Noun).
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not go on in the middle: %s", fleet.Command("operation cancel", op.ID))
+	}
+	return nil
+}
