@@ -54,8 +54,8 @@ func etcdResponse(e etcd.Status, err error) (*body[client.Etcd], error) {
 			Voters: e.Health.Voters, Running: e.Health.Running, Quorum: e.Health.Quorum, Split: e.Health.Split,
 			Members: toList(e.Members, func(m etcd.Member) client.EtcdMember {
 				out := toEtcdMember(m, n)
-				if e.Removable(m) {
-					out.Lost = e.Health.Without(m)
+				if e.LooksRemovable(m) {
+					out.Lost = e.Health.DescribeRemoval(m)
 				}
 				return out
 			}).Items,
@@ -65,8 +65,8 @@ func etcdResponse(e etcd.Status, err error) (*body[client.Etcd], error) {
 
 func toEtcdMember(m etcd.Member, n names) client.EtcdMember {
 	return client.EtcdMember{
-		ID: strconv.FormatUint(m.ID, 16), Hostname: m.Hostname, Server: n.optionalRef(m.Server), Address: m.Address, Leader: m.Leader, Learner: m.Learner,
-		State: m.State, SeenBy: m.SeenBy, Missed: m.Missed, Behind: m.Behind, Size: m.Size, InUse: m.InUse, Version: m.Version, Alarms: m.Alarms,
+		ID: strconv.FormatUint(m.ID, 16), Hostname: m.Hostname, Server: n.optionalRef(m.ServerID), Address: m.Address, Leader: m.Leader, Learner: m.Learner,
+		State: m.State, SeenBy: m.SeenBy, Missed: m.NotSeenBy, Behind: m.Behind, Size: m.Size, InUse: m.InUse, Version: m.Version, Alarms: m.Alarms,
 		Problem: m.Problem,
 	}
 }

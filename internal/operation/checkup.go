@@ -77,13 +77,13 @@ func (r ClusterReport) Warnings() (all []fleet.Fault) {
 
 func (r ClusterReport) memberWarnings(m etcd.Member) (all []fleet.Fault) {
 	add := func(what, why string, hint fleet.Advice) {
-		all = append(all, fleet.Fault{ServerID: m.Server, Node: m.Name(), Check: fleet.FaultDatabase + " " + what, Reason: why, Hint: hint})
+		all = append(all, fleet.Fault{ServerID: m.ServerID, Node: m.Name(), Check: fleet.FaultDatabase + " " + what, Reason: why, Hint: hint})
 	}
 	if m.Size >= etcdWarnBytes {
 		add("size", fmt.Sprintf("the database of its etcd has %.1f GB. At 2.1 GB it takes no writes any more, unless its config says otherwise", float64(m.Size)/1e9),
 			fleet.Advicef("make room: %s", fleet.Command("etcd defragment", r.Cluster)))
 	}
-	if m.Lags() {
+	if m.IsLagging() {
 		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advicef("if that stays so, its disk or network is slow: %s", fleet.Command("etcd status", r.Cluster)))
 	}
 	for _, kind := range m.Alarms {

@@ -12,7 +12,7 @@ import (
 // check then see the same state, and a control plane that is down costs its timeout only once.
 type etcdCache struct {
 	mu   sync.Mutex
-	view *etcd.Look
+	view *etcd.View
 }
 
 // ForNode returns a roll-out's request for one of its nodes. Both requests share the etcd cache.
@@ -21,7 +21,7 @@ func (req Request) ForNode(kind string, s fleet.Server, options any) Request {
 }
 
 // cachedEtcdView returns the state of the cluster's etcd, querying it at most once per check.
-func (o *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.Look, error) {
+func (o *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.View, error) {
 	if req.etcd != nil {
 		req.etcd.mu.Lock()
 		view := req.etcd.view
@@ -34,15 +34,15 @@ func (o *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.Look, er
 }
 
 // refreshEtcdView queries etcd and updates the cache. It also queries req.Server, even if the records do not list it as a node.
-func (o *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.Look, error) {
+func (o *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.View, error) {
 	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
-		return etcd.Look{}, err
+		return etcd.View{}, err
 	}
 	if !req.Server.IsNode() {
 		planes = append(planes, req.Server)
 	}
-	view := o.Etcd.Look(ctx, req.Cluster, planes)
+	view := o.Etcd.Inspect(ctx, req.Cluster, planes)
 	if err := ctx.Err(); err != nil {
 		return view, err
 	}

@@ -143,7 +143,7 @@ func (o *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster,
 		if err != nil {
 			return err
 		}
-		if view.Confirms(s.Server) {
+		if view.IsConfirmedMember(s.Server) {
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and runs again: %s could join its old etcd", s.Name, joiner.Name).

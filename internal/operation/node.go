@@ -131,7 +131,7 @@ func (o *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, er
 	case s.Assignment.Role != fleet.ControlPlane:
 		return "", nil
 	}
-	if why, err := o.Etcd.NotVoting(ctx, s); why != "" || err != nil {
+	if why, err := o.Etcd.NotVotingReason(ctx, s); why != "" || err != nil {
 		return why, err
 	}
 	return o.apiServerNotReadyReason(ctx, s)

@@ -80,7 +80,7 @@ func New(env Env) *Runner {
 		env.Log = slog.New(slog.DiscardHandler)
 	}
 	o := &Runner{Env: env, kubeconfigs: &configCache{entries: map[string]configCacheEntry{}}, talosconfigs: &configCache{entries: map[string]configCacheEntry{}}}
-	o.Etcd = &etcd.Client{Store: env.Store, Node: o.ConnectWith, Kubernetes: o.Kubernetes, Now: env.Now}
+	o.Etcd = &etcd.Client{Store: env.Store, Connect: o.ConnectWith, Kubernetes: o.Kubernetes, Now: env.Now}
 	if env.Renderer != nil {
 		env.Renderer.Observe = o.Observe
 	}

@@ -21,7 +21,7 @@ func (o *Runner) VotesWithout(ctx context.Context, req Request) (etcd.Votes, err
 		return etcd.Votes{}, nil
 	}
 	view, err := o.cachedEtcdView(ctx, req)
-	return view.Without(req.Server), err
+	return view.VotesWithout(req.Server), err
 }
 
 // HasVote reports whether the server is a control plane node of a bootstrapped cluster.
@@ -44,8 +44,8 @@ func (o *Runner) CheckQuorumWithout(ctx context.Context, req Request, override f
 	if err != nil {
 		return err
 	}
-	v := view.Without(req.Server)
-	if !v.Lost() {
+	v := view.VotesWithout(req.Server)
+	if !v.LosesQuorum() {
 		return nil
 	}
 	if gone, err := o.hasNoLiveVote(ctx, req, view); gone || err != nil {
@@ -63,17 +63,17 @@ func QuorumLostError(req Request, v etcd.Votes, override fleet.Advice) error {
 
 // hasNoLiveVote reports whether the control plane is not an etcd member or is already down. If that cannot be determined, it
 // returns false.
-func (o *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.Look) (bool, error) {
+func (o *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.View) (bool, error) {
 	i := slices.IndexFunc(view.Members, func(m etcd.Member) bool { return m.Hostname == req.Server.Hostname() })
 	switch {
-	case view.Apart(req.Server):
+	case view.RunsSeparateEtcd(req.Server):
 		return true, nil
 	case i < 0:
 		return len(view.Members) > 0 || !req.Server.IsNode(), nil
 	case view.Members[i].Running:
 		return false, nil
 	}
-	why, err := o.Etcd.Lives(ctx, req.Cluster, view.Members[i])
+	why, err := o.Etcd.SignOfLife(ctx, req.Cluster, view.Members[i])
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return false, nil
 	}
@@ -108,11 +108,11 @@ func (o *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 		return err
 	}
 	if blocker == nil {
-		v := view.Without(req.Server)
+		v := view.VotesWithout(req.Server)
 		switch {
 		case acceptsLoss(v):
 			return nil
-		case v.Lost():
+		case v.LosesQuorum():
 			blocker = QuorumLostError(req, v, override)
 		default:
 			blocker = o.waitForHealthyMembers(req, view, "to be well without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })
@@ -142,8 +142,8 @@ func (o *Runner) WaitForEtcdRejoin(ctx context.Context, req Request) error {
 }
 
 // waitForHealthyMembers returns a pause until all members selected by include are healthy.
-func (o *Runner) waitForHealthyMembers(req Request, view etcd.Look, what string, include func(etcd.Member) bool) error {
-	why := view.Unsettled(include)
+func (o *Runner) waitForHealthyMembers(req Request, view etcd.View, what string, include func(etcd.Member) bool) error {
+	why := view.UnsettledReason(include)
 	if why == "" {
 		return nil
 	}

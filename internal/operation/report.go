@@ -129,7 +129,7 @@ func queryOrder(servers []fleet.Server) []int {
 // InspectNode queries one node. It requests the etcd members only from a control plane whose etcd is running, because the call
 // hangs before that.
 func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeReport {
-	l := NodeReport{Server: s, etcdAnswer: etcd.NotAsked(s)}
+	l := NodeReport{Server: s, etcdAnswer: etcd.NotQueried(s)}
 	if ctx.Err() != nil {
 		l.Skipped, l.Problem = true, skippedMessage
 		return l
@@ -162,8 +162,8 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 		if err != nil || s.Assignment.Role != fleet.ControlPlane || l.Etcd != "Running" || cluster.BootstrappedAt.IsZero() {
 			return err
 		}
-		l.etcdAnswer = etcd.Ask(ctx, node, s)
-		l.Joining = l.Joining || l.etcdAnswer.Learner()
+		l.etcdAnswer = etcd.Query(ctx, node, s)
+		l.Joining = l.Joining || l.etcdAnswer.IsLearner()
 		return l.etcdAnswer.Err()
 	})
 	switch {
@@ -211,7 +211,7 @@ func (o *Runner) mergeEtcdMembers(ctx context.Context, cluster fleet.Cluster, re
 		m := &members[i]
 		for _, l := range reports {
 			if m.Hostname != "" && l.Server.Hostname() == m.Hostname {
-				m.Server, m.State = l.Server.ID, l.Etcd
+				m.ServerID, m.State = l.Server.ID, l.Etcd
 			}
 		}
 	}

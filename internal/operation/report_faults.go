@@ -176,7 +176,7 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	return all
 }
 
-func (r ClusterReport) joinedRecently(n NodeReport) bool { return etcd.StillJoins(n.Server, r.At) }
+func (r ClusterReport) joinedRecently(n NodeReport) bool { return etcd.MayBeJoining(n.Server, r.At) }
 
 // Notes returns remarks on healthy nodes, such as a cordon or a differing Talos version.
 func (r ClusterReport) Notes() (all []string) {
@@ -239,7 +239,7 @@ func (r ClusterReport) lacksQuorum() bool {
 func (r ClusterReport) downVoterServerIDs() (servers []string) {
 	for _, m := range r.Members {
 		if !m.Learner && !r.isMemberRunning(m) {
-			servers = append(servers, m.Server)
+			servers = append(servers, m.ServerID)
 		}
 	}
 	if len(r.Members) == 0 {

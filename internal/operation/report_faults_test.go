@@ -22,7 +22,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 		return n
 	}
 	member := func(name, state string, missed ...string) etcd.Member {
-		return etcd.Member{Hostname: name, Server: name, State: state, Missed: missed}
+		return etcd.Member{Hostname: name, ServerID: name, State: state, NotSeenBy: missed}
 	}
 	kube := func(names ...string) (k operation.KubernetesReport) {
 		for _, name := range names {
@@ -166,7 +166,7 @@ func TestAClusterFaultNamesTheServersThatCauseIt(t *testing.T) {
 	report := func(silent string, states ...string) (l operation.ClusterReport) {
 		for i, state := range states {
 			id := string(rune('a' + i))
-			l.Members = append(l.Members, etcd.Member{Hostname: id, Server: id, State: state})
+			l.Members = append(l.Members, etcd.Member{Hostname: id, ServerID: id, State: state})
 			l.Nodes = append(l.Nodes, operation.NodeReport{Server: fleet.Server{ID: id, Assignment: fleet.Assignment{Role: fleet.ControlPlane}}})
 		}
 		l.Kubernetes.Problem = silent

@@ -10,9 +10,9 @@ import (
 
 // lostServerFaults reports servers that were given up as lost and run again, and the nodes that they have taken over.
 func (r ClusterReport) lostServerFaults() (all []fleet.Fault) {
-	view := etcd.Look{Members: r.Members}
+	view := etcd.View{Members: r.Members}
 	for _, s := range r.Lost {
-		if !s.Returned || view.Confirms(s.Server) {
+		if !s.Returned || view.IsConfirmedMember(s.Server) {
 			continue
 		}
 		hint := switchOffHint(s.Server)

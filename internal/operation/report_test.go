@@ -35,7 +35,7 @@ func TestAClusterReportListsUnreachableNodes(t *testing.T) {
 		if plane.Problem != "" || worker.Problem != "" || plane.Talos != c.TalosVersion || plane.Etcd != "Running" || worker.Etcd != "" {
 			t.Errorf("the nodes say %+v and %+v", plane, worker)
 		}
-		if len(report.Members) != 1 || report.Members[0].Server != plane.Server.ID || report.Members[0].State != "Running" || !slices.Equal(report.Members[0].SeenBy, []string{"control-plane-1"}) {
+		if len(report.Members) != 1 || report.Members[0].ServerID != plane.Server.ID || report.Members[0].State != "Running" || !slices.Equal(report.Members[0].SeenBy, []string{"control-plane-1"}) {
 			t.Errorf("etcd's members are %+v", report.Members)
 		}
 		known := func(n operation.KubeNode) bool {

@@ -42,20 +42,20 @@ func (r *Reconciler) silentFor(clusterID, what string) bool {
 	return r.silent[clusterID+" "+what] >= maxSilent
 }
 
-func (r *Reconciler) etcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.Look {
+func (r *Reconciler) etcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.View {
 	var planes []fleet.Server
 	for _, s := range servers {
 		if s.Assignment.Role == fleet.ControlPlane {
 			planes = append(planes, s)
 		}
 	}
-	return r.Operations.Etcd.Look(ctx, c, planes)
+	return r.Operations.Etcd.Inspect(ctx, c, planes)
 }
 
 // health notes how a cluster is as a whole, if that has changed. api is why Kubernetes does not answer. If it does, it has just read its nodes from etcd,
 // which gives them only while it has its quorum: then control planes that tell nothing are only closed to us. If nothing answers at all, we may be the one who
 // is cut off: of etcd nothing new is known.
-func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, members etcd.Look, api error) error {
+func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, members etcd.View, api error) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
 	endpoint := ""
 	if api == nil {
@@ -72,13 +72,13 @@ func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, members etcd.L
 		h.Endpoint = look(endpointOf, h.Endpoint, endpoint)
 	}
 	if api == nil && !members.Alarmed {
-		members.Why = ""
+		members.Problem = ""
 	}
-	if api == nil || !members.Unheard {
-		h.Etcd = look(etcdOf, h.Etcd, members.Why)
+	if api == nil || !members.Unreachable {
+		h.Etcd = look(etcdOf, h.Etcd, members.Problem)
 	}
 	shut := ""
-	if members.Unheard {
+	if members.Unreachable {
 		shut = "Talos does not answer on port 50000 of the control planes"
 		if api == nil {
 			shut += ", though Kubernetes does: a firewall may be in between"

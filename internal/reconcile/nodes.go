@@ -51,7 +51,7 @@ func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
 	if len(servers) == 0 {
 		return r.first(ctx, c)
 	}
-	looked := make(chan etcd.Look, 1)
+	looked := make(chan etcd.View, 1)
 	go func() { looked <- r.etcd(ctx, c, servers) }()
 	k, nodes, err := r.nodes(ctx, c)
 	members := <-looked

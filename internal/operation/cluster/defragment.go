@@ -35,14 +35,14 @@ func (o *Operations) membersToDefragment(ctx context.Context, req operation.Requ
 	}
 	options, chosen := req.Options.(verb.DefragmentOptions), e.Members
 	if options.Member != "" {
-		m, err := e.Find(options.Member)
+		m, err := e.FindMember(options.Member)
 		if err != nil {
 			return nil, err
 		}
 		chosen = []etcd.Member{m}
 	}
-	if why := e.Unhealthy(); why != "" {
-		return nil, e.Refuse("databases of etcd", "a member is defragmented only while all others are well, but "+why)
+	if why := e.UnhealthyReason(); why != "" {
+		return nil, e.RefusedError("databases of etcd", "a member is defragmented only while all others are well, but "+why)
 	}
 
 	var all, leader []etcd.Member
@@ -111,13 +111,13 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 		if err != nil {
 			return err
 		}
-		if why := e.Unhealthy(); why != "" {
+		if why := e.UnhealthyReason(); why != "" {
 			return workflow.Wait("etcd of "+req.Cluster.Name+" to be well: "+why, o.Paced(defragmentPollInterval)).Within(o.Paced(2*defragmentTimeout)).
 				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(d.Remaining) == 0 {
 			if e.Alarmed {
-				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Why, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
+				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Problem, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
 			}
 			return nil
 		}
@@ -143,7 +143,7 @@ func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, e 
 		if err := run.Set(ctx, defragmentKey, *d); err != nil {
 			return err
 		}
-		err := o.Etcd.AtMember(ctx, &e.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.Defragment(ctx) })
+		err := o.Etcd.WithMemberNode(ctx, &e.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.Defragment(ctx) })
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return busy
 		}

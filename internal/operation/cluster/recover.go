@@ -242,9 +242,9 @@ func (o *Operations) waitForMembers(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 
-	view := o.Etcd.Look(ctx, cluster, planes)
-	why := view.Unsettled(func(m etcd.Member) bool { // an etcd that regained its quorum may still list a lost member
-		return !r.FoundRunning || slices.ContainsFunc(planes, m.Of)
+	view := o.Etcd.Inspect(ctx, cluster, planes)
+	why := view.UnsettledReason(func(m etcd.Member) bool { // an etcd that regained its quorum may still list a lost member
+		return !r.FoundRunning || slices.ContainsFunc(planes, m.RunsOn)
 	})
 	for _, s := range planes {
 		if why == "" && !slices.ContainsFunc(view.Members, func(m etcd.Member) bool { return m.Hostname == s.Hostname() }) {
@@ -256,7 +256,7 @@ func (o *Operations) waitForMembers(ctx context.Context, run *workflow.Run) erro
 		if err := o.clearLostMarks(ctx, planes); err != nil {
 			return err
 		}
-		return o.Etcd.NoteMembers(ctx, cluster.ID, view) // a sole survivor's vote is known only from this record
+		return o.Etcd.RecordMembers(ctx, cluster.ID, view) // a sole survivor's vote is known only from this record
 	}
 	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverPollInterval)).Within(o.Paced(joinTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd}).

@@ -92,7 +92,7 @@ func (o *Operations) requestedSnapshot(ctx context.Context, req operation.Reques
 
 // surveyMembers queries all control planes of a cluster and any other etcd members.
 func (o *Operations) surveyMembers(ctx context.Context, cluster fleet.Cluster) (survey memberSurvey, err error) {
-	planes, err := o.Etcd.Candidates(ctx, cluster)
+	planes, err := o.Etcd.PossibleMembers(ctx, cluster)
 	if err != nil {
 		return survey, err
 	}
@@ -143,7 +143,7 @@ func (survey memberSurvey) checkQuorumLost() *fleet.Error {
 	}
 	_, leads := survey.Leader()
 	switch {
-	case leads || survey.Why == "" || survey.Alarmed:
+	case leads || survey.Problem == "" || survey.Alarmed:
 		return refused("has its quorum: there is nothing to recover").WithHint("it says how it does: %s", fleet.Command("etcd status", name))
 	case running >= needed:
 		return refused("has no leader, but %d of %d members run and %d are needed: they choose one as soon as they reach each other", running, voters, needed).

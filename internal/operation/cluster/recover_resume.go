@@ -56,7 +56,7 @@ func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, req
 		}
 		now.Lost = append(now.Lost, name)
 		member := func(s fleet.Server) bool {
-			return s.Name == name && slices.ContainsFunc(survey.Members, func(m etcd.Member) bool { return m.Of(s) })
+			return s.Name == name && slices.ContainsFunc(survey.Members, func(m etcd.Member) bool { return m.RunsOn(s) })
 		}
 		if !slices.ContainsFunc(survey.Servers, member) {
 			outside = append(outside, name)

@@ -18,21 +18,21 @@ import (
 // Client reaches the etcd of any cluster in the store.
 type Client struct {
 	Store *store.Store
-	// Node opens the Talos API of a server.
-	Node func(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error)
+	// Connect opens the Talos API of a server.
+	Connect func(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error)
 	// Kubernetes opens the Kubernetes API of a cluster.
 	Kubernetes func(ctx context.Context, clusterID string) (*kube.Cluster, error)
 	Now        func() time.Time
 }
 
-// Candidates are the control planes that may have data of etcd.
-func (c *Client) Candidates(ctx context.Context, cluster fleet.Cluster) ([]fleet.Server, error) {
+// PossibleMembers lists the control planes that may have etcd data.
+func (c *Client) PossibleMembers(ctx context.Context, cluster fleet.Cluster) ([]fleet.Server, error) {
 	return c.Store.ControlPlanes(ctx, cluster, append([]fleet.State{fleet.Installing, fleet.Broken}, fleet.NodeStates...)...)
 }
 
-// Service looks at the etcd service of a control plane.
+// Service queries the state of a control plane's etcd service.
 func (c *Client) Service(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (talos.Service, error) {
-	node, err := c.Node(ctx, cluster, s)
+	node, err := c.Connect(ctx, cluster, s)
 	if err != nil {
 		return talos.Service{}, err
 	}
@@ -45,8 +45,8 @@ func (c *Client) Service(ctx context.Context, cluster *fleet.Cluster, s fleet.Se
 	return service, err
 }
 
-// HasData says that an etcd runs with data, or would if it could. One that waits for its bootstrap, or to join, has none, nor has one that gave
-// up waiting. While etcd prepares its start, only s.Data tells.
+// HasData reports whether an etcd runs with data, or would if it could start. An etcd that waits to be bootstrapped or to join,
+// or has given up waiting, has none. While etcd prepares to start, only s.HasData can tell.
 func HasData(s talos.Service) bool {
 	return s.State == "Running" || s.State == "Failed" && s.Data || s.Crashes() || IsLearner(s)
 }
@@ -54,10 +54,10 @@ func HasData(s talos.Service) bool {
 // IsLearner reports whether the etcd service belongs to a member without a vote. Such a member refuses to list the others.
 func IsLearner(s talos.Service) bool { return strings.Contains(s.Message, "not supported for learner") }
 
-// joinsFor is how long a control plane may take from its install until its etcd votes. Talos itself gives up after ten minutes.
-const joinsFor = 15 * time.Minute
+// maxJoinTime is how long a control plane may take from its install until its etcd votes. Talos itself gives up after ten minutes.
+const maxJoinTime = 15 * time.Minute
 
-// StillJoins says whether a control plane may still be joining etcd; of one that others installed nobody knows.
-func StillJoins(s fleet.Server, now time.Time) bool {
-	return s.Installed.At.IsZero() || now.Sub(s.Installed.At) < joinsFor
+// MayBeJoining reports whether a control plane may still be joining etcd. It is always true for one that we did not install.
+func MayBeJoining(s fleet.Server, now time.Time) bool {
+	return s.Installed.At.IsZero() || now.Sub(s.Installed.At) < maxJoinTime
 }

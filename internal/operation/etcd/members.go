@@ -14,8 +14,8 @@ import (
 
 // CheckNotMember returns an error if s is a member of the cluster's etcd, or if no other control plane can rule that out.
 func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
-	// One whose install has not ended, or stopped, may be a member as well: what counts is who answers.
-	planes, err := c.Candidates(ctx, cluster)
+	// A server whose install is unfinished or has stopped may be a member too, so all candidates are tried.
+	planes, err := c.PossibleMembers(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -27,28 +27,28 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 			WithHint("if it is lost already, create a new cluster: %s. A cluster is bootstrapped only once", fleet.Command("cluster create", fleet.NamePlaceholder))
 	}
 
-	var silent []string
+	var unreachable []string
 	for _, plane := range planes {
-		members, err := c.members(ctx, &cluster, plane)
+		members, err := c.fetchMembers(ctx, &cluster, plane)
 		if err != nil {
-			silent = append(silent, plane.Name)
-			continue // the next may answer
+			unreachable = append(unreachable, plane.Name)
+			continue // the next one may answer
 		}
 		for _, m := range members {
 			if m.Hostname == s.Hostname() {
-				return c.stillMember(ctx, cluster, s, plane, m.ID)
+				return c.stillMemberError(ctx, cluster, s, plane, m.ID)
 			}
 		}
 		return nil
 	}
 
 	return fleet.Errorf(fleet.Unavailable, "no control plane of cluster %s says whether its etcd counts %s as a member", cluster.Name, s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: silent}).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane, Servers: unreachable}).
 		WithHint("repair one of its control planes first: %s", fleet.Command("cluster health", cluster.Name))
 }
 
-// stillMember refuses to wipe a member of etcd, and says how it leaves: one that runs does so by itself.
-func (c *Client) stillMember(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, id uint64) error {
+// stillMemberError returns the refusal to wipe an etcd member, with a hint on how to remove it. A running member must leave by itself.
+func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, id uint64) error {
 	leave := fleet.Advicef("remove the member first: %s", fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(id, 16)))
 	if service, err := c.Service(ctx, &cluster, s); err == nil && service.State == "Running" {
 		leave = fleet.Advicef("it runs, so have it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
@@ -57,8 +57,8 @@ func (c *Client) stillMember(ctx context.Context, cluster fleet.Cluster, s, plan
 		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", leave)
 }
 
-func (c *Client) members(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.Member, err error) {
-	node, err := c.Node(ctx, cluster, s)
+func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.Member, err error) {
+	node, err := c.Connect(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
@@ -70,69 +70,70 @@ func (c *Client) members(ctx context.Context, cluster *fleet.Cluster, s fleet.Se
 	return members, err
 }
 
-// memberTime is how long a call may take that changes etcd: its members have to agree.
-const memberTime = 8 * time.Second
+// memberCallTimeout limits a call that changes etcd, on which its members must agree.
+const memberCallTimeout = 8 * time.Second
 
-// AtMember does something with the node of a member of etcd.
-func (c *Client) AtMember(ctx context.Context, cluster *fleet.Cluster, m Member, do func(context.Context, *talos.Node) error) error {
+// WithMemberNode connects to the member's node and calls do with a timeout of memberCallTimeout.
+func (c *Client) WithMemberNode(ctx context.Context, cluster *fleet.Cluster, m Member, do func(context.Context, *talos.Node) error) error {
 	s, err := c.ServerOf(ctx, m)
 	if err != nil {
 		return err
 	}
-	node, err := c.Node(ctx, cluster, s)
+	node, err := c.Connect(ctx, cluster, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, memberTime)
+	ctx, cancel := context.WithTimeout(ctx, memberCallTimeout)
 	defer cancel()
 	return do(ctx, node)
 }
 
-// ServerOf is the server of a member of etcd. Members know each other by addresses that may be private.
+// ServerOf returns the member's server, or a stand-in with the member's address if it has no record. That address may be private.
 func (c *Client) ServerOf(ctx context.Context, m Member) (fleet.Server, error) {
-	if m.Server == "" {
+	if m.ServerID == "" {
 		return fleet.Server{Name: m.Hostname, IPv4: m.Address}, nil
 	}
-	return c.Store.Server(ctx, m.Server)
+	return c.Store.Server(ctx, m.ServerID)
 }
 
-// TakeOutMember has the leader of etcd take a member out. Whether that may be is for the caller to know.
-func (c *Client) TakeOutMember(ctx context.Context, cluster *fleet.Cluster, look Look, id uint64) error {
-	i := slices.IndexFunc(look.Members, func(m Member) bool { return m.Leader && m.ID != id })
+// RemoveMemberUnchecked has the leader remove a member. The caller must have checked that this is safe.
+func (c *Client) RemoveMemberUnchecked(ctx context.Context, cluster *fleet.Cluster, view View, id uint64) error {
+	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Leader && m.ID != id })
 	if i < 0 {
 		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader to take a member out", cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", cluster.Name))
 	}
-	err := c.AtMember(ctx, cluster, look.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
-	if err != nil && fleet.KindOf(err) != fleet.NotFound { // else somebody was faster
+	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
+	if err != nil && fleet.KindOf(err) != fleet.NotFound { // not found means that it was already removed
 		return err
 	}
-	look.Members = slices.DeleteFunc(slices.Clone(look.Members), func(m Member) bool { return m.ID == id })
-	return c.NoteMembers(ctx, cluster.ID, look)
+	view.Members = slices.DeleteFunc(slices.Clone(view.Members), func(m Member) bool { return m.ID == id })
+	return c.RecordMembers(ctx, cluster.ID, view)
 }
 
-// NoteMembers records the members of etcd after an operation has changed them. If the quorum is lost before the next look at the cluster,
-// this record is all that is known of them.
-func (c *Client) NoteMembers(ctx context.Context, clusterID string, look Look) error {
+// RecordMembers stores the members after an operation has changed them. If the quorum is lost before the next health check, this
+// record is all that is known of them.
+func (c *Client) RecordMembers(ctx context.Context, clusterID string, view View) error {
 	cluster, err := c.Store.Cluster(ctx, clusterID)
 	if err != nil {
 		return err
 	}
-	cluster.Health.Members = look.Records()
+	cluster.Health.Members = view.Records()
 	return c.Store.SetClusterHealth(ctx, clusterID, cluster.Health)
 }
 
-// Lives says why a member that does not answer may be alive all the same, "" if it is dead: this program may be the one that is cut off.
-func (c *Client) Lives(ctx context.Context, cluster fleet.Cluster, m Member) (string, error) {
-	if m.Server != "" {
-		s, err := c.Store.Server(ctx, m.Server)
+// SignOfLife explains why a member that does not answer may still be alive, or returns "" if it is dead. The manager itself may
+// be cut off from it.
+func (c *Client) SignOfLife(ctx context.Context, cluster fleet.Cluster, m Member) (string, error) {
+	if m.ServerID != "" {
+		s, err := c.Store.Server(ctx, m.ServerID)
 		if err != nil {
 			return "", err
 		}
 		service, err := c.Service(ctx, &cluster, s)
 		switch {
-		case service.State != "" && service.Down(): // whatever became of its data
+		case service.State != "" && service.Down(): // regardless of its data
 			return "", nil
 		case errors.Is(err, talos.ErrNoEtcd):
 			return "its node has yet to start it", nil

@@ -11,18 +11,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Health is how etcd of a cluster does, as its control planes told.
+// Health summarizes a cluster's etcd as its control planes report it.
 type Health struct {
-	Voters  int  // members that vote: learners do not
-	Running int  // of them
-	Quorum  int  // how many have to run
+	Voters  int  // members other than learners
+	Running int  // running voters
+	Quorum  int  // voters that must run
 	Split   bool // control planes list different members
 }
 
 // HealthOf counts the voters among members. runs reports whether a member counts as running.
 func HealthOf(members []Member, runs func(Member) bool) (h Health) {
 	for _, m := range members {
-		h.Split = h.Split || len(m.Missed) > 0
+		h.Split = h.Split || len(m.NotSeenBy) > 0
 		if m.Learner {
 			continue
 		}
@@ -35,8 +35,8 @@ func HealthOf(members []Member, runs func(Member) bool) (h Health) {
 	return h
 }
 
-// Without is what is lost with a member of etcd that is removed.
-func (h Health) Without(m Member) string {
+// DescribeRemoval describes what is lost if m is removed.
+func (h Health) DescribeRemoval(m Member) string {
 	voters := h.Voters
 	if !m.Learner {
 		voters--
@@ -44,26 +44,26 @@ func (h Health) Without(m Member) string {
 	return fmt.Sprintf("member %s of etcd with its data (of the %d that remain, %d have to run)", m.Name(), voters, voters/2+1)
 }
 
-// Votes are those in the etcd of a cluster while one control plane is away.
+// Votes counts the etcd votes that remain while one control plane is down.
 type Votes struct {
-	Voters, Left int
-	Own          bool   // one of the voters is its own: not where somebody took that out before, or etcd was recovered without it
-	Runs         bool   // its own member does, and its node says so
-	Apart        bool   // it runs an etcd of its own, that the others have no part in
-	Why          string // etcd is not well as it is
+	Voters, Left     int
+	IsVoter          bool   // the control plane is a voter; false if it was removed or left out of a recovery
+	IsRunning        bool   // its node reports that its member runs
+	RunsSeparateEtcd bool   // see View.RunsSeparateEtcd
+	Problem          string // why etcd is already unhealthy, or ""
 }
 
-// Without returns the votes that remain while s is away.
-func (l Look) Without(s fleet.Server) Votes {
-	v := Votes{Why: l.Why, Apart: l.Apart(s)}
-	for _, m := range l.Members {
+// VotesWithout returns the votes that remain while s is down.
+func (view View) VotesWithout(s fleet.Server) Votes {
+	v := Votes{Problem: view.Problem, RunsSeparateEtcd: view.RunsSeparateEtcd(s)}
+	for _, m := range view.Members {
 		own := m.Hostname == s.Hostname()
-		v.Runs = v.Runs || own && m.Running
+		v.IsRunning = v.IsRunning || own && m.Running
 		if m.Learner {
 			continue
 		}
 		v.Voters++
-		v.Own = v.Own || own
+		v.IsVoter = v.IsVoter || own
 		if m.Running && !own {
 			v.Left++
 		}
@@ -71,76 +71,76 @@ func (l Look) Without(s fleet.Server) Votes {
 	return v
 }
 
-// Lost says that etcd would have no quorum, or that nobody can tell.
-func (v Votes) Lost() bool { return v.Left < v.needed() }
+// LosesQuorum reports whether etcd would have no quorum, or that cannot be determined.
+func (v Votes) LosesQuorum() bool { return v.Left < v.quorum() }
 
-func (v Votes) needed() int { return v.Voters/2 + 1 }
+func (v Votes) quorum() int { return v.Voters/2 + 1 }
 
-// String says how many there would be.
 func (v Votes) String() string {
-	if v.Why != "" {
-		return v.Why
+	if v.Problem != "" {
+		return v.Problem
 	}
-	return fmt.Sprintf("%d of %d members would run, %d are needed", v.Left, v.Voters, v.needed())
+	return fmt.Sprintf("%d of %d members would run, %d are needed", v.Left, v.Voters, v.quorum())
 }
 
-// GoesOn says that etcd has a quorum once a control plane has left it for good.
-func (v Votes) GoesOn() bool { return v.Why == "" && v.Left > 0 && v.Left >= v.Others()/2+1 }
+// HasQuorumAfterRemoval reports whether etcd has a quorum once the control plane has left it permanently.
+func (v Votes) HasQuorumAfterRemoval() bool {
+	return v.Problem == "" && v.Left > 0 && v.Left >= v.OtherVoters()/2+1
+}
 
-// Others are how many voters there are beside its own.
-func (v Votes) Others() int {
-	if v.Own {
+func (v Votes) OtherVoters() int {
+	if v.IsVoter {
 		return v.Voters - 1
 	}
 	return v.Voters
 }
 
-// Remaining says how many members etcd has once a control plane has left it for good.
-func (v Votes) Remaining() string {
-	if v.Why != "" {
-		return v.Why
+// DescribeRemaining describes the members that remain once the control plane has left permanently.
+func (v Votes) DescribeRemaining() string {
+	if v.Problem != "" {
+		return v.Problem
 	}
-	if v.Others() == 1 && v.Left == 1 {
+	if v.OtherVoters() == 1 && v.Left == 1 {
 		return "1 member remains, and runs"
 	}
-	return fmt.Sprintf("%d members remain, and %d of them run", v.Others(), v.Left)
+	return fmt.Sprintf("%d members remain, and %d of them run", v.OtherVoters(), v.Left)
 }
 
-const mostBehind = 1000 // changes: those of a moment, between two members that were asked one after the other
+const maxLag = 1000 // raft entries; members are not queried at the same instant
 
-// Lags says whether a member has yet to catch up with the others.
-func (m Member) Lags() bool { return m.Running && m.Behind > mostBehind }
+// IsLagging reports whether the member has yet to catch up with the others.
+func (m Member) IsLagging() bool { return m.Running && m.Behind > maxLag }
 
-// Unsettled says why etcd is not well, or one of the members that count; "" if nothing is against them.
-func (l Look) Unsettled(counts func(Member) bool) string {
+// UnsettledReason explains why etcd, or a member selected by include, is unhealthy, or returns "".
+func (view View) UnsettledReason(include func(Member) bool) string {
 	switch {
-	case l.Why != "":
-		return l.Why
-	case l.Electing:
+	case view.Problem != "":
+		return view.Problem
+	case view.Electing:
 		return "it elects a leader"
-	case slices.ContainsFunc(l.Members, func(m Member) bool { return len(m.Missed) > 0 }):
+	case slices.ContainsFunc(view.Members, func(m Member) bool { return len(m.NotSeenBy) > 0 }):
 		return "its members do not agree on who they are"
 	}
-	for _, m := range l.Members {
+	for _, m := range view.Members {
 		name := cmp.Or(m.Hostname, "a new member")
 		switch {
-		case !counts(m):
+		case !include(m):
 		case m.Learner || m.Hostname == "":
 			return name + " has no vote yet"
 		case !m.Running:
 			return name + " does not run"
-		case m.Lags():
+		case m.IsLagging():
 			return fmt.Sprintf("%s has %d changes to catch up with", name, m.Behind)
 		}
 	}
 	return ""
 }
 
-// othersTime is how long control planes have to say who votes.
-const othersTime = time.Second
+const memberListTimeout = time.Second
 
-// NotVoting says why a control plane's etcd has no vote, "" if it has: until then the cluster is as easily lost as without it.
-func (c *Client) NotVoting(ctx context.Context, s fleet.Server) (string, error) {
+// NotVotingReason explains why a control plane's etcd has no vote, or returns "". Until it votes, it adds nothing to the
+// cluster's fault tolerance.
+func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, error) {
 	cluster, err := c.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return "", err
@@ -149,40 +149,40 @@ func (c *Client) NotVoting(ctx context.Context, s fleet.Server) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	// All are asked at once, for a part of the time that there is: who is lost for good does not say so.
-	asked, cancel := context.WithTimeout(ctx, othersTime)
+	// Query all in parallel with a short timeout, because a lost control plane never answers.
+	bounded, cancel := context.WithTimeout(ctx, memberListTimeout)
 	defer cancel()
-	type word struct {
+	type reply struct {
 		own     bool
 		members []talos.Member
 		err     error
 	}
-	words := make(chan word, len(planes))
+	replies := make(chan reply, len(planes))
 	for _, plane := range planes {
 		go func() {
-			members, err := c.members(asked, &cluster, plane)
-			words <- word{plane.ID == s.ID, members, err}
+			members, err := c.fetchMembers(bounded, &cluster, plane)
+			replies <- reply{plane.ID == s.ID, members, err}
 		}()
 	}
 
-	alone, learns := false, false
+	alone, isLearner := false, false
 	for range planes {
-		w := <-words
-		if w.err != nil { // a learner is not told who the others are
+		answer := <-replies
+		if answer.err != nil { // a learner cannot list the members
 			continue
 		}
-		if w.own && len(planes) > 1 && len(w.members) == 1 { // it may have an etcd of its own: who else answers knows better
+		if answer.own && len(planes) > 1 && len(answer.members) == 1 { // it may run a separate etcd; prefer the others' answers
 			alone = true
 			continue
 		}
-		for _, m := range w.members {
+		for _, m := range answer.members {
 			if m.Hostname == s.Hostname() && !m.Learner {
 				return "", nil
 			}
 		}
-		learns = true
+		isLearner = true
 	}
-	if learns {
+	if isLearner {
 		return "etcd has it as a learner, without a vote", nil
 	}
 	if known := cluster.Health.Members; alone && len(known) == 1 && known[0].Name == s.Hostname() { // the others are lost

@@ -12,16 +12,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Status is how the etcd of a cluster does, for a person who wants to mend it.
+// Status is the state of a cluster's etcd, for a person who wants to repair it.
 type Status struct {
-	Look
+	View
 	Health  Health
 	At      time.Time
-	Servers []fleet.Server // control planes of our records
+	Servers []fleet.Server // the recorded control planes
 	Cluster fleet.Cluster
 }
 
-// Status asks every member of a cluster's etcd how it does.
+// Status queries every member of a cluster's etcd.
 func (c *Client) Status(ctx context.Context, clusterRef string) (Status, error) {
 	cluster, err := c.Store.Cluster(ctx, clusterRef)
 	if err != nil {
@@ -30,17 +30,17 @@ func (c *Client) Status(ctx context.Context, clusterRef string) (Status, error) 
 	if cluster.BootstrappedAt.IsZero() {
 		return Status{}, fleet.Errorf(fleet.Refused, "cluster %s has no etcd yet", cluster.Name).WithHint("start it: %s", fleet.Command("cluster bootstrap", cluster.Name))
 	}
-	planes, err := c.Candidates(ctx, cluster)
+	planes, err := c.PossibleMembers(ctx, cluster)
 	if err != nil {
 		return Status{}, err
 	}
 
-	look := c.Look(ctx, cluster, planes)
-	health := HealthOf(look.Members, func(m Member) bool { return m.State == "Running" })
-	return Status{Look: look, Health: health, At: c.Now(), Servers: planes, Cluster: cluster}, ctx.Err()
+	view := c.Inspect(ctx, cluster, planes)
+	health := HealthOf(view.Members, func(m Member) bool { return m.State == "Running" })
+	return Status{View: view, Health: health, At: c.Now(), Servers: planes, Cluster: cluster}, ctx.Err()
 }
 
-// Leader is the member that leads; false: nobody does.
+// Leader returns the leader, and whether there is one.
 func (st Status) Leader() (Member, bool) {
 	i := slices.IndexFunc(st.Members, func(m Member) bool { return m.Leader })
 	if i < 0 {
@@ -49,18 +49,19 @@ func (st Status) Leader() (Member, bool) {
 	return st.Members[i], true
 }
 
-// Removable says whether a member is dead as far as its own node tells: RemoveMember looks closer.
-func (st Status) Removable(m Member) bool {
-	return !m.Running && !st.Health.Split && (st.Why == "" || st.Alarmed)
+// LooksRemovable reports whether a member is dead according to its own node and etcd can change its members. RemoveMember checks
+// more thoroughly.
+func (st Status) LooksRemovable(m Member) bool {
+	return !m.Running && !st.Health.Split && (st.Problem == "" || st.Alarmed)
 }
 
-// Problems says in sentences what is not well with etcd, each with what helps; the most urgent first.
+// Problems describes etcd's faults in sentences, each with a remedy, most urgent first.
 func (st Status) Problems() (all []string) {
 	switch h := st.Health; {
-	case h.Voters == 0, st.Unheard && h.Running == 0:
+	case h.Voters == 0, st.Unreachable && h.Running == 0:
 		return []string{fmt.Sprintf("no control plane says how etcd does. Look at them: %s. If they are lost for good: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
-	case slices.ContainsFunc(st.Servers, st.Apart):
-		s := st.Servers[slices.IndexFunc(st.Servers, st.Apart)]
+	case slices.ContainsFunc(st.Servers, st.RunsSeparateEtcd):
+		s := st.Servers[slices.IndexFunc(st.Servers, st.RunsSeparateEtcd)]
 		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Command("server renew-etcd", s.Name)))
 	case h.Split:
 		all = append(all, "control planes list different members: etcd may be split. Change nothing before you know why")
@@ -69,23 +70,23 @@ func (st Status) Problems() (all []string) {
 	}
 
 	for _, m := range st.Members {
-		server := slices.IndexFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.Server })
+		server := slices.IndexFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID })
 		switch {
-		case m.Learner && server >= 0 && !StillJoins(st.Servers[server], st.At):
+		case m.Learner && server >= 0 && !MayBeJoining(st.Servers[server], st.At):
 			all = append(all, fmt.Sprintf("%s has no vote. If it joined more than a minute ago, it is stuck and no other can join: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Name)))
-		case !m.Running && st.Removable(m):
-			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), because(m), fleet.Command("etcd remove", st.Cluster.Name, m.Name())))
+		case !m.Running && st.LooksRemovable(m):
+			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, m.Name())))
 		case !m.Running && !m.Learner:
-			all = append(all, m.Name()+" does not run"+because(m))
+			all = append(all, m.Name()+" does not run"+downReasonSuffix(m))
 		}
 		for _, kind := range m.Alarms {
-			all = append(all, st.alarm(m, kind))
+			all = append(all, st.describeAlarm(m, kind))
 		}
 	}
 	return all
 }
 
-func because(m Member) string {
+func downReasonSuffix(m Member) string {
 	switch {
 	case m.Replaced:
 		return ": its node is another member now"
@@ -95,8 +96,7 @@ func because(m Member) string {
 	return ""
 }
 
-// alarm says what an alarm of a member means.
-func (st Status) alarm(m Member, kind string) string {
+func (st Status) describeAlarm(m Member, kind string) string {
 	if kind != "NOSPACE" {
 		return fmt.Sprintf("%s has the alarm %s: its data is damaged", m.Name(), kind)
 	}
@@ -104,28 +104,28 @@ func (st Status) alarm(m Member, kind string) string {
 		m.Name(), fleet.Command("etcd defragment", st.Cluster.Name), fleet.Command("etcd alarms", st.Cluster.Name, "--disarm"))
 }
 
-// Notes says what a person may want to know of members that are well.
+// Notes returns remarks on healthy members, such as that one is joining or lagging.
 func (st Status) Notes() (all []string) {
 	for _, m := range st.Members {
 		switch {
-		case m.Learner && (m.Server == "" || slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.Server && StillJoins(s, st.At) })):
+		case m.Learner && (m.ServerID == "" || slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && MayBeJoining(s, st.At) })):
 			all = append(all, m.Name()+" is joining: it has no vote yet, which takes up to a minute")
-		case m.Server == "":
+		case m.ServerID == "":
 			all = append(all, m.Name()+" is no server of this cluster by our records")
 		}
-		if m.Lags() {
+		if m.IsLagging() {
 			all = append(all, fmt.Sprintf("%s has %d changes to catch up with", m.Name(), m.Behind))
 		}
 	}
 	return all
 }
 
-// Find finds one by its hostname, its server's name, or its ID as talosctl prints it.
-func (st Status) Find(name string) (Member, error) {
+// FindMember finds a member by its hostname, its server's name, or its ID as talosctl prints it.
+func (st Status) FindMember(name string) (Member, error) {
 	var found []Member
 	for _, m := range st.Members {
-		called := slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.Server && s.Name == name })
-		if called || m.Hostname == name || strconv.FormatUint(m.ID, 16) == strings.TrimLeft(strings.TrimPrefix(strings.ToLower(name), "0x"), "0") {
+		hasServerName := slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && s.Name == name })
+		if hasServerName || m.Hostname == name || strconv.FormatUint(m.ID, 16) == strings.TrimLeft(strings.TrimPrefix(strings.ToLower(name), "0x"), "0") {
 			found = append(found, m)
 		}
 	}
@@ -140,23 +140,23 @@ func (st Status) Find(name string) (Member, error) {
 	return found[0], nil
 }
 
-// Unhealthy says why etcd is not well, "" if it is. An alarm does not count: who mends it has to work on.
-func (st Status) Unhealthy() string {
-	look := st.Look
-	if look.Alarmed {
-		look.Why = ""
+// UnhealthyReason explains why etcd is unhealthy, or returns "". Alarms are ignored, so that the operations which clear them can run.
+func (st Status) UnhealthyReason() string {
+	view := st.View
+	if view.Alarmed {
+		view.Problem = ""
 	}
-	return look.Unsettled(func(Member) bool { return true })
+	return view.UnsettledReason(func(Member) bool { return true })
 }
 
-// Refuse says that something is not done to etcd as it is.
-func (st Status) Refuse(what, why string) error {
+// RefusedError returns an error that refuses an action on what, because of etcd's current state.
+func (st Status) RefusedError(what, why string) error {
 	return fleet.Errorf(fleet.Refused, "%s of cluster %s: %s", what, st.Cluster.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", st.Cluster.Name))
 }
 
-// ForfeitLeadership has another member lead etcd, and says how etcd does then. name is who gives it up, if it
-// leads; "": whoever does.
+// ForfeitLeadership makes the leader hand over to another member, and returns the new status. If name is not "", it does so only
+// if that member leads.
 func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name string) (Status, error) {
 	st, err := c.Status(ctx, clusterRef)
 	if err != nil {
@@ -165,7 +165,7 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 	const what = "leadership in etcd"
 	leader, leads := st.Leader()
 	if name != "" {
-		m, err := st.Find(name)
+		m, err := st.FindMember(name)
 		if err != nil {
 			return st, err
 		}
@@ -174,17 +174,17 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 		}
 	}
 
-	switch why := st.Unhealthy(); {
+	switch why := st.UnhealthyReason(); {
 	case !leads:
-		return st, st.Refuse(what, "nobody leads")
+		return st, st.RefusedError(what, "nobody leads")
 	case len(st.Members) == 1:
-		return st, st.Refuse(what, leader.Name()+" is its only member")
-	case why != "": // Talos gives it to the first other member, whether that one runs or not
-		return st, st.Refuse(what, "it can be handed over only while all members are well, but "+why)
+		return st, st.RefusedError(what, leader.Name()+" is its only member")
+	case why != "": // Talos picks the first other member, running or not
+		return st, st.RefusedError(what, "it can be handed over only while all members are well, but "+why)
 	}
 
 	to := ""
-	err = c.AtMember(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error {
+	err = c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error {
 		to, err = n.ForfeitLeadership(ctx)
 		return err
 	})
@@ -197,7 +197,7 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 	return c.Status(ctx, clusterRef)
 }
 
-// DisarmAlarms takes back the alarms of all members, and says how etcd does then.
+// DisarmAlarms clears the alarms of all members and returns the new status.
 func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (Status, error) {
 	st, err := c.Status(ctx, clusterRef)
 	if err != nil {
@@ -205,13 +205,13 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 	}
 	leader, leads := st.Leader()
 	if !leads {
-		return st, st.Refuse("alarms of etcd", "nobody leads, so nothing can be changed")
+		return st, st.RefusedError("alarms of etcd", "nobody leads, so nothing can be changed")
 	}
 	if !st.Alarmed {
 		return st, nil
 	}
 
-	if err := c.AtMember(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error { return n.DisarmAlarms(ctx) }); err != nil {
+	if err := c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error { return n.DisarmAlarms(ctx) }); err != nil {
 		return st, err
 	}
 	if err := c.Store.Audit(ctx, actor, "cluster.etcd-disarm", "cluster", st.Cluster.ID, st.Cluster.Name+": alarms of etcd disarmed"); err != nil {
@@ -220,21 +220,21 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 	return c.Status(ctx, clusterRef)
 }
 
-// RemoveMember takes a dead member out of etcd, and says how etcd does then.
+// RemoveMember removes a dead member from etcd and returns the new status.
 func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name string) (Status, error) {
 	st, err := c.Status(ctx, clusterRef)
 	if err != nil {
 		return st, err
 	}
-	m, err := st.Find(name)
+	m, err := st.FindMember(name)
 	if err != nil {
 		return st, err
 	}
-	if err := c.mayRemove(ctx, st, m); err != nil {
+	if err := c.checkRemovable(ctx, st, m); err != nil {
 		return st, err
 	}
 
-	if err := c.TakeOutMember(ctx, &st.Cluster, st.Look, m.ID); err != nil {
+	if err := c.RemoveMemberUnchecked(ctx, &st.Cluster, st.View, m.ID); err != nil {
 		return st, err
 	}
 	if err := c.Store.Audit(ctx, actor, "cluster.etcd-remove", "cluster", st.Cluster.ID, fmt.Sprintf("%s: member %s (%x) removed from etcd", st.Cluster.Name, m.Name(), m.ID)); err != nil {
@@ -243,18 +243,18 @@ func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name strin
 	return c.Status(ctx, clusterRef)
 }
 
-// leaves is how a member that runs leaves for good, with the node that it is on.
-func (st Status) leaves(m Member) fleet.Advice {
+// leaveHint explains how a running member leaves permanently, together with its node.
+func (st Status) leaveHint(m Member) fleet.Advice {
 	for _, s := range st.Servers {
-		if s.ID == m.Server && s.IsNode() {
+		if s.ID == m.ServerID && s.IsNode() {
 			return fleet.Advicef("have its server leave the cluster: %s", fleet.Command("server leave", s.Name))
 		}
 	}
 	return fleet.Advicef("a control plane that is to go for good leaves etcd by itself: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))
 }
 
-// mayRemove refuses to remove a member that lives, or without which etcd has no quorum.
-func (c *Client) mayRemove(ctx context.Context, st Status, m Member) error {
+// checkRemovable refuses to remove a member that is alive or that the quorum needs.
+func (c *Client) checkRemovable(ctx context.Context, st Status, m Member) error {
 	what := "member " + m.Name() + " of etcd"
 	voters := st.Health.Voters
 	if !m.Learner {
@@ -262,23 +262,23 @@ func (c *Client) mayRemove(ctx context.Context, st Status, m Member) error {
 	}
 	switch {
 	case st.Health.Split:
-		return st.Refuse(what, "control planes list different members; nobody knows which ones belong together")
-	case st.Why != "" && !st.Alarmed:
-		return st.Refuse(what, "without a quorum etcd changes no member: "+st.Why)
+		return st.RefusedError(what, "control planes list different members; nobody knows which ones belong together")
+	case st.Problem != "" && !st.Alarmed:
+		return st.RefusedError(what, "without a quorum etcd changes no member: "+st.Problem)
 	case m.Running:
 		return fleet.Errorf(fleet.Refused, "member %s of etcd of cluster %s runs: only a dead one is removed", m.Name(), st.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
-			WithHint("%s", st.leaves(m))
+			WithHint("%s", st.leaveHint(m))
 	case st.Health.Running < voters/2+1:
-		return st.Refuse(what, fmt.Sprintf("without it there is no quorum: %d of %d members would run, %d are needed", st.Health.Running, voters, voters/2+1))
+		return st.RefusedError(what, fmt.Sprintf("without it there is no quorum: %d of %d members would run, %d are needed", st.Health.Running, voters, voters/2+1))
 	}
 
 	if m.Replaced {
 		return nil
 	}
-	why, err := c.Lives(ctx, st.Cluster, m)
+	why, err := c.SignOfLife(ctx, st.Cluster, m)
 	if err == nil && why != "" {
-		err = st.Refuse(what, why)
+		err = st.RefusedError(what, why)
 	}
 	return err
 }

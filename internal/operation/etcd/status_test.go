@@ -28,7 +28,7 @@ func TestEtcdIsRepairedByItsCommands(t *testing.T) {
 	})
 }
 
-// checkRepairs mends the etcd of a cluster with three control planes: a full one, a dead member, and a learner that is stuck.
+// checkRepairs repairs the etcd of three control planes: a full database, a dead member and a stuck learner.
 func checkRepairs(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	e := l.EtcdStatus(t)
@@ -53,7 +53,7 @@ func checkRepairs(t *testing.T, l *operationtest.Lab) {
 	checkRenewSplitMember(t, l)
 }
 
-// checkDefragment empties a full etcd, at which the program dies after each step.
+// checkDefragment defragments a full etcd while the manager crashes after each step.
 func checkDefragment(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.Machine(t, "control-plane-3").Fault(func(f *world.Faults) { f.EtcdFull = 1 })
@@ -82,7 +82,7 @@ func checkDefragment(t *testing.T, l *operationtest.Lab) {
 	operationtest.WantError(t, "one that is not worth it", err, "more than half of the database is in use", "talos-manager etcd defragment prod control-plane-1 --always")
 }
 
-// checkRemoveDeadMember removes a member whose server is off, but none that only this program does not reach.
+// checkRemoveDeadMember removes a member whose server is off, but not a member that is merely unreachable for the manager.
 func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	m := l.Machine(t, "control-plane-2")
@@ -113,7 +113,7 @@ func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkBootingMemberStays does not remove a member that has yet to run again after a reboot.
+// checkBootingMemberStays checks that a member cannot be removed while it starts after a reboot.
 func checkBootingMemberStays(t *testing.T, l *operationtest.Lab, m *world.Machine) {
 	t.Helper()
 	m.Fault(func(f *world.Faults) { f.EtcdTime = 30 * time.Minute })
@@ -139,7 +139,7 @@ func checkBootingMemberStays(t *testing.T, l *operationtest.Lab, m *world.Machin
 	operationtest.WantError(t, "a member whose node boots", err, "start", "etcd status prod")
 }
 
-// checkRenewStuckLearner has a control plane join again that was removed. At first it gets no vote, and keeps all others from joining.
+// checkRenewStuckLearner rejoins a removed control plane. At first it stays a learner and keeps all others from joining.
 func checkRenewStuckLearner(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	m := l.Machine(t, "control-plane-2")
@@ -186,7 +186,7 @@ func startRenew(t *testing.T, l *operationtest.Lab) fleet.Operation {
 	return op
 }
 
-// checkRenewSplitMember has a control plane join again that has begun an etcd of its own.
+// checkRenewSplitMember rejoins a control plane that has started its own etcd.
 func checkRenewSplitMember(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.Machine(t, "control-plane-2").Fault(func(f *world.Faults) { f.EtcdAlone = 1 })
@@ -206,17 +206,16 @@ func checkRenewSplitMember(t *testing.T, l *operationtest.Lab) {
 	l.WantMembers(t, "control-plane-1", "control-plane-2", "control-plane-3")
 }
 
-// What is wrong with etcd is said with the command that helps.
-func TestEtcdSaysWhatIsNotWellAndWhatHelps(t *testing.T) {
+func TestEtcdProblemsNameTheCommandThatFixesThem(t *testing.T) {
 	t.Parallel()
 	member := func(name string, missed ...string) etcd.Member {
-		return etcd.Member{Hostname: name, Server: name, Running: true, State: "Running", Missed: missed}
+		return etcd.Member{Hostname: name, ServerID: name, Running: true, State: "Running", NotSeenBy: missed}
 	}
-	off := etcd.Member{Hostname: "c", Server: "c", Problem: "no answer in time"}
+	off := etcd.Member{Hostname: "c", ServerID: "c", Problem: "no answer in time"}
 	for _, tc := range []struct {
 		why     string
 		members []etcd.Member
-		broken  string // what is wrong with its quorum
+		broken  string // the expected quorum problem
 		want    []string
 	}{
 		{"all is well", []etcd.Member{member("a"), member("b")}, "", nil},
@@ -225,8 +224,8 @@ func TestEtcdSaysWhatIsNotWellAndWhatHelps(t *testing.T) {
 		{"a dead one", []etcd.Member{member("a"), member("b"), off}, "", []string{"c does not run (no answer in time). If its server is lost for good: talos-manager etcd remove"}},
 		{"no quorum", []etcd.Member{member("a"), off}, "etcd: no leader", []string{"there is no quorum: 1 of 2 members run, 2 are needed", "c does not run"}},
 	} {
-		look := etcd.Look{Members: tc.members, Why: tc.broken}
-		got := etcd.Status{Look: look, Health: operation.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()
+		view := etcd.View{Members: tc.members, Problem: tc.broken}
+		got := etcd.Status{View: view, Health: operation.ClusterReport{Members: tc.members}.EtcdHealth()}.Problems()
 		if len(got) != len(tc.want) {
 			t.Errorf("%s: %q", tc.why, got)
 			continue

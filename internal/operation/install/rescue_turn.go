@@ -20,7 +20,7 @@ func (o *Operations) mayStop(ctx context.Context, s fleet.Server) error {
 		return err
 	}
 	v, err := o.VotesWithout(ctx, in)
-	if err != nil || !v.Runs || !v.Lost() {
+	if err != nil || !v.IsRunning || !v.LosesQuorum() {
 		return err
 	}
 	return operation.QuorumLostError(in, v, shutDownFirst(s))
@@ -54,7 +54,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, s fleet.S
 		return err
 	}
 	runs := false
-	if err := o.WaitUntilSafeToStop(ctx, run, in, shutDownFirst(s), func(v etcd.Votes) bool { runs = v.Runs; return !runs }); err != nil || !runs {
+	if err := o.WaitUntilSafeToStop(ctx, run, in, shutDownFirst(s), func(v etcd.Votes) bool { runs = v.IsRunning; return !runs }); err != nil || !runs {
 		return err
 	}
 	ended := operation.ShutdownRecord{RequestedAt: o.Now()}

@@ -191,7 +191,7 @@ func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in 
 	pair := false
 	way := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
 	err := o.WaitUntilSafeToStop(ctx, run, in, way, func(v etcd.Votes) bool {
-		whole := v.Why == "" && v.Own && v.Left == v.Voters-1
+		whole := v.Problem == "" && v.IsVoter && v.Left == v.Voters-1
 		pair = whole && v.Voters == 2
 		return whole && v.Voters == 1 || pair && strings.TrimSpace(answer) == name
 	})

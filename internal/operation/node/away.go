@@ -122,7 +122,7 @@ func (o *Operations) awaitTurn(ctx context.Context, run *workflow.Run, in operat
 	loses := in.Options.(taking).LosesQuorum()
 	leaves, _ := o.leavesEtcd(ctx, in) // in doubt it stays a member, for which the others need more votes
 	err := o.WaitUntilSafeToStop(ctx, run, in, lossAccepted(in), func(v etcd.Votes) bool {
-		return loses || leaves && v.Lost() && v.GoesOn() // of two members, one can go on alone
+		return loses || leaves && v.LosesQuorum() && v.HasQuorumAfterRemoval() // of two members, one can go on alone
 	})
 	if leaves && fleet.KindOf(err) == fleet.Refused { // whoever leaves cannot accept the loss
 		return cmp.Or(o.mayLeaveEtcd(ctx, in), err)
@@ -295,7 +295,7 @@ func (o *Operations) parting(ctx context.Context, in operation.Request) (string,
 	if err != nil {
 		return "", err
 	}
-	if v.Lost() {
+	if v.LosesQuorum() {
 		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API does not answer until it is back.", text, v), nil
 	}
 	return fmt.Sprintf("%s It is a control plane. In etcd, %s.", text, v), nil

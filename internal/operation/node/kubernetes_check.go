@@ -154,7 +154,7 @@ func (o *Operations) unready(ctx context.Context, in operation.Request) (why str
 	}
 
 	planes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
-	if why := o.Etcd.Look(ctx, in.Cluster, planes).Unsettled(func(etcd.Member) bool { return true }); why != "" {
+	if why := o.Etcd.Inspect(ctx, in.Cluster, planes).UnsettledReason(func(etcd.Member) bool { return true }); why != "" {
 		return "etcd: " + why, nil
 	}
 	return "", ctx.Err()

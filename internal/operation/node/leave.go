@@ -98,7 +98,7 @@ func (o *Operations) mayLeaveEtcd(ctx context.Context, in operation.Request) err
 		return lastPlane(in)
 	}
 	v, err := o.VotesWithout(ctx, in)
-	if err != nil || v.GoesOn() {
+	if err != nil || v.HasQuorumAfterRemoval() {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot go on without %s: %s", in.Cluster.Name, in.Server.Name, v).
@@ -151,7 +151,7 @@ func (o *Operations) etcdWithout(ctx context.Context, in operation.Request) (str
 	if err != nil {
 		return "", err
 	}
-	return fmt.Sprintf(" It is a control plane. In etcd, %s.", v.Remaining()), nil
+	return fmt.Sprintf(" It is a control plane. In etcd, %s.", v.DescribeRemaining()), nil
 }
 
 // farewell says which volumes of a node go and which stay, and what becomes of its pods.

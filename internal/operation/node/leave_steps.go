@@ -39,8 +39,8 @@ func (o *Operations) lookIfLost(ctx context.Context, run *workflow.Run) error {
 	return o.awaitLoss(ctx, in)
 }
 
-func ownMember(look etcd.Look, s fleet.Server) int {
-	return slices.IndexFunc(look.Members, func(m etcd.Member) bool { return m.Of(s) })
+func ownMember(look etcd.View, s fleet.Server) int {
+	return slices.IndexFunc(look.Members, func(m etcd.Member) bool { return m.RunsOn(s) })
 }
 
 // leaveEtcd asks the others whether a control plane has left etcd, and takes it out if it has not: one whose etcd did not run is wiped
@@ -57,23 +57,23 @@ func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	look := o.Etcd.Look(ctx, in.Cluster, planes)
-	unwell := look.Why != "" && !look.Alarmed || len(look.Members) == 0
+	look := o.Etcd.Inspect(ctx, in.Cluster, planes)
+	unwell := look.Problem != "" && !look.Alarmed || len(look.Members) == 0
 	if unwell && in.Options.(taking).LosesQuorum() {
-		run.Warn(ctx, "etcd of %s does not go on without %s: %s", in.Cluster.Name, in.Server.Name, look.Why)
+		run.Warn(ctx, "etcd of %s does not go on without %s: %s", in.Cluster.Name, in.Server.Name, look.Problem)
 		return nil
 	}
 	if unwell {
-		return workflow.Wait("etcd of "+in.Cluster.Name+" to say who its members are: "+look.Why, o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
+		return workflow.Wait("etcd of "+in.Cluster.Name+" to say who its members are: "+look.Problem, o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
 			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.RetryCommand(run))
 	}
 
 	i := ownMember(look, in.Server)
 	if i < 0 {
 		run.Log(ctx, "etcd of %s has %d members, and %s is none", in.Cluster.Name, len(look.Members), in.Server.Name)
-		return o.Etcd.NoteMembers(ctx, in.Cluster.ID, look)
+		return o.Etcd.RecordMembers(ctx, in.Cluster.ID, look)
 	}
-	if err := o.Etcd.TakeOutMember(ctx, &in.Cluster, look, look.Members[i].ID); err != nil {
+	if err := o.Etcd.RemoveMemberUnchecked(ctx, &in.Cluster, look, look.Members[i].ID); err != nil {
 		return err
 	}
 	run.Log(ctx, "member %s (%x) removed from etcd", look.Members[i].Name(), look.Members[i].ID)

@@ -13,7 +13,7 @@ import (
 
 // awaitLoss waits until nobody believes in a lost node any more: this program may be the only one that does not reach it.
 func (o *Operations) awaitLoss(ctx context.Context, in operation.Request) error {
-	why, err := o.Etcd.Lives(ctx, in.Cluster, etcd.Member{Server: in.Server.ID, Hostname: in.Server.Hostname()})
+	why, err := o.Etcd.SignOfLife(ctx, in.Cluster, etcd.Member{ServerID: in.Server.ID, Hostname: in.Server.Hostname()})
 	if err != nil || why == "" {
 		return err
 	}

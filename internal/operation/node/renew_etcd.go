@@ -40,7 +40,7 @@ func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Request) err
 }
 
 // stuckMember finds the members of etcd that a node has, to remove them: none if somebody has done that.
-func (o *Operations) stuckMember(ctx context.Context, in operation.Request) (look etcd.Look, err error) {
+func (o *Operations) stuckMember(ctx context.Context, in operation.Request) (look etcd.View, err error) {
 	s, status := in.Server, fleet.Command("etcd status", in.Cluster.Name)
 	if err := o.CheckSafeToJoinEtcd(ctx, in.Cluster, s); err != nil {
 		return look, err
@@ -49,22 +49,22 @@ func (o *Operations) stuckMember(ctx context.Context, in operation.Request) (loo
 	if err != nil {
 		return look, err
 	}
-	look = o.Etcd.Look(ctx, in.Cluster, planes)
-	if look.Apart(s) { // the others know who belongs to them
-		look = o.Etcd.Look(ctx, in.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
+	look = o.Etcd.Inspect(ctx, in.Cluster, planes)
+	if look.RunsSeparateEtcd(s) { // the others know who belongs to them
+		look = o.Etcd.Inspect(ctx, in.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
 		return look, nil
 	}
-	if why := look.Why; why != "" && !look.Alarmed {
+	if why := look.Problem; why != "" && !look.Alarmed {
 		return look, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot take %s in again: %s", in.Cluster.Name, s.Name, why).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", status)
 	}
 
 	for _, m := range look.Members {
 		switch {
-		case !m.Of(s):
+		case !m.RunsOn(s):
 		case m.Running && !m.Learner:
 			return look, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", status)
-		case m.Learner && !s.Installed.At.IsZero() && etcd.StillJoins(s, o.Now()):
+		case m.Learner && !s.Installed.At.IsZero() && etcd.MayBeJoining(s, o.Now()):
 			return look, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", status)
 		}
 	}
@@ -88,10 +88,10 @@ func (o *Operations) removeMember(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 	for _, m := range look.Members {
-		if !m.Of(in.Server) {
+		if !m.RunsOn(in.Server) {
 			continue
 		}
-		if err := o.Etcd.TakeOutMember(ctx, &in.Cluster, look, m.ID); err != nil {
+		if err := o.Etcd.RemoveMemberUnchecked(ctx, &in.Cluster, look, m.ID); err != nil {
 			return err
 		}
 		run.Log(ctx, "member %s (%x) removed from etcd", m.Name(), m.ID)

@@ -137,7 +137,7 @@ func (o *Operations) mayJoinEtcd(ctx context.Context, in operation.Request) erro
 		return nil
 	}
 	v, err := o.VotesWithout(ctx, in)
-	if err != nil || v.Why == "" && v.Left >= v.Others() {
+	if err != nil || v.Problem == "" && v.Left >= v.OtherVoters() {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not well: %s", in.Cluster.Name, v).

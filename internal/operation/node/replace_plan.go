@@ -84,21 +84,21 @@ func (o *Operations) votesMeanwhile(ctx context.Context, in operation.Request, n
 	if err != nil {
 		return "", err
 	}
-	if v.Why != "" {
-		return "etcd: " + v.Why + ".", nil
+	if v.Problem != "" {
+		return "etcd: " + v.Problem + ".", nil
 	}
 
 	say := func(when string, run, all int) string {
 		return fmt.Sprintf("%s %d of %d members run, %d are needed", when, run, all, all/2+1)
 	}
 	run := v.Left
-	if v.Runs {
+	if v.IsRunning {
 		run++
 	}
-	now, end := say("now", run, v.Voters), say("at the end", v.Left+1, v.Others()+1)
+	now, end := say("now", run, v.Voters), say("at the end", v.Left+1, v.OtherVoters()+1)
 	between := say("when "+next+" has joined", run+1, v.Voters+1)
 	if in.Options.(verb.ReplaceOptions).OldFirst() {
-		between = say("without "+in.Server.Name, v.Left, v.Others())
+		between = say("without "+in.Server.Name, v.Left, v.OtherVoters())
 	}
 	return fmt.Sprintf("In etcd, %s; %s; %s.", now, between, end), nil
 }

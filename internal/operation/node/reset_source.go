@@ -98,7 +98,7 @@ func (o *Operations) doubtAsking(ctx context.Context, in operation.Request) stri
 	if power, err := o.powerOf(ctx, s); err != nil || power == fleet.PowerOff {
 		return "its provider does not say that it is on"
 	}
-	lives, err := o.Etcd.Lives(ctx, in.Cluster, etcd.Member{Hostname: s.Hostname()})
+	lives, err := o.Etcd.SignOfLife(ctx, in.Cluster, etcd.Member{Hostname: s.Hostname()})
 	switch {
 	case lives != "":
 		return "Kubernetes says that its node is Ready"

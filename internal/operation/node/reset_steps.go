@@ -64,8 +64,8 @@ func (o *Operations) leavesByItself(ctx context.Context, in operation.Request) (
 // nothing. Who deletes it all the same may end etcd for good: so it waits for the others, unless a person wants that.
 func (o *Operations) partsWithEtcd(ctx context.Context, in operation.Request, ends bool) (bool, error) {
 	v, err := o.VotesWithout(ctx, in)
-	if err != nil || v.Apart || v.GoesOn() || ends {
-		return v.GoesOn() && !v.Apart, err
+	if err != nil || v.RunsSeparateEtcd || v.HasQuorumAfterRemoval() || ends {
+		return v.HasQuorumAfterRemoval() && !v.RunsSeparateEtcd, err
 	}
 	return false, workflow.Wait(fmt.Sprintf("etcd of %s to be well without %s: %s", in.Cluster.Name, in.Server.Name, v), o.Paced(emptyLook)).Within(o.Paced(patience)).
 		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).

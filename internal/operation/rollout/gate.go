@@ -81,9 +81,9 @@ func (c *Controller) lookAtGate(ctx context.Context, cluster fleet.Cluster, g fl
 		if err != nil {
 			return false, "", err
 		}
-		look := c.ops.Etcd.Look(ctx, cluster, planes)
-		if look.Why != "" {
-			return false, look.Why, nil
+		look := c.ops.Etcd.Inspect(ctx, cluster, planes)
+		if look.Problem != "" {
+			return false, look.Problem, nil
 		}
 		return true, fmt.Sprintf("%d members, no alarm", len(look.Members)), nil
 	case fleet.GateHTTP:

@@ -217,8 +217,8 @@ func (w *walk) leaderLast(ctx context.Context, left []int, next fleet.Server) (*
 	if err != nil {
 		return n, next, err
 	}
-	look := w.c.ops.Etcd.Look(ctx, w.in.Cluster, planes)
-	if !slices.ContainsFunc(look.Members, func(m etcd.Member) bool { return m.Leader && m.Server == next.ID }) {
+	look := w.c.ops.Etcd.Inspect(ctx, w.in.Cluster, planes)
+	if !slices.ContainsFunc(look.Members, func(m etcd.Member) bool { return m.Leader && m.ServerID == next.ID }) {
 		return n, next, nil
 	}
 	other, err := w.c.ops.Store.Server(ctx, w.r.Nodes[left[1]].Server)

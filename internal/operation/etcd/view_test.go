@@ -7,15 +7,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
-// A control plane that stops in the moment in which it joins may begin an etcd of its own. Who else lists other members than it does is no such one.
+// A control plane that stops just as it joins may start its own etcd. Other differences between member lists must not be
+// mistaken for that.
 func TestAControlPlaneWithAnEtcdOfItsOwnIsKnown(t *testing.T) {
 	t.Parallel()
 	s := fleet.Server{ID: "c", Name: "c", IPv4: "192.0.2.3"}
-	own := etcd.Member{ID: 9, Hostname: "c", Server: "c", Running: true, Behind: 8000, SeenBy: []string{"c"}, Missed: []string{"a", "b"}}
-	a := etcd.Member{ID: 1, Hostname: "a", Server: "a", Running: true, SeenBy: []string{"a", "b"}, Missed: []string{"c"}}
+	own := etcd.Member{ID: 9, Hostname: "c", ServerID: "c", Running: true, Behind: 8000, SeenBy: []string{"c"}, NotSeenBy: []string{"a", "b"}}
+	a := etcd.Member{ID: 1, Hostname: "a", ServerID: "a", Running: true, SeenBy: []string{"a", "b"}, NotSeenBy: []string{"c"}}
 	newest, known, seen, one := own, own, a, own
-	newest.Behind, known.Missed, seen.SeenBy, one.Missed = 0, nil, []string{"a", "b", "c"}, []string{"a"}
-	expected := etcd.Member{ID: 2, Learner: true, Address: "192.0.2.3", SeenBy: []string{"a"}, Missed: []string{"c"}}
+	newest.Behind, known.NotSeenBy, seen.SeenBy, one.NotSeenBy = 0, nil, []string{"a", "b", "c"}, []string{"a"}
+	expected := etcd.Member{ID: 2, Learner: true, Address: "192.0.2.3", SeenBy: []string{"a"}, NotSeenBy: []string{"c"}}
 	for _, tc := range []struct {
 		why     string
 		members []etcd.Member
@@ -29,7 +30,7 @@ func TestAControlPlaneWithAnEtcdOfItsOwnIsKnown(t *testing.T) {
 		{"it has the others", []etcd.Member{own, seen}, false},
 		{"it does not run", []etcd.Member{a}, false},
 	} {
-		if got := (etcd.Look{Members: tc.members}).Apart(s); got != tc.want {
+		if got := (etcd.View{Members: tc.members}).RunsSeparateEtcd(s); got != tc.want {
 			t.Errorf("%s: %t", tc.why, got)
 		}
 	}
