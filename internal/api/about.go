@@ -37,8 +37,8 @@ func (a *api) showSSHKey(context.Context, *empty) (*body[client.SSHKey], error) 
 }
 
 func (a *api) checkAddress(ctx context.Context, _ *empty) (*body[client.List[client.AddressCheck]], error) {
-	return respond(toList(a.Operations.CheckAddress(ctx), func(c install.AddressCheck) client.AddressCheck {
-		return client.AddressCheck{What: c.What, Problem: c.Problem, Hint: c.Hint, Warning: c.Warning}
+	return respond(toList(a.Operations.CheckPublicAddress(ctx), func(c install.AddressCheck) client.AddressCheck {
+		return client.AddressCheck{What: c.Title, Problem: c.Problem, Hint: c.Hint, Warning: c.Warning}
 	}), ctx.Err())
 }
 

@@ -48,7 +48,7 @@ func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanReq
 		return nil, err
 	}
 	n, err := a.loadNames(ctx)
-	return respond(toList(all, func(o install.Ordered) client.Ordered {
+	return respond(toList(all, func(o install.StartResult) client.Ordered {
 		out := client.Ordered{Server: client.Ref{ID: o.Server.ID, Name: o.Server.Name}}
 		if o.Err != nil {
 			out.Error = &newErrorResponse(o.Err).Body
@@ -69,7 +69,7 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: convertOrNil(p.Problems, toProblem), Warnings: convertOrNil(p.Warnings, toProblem),
 		Meta: convertOrNil(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
 		Scripts: convertOrNil(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
-			return client.PreviewScript{Step: s.Step, Name: s.Name, Line: s.Line(), Why: s.Why, Text: s.Text}
+			return client.PreviewScript{Step: s.Step, Name: s.Name, Line: s.CommandLine(), Why: s.Summary, Text: s.Text}
 		}),
 	}
 	if p.Disk.Name != "" {
@@ -82,17 +82,17 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.InstallPlan], error) {
 	p, err := a.Operations.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	return respond(client.InstallPlan{
-		At: p.At, End: p.End, AtOnce: p.AtOnce, Servers: toList(p.Servers, toPlannedInstall).Items,
+		At: p.At, End: p.End, AtOnce: p.Concurrency, Servers: toList(p.Servers, toPlannedInstall).Items,
 		Budgets: convertOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
 			return client.PlannedBudget{
-				Account: b.Account, Group: b.Group, Calls: b.Limit.Calls, Seconds: b.Limit.Window.Seconds(), Used: b.Used, Back: b.Back, Needed: b.Needed, Last: b.Last,
+				Account: b.Account, Group: b.Group, Calls: b.Limit.Calls, Seconds: b.Limit.Window.Seconds(), Used: b.Used, Back: b.RestoredAt, Needed: b.Needed, Last: b.LastUse,
 			}
 		}),
 		Times: convertOrNil(p.Phases, func(t install.PhaseTime) client.PhaseTime {
-			return client.PhaseTime{Provider: string(t.Provider), Phase: t.Phase, Seconds: t.Takes.Seconds(), Measured: t.Measured}
+			return client.PhaseTime{Provider: string(t.Provider), Phase: t.Phase, Seconds: t.Duration.Seconds(), Measured: t.Samples}
 		}),
-		Shorter: convertOrNil(p.Shorter, func(s install.ShorterPlan) client.ShorterPlan {
-			return client.ShorterPlan{What: s.What, How: s.How, Seconds: s.Saves.Seconds(), Each: s.Each.Seconds(), End: s.End}
+		Shorter: convertOrNil(p.Alternatives, func(s install.Alternative) client.ShorterPlan {
+			return client.ShorterPlan{What: s.Summary, How: s.How, Seconds: s.SavesTotal.Seconds(), Each: s.SavesAverage.Seconds(), End: s.End}
 		}),
 	}, err)
 }

@@ -232,7 +232,7 @@ func (a *api) recoverUUID(ctx context.Context, in *struct {
 }
 
 func (a *api) bootServer(ctx context.Context, in *ByRef) (*body[client.Operation], error) {
-	o, err := a.Operations.Boot(ctx, access.Actor(ctx), in.Ref)
+	o, err := a.Operations.BootFromDisk(ctx, access.Actor(ctx), in.Ref)
 	return a.operationResponse(ctx, o, err)
 }
 
@@ -241,7 +241,7 @@ func (a *api) authorizeSSHKey(ctx context.Context, in *struct {
 	Body client.PublicKey
 },
 ) (*body[client.SSHAccess], error) {
-	target, err := a.Operations.LetIn(ctx, access.Actor(ctx), in.Ref, in.Body.Key)
+	target, err := a.Operations.AuthorizeSSHKey(ctx, access.Actor(ctx), in.Ref, in.Body.Key)
 	return respond(client.SSHAccess{User: "root", Address: target.Address, Port: target.Port, HostKey: target.HostKey}, err)
 }
 

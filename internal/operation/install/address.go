@@ -17,32 +17,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// AddressCheck is one thing that was looked at of our public address.
+// AddressCheck is the result of one check of the manager's public address.
 type AddressCheck struct {
-	What    string // "It is an HTTPS address"
-	Problem string // why not, "" if all is well
+	Title   string // "It is an HTTPS address"
+	Problem string // "" if the check passed
 	Hint    string // what to do about it
-	Warning bool   // machines may get along with it
+	Warning bool   // machines may work despite the problem
 }
 
-// addressTime is how long the address may take to answer.
-const addressTime = 8 * time.Second
+const addressCheckTimeout = 8 * time.Second
 
-// CheckAddress looks, from here, whether our public address answers as machines need it: /healthz, and /config, from
-// which they fetch their configs. What is between the machines and us it cannot know. It ends at the first thing that
-// keeps machines from us.
-func (o *Operations) CheckAddress(ctx context.Context) []AddressCheck {
-	ctx, cancel := context.WithTimeout(ctx, addressTime)
+// CheckPublicAddress checks that the manager's public address serves /healthz and /config, from which machines fetch their
+// configs. It runs from here and cannot see the network between the machines and us. It stops at the first problem that is not a
+// warning.
+func (o *Operations) CheckPublicAddress(ctx context.Context) []AddressCheck {
+	ctx, cancel := context.WithTimeout(ctx, addressCheckTimeout)
 	defer cancel()
 	u, err := url.Parse(o.URL)
 	if o.URL == "" || err != nil {
 		return []AddressCheck{{
-			What: "An address is set", Problem: "setting host (HOST) is empty: machines would not know where to fetch their config",
+			Title: "An address is set", Problem: "setting host (HOST) is empty: machines would not know where to fetch their config",
 			Hint: "set HOST to the name under which servers reach this program, or install with delivery push",
 		}}
 	}
-	all := []AddressCheck{{What: "An address is set"}, checkScheme(u)}
-	for _, check := range []func(context.Context, *url.URL) AddressCheck{o.checkName, o.checkHealth, o.checkConfig} {
+	all := []AddressCheck{{Title: "An address is set"}, checkScheme(u)}
+	for _, check := range []func(context.Context, *url.URL) AddressCheck{o.checkHostIsPublic, o.checkHealthz, o.checkConfigEndpoint} {
 		c := check(ctx, u)
 		all = append(all, c)
 		if c.Problem != "" && !c.Warning {
@@ -53,20 +52,20 @@ func (o *Operations) CheckAddress(ctx context.Context) []AddressCheck {
 }
 
 func checkScheme(u *url.URL) AddressCheck {
-	c := AddressCheck{What: "It is an HTTPS address"}
+	c := AddressCheck{Title: "It is an HTTPS address"}
 	if u.Scheme != "https" {
 		c.Warning, c.Problem, c.Hint = true, "it is plain HTTP: whoever is on the way reads the configs, and with them the secrets of clusters", "put a proxy with a certificate before it, or set TLS_CERT and TLS_KEY"
 	}
 	return c
 }
 
-// checkName resolves the name. An address of a private network is none that rented servers reach.
-func (o *Operations) checkName(ctx context.Context, u *url.URL) AddressCheck {
-	c := AddressCheck{What: "Its name has a public IP address"}
+// checkHostIsPublic resolves the URL's host. Rented servers cannot reach a private address.
+func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressCheck {
+	c := AddressCheck{Title: "Its name has a public IP address"}
 	found := []string{u.Hostname()}
-	if _, err := netip.ParseAddr(u.Hostname()); err != nil && o.Dial == nil { // a dialer of a simulated world knows names itself
+	if _, err := netip.ParseAddr(u.Hostname()); err != nil && o.Dial == nil { // a simulator's dialer resolves names itself
 		if found, err = net.DefaultResolver.LookupHost(ctx, u.Hostname()); err != nil {
-			c.Problem, c.Hint = whyUnreachable(u, err)
+			c.Problem, c.Hint = explainUnreachable(u, err)
 			return c
 		}
 	}
@@ -76,44 +75,44 @@ func (o *Operations) checkName(ctx context.Context, u *url.URL) AddressCheck {
 			return c
 		}
 	}
-	c.What += ": " + strings.Join(found, ", ")
+	c.Title += ": " + strings.Join(found, ", ")
 	return c
 }
 
-func (o *Operations) checkHealth(ctx context.Context, u *url.URL) AddressCheck {
-	c := AddressCheck{What: "/healthz answers there"}
-	status, body, err := o.get(ctx, http.MethodGet, o.URL+"/healthz")
+func (o *Operations) checkHealthz(ctx context.Context, u *url.URL) AddressCheck {
+	c := AddressCheck{Title: "/healthz answers there"}
+	status, body, err := o.httpRequest(ctx, http.MethodGet, o.URL+"/healthz")
 	switch {
 	case err != nil:
-		c.Problem, c.Hint = whyUnreachable(u, err)
+		c.Problem, c.Hint = explainUnreachable(u, err)
 	case status != http.StatusOK || strings.TrimSpace(body) != "ok":
-		c.Problem = somethingElse(status)
+		c.Problem = unexpectedStatusText(status)
 		c.Hint = "is it the address of this program? A login page of a proxy before it keeps machines out, too: let /config and /healthz through"
 	}
 	return c
 }
 
-// checkConfig asks as nobody would: with HEAD, which the answer to machines refuses by its own words. So nothing is handed
-// out, nothing used up, and no proxy answers the same.
-func (o *Operations) checkConfig(ctx context.Context, u *url.URL) AddressCheck {
-	c := AddressCheck{What: "/config, where machines fetch their configs, answers there"}
-	status, _, err := o.get(ctx, http.MethodHead, o.URL+"/config")
+// checkConfigEndpoint sends a HEAD request, which /config rejects with a distinctive status. So no config is served, no code is
+// used up, and a proxy is unlikely to answer the same.
+func (o *Operations) checkConfigEndpoint(ctx context.Context, u *url.URL) AddressCheck {
+	c := AddressCheck{Title: "/config, where machines fetch their configs, answers there"}
+	status, _, err := o.httpRequest(ctx, http.MethodHead, o.URL+"/config")
 	switch {
 	case err != nil:
-		c.Problem, c.Hint = whyUnreachable(u, err)
+		c.Problem, c.Hint = explainUnreachable(u, err)
 	case status != http.StatusMethodNotAllowed:
-		c.Problem = somethingElse(status)
+		c.Problem = unexpectedStatusText(status)
 		c.Hint = "a proxy before this program keeps /config back: let it through without a login, it is guarded by one-time codes"
 	}
 	return c
 }
 
-func somethingElse(status int) string {
+func unexpectedStatusText(status int) string {
 	return fmt.Sprintf("something else answers: status %d %s", status, http.StatusText(status))
 }
 
-// get makes one request, without following a redirect.
-func (o *Operations) get(ctx context.Context, method, address string) (status int, body string, err error) {
+// httpRequest makes one request without following redirects.
+func (o *Operations) httpRequest(ctx context.Context, method, address string) (status int, body string, err error) {
 	req, err := http.NewRequestWithContext(ctx, method, address, nil)
 	if err != nil {
 		return 0, "", err
@@ -133,8 +132,8 @@ func (o *Operations) get(ctx context.Context, method, address string) (status in
 	return resp.StatusCode, string(text), err
 }
 
-// whyUnreachable says in a person's words why nothing answered, and what to do.
-func whyUnreachable(u *url.URL, err error) (why, hint string) {
+// explainUnreachable turns a connection error into a reason and a hint for people.
+func explainUnreachable(u *url.URL, err error) (why, hint string) {
 	var named x509.HostnameError
 	var unknown x509.UnknownAuthorityError
 	var invalid x509.CertificateInvalidError
@@ -142,7 +141,7 @@ func whyUnreachable(u *url.URL, err error) (why, hint string) {
 	why = err.Error()
 
 	if inner := errors.Unwrap(err); inner != nil {
-		why = inner.Error() // without method and address, which are said already
+		why = inner.Error() // without the method and URL, which are already shown
 	}
 	switch {
 	case errors.As(err, &named):
@@ -156,7 +155,7 @@ func whyUnreachable(u *url.URL, err error) (why, hint string) {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return why, "nothing listens there: is the proxy up, and the port right?"
 	case errors.Is(err, context.DeadlineExceeded):
-		return "it did not answer within " + addressTime.String(), "a firewall drops packets on the way; some networks do not let a program call its own public address, while others reach it well"
+		return "it did not answer within " + addressCheckTimeout.String(), "a firewall drops packets on the way; some networks do not let a program call its own public address, while others reach it well"
 	}
 
 	return why, fleet.HintOf(err)

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 )
 
-// What answers at the public address is told from what only looks like it.
+// The check distinguishes the manager from other servers at its public address.
 func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 	t.Parallel()
 	serve := func(health, config int) *httptest.Server {
@@ -49,7 +49,7 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		{"nobody knows the certificate's signer", secure.URL, "certificate", "public authority", 4},
 		{"no DNS record", "https://nowhere.invalid", "nowhere.invalid", "create the record", 3},
 	} {
-		all := install.New(cluster.New(operation.New(operation.Env{URL: tc.url}))).CheckAddress(t.Context())
+		all := install.New(cluster.New(operation.New(operation.Env{URL: tc.url}))).CheckPublicAddress(t.Context())
 		if len(all) != tc.checks {
 			t.Errorf("%s: %d checks: %+v", tc.why, len(all), all)
 			continue
@@ -60,8 +60,8 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		}
 	}
 
-	// An address of a private network, and one without TLS, are named, and looked at all the same.
-	for i, c := range install.New(cluster.New(operation.New(operation.Env{URL: serve(http.StatusOK, http.StatusMethodNotAllowed).URL}))).CheckAddress(t.Context()) {
+	// A private address and an address without TLS are reported, but still checked.
+	for i, c := range install.New(cluster.New(operation.New(operation.Env{URL: serve(http.StatusOK, http.StatusMethodNotAllowed).URL}))).CheckPublicAddress(t.Context()) {
 		if warned := i == 1 || i == 2; c.Warning != warned || warned != (c.Problem != "") {
 			t.Errorf("check %d is %+v", i, c)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Boot leads a server out of the rescue system: it boots what is on its disks.
-func (o *Operations) Boot(ctx context.Context, actor, ref string) (fleet.Operation, error) {
+// BootFromDisk starts an operation that reboots a server from the rescue system into the system on its disks.
+func (o *Operations) BootFromDisk(ctx context.Context, actor, ref string) (fleet.Operation, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
 		return fleet.Operation{}, err
@@ -35,19 +35,19 @@ func (o *Operations) Boot(ctx context.Context, actor, ref string) (fleet.Operati
 	return op, o.Audit(ctx, actor, verb.Boot.Kind, "server", s.ID, "boot "+s.Name+" from its disks")
 }
 
-func (o *Operations) bootWork() operation.Definition {
+func (o *Operations) bootDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Boot, Steps: operation.FixedSteps(
-		workflow.Step{Name: "leave the rescue system", Do: o.leaveForDisks},
-		workflow.Step{Name: "see what boots", Do: o.seeBoot},
+		workflow.Step{Name: "leave the rescue system", Do: o.rebootFromRescue},
+		workflow.Step{Name: "see what boots", Do: o.waitForDiskBoot},
 	)}
 }
 
-func (o *Operations) leaveForDisks(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) rebootFromRescue(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.CheckBootFromDisk(ctx, s); err != nil { // it may have been given up since this was ordered
+	if err := o.CheckBootFromDisk(ctx, s); err != nil { // it may have been declared lost since the request
 		return err
 	}
 	session, err := o.openLastRescue(ctx, s)
@@ -60,22 +60,22 @@ func (o *Operations) leaveForDisks(ctx context.Context, run *workflow.Run) error
 }
 
 const (
-	diskBoot     = 10 * time.Minute // that an installed system may take
-	diskBootLook = 5 * time.Second
+	diskBootTimeout      = 10 * time.Minute
+	diskBootPollInterval = 5 * time.Second
 )
 
-// seeBoot waits until something else than the rescue system answers.
-func (o *Operations) seeBoot(ctx context.Context, run *workflow.Run) error {
+// waitForDiskBoot waits until a system other than the rescue system answers.
+func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	pins, err := o.lastPins(ctx, s)
+	hostKeys, err := o.lastHostKeys(ctx, s)
 	if err != nil {
 		return err
 	}
 
-	session, err := o.open(ctx, s, pins)
+	session, err := o.openRescue(ctx, s, hostKeys)
 	switch {
 	case errors.Is(err, rescue.ErrHostKey), fleet.KindOf(err) == fleet.Unauthorized:
 		run.Log(ctx, "an installed system answers SSH at %s", s.Address())
@@ -83,17 +83,17 @@ func (o *Operations) seeBoot(ctx context.Context, run *workflow.Run) error {
 	case err == nil:
 		_, err := session.Facts(ctx)
 		session.Close()
-		if fleet.KindOf(err) == fleet.Refused { // its host key was never pinned, and it knows ours
+		if fleet.KindOf(err) == fleet.Refused { // no host key was pinned, and the installed system accepts our key
 			run.Log(ctx, "an installed system answers SSH at %s", s.Address())
 			return nil
 		}
 	}
 
-	if door := o.ProbeTalos(ctx, s); door.Err == nil {
+	if probe := o.ProbeTalos(ctx, s); probe.Err == nil {
 		run.Log(ctx, "Talos answers at %s", s.Address())
 		return nil
 	}
-	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootLook)).Within(o.Paced(diskBoot)).
+	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootPollInterval)).Within(o.Paced(diskBootTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("perhaps none of its disks holds a system, or it answers nobody: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Name))
 }

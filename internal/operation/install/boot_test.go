@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A server that was only looked at goes back to what it ran; until then a person can log in.
-func TestAServerIsLedOutOfTheRescueSystem(t *testing.T) {
+// A server that was only inspected returns to its old system. Until then a user can log in.
+func TestAServerBootsOutOfTheRescueSystem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
@@ -34,10 +34,10 @@ func TestAServerIsLedOutOfTheRescueSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		line := string(ssh.MarshalAuthorizedKey(own.PublicKey()))
-		if _, err := l.Ops.LetIn(t.Context(), "test", "control-plane-1", line); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server rescue control-plane-1") {
+		if _, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line); fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "server rescue control-plane-1") {
 			t.Errorf("before it is in the rescue system: %v", err)
 		}
-		if _, err := l.Ops.Boot(t.Context(), "test", "control-plane-1"); fleet.KindOf(err) != fleet.Refused {
+		if _, err := l.Ops.BootFromDisk(t.Context(), "test", "control-plane-1"); fleet.KindOf(err) != fleet.Refused {
 			t.Errorf("a server that is in no rescue system is booted: %v", err)
 		}
 		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
@@ -45,23 +45,23 @@ func TestAServerIsLedOutOfTheRescueSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if _, err := l.Ops.LetIn(t.Context(), "test", "control-plane-1", "ssh-rsa nonsense"); fleet.KindOf(err) != fleet.Invalid {
+		if _, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", "ssh-rsa nonsense"); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("what is no key: %v", err)
 		}
-		door, err := l.Ops.LetIn(t.Context(), "test", "control-plane-1", line)
+		probe, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line)
 		if err != nil {
 			t.Fatal(err)
 		}
-		host, _, _, _, err := ssh.ParseAuthorizedKey([]byte(door.HostKey))
+		host, _, _, _, err := ssh.ParseAuthorizedKey([]byte(probe.HostKey))
 		if err != nil {
 			t.Fatal(err)
 		}
-		session, err := rescue.Open(t.Context(), rescue.Options{Server: "control-plane-1", Address: door.Address, Key: own, Pins: []string{ssh.FingerprintSHA256(host)}, Dial: l.Dial})
+		session, err := rescue.Open(t.Context(), rescue.Options{Server: "control-plane-1", Address: probe.Address, Key: own, Pins: []string{ssh.FingerprintSHA256(host)}, Dial: l.Dial})
 		if err != nil {
 			t.Fatalf("the key is not let in: %v", err)
 		}
 		session.Close()
-		if op, err = l.Ops.Boot(t.Context(), "test", "control-plane-1"); err != nil {
+		if op, err = l.Ops.BootFromDisk(t.Context(), "test", "control-plane-1"); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)

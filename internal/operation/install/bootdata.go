@@ -13,68 +13,69 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// writeBootData gives the machine a one-time code, and us its hash. A second run makes a new code, so that no
-// half-written one is ever valid.
+// writeBootData writes a one-time code to the machine and stores its hash. A repeated step makes a new code, so that a
+// half-written one is never valid.
 func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
 
-	_, session, _, err := o.inRescue(ctx, run, s, p) // booted once more, its disks may have other names
+	_, session, _, err := o.connectAndFindDisk(ctx, run, s, state) // disk names may have changed after another boot
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 
 	code := rand.Text()
-	if way, err := o.delivery(run); err != nil {
+	if delivery, err := o.deliveryMethod(run); err != nil {
 		return err
-	} else if way == fleet.Push {
-		return o.pushData(ctx, run, session, s, p)
+	} else if delivery == fleet.Push {
+		return o.writePushBootData(ctx, run, session, s, state)
 	}
 
-	codeless, err := o.bootData(ctx, run, session, s, p, code)
+	codeless, err := o.writePullBootData(ctx, run, session, s, state, code)
 	if err != nil {
 		return err
 	}
-	return o.armCode(ctx, run, s, code, codeless)
+	return o.storeConfigCode(ctx, run, s, code, codeless)
 }
 
-// armCode lets the machine that brings the code and its UUID fetch the config. Of one whose image keeps it from bringing
-// a code (codeless), the UUID and the server's own address must do.
-func (o *Operations) armCode(ctx context.Context, run *workflow.Run, s fleet.Server, code string, codeless bool) error {
+// storeConfigCode lets the machine that presents the code and its UUID fetch the config. If its image cannot send a code
+// (codeless), the UUID and the server's own address are enough.
+func (o *Operations) storeConfigCode(ctx context.Context, run *workflow.Run, s fleet.Server, code string, codeless bool) error {
 	_, err := o.Store.Arm(ctx, store.Arm{
 		ID: fleet.NewID(), ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: codeless,
-		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(window),
+		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(configCodeTTL),
 	})
 	return err
 }
 
-// bootData writes to META what the machine's first boot reads, and gives a plain image its kernel argument. Images of
-// the factory have it from their schematic. codeless: the image has our address sealed, as the Rails application wanted it.
-func (o *Operations) bootData(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, p plan, code string) (codeless bool, err error) {
-	values, err := o.bootValues(ctx, run, s)
+// writePullBootData writes to META what the first boot reads, and adds the talos.config kernel argument to a plain image.
+// Factory images get it from their schematic. codeless reports that the image has our address built in without a code, as the
+// Rails application required.
+func (o *Operations) writePullBootData(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, code string) (codeless bool, err error) {
+	values, err := o.metaValues(ctx, run, s)
 	if err != nil {
 		return false, err
 	}
 	values[rescue.MetaDownloadURLCode] = code
-	meta, err := session.WriteMeta(ctx, p.Disk, values)
+	meta, err := session.WriteMeta(ctx, state.Disk, values)
 	if err != nil {
 		return false, err
 	}
 
 	run.Log(ctx, "META holds %s", meta)
-	if !p.Plain {
+	if !state.Plain {
 		run.Log(ctx, "the schematic names %s", o.URL)
 		return false, nil
 	}
 
-	image := rescue.Image{Disk: p.Disk, Architecture: s.Architecture, Firmware: p.Firmware, Codeless: "talos.config=" + o.URL + "/config?uuid="}
+	image := rescue.Image{Disk: state.Disk, Architecture: s.Architecture, Firmware: state.Firmware, Codeless: "talos.config=" + o.URL + "/config?uuid="}
 	argument, err := session.AddKernelArgument(ctx, image, "talos.config="+o.configURL())
 	if err != nil {
 		return false, err
@@ -87,16 +88,16 @@ func (o *Operations) bootData(ctx context.Context, run *workflow.Run, session *r
 	return argument.Codeless, nil
 }
 
-// bootValues are what META holds for the machine besides the one-time code, whichever way it boots.
-func (o *Operations) bootValues(ctx context.Context, run *workflow.Run, s fleet.Server) (rescue.Meta, error) {
+// metaValues returns the machine's META values other than the one-time code, for any boot method.
+func (o *Operations) metaValues(ctx context.Context, run *workflow.Run, s fleet.Server) (rescue.Meta, error) {
 	options, err := installOptions(run)
 	if err != nil {
 		return nil, err
 	}
-	return o.bootValuesFor(ctx, s, options)
+	return o.metaValuesFor(ctx, s, options)
 }
 
-func (o *Operations) bootValuesFor(ctx context.Context, s fleet.Server, options Options) (rescue.Meta, error) {
+func (o *Operations) metaValuesFor(ctx context.Context, s fleet.Server, options Options) (rescue.Meta, error) {
 	values := rescue.Meta{}
 	if s.UUIDOverride != "" {
 		values[rescue.MetaUUIDOverride] = s.UUIDOverride
@@ -108,7 +109,7 @@ func (o *Operations) bootValuesFor(ctx context.Context, s fleet.Server, options 
 	if err != nil {
 		return nil, err
 	}
-	if machineconfig.IsNewerMinor("v1.9.0", c.NextTalos()) { // it does not know a link by its enx… name
+	if machineconfig.IsNewerMinor("v1.9.0", c.NextTalos()) { // it does not know links by their enx… names
 		return nil, fleet.Errorf(fleet.Refused, "Talos %s of cluster %s cannot take a static network for server %s from META: Talos before v1.9 does not find the network card by its MAC address", c.NextTalos(), c.Name, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).WithHint("install a later Talos, or have a DHCP server answer the machine")
 	}
@@ -120,7 +121,7 @@ func (o *Operations) bootValuesFor(ctx context.Context, s fleet.Server, options 
 	return values, err
 }
 
-// staticNetwork is what the rescue system has, or the private network of a server that has no public address.
+// staticNetwork returns the rescue system's network settings, or the private network of a server without a public address.
 func (o *Operations) staticNetwork(ctx context.Context, s fleet.Server) (rescue.Network, error) {
 	if s.IPv4 == "" && s.IPv6Net == "" && s.Assignment.PrivateIP != "" {
 		return o.privateNetwork(ctx, s)
@@ -128,7 +129,7 @@ func (o *Operations) staticNetwork(ctx context.Context, s fleet.Server) (rescue.
 	n, err := rescue.StaticNetwork(s.Name, s.Facts, s.Provider != fleet.Manual)
 	n.Hostname = s.Hostname()
 
-	// The Cloud's rescue system has ::2 of the network. An installed system has ::1, where the manager looks for it.
+	// The Cloud's rescue system has ::2 in the server's network. An installed system has ::1, where the manager expects it.
 	if own, unknown := netip.ParseAddr(s.IPv6); unknown == nil && s.Provider == fleet.HetznerCloud {
 		for i, p := range n.Addresses {
 			if p.Addr().Is6() {
@@ -139,8 +140,8 @@ func (o *Operations) staticNetwork(ctx context.Context, s fleet.Server) (rescue.
 	return n, err
 }
 
-// privateNetwork is the VLAN of its cluster's vSwitch on the interface that is up. The network's first address is its
-// gateway: so it is where a vSwitch is coupled with a Cloud network, and elsewhere by custom.
+// privateNetwork returns the VLAN of the cluster's vSwitch on the interface that is up. The gateway is the network's first
+// address, as it is in a vSwitch coupled with a Cloud network, and by convention elsewhere.
 func (o *Operations) privateNetwork(ctx context.Context, s fleet.Server) (rescue.Network, error) {
 	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {

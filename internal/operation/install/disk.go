@@ -14,31 +14,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// chooseDisk decides what is overwritten, and refuses to go on with a machine that cannot be told from others.
+// chooseDisk decides which disk is overwritten. It refuses a machine that cannot be distinguished from others.
 func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.identify(ctx, run, s); err != nil {
+	if err := o.ensureUsableUUID(ctx, run, s); err != nil {
 		return err
 	}
 
-	if _, err := o.bootValues(ctx, run, s); err != nil { // while nothing is lost yet
+	if _, err := o.metaValues(ctx, run, s); err != nil { // check while nothing is lost yet
 		return err
 	}
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	if err := o.checkPlannedVersion(ctx, run, s, p); err != nil {
+	if err := o.checkPlannedVersion(ctx, run, s, state); err != nil {
 		return err
 	}
 
-	v, policy, err := o.judge(ctx, run, s, p)
+	v, policy, err := o.currentVerdict(ctx, run, s, state)
 	if err == nil && v.Question.IsDiskChoice() {
 		if s, err = o.askForDisk(ctx, run, s, v.Question); err == nil {
-			v, policy, err = o.judge(ctx, run, s, p)
+			v, policy, err = o.currentVerdict(ctx, run, s, state)
 		}
 	}
 
@@ -49,72 +49,72 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 		return v.Refusals[0]
 	}
 
-	hadUpgrade := p.Installer != ""
-	if p.Installer = ""; v.Installed {
-		if p.Installer, err = o.chooseInstaller(ctx, run, s); err != nil {
+	hadUpgrade := state.Installer != ""
+	if state.Installer = ""; v.Installed {
+		if state.Installer, err = o.chooseInstaller(ctx, run, s); err != nil {
 			return err
 		}
 	}
-	if err := mayOverwrite(ctx, run, v, policy, &p); err != nil {
+	if err := confirmOverwrite(ctx, run, v, policy, &state); err != nil {
 		return err
 	}
 	disk := v.Disk
-	if p.Disk.ID() != disk.ID() || p.Disk.SizeBytes != disk.SizeBytes { // an earlier attempt wrote to another one
-		p.Writing = false
+	if state.Disk.ID() != disk.ID() || state.Disk.SizeBytes != disk.SizeBytes { // an earlier attempt wrote to another disk
+		state.Writing = false
 	}
 
-	p.Disk, p.Rivals, p.Firmware = disk, v.Rivals, s.Facts.Firmware
-	if err := run.Set(ctx, planKey, p); err != nil {
+	state.Disk, state.BootConflicts, state.Firmware = disk, v.Rivals, s.Facts.Firmware
+	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
 	}
-	if hadUpgrade != v.Installed { // the list of steps is another one now
+	if hadUpgrade != v.Installed { // the list of steps has changed
 		return workflow.Wait("the steps that follow", time.Millisecond)
 	}
 	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
 	if v.Installed {
 		run.Log(ctx, "%s", v.Text)
 	}
-	warnOfBootCode(ctx, run, s.Facts, disk)
-	return o.pinDisk(ctx, run, s, disk)
+	warnAboutBootCode(ctx, run, s.Facts, disk)
+	return o.pinDiskAndHostname(ctx, run, s, disk)
 }
 
-// judge gives the verdict on an install that goes on, by the facts that it has just read.
-func (o *Operations) judge(ctx context.Context, run *workflow.Run, s fleet.Server, p plan) (verdict.Verdict, fleet.DiskPolicy, error) {
+// currentVerdict returns the verdict on a running install, based on the facts that it has just read.
+func (o *Operations) currentVerdict(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) (verdict.Verdict, fleet.DiskPolicy, error) {
 	options, err := installOptions(run)
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c, err := o.caseOf(ctx, s, options)
+	c, err := o.verdictInput(ctx, s, options)
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c.Image = verdict.Image{File: p.Image, Sector: p.Sector, Kexec: options.Boot == fleet.BootKexec}
-	c.Maintenance, c.Again = b.Maintenance != "", "retry the operation"
-	if p.Writing {
-		c.Written, c.OwnID = &p.Disk, o.talosID(ctx, s.Assignment.ClusterID)
+	c.Image = verdict.Image{File: state.Image, Sector: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
+	c.Maintenance, c.Again = boot.MaintenanceFingerprint != "", "retry the operation"
+	if state.Writing {
+		c.Written, c.OwnID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
 	}
 	return verdict.Of(c), c.Policy, nil
 }
 
-// caseOf is an install of an assigned server, as far as the records tell.
-func (o *Operations) caseOf(ctx context.Context, s fleet.Server, options Options) (verdict.Case, error) {
+// verdictInput builds the verdict's input for an assigned server from the records.
+func (o *Operations) verdictInput(ctx context.Context, s fleet.Server, options Options) (verdict.Case, error) {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return verdict.Case{}, err
 	}
-	c := verdict.Case{Server: s, Cluster: cluster.Name, Policy: options.policy(s, cluster)}
+	c := verdict.Case{Server: s, Cluster: cluster.Name, Policy: options.effectiveDiskPolicy(s, cluster)}
 	if c.Policy == fleet.WipeOurs {
-		c.LastID = o.talosID(ctx, s.Installed.ClusterID)
+		c.LastID = o.talosClusterID(ctx, s.Installed.ClusterID)
 	}
 	return c, nil
 }
 
-// askForDisk has a person choose the disk that the records do not tell, and writes the choice down before anything else: the
-// next question may be about that disk.
+// askForDisk has a person choose the disk when the records do not determine one. It stores the choice first, because the next
+// question may be about that disk.
 func (o *Operations) askForDisk(ctx context.Context, run *workflow.Run, s fleet.Server, question fleet.Question) (fleet.Server, error) {
 	answer, answered := run.Answer()
 	if !answered || question.CheckAnswer(answer) != nil {
@@ -131,8 +131,8 @@ func (o *Operations) askForDisk(ctx context.Context, run *workflow.Run, s fleet.
 	return s, nil
 }
 
-// warnOfBootCode tells of disks that a BIOS may boot instead: its order of disks can be neither read nor set from here.
-func warnOfBootCode(ctx context.Context, run *workflow.Run, f fleet.Facts, chosen fleet.Disk) {
+// warnAboutBootCode warns about other disks that a BIOS may boot instead. Its disk order can be neither read nor set from here.
+func warnAboutBootCode(ctx context.Context, run *workflow.Run, f fleet.Facts, chosen fleet.Disk) {
 	for _, d := range f.Disks {
 		if f.Firmware == "bios" && d.Name != chosen.Name && d.BootCode {
 			run.Warn(ctx, "disk %s has a boot sector, too: which disk is booted first is set in the machine's BIOS", verdict.AnswerName(d))
@@ -140,9 +140,9 @@ func warnOfBootCode(ctx context.Context, run *workflow.Run, f fleet.Facts, chose
 	}
 }
 
-// pinDisk makes the assignment name the disk and the node: neither is to change in the config when the disk's or the
-// server's name does, or when a rule would choose another disk tomorrow.
-func (o *Operations) pinDisk(ctx context.Context, run *workflow.Run, s fleet.Server, disk fleet.Disk) error {
+// pinDiskAndHostname writes the disk and the node name into the assignment. The config must not change when the disk or server
+// is renamed, or when a rule would later choose another disk.
+func (o *Operations) pinDiskAndHostname(ctx context.Context, run *workflow.Run, s fleet.Server, disk fleet.Disk) error {
 	a := s.Assignment
 	a.Hostname = s.Hostname()
 	if rule := a.InstallDisk; rule == "" || strings.HasPrefix(rule, fleet.DiskRulePrefix) {
@@ -158,9 +158,9 @@ func (o *Operations) pinDisk(ctx context.Context, run *workflow.Run, s fleet.Ser
 	return err
 }
 
-// mayOverwrite asks before data is lost that the policy does not cover, and before something is hidden on another disk.
-// The answer names every disk that is touched by its serial number.
-func mayOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict, policy fleet.DiskPolicy, p *plan) error {
+// confirmOverwrite asks before losing data that the policy does not cover, and before hiding a system on another disk. The
+// answer must name each affected disk by its serial number.
+func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict, policy fleet.DiskPolicy, state *installState) error {
 	for _, note := range v.Notes {
 		run.Log(ctx, "%s", note)
 	}
@@ -174,19 +174,19 @@ func mayOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict, pol
 		}
 		return nil
 	}
-	if p.Agreed == v.Question.Text { // in an earlier attempt
+	if state.ConfirmedQuestion == v.Question.Text { // confirmed in an earlier attempt
 		return nil
 	}
 	if answer, ok := run.Answer(); ok && fleet.ListsExactly(answer, verdict.Names(v.Asked)) {
 		run.Log(ctx, "agreed: %s", v.Question.Text)
-		p.Agreed = v.Question.Text
+		state.ConfirmedQuestion = v.Question.Text
 		return nil
 	}
 	return workflow.Ask(v.Question)
 }
 
-// talosID is what Talos itself calls a cluster of ours; "" if the cluster is gone, or its secrets cannot be read.
-func (o *Operations) talosID(ctx context.Context, id string) string {
+// talosClusterID returns the ID that Talos uses for one of our clusters, or "" if the cluster is gone or its secrets cannot be read.
+func (o *Operations) talosClusterID(ctx context.Context, id string) string {
 	c, err := o.Store.Cluster(ctx, id)
 	if err != nil {
 		return ""

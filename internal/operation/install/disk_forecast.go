@@ -8,49 +8,49 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
-// DiskForecast is what an install would do to the disks of a server, by the last facts and the policies as they stand.
-// Zero: nothing is known of its disks.
+// DiskForecast predicts what an install would do to a server's disks, from the last facts and the current policies. It is zero
+// if the disks are unknown.
 type DiskForecast struct {
-	Disk      fleet.Disk // that Talos goes to; zero where that cannot be told
-	Why, Hint string     // why it cannot, and what to do
-	Policy    fleet.DiskPolicy
-	Verdict   string     // what the policy says of the disk; "" of a server of no cluster, as the policy
-	Refused   string     // why an install there would be refused all the same, with what to do; "" if it would not
-	Question  string     // that would be asked; "" if none would
-	Fates     []DiskFate // of the disks on which something changes, the chosen one first
+	Disk          fleet.Disk // the install disk; zero if it cannot be determined
+	Problem, Hint string     // why it cannot, and what to do
+	Policy        fleet.DiskPolicy
+	Verdict       string       // the policy's verdict on the disk; "" for an unassigned server, like Policy
+	Refusal       string       // why the install would be refused, with a hint, or ""
+	Question      string       // the question that it would ask, or ""
+	Effects       []DiskEffect // on each affected disk, the install disk first
 }
 
-// DiskFate is what is on a disk, and what becomes of it.
-type DiskFate struct {
-	Disk  string // its name
+// DiskEffect describes what is on a disk and what happens to it.
+type DiskEffect struct {
+	Disk  string // name
 	Lines []string
 }
 
-// ForecastDisks says what an install of the server would do to its disks. Nobody is asked, and nothing is changed.
+// ForecastDisks predicts what an install would do to the server's disks. It changes nothing.
 func (o *Operations) ForecastDisks(ctx context.Context, s fleet.Server) (f DiskForecast, err error) {
 	if s.Facts.At.IsZero() {
 		return f, nil
 	}
 	if _, why := verdict.InstallDisk(s); why != nil {
-		f.Why, f.Hint = why.Error(), fleet.HintOf(why)
+		f.Problem, f.Hint = why.Error(), fleet.HintOf(why)
 		return f, nil
 	}
 
 	v := verdict.Foresee(verdict.Case{Server: s})
 	if s.Assignment.Assigned() {
-		if v, f.Policy, err = o.foreseen(ctx, s, Options{}, false); err != nil {
+		if v, f.Policy, err = o.predictVerdict(ctx, s, Options{}, false); err != nil {
 			return f, err
 		}
 		f.Verdict, f.Question = v.Text, v.Question.Text
 	}
 
-	if len(v.Refusals) > 0 && !o.inMaintenance(ctx, s)[s.ID] {
-		f.Refused = v.Refusals[0].Error() + ". To go on, " + fleet.HintOf(v.Refusals[0])
+	if len(v.Refusals) > 0 && !o.probeMaintenanceMode(ctx, s)[s.ID] {
+		f.Refusal = v.Refusals[0].Error() + ". To go on, " + fleet.HintOf(v.Refusals[0])
 	}
 	f.Disk = v.Disk
 	for _, l := range v.Losses {
 		i := slices.IndexFunc(s.Facts.Disks, func(d fleet.Disk) bool { return verdict.AnswerName(d) == l.Name })
-		f.Fates = append(f.Fates, DiskFate{Disk: s.Facts.Disks[i].Name, Lines: l.Lines})
+		f.Effects = append(f.Effects, DiskEffect{Disk: s.Facts.Disks[i].Name, Lines: l.Lines})
 	}
 	return f, nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 )
 
-// mirroredDisks are two disks with half of an array each, and a third with a boot loader.
+// mirroredDisks returns facts with two disks that form a mirror, and a third with a boot loader.
 func mirroredDisks() fleet.Facts {
 	half := func(name, wwid, serial string) fleet.Disk {
 		return fleet.Disk{
@@ -33,7 +33,7 @@ func mirroredDisks() fleet.Facts {
 	}
 }
 
-func TestAForecastTellsTheFateOfEveryDisk(t *testing.T) {
+func TestAForecastCoversEveryDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -52,35 +52,35 @@ func TestAForecastTellsTheFateOfEveryDisk(t *testing.T) {
 			return f
 		}
 		f := forecast("eui.01", "")
-		want := []install.DiskFate{
+		want := []install.DiskEffect{
 			{Disk: "nvme0n1", Lines: []string{"RAID array md0 raid1", "partition 1 512 GB linux_raid_member"}},
 			{Disk: "nvme1n1", Lines: []string{"RAID array md0 raid1 loses a member: it is degraded"}},
 			{Disk: "sda", Lines: []string{"boot loaders on partition 1 of disk naa.03 (EFI/BOOT), are hidden; nothing of it is lost"}},
 		}
-		if d := cmp.Diff(want, f.Fates); d != "" {
+		if d := cmp.Diff(want, f.Effects); d != "" {
 			t.Errorf("fates (-want +got):\n%s", d)
 		}
 		if f.Disk.Name != "nvme0n1" || f.Policy != fleet.CleanOnly || !strings.Contains(f.Question, "answer with S1 S2 S3") {
 			t.Errorf("disk %s, policy %s, question %q", f.Disk.Name, f.Policy, f.Question)
 		}
-		if f = forecast("eui.01", fleet.WipeAll); f.Question != "" || len(f.Fates) != 3 || !strings.Contains(f.Verdict, "without a question") {
-			t.Errorf("with wipe-all: question %q, verdict %q, fates %v", f.Question, f.Verdict, f.Fates)
+		if f = forecast("eui.01", fleet.WipeAll); f.Question != "" || len(f.Effects) != 3 || !strings.Contains(f.Verdict, "without a question") {
+			t.Errorf("with wipe-all: question %q, verdict %q, fates %v", f.Question, f.Verdict, f.Effects)
 		}
 		if f = forecast("eui.01", fleet.WipeOurs); strings.Count(f.Verdict, "disk S1 is not taken for ours") != 1 {
 			t.Errorf("with wipe-ours: verdict %q", f.Verdict)
 		}
-		if f = forecast("", ""); f.Disk.Name != "" || !strings.Contains(f.Why, "3 disks and none was chosen") || f.Hint == "" {
+		if f = forecast("", ""); f.Disk.Name != "" || !strings.Contains(f.Problem, "3 disks and none was chosen") || f.Hint == "" {
 			t.Errorf("where none is chosen: %+v", f)
 		}
-		if f = forecast("naa.03", ""); slices.ContainsFunc(f.Fates, func(d install.DiskFate) bool { return d.Disk != "sda" }) {
-			t.Errorf("what does not change has a fate: %v", f.Fates)
+		if f = forecast("naa.03", ""); slices.ContainsFunc(f.Effects, func(d install.DiskEffect) bool { return d.Disk != "sda" }) {
+			t.Errorf("what does not change has a fate: %v", f.Effects)
 		}
 		nothing := ""
 		free, err := l.Manager.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: &nothing})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f, err = l.Ops.ForecastDisks(t.Context(), free); err != nil || f.Disk.Name != "" || f.Why != "" {
+		if f, err = l.Ops.ForecastDisks(t.Context(), free); err != nil || f.Disk.Name != "" || f.Problem != "" {
 			t.Errorf("of what nothing is known: %+v, %v", f, err)
 		}
 		free.Facts, free.Assignment.InstallDisk = mirroredDisks(), "naa.03"
@@ -90,7 +90,7 @@ func TestAForecastTellsTheFateOfEveryDisk(t *testing.T) {
 	})
 }
 
-// One is called by its WWID and the other by its serial number, and they are one disk.
+// The same disk is named once by its WWID and once by its serial number.
 func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -107,11 +107,11 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Contains(f.Why, "is meant for EPHEMERAL, too") && strings.Contains(f.Hint, "--ephemeral-disk ''") && f.Disk.Name == ""; got != refused {
+			if got := strings.Contains(f.Problem, "is meant for EPHEMERAL, too") && strings.Contains(f.Hint, "--ephemeral-disk ''") && f.Disk.Name == ""; got != refused {
 				t.Errorf("install on %s: %+v", disk, f)
 			}
 		}
-		all, err := l.Ops.DiskOutlooks(t.Context(), s, install.Options{})
+		all, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
 		if err != nil || len(all) != 3 || all[0].Problem != "" || !strings.Contains(all[1].Problem, "EPHEMERAL") {
 			t.Errorf("outlooks %+v, %v", all, err)
 		}

@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// writeOldNode puts a Talos on a disk, as a node of that cluster leaves it.
+// writeOldNode writes Talos to a disk, as a former node of the cluster would leave it.
 func writeOldNode(t *testing.T, l *operationtest.Lab, d *world.Disk, cluster, id string) {
 	t.Helper()
 	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, "v1.13.9", "metal", "amd64")
@@ -39,7 +39,7 @@ func writeOldNode(t *testing.T, l *operationtest.Lab, d *world.Disk, cluster, id
 	}
 }
 
-// answerAndWait gives an answer and waits for what comes of it: another question, or the end.
+// answerAndWait answers an operation's question and waits for the next question or the end.
 func answerAndWait(t *testing.T, l *operationtest.Lab, id, answer string, within time.Duration) fleet.Operation {
 	t.Helper()
 	if err := l.Ops.Approve(t.Context(), "test", id, answer); err != nil {
@@ -84,7 +84,7 @@ func TestTheAnswerNamesEveryDiskThatLosesData(t *testing.T) {
 	})
 }
 
-// Most dedicated servers have two disks, and nobody names one beforehand: the install asks, and goes on with the answer.
+// Most dedicated servers have two disks, and users rarely choose one in advance. The install asks and continues with the answer.
 func TestOneOfTwoDisksIsChosenByAnAnswer(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestOneOfTwoDisksIsChosenByAnAnswer(t *testing.T) {
 	})
 }
 
-// A disk that was exchanged is not there any more: another one is offered. Or it is plugged in again, and the install retried.
+// If the chosen disk is gone, another is offered. Alternatively the disk is plugged in again and the install retried.
 func TestADiskThatIsGoneIsReplacedByAnother(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestADiskThatIsGoneIsReplacedByAnother(t *testing.T) {
 	})
 }
 
-// Talos looks for META and STATE on every disk: another one's would make the machine a node of a cluster that is gone.
+// Talos looks for META and STATE on every disk. Old ones on another disk would make the machine a node of a former cluster.
 func TestAnEarlierTalosOnAnotherDiskDoesNotWin(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -222,7 +222,7 @@ func TestWhatWeInstalledBeforeIsOverwrittenWhereThePolicySaysSo(t *testing.T) {
 	}
 }
 
-func TestWhatChangedInAMachineIsAnEvent(t *testing.T) {
+func TestHardwareChangesAreEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -247,14 +247,14 @@ func TestWhatChangedInAMachineIsAnEvent(t *testing.T) {
 			}
 		}
 		events, err := l.Store.Events(t.Context(), store.EventFilter{Verb: "server.changed"})
-		if err != nil || len(events) != 4 || events[0].Actor != "ada" { // the board, a disk that went, two that came
+		if err != nil || len(events) != 4 || events[0].Actor != "ada" { // the board, one removed disk, two new disks
 			t.Errorf("events %+v, %v", events, err)
 		}
 	})
 }
 
-// Some disks show their WWN only a while after the boot: they are waited for.
-func TestDisksThatSayLateWhatTheyAreAreWaitedFor(t *testing.T) {
+// Some disks report their WWN only a while after the boot.
+func TestDisksWithALateWWNAreWaitedFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{LateWWN: 60 * time.Second})
@@ -268,7 +268,7 @@ func TestDisksThatSayLateWhatTheyAreAreWaitedFor(t *testing.T) {
 	})
 }
 
-// Names of disks change between boots; what they are does not.
+// Kernel names of disks change between boots; their identities do not.
 func TestTheChosenDiskIsWrittenWhateverItsNameIs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -12,75 +12,75 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// A forecast plays installs through as the engine would run them: every one goes through its phases, takes calls from
-// the budgets of its account when it comes to them, and waits for what they wait for. It is pure: no clock, no records.
+// A forecast simulates installs as the engine would run them: each goes through its phases, draws calls from its account's
+// budgets, and waits where a real one would. The simulation is pure: it reads no clock and no records.
 
-// forecastInput is all that a forecast is made of.
+// forecastInput is the complete input of a forecast.
 type forecastInput struct {
-	at       time.Time
-	jobs     []job // in the order they are ordered in; those that are under way are first
-	clusters map[string]clusterOf
-	budgets  map[budgetKey]budgetOf
-	payers   map[string]payer // by account
-	phases   []PhaseTime
-	atOnce   int
+	at          time.Time
+	jobs        []installJob // in request order; active installs come first
+	clusters    map[string]clusterInfo
+	budgets     map[budgetKey]budgetInfo
+	accounts    map[string]accountCosts // by account ID
+	phases      []PhaseTime
+	concurrency int
 }
 
-// payer is an account, and the calls that a rescue boot takes from its budgets.
-type payer struct {
+// accountCosts is an account and the calls that one rescue boot takes from its budgets.
+type accountCosts struct {
 	name  string
 	costs []provider.Cost
 }
 
-// job is one install.
-type job struct {
+// installJob is one install in a forecast.
+type installJob struct {
 	PlannedInstall
 
-	account string // id
-	cluster string // id
-	kind    fleet.Provider
-	costs   []provider.Cost
-	hidden  bool // under way already: it takes its part and is not shown
-	from    int  // the phase it begins with: an index of Phases
-	byHand  bool // somebody has to boot its rescue system
-	kexec   bool
-	noKexec bool // it could not
-	// maintenance: a Talos in maintenance mode answers. It is handed its config, and installs itself.
+	accountID      string
+	clusterID      string
+	provider       fleet.Provider
+	costs          []provider.Cost
+	alreadyRunning bool // it uses budgets but is not listed in the plan
+	startPhase     int  // an index into Phases
+	manualBoot     bool // a person must boot its rescue system
+	kexec          bool
+	cannotKexec    bool
+	// maintenance is set if Talos answers in maintenance mode. It gets its config and installs itself.
 	maintenance bool
 }
 
-// clusterOf is what a forecast needs to know of a cluster.
-type clusterOf struct {
+// clusterInfo is what a forecast needs to know about a cluster.
+type clusterInfo struct {
 	name         string
-	bootstrapped bool // Kubernetes' API is taken to answer, too
+	bootstrapped bool // the Kubernetes API is then assumed to answer too
 }
 
 type budgetKey struct{ account, group string }
 
-// budgetOf is a budget as it stands before the forecast.
-type budgetOf struct {
+// budgetInfo is the state of a budget at the start of the forecast.
+type budgetInfo struct {
 	account string // name
 	limit   provider.Limit
 	state   store.Budget
 }
 
-// The indices of the phases that wait for something.
+// Indexes into Phases.
 const (
-	atRescue = 1
-	atWrite  = 2
-	atBoot   = 3
-	atNode   = 4
-	atJoin   = 5
+	rescueIndex = 1
+	writeIndex  = 2
+	bootIndex   = 3
+	nodeIndex   = 4
+	joinIndex   = 5
 )
 
-// forecast plays the installs through.
+// forecast simulates the installs.
 func (in *forecastInput) forecast() Plan {
-	f := newPlay(in)
-	f.run()
-	p := Plan{At: in.at, Phases: in.phases, AtOnce: in.atOnce}
-	for _, r := range f.all {
-		f.finish(r)
-		if r.hidden {
+	sim := newSimulation(in)
+	sim.run()
+	p := Plan{At: in.at, Phases: in.phases, Concurrency: in.concurrency}
+	for _, r := range sim.installs {
+		sim.explainUnfinished(r)
+		if r.alreadyRunning {
 			continue
 		}
 		p.Servers = append(p.Servers, r.PlannedInstall)
@@ -88,232 +88,231 @@ func (in *forecastInput) forecast() Plan {
 			p.End = r.End
 		}
 	}
-	p.Budgets = f.used()
+	p.Budgets = sim.usedBudgets()
 	return p
 }
 
-// play is a forecast that is being made.
-type play struct {
-	in      *forecastInput
-	all     []*played
-	due     queue
-	budgets map[budgetKey]*taken
-	ready   map[string]*awaited // by cluster
-	seq     int
+// simulation is the state of a forecast in progress.
+type simulation struct {
+	in       *forecastInput
+	installs []*simInstall
+	events   eventQueue
+	budgets  map[budgetKey]*simBudget
+	clusters map[string]*simCluster // by cluster ID
+	seq      int
 }
 
-// played is an install while it is played.
-type played struct {
-	job
+// simInstall is the state of one install in the simulation.
+type simInstall struct {
+	installJob
 
-	order int
-	phase int
-	calls []budgetKey // still to be taken before the phase can begin
-	begun bool        // the phase was come to
-	ended bool        // the phase's work is over at the event's time
+	order        int
+	phase        int
+	calls        []budgetKey // still to be drawn before the phase can start
+	phaseEntered bool
+	phaseDone    bool // the phase's work ends at the pending event
 }
 
-// awaited is what the nodes of a cluster wait for.
-type awaited struct {
-	bootstrap, api time.Time // zero: not known yet
-	begun          bool
-	parked         []*played
+// simCluster holds the cluster milestones that its nodes wait for.
+type simCluster struct {
+	bootstrappedAt, apiReadyAt time.Time // zero while unknown
+	bootstrapStarted           bool
+	waiting                    []*simInstall
 }
 
-// taken is a budget while it is drawn on.
-type taken struct {
-	budgetOf
+// simBudget is the state of one budget in the simulation.
+type simBudget struct {
+	budgetInfo
 
 	needed int
 	last   time.Time
 }
 
-func newPlay(in *forecastInput) *play {
-	f := &play{in: in, budgets: map[budgetKey]*taken{}, ready: map[string]*awaited{}}
+func newSimulation(in *forecastInput) *simulation {
+	sim := &simulation{in: in, budgets: map[budgetKey]*simBudget{}, clusters: map[string]*simCluster{}}
 	for k, b := range in.budgets {
-		f.budgets[k] = &taken{budgetOf: b}
+		sim.budgets[k] = &simBudget{budgetInfo: b}
 	}
 	for id, c := range in.clusters {
-		a := &awaited{}
+		a := &simCluster{}
 		if c.bootstrapped {
-			a.bootstrap, a.api, a.begun = in.at, in.at, true
+			a.bootstrappedAt, a.apiReadyAt, a.bootstrapStarted = in.at, in.at, true
 		}
-		f.ready[id] = a
+		sim.clusters[id] = a
 	}
 	for i, j := range in.jobs {
-		r := &played{job: j, order: i, phase: j.from}
+		r := &simInstall{installJob: j, order: i, phase: j.startPhase}
 		r.PlannedInstall.Phases = nil
-		f.all = append(f.all, r)
+		sim.installs = append(sim.installs, r)
 		if len(r.Problems) == 0 {
 			r.Start = in.at
-			f.at(in.at, r)
+			sim.schedule(in.at, r)
 		}
 	}
-	return f
+	return sim
 }
 
-func (f *play) run() {
-	for f.due.Len() > 0 {
-		e := heap.Pop(&f.due).(event)
-		f.step(e.run, e.at)
+func (sim *simulation) run() {
+	for sim.events.Len() > 0 {
+		e := heap.Pop(&sim.events).(event)
+		sim.advance(e.install, e.at)
 	}
 }
 
-// step has an install go on at a moment: it enters its phase, or waits.
-func (f *play) step(r *played, now time.Time) {
-	if r.ended {
-		f.leave(r, now)
-		for r.phase++; r.maintenance && (r.phase == atRescue || r.phase == atWrite); r.phase++ {
+// advance moves an install forward at the given time: it enters its next phase or waits.
+func (sim *simulation) advance(inst *simInstall, now time.Time) {
+	if inst.phaseDone {
+		sim.endPhase(inst, now)
+		for inst.phase++; inst.maintenance && (inst.phase == rescueIndex || inst.phase == writeIndex); inst.phase++ {
 		}
-		if r.phase > atJoin {
-			r.End = now
+		if inst.phase > joinIndex {
+			inst.End = now
 			return
 		}
 	}
 
 	phases := Phases()
-	if !r.begun {
-		r.begun, r.ended = true, false
-		r.calls = r.callsOf(r.phase)
-		r.Phases = append(r.Phases, PlannedPhase{Name: phases[r.phase], Start: now})
+	if !inst.phaseEntered {
+		inst.phaseEntered, inst.phaseDone = true, false
+		inst.calls = inst.budgetCalls(inst.phase)
+		inst.Phases = append(inst.Phases, PlannedPhase{Name: phases[inst.phase], Start: now})
 	}
 
-	last := &r.Phases[len(r.Phases)-1]
-	until, what, parked := f.gate(r, now)
+	last := &inst.Phases[len(inst.Phases)-1]
+	until, what, parked := sim.blocker(inst, now)
 	if what != "" {
 		last.WaitsFor = what
 	}
 
 	switch {
 	case parked:
-		a := f.ready[r.cluster]
-		a.parked = append(a.parked, r)
+		a := sim.clusters[inst.clusterID]
+		a.waiting = append(a.waiting, inst)
 		return
 	case until.After(now):
-		f.at(until, r)
+		sim.schedule(until, inst)
 		return
 	}
 
 	last.Works = now
-	last.End = f.ends(r, last.Start, now)
-	r.begun, r.ended = false, true
-	f.at(last.End, r)
+	last.End = sim.phaseEnd(inst, last.Start, now)
+	inst.phaseEntered, inst.phaseDone = false, true
+	sim.schedule(last.End, inst)
 }
 
-// gate says what keeps an install from a phase: until when, or (parked) until somebody else is there.
-func (f *play) gate(r *played, now time.Time) (until time.Time, what string, parked bool) {
-	for len(r.calls) > 0 {
-		b := f.budgets[r.calls[0]]
+// blocker returns what keeps an install from its phase, and until when. parked is set if that time depends on another install.
+func (sim *simulation) blocker(inst *simInstall, now time.Time) (until time.Time, what string, parked bool) {
+	for len(inst.calls) > 0 {
+		b := sim.budgets[inst.calls[0]]
 		if b != nil {
 			next := b.take(now)
 			if !next.IsZero() {
-				return next, fmt.Sprintf("the budget of account %s for %s", b.account, r.calls[0].group), false
+				return next, fmt.Sprintf("the budget of account %s for %s", b.account, inst.calls[0].group), false
 			}
 		}
-		r.calls = r.calls[1:]
+		inst.calls = inst.calls[1:]
 	}
-	a := f.ready[r.cluster]
+	a := sim.clusters[inst.clusterID]
 	switch {
-	case r.phase == atRescue && r.byHand:
+	case inst.phase == rescueIndex && inst.manualBoot:
 		return now, "somebody to boot its rescue system", false
 	case a == nil:
-	case r.phase == atNode && r.Role == fleet.Worker:
-		return a.bootstrap, waited(a.bootstrap, now, "the bootstrap of cluster "+f.in.clusters[r.cluster].name), a.bootstrap.IsZero()
-	case r.phase == atJoin:
-		return a.api, waited(a.api, now, "the Kubernetes API of cluster "+f.in.clusters[r.cluster].name), a.api.IsZero()
+	case inst.phase == nodeIndex && inst.Role == fleet.Worker:
+		return a.bootstrappedAt, reasonIfPending(a.bootstrappedAt, now, "the bootstrap of cluster "+sim.in.clusters[inst.clusterID].name), a.bootstrappedAt.IsZero()
+	case inst.phase == joinIndex:
+		return a.apiReadyAt, reasonIfPending(a.apiReadyAt, now, "the Kubernetes API of cluster "+sim.in.clusters[inst.clusterID].name), a.apiReadyAt.IsZero()
 	}
 	return now, "", false
 }
 
-// waited is what is waited for, if it is not there yet.
-func waited(ready, now time.Time, what string) string {
+// reasonIfPending returns what if ready is unknown or after now, and "" otherwise.
+func reasonIfPending(ready, now time.Time, what string) string {
 	if ready.IsZero() || ready.After(now) {
 		return what
 	}
 	return ""
 }
 
-// leave is the end of a phase. The first control plane of a new cluster that has started is bootstrapped.
-func (f *play) leave(r *played, now time.Time) {
-	a := f.ready[r.cluster]
-	if r.phase != atNode || r.Role != fleet.ControlPlane || a == nil || a.begun {
+// endPhase bootstraps a new cluster when its first control plane has started, and wakes the installs that wait for it.
+func (sim *simulation) endPhase(inst *simInstall, now time.Time) {
+	a := sim.clusters[inst.clusterID]
+	if inst.phase != nodeIndex || inst.Role != fleet.ControlPlane || a == nil || a.bootstrapStarted {
 		return
 	}
-	a.begun = true
-	a.bootstrap = now.Add(f.takes(r, PhaseBootstrap))
-	a.api = a.bootstrap.Add(f.takes(r, PhaseAPI))
-	for _, p := range a.parked {
-		at := a.api
-		if p.phase == atNode {
-			at = a.bootstrap
+	a.bootstrapStarted = true
+	a.bootstrappedAt = now.Add(sim.phaseDuration(inst, PhaseBootstrap))
+	a.apiReadyAt = a.bootstrappedAt.Add(sim.phaseDuration(inst, PhaseAPI))
+	for _, p := range a.waiting {
+		at := a.apiReadyAt
+		if p.phase == nodeIndex {
+			at = a.bootstrappedAt
 		}
-		f.at(at, p)
+		sim.schedule(at, p)
 	}
-	a.parked = nil
+	a.waiting = nil
 }
 
-// callsOf lists the calls that an install makes when it comes to a phase.
-func (r *played) callsOf(phase int) []budgetKey {
+// budgetCalls lists the provider calls that an install makes when it reaches a phase.
+func (inst *simInstall) budgetCalls(phase int) []budgetKey {
 	var all []budgetKey
-	for _, c := range r.costs {
-		n := map[int]int{0: c.Arm, atRescue: c.Restart, atWrite: c.Arrive}[phase]
-		all = append(all, slices.Repeat([]budgetKey{{r.account, c.Group}}, n)...)
+	for _, c := range inst.costs {
+		n := map[int]int{0: c.Arm, rescueIndex: c.Restart, writeIndex: c.Arrive}[phase]
+		all = append(all, slices.Repeat([]budgetKey{{inst.accountID, c.Group}}, n)...)
 	}
 	return all
 }
 
-// ends is when a phase that was come to at start, and could begin at works, is over. A Talos that kexec started installs
+// phaseEnd returns the end of a phase that was reached at start and could begin at workStart. A Talos started by kexec installs
 // itself while it waits for its cluster.
-func (f *play) ends(r *played, start, works time.Time) time.Time {
-	phase := Phases()[r.phase]
-	normal := works.Add(f.takes(r, phase))
+func (sim *simulation) phaseEnd(inst *simInstall, start, workStart time.Time) time.Time {
+	phase := Phases()[inst.phase]
+	normal := workStart.Add(sim.phaseDuration(inst, phase))
 	switch {
-	case r.maintenance && slices.Contains(ofMaintenance(), phase):
-		return works.Add(f.takes(r, phase+byItself))
-	case !r.kexec || !slices.Contains(ofKexec(), phase):
+	case inst.maintenance && slices.Contains(maintenancePhases(), phase):
+		return workStart.Add(sim.phaseDuration(inst, phase+maintenanceSuffix))
+	case !inst.kexec || !slices.Contains(kexecPhases(), phase):
 		return normal
-	case r.phase != atNode:
-		return works.Add(f.takes(r, phase+byKexec))
+	case inst.phase != nodeIndex:
+		return workStart.Add(sim.phaseDuration(inst, phase+kexecSuffix))
 	}
-	installed := start.Add(f.takes(r, phase+byKexec))
-	if works.After(start) && normal.After(installed) {
+	installed := start.Add(sim.phaseDuration(inst, phase+kexecSuffix))
+	if workStart.After(start) && normal.After(installed) {
 		return normal
 	}
-	if installed.Before(works) {
-		return works
+	if installed.Before(workStart) {
+		return workStart
 	}
 	return installed
 }
 
-// takes is how long a phase is.
-func (f *play) takes(r *played, phase string) time.Duration {
-	for _, t := range f.in.phases {
-		if t.Phase == phase && t.Provider == r.kind {
-			return t.Takes
+func (sim *simulation) phaseDuration(inst *simInstall, phase string) time.Duration {
+	for _, t := range sim.in.phases {
+		if t.Phase == phase && t.Provider == inst.provider {
+			return t.Duration
 		}
 	}
 	return 0
 }
 
-// finish says of an install that never ends what it waits for.
-func (f *play) finish(r *played) {
-	if r.Chooses {
-		r.End = time.Time{}
-		r.Phases = r.Phases[:min(len(r.Phases), atWrite)]
+// explainUnfinished adds a problem to an install that never ends. An install that must ask for a disk gets no end time.
+func (sim *simulation) explainUnfinished(inst *simInstall) {
+	if inst.AsksForDisk {
+		inst.End = time.Time{}
+		inst.Phases = inst.Phases[:min(len(inst.Phases), writeIndex)]
 		return
 	}
-	if !r.End.IsZero() || len(r.Problems) > 0 || r.hidden {
+	if !inst.End.IsZero() || len(inst.Problems) > 0 || inst.alreadyRunning {
 		return
 	}
-	name := f.in.clusters[r.cluster].name
-	r.Problems = append(r.Problems, Problem{
+	name := sim.in.clusters[inst.clusterID].name
+	inst.Problems = append(inst.Problems, Problem{
 		Text: "cluster " + name + " is not bootstrapped, and no control plane of it is among these servers: it would wait",
 		Hint: "install a control plane of " + name + " as well",
 	})
 }
 
-// take takes one call, or says when there will be one.
-func (b *taken) take(now time.Time) (next time.Time) {
+// take draws one call from the budget, or returns when the next one is available.
+func (b *simBudget) take(now time.Time) (next time.Time) {
 	b.state, next = b.state.Take(b.limit.Calls, b.limit.Window, b.limit.Refill, now)
 	if next.IsZero() {
 		b.needed++
@@ -322,47 +321,47 @@ func (b *taken) take(now time.Time) (next time.Time) {
 	return next
 }
 
-// used lists the budgets that were drawn on, the scarcest first.
-func (f *play) used() []PlannedBudget {
+// usedBudgets lists the budgets that were drawn on, the scarcest first.
+func (sim *simulation) usedBudgets() []PlannedBudget {
 	var all []PlannedBudget
-	for k, b := range f.budgets {
+	for k, b := range sim.budgets {
 		if b.needed == 0 {
 			continue
 		}
-		was := f.in.budgets[k]
-		p := PlannedBudget{Account: b.account, Group: k.group, Limit: b.limit, Needed: b.needed, Last: b.last}
-		p.Used, p.Back = was.state.Used(b.limit.Calls, b.limit.Window, b.limit.Refill, f.in.at)
+		was := sim.in.budgets[k]
+		p := PlannedBudget{Account: b.account, Group: k.group, Limit: b.limit, Needed: b.needed, LastUse: b.last}
+		p.Used, p.RestoredAt = was.state.Used(b.limit.Calls, b.limit.Window, b.limit.Refill, sim.in.at)
 		all = append(all, p)
 	}
 	slices.SortFunc(all, func(a, b PlannedBudget) int {
-		return cmp.Or(cmp.Compare(b.share(), a.share()), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Group, b.Group))
+		return cmp.Or(cmp.Compare(b.utilization(), a.utilization()), cmp.Compare(a.Account, b.Account), cmp.Compare(a.Group, b.Group))
 	})
 	return all
 }
 
-// share is how much of a window is needed.
-func (b PlannedBudget) share() float64 { return float64(b.Needed) / float64(b.Limit.Calls) }
+// utilization returns the needed calls as a fraction of one window's limit.
+func (b PlannedBudget) utilization() float64 { return float64(b.Needed) / float64(b.Limit.Calls) }
 
-// event has an install go on at a time.
+// event schedules an install to advance at a time.
 type event struct {
-	at  time.Time
-	seq int
-	run *played
+	at      time.Time
+	seq     int
+	install *simInstall
 }
 
-func (f *play) at(at time.Time, r *played) {
-	f.seq++
-	heap.Push(&f.due, event{at, f.seq, r})
+func (sim *simulation) schedule(at time.Time, inst *simInstall) {
+	sim.seq++
+	heap.Push(&sim.events, event{at, sim.seq, inst})
 }
 
-// queue has the earliest event first; of several at one moment the one that was there first.
-type queue []event
+// eventQueue is a heap of events, ordered by time and then by insertion.
+type eventQueue []event
 
 // Len implements heap.Interface.
-func (q queue) Len() int { return len(q) }
+func (q eventQueue) Len() int { return len(q) }
 
 // Less implements heap.Interface.
-func (q queue) Less(i, j int) bool {
+func (q eventQueue) Less(i, j int) bool {
 	if !q[i].at.Equal(q[j].at) {
 		return q[i].at.Before(q[j].at)
 	}
@@ -370,13 +369,13 @@ func (q queue) Less(i, j int) bool {
 }
 
 // Swap implements heap.Interface.
-func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
+func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
 
 // Push implements heap.Interface.
-func (q *queue) Push(e any) { *q = append(*q, e.(event)) }
+func (q *eventQueue) Push(e any) { *q = append(*q, e.(event)) }
 
 // Pop implements heap.Interface.
-func (q *queue) Pop() any {
+func (q *eventQueue) Pop() any {
 	last := (*q)[len(*q)-1]
 	*q = (*q)[:len(*q)-1]
 	return last

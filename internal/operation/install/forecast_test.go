@@ -18,17 +18,17 @@ import (
 
 var start = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-// resets are Robot's, as drivers say what they cost.
-func resets() []provider.Cost {
+// robotResetCosts returns the cost of a Robot reset, as the driver reports it.
+func robotResetCosts() []provider.Cost {
 	return []provider.Cost{{Group: "robot POST /reset", Limit: provider.Limit{Calls: 50, Window: time.Hour}, Restart: 1, Scarce: true}}
 }
 
-// forecastOf makes the input of a forecast: names that begin with cp are control planes.
-func forecastOf(names ...string) *forecastInput {
-	in := &forecastInput{at: start, clusters: map[string]clusterOf{"c": {name: "prod"}}, budgets: map[budgetKey]budgetOf{}}
+// newForecastInput returns the input for installs on the named servers. Names that start with "cp" are control planes.
+func newForecastInput(names ...string) *forecastInput {
+	in := &forecastInput{at: start, clusters: map[string]clusterInfo{"c": {name: "prod"}}, budgets: map[budgetKey]budgetInfo{}}
 	for _, kind := range []fleet.Provider{fleet.HetznerRobot, fleet.HetznerCloud, fleet.Manual} {
 		for _, phase := range allPhases() {
-			in.phases = append(in.phases, PhaseTime{Provider: kind, Phase: phase, Takes: typical()[kind][phase]})
+			in.phases = append(in.phases, PhaseTime{Provider: kind, Phase: phase, Duration: typicalDurations()[kind][phase]})
 		}
 	}
 	for _, name := range names {
@@ -36,15 +36,15 @@ func forecastOf(names ...string) *forecastInput {
 		if name[:2] == "cp" {
 			role = fleet.ControlPlane
 		}
-		in.add(job{PlannedInstall: PlannedInstall{Server: name, Role: role, Restarts: 1}, account: "a", cluster: "c", kind: fleet.HetznerRobot, costs: resets()}, 0)
+		in.add(installJob{PlannedInstall: PlannedInstall{Server: name, Role: role, Restarts: 1}, accountID: "a", clusterID: "c", provider: fleet.HetznerRobot, costs: robotResetCosts()}, 0)
 	}
 	return in
 }
 
-// add adds an install, of an account that has used so many calls half an hour ago.
-func (in *forecastInput) add(j job, used int) {
+// add adds an install whose account made used calls half an hour ago.
+func (in *forecastInput) add(j installJob, used int) {
 	for _, c := range j.costs {
-		key := budgetKey{j.account, c.Group}
+		key := budgetKey{j.accountID, c.Group}
 		if _, ok := in.budgets[key]; ok {
 			continue
 		}
@@ -52,12 +52,12 @@ func (in *forecastInput) add(j job, used int) {
 		for range used {
 			b, _ = b.Take(c.Limit.Calls, c.Limit.Window, c.Limit.Refill, start.Add(-30*time.Minute))
 		}
-		in.budgets[key] = budgetOf{account: "robot-" + j.account, limit: c.Limit, state: b}
+		in.budgets[key] = budgetInfo{account: "robot-" + j.accountID, limit: c.Limit, state: b}
 	}
 	in.jobs = append(in.jobs, j)
 }
 
-func named(prefix string, n int) []string {
+func numberedNames(prefix string, n int) []string {
 	var all []string
 	for i := range n {
 		all = append(all, fmt.Sprintf("%s-%d", prefix, i+1))
@@ -65,7 +65,6 @@ func named(prefix string, n int) []string {
 	return all
 }
 
-// phase gives a phase of a server's install.
 func (p *Plan) phase(t *testing.T, server, phase string) PlannedPhase {
 	t.Helper()
 	for _, s := range p.Servers {
@@ -83,8 +82,8 @@ func (p *Plan) phase(t *testing.T, server, phase string) PlannedPhase {
 }
 
 func TestAFleetWithinItsBudgetIsInstalledAtOnce(t *testing.T) {
-	p := forecastOf(append(named("cp", 3), named("w", 47)...)...).forecast()
-	one := forecastOf("cp-1").forecast()
+	p := newForecastInput(append(numberedNames("cp", 3), numberedNames("w", 47)...)...).forecast()
+	one := newForecastInput("cp-1").forecast()
 	if p.Total() != one.Total() || p.Total() < 5*time.Minute || p.Total() > 15*time.Minute {
 		t.Errorf("fifty take %s, one %s", p.Total(), one.Total())
 	}
@@ -94,24 +93,24 @@ func TestAFleetWithinItsBudgetIsInstalledAtOnce(t *testing.T) {
 }
 
 func TestWorkersWaitForTheBootstrap(t *testing.T) {
-	p := forecastOf("w-1", "cp-1").forecast()
+	p := newForecastInput("w-1", "cp-1").forecast()
 	node, plane := p.phase(t, "w-1", PhaseNode), p.phase(t, "cp-1", PhaseNode)
-	times := typical()[fleet.HetznerRobot]
+	times := typicalDurations()[fleet.HetznerRobot]
 	if want := plane.End.Add(times[PhaseBootstrap]); !node.Works.Equal(want) || node.WaitsFor != "the bootstrap of cluster prod" {
 		t.Errorf("the worker goes on at %s for %q, want %s", node.Works, node.WaitsFor, want)
 	}
 	if join := p.phase(t, "cp-1", PhaseJoin); join.Works.Sub(plane.End) != times[PhaseBootstrap]+times[PhaseAPI] {
 		t.Errorf("Kubernetes is joined at %s", join.Works)
 	}
-	in := forecastOf("w-1")
-	in.clusters["c"] = clusterOf{name: "prod", bootstrapped: true}
+	in := newForecastInput("w-1")
+	in.clusters["c"] = clusterInfo{name: "prod", bootstrapped: true}
 	p = in.forecast()
 	if node := p.phase(t, "w-1", PhaseNode); node.WaitsFor != "" {
 		t.Errorf("in a running cluster it waits for %q", node.WaitsFor)
 	}
 }
 
-// An install that is under way goes on from the phase that its step is of.
+// A running install is forecast from the phase of its current step.
 func TestEveryStepOfAnInstallHasItsPhase(t *testing.T) {
 	for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
 		at := 0
@@ -122,19 +121,19 @@ func TestEveryStepOfAnInstallHasItsPhase(t *testing.T) {
 			}
 			at = next
 		}
-		if at != atJoin {
+		if at != joinIndex {
 			t.Errorf("%s: it ends in phase %d", boot, at)
 		}
 	}
 }
 
 func TestAWorkerWithoutAControlPlaneNeverEnds(t *testing.T) {
-	p := forecastOf("w-1").forecast()
+	p := newForecastInput("w-1").forecast()
 	if !p.End.IsZero() || !p.Servers[0].End.IsZero() || len(p.Servers[0].Problems) != 1 {
 		t.Errorf("got %+v", p.Servers[0])
 	}
-	in := forecastOf("w-1")
-	in.jobs = append([]job{{PlannedInstall: PlannedInstall{Server: "cp-1", Role: fleet.ControlPlane}, cluster: "c", kind: fleet.HetznerRobot, hidden: true, from: atBoot}}, in.jobs...)
+	in := newForecastInput("w-1")
+	in.jobs = append([]installJob{{PlannedInstall: PlannedInstall{Server: "cp-1", Role: fleet.ControlPlane}, clusterID: "c", provider: fleet.HetznerRobot, alreadyRunning: true, startPhase: bootIndex}}, in.jobs...)
 	p = in.forecast()
 	if p.End.IsZero() || len(p.Servers) != 1 {
 		t.Errorf("with a control plane under way: %+v", p)
@@ -142,13 +141,13 @@ func TestAWorkerWithoutAControlPlaneNeverEnds(t *testing.T) {
 }
 
 func TestInstallsWaitForRestartsInTheirOrder(t *testing.T) {
-	in := forecastOf()
-	for i, name := range append(named("w", 60), "cp-1") {
+	in := newForecastInput()
+	for i, name := range append(numberedNames("w", 60), "cp-1") {
 		role := fleet.Worker
 		if i == 60 {
 			role = fleet.ControlPlane
 		}
-		in.add(job{PlannedInstall: PlannedInstall{Server: name, Role: role}, account: "a", cluster: "c", kind: fleet.HetznerRobot, costs: resets()}, 20)
+		in.add(installJob{PlannedInstall: PlannedInstall{Server: name, Role: role}, accountID: "a", clusterID: "c", provider: fleet.HetznerRobot, costs: robotResetCosts()}, 20)
 	}
 
 	p := in.forecast()
@@ -163,30 +162,30 @@ func TestInstallsWaitForRestartsInTheirOrder(t *testing.T) {
 		}
 	}
 
-	if b := p.Budgets[0]; b.Used != 20 || b.Needed != 61 || !b.Back.Equal(start.Add(30*time.Minute)) {
+	if b := p.Budgets[0]; b.Used != 20 || b.Needed != 61 || !b.RestoredAt.Equal(start.Add(30*time.Minute)) {
 		t.Errorf("got %+v", b)
 	}
-	ways := in.shorter(p)
-	if len(ways) == 0 || ways[0].Saves < 20*time.Minute {
+	ways := in.alternatives(p)
+	if len(ways) == 0 || ways[0].SavesTotal < 20*time.Minute {
 		t.Fatalf("shorter ways: %+v", ways)
 	}
 
-	if !slices.ContainsFunc(ways, func(s ShorterPlan) bool { return s.How == "--boot kexec" }) {
+	if !slices.ContainsFunc(ways, func(s Alternative) bool { return s.How == "--boot kexec" }) {
 		t.Errorf("no kexec among %+v", ways)
 	}
 }
 
-func TestPlanesFirstIsShorterWhereTheyWouldWait(t *testing.T) {
-	in := forecastOf(append(named("w", 50), "cp-1")...)
-	ways := in.shorter(in.forecast())
-	i := slices.IndexFunc(ways, func(s ShorterPlan) bool { return s.What[:5] == "order" })
-	if i < 0 || ways[i].How[:36] != "talos-manager server install cp-1 w-" || ways[i].Each < 50*time.Minute {
+func TestControlPlanesFirstIsShorterWhenBudgetsAreLow(t *testing.T) {
+	in := newForecastInput(append(numberedNames("w", 50), "cp-1")...)
+	ways := in.alternatives(in.forecast())
+	i := slices.IndexFunc(ways, func(s Alternative) bool { return s.Summary[:5] == "order" })
+	if i < 0 || ways[i].How[:36] != "talos-manager server install cp-1 w-" || ways[i].SavesAverage < 50*time.Minute {
 		t.Errorf("got %+v", ways)
 	}
 }
 
 func TestAServerThatWouldBeRefusedTakesNothing(t *testing.T) {
-	in := forecastOf("cp-1", "cp-2")
+	in := newForecastInput("cp-1", "cp-2")
 	in.jobs[0].Problems = []Problem{{Text: "it is a node"}}
 	p := in.forecast()
 	if s := p.Servers[0]; !s.End.IsZero() || len(s.Phases) > 0 || len(s.Problems) != 1 {
@@ -197,20 +196,20 @@ func TestAServerThatWouldBeRefusedTakesNothing(t *testing.T) {
 	}
 }
 
-// Whatever is asked for: never more calls in a window than it has, every phase after the one before, nobody before what
-// he waits for, and everybody ends who can.
+// For any request: no window exceeds its limit, phases are in order, nothing starts before what it waits for, and every install
+// that can finish does.
 func TestForecastsKeepWithinBudgets(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
-		in := forecastOf()
+		in := newForecastInput()
 		limit := provider.Limit{Calls: rapid.IntRange(1, 50).Draw(r, "calls"), Window: time.Duration(rapid.IntRange(1, 90).Draw(r, "window")) * time.Minute, Refill: rapid.Bool().Draw(r, "refill")}
 		used := rapid.IntRange(0, limit.Calls).Draw(r, "used")
 		planes := 0
 		for i := range rapid.IntRange(1, 120).Draw(r, "servers") {
-			j := job{
+			j := installJob{
 				PlannedInstall: PlannedInstall{Server: fmt.Sprintf("s-%d", i), Role: rapid.SampledFrom([]fleet.Role{fleet.ControlPlane, fleet.Worker}).Draw(r, "role")},
-				account:        rapid.SampledFrom([]string{"a", "b"}).Draw(r, "account"), cluster: "c",
-				kind:  rapid.SampledFrom([]fleet.Provider{fleet.HetznerRobot, fleet.HetznerCloud}).Draw(r, "provider"),
-				costs: []provider.Cost{{Group: "resets", Limit: limit, Restart: 1}},
+				accountID:      rapid.SampledFrom([]string{"a", "b"}).Draw(r, "account"), clusterID: "c",
+				provider: rapid.SampledFrom([]fleet.Provider{fleet.HetznerRobot, fleet.HetznerCloud}).Draw(r, "provider"),
+				costs:    []provider.Cost{{Group: "resets", Limit: limit, Restart: 1}},
 			}
 			if j.Role == fleet.ControlPlane {
 				planes++
@@ -225,17 +224,17 @@ func TestForecastsKeepWithinBudgets(t *testing.T) {
 				at = append(at, start.Add(-30*time.Minute))
 			}
 			for i, s := range p.Servers {
-				if in.jobs[i].account != account || len(s.Phases) <= atRescue {
+				if in.jobs[i].accountID != account || len(s.Phases) <= rescueIndex {
 					continue
 				}
-				at = append(at, s.Phases[atRescue].Works)
+				at = append(at, s.Phases[rescueIndex].Works)
 			}
 			checkWindows(r, limit, at)
 		}
 	})
 }
 
-// checkWindows plays the calls to a provider that counts as Robot or the Cloud does.
+// checkWindows replays the calls against a rate limit that counts as Robot or the Cloud does.
 func checkWindows(r *rapid.T, limit provider.Limit, at []time.Time) {
 	slices.SortFunc(at, time.Time.Compare)
 	var began, last time.Time
@@ -263,10 +262,10 @@ func checkWindows(r *rapid.T, limit provider.Limit, at []time.Time) {
 func checkForecast(r *rapid.T, in *forecastInput, p Plan, planes bool) {
 	var bootstrap time.Time
 	for _, s := range p.Servers {
-		if s.Role != fleet.ControlPlane || len(s.Phases) <= atNode {
+		if s.Role != fleet.ControlPlane || len(s.Phases) <= nodeIndex {
 			continue
 		}
-		if end := s.Phases[atNode].End; bootstrap.IsZero() || end.Before(bootstrap) {
+		if end := s.Phases[nodeIndex].End; bootstrap.IsZero() || end.Before(bootstrap) {
 			bootstrap = end
 		}
 	}

@@ -10,18 +10,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// identify refuses a machine whose UUID will not do, or gives it another one if the install may: META holds it in place
-// of the board's, and from then on Talos tells it for ${uuid}, for its system information and for nodeID disk keys. It
-// is made once for a server and kept for every install that follows, so what it encrypted opens after an exchange of
-// the board. Source: talos controllers/hardware/system.go, platform/metal/url.
-func (o *Operations) identify(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+// ensureUsableUUID refuses a machine whose UUID is unusable or, if the options allow it, gives it a new one. META then overrides
+// the board's UUID for ${uuid}, the system information and nodeID disk keys. The UUID is generated once per server and reused by
+// later installs, so encrypted disks still open after a board swap. Source: talos controllers/hardware/system.go,
+// platform/metal/url.
+func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	options, err := installOptions(run)
 	if err != nil {
 		return err
 	}
-	way, err := o.delivery(run)
+	delivery, err := o.deliveryMethod(run)
 	if err == nil {
-		err = o.mayDeliver(way) // of a server that was added by hand it is known now
+		err = o.checkDelivery(delivery) // only now known for a manually added server
 	}
 
 	if err != nil {
@@ -31,17 +31,17 @@ func (o *Operations) identify(ctx context.Context, run *workflow.Run, s fleet.Se
 		run.Log(ctx, "META gives it UUID %s in place of its board's, %q", s.UUIDOverride, s.Facts.UUID)
 	}
 
-	why := o.checkIdentity(ctx, s)
-	if fleet.KindOf(why) != fleet.Refused || !options.OverrideUUID || s.UUIDOverride != "" {
-		return why
+	problem := o.checkUUID(ctx, s)
+	if fleet.KindOf(problem) != fleet.Refused || !options.OverrideUUID || s.UUIDOverride != "" {
+		return problem
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
 
-	if b.Maintenance != "" {
-		return fleet.Errorf(fleet.Refused, "%w", why).
+	if boot.MaintenanceFingerprint != "" {
+		return fleet.Errorf(fleet.Refused, "%w", problem).
 			WithCause(fleet.Cause{Code: fleet.CodeUUID}).
 			WithHint("a Talos in maintenance mode lets nobody write its META: boot the server's rescue system and install from there, or boot an image whose schematic has key 0xf in `customization.meta`")
 	}
@@ -50,20 +50,19 @@ func (o *Operations) identify(ctx context.Context, run *workflow.Run, s fleet.Se
 	if err := o.Store.SetUUIDOverride(ctx, s.ID, uuid); err != nil {
 		return err
 	}
-	run.Warn(ctx, "%v: META gives it UUID %s instead, now and in every later install", why, uuid)
-	return o.Audit(ctx, run.Operation().Actor, "server.override-uuid", "server", s.ID, fmt.Sprintf("META gives %s UUID %s: %v", s.Name, uuid, why))
+	run.Warn(ctx, "%v: META gives it UUID %s instead, now and in every later install", problem, uuid)
+	return o.Audit(ctx, run.Operation().Actor, "server.override-uuid", "server", s.ID, fmt.Sprintf("META gives %s UUID %s: %v", s.Name, uuid, problem))
 }
 
-// checkIdentity refuses an unusable UUID, and one that another server has too.
-func (o *Operations) checkIdentity(ctx context.Context, s fleet.Server) error {
+// checkUUID refuses a UUID that is unusable or that another server also has.
+func (o *Operations) checkUUID(ctx context.Context, s fleet.Server) error {
 	if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
 		return err
 	}
-	return o.uniqueUUID(ctx, s)
+	return o.checkUUIDUnique(ctx, s)
 }
 
-// uniqueUUID refuses a UUID by which another server goes, too.
-func (o *Operations) uniqueUUID(ctx context.Context, s fleet.Server) error {
+func (o *Operations) checkUUIDUnique(ctx context.Context, s fleet.Server) error {
 	same, err := o.Store.ServersByUUID(ctx, s.NodeUUID())
 	if err != nil {
 		return err
@@ -79,7 +78,7 @@ func (o *Operations) uniqueUUID(ctx context.Context, s fleet.Server) error {
 	return nil
 }
 
-// newUUID makes a random UUID that Talos can make a disk key of.
+// newUUID returns a random UUID from which Talos can derive a disk key.
 func newUUID() string {
 	for {
 		if id := uuid.NewString(); fleet.CheckUUID("", id) == nil {
@@ -88,8 +87,8 @@ func newUUID() string {
 	}
 }
 
-// tellBoard says what an exchanged board means for disks that Talos encrypted.
-func (o *Operations) tellBoard(ctx context.Context, run *workflow.Run, s fleet.Server, facts fleet.Facts) {
+// warnIfBoardChanged warns that disks encrypted by Talos will not open with a new mainboard's UUID.
+func (o *Operations) warnIfBoardChanged(ctx context.Context, run *workflow.Run, s fleet.Server, facts fleet.Facts) {
 	if s.LastNodeUUID == "" || s.UUIDOverride != "" || facts.UUID == s.LastNodeUUID {
 		return
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// startImageCache has the program hand out images at manager.sim, and counts what machines ask for.
-func startImageCache(t *testing.T, l *operationtest.Lab) (asked func() int) {
+// startImageCache serves images at manager.sim and returns a function that counts the requests.
+func startImageCache(t *testing.T, l *operationtest.Lab) (requests func() int) {
 	t.Helper()
 	cache := imagecache.New(imagecache.Options{
 		Dir: t.TempDir(), MaxBytes: 1e9, Client: l.HTTP, URL: "http://manager.sim", Key: []byte("key"), Log: slog.New(slog.NewTextHandler(t.Output(), nil)),
@@ -56,8 +56,8 @@ func startImageCache(t *testing.T, l *operationtest.Lab) (asked func() int) {
 	}
 }
 
-// What one machine has fetched through us, the next gets from us while the factory is down.
-func TestAnOutageOfTheFactoryStopsNobodyWhoseImageWeHave(t *testing.T) {
+// An image that one machine fetched through the manager is served to the next while the factory is down.
+func TestACachedImageIsServedDuringAFactoryOutage(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -84,7 +84,7 @@ func TestAnOutageOfTheFactoryStopsNobodyWhoseImageWeHave(t *testing.T) {
 	})
 }
 
-func TestAKernelComesThroughUsToo(t *testing.T) {
+func TestAKernelIsServedFromTheCacheToo(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -102,7 +102,7 @@ func TestAKernelComesThroughUsToo(t *testing.T) {
 	})
 }
 
-func TestAnImageThatWeDoNotGetIsSaidBeforeTheMachineIsTouched(t *testing.T) {
+func TestAnUnavailableImageIsReportedBeforeTheMachineIsTouched(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

@@ -16,26 +16,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Options are how to install.
+// Options configures an install.
 type Options struct {
-	// Wipe says that the disk may hold data: without it an install stops and asks before it overwrites something
-	// it did not write.
+	// Wipe allows the disk to hold data. Without it, an install asks before it overwrites anything that it did not write.
 	Wipe bool `json:"wipe,omitempty"`
-	// DiskPolicy is what may be overwritten without asking; "" as the server or its cluster has it. Wipe is WipeAll.
+	// DiskPolicy defines what may be overwritten without asking; "" uses the server's or cluster's policy. Wipe implies WipeAll.
 	DiskPolicy fleet.DiskPolicy `json:"diskPolicy,omitempty"`
 	Delivery   fleet.Delivery   `json:"delivery,omitempty"`
 	Boot       fleet.BootMethod `json:"boot,omitempty"`
-	// OverrideUUID gives the machine a UUID in META if its board's is none or another server's.
+	// OverrideUUID gives the machine a UUID in META if its board's is invalid or shared with another server.
 	OverrideUUID bool `json:"overrideUUID,omitempty"`
-	// StaticNetwork has META carry the addresses the rescue system had, for machines that no DHCP serves.
+	// StaticNetwork stores the rescue system's addresses in META, for machines without DHCP.
 	StaticNetwork bool `json:"staticNetwork,omitempty"`
-	// ViaManager has the machine fetch its image from us: one download from the factory serves all.
+	// ViaManager makes the machine download its image from the manager, so that one download from the factory serves all.
 	ViaManager bool `json:"viaManager,omitempty"`
-	// ImageSHA256 is the checksum of the image file, hex; "" if unknown.
+	// ImageSHA256 is the hex checksum of the image file, or "" if unknown.
 	ImageSHA256 string `json:"imageSHA256,omitempty"`
 }
 
-// Check refuses options that contradict each other or mean nothing, before anything changes.
+// Check rejects invalid or contradictory options.
 func (o Options) Check() error {
 	if o.Wipe && o.DiskPolicy != "" && o.DiskPolicy != fleet.WipeAll {
 		return fleet.Errorf(fleet.Invalid, "wipe and the disk policy %s contradict each other", o.DiskPolicy).WithHint("leave out one of them")
@@ -43,16 +42,15 @@ func (o Options) Check() error {
 	return cmp.Or(o.DiskPolicy.Check(), o.Delivery.Check(), o.Boot.Check(), fleet.CheckImageSHA256(o.ImageSHA256))
 }
 
-// policy is what may be overwritten on the server's disk without asking.
-func (o Options) policy(s fleet.Server, c fleet.Cluster) fleet.DiskPolicy {
+func (o Options) effectiveDiskPolicy(s fleet.Server, c fleet.Cluster) fleet.DiskPolicy {
 	if o.Wipe {
 		return fleet.WipeAll
 	}
 	return cmp.Or(o.DiskPolicy, s.Assignment.DiskPolicy, c.DiskPolicy, fleet.CleanOnly)
 }
 
-// Install puts Talos on a server and makes it a node of its cluster. Everything that can be wrong with the
-// records is refused here, before anything changes.
+// Install starts an operation that puts Talos on a server and makes it a node of its cluster. It refuses any problem in the
+// records up front, before anything changes.
 func (o *Operations) Install(ctx context.Context, actor, ref string, options Options) (fleet.Operation, error) {
 	if err := options.Check(); err != nil {
 		return fleet.Operation{}, err
@@ -62,16 +60,16 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 		return fleet.Operation{}, err
 	}
 
-	if err := cmp.Or(o.mayInstall(ctx, s), o.reachableBy(s, options.Delivery)); err != nil {
+	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
 		return fleet.Operation{}, err
 	}
 	if options.Boot == fleet.BootKexec {
-		if err := o.mayKexec(s); err != nil {
+		if err := o.checkKexecPossible(s); err != nil {
 			return fleet.Operation{}, err
 		}
 	}
-	if s.Provider != fleet.Manual { // else it may be in maintenance mode, and need no image: "choose the disk" knows
-		if err := o.checkVersion(ctx, s, options.Boot == fleet.BootKexec); err != nil {
+	if s.Provider != fleet.Manual { // a manual server may be in maintenance mode and need no image; "choose the disk" checks it
+		if err := o.checkTalosVersion(ctx, s, options.Boot == fleet.BootKexec); err != nil {
 			return fleet.Operation{}, err
 		}
 	}
@@ -80,21 +78,21 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 	if err != nil {
 		return op, err
 	}
-	if err := o.EnsureBootstrap(ctx, actor, s); err != nil { // the first step sees to it again
+	if err := o.EnsureBootstrap(ctx, actor, s); err != nil { // the first step tries again
 		o.Log.Warn("bootstrap not ordered yet", "server", s.ID, "error", err)
 	}
 	return op, o.Audit(ctx, actor, verb.Install.Kind, "server", s.ID, "install Talos on "+s.Name)
 }
 
-func (o *Operations) mayInstall(ctx context.Context, s fleet.Server) error {
-	if err := o.installable(s); err != nil {
+func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) error {
+	if err := o.checkInstallable(s); err != nil {
 		return err
 	}
 	v, err := o.Renderer.Judge(ctx, s)
 	return cmp.Or(err, v.Refusal)
 }
 
-func (o *Operations) installable(s fleet.Server) error {
+func (o *Operations) checkInstallable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
@@ -109,7 +107,7 @@ func (o *Operations) installable(s fleet.Server) error {
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster already; an install would wipe it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), operation.UnassignCommand(s))
 	case s.IsUnadopted() && !s.WasNode():
-		return runsAlready(s)
+		return unadoptedNodeError(s)
 	case s.Address() == "":
 		return fleet.Errorf(fleet.Refused, "server %s has no address", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoAddress}).WithHint("order one for it at Hetzner, then %s", fleet.Command("server sync", ""))
@@ -117,43 +115,43 @@ func (o *Operations) installable(s fleet.Server) error {
 	return nil
 }
 
-func (o *Operations) installWork() operation.Definition {
+func (o *Operations) installDefinition() operation.Definition {
 	return operation.Definition{
 		Verb:           verb.Install,
-		Steps:          o.stepsOfInstall,
-		OnFail:         o.installStopped,
-		OnCancel:       o.installStopped,
-		SkippableSteps: o.nodeSkips(),
-		Precheck:       func(_ context.Context, in operation.Request) error { return o.installable(in.Server) },
-		RetryPoint:     o.retryInstall,
+		Steps:          o.stepsForRun,
+		OnFail:         o.cleanUpInstall,
+		OnCancel:       o.cleanUpInstall,
+		SkippableSteps: o.joinSkipRules(),
+		Precheck:       func(_ context.Context, req operation.Request) error { return o.checkInstallable(req.Server) },
+		RetryPoint:     o.installRetryPoint,
 		WritesImage:    true,
 	}
 }
 
-func (o *Operations) stepsOfInstall(run *workflow.Run) ([]workflow.Step, error) {
+func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 	options, err := installOptions(run)
 	if err != nil {
 		return nil, err
 	}
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return nil, err
 	}
-	steps := o.installSteps(bootMethod(options, p))
-	if p.Installer != "" {
-		steps = o.withUpgrade(steps)
+	steps := o.installSteps(bootMethod(options, state))
+	if state.Installer != "" {
+		steps = o.withUpgradeStep(steps)
 	}
 	hold, err := o.HoldSteps(run)
 	chosen := slices.IndexFunc(steps, func(s workflow.Step) bool { return s.Name == "choose the disk" })
 	return slices.Insert(steps, chosen+1, hold...), err
 }
 
-// installSteps lists what an install does, in order. Nothing is lost before "write the image", or "load Talos' kernel";
-// after it, the old system is gone. The first step decides what follows where that was left open (BootAuto).
+// installSteps lists what an install does, in order. Nothing is lost before "write the image" or "load Talos' kernel"; after
+// that, the old system is gone. With BootAuto, the first step decides which steps follow.
 func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 	steps := []workflow.Step{{Name: "check the records", Do: o.checkRecords}}
 	steps = append(steps, o.rescueSteps()...)
-	steps = append(steps, workflow.Step{Name: "choose the disk", Do: o.fitFiles(o.chooseDisk)})
+	steps = append(steps, workflow.Step{Name: "choose the disk", Do: o.withArchitectureCheck(o.chooseDisk)})
 	switch boot {
 	case fleet.BootAuto:
 		return steps
@@ -163,58 +161,58 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 		steps = append(steps, o.imageSteps()...)
 	}
 	return append(steps,
-		workflow.Step{Name: "hand over the config", Do: o.handOverConfig, Long: operation.RestartStepTimeout},
-		workflow.Step{Name: "wait for the control plane", Do: o.waitControlPlane},
-		workflow.Step{Name: "check the node", Do: o.checkNode},
-		workflow.Step{Name: stepWaitKubernetes, Do: o.waitKubernetes},
+		workflow.Step{Name: "hand over the config", Do: o.deliverConfig, Long: operation.RestartStepTimeout},
+		workflow.Step{Name: "wait for the control plane", Do: o.waitForBootstrap},
+		workflow.Step{Name: "check the node", Do: o.verifyInstalledNode},
+		workflow.Step{Name: stepWaitKubernetes, Do: o.waitForNodeReady},
 		workflow.Step{Name: stepLabel, Do: o.labelNode},
 	)
 }
 
-// imageSteps put Talos' image on the disk and boot it.
+// imageSteps returns the steps that write Talos' image to the disk and boot it.
 func (o *Operations) imageSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "release the disk", Do: o.inRescueOnly(o.releaseDisk), Long: longFacts},
-		{Name: stepWriteImage, Do: o.inRescueOnly(o.writeImage), Long: longFacts},
-		{Name: "write the boot data", Do: o.inRescueOnly(o.writeBootData), Long: longFacts},
-		{Name: "clear the way for the boot", Do: o.inRescueOnly(o.clearBoot), Long: longFacts},
-		{Name: "boot Talos", Do: o.inRescueOnly(o.bootTalos), Long: longFacts},
+		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Long: rescueStepTimeout},
+		{Name: stepWriteImage, Do: o.skipInMaintenanceMode(o.writeImage), Long: rescueStepTimeout},
+		{Name: "write the boot data", Do: o.skipInMaintenanceMode(o.writeBootData), Long: rescueStepTimeout},
+		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Long: rescueStepTimeout},
+		{Name: "boot Talos", Do: o.skipInMaintenanceMode(o.bootTalos), Long: rescueStepTimeout},
 	}
 }
 
-// plan is what an install decided; kept so that every step goes by the same.
-type plan struct {
+// installState stores an install's decisions, so that all steps act on the same ones.
+type installState struct {
 	TalosVersion string `json:"talosVersion"`
 	Image        string `json:"image"`
-	// Architecture is what Image is for; "": begun by a version that did not note it.
+	// Architecture is the architecture of Image; "" if an earlier release started the install.
 	Architecture fleet.Architecture `json:"architecture,omitempty"`
-	Plain        bool               `json:"plain,omitempty"`        // an image of our settings, not the factory's
-	PlainVersion string             `json:"plainVersion,omitempty"` // of Talos in a plain image; "": unknown
-	Sector       int                `json:"sector,omitempty"`       // bytes, of the disks that the image is for; 0: unknown
+	Plain        bool               `json:"plain,omitempty"`        // the image comes from our settings, not the factory
+	PlainVersion string             `json:"plainVersion,omitempty"` // Talos version of a plain image; "" if unknown
+	SectorBytes  int                `json:"sector,omitempty"`       // of the disks that the image is built for; 0 if unknown
 	Disk         fleet.Disk         `json:"disk,omitzero"`
 	Writing      bool               `json:"writing,omitempty"` // from here on the disk holds what we wrote
-	Failed       int                `json:"failed,omitempty"`  // writes that failed
-	Attempt      string             `json:"attempt,omitempty"` // names this attempt of the operation: see token
+	FailedWrites int                `json:"failed,omitempty"`
+	AttemptID    string             `json:"attempt,omitempty"` // identifies this attempt; see writeToken
 	Firmware     string             `json:"firmware,omitempty"`
-	// Boot is how Talos gets to run, once that is decided; Kernel, Initramfs and CommandLine (the schematic's) are for
-	// BootKexec, in place of Image.
+	// Boot is the boot method, once decided. With BootKexec, Kernel, Initramfs and the schematic's CommandLine replace Image.
 	Boot        fleet.BootMethod `json:"boot,omitempty"`
 	Kernel      string           `json:"kernel,omitempty"`
 	Initramfs   string           `json:"initramfs,omitempty"`
 	CommandLine string           `json:"commandLine,omitempty"`
-	NoKexec     bool             `json:"noKexec,omitempty"` // the machine cannot start another kernel: the next attempt decides anew
-	// Installer is the image to upgrade to if a Talos in maintenance mode is installed already; "" otherwise.
+	NoKexec     bool             `json:"noKexec,omitempty"` // kexec failed on this machine; the next attempt decides again
+	// Installer is the image to upgrade to if the Talos in maintenance mode is already installed; otherwise "".
 	Installer string `json:"installer,omitempty"`
-	// Rivals are what on other disks would win over Talos, Agreed is the question that was answered with yes.
-	Rivals []verdict.Rival `json:"rivals,omitempty"`
-	Agreed string          `json:"agreed,omitempty"`
+	// BootConflicts are the systems on other disks that would boot instead of Talos. ConfirmedQuestion is the text that a person
+	// agreed to.
+	BootConflicts     []verdict.Rival `json:"rivals,omitempty"`
+	ConfirmedQuestion string          `json:"agreed,omitempty"`
 }
 
-const planKey = "plan"
+const installStateKey = "plan"
 
-// installs says whether a node's Talos is the one that is installed. Plans of older releases have the version as somebody typed it.
-func (p *plan) installs(tag string) bool {
-	return machineconfig.NormalizeVersion(p.TalosVersion) == tag
+// isPlannedVersion reports whether tag is the Talos version being installed. Older releases stored the version as the user typed it.
+func (state *installState) isPlannedVersion(tag string) bool {
+	return machineconfig.NormalizeVersion(state.TalosVersion) == tag
 }
 
 func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error {
@@ -227,7 +225,7 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 
-	if err := cmp.Or(o.installable(s), o.reachableBy(s, options.Delivery)); err != nil { // what was true when it was ordered may not be any more
+	if err := cmp.Or(o.checkInstallable(s), o.precheckDelivery(s, options.Delivery)); err != nil { // the records may have changed since the request
 		return err
 	}
 	if s, err = o.refreshAddresses(ctx, run, s, driver); err != nil {
@@ -236,7 +234,7 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 	if err := o.CheckNotEtcdMember(ctx, s); err != nil {
 		return err
 	}
-	if err := o.noLiveNode(ctx, s); err != nil {
+	if err := o.checkNoLiveNode(ctx, s); err != nil {
 		return err
 	}
 
@@ -248,40 +246,40 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil { // of an earlier attempt: what it wrote may be overwritten
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil { // from an earlier attempt, whose writes may be overwritten
 		return err
 	}
-	if decided, err := o.chooseBoot(ctx, run, s, options, &p); err != nil {
+	if decided, err := o.chooseBootMethod(ctx, run, s, options, &state); err != nil {
 		return err
-	} else if decided { // the list of steps is another one now
+	} else if decided { // the list of steps has changed
 		return workflow.Wait("the steps that follow", time.Millisecond)
 	}
 
-	if err := o.chooseFiles(ctx, run, s, made, options, &p); err != nil {
+	if err := o.chooseBootFiles(ctx, run, s, made, options, &state); err != nil {
 		return err
 	}
-	for _, w := range o.warnings(ctx, s) {
+	for _, w := range o.installWarnings(ctx, s) {
 		run.Warn(ctx, "%s (%s)", w.Text, w.Hint)
 	}
 	if s.Provider != fleet.Manual {
-		if err := p.checkVersion(s, made, false); err != nil {
+		if err := state.checkTalosVersion(s, made, false); err != nil {
 			return err
 		}
 	}
-	p.Attempt = fleet.NewID()
-	if err := run.Set(ctx, planKey, p); err != nil {
+	state.AttemptID = fleet.NewID()
+	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
 	}
 	return o.SetServerState(ctx, s, fleet.Installing)
 }
 
-// token names a write in the rescue system: what an earlier attempt wrote there, perhaps something else to another disk,
-// is not taken for this one's.
-func (p plan) token(run *workflow.Run) string {
-	return strings.TrimSuffix(fmt.Sprintf("%s-%d-%s", run.ID(), p.Failed, p.Attempt), "-") // one begun by an older version has no Attempt
+// writeToken identifies a write in the rescue system, so that an earlier attempt's write, perhaps to another disk, is not
+// mistaken for this one.
+func (state installState) writeToken(run *workflow.Run) string {
+	return strings.TrimSuffix(fmt.Sprintf("%s-%d-%s", run.ID(), state.FailedWrites, state.AttemptID), "-") // installs started by an older version have no AttemptID
 }
 
-// configURL is what a machine fetches its config from: Talos fills in the variables. Source: talos
+// configURL returns the URL from which a machine fetches its config. Talos fills in the variables. Source: talos
 // internal/app/machined/pkg/runtime/v1alpha1/platform/metal.
 func (o *Operations) configURL() string { return o.URL + "/config?uuid=${uuid}&code=${code}" }

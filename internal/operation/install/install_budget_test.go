@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// countingBudget is a budget that counts calls by group.
+// countingBudget counts calls by group.
 type countingBudget struct {
 	provider.MemoryBudget
 
@@ -36,7 +36,7 @@ func (b *countingBudget) Take(ctx context.Context, group string, limit provider.
 	return next, err
 }
 
-// Forty installs at once have to fit into an hour of Robot's budgets: 500 calls of /boot, 50 resets, 200 of /server.
+// Forty parallel installs must fit into Robot's hourly budgets: 500 calls of /boot, 50 resets and 200 calls of /server.
 func TestAnInstallIsSparingWithRobotsBudgets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -54,8 +54,8 @@ func TestAnInstallIsSparingWithRobotsBudgets(t *testing.T) {
 		for _, id := range ids {
 			l.WaitSuccess(t, id)
 		}
-		for group, most := range map[string]int{"robot /boot": 500, "robot /reset": 500, "robot POST /reset": 50, "robot /key": 500, "robot POST /key": 200} {
-			if each := float64(b.calls[group]) / float64(len(servers)); each*40 > float64(most) {
+		for group, limit := range map[string]int{"robot /boot": 500, "robot /reset": 500, "robot POST /reset": 50, "robot /key": 500, "robot POST /key": 200} {
+			if each := float64(b.calls[group]) / float64(len(servers)); each*40 > float64(limit) {
 				t.Errorf("%s: %.1f calls an install, too many for 40 of them", group, each)
 			}
 		}
@@ -65,13 +65,13 @@ func TestAnInstallIsSparingWithRobotsBudgets(t *testing.T) {
 	})
 }
 
-// refusingBudget is a budget that is used up once for every step that asks: for its first call.
+// refusingBudget is exhausted for the first call of every step.
 type refusingBudget struct {
 	provider.MemoryBudget
-	step func(id string) string // at which an operation stands
+	step func(id string) string // returns an operation's current step
 
 	mu      sync.Mutex
-	id      string // of the operation, once there is one
+	id      string // ID of the operation, once it exists
 	refused map[string]bool
 }
 
@@ -88,7 +88,7 @@ func (b *refusingBudget) Take(ctx context.Context, group string, limit provider.
 	return b.MemoryBudget.Take(ctx, group, limit)
 }
 
-// Every step that calls a provider waits when the budget is used up, and says until when; none fails.
+// Every step that calls a provider waits for an exhausted budget and says until when. None fails.
 func TestAnInstallWaitsForBudgets(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -113,7 +113,7 @@ func TestAnInstallWaitsForBudgets(t *testing.T) {
 					l.CreateCluster(t, []string{c.name}, nil)
 				}
 				l.StartEngine(t, workflow.Options{MaxAttempts: 2})
-				b.mu.Lock() // no step asks before its operation is known
+				b.mu.Lock() // blocks the steps until the operation's ID is known
 				op := l.StartInstall(t, c.name)
 				b.id = op.ID
 				b.mu.Unlock()

@@ -16,7 +16,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// What can go wrong with an install, and what a person is told: where it stopped, why, and what to do.
 func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -27,7 +26,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 		text    string
 		hint    string
 		code    fleet.Code
-		intact  bool // the disk is as it was
+		intact  bool // the disk is unchanged
 	}{
 		{
 			why: "the rescue system never comes", code: fleet.CodeRescueUnreachable, step: "reach the rescue system", text: "did not answer after", hint: "network must be first", intact: true,
@@ -112,7 +111,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 				if tc.intact && m.Disks[0].Written() != 0 {
 					t.Errorf("%d bytes were written to the disk", m.Disks[0].Written())
 				}
-				want := fleet.Known // it has what it had
+				want := fleet.Known // the server is unchanged
 				if !tc.intact {
 					want = fleet.Broken
 				}
@@ -127,8 +126,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 	}
 }
 
-// An install that meets misfortune it can survive does survive it.
-func TestAnInstallSurvivesWhatHappensInLife(t *testing.T) {
+func TestAnInstallSurvivesTransientFaults(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why   string
@@ -192,7 +190,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := world.InstallImage(m.Disks[0], spec); err != nil { // somebody's Talos
+		if err := world.InstallImage(m.Disks[0], spec); err != nil { // an unrelated Talos
 			t.Fatal(err)
 		}
 		before := m.Disks[0].Written()

@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Two people install one Cloud server and boot the rescue systems of two, while the servers swap their addresses, hang and lose
-// their power. No other disk is written, none gets another Talos than the cluster's, and no server has the facts of another.
+// Two users install one Cloud server and boot two into the rescue system, while the servers swap addresses, hang and lose power.
+// No other disk may be written, no disk may get a Talos other than the cluster's, and no server may get another's facts.
 func TestAnInstallWritesOnlyWhatWasOrdered(t *testing.T) {
 	operationtest.EachSeed(t, 8, func(t *testing.T, seed uint64) { installAtRandom(t, rand.New(rand.NewPCG(seed, 0))) })
 }
@@ -60,7 +60,7 @@ func installAtRandom(t *testing.T, random *rand.Rand) {
 	}
 }
 
-// installEvents happen once at most. Refusals are fine.
+// installEvents each happen at most once. The manager may reject them.
 var installEvents = []struct {
 	what string
 	do   func(t *testing.T, l *operationtest.Lab, actor string) error
@@ -96,7 +96,7 @@ var installEvents = []struct {
 	}},
 }
 
-// serveUnversionedImage serves an image at an address that does not tell its version.
+// serveUnversionedImage serves an image at a URL that does not contain its version.
 func serveUnversionedImage(t *testing.T, l *operationtest.Lab, image string) string {
 	t.Helper()
 	listener, err := l.Sim.World.Net.Listen("images.sim:80")

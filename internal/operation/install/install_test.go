@@ -21,7 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// One of them is from the auction: only its rescue system tells that it has ARM processors.
+// One server is from the auction: only its rescue system reveals that it has ARM processors.
 func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -60,7 +60,7 @@ func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 				t.Errorf("node %s is not Ready", n.Name)
 			}
 		}
-		if err := l.Reconciler.SyncAll(t.Context()); err != nil { // Robot's word does not win over the machine's own
+		if err := l.Reconciler.SyncAll(t.Context()); err != nil { // Robot's data must not override the machine's facts
 			t.Fatal(err)
 		}
 		if s, err := l.Store.Server(t.Context(), "worker-arm"); err != nil || s.Architecture != fleet.ARM64 {
@@ -69,13 +69,13 @@ func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 	})
 }
 
-// The reference's way: an image without any kernel argument of ours, and its grub.cfg edited in the rescue system.
+// As in the reference implementation, the image has none of our kernel arguments, and its grub.cfg is edited in the rescue system.
 func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
 		c := l.CreateCluster(t, []string{"control-plane-1"}, nil)
-		typed := strings.TrimPrefix(c.TalosVersion, "v") // as people do, and nodes do not
+		typed := strings.TrimPrefix(c.TalosVersion, "v") // as users write it; nodes keep the v
 		if _, err := l.Manager.UpdateCluster(t.Context(), "test", c.ID, client.ClusterChange{TalosVersion: &typed}); err != nil {
 			t.Fatal(err)
 		}
@@ -96,9 +96,8 @@ func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 	})
 }
 
-// The program dies after every step of an install, and before every write of its journal; the one that starts after it
-// must finish the same install. Nothing may be done twice that must not be: the image is written once, etcd is
-// bootstrapped once, the machine boots no more often than an undisturbed install boots it.
+// The manager crashes after every step and before every journal write, and the next one must finish the same install. The image
+// is written once, etcd is bootstrapped once, and the machine boots no more often than in an undisturbed install.
 func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
@@ -122,10 +121,10 @@ func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 				if err != nil || c.BootstrappedAt.IsZero() {
 					t.Errorf("the cluster is not bootstrapped: %v", err)
 				}
-				if n := boots(); n != 3 { // delivered, rescue, Talos
+				if n := boots(); n != 3 { // first boot, rescue, Talos
 					t.Errorf("the machine booted %d times", n)
 				}
-				// Written once: the image has some 5 MB of data in 100 MB or so.
+				// The image was written once. It has about 5 MB of data in about 100 MB.
 				if w := l.Machine(t, "control-plane-1").Disks[0].Written(); w > 3*world.ImageSize/2 {
 					t.Errorf("%d MB were written for an image of %d MB", w>>20, world.ImageSize>>20)
 				}

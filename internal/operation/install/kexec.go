@@ -15,42 +15,42 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Talos can be started from the rescue system by kexec: the firmware is not gone through, so a machine that hangs there
-// needs no restart out of the account's budget. Nothing is written to the disk but zeroes; Talos fetches its config
-// while it runs in memory, and installs itself where that says.
+// Talos can be started from the rescue system with kexec. That skips the firmware, so a machine that would hang there needs no
+// restart from the account's budget. Only zeroes are written to the disk. Talos fetches its config while running in memory, and
+// installs itself on the disk named there.
 
-// bootMethod is how Talos gets to run: what was ordered, or for BootAuto what was decided; BootAuto while it is not.
-func bootMethod(options Options, p plan) fleet.BootMethod {
+// bootMethod returns the requested boot method or, for BootAuto, the decided one. It returns BootAuto while that is undecided.
+func bootMethod(options Options, state installState) fleet.BootMethod {
 	switch {
-	case options.Boot == fleet.BootAuto && p.Boot != "":
-		return p.Boot
+	case options.Boot == fleet.BootAuto && state.Boot != "":
+		return state.Boot
 	case options.Boot == "":
 		return fleet.BootImage
 	}
 	return options.Boot
 }
 
-// These steps are in installs by kexec only.
+// Only kexec installs have these steps.
 const (
 	stepLoadKernel  = "load Talos' kernel"
 	stepStartKernel = "start Talos' kernel"
 )
 
-// kexecSteps take the place of those that write an image and boot it. The kernel is loaded before the disk is wiped.
+// kexecSteps returns the steps that replace imageSteps. The kernel is loaded before the disk is wiped.
 func (o *Operations) kexecSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "release the disk", Do: o.inRescueOnly(o.releaseDisk), Long: longFacts},
-		{Name: stepLoadKernel, Do: o.inRescueOnly(o.loadKernel), Long: longFacts},
-		{Name: "clear the way for the boot", Do: o.inRescueOnly(o.clearBoot), Long: longFacts},
-		{Name: stepStartKernel, Do: o.inRescueOnly(o.startKernel), Long: longFacts},
+		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Long: rescueStepTimeout},
+		{Name: stepLoadKernel, Do: o.skipInMaintenanceMode(o.loadKernel), Long: rescueStepTimeout},
+		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Long: rescueStepTimeout},
+		{Name: stepStartKernel, Do: o.skipInMaintenanceMode(o.startKernel), Long: rescueStepTimeout},
 	}
 }
 
-// mayKexec refuses machines and settings with which Talos cannot be started from the rescue system.
-func (o *Operations) mayKexec(s fleet.Server) error {
+// checkKexecPossible refuses machines and settings with which Talos cannot be started from the rescue system.
+func (o *Operations) checkKexecPossible(s fleet.Server) error {
 	switch f := s.Facts; {
 	case o.Images[s.Architecture] != "":
-		return fleet.Errorf(fleet.Invalid, "server %s: %s names an image; kexec needs the image factory's kernel", s.Name, imageVariable(s)).
+		return fleet.Errorf(fleet.Invalid, "server %s: %s names an image; kexec needs the image factory's kernel", s.Name, imageEnvVar(s)).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
 	case f.SecureBoot:
 		return fleet.Errorf(fleet.Refused, "server %s has Secure Boot on: its rescue system starts no other kernel", s.Name).
@@ -62,35 +62,35 @@ func (o *Operations) mayKexec(s fleet.Server) error {
 	return nil
 }
 
-// minKexecMemory is what a rescue system says of a machine with 2 GB.
+// minKexecMemory is what a rescue system reports on a machine with 2 GB.
 const minKexecMemory = 1900 << 20
 
-// chooseBoot decides once how Talos is to get to run, before anything is done; decided says that it did so just now. An
-// operation that is taken up again goes by the same decision.
-func (o *Operations) chooseBoot(ctx context.Context, run *workflow.Run, s fleet.Server, options Options, p *plan) (decided bool, err error) {
+// chooseBootMethod decides the boot method once, before the machine is touched; a retry keeps the decision. decided reports
+// whether this call made it.
+func (o *Operations) chooseBootMethod(ctx context.Context, run *workflow.Run, s fleet.Server, options Options, state *installState) (decided bool, err error) {
 	if options.Boot == fleet.BootKexec {
-		p.Boot = fleet.BootKexec
-		return false, o.mayKexec(s)
+		state.Boot = fleet.BootKexec
+		return false, o.checkKexecPossible(s)
 	}
-	if options.Boot != fleet.BootAuto || p.Boot != "" && !p.NoKexec {
+	if options.Boot != fleet.BootAuto || state.Boot != "" && !state.NoKexec {
 		return false, nil
 	}
 	why := "the machine cannot start another kernel"
-	if p.NoKexec {
-		p.Boot, p.NoKexec = fleet.BootImage, false
-	} else if p.Boot, why, err = o.betterBoot(ctx, s); err != nil {
+	if state.NoKexec {
+		state.Boot, state.NoKexec = fleet.BootImage, false
+	} else if state.Boot, why, err = o.preferredBootMethod(ctx, s); err != nil {
 		return false, err
 	}
-	run.Log(ctx, "Talos is to boot by %s: %s", p.Boot, why)
-	return true, run.Set(ctx, planKey, *p)
+	run.Log(ctx, "Talos is to boot by %s: %s", state.Boot, why)
+	return true, run.Set(ctx, installStateKey, *state)
 }
 
-// spareRestarts is how many restarts an account should have left for machines that hang: with fewer, none is risked.
-const spareRestarts = 5
+// restartReserve is how many restarts an account should keep for machines that hang. At or below it, kexec is preferred.
+const restartReserve = 5
 
-// betterBoot is kexec when the account's restarts run short. The machine's own rescue boot takes one of them.
-func (o *Operations) betterBoot(ctx context.Context, s fleet.Server) (boot fleet.BootMethod, why string, err error) {
-	if err := o.mayKexec(s); err != nil {
+// preferredBootMethod returns kexec when the account is running out of restarts. The machine's own rescue boot uses one of them.
+func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (boot fleet.BootMethod, why string, err error) {
+	if err := o.checkKexecPossible(s); err != nil {
 		return fleet.BootImage, err.Error(), nil
 	}
 	if slices.Contains(s.Facts.MissingTools, "kexec") {
@@ -118,7 +118,7 @@ func (o *Operations) betterBoot(ctx context.Context, s fleet.Server) (boot fleet
 			return "", "", err
 		}
 		used, back := state.Used(c.Limit.Calls, c.Limit.Window, c.Limit.Refill, o.Now())
-		if left := (c.Limit.Calls - used) / c.Restart; left <= spareRestarts {
+		if left := (c.Limit.Calls - used) / c.Restart; left <= restartReserve {
 			return fleet.BootKexec, fmt.Sprintf("%d restarts are left of the account's budget until %s", max(0, left), back.Format("15:04:05")), nil
 		}
 	}
@@ -126,88 +126,87 @@ func (o *Operations) betterBoot(ctx context.Context, s fleet.Server) (boot fleet
 	return fleet.BootImage, "the account has restarts enough", nil
 }
 
-// chooseKernel is chooseImage for a Talos that is started from the rescue system: of the schematic as it is, for the
-// source of the config comes with the command line.
-func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.Made, p *plan) error {
+// chooseKernel is like chooseImage for kexec. It uses the unchanged schematic, because the config URL goes on the kernel command line.
+func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.Made, state *installState) error {
 	id, err := o.Factory.CreateSchematic(ctx, made.Schematic.YAML)
 	if err != nil {
 		return err
 	}
 	version, arch := made.Input.TalosVersion, string(s.Architecture)
-	p.TalosVersion, p.Image, p.Plain, p.Sector = version, "", false, 0
-	p.Kernel, p.Initramfs = o.Factory.KernelURL(id, version, arch), o.Factory.InitramfsURL(id, version, arch)
-	run.Log(ctx, "Talos %s from %s and %s, by kexec", version, fleet.RedactURL(p.Kernel), fleet.RedactURL(p.Initramfs))
+	state.TalosVersion, state.Image, state.Plain, state.SectorBytes = version, "", false, 0
+	state.Kernel, state.Initramfs = o.Factory.KernelURL(id, version, arch), o.Factory.InitramfsURL(id, version, arch)
+	run.Log(ctx, "Talos %s from %s and %s, by kexec", version, fleet.RedactURL(state.Kernel), fleet.RedactURL(state.Initramfs))
 	options, err := installOptions(run)
 	if err != nil {
 		return err
 	}
 
-	via, err := o.viaManager(options)
+	viaManager, err := o.usesImageCache(options)
 	if err != nil {
 		return err
 	}
-	for _, file := range []*string{&p.Kernel, &p.Initramfs} {
-		if *file, err = o.handOut(ctx, *file, "", via); err != nil {
+	for _, file := range []*string{&state.Kernel, &state.Initramfs} {
+		if *file, err = o.prepareDownload(ctx, *file, "", viaManager); err != nil {
 			return err
 		}
 	}
-	p.CommandLine, err = o.Factory.CommandLine(ctx, id, version, "metal", arch)
+	state.CommandLine, err = o.Factory.CommandLine(ctx, id, version, "metal", arch)
 
 	return err
 }
 
-// loadKernel has the rescue system load the kernel and wipe the disk, and watches. That goes on while we are dead, and is
-// not started twice for one operation.
+// loadKernel has the rescue system load the kernel and wipe the disk, and polls for the result. The work continues if the
+// manager dies, and is not started twice for one operation.
 func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	p, options, err := o.writing(ctx, run)
+	state, options, err := o.markWriting(ctx, run)
 	if err != nil {
 		return err
 	}
 
-	session, err := o.session(ctx, run, s)
+	session, err := o.openPinnedRescue(ctx, run, s)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 
-	k := kernelOf(run, p)
+	k := kernelRequest(run, state)
 	status, err := session.WriteStatus(ctx)
 	if err != nil {
 		return err
 	}
 
 	if status.Token != k.Token {
-		if err := o.startLoading(ctx, run, session, s, p, k); err != nil {
+		if err := o.startKernelLoad(ctx, run, session, s, state, k); err != nil {
 			return o.WaitIfBusy(err, "the write of an earlier attempt to end")
 		}
-		return workflow.Wait("Talos' kernel to be loaded", o.Paced(writeLook))
+		return workflow.Wait("Talos' kernel to be loaded", o.Paced(writePollInterval))
 	}
 
 	if err := k.Err(status); err != nil {
-		return o.loadFailed(ctx, run, options, p, k, status, err)
+		return o.handleLoadFailure(ctx, run, options, state, k, status, err)
 	}
 	if status.Phase != "loaded" || status.Exit != 0 {
-		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writeLook)).Within(o.Paced(writeGiveUp)).
+		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writePollInterval)).Within(o.Paced(writeTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeKernel}).
 			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 	}
-	run.Log(ctx, "Talos' kernel is loaded; disk %s is wiped, Talos will install itself there", p.Disk.ID())
+	run.Log(ctx, "Talos' kernel is loaded; disk %s is wiped, Talos will install itself there", state.Disk.ID())
 
-	return o.noteInstalled(ctx, s, p.Disk, fleet.BootKexec)
+	return o.recordInstalled(ctx, s, state.Disk, fleet.BootKexec)
 }
 
-func kernelOf(run *workflow.Run, p plan) rescue.Kernel {
-	return rescue.Kernel{Token: p.token(run), Disk: p.Disk, URL: p.Kernel, Initramfs: p.Initramfs}
+func kernelRequest(run *workflow.Run, state installState) rescue.Kernel {
+	return rescue.Kernel{Token: state.writeToken(run), Disk: state.Disk, URL: state.Kernel, Initramfs: state.Initramfs}
 }
 
-// startLoading looks once more whether the disk of that name is the chosen one. The kernel's command line carries the
-// one-time code, for the machine has no META yet: we know its hash before the machine knows it.
-func (o *Operations) startLoading(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, p plan, k rescue.Kernel) error {
-	if p.Disk.ID() == "" {
+// startKernelLoad verifies the chosen disk once more and starts the load. The one-time code goes on the kernel command line,
+// because the machine has no META yet. Its hash is stored before the machine gets it.
+func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, k rescue.Kernel) error {
+	if state.Disk.ID() == "" {
 		return fleet.Errorf(fleet.Refused, "the disk of server %s has neither a WWID nor a serial number: its config cannot say where Talos is to install itself", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
 	}
@@ -216,71 +215,71 @@ func (o *Operations) startLoading(ctx context.Context, run *workflow.Run, sessio
 		return err
 	}
 
-	disk, err := o.chosen(run, s, p, facts)
+	disk, err := o.findChosenDisk(run, s, state, facts)
 	if err != nil {
 		return err
 	}
-	values, err := o.bootValues(ctx, run, s)
+	values, err := o.metaValues(ctx, run, s)
 	if err != nil {
 		return err
 	}
 
-	way, err := o.delivery(run)
+	delivery, err := o.deliveryMethod(run)
 	if err != nil {
 		return err
 	}
 
 	source := ""
-	if way == fleet.Pull {
+	if delivery == fleet.Pull {
 		code := rand.Text()
-		if err := o.armCode(ctx, run, s, code, false); err != nil {
+		if err := o.storeConfigCode(ctx, run, s, code, false); err != nil {
 			return err
 		}
 		source = strings.ReplaceAll(o.configURL(), "${code}", code)
 	}
 
-	if k.CommandLine, err = rescue.CommandLine(p.CommandLine, source, values); err != nil {
+	if k.CommandLine, err = rescue.CommandLine(state.CommandLine, source, values); err != nil {
 		return err
 	}
 	run.Log(ctx, "loading Talos' kernel; disk %s will be wiped. Its META is to hold %s", fleet.DescribeDisks([]fleet.Disk{disk}), values)
 	return session.LoadKernel(ctx, k)
 }
 
-// loadFailed is writeFailed for a kernel. A machine that cannot start another one gets the image, if that was left to us,
-// when the operation is taken up again; until then its steps are as they were.
-func (o *Operations) loadFailed(ctx context.Context, run *workflow.Run, options Options, p plan, k rescue.Kernel, status rescue.WriteStatus, err error) error {
-	never := k.Unable(status)
-	if never && options.Boot == fleet.BootAuto {
-		p.NoKexec = true
+// handleLoadFailure is like handleWriteFailure for a kernel. With BootAuto, a machine that cannot kexec gets the image on the
+// next retry; until then its steps stay the same.
+func (o *Operations) handleLoadFailure(ctx context.Context, run *workflow.Run, options Options, state installState, k rescue.Kernel, status rescue.WriteStatus, err error) error {
+	unsupported := k.Unable(status)
+	if unsupported && options.Boot == fleet.BootAuto {
+		state.NoKexec = true
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.RetryCommand(run))
 	}
-	return o.writeFailed(ctx, run, p, status.Untouched(), never, err)
+	return o.handleWriteFailure(ctx, run, state, status.Untouched(), unsupported, err)
 }
 
-// startKernel leaves the rescue system for the kernel that was loaded.
+// startKernel leaves the rescue system by starting the loaded kernel.
 func (o *Operations) startKernel(ctx context.Context, run *workflow.Run) error {
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
 	return o.leaveRescue(ctx, run, "starting Talos from the rescue system", func(session *rescue.Session) error {
-		return session.StartKernel(ctx, kernelOf(run, p).Token)
+		return session.StartKernel(ctx, kernelRequest(run, state).Token)
 	})
 }
 
-// toldWhere is a server whose config says where Talos is to install itself, if that sits in maintenance mode. To a Talos
-// that is installed already, it says nothing new.
-func (o *Operations) toldWhere(ctx context.Context, run *workflow.Run, s fleet.Server) (fleet.Server, error) {
-	var b boot
-	var p plan
-	if _, err := run.Get(bootKey, &b); err != nil || b.Maintenance == "" {
+// recordSelfInstallDisk records the install disk of a server in maintenance mode, so that its config tells Talos where to
+// install itself, and returns the updated server. An already installed Talos is not affected.
+func (o *Operations) recordSelfInstallDisk(ctx context.Context, run *workflow.Run, s fleet.Server) (fleet.Server, error) {
+	var boot rescueState
+	var state installState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.MaintenanceFingerprint == "" {
 		return s, err
 	}
-	if _, err := run.Get(planKey, &p); err != nil || p.Disk.ID() == "" {
+	if _, err := run.Get(installStateKey, &state); err != nil || state.Disk.ID() == "" {
 		return s, err
 	}
-	if err := o.noteInstalled(ctx, s, p.Disk, fleet.BootKexec); err != nil {
+	if err := o.recordInstalled(ctx, s, state.Disk, fleet.BootKexec); err != nil {
 		return s, err
 	}
 	return o.Store.Server(ctx, s.ID)

@@ -17,9 +17,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// Talos is started from the rescue system: the firmware boots twice less, an older Talos on the disk does not win, and
-// what META is to hold is there from the first moment and stays.
-// Talos before 1.9 would come up without its network: that is said while the disk is as it was.
+// With kexec, Talos starts from the rescue system: the firmware boots twice less, an older Talos on the disk does not win, and
+// the META values are present from the start. Talos before 1.9 would come up without its network, so the install fails before it
+// changes the disk.
 func TestAStaticNetworkIsRefusedToATalosThatCannotTakeIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestAKexecInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 					l.Dump(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
-				if n := m.Boots(); n > 3 { // delivered, rescue; a death between an order and its record may cost one more
+				if n := m.Boots(); n > 3 { // first boot, rescue; a crash between a restart and its record may cost one more
 					t.Errorf("the machine booted %d times", n)
 				}
 			},
@@ -119,7 +119,7 @@ func TestAKexecInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 	}, steps)
 }
 
-// spendRestarts takes restarts from the account's budget.
+// spendRestarts uses up restarts from the account's budget.
 func spendRestarts(t *testing.T, l *operationtest.Lab, times int) {
 	t.Helper()
 	account := l.Server(t, "control-plane-1").AccountID
@@ -130,8 +130,7 @@ func spendRestarts(t *testing.T, l *operationtest.Lab, times int) {
 	}
 }
 
-// Which machine can start no other kernel is known when it tried. Wherever the program dies meanwhile, it says what comes
-// next, and that comes next.
+// Only an attempt shows that a machine cannot kexec. Wherever the manager crashes, it announces the fallback and then follows it.
 func TestAMachineThatCannotStartAKernelGetsTheImageNext(t *testing.T) {
 	t.Parallel()
 	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {

@@ -13,14 +13,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// What an earlier owner left on a machine is cleared away in two steps. Arrays, volumes and mounts let go of the disk
-// before it is written to: until then they can be started again. What would win the boot from another disk is hidden
-// after the new disk was written and proved: an install that ends before leaves every other disk as it was.
+// What a previous owner left on a machine is cleared in two steps. Arrays, volumes and mounts release the disk before it is
+// written; until then they can be started again. Systems on other disks that would boot first are hidden only after the new disk
+// is written and verified, so an install that ends earlier leaves the other disks unchanged.
 
-// releaseDisk has what stands on the chosen disk let go of it.
+// releaseDisk stops the arrays, volumes and mounts that use the chosen disk.
 func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
 	s, _, err := o.ServerAndDriver(ctx, run)
@@ -28,14 +28,14 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 
-	_, session, disk, err := o.inRescue(ctx, run, s, p)
+	_, session, disk, err := o.connectAndFindDisk(ctx, run, s, state)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 
-	// A question may have stood for days. The writer of an earlier attempt may still be at work.
-	if what := verdict.Differs(p.Disk, disk); what != "" && !p.Writing {
+	// A question may have been open for days, so the disk may have changed. An earlier attempt's writer may also still be running.
+	if what := verdict.Differs(state.Disk, disk); what != "" && !state.Writing {
 		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, what).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
@@ -50,15 +50,15 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	return nil
 }
 
-// inRescue connects to the rescue system and finds the chosen disk by what it is: the name may be another one now.
-func (o *Operations) inRescue(ctx context.Context, run *workflow.Run, s fleet.Server, p plan) (facts fleet.Facts, session *rescue.Session, disk fleet.Disk, err error) {
-	session, err = o.session(ctx, run, s)
+// connectAndFindDisk connects to the rescue system and finds the chosen disk in fresh facts, because device names can change.
+func (o *Operations) connectAndFindDisk(ctx context.Context, run *workflow.Run, s fleet.Server, state installState) (facts fleet.Facts, session *rescue.Session, disk fleet.Disk, err error) {
+	session, err = o.openPinnedRescue(ctx, run, s)
 	if err != nil {
 		return facts, nil, disk, err
 	}
 	facts, err = session.Facts(ctx)
 	if err == nil {
-		disk, err = o.chosen(run, s, p, facts)
+		disk, err = o.findChosenDisk(run, s, state, facts)
 	}
 	if err != nil {
 		session.Close()
@@ -67,28 +67,28 @@ func (o *Operations) inRescue(ctx context.Context, run *workflow.Run, s fleet.Se
 	return facts, session, disk, nil
 }
 
-// chosen finds the disk that an install chose among those that are there now.
-func (o *Operations) chosen(run *workflow.Run, s fleet.Server, p plan, facts fleet.Facts) (fleet.Disk, error) {
+// findChosenDisk finds the chosen disk in facts. It refuses another machine, and a disk that has moved.
+func (o *Operations) findChosenDisk(run *workflow.Run, s fleet.Server, state installState, facts fleet.Facts) (fleet.Disk, error) {
 	if s.Facts.UUID != facts.UUID {
 		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the machine that answers at %s has UUID %s, server %s has %s", s.Address(), facts.UUID, s.Name, s.Facts.UUID).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.RescueAddress()}).WithHint("check at Hetzner whose address this is; then boot the rescue system again: %s", operation.RetryCommand(run))
 	}
 	for _, d := range facts.Disks {
-		if d.Name == p.Disk.Name && d.ID() == p.Disk.ID() && d.SizeBytes == p.Disk.SizeBytes {
+		if d.Name == state.Disk.Name && d.ID() == state.Disk.ID() && d.SizeBytes == state.Disk.SizeBytes {
 			return d, nil
 		}
 	}
-	return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the disk that was chosen, %s, is not at /dev/%s any more", p.Disk.ID(), p.Disk.Name).
+	return fleet.Disk{}, fleet.Errorf(fleet.Refused, "the disk that was chosen, %s, is not at /dev/%s any more", state.Disk.ID(), state.Disk.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: facts.Disks}).WithHint("choose it again: %s", operation.RetryCommand(run))
 }
 
-// clearBoot hides what would win the boot, and puts the firmware's boot order right.
-func (o *Operations) clearBoot(ctx context.Context, run *workflow.Run) error {
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+// resolveBootConflicts hides the systems that would boot instead of Talos, and fixes the firmware's boot order.
+func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run) error {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	if len(p.Rivals) == 0 && p.Firmware != "uefi" {
+	if len(state.BootConflicts) == 0 && state.Firmware != "uefi" {
 		return nil
 	}
 
@@ -96,13 +96,13 @@ func (o *Operations) clearBoot(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	facts, session, disk, err := o.inRescue(ctx, run, s, p)
+	facts, session, disk, err := o.connectAndFindDisk(ctx, run, s, state)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 
-	if err := disarm(ctx, run, session, facts, disk, p.Rivals); err != nil {
+	if err := hideBootConflicts(ctx, run, session, facts, disk, state.BootConflicts); err != nil {
 		return err
 	}
 	order := rescue.BootOrder(facts.UEFI, disk, s.Provider != fleet.Manual)
@@ -110,7 +110,7 @@ func (o *Operations) clearBoot(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 
-	// A firmware that does not let its order be changed boots by an order of its own: that is no reason to stop.
+	// Some firmware refuses changes and uses its own order. That is no reason to stop.
 	if err := session.SetBootOrder(ctx, order); err != nil {
 		run.Warn(ctx, "%v", err)
 		return nil
@@ -119,14 +119,14 @@ func (o *Operations) clearBoot(ctx context.Context, run *workflow.Run) error {
 	return nil
 }
 
-// disarm hides the rivals. Never on the chosen disk, even where two disks have one name: partitions of one image have the
-// same UUIDs wherever it is written.
-func disarm(ctx context.Context, run *workflow.Run, session *rescue.Session, facts fleet.Facts, chosen fleet.Disk, rivals []verdict.Rival) error {
+// hideBootConflicts never touches the chosen disk, even if two disks look alike: an image's partitions have the same UUIDs
+// wherever it is written.
+func hideBootConflicts(ctx context.Context, run *workflow.Run, session *rescue.Session, facts fleet.Facts, chosen fleet.Disk, conflicts []verdict.Rival) error {
 	facts.Disks = slices.DeleteFunc(slices.Clone(facts.Disks), func(d fleet.Disk) bool { return d.Name == chosen.Name })
-	for _, r := range rivals {
+	for _, r := range conflicts {
 		done, err := session.Disarm(ctx, facts, r)
 		switch {
-		case err != nil && r.Unreadable: // the firmware will hardly do better
+		case err != nil && r.Unreadable: // the firmware is unlikely to read it either
 			run.Warn(ctx, "%v", err)
 		case err != nil:
 			return err
@@ -137,9 +137,9 @@ func disarm(ctx context.Context, run *workflow.Run, session *rescue.Session, fac
 	return nil
 }
 
-// noteInstalled remembers what was written where: the policy wipe-ours goes by it. Of a Talos that installs itself
-// (BootKexec), the config says where to from now on: the node keeps it.
-func (o *Operations) noteInstalled(ctx context.Context, s fleet.Server, disk fleet.Disk, boot fleet.BootMethod) error {
+// recordInstalled records what was written to which disk, which the wipe-ours policy relies on. For a Talos that installs itself
+// (BootKexec), the config names that disk from now on.
+func (o *Operations) recordInstalled(ctx context.Context, s fleet.Server, disk fleet.Disk, boot fleet.BootMethod) error {
 	c, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
@@ -147,23 +147,23 @@ func (o *Operations) noteInstalled(ctx context.Context, s fleet.Server, disk fle
 	return o.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: c.ID, Cluster: c.Name, At: o.Now(), Boot: boot})
 }
 
-// tellChanges says what of a machine is not as it was when it was last asked.
-func (o *Operations) tellChanges(ctx context.Context, run *workflow.Run, s fleet.Server, facts fleet.Facts) error {
-	changes, err := o.noteChanges(ctx, run.Operation().Actor, s, facts)
+// reportHardwareChanges audits and logs how the machine differs from its last facts, and warns about a wrong clock.
+func (o *Operations) reportHardwareChanges(ctx context.Context, run *workflow.Run, s fleet.Server, facts fleet.Facts) error {
+	changes, err := o.auditHardwareChanges(ctx, run.Operation().Actor, s, facts)
 	for _, c := range changes {
 		run.Warn(ctx, "%s", c.Text)
 	}
 	if err != nil {
 		return err
 	}
-	if off := facts.ClockOffset; off.Abs() > clockTolerated {
+	if off := facts.ClockOffset; off.Abs() > maxClockOffset {
 		run.Warn(ctx, "its clock is off by %s: certificates may count as not valid yet, or not any more", off.Round(time.Second))
 	}
 	return nil
 }
 
-// noteChanges keeps for good what of a machine is not as it was when it was last asked.
-func (o *Operations) noteChanges(ctx context.Context, actor string, s fleet.Server, facts fleet.Facts) ([]fleet.HardwareChange, error) {
+// auditHardwareChanges writes an event for each difference from the machine's last facts.
+func (o *Operations) auditHardwareChanges(ctx context.Context, actor string, s fleet.Server, facts fleet.Facts) ([]fleet.HardwareChange, error) {
 	changes := fleet.CompareFacts(s.Facts, facts)
 	for _, c := range changes {
 		if err := o.Audit(ctx, actor, "server.changed", "server", s.ID, c.Component+": "+c.Text); err != nil {
@@ -173,5 +173,5 @@ func (o *Operations) noteChanges(ctx context.Context, actor string, s fleet.Serv
 	return changes, nil
 }
 
-// clockTolerated is how far a machine's clock may be off without a word.
-const clockTolerated = 30 * time.Second
+// maxClockOffset is how far a machine's clock may be off without a warning.
+const maxClockOffset = 30 * time.Second

@@ -11,10 +11,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// open connects to a server's rescue system, and refuses another machine. Every SSH session comes from here. The pins identify a
-// dedicated server and one that was added by hand. The Cloud publishes no host keys, so its servers are asked for their number.
-func (o *Operations) open(ctx context.Context, s fleet.Server, pins []string) (*rescue.Session, error) {
-	session, err := rescue.Open(ctx, o.rescueOptions(s, pins))
+// openRescue connects to a server's rescue system and refuses another machine. Every SSH session comes from here. The host keys
+// identify dedicated and manually added servers. The Cloud publishes none, so its servers are checked by serial number.
+func (o *Operations) openRescue(ctx context.Context, s fleet.Server, hostKeys []string) (*rescue.Session, error) {
+	session, err := rescue.Open(ctx, o.rescueOptions(s, hostKeys))
 	if err != nil || s.Provider != fleet.HetznerCloud {
 		return session, err
 	}
@@ -29,7 +29,7 @@ func (o *Operations) open(ctx context.Context, s fleet.Server, pins []string) (*
 	return session, nil
 }
 
-// refreshAddresses reads a Cloud server's addresses from its provider and returns the server with them: Primary IPs can move to
+// refreshAddresses reads a Cloud server's addresses from its provider and returns the updated server. Primary IPs can move to
 // another server between two syncs.
 func (o *Operations) refreshAddresses(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) (fleet.Server, error) {
 	if s.Provider != fleet.HetznerCloud {

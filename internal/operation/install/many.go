@@ -8,25 +8,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Ordered is what became of the order to install one of several servers.
-type Ordered struct {
+// StartResult is the result of InstallAll for one server.
+type StartResult struct {
 	Server    fleet.Server
-	Operation fleet.Operation // if Err is nil
+	Operation fleet.Operation // set if Err is nil
 	Err       error
 }
 
-// InstallAll is Install for several servers, in their order. A name that no server has may be a mistyped one: nothing is begun
-// then. One that is refused does not keep the others from it.
-func (o *Operations) InstallAll(ctx context.Context, actor string, refs []string, options Options) ([]Ordered, error) {
-	var all []Ordered
+// InstallAll calls Install for each server, in order. An unknown name may be a typo, so nothing is started then. A refused
+// server does not affect the others.
+func (o *Operations) InstallAll(ctx context.Context, actor string, refs []string, options Options) ([]StartResult, error) {
+	var all []StartResult
 	var unknown []error
 	for _, ref := range refs {
 		s, err := o.Store.Server(ctx, ref)
 		switch {
 		case err != nil:
 			unknown = append(unknown, err)
-		case !slices.ContainsFunc(all, func(a Ordered) bool { return a.Server.ID == s.ID }):
-			all = append(all, Ordered{Server: s})
+		case !slices.ContainsFunc(all, func(a StartResult) bool { return a.Server.ID == s.ID }):
+			all = append(all, StartResult{Server: s})
 		}
 	}
 	if len(unknown) > 0 {

@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// newRealTimeLab is a lab whose time runs as ours, with Robot's limits of an hour and of two calls at a time.
+// newRealTimeLab returns a lab whose world runs at speed 1, with Robot's hourly limits and its limit of two concurrent calls.
 func newRealTimeLab(t *testing.T) *operationtest.Lab {
 	t.Helper()
 	l := operationtest.NewWith(t, 1, rescuehost.Options{}).WithExactPolling()
@@ -24,7 +24,7 @@ func newRealTimeLab(t *testing.T) *operationtest.Lab {
 	return l
 }
 
-// Robot takes 3.5 s for a reset, and two calls at a time: forty servers of an account queue for it, and no step fails for that.
+// Robot takes 3.5 s for a reset and allows two calls at a time. Forty servers of one account queue for it, and no step fails.
 func TestFortyServersQueueForTheirResets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestFortyServersQueueForTheirResets(t *testing.T) {
 	})
 }
 
-// Robot lets an address in again after ten minutes, and says when: what runs goes on then.
+// Robot unblocks an address after ten minutes and says when. Running operations continue then.
 func TestAnInstallWaitsForTheEndOfABlock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestAnInstallWaitsForTheEndOfABlock(t *testing.T) {
 	})
 }
 
-// Robot tells the members of each vSwitch by a call of its own: of an account with many, that takes longer than a step has.
+// Robot needs one call for the members of each vSwitch. With many vSwitches, that exceeds a step's timeout.
 func TestAMoveIntoOneOfManyVSwitchesEnds(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestAMoveIntoOneOfManyVSwitchesEnds(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if op = l.Wait(t, op.ID, 50*time.Minute); op.State != fleet.Succeeded { // not only when the budget is back
+		if op = l.Wait(t, op.ID, 50*time.Minute); op.State != fleet.Succeeded { // without waiting for the budget to refill
 			l.Dump(t, op)
 			t.Errorf("it is %s", op.State)
 		}

@@ -14,12 +14,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// clusterGiveUp is long: control planes may be installed after this server, and wait for restart budgets.
-const clusterGiveUp = 24 * time.Hour
+// bootstrapWaitTimeout is long because control planes may be installed after this server, and may wait for restart budgets.
+const bootstrapWaitTimeout = 24 * time.Hour
 
-// waitControlPlane has a worker wait until its cluster is bootstrapped: only a control plane gives it the certificate
-// with which its API answers (trustd). From then on the node's own time counts.
-func (o *Operations) waitControlPlane(ctx context.Context, run *workflow.Run) error {
+// waitForBootstrap has a worker wait until its cluster is bootstrapped, because it gets its API certificate from a control plane
+// (trustd). The node's own timeout starts only after that.
+func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -44,17 +44,17 @@ func (o *Operations) waitControlPlane(ctx context.Context, run *workflow.Run) er
 	case len(all) > 0:
 		what = "the bootstrap of " + cluster.Name + ", operation " + all[0].ID
 	}
-	return workflow.Wait(what, o.Paced(operation.NodePollInterval)).Within(clusterGiveUp).
+	return workflow.Wait(what, o.Paced(operation.NodePollInterval)).Within(bootstrapWaitTimeout).
 		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 const (
-	nodeLook   = 2 * time.Second
-	nodeGiveUp = 20 * time.Minute
+	nodePollInterval = 2 * time.Second
+	nodeStartTimeout = 20 * time.Minute
 )
 
-// checkNode looks whether the node that came up is the one that was installed.
-func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
+// verifyInstalledNode waits for the node to answer and checks that it is the machine and the Talos that were installed.
+func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -65,16 +65,16 @@ func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
 	}
 	defer node.Close()
 
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	err = talos.Look(ctx, func(ctx context.Context) error { return o.isTheOne(ctx, run, node, s, p) })
+	err = talos.Look(ctx, func(ctx context.Context) error { return o.checkVersionAndUUID(ctx, run, node, s, state) })
 	if err == nil {
-		if err := o.Store.Disarm(ctx, s.ID); err != nil { // its code opened what it was for
+		if err := o.Store.Disarm(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err
 		}
-		if err := o.tellNewcomer(ctx, run, s); err != nil {
+		if err := o.syncEndpoint(ctx, run, s); err != nil {
 			return err
 		}
 		return o.SetServerState(ctx, s, fleet.Configured)
@@ -83,21 +83,21 @@ func (o *Operations) checkNode(ctx context.Context, run *workflow.Run) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	if again, err := o.lostItsConfig(ctx, run, s); again || err != nil {
+	if resent, err := o.resendLostConfig(ctx, run, s); resent || err != nil {
 		return err
 	}
 
 	hint, code := fleet.Advicef("it fetched its config, but port 50000 does not answer: %v", err), fleet.CodeTalosUnreachable
-	if arm, err := o.Store.ArmOf(ctx, s.ID); err == nil && arm.Useless() {
-		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", p.TalosVersion, operation.RetryCommand(run))
+	if configCode, err := o.Store.ArmOf(ctx, s.ID); err == nil && configCode.Useless() {
+		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", state.TalosVersion, operation.RetryCommand(run))
 		code = fleet.CodeConfigRefused
 	}
-	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodeLook)).Within(o.Paced(nodeGiveUp)).
+	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval)).Within(o.Paced(nodeStartTimeout)).
 		Because(fleet.Cause{Code: code, Address: s.Address()}).WithHint("%s", hint)
 }
 
-// tellNewcomer gives a node the endpoint that its cluster was given after the node got its config.
-func (o *Operations) tellNewcomer(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+// syncEndpoint updates the node if its cluster's endpoint changed after the node got its config.
+func (o *Operations) syncEndpoint(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
@@ -111,33 +111,33 @@ func (o *Operations) tellNewcomer(ctx context.Context, run *workflow.Run, s flee
 	return nil
 }
 
-// lostItsConfig pushes the config once more to a machine that is in maintenance mode again: its power may have been lost while
-// Talos installed itself. A machine that fetches its config does so again by itself, and nobody else is to get it.
-func (o *Operations) lostItsConfig(ctx context.Context, run *workflow.Run, s fleet.Server) (again bool, err error) {
-	if way, err := o.delivery(run); err != nil || way != fleet.Push {
+// resendLostConfig pushes the config again to a machine that is back in maintenance mode, perhaps after a power loss while Talos
+// installed itself. With pull delivery it does nothing: the machine fetches the config again, and no other machine may get it.
+func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s fleet.Server) (resent bool, err error) {
+	if delivery, err := o.deliveryMethod(run); err != nil || delivery != fleet.Push {
 		return false, err
 	}
-	var p pushed
-	if _, err := run.Get(pushKey, &p); err != nil || o.Now().Sub(p.Sending) < o.Paced(pushTaken) {
+	var p pushState
+	if _, err := run.Get(pushKey, &p); err != nil || o.Now().Sub(p.SendingAt) < o.Paced(pushAcceptedAfter) {
 		return false, err
 	}
 
-	door := o.ProbeTalos(ctx, s)
-	if door.Configured || door.Err != nil {
+	probe := o.ProbeTalos(ctx, s)
+	if probe.Configured || probe.Err != nil {
 		return false, nil
 	}
-	if p.Lost.IsZero() {
-		p.Lost = o.Now()
+	if p.LostAt.IsZero() {
+		p.LostAt = o.Now()
 		if err := run.Set(ctx, pushKey, p); err != nil {
 			return false, err
 		}
 	}
 
-	if err := o.recognise(ctx, run, s, door.Fingerprint, p.Lost); err != nil { // the certificate is a new one
+	if err := o.verifyMaintenanceMachine(ctx, run, s, probe.Fingerprint, p.LostAt); err != nil { // its certificate has changed
 		return false, err
 	}
 	run.Warn(ctx, "%s is in maintenance mode, without its config: the power may have been lost while Talos installed itself. It gets the config once more", s.Name)
-	if err := run.Set(ctx, pushKey, pushed{Seen: o.Now(), Pin: door.Fingerprint}); err != nil {
+	if err := run.Set(ctx, pushKey, pushState{FirstSeenAt: o.Now(), Fingerprint: probe.Fingerprint}); err != nil {
 		return false, err
 	}
 
@@ -148,25 +148,25 @@ func (o *Operations) lostItsConfig(ctx context.Context, run *workflow.Run, s fle
 	if err := o.pushConfig(ctx, run, s, driver); err != nil {
 		return false, err
 	}
-	return true, workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodeLook))
+	return true, workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval))
 }
 
-func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talos.Node, s fleet.Server, p plan) error {
+func (o *Operations) checkVersionAndUUID(ctx context.Context, run *workflow.Run, node *talos.Node, s fleet.Server, state installState) error {
 	version, err := node.Version(ctx)
 	if err != nil {
 		return err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
 
 	switch {
-	case p.Installer != "": // it is upgraded once it has joined
-	case !p.installs(version.Tag) && b.Maintenance != "":
-		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s, and installs %s", version.Tag, p.TalosVersion)
-	case !p.installs(version.Tag):
-		return otherTalos(s, version.Tag, p.TalosVersion)
+	case state.Installer != "": // it is upgraded once it has joined
+	case !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint != "":
+		return fleet.Errorf(fleet.Unavailable, "it runs Talos %s, and installs %s", version.Tag, state.TalosVersion)
+	case !state.isPlannedVersion(version.Tag):
+		return wrongTalosError(s, version.Tag, state.TalosVersion)
 	}
 
 	id, err := node.Identity(ctx)
@@ -179,7 +179,7 @@ func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talo
 	}
 	run.Log(ctx, "Talos %s runs, hostname %s", version.Tag, id.Hostname)
 	if s.TalosVersion != version.Tag {
-		if err := o.Store.SetVersions(ctx, s.ID, version.Tag, ""); err != nil { // its Kubernetes is known once it has joined
+		if err := o.Store.SetVersions(ctx, s.ID, version.Tag, ""); err != nil { // its Kubernetes version is known once it has joined
 			return err
 		}
 	}
@@ -187,12 +187,12 @@ func (o *Operations) isTheOne(ctx context.Context, run *workflow.Run, node *talo
 	return o.RecordNodeUUID(ctx, s, id.UUID)
 }
 
-func (o *Operations) waitKubernetes(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) waitForNodeReady(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be broken, and tried again
+	if err := o.SetServerState(ctx, s, fleet.Configured); err != nil { // it may be Broken if this is a retry
 		return err
 	}
 	return o.WaitForReady(ctx, run, s, o.NotReadyReason)
@@ -203,23 +203,23 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Store.Disarm(ctx, s.ID); err != nil { // its code opened what it was for
+	if err := o.Store.Disarm(ctx, s.ID); err != nil { // its one-time code has served its purpose
 		return err
 	}
-	state := joinedAs(run)
-	err = o.mark(ctx, run, s)
+	state := finalState(run)
+	err = o.applyRules(ctx, run, s)
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
 		return o.SetServerState(ctx, s, state)
-	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // as nobody waited for it
+	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
 		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).Within(o.Paced(operation.NodeReadyTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err
 }
 
-// mark puts on a server's node what the rules say.
-func (o *Operations) mark(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+// applyRules sets the labels and taints of the cluster's rules on the server's node.
+func (o *Operations) applyRules(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
@@ -238,13 +238,13 @@ func (o *Operations) mark(ctx context.Context, run *workflow.Run, s fleet.Server
 		return err
 	}
 	if len(labels)+len(taints) > 0 {
-		run.Log(ctx, "labelled and tainted: %s", listing(labels, taints))
+		run.Log(ctx, "labelled and tainted: %s", formatLabelsAndTaints(labels, taints))
 	}
 	return nil
 }
 
-// listing writes labels and taints as kubectl does.
-func listing(labels map[string]string, taints []fleet.Taint) string {
+// formatLabelsAndTaints uses the notation of kubectl.
+func formatLabelsAndTaints(labels map[string]string, taints []fleet.Taint) string {
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		out = append(out, key+"="+labels[key])

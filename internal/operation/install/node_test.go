@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The kubelet's image cannot be pulled, and Talos gives up: who waits for the node says what the node says.
-func TestAWaitForANodeSaysWhatTheNodeSays(t *testing.T) {
+// The kubelet image cannot be pulled, and Talos gives up. The waiting step shows the node's own error.
+func TestAWaitForANodeShowsItsError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})

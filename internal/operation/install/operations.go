@@ -1,20 +1,19 @@
-// Package install puts Talos on servers and brings them into their clusters: rescue system, disks, image, config, first boot. What it
-// shares with other operations is package operation's.
+// Package install puts Talos on servers and joins them to their clusters: rescue system, disks, image, config, first boot.
+// Package operation has the shared parts.
 //
-// What it promises: nothing of a disk is lost before "write the image"; an image and a machine config go to the machine that they are
-// for, and to no other.
+// No data on a disk is lost before "write the image". An image and a machine config go only to the machine that they are meant for.
 package install
 
 import (
 	"github.com/talos-manager/talos-manager/internal/operation/cluster"
 )
 
-// Operations are all operations, those of this package among them. An install of a control plane bootstraps its cluster.
+// Operations extends cluster.Operations with the operations of this package. Installing a control plane bootstraps its cluster.
 type Operations struct{ *cluster.Operations }
 
-// New makes the operations of this package known to the others.
-func New(all *cluster.Operations) *Operations {
-	o := &Operations{all}
-	all.Register(o.installWork(), o.rescueWork(), o.recoverUUIDWork(), o.vswitchWork(), o.bootWork())
+// New registers this package's operations with the runner.
+func New(base *cluster.Operations) *Operations {
+	o := &Operations{base}
+	base.Register(o.installDefinition(), o.rescueDefinition(), o.recoverUUIDDefinition(), o.vswitchDefinition(), o.bootDefinition())
 	return o
 }

@@ -2,7 +2,7 @@ package install
 
 import "github.com/talos-manager/talos-manager/internal/verb"
 
-// Phases are the names of the phases of an install, in order.
+// Phases returns the names of an install's phases, in order.
 func Phases() []string {
 	all := verb.InstallPhases()
 	names := make([]string, len(all))

@@ -9,21 +9,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Plan says how installs of some servers would go if they were ordered now, in this order, with these options.
-// It is a forecast: times are typical ones, or the median of what was measured here.
+// Plan forecasts how installs of some servers would go if they were started now, in this order, with these options. Its
+// durations are typical values, or medians measured here.
 type Plan struct {
 	At      time.Time        // when it was made
-	End     time.Time        // of the last install; zero if none can end. Those of which we cannot say are left out
-	Servers []PlannedInstall // in the order they are to be ordered in
-	Budgets []PlannedBudget  // that the installs draw on
-	Phases  []PhaseTime      // what the plan reckons with
-	// AtOnce is how many steps the engine works on at the same time. An install that waits takes no place.
-	AtOnce int
-	// Shorter lists ways that would be over earlier, the best first.
-	Shorter []ShorterPlan
+	End     time.Time        // of the last install whose end can be predicted; zero if there is none
+	Servers []PlannedInstall // in the order to start them
+	Budgets []PlannedBudget  // the budgets that the installs draw on
+	Phases  []PhaseTime      // the durations that the plan assumes
+	// Concurrency is how many steps the engine runs at once. A waiting install does not count.
+	Concurrency int
+	// Alternatives lists ways to finish earlier, the best first.
+	Alternatives []Alternative
 }
 
-// Total is how long all of it takes; 0 if it never ends.
+// Total returns the duration of the whole plan, or 0 if it never ends.
 func (p *Plan) Total() time.Duration {
 	if p.End.IsZero() {
 		return 0
@@ -34,46 +34,45 @@ func (p *Plan) Total() time.Duration {
 // PlannedInstall is the forecast for one server.
 type PlannedInstall struct {
 	ServerID string
-	Server   string // its name
+	Server   string // name
 	Cluster  string
 	Role     fleet.Role
-	Account  string // its name
+	Account  string // name
 	Start    time.Time
-	End      time.Time // zero: it would not end by itself, Problems or Questions say why
-	Restarts int       // that it takes from its account's budget, if all goes well
+	End      time.Time // zero if it would not end by itself; Problems or Questions say why
+	Restarts int       // taken from its account's budget if all goes well
 	Phases   []PlannedPhase
-	// Problems would have it refused, or fail. None: it can be ordered now.
+	// Problems would make the install fail or be refused. If there are none, it can start now.
 	Problems []Problem
-	// Questions are what it would ask a person, by what the machine said of itself last. The plan goes on as if they
-	// were answered at once.
+	// Questions are what the install would ask, based on the machine's last facts. The plan assumes immediate answers.
 	Questions []string
-	// Warnings are what goes wrong later: the install itself succeeds.
+	// Warnings describe what would go wrong after a successful install.
 	Warnings []Problem
-	// Chooses says that it asks on which disk to install: when it ends, and what follows the choice, is not foretold.
-	Chooses bool
+	// AsksForDisk is set if the install asks which disk to use. Its later phases and its end are then not predicted.
+	AsksForDisk bool
 }
 
-// Problem is what stands in the way of an install, and what to do about it.
+// Problem is an obstacle to an install, and what to do about it.
 type Problem struct {
 	Text, Hint string
-	Ways       []fleet.Remedy // on, as Hint has them
+	Remedies   []fleet.Remedy // the commands in Hint
 }
 
 func problemFrom(err error) Problem {
 	advice := fleet.AdviceOf(err)
-	return Problem{Text: err.Error(), Hint: advice.Text, Ways: advice.Remedies}
+	return Problem{Text: err.Error(), Hint: advice.Text, Remedies: advice.Remedies}
 }
 
-// PlannedPhase is a stretch of an install. First it waits, then it works.
+// PlannedPhase is one phase of an install. It first waits, then works.
 type PlannedPhase struct {
-	Name     string    // one of the phases below
-	Start    time.Time // of its waiting, or of its work if there is none
-	Works    time.Time // when the waiting is over
+	Name     string    // one of the Phase constants
+	Start    time.Time // of its wait, or of its work if it does not wait
+	Works    time.Time // the end of its wait
 	End      time.Time
 	WaitsFor string // "the restart budget of account robot"; "" if it does not wait
 }
 
-// The phases of an install, in order, and of its cluster.
+// The phases of an install, in order, followed by the phases of its cluster.
 const (
 	PhasePrepare   = verb.PhasePrepare
 	PhaseRescue    = verb.PhaseRescue
@@ -81,52 +80,53 @@ const (
 	PhaseBoot      = verb.PhaseBoot
 	PhaseNode      = verb.PhaseNode
 	PhaseJoin      = verb.PhaseJoin
-	PhaseBootstrap = "bootstrap etcd"        // of the cluster, once its first control plane has started: not one of an install
-	PhaseAPI       = "start Kubernetes' API" // of the cluster, after that
+	PhaseBootstrap = "bootstrap etcd"        // cluster phase, after its first control plane has started
+	PhaseAPI       = "start Kubernetes' API" // cluster phase, after PhaseBootstrap
 )
 
-// PlannedBudget is what the plan takes from a budget of calls.
+// PlannedBudget is the plan's use of one budget of provider calls.
 type PlannedBudget struct {
-	Account string // its name
-	Group   string // of endpoints, as the driver calls it
-	Limit   provider.Limit
-	Used    int       // now
-	Back    time.Time // when what is used now is back; zero if nothing is
-	Needed  int       // by the plan
-	Last    time.Time // when the plan takes the last of it
+	Account    string // name
+	Group      string // the driver's name for the endpoint group
+	Limit      provider.Limit
+	Used       int       // calls used now
+	RestoredAt time.Time // when the used calls are available again; zero if none are used
+	Needed     int       // calls that the plan needs
+	LastUse    time.Time // when the plan makes its last call
 }
 
-// PhaseTime is how long a phase is reckoned to take.
+// PhaseTime is the assumed duration of a phase.
 type PhaseTime struct {
 	Provider fleet.Provider
 	Phase    string
-	Takes    time.Duration
-	// Measured is the number of past operations it is the median of; 0: the typical time.
-	Measured int
+	Duration time.Duration
+	// Samples is the number of past operations whose median Duration is. 0 means a typical value.
+	Samples int
 }
 
-// ShorterPlan is a way to be done earlier.
-type ShorterPlan struct {
-	What  string        // "order the control planes first"
-	How   string        // "talos-manager server install cp-1 …", or what to do
-	Saves time.Duration // until all are done
-	Each  time.Duration // until one of them is done, on the average
-	End   time.Time
-	Order []string         // ids of the servers, in the order to install them in; nil: as they were given
-	Boot  fleet.BootMethod // to be asked for; "": as it was
+// Alternative is a way to finish a Plan earlier.
+type Alternative struct {
+	Summary      string        // "order the control planes first"
+	How          string        // a command, such as "talos-manager server install cp-1 …", or an instruction
+	SavesTotal   time.Duration // until all installs are done
+	SavesAverage time.Duration // per install
+	End          time.Time
+	Order        []string         // server IDs in the order to install them; nil keeps the given order
+	Boot         fleet.BootMethod // the boot method to request; "" keeps it
 }
 
-// PlanInstalls forecasts installs of these servers, by name or id, in this order. Nothing is changed, and nobody is
-// asked, but for servers that were added by hand: whether a Talos in maintenance mode answers there. What would refuse an install is told with it and is no error; fleet.NotFound for an unknown server.
+// PlanInstalls forecasts installs of the servers, given by name or ID, in this order. It changes nothing, and only probes
+// manually added servers for maintenance mode. Reasons to refuse an install are part of the plan, not errors. An unknown server
+// is a fleet.NotFound error.
 func (o *Operations) PlanInstalls(ctx context.Context, refs []string, options Options) (Plan, error) {
 	if err := options.Check(); err != nil {
 		return Plan{}, err
 	}
-	in, err := o.planInput(ctx, refs, options)
+	in, err := o.loadForecastInput(ctx, refs, options)
 	if err != nil {
 		return Plan{}, err
 	}
 	p := in.forecast()
-	p.Shorter = in.shorter(p)
+	p.Alternatives = in.alternatives(p)
 	return p, nil
 }

@@ -10,18 +10,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// planInput reads what a forecast of installs is made of.
-func (o *Operations) planInput(ctx context.Context, refs []string, options Options) (*forecastInput, error) {
-	in := &forecastInput{at: o.Now(), clusters: map[string]clusterOf{}, budgets: map[budgetKey]budgetOf{}, payers: map[string]payer{}}
+func (o *Operations) loadForecastInput(ctx context.Context, refs []string, options Options) (*forecastInput, error) {
+	in := &forecastInput{at: o.Now(), clusters: map[string]clusterInfo{}, budgets: map[budgetKey]budgetInfo{}, accounts: map[string]accountCosts{}}
 	if o.Engine != nil {
-		in.atOnce = o.Engine.AtOnce()
+		in.concurrency = o.Engine.AtOnce()
 	}
 	var err error
 	if in.phases, err = o.phaseTimes(ctx); err != nil {
 		return nil, err
 	}
 
-	if err := o.underWay(ctx, in); err != nil {
+	if err := o.addActiveInstalls(ctx, in); err != nil {
 		return nil, err
 	}
 	var servers []fleet.Server
@@ -36,20 +35,20 @@ func (o *Operations) planInput(ctx context.Context, refs []string, options Optio
 		}
 	}
 
-	maintenance := o.inMaintenance(ctx, servers...)
+	maintenance := o.probeMaintenanceMode(ctx, servers...)
 	for _, s := range servers {
-		j, err := o.job(ctx, in, s, options)
+		j, err := o.loadJob(ctx, in, s, options)
 		if err != nil {
 			return nil, err
 		}
 		j.maintenance = maintenance[s.ID]
-		if j.Problems, j.Questions, err = o.foresee(ctx, s, options, j.maintenance); err != nil {
+		if j.Problems, j.Questions, err = o.predictProblems(ctx, s, options, j.maintenance); err != nil {
 			return nil, err
 		}
-		j.Warnings = o.warnings(ctx, s)
+		j.Warnings = o.installWarnings(ctx, s)
 		if len(j.Questions) > 0 && !s.Facts.At.IsZero() {
 			_, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
-			j.Chooses = err != nil
+			j.AsksForDisk = err != nil
 		}
 		in.jobs = append(in.jobs, j)
 	}
@@ -57,20 +56,20 @@ func (o *Operations) planInput(ctx context.Context, refs []string, options Optio
 	return in, nil
 }
 
-// warnings is what goes wrong after an install that succeeds.
-func (o *Operations) warnings(ctx context.Context, s fleet.Server) (all []Problem) {
+// installWarnings lists what would go wrong after a successful install.
+func (o *Operations) installWarnings(ctx context.Context, s fleet.Server) (all []Problem) {
 	for _, w := range o.Renderer.Waits(ctx, s) {
 		all = append(all, Problem{Text: w.Text, Hint: w.Hint})
 	}
-	v, _ := o.Renderer.Judge(ctx, s) // a config that cannot be made is among the problems
+	v, _ := o.Renderer.Judge(ctx, s) // a config that cannot be rendered is reported as a problem
 	for _, w := range v.Warnings {
 		all = append(all, problemFrom(w))
 	}
 	return all
 }
 
-// underWay adds the installs that go on already: they take restarts, and others may wait for them.
-func (o *Operations) underWay(ctx context.Context, in *forecastInput) error {
+// addActiveInstalls adds the installs that are already running. They use restarts, and others may wait for them.
+func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) error {
 	active, err := o.Store.Operations(ctx, store.OperationFilter{Kind: verb.Install.Kind, Active: true})
 	if err != nil {
 		return err
@@ -93,20 +92,20 @@ func (o *Operations) underWay(ctx context.Context, in *forecastInput) error {
 		servers[s.ID] = s
 	}
 	for _, op := range slices.Backward(active) { // oldest first
-		s, there := servers[op.ServerID]
-		if !there {
+		s, found := servers[op.ServerID]
+		if !found {
 			continue
 		}
-		boot, err := o.bootUnderWay(ctx, op)
+		boot, err := o.activeBootMethod(ctx, op)
 		if err != nil {
 			return err
 		}
-		j, err := o.job(ctx, in, s, Options{Boot: boot})
+		j, err := o.loadJob(ctx, in, s, Options{Boot: boot})
 		if err != nil {
 			return err
 		}
-		j.hidden, j.from = true, verb.InstallPhaseOf(op.Step)
-		if op.Step == stepReach || op.Step == "read the facts" { // the restart was ordered
+		j.alreadyRunning, j.startPhase = true, verb.InstallPhaseOf(op.Step)
+		if op.Step == stepReach || op.Step == "read the facts" { // the restart was already requested
 			for i := range j.costs {
 				j.costs[i].Restart = 0
 			}
@@ -117,8 +116,8 @@ func (o *Operations) underWay(ctx context.Context, in *forecastInput) error {
 	return nil
 }
 
-// bootUnderWay is how an install that goes on gets Talos to run, by the steps that it has.
-func (o *Operations) bootUnderWay(ctx context.Context, op fleet.Operation) (fleet.BootMethod, error) {
+// activeBootMethod derives a running install's boot method from its steps.
+func (o *Operations) activeBootMethod(ctx context.Context, op fleet.Operation) (fleet.BootMethod, error) {
 	op, err := o.Store.Operation(ctx, op.ID)
 	if slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == stepLoadKernel }) {
 		return fleet.BootKexec, err
@@ -126,45 +125,45 @@ func (o *Operations) bootUnderWay(ctx context.Context, op fleet.Operation) (flee
 	return fleet.BootImage, err
 }
 
-// job reads what a forecast needs to know of one server, and the budgets of its account.
-func (o *Operations) job(ctx context.Context, in *forecastInput, s fleet.Server, options Options) (job, error) {
-	account, err := o.payer(ctx, in, s.AccountID)
+// loadJob reads what a forecast needs to know about one server, including its account's budgets.
+func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Server, options Options) (installJob, error) {
+	account, err := o.loadAccountCosts(ctx, in, s.AccountID)
 	if err != nil {
-		return job{}, err
+		return installJob{}, err
 	}
-	j := job{
+	j := installJob{
 		PlannedInstall: PlannedInstall{ServerID: s.ID, Server: s.Name, Role: s.Assignment.Role, Account: account.name},
-		account:        s.AccountID, cluster: s.Assignment.ClusterID, kind: s.Provider,
-		byHand: s.Provider == fleet.Manual, kexec: options.Boot == fleet.BootKexec, noKexec: o.mayKexec(s) != nil,
+		accountID:      s.AccountID, clusterID: s.Assignment.ClusterID, provider: s.Provider,
+		manualBoot: s.Provider == fleet.Manual, kexec: options.Boot == fleet.BootKexec, cannotKexec: o.checkKexecPossible(s) != nil,
 	}
 
 	if options.Boot == fleet.BootAuto {
-		boot, _, err := o.betterBoot(ctx, s)
+		boot, _, err := o.preferredBootMethod(ctx, s)
 		if err != nil {
 			return j, err
 		}
 		j.kexec = boot == fleet.BootKexec
 	}
 
-	if _, known := in.clusters[j.cluster]; !known && j.cluster != "" {
-		cluster, err := o.Store.Cluster(ctx, j.cluster)
+	if _, known := in.clusters[j.clusterID]; !known && j.clusterID != "" {
+		cluster, err := o.Store.Cluster(ctx, j.clusterID)
 		if err != nil {
 			return j, err
 		}
-		in.clusters[cluster.ID] = clusterOf{name: cluster.Name, bootstrapped: !cluster.BootstrappedAt.IsZero()}
+		in.clusters[cluster.ID] = clusterInfo{name: cluster.Name, bootstrapped: !cluster.BootstrappedAt.IsZero()}
 	}
 
-	j.Cluster = in.clusters[j.cluster].name
+	j.Cluster = in.clusters[j.clusterID].name
 	if len(account.costs) == 0 {
 		return j, nil
 	}
-	spared, err := o.inOurRescue(ctx, s)
+	inRescue, err := o.isInOurRescue(ctx, s)
 	if err != nil {
 		return j, err
 	}
 
 	for _, c := range account.costs {
-		if c.Scarce && spared {
+		if c.Scarce && inRescue {
 			c.Restart = 0
 		}
 		j.costs = append(j.costs, c)
@@ -176,17 +175,17 @@ func (o *Operations) job(ctx context.Context, in *forecastInput, s fleet.Server,
 	return j, nil
 }
 
-// payer reads an account with what a rescue boot costs there, and its budgets: once for all of its servers.
-func (o *Operations) payer(ctx context.Context, in *forecastInput, id string) (payer, error) {
-	if p, known := in.payers[id]; known {
+// loadAccountCosts reads an account's rescue boot costs and budgets, once for all its servers.
+func (o *Operations) loadAccountCosts(ctx context.Context, in *forecastInput, id string) (accountCosts, error) {
+	if p, known := in.accounts[id]; known {
 		return p, nil
 	}
 	account, err := o.Store.Account(ctx, id)
 	if err != nil {
-		return payer{}, err
+		return accountCosts{}, err
 	}
 
-	p := payer{name: account.Name}
+	p := accountCosts{name: account.Name}
 	driver, err := o.Drivers.Driver(ctx, id)
 	if err != nil {
 		return p, err
@@ -200,16 +199,16 @@ func (o *Operations) payer(ctx context.Context, in *forecastInput, id string) (p
 		if err != nil {
 			return p, err
 		}
-		in.budgets[budgetKey{id, c.Group}] = budgetOf{account: account.Name, limit: c.Limit, state: state}
+		in.budgets[budgetKey{id, c.Group}] = budgetInfo{account: account.Name, limit: c.Limit, state: state}
 	}
-	in.payers[id] = p
+	in.accounts[id] = p
 
 	return p, nil
 }
 
-// inOurRescue says whether a dedicated server still is in the rescue system that we booted, as far as the records tell: it
-// is told to reboot over SSH then, and no restart is ordered.
-func (o *Operations) inOurRescue(ctx context.Context, s fleet.Server) (bool, error) {
+// isInOurRescue reports whether, by the records, a dedicated server is still in the rescue system that we booted. It is then
+// rebooted over SSH, which uses no restart from the budget.
+func (o *Operations) isInOurRescue(ctx context.Context, s fleet.Server) (bool, error) {
 	last, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Limit: 1})
 	return len(last) > 0 && s.Provider == fleet.HetznerRobot && last[0].Kind == verb.Rescue.Kind && last[0].State == fleet.Succeeded, err
 }

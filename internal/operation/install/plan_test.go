@@ -21,7 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// lowBudgetDrivers gives Robot's drivers budgets of the store, and fewer restarts than Robot has.
+// lowBudgetDrivers returns Robot drivers with budgets in the store and fewer restarts than Robot allows.
 type lowBudgetDrivers struct {
 	*operationtest.Lab
 
@@ -57,7 +57,7 @@ func (d lowBudgetDriver) RescueCosts() []provider.Cost {
 	return all
 }
 
-// accountBudget is as the program's.
+// accountBudget keeps its budget in the store, as in production.
 type accountBudget struct {
 	d       lowBudgetDrivers
 	account string
@@ -76,7 +76,7 @@ func (b accountBudget) Exhaust(ctx context.Context, group string, until time.Tim
 	return b.d.Store.ExhaustCalls(ctx, b.account, group, until)
 }
 
-// restartOffsets gives when restarts were ordered, since the first of them.
+// restartOffsets returns the times of the restarts relative to the first.
 func restartOffsets(at []time.Time) []time.Duration {
 	slices.SortFunc(at, time.Time.Compare)
 	var all []time.Duration
@@ -86,7 +86,7 @@ func restartOffsets(at []time.Time) []time.Duration {
 	return all
 }
 
-// What is forecast is what the engine and the budget do.
+// The forecast matches what the engine and the budget do.
 func TestAPlanIsWhatHappens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -113,8 +113,8 @@ func TestAPlanIsWhatHappens(t *testing.T) {
 				waiting++
 			}
 		}
-		if b := plan.Budgets[0]; b.Group != "robot POST /reset" || b.Needed != 4 || b.Used != 0 || waiting != 2 || plan.AtOnce == 0 {
-			t.Errorf("%d wait, %+v, %d at once", waiting, b, plan.AtOnce)
+		if b := plan.Budgets[0]; b.Group != "robot POST /reset" || b.Needed != 4 || b.Used != 0 || waiting != 2 || plan.Concurrency == 0 {
+			t.Errorf("%d wait, %+v, %d at once", waiting, b, plan.Concurrency)
 		}
 		var ids []string
 		for _, name := range servers {
@@ -152,27 +152,27 @@ func TestAPlanIsWhatHappens(t *testing.T) {
 	})
 }
 
-// wantMeasuredTimes makes sure that a plan reckons with what four installs took here.
+// wantMeasuredTimes checks that a plan uses the durations of the four earlier installs.
 func wantMeasuredTimes(t *testing.T, l *operationtest.Lab, p install.Plan) {
 	t.Helper()
 	for _, phase := range p.Phases {
 		if phase.Provider != fleet.HetznerRobot || phase.Phase == install.PhaseJoin || phase.Phase == install.PhaseBootstrap || phase.Phase == install.PhaseAPI || strings.Contains(phase.Phase, "kexec") {
 			continue
 		}
-		if phase.Measured != 4 || phase.Takes < 0 || phase.Takes > time.Minute {
+		if phase.Samples != 4 || phase.Duration < 0 || phase.Duration > time.Minute {
 			t.Errorf("%+v", phase)
 		}
 	}
 }
 
-// What drivers say that a rescue boot costs is what it costs, at least.
+// A rescue boot costs at least what its driver reports.
 func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			name  string
 			cloud bool
-			most  int // that a call more or less may be
+			most  int // tolerance, in calls
 		}{{"control-plane-1", false, 2}, {"control-plane-1", true, 12}} {
 			l := operationtest.New(t).WithExactPolling()
 			b := &countingBudget{}
@@ -199,15 +199,15 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.WaitSuccess(t, op.ID)
-			said := map[string]int{}
+			reply := map[string]int{}
 			for _, cost := range d.(provider.Costly).RescueCosts() {
-				said[cost.Group] = cost.Arm + cost.Restart + cost.Arrive
-				if off := b.calls[cost.Group] - said[cost.Group]; off > c.most || off < -c.most || cost.Scarce && !c.cloud && off != 0 {
-					t.Errorf("%s: %d calls, said were %d", cost.Group, b.calls[cost.Group], said[cost.Group])
+				reply[cost.Group] = cost.Arm + cost.Restart + cost.Arrive
+				if off := b.calls[cost.Group] - reply[cost.Group]; off > c.most || off < -c.most || cost.Scarce && !c.cloud && off != 0 {
+					t.Errorf("%s: %d calls, said were %d", cost.Group, b.calls[cost.Group], reply[cost.Group])
 				}
 			}
 			for group, n := range b.calls {
-				if said[group] == 0 && n > 2 {
+				if reply[group] == 0 && n > 2 {
 					t.Errorf("%d calls of %s, of which nothing was said", n, group)
 				}
 			}
@@ -215,13 +215,13 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 	})
 }
 
-// Every script that an install may run is shown by a dry run of some options, and nothing else is.
+// A dry run shows, for some options, every script that an install may run, and no other.
 func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
-		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 1000 }) // nobody is asked
+		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 1000 }) // the factory must not be called
 		before, err := l.Store.Server(t.Context(), "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
@@ -261,11 +261,11 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 			}
 			for _, s := range all.Scripts {
 				shown[s.Name] = true
-				if slices.Contains(s.Args, "") && s.Name != "start.sh" && s.Name != "write-image.sh" { // whose last but one is the checksum
+				if slices.Contains(s.Args, "") && s.Name != "start.sh" && s.Name != "write-image.sh" { // their second-last argument is the checksum
 					t.Errorf("script %s: %q", s.Name, s.Args)
 				}
-				if !slices.Contains(all.Steps, s.Step) || s.Why == "" || !strings.HasPrefix(s.Text, "#!/") {
-					t.Errorf("script %s of step %q: %q", s.Name, s.Step, s.Why)
+				if !slices.Contains(all.Steps, s.Step) || s.Summary == "" || !strings.HasPrefix(s.Text, "#!/") {
+					t.Errorf("script %s of step %q: %q", s.Name, s.Step, s.Summary)
 				}
 			}
 		}
@@ -285,7 +285,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 	})
 }
 
-// The shorter way for a worker that no control plane waits for.
+// The plan suggests a shorter way for a worker without a control plane.
 func TestAPlanNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -312,7 +312,7 @@ func TestAPlanNamesWhatIsMissing(t *testing.T) {
 	})
 }
 
-// A server that is in the rescue system already is told to reboot over SSH: the plan knows, and that is what happens.
+// A server already in the rescue system is rebooted over SSH. The plan predicts that correctly.
 func TestAServerInOurRescueSystemTakesNoRestart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -370,8 +370,8 @@ func TestARestartThatWasOrderedIsNotPlannedAgain(t *testing.T) {
 	})
 }
 
-// The control plane that a worker waits for is sooner there if its Talos is started from the rescue system.
-func TestWhatIsUnderWayIsForecastByTheWayItBoots(t *testing.T) {
+// A control plane that starts by kexec is ready sooner for the worker that waits for it.
+func TestARunningInstallIsForecastByItsBootMethod(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
@@ -402,7 +402,7 @@ func TestWhatIsUnderWayIsForecastByTheWayItBoots(t *testing.T) {
 		if kexec := left("load Talos' kernel"); image-kexec < 40*time.Second/operationtest.Speed {
 			t.Errorf("%s if it writes an image, %s by kexec", image, kexec)
 		}
-		if ends, err := l.Ops.InstallsEnd(t.Context()); err != nil || !ends[s.ID].After(time.Now()) {
+		if ends, err := l.Ops.ForecastInstallEnds(t.Context()); err != nil || !ends[s.ID].After(time.Now()) {
 			t.Errorf("it ends at %s: %v", ends[s.ID], err)
 		}
 		if err := l.Store.RequestOperation(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
@@ -410,7 +410,7 @@ func TestWhatIsUnderWayIsForecastByTheWayItBoots(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if ends, err := l.Ops.InstallsEnd(t.Context()); err != nil || len(ends) > 0 {
+		if ends, err := l.Ops.ForecastInstallEnds(t.Context()); err != nil || len(ends) > 0 {
 			t.Errorf("nobody knows when a person answers: %v, %v", ends, err)
 		}
 	})

@@ -14,52 +14,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rescue"
 )
 
-// Preview is what an install would do to a server, as far as the records and its last facts tell.
+// Preview describes what an install would do to a server, based on the records and its last facts.
 type Preview struct {
 	Server       string
 	Cluster      string
 	TalosVersion string
-	Schematic    string // id at the factory; "" for a plain image
-	Image        string // address of the image that would be written; "" where Talos is started by kexec
-	Plain        bool   // an image of the settings, not the factory's
-	Kernel       string // addresses of what kexec starts; "" where an image is written
+	Schematic    string // factory ID; "" for a plain image
+	Image        string // URL of the image to write; "" with kexec
+	Plain        bool   // the image comes from the settings, not the factory
+	Kernel       string // URLs of what kexec starts; "" if an image is written
 	Initramfs    string
 	Delivery     fleet.Delivery
 	Boot         fleet.BootMethod
-	// Maintenance says that a Talos in maintenance mode answers: it is handed its config and installs itself, and all that
-	// is for a rescue system is left out.
+	// Maintenance is set if Talos answers in maintenance mode. It gets its config and installs itself, and the rescue system
+	// steps are skipped.
 	Maintenance bool
-	FactsAt     time.Time // when the machine said what follows; zero: never
+	FactsAt     time.Time // when the facts below were read; zero if never
 	Disk        fleet.Disk
-	Contents    []string // of the disk, that would be lost
+	Contents    []string // of the disk; they would be lost
 	Policy      fleet.DiskPolicy
-	Verdict     string // what the policy says of that disk; "" if none could be chosen
-	Question    string // that would be asked; "" if none would
+	Verdict     string // the policy's verdict on the disk; "" if none could be chosen
+	Question    string // the question that it would ask, or ""
 	Meta        []PreviewMeta
 	Steps       []string // of the operation, in order
 	Scripts     []PreviewScript
-	Problems    []Problem // would have it refused, or fail
-	Warnings    []Problem // what goes wrong after an install that succeeds
+	Problems    []Problem // they would make the install fail or be refused
+	Warnings    []Problem // what would go wrong after a successful install
 }
 
 // PreviewMeta is a value that would be written to the META partition.
 type PreviewMeta struct {
 	Key   uint8
-	Name  string // what it is for
-	Value string // "…" for the one-time code, which is made when it is written
+	Name  string // the key's purpose
+	Value string // "…" for the one-time code, which is generated when written
 }
 
 // PreviewScript is a script that would be run on the machine.
 type PreviewScript struct {
-	Step string   // in which
-	Name string   // of the file
-	Args []string // "…" in place of what only the run knows
-	Why  string   // what it says of itself, one sentence
-	Text string
+	Step    string   // the step that runs it
+	Name    string   // file name
+	Args    []string // "…" for values that are known only at run time
+	Summary string   // the first sentence of its header comment
+	Text    string
 }
 
-// Line is the script as it would be called.
-func (s PreviewScript) Line() string {
+// CommandLine returns the script's name and its shell-quoted arguments.
+func (s PreviewScript) CommandLine() string {
 	line := s.Name
 	for _, a := range s.Args {
 		if a == "" || strings.ContainsAny(a, " $&?*{}'\"\\|;<>()") {
@@ -70,9 +70,9 @@ func (s PreviewScript) Line() string {
 	return line
 }
 
-// DryRunInstall says what an install of the server would do. Nothing is changed by it, and nobody is asked: not its
-// provider, nor the image factory. Of a server that was added by hand it is looked whether a Talos in maintenance mode answers,
-// and the beginning of an image that the settings name is read.
+// DryRunInstall reports what an install of the server would do. It changes nothing and contacts neither the provider nor the
+// image factory. It only probes a manually added server for maintenance mode, and reads the start of an image that the settings
+// name.
 func (o *Operations) DryRunInstall(ctx context.Context, ref string, options Options) (Preview, error) {
 	if err := options.Check(); err != nil {
 		return Preview{}, err
@@ -86,21 +86,21 @@ func (o *Operations) DryRunInstall(ctx context.Context, ref string, options Opti
 		Server: s.Name, FactsAt: s.Facts.At, Delivery: cmp.Or(options.Delivery, fleet.Pull), Boot: cmp.Or(options.Boot, fleet.BootImage),
 	}
 	if p.Boot == fleet.BootAuto {
-		if p.Boot, _, err = o.betterBoot(ctx, s); err != nil {
+		if p.Boot, _, err = o.preferredBootMethod(ctx, s); err != nil {
 			return p, err
 		}
 	}
 
-	if p.Maintenance = o.inMaintenance(ctx, s)[s.ID]; p.Maintenance {
+	if p.Maintenance = o.probeMaintenanceMode(ctx, s)[s.ID]; p.Maintenance {
 		p.Delivery = fleet.Push
 	}
-	p.Steps, p.Warnings = o.previewSteps(p), o.warnings(ctx, s)
-	if p.Problems, _, err = o.foresee(ctx, s, options, p.Maintenance); err != nil {
+	p.Steps, p.Warnings = o.previewSteps(p), o.installWarnings(ctx, s)
+	if p.Problems, _, err = o.predictProblems(ctx, s, options, p.Maintenance); err != nil {
 		return p, err
 	}
 
-	for _, look := range []func(context.Context, fleet.Server, Options, *Preview) error{o.previewImage, o.previewDisk, o.previewMeta} {
-		if err := look(ctx, s, options, &p); err != nil {
+	for _, fill := range []func(context.Context, fleet.Server, Options, *Preview) error{o.previewImage, o.previewDisk, o.previewMeta} {
+		if err := fill(ctx, s, options, &p); err != nil {
 			return p, err
 		}
 	}
@@ -111,11 +111,11 @@ func (o *Operations) DryRunInstall(ctx context.Context, ref string, options Opti
 	return p, err
 }
 
-// previewSteps are the steps in which something is done.
+// previewSteps returns the names of the steps that would do any work.
 func (o *Operations) previewSteps(p Preview) []string {
 	var all, idle []string
 	if p.Maintenance {
-		idle = []string{stepAskRescue, stepBootRescue, stepReach}
+		idle = []string{stepArmRescue, stepBootRescue, stepReach}
 		for _, step := range slices.Concat(o.imageSteps(), o.kexecSteps()) {
 			idle = append(idle, step.Name)
 		}
@@ -128,20 +128,20 @@ func (o *Operations) previewSteps(p Preview) []string {
 	return all
 }
 
-// previewImage names the image. The factory's names are hashes of what is in them, so it need not be asked.
+// previewImage fills in the image URLs. The factory names images by content hash, so it need not be contacted.
 func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options Options, p *Preview) error {
 	made, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
-		return ctx.Err() // one of the problems already
+		return ctx.Err() // already reported as a problem
 	}
 	p.Cluster, p.TalosVersion = made.Cluster.Name, made.Input.TalosVersion
-	via, err := o.viaManager(options)
+	viaManager, err := o.usesImageCache(options)
 	if err != nil {
 		p.Problems = append(p.Problems, problemFrom(err))
 	}
 
 	version, arch := made.Input.TalosVersion, string(s.Architecture)
-	if p.Maintenance { // it fetches the installer that its config names
+	if p.Maintenance { // it pulls the installer that its config names
 		p.Schematic, err = o.Factory.SchematicID(made.Schematic.YAML)
 		return err
 	}
@@ -149,7 +149,7 @@ func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options O
 	if p.Boot == fleet.BootKexec {
 		p.Schematic, err = o.Factory.SchematicID(made.Schematic.YAML)
 		p.Kernel, p.Initramfs = o.Factory.KernelURL(p.Schematic, version, arch), o.Factory.InitramfsURL(p.Schematic, version, arch)
-		if via {
+		if viaManager {
 			p.Kernel, p.Initramfs = o.ImageCache.URL(p.Kernel, ""), o.ImageCache.URL(p.Initramfs, "")
 		}
 		return err
@@ -157,21 +157,21 @@ func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options O
 
 	p.Image, p.Plain = o.Images[s.Architecture], true
 	if p.Image == "" {
-		if p.Schematic, err = o.namedSchematic(made, p.Delivery); err != nil {
+		if p.Schematic, err = o.imageSchematicID(made, p.Delivery); err != nil {
 			return err
 		}
 		p.Image, p.Plain = o.Factory.ImageURL(p.Schematic, version, "metal", arch), false
 	}
 
-	if via {
+	if viaManager {
 		p.Image = o.ImageCache.URL(p.Image, options.ImageSHA256)
 	}
 	return nil
 }
 
-// namedSchematic is the schematic of factoryImage, without a word to the factory.
-func (o *Operations) namedSchematic(made patches.Made, way fleet.Delivery) (string, error) {
-	if way == fleet.Push {
+// imageSchematicID computes the schematic ID that prepareFactoryImage would use, without contacting the factory.
+func (o *Operations) imageSchematicID(made patches.Made, delivery fleet.Delivery) (string, error) {
+	if delivery == fleet.Push {
 		return o.Factory.SchematicID(made.Schematic.YAML)
 	}
 	yaml, err := o.Factory.WithKernelArg(made.Schematic.YAML, "talos.config="+o.configURL())
@@ -181,12 +181,12 @@ func (o *Operations) namedSchematic(made patches.Made, way fleet.Delivery) (stri
 	return o.Factory.SchematicID(yaml)
 }
 
-// previewDisk goes by the last facts.
+// previewDisk fills in the disk and its verdict from the last facts.
 func (o *Operations) previewDisk(ctx context.Context, s fleet.Server, options Options, p *Preview) error {
 	if s.Facts.At.IsZero() || !s.Assignment.Assigned() {
 		return nil
 	}
-	v, policy, err := o.foreseen(ctx, s, options, p.Maintenance)
+	v, policy, err := o.predictVerdict(ctx, s, options, p.Maintenance)
 	p.Disk, p.Contents, p.Policy, p.Verdict, p.Question = v.Disk, v.Disk.Contents, policy, v.Text, v.Question.Text
 	if v.Installed {
 		p.Contents, p.Steps = nil, slices.Insert(p.Steps, len(p.Steps)-1, stepUpgrade)
@@ -198,13 +198,13 @@ func (o *Operations) previewMeta(ctx context.Context, s fleet.Server, options Op
 	if p.Maintenance {
 		return nil
 	}
-	values, err := o.bootValuesFor(ctx, s, options)
+	values, err := o.metaValuesFor(ctx, s, options)
 	if err != nil {
 		p.Problems = append(p.Problems, problemFrom(err))
 		return ctx.Err()
 	}
-	if p.Delivery == fleet.Pull && p.Boot != fleet.BootKexec { // whose kernel's command line has it
-		values[rescue.MetaDownloadURLCode] = later
+	if p.Delivery == fleet.Pull && p.Boot != fleet.BootKexec { // with kexec, the kernel command line carries the code
+		values[rescue.MetaDownloadURLCode] = placeholder
 	}
 	names := map[uint8]string{rescue.MetaNetworkConfig: "static network", rescue.MetaDownloadURLCode: "one-time code", rescue.MetaUUIDOverride: "UUID"}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
@@ -213,23 +213,23 @@ func (o *Operations) previewMeta(ctx context.Context, s fleet.Server, options Op
 	return nil
 }
 
-// later is what only the run knows.
-const later = "…"
+// placeholder stands for a value that is known only at run time.
+const placeholder = "…"
 
-// call is a script with arguments, in a step.
-type call struct {
+// scriptCall is a script, its arguments, and the step that runs it.
+type scriptCall struct {
 	step, name string
 	args       []string
 }
 
-// previewScripts lists what is run on the machine, in order.
+// previewScripts lists the scripts that run on the machine, in order.
 func (o *Operations) previewScripts(s fleet.Server, options Options, p Preview) ([]PreviewScript, error) {
-	disk := later
+	disk := placeholder
 	if p.Disk.Name != "" {
-		disk = "/dev/" + p.Disk.Name // as it was called then
+		disk = "/dev/" + p.Disk.Name // its name when the facts were read
 	}
 
-	calls := []call{{"read the facts", "facts.sh", rescue.Tools}, {"release the disk", "release-disk.sh", []string{disk}}}
+	calls := []scriptCall{{"read the facts", "facts.sh", rescue.Tools}, {"release the disk", "release-disk.sh", []string{disk}}}
 	if p.Boot == fleet.BootKexec {
 		calls = append(calls, kexecCalls(p, disk)...)
 	} else {
@@ -237,15 +237,15 @@ func (o *Operations) previewScripts(s fleet.Server, options Options, p Preview) 
 	}
 
 	calls = append(calls,
-		call{"clear the way for the boot", "disarm-loaders.sh", []string{later}},
-		call{"clear the way for the boot", "disarm-talos.sh", []string{later, later, later}},
+		scriptCall{"clear the way for the boot", "disarm-loaders.sh", []string{placeholder}},
+		scriptCall{"clear the way for the boot", "disarm-talos.sh", []string{placeholder, placeholder, placeholder}},
 	)
 	if s.Facts.Firmware != "bios" {
-		calls = append(calls, call{"clear the way for the boot", "boot-order.sh", []string{later}})
+		calls = append(calls, scriptCall{"clear the way for the boot", "boot-order.sh", []string{placeholder}})
 	}
 
 	if p.Boot == fleet.BootKexec {
-		calls = append(calls, call{"start Talos' kernel", "kexec.sh", []string{later}})
+		calls = append(calls, scriptCall{"start Talos' kernel", "kexec.sh", []string{placeholder}})
 	}
 	var all []PreviewScript
 	for _, c := range calls {
@@ -253,43 +253,44 @@ func (o *Operations) previewScripts(s fleet.Server, options Options, p Preview) 
 		if err != nil {
 			return nil, fmt.Errorf("script %s: %w", c.name, err)
 		}
-		all = append(all, PreviewScript{Step: c.step, Name: c.name, Args: c.args, Why: saysOfItself(string(text)), Text: string(text)})
+		all = append(all, PreviewScript{Step: c.step, Name: c.name, Args: c.args, Summary: scriptSummary(string(text)), Text: string(text)})
 	}
 
 	return all, nil
 }
 
-// imageCalls write an image and its boot data. META is written at every pull; at a push only if it holds something.
-func (o *Operations) imageCalls(options Options, p Preview, disk string) []call {
+// imageCalls returns the calls that write an image and its boot data. META is always written for pull delivery, and for push
+// only if it has values.
+func (o *Operations) imageCalls(options Options, p Preview, disk string) []scriptCall {
 	path, _, _ := strings.Cut(p.Image, "?")
-	write := []string{later, disk, p.Image, path[strings.LastIndex(path, ".")+1:], options.ImageSHA256, later}
-	calls := []call{
+	write := []string{placeholder, disk, p.Image, path[strings.LastIndex(path, ".")+1:], options.ImageSHA256, placeholder}
+	calls := []scriptCall{
 		{"write the image", "start.sh", append([]string{"write-image.sh"}, write...)},
 		{"write the image", "write-image.sh", write},
 		{"write the image", "boot-loader.sh", []string{disk}},
 		{"write the image", "write-status.sh", nil},
 	}
 	if len(p.Meta) > 0 {
-		calls = append(calls, call{"write the boot data", "meta.sh", []string{"read", disk, later, later}}, call{"write the boot data", "meta.sh", []string{"write", disk, later, later}})
+		calls = append(calls, scriptCall{"write the boot data", "meta.sh", []string{"read", disk, placeholder, placeholder}}, scriptCall{"write the boot data", "meta.sh", []string{"write", disk, placeholder, placeholder}})
 	}
 	if p.Plain && p.Delivery == fleet.Pull {
-		calls = append(calls, call{"write the boot data", "kernel-argument.sh", []string{"talos.config=" + o.configURL(), later, later}})
+		calls = append(calls, scriptCall{"write the boot data", "kernel-argument.sh", []string{"talos.config=" + o.configURL(), placeholder, placeholder}})
 	}
 	return calls
 }
 
-// kexecCalls load a kernel. Its command line carries what META would.
-func kexecCalls(p Preview, disk string) []call {
-	load := []string{later, disk, p.Kernel, p.Initramfs}
-	return []call{
+// kexecCalls returns the calls that load a kernel. Its command line carries the values that META otherwise would.
+func kexecCalls(p Preview, disk string) []scriptCall {
+	load := []string{placeholder, disk, p.Kernel, p.Initramfs}
+	return []scriptCall{
 		{"load Talos' kernel", "start.sh", append([]string{"load-kernel.sh"}, load...)},
 		{"load Talos' kernel", "load-kernel.sh", load},
 		{"load Talos' kernel", "write-status.sh", nil},
 	}
 }
 
-// saysOfItself is the first sentence of a script's comment.
-func saysOfItself(text string) string {
+// scriptSummary returns the first sentence of a script's header comment.
+func scriptSummary(text string) string {
 	var words []string
 	for line := range strings.Lines(text) {
 		line, comment := strings.CutPrefix(line, "#")

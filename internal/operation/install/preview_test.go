@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// scriptCalls are the arguments of the scripts that were run on a machine.
+// scriptCalls records the arguments of the scripts run on a machine.
 type scriptCalls struct {
 	mu  sync.Mutex
 	all [][]string
@@ -38,12 +38,11 @@ func (h *scriptCalls) record(command string) {
 	h.all = append(h.all, args)
 }
 
-// argumentsMatch compares arguments with those that a dry run showed.
+// argumentsMatch reports whether ran matches the arguments that a dry run showed. "…" matches anything.
 func argumentsMatch(shown, ran []string) bool {
 	return slices.EqualFunc(shown, ran, func(a, b string) bool { return a == "…" || a == b })
 }
 
-// A dry run shows the arguments with which scripts are run afterwards.
 func TestADryRunShowsTheArgumentsOfScripts(t *testing.T) {
 	t.Parallel()
 	for _, o := range []install.Options{{Wipe: true}, {Wipe: true, Boot: fleet.BootKexec}} {
@@ -79,10 +78,10 @@ func TestADryRunShowsTheArgumentsOfScripts(t *testing.T) {
 				}
 				for _, s := range p.Scripts {
 					if slices.Contains([]string{"write-image.sh", "boot-loader.sh", "load-kernel.sh", "disarm-loaders.sh", "disarm-talos.sh", "boot-order.sh"}, s.Name) {
-						continue // run by others of them, or only where something is in the way
+						continue // run by other scripts, or only if something is in the way
 					}
 					if !slices.ContainsFunc(h.all, func(args []string) bool { return argumentsMatch(s.Args, args) }) {
-						t.Errorf("%s was shown and not run", s.Line())
+						t.Errorf("%s was shown and not run", s.CommandLine())
 					}
 				}
 			})

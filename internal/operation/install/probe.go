@@ -12,110 +12,108 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Found is what answers at a server's address.
+// Found identifies what answers at a server's address.
 type Found string
 
-// What can answer.
+// The possible results of a probe.
 const (
 	FoundNothing     Found = "nothing"     // neither SSH nor Talos answers
-	FoundRescue      Found = "rescue"      // a rescue system that lets us in
-	FoundInstalled   Found = "installed"   // SSH lets us in, but its system runs from a disk: nothing is done to it
-	FoundStranger    Found = "stranger"    // SSH answers, and does not let us in
+	FoundRescue      Found = "rescue"      // a rescue system that accepts our key
+	FoundInstalled   Found = "installed"   // SSH accepts our key, but the system runs from a disk and is left alone
+	FoundNoAccess    Found = "stranger"    // SSH answers, but we cannot log in
 	FoundMaintenance Found = "maintenance" // Talos in maintenance mode
 	FoundTalos       Found = "talos"       // a Talos that has a config
 )
 
-// Probed is what a look at a server found.
-type Probed struct {
+// ProbeResult is the result of probing a server.
+type ProbeResult struct {
 	Found   Found
 	HostKey string // SHA-256 fingerprint of the SSH host key that answered, "" if none
 	// Certificate is the fingerprint of the Talos certificate that answered, "" if none.
 	Certificate string
-	Facts       fleet.Facts    // what it said of itself; zero if it was not asked
+	Facts       fleet.Facts    // zero if they were not read
 	Text        string         // one sentence for people
 	Hint        string         // what to do next
-	Ways        []fleet.Remedy // on, as Hint has them
+	Remedies    []fleet.Remedy // the commands in Hint
 }
 
-// advised is p with what to do next.
-func (p Probed) advised(a fleet.Advice) Probed {
-	p.Hint, p.Ways = a.Text, a.Remedies
+func (p ProbeResult) withAdvice(a fleet.Advice) ProbeResult {
+	p.Hint, p.Remedies = a.Text, a.Remedies
 	return p
 }
 
-// Probe looks at what answers at the address of a server that was added by hand, and stores the facts of a rescue
-// system or of a Talos in maintenance mode, unless the server is a node, or another machine than before answers: whoever
-// installs that is asked. It changes nothing on the machine.
-func (o *Operations) Probe(ctx context.Context, actor, ref string) (Probed, error) {
+// Probe finds out what answers at the address of a manually added server. It stores the facts of a rescue system or a Talos in
+// maintenance mode, unless the server is a node or a different machine answers; an install would ask about that. It changes
+// nothing on the machine.
+func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
-		return Probed{}, err
+		return ProbeResult{}, err
 	}
 	if s.Provider != fleet.Manual {
-		return Probed{}, fleet.Errorf(fleet.Invalid, "server %s was not added by hand: %s says where its rescue system is", s.Name, s.Provider).
+		return ProbeResult{}, fleet.Errorf(fleet.Invalid, "server %s was not added by hand: %s says where its rescue system is", s.Name, s.Provider).
 			WithHint("%s boots it and asks the machine what it is", fleet.Command("server rescue", s.Name))
 	}
-	p, err := o.look(ctx, s, true)
+	p, err := o.probeServer(ctx, s, true)
 	if err != nil || p.Facts.At.IsZero() {
 		return p, err
 	}
-	again := fleet.Advicef("%s", fleet.Command("server install", s.Name))
+	reinstall := fleet.Advicef("%s", fleet.Command("server install", s.Name))
 	if s.IsNode() {
-		again = fleet.Advicef("%s, then assign it to its cluster again, and %s", operation.UnassignCommand(s), again)
+		reinstall = fleet.Advicef("%s, then assign it to its cluster again, and %s", operation.UnassignCommand(s), reinstall)
 	}
 
 	if was, is := s.Facts.UUID, p.Facts.UUID; was != "" && is != was && is != s.NodeUUID() {
 		p.Text += fmt.Sprintf("; it is another machine than before: that was %s %s with UUID %s, this is %s %s with UUID %s",
 			s.Facts.Manufacturer, s.Facts.Product, was, p.Facts.Manufacturer, p.Facts.Product, is)
-		return p.advised(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and goes on with it", again)), nil
+		return p.withAdvice(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and goes on with it", reinstall)), nil
 	}
 	if s.IsNode() {
 		p.Text += fmt.Sprintf("; %s was a node of its cluster, and does not run as one now", s.Name)
-		return p.advised(fleet.Advicef("if it does not come back by itself, install it again: %s", again)), nil
+		return p.withAdvice(fleet.Advicef("if it does not come back by itself, install it again: %s", reinstall)), nil
 	}
 
-	if _, err := o.noteChanges(ctx, actor, s, p.Facts); err != nil {
+	if _, err := o.auditHardwareChanges(ctx, actor, s, p.Facts); err != nil {
 		return p, err
 	}
 	return p, o.Store.SetFacts(ctx, s.ID, p.Facts)
 }
 
-// look finds out what answers at the address of a server that was added by hand; facts says whether to ask it what it
-// is. An error is one of the context.
-func (o *Operations) look(ctx context.Context, s fleet.Server, facts bool) (Probed, error) {
-	p := o.lookSSH(ctx, s)
+// probeServer finds out what answers at the address of a manually added server. The only error is the context's.
+func (o *Operations) probeServer(ctx context.Context, s fleet.Server, withFacts bool) (ProbeResult, error) {
+	p := o.probeSSH(ctx, s)
 	if p.Found == FoundNothing {
-		p = o.lookTalos(ctx, s, facts)
+		p = o.probeTalosPort(ctx, s, withFacts)
 	}
-	if !facts {
+	if !withFacts {
 		p.Facts = fleet.Facts{}
 	}
 	return p, ctx.Err()
 }
 
-// lookSSH says what answers at the SSH port. A rescue system is asked for its facts: they tell that it is one.
-func (o *Operations) lookSSH(ctx context.Context, s fleet.Server) Probed {
-	session, err := o.open(ctx, s, s.HostKeys())
+// probeSSH probes the SSH port. It reads the facts, because they show whether this is a rescue system.
+func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
+	session, err := o.openRescue(ctx, s, s.HostKeys())
 	switch {
 	case errors.Is(err, rescue.ErrHostKey):
-		return Probed{Found: FoundStranger, Text: err.Error()}.advised(fleet.AdviceOf(err))
+		return ProbeResult{Found: FoundNoAccess, Text: err.Error()}.withAdvice(fleet.AdviceOf(err))
 	case fleet.KindOf(err) == fleet.Unauthorized:
-		return Probed{Found: FoundStranger, Text: "SSH at " + s.Address() + " does not let us in as root"}.advised(
+		return ProbeResult{Found: FoundNoAccess, Text: "SSH at " + s.Address() + " does not let us in as root"}.withAdvice(
 			fleet.Advicef("boot the server's rescue system and put the program's public key into /root/.ssh/authorized_keys there: %s prints it", fleet.Command("ssh-key show", "")))
 	case err != nil:
-		return Probed{Found: FoundNothing, Text: err.Error()}.advised(fleet.AdviceOf(err))
+		return ProbeResult{Found: FoundNothing, Text: err.Error()}.withAdvice(fleet.AdviceOf(err))
 	}
 	defer session.Close()
 
-	p := Probed{Found: FoundRescue, HostKey: session.HostKey, Text: "a rescue system answers"}
+	p := ProbeResult{Found: FoundRescue, HostKey: session.HostKey, Text: "a rescue system answers"}
 	p.Facts, err = session.Facts(ctx)
 	switch {
 	case fleet.KindOf(err) == fleet.Refused:
 		p.Found, p.Text = FoundInstalled, err.Error()
-		p = p.advised(fleet.AdviceOf(err))
+		p = p.withAdvice(fleet.AdviceOf(err))
 	case err != nil:
 		p.Found, p.Text = FoundNothing, err.Error()
-		p = p.advised(fleet.AdviceOf(err))
+		p = p.withAdvice(fleet.AdviceOf(err))
 	default:
 		p.Facts.At = o.Now()
 	}
@@ -123,49 +121,48 @@ func (o *Operations) lookSSH(ctx context.Context, s fleet.Server) Probed {
 	return p
 }
 
-// lookTalos says what answers at the port of Talos' API.
-func (o *Operations) lookTalos(ctx context.Context, s fleet.Server, facts bool) Probed {
-	nothing := Probed{Found: FoundNothing, Text: "neither SSH nor Talos answers at " + s.Address()}.advised(
+func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFacts bool) ProbeResult {
+	nothing := ProbeResult{Found: FoundNothing, Text: "neither SSH nor Talos answers at " + s.Address()}.withAdvice(
 		fleet.Advicef("boot the server's rescue system with the program's public key in it (%s prints it), or a Talos image without a config", fleet.Command("ssh-key show", "")))
-	door := o.ProbeTalos(ctx, s)
+	probe := o.ProbeTalos(ctx, s)
 	switch {
-	case door.Configured:
-		p := o.lookNode(ctx, s)
-		p.Certificate = door.Fingerprint
+	case probe.Configured:
+		p := o.identifyCluster(ctx, s)
+		p.Certificate = probe.Fingerprint
 		return p
-	case door.Err != nil:
+	case probe.Err != nil:
 		return nothing
 	}
 
-	p := Probed{Found: FoundMaintenance, Certificate: door.Fingerprint, Text: "a Talos in maintenance mode answers at " + s.Address()}
-	if !facts {
+	p := ProbeResult{Found: FoundMaintenance, Certificate: probe.Fingerprint, Text: "a Talos in maintenance mode answers at " + s.Address()}
+	if !withFacts {
 		return p
 	}
-	_, said, err := o.ask(ctx, s, door.Fingerprint)
+	_, facts, err := o.queryMaintenance(ctx, s, probe.Fingerprint)
 	if err != nil {
 		p.Text += ", and does not say what machine it is: " + err.Error()
 		return p
 	}
 
-	if p.Facts = said; said.UUID == s.NodeUUID() { // of another machine, nothing is known
-		p.Facts = withOld(said, s)
+	if p.Facts = facts; facts.UUID == s.NodeUUID() { // the old facts do not apply to another machine
+		p.Facts = mergeRescueFacts(facts, s)
 	}
 	return p
 }
 
-// lookNode says whose node a Talos is that has a config: of its server's cluster, of another one of ours, or a stranger.
-func (o *Operations) lookNode(ctx context.Context, s fleet.Server) Probed {
-	stranger := Probed{
+// identifyCluster finds out whether a configured Talos belongs to its server's cluster, another of our clusters, or an unknown one.
+func (o *Operations) identifyCluster(ctx context.Context, s fleet.Server) ProbeResult {
+	unknown := ProbeResult{
 		Found: FoundTalos, Text: "a Talos of a cluster that is not known here answers at " + s.Address(),
 		Hint: "if nobody needs it, reset it: talosctl reset --reboot puts it into maintenance mode",
 	}
 	clusters, err := o.Store.Clusters(ctx)
 	if err != nil {
-		return stranger
+		return unknown
 	}
 
 	if own := slices.IndexFunc(clusters, func(c fleet.Cluster) bool { return c.ID == s.Assignment.ClusterID }); own > 0 {
-		clusters[0], clusters[own] = clusters[own], clusters[0] // asked first
+		clusters[0], clusters[own] = clusters[own], clusters[0] // try its own cluster first
 	}
 	for _, c := range clusters {
 		node, err := o.ConnectWith(ctx, &c, s)
@@ -181,13 +178,13 @@ func (o *Operations) lookNode(ctx context.Context, s fleet.Server) Probed {
 		if err != nil {
 			continue
 		}
-		p := Probed{Found: FoundTalos, Text: fmt.Sprintf("node %s of cluster %s answers at %s, with Talos %s", s.Name, c.Name, s.Address(), version.Tag)}
+		p := ProbeResult{Found: FoundTalos, Text: fmt.Sprintf("node %s of cluster %s answers at %s, with Talos %s", s.Name, c.Name, s.Address(), version.Tag)}
 		if c.ID == s.Assignment.ClusterID {
-			return p.advised(fleet.Advicef("%s says how it is", fleet.Command("cluster health", c.Name)))
+			return p.withAdvice(fleet.Advicef("%s says how it is", fleet.Command("cluster health", c.Name)))
 		}
 		p.Text = fmt.Sprintf("a node of cluster %s answers at %s, with Talos %s, though the server is not assigned to it", c.Name, s.Address(), version.Tag)
-		return p.advised(fleet.Advicef("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Command("server assign", s.Name, "--cluster", c.Name)))
+		return p.withAdvice(fleet.Advicef("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Command("server assign", s.Name, "--cluster", c.Name)))
 	}
 
-	return stranger
+	return unknown
 }

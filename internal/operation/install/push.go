@@ -17,39 +17,38 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A config is pushed to machines that cannot reach us, and to those that sit in maintenance mode already: Talos finds no
-// config, serves its API to everybody who asks, and is handed one. So we make sure of the machine first: the certificate
-// that answers is pinned, what the machine says of itself is compared with what is known of the server, and a machine
-// that is another one gets nothing. /config hands out nothing to a server whose config is pushed.
+// A config is pushed to machines that cannot reach us, and to machines already in maintenance mode. There Talos has no config,
+// serves its API to anyone, and accepts one. So we verify the machine first: its certificate is pinned, its facts are compared
+// with the server's, and a different machine gets nothing. /config serves nothing to a server whose config is pushed.
 //
 //	nothing answers ──▶ maintenance mode ──▶ it is the server: pinned ──▶ sent ──▶ it wants the cluster's certificates
-//	   restarts             another machine: refused          another certificate: refused
+//	   restarts         another machine: refused   another certificate: refused
 
-// delivery is the way the config of this install takes.
-func (o *Operations) delivery(run *workflow.Run) (fleet.Delivery, error) {
+// deliveryMethod returns whether this install's config is pushed or pulled.
+func (o *Operations) deliveryMethod(run *workflow.Run) (fleet.Delivery, error) {
 	options, err := installOptions(run)
 	if err != nil {
 		return "", err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return "", err
 	}
-	if b.Maintenance != "" || options.Delivery == fleet.Push {
+	if boot.MaintenanceFingerprint != "" || options.Delivery == fleet.Push {
 		return fleet.Push, nil
 	}
 	return fleet.Pull, nil
 }
 
-// inRescueOnly leaves out a step that works in the rescue system when a Talos in maintenance mode does instead of one.
-// It installs itself by the config's install section, or is upgraded later.
-func (o *Operations) inRescueOnly(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+// skipInMaintenanceMode wraps a rescue system step so that it does nothing if the machine runs Talos in maintenance mode
+// instead. That Talos installs itself from the config's install section, or is upgraded later.
+func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		var b boot
-		if _, err := run.Get(bootKey, &b); err != nil {
+		var boot rescueState
+		if _, err := run.Get(rescueStateKey, &boot); err != nil {
 			return err
 		}
-		if b.Maintenance != "" {
+		if boot.MaintenanceFingerprint != "" {
 			run.Log(ctx, "left to Talos: it runs in maintenance mode already")
 			return nil
 		}
@@ -57,17 +56,17 @@ func (o *Operations) inRescueOnly(do func(context.Context, *workflow.Run) error)
 	}
 }
 
-// reachableBy refuses to have a config fetched from a program that has no address. What a server that was added by hand
-// runs, and so the way, is seen later.
-func (o *Operations) reachableBy(s fleet.Server, way fleet.Delivery) error {
+// precheckDelivery refuses pull delivery if the manager has no public address. A manually added server passes, because its
+// delivery method is known only later.
+func (o *Operations) precheckDelivery(s fleet.Server, delivery fleet.Delivery) error {
 	if s.Provider == fleet.Manual {
 		return nil
 	}
-	return o.mayDeliver(way)
+	return o.checkDelivery(delivery)
 }
 
-func (o *Operations) mayDeliver(way fleet.Delivery) error {
-	if o.URL != "" || way == fleet.Push {
+func (o *Operations) checkDelivery(delivery fleet.Delivery) error {
+	if o.URL != "" || delivery == fleet.Push {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "machines cannot reach this program: HOST is not set").
@@ -75,14 +74,14 @@ func (o *Operations) mayDeliver(way fleet.Delivery) error {
 		WithHint("set HOST to the address under which servers reach /config, as https://talos-manager.example.com. Or have the config pushed to them: %s", fleet.Command("server install", fleet.NamePlaceholder, "--delivery", "push"))
 }
 
-// pushData writes what the first boot of a machine reads that waits for its config in maintenance mode: no code, and no
-// address of ours.
-func (o *Operations) pushData(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, p plan) error {
-	values, err := o.bootValues(ctx, run, s)
+// writePushBootData writes the META values of a machine that will wait for its config in maintenance mode. They include no code
+// and no URL of ours.
+func (o *Operations) writePushBootData(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState) error {
+	values, err := o.metaValues(ctx, run, s)
 	if err != nil || len(values) == 0 {
 		return err
 	}
-	meta, err := session.WriteMeta(ctx, p.Disk, values)
+	meta, err := session.WriteMeta(ctx, state.Disk, values)
 	if err != nil {
 		return err
 	}
@@ -90,127 +89,128 @@ func (o *Operations) pushData(ctx context.Context, run *workflow.Run, session *r
 	return nil
 }
 
-// pushed is what is remembered of handing over a config.
-type pushed struct {
-	Seen    time.Time `json:"seen,omitzero"`    // when maintenance mode first answered
-	Pin     string    `json:"pin,omitempty"`    // fingerprint of the certificate of the machine that is the server
-	Sending time.Time `json:"sending,omitzero"` // just before the config was sent to it
-	Sent    bool      `json:"sent,omitempty"`   // it said that it has it
-	Lost    time.Time `json:"lost,omitzero"`    // when it was first found without it again
+// pushState is the stored progress of a config push.
+type pushState struct {
+	FirstSeenAt time.Time `json:"seen,omitzero"`    // when maintenance mode first answered
+	Fingerprint string    `json:"pin,omitempty"`    // certificate of the verified machine
+	SendingAt   time.Time `json:"sending,omitzero"` // just before the config was sent
+	Sent        bool      `json:"sent,omitempty"`   // the machine confirmed it
+	LostAt      time.Time `json:"lost,omitzero"`    // when it was first found without its config again
 }
 
 const pushKey = "push"
 
-// pushConfig hands the config to the machine, once. It looks first what became of an attempt that was cut short: once a
-// machine has a config, it is out of maintenance mode.
+// pushConfig sends the config to the machine once. It first checks the result of an interrupted attempt: a machine that has a
+// config has left maintenance mode.
 func (o *Operations) pushConfig(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver) error {
-	var p pushed
+	var p pushState
 	if _, err := run.Get(pushKey, &p); err != nil || p.Sent {
 		return err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
 
-	if p.Pin == "" {
-		p.Pin = b.Maintenance // it was made sure of when its facts were read
+	if p.Fingerprint == "" {
+		p.Fingerprint = boot.MaintenanceFingerprint // verified when its facts were read
 	}
-	door := o.ProbeTalos(ctx, s)
+	probe := o.ProbeTalos(ctx, s)
 	switch {
-	case !p.Sending.IsZero() && (door.Configured || door.Err != nil && o.Now().Sub(p.Sending) > o.Paced(pushTaken)):
-		return o.wasSent(ctx, run, s, p, "it has left maintenance mode")
-	case door.Configured:
+	case !p.SendingAt.IsZero() && (probe.Configured || probe.Err != nil && o.Now().Sub(p.SendingAt) > o.Paced(pushAcceptedAfter)):
+		return o.recordConfigSent(ctx, run, s, p, "it has left maintenance mode")
+	case probe.Configured:
 		return fleet.Errorf(fleet.Refused, "the machine at %s has a config already, and not from this install", s.Address()).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos, Address: s.Address()}).
 			WithHint("an older Talos may have booted from another disk, or another machine answers there: look at the server's screen, and wipe its other disks. Then: %s", operation.RetryCommand(run))
-	case door.Err != nil:
-		return o.notInMaintenance(ctx, run, s, driver, p)
-	case p.Pin != "" && p.Pin != door.Fingerprint:
-		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s, pinned was %s: it has booted once more, or another machine answers", s.Address(), door.Fingerprint, p.Pin).
+	case probe.Err != nil:
+		return o.waitForMaintenanceMode(ctx, run, s, driver, p)
+	case p.Fingerprint != "" && p.Fingerprint != probe.Fingerprint:
+		return fleet.Errorf(fleet.Refused, "the machine at %s presents certificate %s, pinned was %s: it has booted once more, or another machine answers", s.Address(), probe.Fingerprint, p.Fingerprint).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).WithHint("it got nothing. To check it again: %s", operation.RetryCommand(run))
-	case p.Pin == "":
-		if p.Seen.IsZero() {
-			p.Seen = o.Now()
+	case p.Fingerprint == "":
+		if p.FirstSeenAt.IsZero() {
+			p.FirstSeenAt = o.Now()
 			if err := run.Set(ctx, pushKey, p); err != nil {
 				return err
 			}
 		}
-		if err := o.recognise(ctx, run, s, door.Fingerprint, p.Seen); err != nil {
+		if err := o.verifyMaintenanceMachine(ctx, run, s, probe.Fingerprint, p.FirstSeenAt); err != nil {
 			return err
 		}
-		p.Pin = door.Fingerprint
+		p.Fingerprint = probe.Fingerprint
 	}
 
-	return o.send(ctx, run, s, p)
+	return o.sendConfig(ctx, run, s, p)
 }
 
 const (
-	pushLook = 2 * time.Second
-	// pushTaken is how long nothing may answer after a config was sent until it counts as taken: Talos restarts its API,
-	// within 10 s (recorded). That of a worker answers again only when a control plane gives it a certificate.
-	pushTaken = time.Minute
+	pushPollInterval = 2 * time.Second
+	// pushAcceptedAfter is how long the API must stay unreachable after a push for the config to count as accepted. Talos
+	// restarts its API within 10 s (recorded), but a worker's API answers again only once a control plane gives it a
+	// certificate.
+	pushAcceptedAfter = time.Minute
 )
 
-// notInMaintenance waits for maintenance mode, and restarts a machine that does not come.
-func (o *Operations) notInMaintenance(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, p pushed) error {
-	if !p.Sending.IsZero() {
-		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushLook))
+// waitForMaintenanceMode waits for maintenance mode, and restarts a machine that does not get there.
+func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, p pushState) error {
+	if !p.SendingAt.IsZero() {
+		return workflow.Wait("Talos to restart its API with the config", o.Paced(pushPollInterval))
 	}
 	hint := fleet.Advicef("is port 50000 of %s open to us? Look at its screen: it should say that it runs in maintenance mode. Then: %s", s.Address(), operation.RetryCommand(run))
-	silent := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
+	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
-	if p.Pin != "" { // it was there
-		return workflow.Wait(what, o.Paced(pushLook)).Within(o.since(run, p.Seen, configGiveUp)).Because(silent).WithHint("%s", hint)
+	if p.Fingerprint != "" { // it has answered before
+		return workflow.Wait(what, o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout)).Because(cause).WithHint("%s", hint)
 	}
-	follows, last, err := o.talosNotYet(ctx, run, s, driver, hint)
+	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return workflow.Wait(what+follows, o.Paced(pushLook)).Within(o.since(run, last, configGiveUp)).Because(silent).WithHint("%s", hint)
+	return workflow.Wait(what+nextAction, o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, last, configFetchTimeout)).Because(cause).WithHint("%s", hint)
 }
 
-// recognise makes sure that the machine in maintenance mode is the server that was installed, and runs what was written.
-func (o *Operations) recognise(ctx context.Context, run *workflow.Run, s fleet.Server, pin string, seen time.Time) error {
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+// verifyMaintenanceMachine checks that the machine in maintenance mode is the installed server and runs the Talos that was written.
+func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow.Run, s fleet.Server, fingerprint string, firstSeen time.Time) error {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	version, facts, err := o.ask(ctx, s, pin)
+	version, facts, err := o.queryMaintenance(ctx, s, fingerprint)
 	if err != nil {
-		return o.notTold(run, err, seen)
+		return o.waitIfFactsPending(run, err, firstSeen)
 	}
 
 	if err := operation.CheckSameMachine(s, facts); err != nil {
-		return o.notAllFound(err, seen)
+		return o.waitIfDiscovering(err, firstSeen)
 	}
-	if version.Tag == "" { // only Talos before 1.10 does not tell in maintenance mode
+	if version.Tag == "" { // only Talos before 1.10 hides its version in maintenance mode
 		version.Tag = "older than v1.10"
-		if machineconfig.IsNewerMinor("v1.10.0", p.TalosVersion) {
-			version.Tag = p.TalosVersion
+		if machineconfig.IsNewerMinor("v1.10.0", state.TalosVersion) {
+			version.Tag = state.TalosVersion
 		}
 	}
 
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
-	if !p.installs(version.Tag) && b.Maintenance == "" { // where nothing was written, any Talos installs the wanted one, or is upgraded to it
-		return otherTalos(s, version.Tag, p.TalosVersion)
+	if !state.isPlannedVersion(version.Tag) && boot.MaintenanceFingerprint == "" { // if nothing was written, any Talos installs the wanted one or is upgraded to it
+		return wrongTalosError(s, version.Tag, state.TalosVersion)
 	}
-	run.Log(ctx, "Talos %s runs on %s in maintenance mode with certificate %s: its UUID, network cards and disks are the server's", version.Tag, s.Name, pin)
+	run.Log(ctx, "Talos %s runs on %s in maintenance mode with certificate %s: its UUID, network cards and disks are the server's", version.Tag, s.Name, fingerprint)
 	return nil
 }
 
-func otherTalos(s fleet.Server, runs, installed string) error {
+func wrongTalosError(s fleet.Server, runs, installed string) error {
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, installed was %s", s.Name, runs, installed).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
 		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Name))
 }
 
-// ask has the pinned machine say what it runs and what it is.
-func (o *Operations) ask(ctx context.Context, s fleet.Server, pin string) (version talos.Version, facts fleet.Facts, err error) {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), pin, o.Dial)
+// queryMaintenance reads the version and facts of the machine in maintenance mode with the given certificate.
+func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, fingerprint string) (version talos.Version, facts fleet.Facts, err error) {
+	node, err := talos.OpenMaintenance(ctx, s.Address(), fingerprint, o.Dial)
 	if err != nil {
 		return version, facts, err
 	}
@@ -226,26 +226,27 @@ func (o *Operations) ask(ctx context.Context, s fleet.Server, pin string) (versi
 	return version, facts, err
 }
 
-// notTold waits for a machine that does not answer in full yet: its hardware is found while it boots.
-func (o *Operations) notTold(run *workflow.Run, err error, seen time.Time) error {
+// waitIfFactsPending turns an incomplete answer into a pause, because Talos discovers the hardware while it boots.
+func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen time.Time) error {
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
-		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushLook)).Within(o.since(run, seen, lateNames))
+		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, firstSeen, diskDiscoveryTimeout))
 	}
 	return err
 }
 
-// notAllFound believes that a machine is not the server only when it has had the time to find all that it has.
-func (o *Operations) notAllFound(err error, seen time.Time) error {
-	if o.Now().Sub(seen) < o.Paced(lateNames) {
-		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(pushLook))
+// waitIfDiscovering returns the mismatch error err only after the machine has had time to discover all its hardware, and a pause
+// until then.
+func (o *Operations) waitIfDiscovering(err error, firstSeen time.Time) error {
+	if o.Now().Sub(firstSeen) < o.Paced(diskDiscoveryTimeout) {
+		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(pushPollInterval))
 	}
 	return err
 }
 
-// send hands the config over. Before, it is written down: a second attempt knows that there was a first.
-func (o *Operations) send(ctx context.Context, run *workflow.Run, s fleet.Server, p pushed) error {
-	s, err := o.toldWhere(ctx, run, s)
+// sendConfig records the attempt before sending the config, so that a second attempt knows of the first.
+func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.Server, p pushState) error {
+	s, err := o.recordSelfInstallDisk(ctx, run, s)
 	if err != nil {
 		return err
 	}
@@ -254,29 +255,29 @@ func (o *Operations) send(ctx context.Context, run *workflow.Run, s fleet.Server
 		return err
 	}
 
-	p.Sending = o.Now()
+	p.SendingAt = o.Now()
 	if err := run.Set(ctx, pushKey, p); err != nil {
 		return err
 	}
-	node, err := talos.OpenMaintenance(ctx, s.Address(), p.Pin, o.Dial)
+	node, err := talos.OpenMaintenance(ctx, s.Address(), p.Fingerprint, o.Dial)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 
-	said := ""
+	reply := ""
 	err = talos.Look(ctx, func(ctx context.Context) error {
-		said, err = node.Apply(ctx, made.YAML)
+		reply, err = node.Apply(ctx, made.YAML)
 		return err
 	})
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
-		return o.wasSent(ctx, run, s, p, said)
-	case kind == fleet.Unavailable: // it may have it
-		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushLook)).Within(o.since(run, p.Seen, configGiveUp))
+		return o.recordConfigSent(ctx, run, s, p, reply)
+	case kind == fleet.Unavailable: // it may have received the config
+		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout))
 	}
 
-	p.Sending = time.Time{}
+	p.SendingAt = time.Time{}
 	if failed := run.Set(ctx, pushKey, p); failed != nil {
 		return failed
 	}
@@ -286,53 +287,52 @@ func (o *Operations) send(ctx context.Context, run *workflow.Run, s fleet.Server
 	return err
 }
 
-// wasSent notes that the machine has the config.
-func (o *Operations) wasSent(ctx context.Context, run *workflow.Run, s fleet.Server, p pushed, said string) error {
+func (o *Operations) recordConfigSent(ctx context.Context, run *workflow.Run, s fleet.Server, p pushState, reply string) error {
 	if err := o.RecordNodeUUID(ctx, s, s.NodeUUID()); err != nil {
 		return err
 	}
-	run.Log(ctx, "config handed over to UUID %s: %s", s.NodeUUID(), said)
+	run.Log(ctx, "config handed over to UUID %s: %s", s.NodeUUID(), reply)
 	p.Sent = true
 	return run.Set(ctx, pushKey, p)
 }
 
-// readMaintenance reads the facts of a machine that sits in maintenance mode, and makes sure that it is the server. Of
-// one of which nothing is known, a person has to say so: it is to get the cluster's secrets.
-func (o *Operations) readMaintenance(ctx context.Context, run *workflow.Run, s fleet.Server, pin string) error {
-	version, facts, err := o.ask(ctx, s, pin)
+// readMaintenanceFacts reads the facts of a machine in maintenance mode and verifies that it is the server. An unknown machine
+// must be confirmed by a person, because it will get the cluster's secrets.
+func (o *Operations) readMaintenanceFacts(ctx context.Context, run *workflow.Run, s fleet.Server, fingerprint string) error {
+	version, facts, err := o.queryMaintenance(ctx, s, fingerprint)
 	if err != nil {
-		return o.notTold(run, err, run.StepStarted())
+		return o.waitIfFactsPending(run, err, run.StepStarted())
 	}
 
-	known := fmt.Sprintf("nothing is known of server %s to compare it with", s.Name)
+	doubt := fmt.Sprintf("nothing is known of server %s to compare it with", s.Name)
 	if !s.Facts.At.IsZero() {
 		if err := operation.CheckSameMachine(s, facts); err != nil {
-			if o.Now().Sub(run.StepStarted()) < o.Paced(lateNames) {
-				return o.notAllFound(err, run.StepStarted())
+			if o.Now().Sub(run.StepStarted()) < o.Paced(diskDiscoveryTimeout) {
+				return o.waitIfDiscovering(err, run.StepStarted())
 			}
-			known = err.Error()
+			doubt = err.Error()
 		} else {
-			known = ""
+			doubt = ""
 		}
 	}
 
-	if known != "" {
+	if doubt != "" {
 		if answer, ok := run.Answer(); !ok || !strings.EqualFold(strings.TrimSpace(answer), facts.UUID) {
 			return workflow.Ask(fleet.Question{Title: "Is the machine in maintenance mode at " + s.Address() + " server " + s.Name + "?", Answers: []string{facts.UUID}, Text: fmt.Sprintf("The machine in maintenance mode at %s would get the secrets of the cluster, and %s. It says: %s %s, UUID %s, %s, disks %s; its certificate is %s, its screen shows it. If it is the server, answer with its UUID",
-				s.Address(), known, facts.Manufacturer, facts.Product, facts.UUID, cards(facts), fleet.DescribeDisks(facts.Disks), pin)})
+				s.Address(), doubt, facts.Manufacturer, facts.Product, facts.UUID, formatNICs(facts), fleet.DescribeDisks(facts.Disks), fingerprint)})
 		}
-		s.Facts = fleet.Facts{} // of another machine
+		s.Facts = fleet.Facts{} // they belong to another machine
 	}
 
-	facts = withOld(facts, s)
+	facts = mergeRescueFacts(facts, s)
 	run.Log(ctx, "Talos %s in maintenance mode: %s %s, %d cores, %d GB memory, UUID %s, disks %s", version.Tag, facts.Manufacturer, facts.Product, facts.Cores, fleet.RoundToGiB(facts.MemoryBytes), facts.UUID, fleet.DescribeDisks(facts.Disks))
 	return o.Store.SetFacts(ctx, s.ID, facts)
 }
 
-// withOld keeps what Talos does not tell of a server as the rescue system told it.
-func withOld(facts fleet.Facts, s fleet.Server) fleet.Facts {
+// mergeRescueFacts fills in the facts that Talos does not report from the server's earlier rescue system facts.
+func mergeRescueFacts(facts fleet.Facts, s fleet.Server) fleet.Facts {
 	old := s.Facts
-	if s.UUIDOverride != "" { // what Talos says is the override
+	if s.UUIDOverride != "" { // Talos reports the override
 		facts.UUID = old.UUID
 	}
 	facts.Architecture = cmp.Or(facts.Architecture, old.Architecture)
@@ -341,7 +341,7 @@ func withOld(facts fleet.Facts, s fleet.Server) fleet.Facts {
 	return facts
 }
 
-func cards(f fleet.Facts) string {
+func formatNICs(f fleet.Facts) string {
 	var all []string
 	for _, n := range f.NICs {
 		all = append(all, n.MAC)

@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// clearPublicURL takes our address away.
+// clearPublicURL removes the manager's public address.
 func clearPublicURL(l *operationtest.Lab) {
 	env := l.Ops.Env
 	env.URL = ""
@@ -28,7 +28,7 @@ func clearPublicURL(l *operationtest.Lab) {
 	l.Reconciler.Operations = l.Ops.Runner
 }
 
-// Machines that cannot reach us get their configs through the maintenance API, the worker before it has a certificate.
+// Machines that cannot reach the manager get their configs through the maintenance API; the worker gets it before it has a certificate.
 func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 	})
 }
 
-// Nothing is sent to a machine that is not the server: what differs is said.
+// Nothing is sent to the wrong machine, and the error says what differs.
 func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -115,8 +115,8 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 	}
 }
 
-// The certificate of maintenance mode is new with every boot: the one seen first is the only one that is sent anything.
-func TestAMachineThatWasConfiguredBySomebodyElseIsSaid(t *testing.T) {
+// The maintenance certificate changes with every boot. Data is sent only to the certificate seen first.
+func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
@@ -142,7 +142,7 @@ func TestAMachineThatWasConfiguredBySomebodyElseIsSaid(t *testing.T) {
 	})
 }
 
-// newServerInMaintenance is a machine of no provider's that sits in maintenance mode, added as a server.
+// newServerInMaintenance adds a manual server that is in maintenance mode.
 func newServerInMaintenance(t *testing.T, l *operationtest.Lab) *manualServer {
 	t.Helper()
 	b := newManualServer(t, l, "192.0.2.10", "", nil)
@@ -158,8 +158,8 @@ func newServerInMaintenance(t *testing.T, l *operationtest.Lab) *manualServer {
 	return b
 }
 
-// Of a machine of which nothing is known, a person says that it is the server before it gets the cluster's secrets. The
-// program dies at every point around that; the machine is handed one config.
+// A user must confirm an unknown machine before it gets the cluster's secrets. The manager crashes at every point around that,
+// and the machine gets exactly one config.
 func TestAPushSurvivesDeath(t *testing.T) {
 	t.Parallel()
 	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
@@ -196,8 +196,8 @@ func TestAPushSurvivesDeath(t *testing.T) {
 	}, []string{"read the facts", "hand over the config"})
 }
 
-// Power is lost while Talos installs itself: the machine is back in the maintenance mode of the older Talos that it was started
-// with, without its config, and gets it again.
+// The power fails while Talos installs itself. The machine returns to the maintenance mode of its older Talos, without a config,
+// and gets the config again.
 func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -228,8 +228,8 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 	})
 }
 
-// Another machine answers at the server's address: a look tells so and keeps what was known, and an install asks.
-func TestAnotherMachineAtTheAddressIsSaid(t *testing.T) {
+// A probe reports the other machine and keeps the known facts. An install asks the user.
+func TestAnotherMachineAtTheAddressIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})

@@ -15,16 +15,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Rescue boots a server into the rescue system and asks it what it is.
+// Rescue starts an operation that boots a server into the rescue system and reads its facts.
 func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Operation, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := mayRescue(s); err != nil {
+	if err := checkRescuable(s); err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := o.mayStop(ctx, s); err != nil {
+	if err := o.checkQuorumForRescue(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Rescue.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
@@ -34,45 +34,46 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 	return op, o.Audit(ctx, actor, verb.Rescue.Kind, "server", s.ID, "boot "+s.Name+" into the rescue system")
 }
 
-func mayRescue(s fleet.Server) error {
+func checkRescuable(s fleet.Server) error {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster; the rescue system would stop it without warning", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.UnassignCommand(s))
 	}
 	if s.IsUnadopted() && !s.WasNode() {
-		return runsAlready(s)
+		return unadoptedNodeError(s)
 	}
 	return nil
 }
 
-func (o *Operations) rescueWork() operation.Definition {
+func (o *Operations) rescueDefinition() operation.Definition {
 	steps := o.rescueSteps()
 	return operation.Definition{
-		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: rescueAgain(verb.Rescue), OnFail: o.rescueStopped, OnCancel: o.rescueStopped, NeedsNoCleanup: unarmed(steps),
+		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: rescueRetryPoint(verb.Rescue), OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: needsNoDisarm(steps),
 	}
 }
 
-// rescueAgain boots the rescue system anew when an operation that needs it is tried again.
-func rescueAgain(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
+// rescueRetryPoint returns the retry function of an operation that needs the rescue system, which is booted again.
+func rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
 	return func(_ context.Context, _ fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-		return v.ResumesAt, operation.ClearValues(bootKey, rebootKey, talosOrdersKey), mayRescue(s)
+		return v.ResumesAt, operation.ClearValues(rescueStateKey, rebootedAtKey, talosResetsKey), checkRescuable(s)
 	}
 }
 
 const (
-	stepAskRescue  = "ask for the rescue system"
+	stepArmRescue  = "ask for the rescue system"
 	stepBootRescue = "boot the rescue system"
 	stepReach      = "reach the rescue system"
 )
 
-// unarmed says where an operation with these steps has no rescue system armed that no restart was ordered for yet.
-func unarmed(steps []workflow.Step) func(fleet.Operation) bool {
+// needsNoDisarm returns a predicate that reports whether an operation with these steps has no armed rescue system still waiting
+// for its restart.
+func needsNoDisarm(steps []workflow.Step) func(fleet.Operation) bool {
 	return func(op fleet.Operation) bool {
 		switch op.Step {
 		case "":
 			return true
-		case stepAskRescue:
-			return op.State == fleet.Pending // else it may be armed, though nobody has written that down
+		case stepArmRescue:
+			return op.State == fleet.Pending // otherwise it may be armed without a record
 		case stepBootRescue:
 			return false
 		}
@@ -80,123 +81,123 @@ func unarmed(steps []workflow.Step) func(fleet.Operation) bool {
 	}
 }
 
-// rescueSteps bring a server into the rescue system and read its facts. Nothing on its disks is touched; the
-// system that ran is stopped by force.
+// rescueSteps returns the steps that boot a server into the rescue system and read its facts. They do not touch its disks, but
+// stop the running system by force.
 func (o *Operations) rescueSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: stepAskRescue, Do: o.askRescue, Long: operation.RestartStepTimeout},
+		{Name: stepArmRescue, Do: o.prepareRescue, Long: operation.RestartStepTimeout},
 		{Name: stepBootRescue, Do: o.bootRescue, Long: operation.RestartStepTimeout},
-		{Name: stepReach, Do: o.reachRescue, Long: operation.RestartStepTimeout},
-		{Name: "read the facts", Do: o.readFacts, Long: longFacts},
+		{Name: stepReach, Do: o.waitForRescueSSH, Long: operation.RestartStepTimeout},
+		{Name: "read the facts", Do: o.readFacts, Long: rescueStepTimeout},
 	}
 }
 
-// boot is what is remembered of the rescue boot an operation ordered.
-type boot struct {
-	Armed   time.Time `json:"armed,omitzero"`    // when the next boot was last made to enter rescue; zero: perhaps used up
-	Ordered time.Time `json:"ordered,omitzero"`  // just before the last order
-	Orders  orders    `json:"orders,omitzero"`   // of restarts
-	Ours    []string  `json:"ours,omitempty"`    // host keys of a rescue system that runs and knows our key: it can be told to reboot
-	Pins    []string  `json:"pins,omitempty"`    // host keys of this boot
-	Strange int       `json:"strange,omitempty"` // looks that met another host key than the published ones
-	// Unsure is the step that noted the last order, until it notes that it was taken: a program that died in between may not have
-	// given it.
-	Unsure string `json:"unsure,omitempty"`
-	// Maintenance is the fingerprint of the certificate of a Talos in maintenance mode that does instead of a rescue system.
-	Maintenance string `json:"maintenance,omitempty"`
+// rescueState is the stored state of an operation's rescue boot.
+type rescueState struct {
+	ArmedAt           time.Time    `json:"armed,omitzero"`   // when the rescue system was last armed; zero if it may be used up
+	ResetAt           time.Time    `json:"ordered,omitzero"` // just before the last reset
+	Resets            resetHistory `json:"orders,omitzero"`
+	RunningHostKeys   []string     `json:"ours,omitempty"`    // of an already running rescue system that accepts our key and can be rebooted
+	HostKeys          []string     `json:"pins,omitempty"`    // pinned for this boot
+	HostKeyMismatches int          `json:"strange,omitempty"` // probes that met an unpublished host key
+	// UnconfirmedStep is the step that recorded the last reset, until it records that the reset was accepted. A crash in between
+	// may have prevented the reset.
+	UnconfirmedStep string `json:"unsure,omitempty"`
+	// MaintenanceFingerprint is the certificate of a Talos in maintenance mode that is used instead of a rescue system.
+	MaintenanceFingerprint string `json:"maintenance,omitempty"`
 
-	Looked time.Time `json:"looked,omitzero"`  // when the provider was last asked whether a silent server has booted
-	UsedUp time.Time `json:"usedUp,omitzero"`  // when it first said so
-	Booted bool      `json:"booted,omitempty"` // that boot entered the rescue system, as far as is known
-	Lost   bool      `json:"lost,omitempty"`   // the rescue system cannot come without another restart
+	ArmedCheckedAt time.Time `json:"looked,omitzero"`  // when the provider was last asked whether an unreachable server has booted
+	UsedUpAt       time.Time `json:"usedUp,omitzero"`  // when the provider first reported a boot
+	Booted         bool      `json:"booted,omitempty"` // that boot entered the rescue system, as far as is known
+	NeedsReset     bool      `json:"lost,omitempty"`   // the rescue system cannot come without another reset
 
-	missed bool // what runs came by a boot that found no rescue system armed
+	missedRescue bool // the running system booted while no rescue system was armed
 }
 
-const bootKey = "rescue"
+const rescueStateKey = "rescue"
 
-// armedFor is how long an armed rescue system is relied on: it lapses after 60 minutes, and a restart may have to
-// wait for its budget as long.
-const armedFor = 45 * time.Minute
+// armedRescueTTL is how long an armed rescue system is relied on. It expires after 60 minutes, and a restart may wait that long
+// for its budget.
+const armedRescueTTL = 45 * time.Minute
 
-func (o *Operations) askRescue(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error {
 	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
 	if s.Provider == fleet.Manual {
-		return o.askManual(ctx, run, s)
+		return o.logManualAddress(ctx, run, s)
 	}
-	if still, err := o.stillInRescue(ctx, run, s); still || err != nil {
+	if still, err := o.tryReuseRescue(ctx, run, s); still || err != nil {
 		return err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
-	if b.Armed.IsZero() { // arming makes Robot forget the keys of what runs
-		if b.Ours, err = o.runningRescue(ctx, s, driver); err != nil {
+	if boot.ArmedAt.IsZero() { // arming makes Robot forget the running system's host keys
+		if boot.RunningHostKeys, err = o.runningRescueHostKeys(ctx, s, driver); err != nil {
 			return err
 		}
 	}
-	_, err = o.arm(ctx, run, s, driver, b)
+	_, err = o.armRescue(ctx, run, s, driver, boot)
 	return err
 }
 
-// keepsRescue says whether the rescue system of an earlier attempt is used on.
-func keepsRescue(run *workflow.Run) (kept bool, err error) {
-	_, err = run.Get(keptKey, &kept)
+// reusesRescue reports whether the operation reuses an earlier attempt's rescue system.
+func reusesRescue(run *workflow.Run) (kept bool, err error) {
+	_, err = run.Get(reuseRescueKey, &kept)
 	return kept, err
 }
 
-// stillInRescue looks whether the rescue system of an earlier attempt that is to be used on runs still.
-func (o *Operations) stillInRescue(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
-	kept, err := keepsRescue(run)
+// tryReuseRescue reports whether the rescue system to reuse is still running. If not, it clears the state so that a new one is booted.
+func (o *Operations) tryReuseRescue(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
+	kept, err := reusesRescue(run)
 	if err != nil || !kept {
 		return false, err
 	}
-	session, err := o.session(ctx, run, s)
+	session, err := o.openPinnedRescue(ctx, run, s)
 	if err == nil {
 		run.Log(ctx, "the rescue system of the last attempt still runs: no restart is needed")
 		return true, session.Close()
 	}
-	if err := run.Set(ctx, keptKey, false); err != nil {
+	if err := run.Set(ctx, reuseRescueKey, false); err != nil {
 		return false, err
 	}
-	return false, run.Set(ctx, bootKey, boot{})
+	return false, run.Set(ctx, rescueStateKey, rescueState{})
 }
 
-// runningRescue gives the host keys of a dedicated server's rescue system if it runs since its last boot and knows our
-// key: telling it to reboot saves one of 50 resets an hour. The Cloud publishes no keys, and counts no resets.
-func (o *Operations) runningRescue(ctx context.Context, s fleet.Server, driver provider.Driver) ([]string, error) {
-	if s.Provider != fleet.HetznerRobot || !o.answers(ctx, s) {
+// runningRescueHostKeys returns the host keys of a dedicated server's rescue system if it is running and accepts our key.
+// Rebooting it over SSH saves one of 50 resets an hour. The Cloud publishes no keys and counts no resets.
+func (o *Operations) runningRescueHostKeys(ctx context.Context, s fleet.Server, driver provider.Driver) ([]string, error) {
+	if s.Provider != fleet.HetznerRobot || !o.isSSHListening(ctx, s) {
 		return nil, nil
 	}
-	pins, err := driver.RescueHostKeys(ctx, s.ProviderID, time.Time{})
-	if err != nil || len(pins) == 0 {
+	hostKeys, err := driver.RescueHostKeys(ctx, s.ProviderID, time.Time{})
+	if err != nil || len(hostKeys) == 0 {
 		return nil, err
 	}
-	session, err := o.open(ctx, s, pins)
+	session, err := o.openRescue(ctx, s, hostKeys)
 	if err != nil {
 		return nil, nil //nolint:nilerr // something else runs
 	}
-	return pins, session.Close()
+	return hostKeys, session.Close()
 }
 
-func (o *Operations) arm(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, b boot) (boot, error) {
+func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState) (rescueState, error) {
 	if _, err := o.refreshAddresses(ctx, run, s, driver); err != nil {
-		return b, err
+		return boot, err
 	}
 	replaced, err := driver.ArmRescue(ctx, s.ProviderID, o.Key.PublicKey())
 	if err != nil {
-		return b, o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return boot, o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
 	if replaced != "" {
 		run.Warn(ctx, "armed before was %s: it was taken away", replaced)
 	}
-	b.Armed, b.UsedUp = o.Now(), time.Time{}
+	boot.ArmedAt, boot.UsedUpAt = o.Now(), time.Time{}
 	run.Log(ctx, "rescue system armed for the next boot")
-	return b, run.Set(ctx, bootKey, b)
+	return boot, run.Set(ctx, rescueStateKey, boot)
 }
 
 func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
@@ -205,236 +206,236 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if s.Provider == fleet.Manual {
-		return o.bootManual(ctx, run, s)
+		return o.waitForManualBoot(ctx, run, s)
 	}
 
-	if kept, err := keepsRescue(run); kept || err != nil {
+	if kept, err := reusesRescue(run); kept || err != nil {
 		return err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
 
-	if b.Unsure == run.Operation().Step || run.StepStarted().Before(b.Ordered) { // we died since: another restart would throw away this boot's host keys
-		if sent, err := o.wasOrdered(ctx, s, driver, b); sent || err != nil {
+	if boot.UnconfirmedStep == run.Operation().Step || run.StepStarted().Before(boot.ResetAt) { // resumed after a crash; another reset would discard this boot's host keys
+		if sent, err := o.wasResetSent(ctx, s, driver, boot); sent || err != nil {
 			return err
 		}
-		b = b.unsent()
+		boot = boot.withoutLastReset()
 	}
 
-	if err := o.awaitTurn(ctx, run, s); err != nil {
+	if err := o.waitUntilSafeToReset(ctx, run, s); err != nil {
 		return err
 	}
 	offered, err := driver.Resets(ctx, s.ProviderID)
 	if err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
-	if len(b.Ours) > 0 {
-		err := o.restart(ctx, run, s, driver, b, orders{}.with(operation.SSHReboot, o.Now(), offered))
+	if len(boot.RunningHostKeys) > 0 {
+		err := o.resetIntoRescue(ctx, run, s, driver, boot, resetHistory{}.withAttempt(operation.SSHReboot, o.Now(), offered))
 		if err == nil {
 			run.Log(ctx, "the rescue system that runs was told to reboot")
 			return o.RecordRestart(run, s.Provider, operation.SSHReboot, "")
 		}
 		run.Warn(ctx, "the rescue system that ran cannot be told to reboot: %v", err)
-		b.Ours = nil
+		boot.RunningHostKeys = nil
 	}
 
 	kind := operation.ChooseForcedReset(offered)
 	if kind == "" {
 		run.Warn(ctx, "%s cannot be restarted from here: boot its rescue system yourself. Its address is %s", s.Name, s.RescueAddress())
-		b.Ordered, b.Orders.ByHand = o.Now(), true
-		return run.Set(ctx, bootKey, b)
+		boot.ResetAt, boot.Resets.ManualOnly = o.Now(), true
+		return run.Set(ctx, rescueStateKey, boot)
 	}
 
-	if err := o.restart(ctx, run, s, driver, b, orders{}.with(kind, o.Now(), offered)); err != nil {
+	if err := o.resetIntoRescue(ctx, run, s, driver, boot, resetHistory{}.withAttempt(kind, o.Now(), offered)); err != nil {
 		return err
 	}
 	run.Log(ctx, "%s ordered at %s%s", kind, s.Provider, operation.FormatResetCost(s.Provider, kind))
 	return o.RecordRestart(run, s.Provider, kind, "")
 }
 
-// firstLook is when the first look at a rescue boot is worth it, and nextLook how long after one the next: sshd
-// penalises hammering.
+// firstProbeDelay is how long after a reset the rescue system can first be expected. probeInterval spaces the later probes,
+// because sshd penalises rapid connections.
 var (
-	firstLook = map[fleet.Provider]time.Duration{fleet.HetznerRobot: 75 * time.Second, fleet.HetznerCloud: 12 * time.Second}
-	nextLook  = map[fleet.Provider]time.Duration{fleet.HetznerRobot: 7 * time.Second, fleet.HetznerCloud: 3 * time.Second}
+	firstProbeDelay = map[fleet.Provider]time.Duration{fleet.HetznerRobot: 75 * time.Second, fleet.HetznerCloud: 12 * time.Second}
+	probeInterval   = map[fleet.Provider]time.Duration{fleet.HetznerRobot: 7 * time.Second, fleet.HetznerCloud: 3 * time.Second}
 )
 
-// maxStrange is how often another host key than the published ones is met before it is believed: the keys change when
-// somebody boots the machine once more, and are published some time later.
-const maxStrange = 3
+// maxHostKeyMismatches is how often an unpublished host key is seen before it counts as a real mismatch. The keys change with
+// every boot and are published some time later.
+const maxHostKeyMismatches = 3
 
-// reachRescue waits until the rescue system of our boot answers SSH with a host key that is pinned from then on. The
-// provider is asked for its keys only when something answers: Robot allows 500 such calls an hour for all servers of
-// an account.
-func (o *Operations) reachRescue(ctx context.Context, run *workflow.Run) error {
+// waitForRescueSSH waits until the rescue system of our boot answers SSH, and pins its host key. It asks the provider for the
+// keys only once something answers, because Robot allows 500 such calls an hour per account.
+func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run) error {
 	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
 	if s.Provider == fleet.Manual {
-		return o.reachManual(ctx, run, s)
+		return o.pinManualHostKey(ctx, run, s)
 	}
 
-	if kept, err := keepsRescue(run); kept || err != nil {
+	if kept, err := reusesRescue(run); kept || err != nil {
 		return err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
 
-	if b.Unsure == run.Operation().Step { // we died since
-		sent, err := o.wasOrdered(ctx, s, driver, b)
+	if boot.UnconfirmedStep == run.Operation().Step { // resumed after a crash
+		sent, err := o.wasResetSent(ctx, s, driver, boot)
 		if err != nil {
 			return err
 		}
-		if b.Unsure = ""; !sent {
-			b = b.unsent()
+		if boot.UnconfirmedStep = ""; !sent {
+			boot = boot.withoutLastReset()
 		}
-		if err := run.Set(ctx, bootKey, b); err != nil {
+		if err := run.Set(ctx, rescueStateKey, boot); err != nil {
 			return err
 		}
 	}
 
-	if worth := b.Ordered.Add(o.Paced(firstLook[s.Provider])); o.Now().Before(worth) && !b.Orders.ByHand {
-		return workflow.WaitUntil("the rescue system to boot", worth)
+	if earliest := boot.ResetAt.Add(o.Paced(firstProbeDelay[s.Provider])); o.Now().Before(earliest) && !boot.Resets.ManualOnly {
+		return workflow.WaitUntil("the rescue system to boot", earliest)
 	}
-	if !o.answers(ctx, s) {
-		if b, err = o.checkLost(ctx, run, s, driver, b); err != nil {
+	if !o.isSSHListening(ctx, s) {
+		if boot, err = o.detectMissedRescue(ctx, run, s, driver, boot); err != nil {
 			return err
 		}
-		return o.rescueNotYet(ctx, run, s, driver, b, "the rescue system to answer SSH")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH")
 	}
 
-	pins, err := driver.RescueHostKeys(ctx, s.ProviderID, b.Ordered)
+	hostKeys, err := driver.RescueHostKeys(ctx, s.ProviderID, boot.ResetAt)
 	switch {
 	case errors.Is(err, provider.ErrNoHostKeys):
-		return o.trustFirst(ctx, run, s, driver, b)
+		return o.pinFirstHostKey(ctx, run, s, driver, boot)
 	case err != nil:
 		return err
-	case len(pins) == 0:
-		if b.missed, err = o.missed(ctx, run, s, driver); err != nil {
+	case len(hostKeys) == 0:
+		if boot.missedRescue, err = o.hasMissedRescue(ctx, run, s, driver); err != nil {
 			return err
 		}
-		return o.rescueNotYet(ctx, run, s, driver, b, "the provider to publish the host keys of the rescue system")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the provider to publish the host keys of the rescue system")
 	}
 
-	return o.trustPublished(ctx, run, s, driver, b, pins)
+	return o.pinPublishedHostKeys(ctx, run, s, driver, boot, hostKeys)
 }
 
-// trustPublished pins the host keys that the provider publishes once the rescue system presents one of them. Another key may be that of the
-// installed system, after somebody's restart: the server is restarted once more before the operation fails for it.
-func (o *Operations) trustPublished(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, b boot, pins []string) error {
-	session, err := o.open(ctx, s, pins)
+// pinPublishedHostKeys pins the provider's published host keys once the rescue system presents one of them. Another key may
+// belong to the installed system after an external restart, so the server is reset once more before the operation fails.
+func (o *Operations) pinPublishedHostKeys(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState, hostKeys []string) error {
+	session, err := o.openRescue(ctx, s, hostKeys)
 	switch {
-	case errors.Is(err, rescue.ErrHostKey) && (b.Strange+1 < maxStrange || len(b.Orders.Done) == 1):
-		b.Strange++
-		b.Lost = b.Strange >= maxStrange
+	case errors.Is(err, rescue.ErrHostKey) && (boot.HostKeyMismatches+1 < maxHostKeyMismatches || len(boot.Resets.Attempts) == 1):
+		boot.HostKeyMismatches++
+		boot.NeedsReset = boot.HostKeyMismatches >= maxHostKeyMismatches
 		run.Warn(ctx, "%v", err)
-		if err := run.Set(ctx, bootKey, b); err != nil {
+		if err := run.Set(ctx, rescueStateKey, boot); err != nil {
 			return err
 		}
-		return o.rescueNotYet(ctx, run, s, driver, b, "the rescue system to present the host key that the provider publishes")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to present the host key that the provider publishes")
 	case fleet.KindOf(err) == fleet.Unavailable:
-		return o.rescueNotYet(ctx, run, s, driver, b, "the rescue system to answer SSH")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH")
 	case err != nil:
 		return err
 	}
 	defer session.Close()
 
-	return o.pin(ctx, run, s, b, session, pins)
+	return o.saveHostKeys(ctx, run, s, boot, session, hostKeys)
 }
 
-// answers says whether something listens on the machine's SSH port.
-func (o *Operations) answers(ctx context.Context, s fleet.Server) bool {
+func (o *Operations) isSSHListening(ctx context.Context, s fleet.Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(operation.ProbeTimeout), 100*time.Millisecond))
 	defer cancel()
 	return rescue.Answers(ctx, o.rescueOptions(s, nil))
 }
 
-// trustFirst takes the first host key of a rescue system whose provider publishes none. The system that was installed
-// before may answer, and even know our key: it is not to be pinned.
-func (o *Operations) trustFirst(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, b boot) error {
-	session, err := o.open(ctx, s, b.Pins)
+// pinFirstHostKey pins the first host key of a rescue system whose provider publishes none. The previously installed system may
+// answer and even accept our key, and must not be pinned.
+func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState) error {
+	session, err := o.openRescue(ctx, s, boot.HostKeys)
 	if err == nil {
 		defer session.Close()
 		_, err = session.Facts(ctx)
 	}
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
-		return o.pin(ctx, run, s, b, session, []string{session.HostKey})
+		return o.saveHostKeys(ctx, run, s, boot, session, []string{session.HostKey})
 	case fleet.CauseOf(err).Code == fleet.CodeOtherMachine:
 		moved, failed := o.refreshAddresses(ctx, run, s, driver)
 		if failed != nil || moved.Address() == s.Address() {
 			return cmp.Or(failed, err)
 		}
-		return workflow.Wait("the rescue system to answer at "+moved.RescueAddress(), o.Paced(nextLook[s.Provider]))
+		return workflow.Wait("the rescue system to answer at "+moved.RescueAddress(), o.Paced(probeInterval[s.Provider]))
 	case kind == fleet.Unauthorized, kind == fleet.Refused && !errors.Is(err, rescue.ErrHostKey):
-		missed, failed := o.missed(ctx, run, s, driver)
+		missed, failed := o.hasMissedRescue(ctx, run, s, driver)
 		if failed != nil {
 			return failed
 		}
-		b.missed = missed
-		return o.rescueNotYet(ctx, run, s, driver, b, "the rescue system to answer SSH ("+err.Error()+")")
+		boot.missedRescue = missed
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH ("+err.Error()+")")
 	case kind == fleet.Unavailable:
-		return o.rescueNotYet(ctx, run, s, driver, b, "the rescue system to answer SSH ("+err.Error()+")")
+		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH ("+err.Error()+")")
 	}
 	return err
 }
 
-func (o *Operations) pin(ctx context.Context, run *workflow.Run, s fleet.Server, b boot, session *rescue.Session, pins []string) error {
-	b.Pins = pins
+func (o *Operations) saveHostKeys(ctx context.Context, run *workflow.Run, s fleet.Server, boot rescueState, session *rescue.Session, hostKeys []string) error {
+	boot.HostKeys = hostKeys
 	run.Log(ctx, "rescue system answers at %s with host key %s", s.RescueAddress(), session.HostKey)
-	return run.Set(ctx, bootKey, b)
+	return run.Set(ctx, rescueStateKey, boot)
 }
 
-// rescueNotYet waits, and orders rougher restarts when the earlier ones led nowhere.
-func (o *Operations) rescueNotYet(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, b boot, what string) error {
-	if len(b.Orders.Done) == 0 && !b.Orders.ByHand { // begun by a version that did not write orders down
-		b.Orders.Done = []order{{provider.HardReset, b.Ordered}}
+// escalateRescueBoot returns a pause, after sending a more forceful reset if the earlier ones have timed out.
+func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState, what string) error {
+	if len(boot.Resets.Attempts) == 0 && !boot.Resets.ManualOnly { // started by a version that did not record resets
+		boot.Resets.Attempts = []resetAttempt{{provider.HardReset, boot.ResetAt}}
 	}
-	next, err := o.rouse(ctx, run, s, driver, rouse{
-		what: "the rescue system", code: fleet.CodeRescueUnreachable, l: b.Orders, missed: b.missed || b.Lost,
+	next, err := o.escalateIfDue(ctx, run, s, driver, escalation{
+		awaited: "the rescue system", code: fleet.CodeRescueUnreachable, history: boot.Resets, missedRescue: boot.missedRescue || boot.NeedsReset,
 		hint: fleet.Advicef("look at the server's screen (KVM or vKVM at Robot, console at the Cloud): the network must be first in its boot order. Then: %s", operation.RetryCommand(run)),
-		press: func(ctx context.Context, l orders) error {
-			if err := o.restart(ctx, run, s, driver, b, l); err != nil {
+		saveAndReset: func(ctx context.Context, history resetHistory) error {
+			if err := o.resetIntoRescue(ctx, run, s, driver, boot, history); err != nil {
 				return err
 			}
-			return run.Set(ctx, bootKey, boot{Ordered: l.last().At, Orders: l})
+			return run.Set(ctx, rescueStateKey, rescueState{ResetAt: history.last().At, Resets: history})
 		},
-		keep: func(ctx context.Context, l orders) error { b.Orders = l; return run.Set(ctx, bootKey, b) },
+		save: func(ctx context.Context, history resetHistory) error {
+			boot.Resets = history
+			return run.Set(ctx, rescueStateKey, boot)
+		},
 	})
 	if err != nil {
 		return err
 	}
 
-	pause := workflow.Wait(what+next, max(o.Paced(nextLook[s.Provider]), o.Now().Sub(b.Ordered)/20))
-	if b.Orders.ByHand {
-		pause = workflow.Wait(what+next, o.Paced(handLook)).Within(o.Paced(handPatience)).
+	pause := workflow.Wait(what+next, max(o.Paced(probeInterval[s.Provider]), o.Now().Sub(boot.ResetAt)/20))
+	if boot.Resets.ManualOnly {
+		pause = workflow.Wait(what+next, o.Paced(manualRestartPollInterval)).Within(o.Paced(manualRestartTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
 			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
 	}
 	return pause
 }
 
-// handLook is how often it is looked for what somebody does by hand.
-const handLook = 5 * time.Second
+const manualRestartPollInterval = 5 * time.Second
 
-func (o *Operations) rescueOptions(s fleet.Server, pins []string) rescue.Options {
-	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, Pins: pins, AnyMake: s.Provider == fleet.Manual, Dial: o.Dial}
+func (o *Operations) rescueOptions(s fleet.Server, hostKeys []string) rescue.Options {
+	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, Pins: hostKeys, AnyMake: s.Provider == fleet.Manual, Dial: o.Dial}
 }
 
-// session connects to the rescue system this operation booted, and to no other.
-func (o *Operations) session(ctx context.Context, run *workflow.Run, s fleet.Server) (*rescue.Session, error) {
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+// openPinnedRescue connects to the rescue system that this operation booted, and to no other.
+func (o *Operations) openPinnedRescue(ctx context.Context, run *workflow.Run, s fleet.Server) (*rescue.Session, error) {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return nil, err
 	}
-	if len(b.Pins) == 0 {
+	if len(boot.HostKeys) == 0 {
 		return nil, fleet.Errorf(fleet.Refused, "server %s: no host key is pinned for its rescue system", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it again: %s", operation.RetryCommand(run))
 	}
-	return o.open(ctx, s, b.Pins)
+	return o.openRescue(ctx, s, boot.HostKeys)
 }

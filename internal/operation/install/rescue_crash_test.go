@@ -17,15 +17,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// hookedDriver is a driver with something that happens around its first order of a restart, or after it armed the rescue system.
+// hookedDriver runs a hook once, around the first restart or after arming or checking the rescue system.
 type hookedDriver struct {
 	provider.Driver
 	*driverHooks
 }
 
 type driverHooks struct {
-	once                             sync.Once
-	armed, looked, ordering, ordered func() error // nil: nothing
+	once                                               sync.Once
+	afterArm, afterArmedCheck, beforeReset, afterReset func() error // may be nil
 }
 
 func (h *driverHooks) wrap(d provider.Driver) provider.Driver { return hookedDriver{d, h} }
@@ -39,33 +39,33 @@ func (h *driverHooks) runOnce(f func() error) (err error) {
 
 func (d hookedDriver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (string, error) {
 	replaced, err := d.Driver.ArmRescue(ctx, id, key)
-	return replaced, errors.Join(err, d.runOnce(d.armed))
+	return replaced, errors.Join(err, d.runOnce(d.afterArm))
 }
 
 func (d hookedDriver) RescueArmed(ctx context.Context, id string) (bool, error) {
 	armed, err := d.Driver.RescueArmed(ctx, id)
-	return armed, errors.Join(err, d.runOnce(d.looked))
+	return armed, errors.Join(err, d.runOnce(d.afterArmedCheck))
 }
 
 func (d hookedDriver) Reset(ctx context.Context, id string, kind provider.Reset) error {
-	if err := d.runOnce(d.ordering); err != nil {
+	if err := d.runOnce(d.beforeReset); err != nil {
 		return err
 	}
 	if err := d.Driver.Reset(ctx, id, kind); err != nil {
 		return err
 	}
-	return d.runOnce(d.ordered)
+	return d.runOnce(d.afterReset)
 }
 
-// The program dies around the order of a restart, which it has noted: the next one finds out whether it was given. It waits
-// for no boot that nobody ordered, and orders none twice.
+// The manager crashes around a restart that it has recorded, and the next manager finds out whether it was sent. It neither
+// waits for a boot that was never requested nor requests one twice.
 func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		why     string
 		cloud   bool
 		ordered bool
-		within  time.Duration // of the world
+		within  time.Duration // in simulated time
 	}{
 		{"Robot was not asked yet", false, false, 6 * time.Minute},
 		{"Robot was asked", false, true, 4 * time.Minute},
@@ -81,9 +81,9 @@ func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 					close(died)
 					return errors.New("killed")
 				}
-				l.WrapDriver = (&driverHooks{ordering: killed}).wrap
+				l.WrapDriver = (&driverHooks{beforeReset: killed}).wrap
 				if c.ordered {
-					l.WrapDriver = (&driverHooks{ordered: killed}).wrap
+					l.WrapDriver = (&driverHooks{afterReset: killed}).wrap
 				}
 				if c.cloud {
 					l.CreateCluster(t, nil, []string{"worker-1"})
@@ -123,13 +123,13 @@ func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 	}
 }
 
-// Somebody else restarts the server at a bad moment: that boot takes the rescue system that was armed for ours.
+// Another user restarts the server at a bad moment, and that boot uses up the rescue system armed for the install.
 func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		why   string
 		cloud bool
-		late  bool // between our last look and the order
+		late  bool // between the last check and the restart
 		says  string
 	}{
 		{"Robot, after it was armed", false, false, "another boot used up the rescue system that was armed"},
@@ -147,12 +147,12 @@ func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 					for m.Armed() != nil {
 						time.Sleep(l.WorldSecond())
 					}
-					time.Sleep(time.Second) // Robot tells boots apart by the second
+					time.Sleep(time.Second) // Robot distinguishes boots by the second
 					return nil
 				}
-				l.WrapDriver = (&driverHooks{armed: restart}).wrap
+				l.WrapDriver = (&driverHooks{afterArm: restart}).wrap
 				if c.late {
-					l.WrapDriver = (&driverHooks{looked: restart}).wrap
+					l.WrapDriver = (&driverHooks{afterArmedCheck: restart}).wrap
 				}
 				if c.cloud {
 					l.CreateCluster(t, nil, []string{"worker-1"})

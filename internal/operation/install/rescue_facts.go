@@ -11,30 +11,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// longFacts is how long a machine may take to say what it is: a disk that fails keeps it waiting.
-const longFacts = 5 * time.Minute
+// rescueStepTimeout limits a step that reads a machine's facts, which a failing disk can delay.
+const rescueStepTimeout = 5 * time.Minute
 
-// readFacts asks the rescue system what the machine is.
+// readFacts reads the machine's hardware facts from the rescue system and stores them.
 func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
 
-	if b.Maintenance != "" {
-		return o.readMaintenance(ctx, run, s, b.Maintenance)
+	if boot.MaintenanceFingerprint != "" {
+		return o.readMaintenanceFacts(ctx, run, s, boot.MaintenanceFingerprint)
 	}
-	session, err := o.session(ctx, run, s)
+	session, err := o.openPinnedRescue(ctx, run, s)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 
-	if err := o.undisturbed(ctx, session, s); err != nil {
+	if err := o.waitForEarlierWrite(ctx, session, s); err != nil {
 		return err
 	}
 	facts, err := session.Facts(ctx)
@@ -42,18 +42,18 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 
-	if err := o.knowDisks(run, s, facts); err != nil {
+	if err := o.waitForDiskIDs(run, s, facts); err != nil {
 		return err
 	}
 	facts.At = o.Now()
-	if facts.Image, err = providedImage(ctx, s, driver, facts); err != nil {
+	if facts.Image, err = providerImageName(ctx, s, driver, facts); err != nil {
 		return err
 	}
 
-	if err := o.tellChanges(ctx, run, s, facts); err != nil {
+	if err := o.reportHardwareChanges(ctx, run, s, facts); err != nil {
 		return err
 	}
-	o.tellBoard(ctx, run, s, facts)
+	o.warnIfBoardChanged(ctx, run, s, facts)
 	for _, d := range facts.Disks {
 		if d.Unresponsive {
 			run.Warn(ctx, "disk %s does not answer: ask Hetzner to exchange it (serial number %s)", fleet.DescribeDisks([]fleet.Disk{d}), d.Serial)
@@ -64,9 +64,9 @@ func (o *Operations) readFacts(ctx context.Context, run *workflow.Run) error {
 	return o.Store.SetFacts(ctx, s.ID, facts)
 }
 
-// providedImage asks the provider which image it put on a server, if it matters: if a disk has a system that nobody has
-// worked with. Where it cannot say, a person is asked about the disk.
-func providedImage(ctx context.Context, s fleet.Server, driver provider.Driver, facts fleet.Facts) (string, error) {
+// providerImageName asks the provider which image it installed on the server, if a disk has an unused system. If the provider
+// cannot say, a person is asked about the disk later.
+func providerImageName(ctx context.Context, s fleet.Server, driver provider.Driver, facts fleet.Facts) (string, error) {
 	unused := func(p fleet.Partition) bool { return p.System != nil && p.System.SignOfUse == "" }
 	if !slices.ContainsFunc(facts.Disks, func(d fleet.Disk) bool { return slices.ContainsFunc(d.Partitions, unused) }) {
 		return "", nil
@@ -79,25 +79,25 @@ func providedImage(ctx context.Context, s fleet.Server, driver provider.Driver, 
 	return at.Image, err
 }
 
-// undisturbed waits for the end of what an earlier attempt started in the same rescue system: what a disk holds while it is
-// written is not what it will hold.
-func (o *Operations) undisturbed(ctx context.Context, session *rescue.Session, s fleet.Server) error {
+// waitForEarlierWrite waits for a write that an earlier attempt started in the same rescue system. Facts read during a write
+// would be outdated at once.
+func (o *Operations) waitForEarlierWrite(ctx context.Context, session *rescue.Session, s fleet.Server) error {
 	status, err := session.WriteStatus(ctx)
 	if err != nil || !status.Running {
 		return err
 	}
-	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writeLook)).Within(o.Paced(writeGiveUp)).
+	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writePollInterval)).Within(o.Paced(writeTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeDiskHeld}).
 		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 }
 
-// lateNames is how long disks have to say what they are: some show their WWN only a while after the boot (seen by the
-// Cluster API provider, which waits for 30 s).
-const lateNames = time.Minute
+// diskDiscoveryTimeout is how long disks may take to identify themselves. Some show their WWN only a while after the boot (seen
+// by the Cluster API provider, which waits 30 s).
+const diskDiscoveryTimeout = time.Minute
 
-// knowDisks waits for a disk that has no name yet, or for the one that is to be installed on.
-func (o *Operations) knowDisks(run *workflow.Run, s fleet.Server, facts fleet.Facts) error {
-	if o.Now().Sub(run.StepStarted()) > o.Paced(lateNames) {
+// waitForDiskIDs waits while a disk has no ID yet or the install disk is missing.
+func (o *Operations) waitForDiskIDs(run *workflow.Run, s fleet.Server, facts fleet.Facts) error {
+	if o.Now().Sub(run.StepStarted()) > o.Paced(diskDiscoveryTimeout) {
 		return nil
 	}
 	_, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, facts.Disks)

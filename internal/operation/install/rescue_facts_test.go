@@ -13,8 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// One disk that fails keeps whoever asks it waiting. The others are told of, the server is installed on one of them, and the bad one is
-// named.
+// A failing disk blocks every query. The other disks are reported, the server is installed on one of them, and the bad disk is named.
 func TestADiskThatDoesNotAnswerKeepsNoServerFromItsInstall(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {

@@ -9,60 +9,60 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// An armed rescue system is good for one boot. A boot that was under way may use it up just before our restart, and somebody else may
-// restart the server just after it has come. The server then boots its disk, where often nothing answers SSH. What shows this leads to
-// another restart, never to trust in a system: that rests on host keys alone.
+// An armed rescue system is good for one boot. A boot already in progress may use it up just before our reset, or the server may
+// be restarted externally just after the rescue system came up. The server then boots from its disk, where often nothing answers
+// SSH. Signs of this lead only to another reset, never to trust in a system, which rests on host keys alone.
 
 const (
-	// fastestBoot is less than any dedicated server takes from a restart to Robot's boot_time: 71 s is the best that was seen.
-	fastestBoot = 20 * time.Second
-	// sshdTime is more than a rescue system takes from its boot to SSH: some 15 s at Robot, and over 90 s at worst at the Cloud.
-	sshdTime = 2 * time.Minute
+	// minBootTime is less than any dedicated server takes from a reset to Robot's boot_time. The best time seen is 71 s.
+	minBootTime = 20 * time.Second
+	// sshdStartTimeout is more than a rescue system takes from its boot to SSH: about 15 s at Robot, and at worst over 90 s in the Cloud.
+	sshdStartTimeout = 2 * time.Minute
 )
 
-// armedLook is how often a silent server's provider is asked whether it has booted. Robot allows 500 such calls an hour.
-var armedLook = map[fleet.Provider]time.Duration{fleet.HetznerRobot: time.Minute, fleet.HetznerCloud: 30 * time.Second}
+// armedPollInterval is how often the provider is asked whether an unreachable server has booted. Robot allows 500 such calls an hour.
+var armedPollInterval = map[fleet.Provider]time.Duration{fleet.HetznerRobot: time.Minute, fleet.HetznerCloud: 30 * time.Second}
 
-// checkLost finds out whether the rescue system of a server that does not answer SSH can still come, and returns b with what it has learned.
-func (o *Operations) checkLost(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, b boot) (boot, error) {
-	if b.Lost || b.Orders.ByHand {
-		return b, nil
+// detectMissedRescue checks whether the rescue system of a server that does not answer SSH can still come, and returns the updated state.
+func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState) (rescueState, error) {
+	if boot.NeedsReset || boot.Resets.ManualOnly {
+		return boot, nil
 	}
-	if b.UsedUp.IsZero() {
-		if pause := o.Paced(armedLook[s.Provider]); o.Now().Sub(b.Ordered) < pause || o.Now().Sub(b.Looked) < pause {
-			return b, nil
+	if boot.UsedUpAt.IsZero() {
+		if pause := o.Paced(armedPollInterval[s.Provider]); o.Now().Sub(boot.ResetAt) < pause || o.Now().Sub(boot.ArmedCheckedAt) < pause {
+			return boot, nil
 		}
-		b.Looked = o.Now()
-		if armed, err := driver.RescueArmed(ctx, s.ProviderID); err != nil || armed { // without an answer, the order has its usual time
-			return b, run.Set(ctx, bootKey, b)
+		boot.ArmedCheckedAt = o.Now()
+		if armed, err := driver.RescueArmed(ctx, s.ProviderID); err != nil || armed { // on error, the reset keeps its usual timeout
+			return boot, run.Set(ctx, rescueStateKey, boot)
 		}
-		b.UsedUp = o.Now()
-		b.Booted, b.Lost = o.rescueBooted(ctx, s, driver, b)
-		if b.Lost {
+		boot.UsedUpAt = o.Now()
+		boot.Booted, boot.NeedsReset = o.checkRescueBootTime(ctx, s, driver, boot)
+		if boot.NeedsReset {
 			run.Warn(ctx, "another boot of %s used up the rescue system that was armed, before our restart", s.Name)
 		}
-		return b, run.Set(ctx, bootKey, b)
+		return boot, run.Set(ctx, rescueStateKey, boot)
 	}
 
 	switch {
 	case o.ProbeTalos(ctx, s).Err == nil:
 		run.Warn(ctx, "%s runs another system: the rescue system that was armed is used up", s.Name)
-	case b.Booted && len(b.Orders.Done) == 1 && o.Now().Sub(b.UsedUp) > o.Paced(sshdTime): // once: a firewall looks the same
+	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.UsedUpAt) > o.Paced(sshdStartTimeout): // only once, because a firewall looks the same
 		run.Warn(ctx, "the rescue system of %s has booted and does not answer: somebody may have restarted the server", s.Name)
 	default:
-		return b, nil
+		return boot, nil
 	}
-	b.Lost = true
-	return b, run.Set(ctx, bootKey, b)
+	boot.NeedsReset = true
+	return boot, run.Set(ctx, rescueStateKey, boot)
 }
 
-// rescueBooted reports whether the rescue system that is used up has booted, and whether that was too early to be the boot of our
-// restart. The Cloud tells neither: there a boot is assumed.
-func (o *Operations) rescueBooted(ctx context.Context, s fleet.Server, driver provider.Driver, b boot) (booted, early bool) {
-	ours, err := driver.RescueHostKeys(ctx, s.ProviderID, b.Ordered.Add(o.Paced(fastestBoot)))
+// checkRescueBootTime reports whether the used-up rescue system has booted, and whether that was too early to result from our
+// reset. The Cloud reports neither, so a boot is assumed there.
+func (o *Operations) checkRescueBootTime(ctx context.Context, s fleet.Server, driver provider.Driver, boot rescueState) (booted, early bool) {
+	ours, err := driver.RescueHostKeys(ctx, s.ProviderID, boot.ResetAt.Add(o.Paced(minBootTime)))
 	if err != nil || len(ours) > 0 {
 		return true, false
 	}
-	all, _ := driver.RescueHostKeys(ctx, s.ProviderID, time.Time{}) // without an answer, nothing is known
+	all, _ := driver.RescueHostKeys(ctx, s.ProviderID, time.Time{}) // on error, nothing is known
 	return len(all) > 0, len(all) > 0
 }

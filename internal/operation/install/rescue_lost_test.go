@@ -13,7 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A boot that is not ours takes the rescue system, and the server boots its disk. The next restart does not wait for the patience of the first.
+// An unrelated boot uses up the rescue system, and the server boots from its disk. The next restart does not wait for the first
+// one's timeout.
 func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 	t.Parallel()
 	const blank, talos, debian = "blank", "Talos", "Debian"
@@ -21,7 +22,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 		why    string
 		cloud  bool
 		disk   string
-		early  bool // the other boot was under way at our restart; else it follows ours
+		early  bool // the other boot began before our restart, not after it
 		says   string
 		within time.Duration
 	}{
@@ -36,7 +37,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				const name = "worker-1"
-				l := operationtest.NewWith(t, 1, rescuehost.Options{}).WithExactPolling() // Robot's times are to the second
+				l := operationtest.NewWith(t, 1, rescuehost.Options{}).WithExactPolling() // Robot's times have a resolution of one second
 				dedicated, cloud := []string{name}, []string(nil)
 				if c.cloud {
 					dedicated, cloud = cloud, dedicated
@@ -54,7 +55,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 				boots := m.Boots()
 				l.StartEngine(t, workflow.Options{})
 				if c.early {
-					m.Fault(func(f *world.Faults) { f.ResetIgnored = 1 }) // the test presses the button when the other boot is over
+					m.Fault(func(f *world.Faults) { f.ResetIgnored = 1 }) // the test presses the button after the other boot
 					m.PowerCut()
 					m.PowerOn()
 					time.Sleep(m.BootTime - 10*time.Second)

@@ -9,62 +9,61 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A server that was added by hand has nobody who arms its rescue system or restarts it. Its rescue system is found up,
-// or a person is asked to boot it. A Talos in maintenance mode does instead: it takes its config by push, and tells what
-// machine it is.
+// A manually added server has no provider to arm its rescue system or restart it. Either its rescue system is already up, or a
+// person is asked to boot it. A Talos in maintenance mode works too: it reports its facts and takes its config by push.
 
 const (
-	manualLook   = 5 * time.Second  // a machine boots in less than a minute, and a look at a closed port costs nothing
-	manualRarely = 30 * time.Second // where SSH answers and does not let us in, or of an installed system: sshd penalises that
-	manualGiveUp = 24 * time.Hour   // a person has to come
+	manualPollInterval     = 5 * time.Second  // a boot takes under a minute, and probing a closed port is free
+	manualSlowPollInterval = 30 * time.Second // if SSH rejects us or an installed system answers; sshd penalises retries
+	manualBootTimeout      = 24 * time.Hour   // a person must act
 )
 
-func (o *Operations) askManual(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+func (o *Operations) logManualAddress(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	run.Log(ctx, "%s was added by hand: its rescue system, or a Talos in maintenance mode, is reached at %s", s.Name, s.ProviderID)
 	return ctx.Err()
 }
 
-// bootManual waits for a person, unless the server is ready already.
-func (o *Operations) bootManual(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	p, err := o.look(ctx, s, false)
+// waitForManualBoot waits for a person to boot the server, unless it is ready already.
+func (o *Operations) waitForManualBoot(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	p, err := o.probeServer(ctx, s, false)
 	if err != nil {
 		return err
 	}
 	switch p.Found {
 	case FoundRescue:
 		run.Log(ctx, "%s", p.Text)
-		return run.Set(ctx, bootKey, boot{Ordered: o.Now()})
+		return run.Set(ctx, rescueStateKey, rescueState{ResetAt: o.Now()})
 	case FoundMaintenance:
 		run.Log(ctx, "%s, with certificate %s", p.Text, p.Certificate)
-		return run.Set(ctx, bootKey, boot{Ordered: o.Now(), Maintenance: p.Certificate})
+		return run.Set(ctx, rescueStateKey, rescueState{ResetAt: o.Now(), MaintenanceFingerprint: p.Certificate})
 	}
-	return o.manualNotYet(run, s, p)
+	return o.manualBootPause(run, s, p)
 }
 
-// manualNotYet says what a person is waited for to do.
-func (o *Operations) manualNotYet(run *workflow.Run, s fleet.Server, p Probed) error {
-	look := manualLook
-	if p.Found == FoundStranger || p.Found == FoundInstalled {
-		look = manualRarely
+// manualBootPause returns the pause that tells a person what to do.
+func (o *Operations) manualBootPause(run *workflow.Run, s fleet.Server, p ProbeResult) error {
+	interval := manualPollInterval
+	if p.Found == FoundNoAccess || p.Found == FoundInstalled {
+		interval = manualSlowPollInterval
 	}
-	return workflow.Wait("somebody to boot the rescue system of "+s.Name+": "+p.Text, o.Paced(look)).Within(o.Paced(manualGiveUp)).
+	return workflow.Wait("somebody to boot the rescue system of "+s.Name+": "+p.Text, o.Paced(interval)).Within(o.Paced(manualBootTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.RetryCommand(run))
 }
 
-// reachManual pins the host key of the rescue system: one that the operator gave, or the first that answers.
-func (o *Operations) reachManual(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil || b.Maintenance != "" {
+// pinManualHostKey pins the rescue system's host key: the key that the operator gave, or else the first one presented.
+func (o *Operations) pinManualHostKey(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.MaintenanceFingerprint != "" {
 		return err
 	}
-	p := o.lookSSH(ctx, s)
+	p := o.probeSSH(ctx, s)
 	if p.Found != FoundRescue {
-		return o.manualNotYet(run, s, p)
+		return o.manualBootPause(run, s, p)
 	}
 	if s.HostKey == "" {
 		run.Warn(ctx, "nobody gave a host key of %s: the first that answers is trusted", s.Name)
 	}
 	run.Log(ctx, "rescue system answers at %s with host key %s", s.ProviderID, p.HostKey)
-	b.Pins = []string{p.HostKey}
-	return run.Set(ctx, bootKey, b)
+	boot.HostKeys = []string{p.HostKey}
+	return run.Set(ctx, rescueStateKey, boot)
 }

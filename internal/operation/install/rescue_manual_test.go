@@ -26,7 +26,7 @@ import (
 type manualServer struct {
 	l       *operationtest.Lab
 	m       *world.Machine
-	host    ssh.Signer
+	hostKey ssh.Signer
 	address string
 }
 
@@ -38,7 +38,7 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 	}
 
 	b := &manualServer{l: l}
-	if b.host, err = ssh.NewSignerFromKey(key); err != nil {
+	if b.hostKey, err = ssh.NewSignerFromKey(key); err != nil {
 		t.Fatal(err)
 	}
 	spec := world.Spec{
@@ -67,14 +67,14 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 	return b
 }
 
-// boot has a person boot the machine's rescue system.
+// boot starts the machine's rescue system, as a user would.
 func (b *manualServer) boot() {
 	b.m.PowerCut()
-	b.m.Arm(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.host}, At: time.Now(), OS: "linux"})
+	b.m.Arm(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.hostKey}, At: time.Now(), OS: "linux"})
 	b.m.PowerOn()
 }
 
-// add adds the machine as a server, in a cluster of its own.
+// add adds the machine as the server "basement", in its own cluster.
 func (b *manualServer) add(t *testing.T, n client.NewServer) fleet.Server {
 	t.Helper()
 	n.Name = "basement"
@@ -129,7 +129,7 @@ func TestServersOfAnyMakeAreInstalledFromTheirRescueSystems(t *testing.T) {
 				b := newManualServer(t, l, c.v4, c.v6, c.foreign)
 				n := client.NewServer{Address: b.address + c.port}
 				if c.pinned {
-					n.HostKey = ssh.FingerprintSHA256(b.host.PublicKey())
+					n.HostKey = ssh.FingerprintSHA256(b.hostKey.PublicKey())
 				}
 				b.boot()
 				b.add(t, n)
@@ -162,7 +162,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 		if err != nil || p.Found != install.FoundInstalled || p.HostKey == "" || p.Hint == "" {
 			t.Errorf("probed: %+v, %v", p, err)
 		}
-		*nixos = *rescuehost.DebianLive() // somebody boots a live system
+		*nixos = *rescuehost.DebianLive() // a user boots a live system
 		b.boot()
 		l.WaitSuccess(t, op.ID)
 	})
@@ -199,7 +199,7 @@ func TestAnotherHostKeyThanTheOneGivenIsRefused(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "basement")
 		l.WaitForReason(t, op.ID, "host key is not the expected one")
-		fingerprint := ssh.FingerprintSHA256(b.host.PublicKey())
+		fingerprint := ssh.FingerprintSHA256(b.hostKey.PublicKey())
 		change := client.ServerChange{HostKey: &fingerprint}
 		if _, err := l.Manager.ChangeServerAddress(t.Context(), "test", "basement", change); fleet.KindOf(err) != fleet.Conflict {
 			t.Errorf("changed while an operation works on it: %v", err)
@@ -215,7 +215,7 @@ func TestAnotherHostKeyThanTheOneGivenIsRefused(t *testing.T) {
 	})
 }
 
-// waitForIdentity waits until the basement's Talos in maintenance mode says what machine it is.
+// waitForIdentity waits until the server "basement" reports its facts in maintenance mode.
 func waitForIdentity(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	for deadline := time.Now().Add(60 * time.Second); ; <-time.After(20 * time.Millisecond) {
@@ -232,7 +232,7 @@ func waitForIdentity(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// A healthy node of ours is named as one: nobody is told to reset it.
+// A healthy node is recognised as ours, so the hint does not suggest a reset.
 func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -263,7 +263,7 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 		}
 		is("a Talos of a cluster that is not known here answers", "if nobody needs it, reset it")
 
-		// An install waits until somebody resets it, and sees that soon: such a machine is back within a minute.
+		// An install waits until a user resets the node, and notices that quickly, because such a machine is back within a minute.
 		assignNewCluster(t, l)
 		if op, err = l.Ops.Install(t.Context(), "test", "basement", install.Options{Wipe: true}); err != nil {
 			t.Fatal(err)
@@ -275,7 +275,7 @@ func TestAProbeKnowsTheNodesOfOurClusters(t *testing.T) {
 	})
 }
 
-// assignNewCluster assigns the basement to a new cluster.
+// assignNewCluster assigns the server "basement" to a new cluster.
 func assignNewCluster(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	bundle, err := operationtest.Secrets()
@@ -292,7 +292,7 @@ func assignNewCluster(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// A node that lost its Talos, or whose address another machine took: the probe says so, and the way it names leads on.
+// A node has lost its Talos, or another machine has its address. The probe reports that, with a hint that works.
 func TestAProbeSaysThatANodeIsGone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -320,7 +320,7 @@ func TestAProbeSaysThatANodeIsGone(t *testing.T) {
 	})
 }
 
-// What Talos does not know of a machine stays known, and the UUID that META gives it is not taken for the board's.
+// Facts that Talos does not report are kept, and the UUID from META is not mistaken for the board's.
 func TestAProbeOfMaintenanceModeKeepsWhatTheRescueSystemTold(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -356,7 +356,7 @@ func TestAMachineInMaintenanceModeIsInstalledByPush(t *testing.T) {
 			t.Errorf("its facts are %+v, %v", s.Facts, err)
 		}
 		d := s.Facts.Disks[0]
-		// A Talos that kexec started installed itself here once, and was reset since.
+		// A Talos started by kexec once installed itself here, and was reset since.
 		if err := l.Store.SetInstalled(t.Context(), s.ID, fleet.InstallRecord{Disk: d.ID(), ClusterID: s.Assignment.ClusterID, At: time.Now().Add(-time.Hour), Boot: fleet.BootKexec}); err != nil {
 			t.Fatal(err)
 		}
@@ -373,7 +373,7 @@ func TestAMachineInMaintenanceModeIsInstalledByPush(t *testing.T) {
 	})
 }
 
-// checkMaintenancePlan looks at what is said beforehand of an install from maintenance mode.
+// checkMaintenancePlan checks the plan for an install from maintenance mode.
 func checkMaintenancePlan(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	p, err := l.Ops.PlanInstalls(t.Context(), []string{"basement"}, install.Options{Wipe: true})
@@ -389,7 +389,7 @@ func checkMaintenancePlan(t *testing.T, l *operationtest.Lab) {
 	if err != nil || !dry.Maintenance || dry.Delivery != fleet.Push || dry.Image != "" || len(dry.Scripts)+len(dry.Meta)+len(dry.Problems) > 0 || slices.Contains(dry.Steps, "write the image") || !slices.Contains(dry.Steps, "hand over the config") {
 		t.Errorf("the dry run says %+v, %v", dry, err)
 	}
-	if total := p.Total(); total > 4*time.Minute/operationtest.Speed { // most of it Kubernetes'
+	if total := p.Total(); total > 4*time.Minute/operationtest.Speed { // mostly the wait for Kubernetes
 		t.Errorf("it would take %s", total*operationtest.Speed)
 	}
 }

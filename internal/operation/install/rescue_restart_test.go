@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// wantLogInOrder wants all of these texts in an operation's log, in this order, and none of those that begin with "!".
+// wantLogInOrder checks that an operation's log has the texts in order. A text with the prefix "!" must not appear.
 func wantLogInOrder(t *testing.T, l *operationtest.Lab, op fleet.Operation, texts ...string) {
 	t.Helper()
 	lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
@@ -49,7 +49,7 @@ func wantLogInOrder(t *testing.T, l *operationtest.Lab, op fleet.Operation, text
 	}
 }
 
-// The reset budget is 50 an hour for all servers: a rescue system of ours is told to reboot.
+// All servers share 50 resets an hour, so our own rescue system is rebooted over SSH.
 func TestARescueSystemOfOursIsRebootedWithoutAReset(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -68,8 +68,8 @@ func TestARescueSystemOfOursIsRebootedWithoutAReset(t *testing.T) {
 	})
 }
 
-// A machine that does not come back is restarted by rougher and rougher means; what comes next, and when, is said.
-func TestAMachineThatDoesNotComeBackIsRestartedByRougherMeans(t *testing.T) {
+// The log announces each next kind of restart and its time.
+func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 	t.Parallel()
 	t.Run("an older board hangs in its shutdown", func(t *testing.T) {
 		t.Parallel()
@@ -134,18 +134,18 @@ func TestAServerThatIsOffIsSwitchedOn(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		for _, name := range []string{"worker-1", "worker-2"} {
 			l.Machine(t, name).PowerCut()
-			time.Sleep(30 * l.WorldSecond()) // Robot tells of it some seconds later
+			time.Sleep(30 * l.WorldSecond()) // Robot reports it a few seconds later
 			op := l.WaitSuccess(t, l.StartRescue(t, name).ID)
 			wantLogInOrder(t, l, op, "power on ordered at ", "rescue system answers", "!hard reset ordered")
 		}
 	})
 }
 
-// limitedBudget is a budget with so many resets, then none for a while.
+// limitedBudget allows a fixed number of resets, then none for a while.
 type limitedBudget struct {
 	provider.MemoryBudget
 	left  atomic.Int64
-	until time.Time // when they are back
+	until time.Time // when resets are allowed again
 }
 
 // Take implements provider.Budget.
@@ -171,7 +171,7 @@ func TestTheNextResetWaitsForItsBudgetAndSaysSo(t *testing.T) {
 	})
 }
 
-func TestWhatStandsInTheWayOfARestartIsSaid(t *testing.T) {
+func TestObstaclesToARestartAreReported(t *testing.T) {
 	t.Parallel()
 	t.Run("a technician is at work", func(t *testing.T) {
 		t.Parallel()

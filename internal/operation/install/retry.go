@@ -12,11 +12,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// keptKey says that the rescue system of the last attempt is used if it still runs: what a person mended there stays, and no restart
-// is needed.
-const keptKey = "kept"
+// reuseRescueKey is set to reuse the last attempt's rescue system if it still runs. Repairs made there are kept, and no restart is needed.
+const reuseRescueKey = "kept"
 
-// installOptions are how an install was ordered, with what was changed when it was tried again.
+// installOptions returns the install's options, including the changes made by a retry.
 func installOptions(run *workflow.Run) (options Options, err error) {
 	if err := run.Input(&options); err != nil {
 		return options, err
@@ -25,19 +24,18 @@ func installOptions(run *workflow.Run) (options Options, err error) {
 	if _, err := run.Get(operation.RetryOptionsKey, &change); err != nil {
 		return options, err
 	}
-	return with(options, change), nil
+	return withRetryOptions(options, change), nil
 }
 
-// with is how an install goes with what was changed when it was tried again.
-func with(options Options, c operation.RetryOptions) Options {
+func withRetryOptions(options Options, c operation.RetryOptions) Options {
 	if c.ImageSHA256 != nil {
 		options.ImageSHA256 = *c.ImageSHA256
 	}
 	return options
 }
 
-// Checksum is the checksum that an install compares its image with, where that is what may have stopped it; else "".
-func (o *Operations) Checksum(ctx context.Context, op fleet.Operation) (string, error) {
+// SuspectChecksum returns the image checksum of a failed install if that checksum may have caused the failure, and "" otherwise.
+func (o *Operations) SuspectChecksum(ctx context.Context, op fleet.Operation) (string, error) {
 	other := op.Cause.Code != "" && op.Cause.Code != fleet.CodeChecksum
 	if op.Kind != verb.Install.Kind || op.State != fleet.Failed || op.Step != stepWriteImage || other {
 		return "", nil
@@ -59,14 +57,14 @@ func (o *Operations) Checksum(ctx context.Context, op fleet.Operation) (string, 
 			return "", err
 		}
 	}
-	return with(options, change).ImageSHA256, nil
+	return withRetryOptions(options, change).ImageSHA256, nil
 }
 
-func (o *Operations) retryInstall(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error) {
-	if err := o.sameInstall(ctx, op, s); err != nil {
+func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error) {
+	if err := o.checkRetryable(ctx, op, s); err != nil {
 		return "", nil, err
 	}
-	values = operation.ClearValues(rebootKey, talosOrdersKey, pushKey, bootKey, keptKey)
+	values = operation.ClearValues(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey)
 	switch op.Step {
 	case stepUpgrade:
 		return "", operation.ClearValues(operation.ShutdownKey), nil
@@ -78,26 +76,26 @@ func (o *Operations) retryInstall(ctx context.Context, op fleet.Operation, s fle
 		}
 	}
 
-	if verb.StoppedInRescue(op) { // if using it on did not help last time, it is booted anew
-		kept, err := o.Store.OperationValue(ctx, op.ID, keptKey)
+	if verb.StoppedInRescue(op) { // if reusing it did not help last time, boot a new one
+		kept, err := o.Store.OperationValue(ctx, op.ID, reuseRescueKey)
 		if err != nil {
 			return "", nil, err
 		}
 		if kept == nil && s.Provider != fleet.Manual {
-			delete(values, bootKey)
-			values[keptKey] = true
+			delete(values, rescueStateKey)
+			values[reuseRescueKey] = true
 		}
 	}
 
 	return "check the records", values, nil
 }
 
-// sameInstall refuses to go on with an install that another one overtook, or whose server is to be something else now.
-func (o *Operations) sameInstall(ctx context.Context, op fleet.Operation, s fleet.Server) error {
-	// It joined meanwhile: what is left of the install harms no node.
+// checkRetryable refuses to retry an install that a later one has superseded, or whose server has been reassigned.
+func (o *Operations) checkRetryable(ctx context.Context, op fleet.Operation, s fleet.Server) error {
+	// If the server has joined in the meantime, the remaining steps do not harm the node.
 	last := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepWaitKubernetes, stepUpgrade, stepLabel}
 	joined := s.IsNode() && slices.Contains(last, op.Step)
-	if err := o.installable(s); err != nil && !joined {
+	if err := o.checkInstallable(s); err != nil && !joined {
 		return err
 	}
 	if err := operation.CheckSameCluster(op, s); err != nil {

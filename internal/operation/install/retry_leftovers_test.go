@@ -21,8 +21,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// cancelInstallAfter has an install of the basement cancelled at the end of a step. Its rescue system goes on: nobody but a
-// person can restart it.
+// cancelInstallAfter cancels an install on the server "basement" at the end of a step. Its rescue system keeps running, since
+// only a user can restart it.
 func cancelInstallAfter(t *testing.T, step string, o install.Options) (*operationtest.Lab, *manualServer, fleet.Operation) {
 	t.Helper()
 	l := operationtest.New(t)
@@ -43,7 +43,7 @@ func cancelInstallAfter(t *testing.T, step string, o install.Options) (*operatio
 	return l, b, op
 }
 
-// assignDisk assigns the basement's install disk.
+// assignDisk sets the install disk of the server "basement".
 func assignDisk(t *testing.T, l *operationtest.Lab, disk string) {
 	t.Helper()
 	home := "home"
@@ -52,7 +52,7 @@ func assignDisk(t *testing.T, l *operationtest.Lab, disk string) {
 	}
 }
 
-func TestWhatAnEarlierAttemptWroteIsNotTakenForThisOnes(t *testing.T) {
+func TestARetryDoesNotTrustWhatAnEarlierAttemptWrote(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, b, op := cancelInstallAfter(t, "write the image", install.Options{})
@@ -61,7 +61,7 @@ func TestWhatAnEarlierAttemptWroteIsNotTakenForThisOnes(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		// Facts read while the first disk was written would not know of what boots from it.
+		// Facts read while the first disk was being written would miss the system that boots from it.
 		log, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -88,8 +88,8 @@ func TestAKernelOfAnEarlierAttemptIsNotStarted(t *testing.T) {
 	})
 }
 
-// An attempt that wrote to a disk says nothing of what came there later, nor of another disk.
-func TestWhatCameAfterAnAttemptIsAskedFor(t *testing.T) {
+// An earlier write to a disk permits nothing for data added later, or for another disk.
+func TestDataAddedAfterAnAttemptNeedsConfirmation(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ why, step, chosen string }{
 		{"on the disk that was written", "write the boot data", "serial:B1"},
@@ -120,9 +120,9 @@ func TestWhatCameAfterAnAttemptIsAskedFor(t *testing.T) {
 	}
 }
 
-// The rescue system of a server that was added by hand may have one host key for ever: booted once more it is reached as
-// before, and its disks may have other names.
-func TestBootDataGoesToNoDiskByItsNameAlone(t *testing.T) {
+// The rescue system of a manual server may always have the same host key. After another boot it looks the same, but its disks
+// may have other names.
+func TestBootDataIsNotWrittenByKernelNameAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -163,7 +163,7 @@ func TestBootDataGoesToNoDiskByItsNameAlone(t *testing.T) {
 	})
 }
 
-// The partition table of an image stands where its sectors say: on a disk with others it is not found.
+// The position of an image's partition table depends on the sector size, so it is not found on a disk with other sectors.
 func TestAnImageForOtherSectorsIsNotWritten(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -189,7 +189,7 @@ func TestAnImageForOtherSectorsIsNotWritten(t *testing.T) {
 	})
 }
 
-// What was built on a disk since an attempt wrote to it lets go of it before it is written to, as the first time.
+// Anything built on a disk since the last attempt is released before the disk is written again.
 func TestADiskIsReleasedInEveryAttempt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -226,8 +226,8 @@ func TestAPasswordInAnImagesAddressIsNotLogged(t *testing.T) {
 	})
 }
 
-// Somebody sees that an extension is missing while the installer is fetched, cancels, and has the upgrade tried again with it. The node fetches the first
-// installer to its end.
+// A user notices a missing extension while the installer is being pulled, cancels, and retries with the extension. The node
+// still finishes pulling the first installer.
 func TestAnUpgradeThatIsTriedAgainInstallsWhatIsWantedNow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

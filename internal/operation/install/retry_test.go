@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// What stopped an install is mended, and the install is tried again: it ends well without another question.
+// After the cause is fixed, the retry succeeds without another question.
 func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
@@ -92,7 +92,7 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 	}
 }
 
-// A person stops an install in the middle of a step, and thinks better of it.
+// A user cancels an install in the middle of a step, then retries it.
 func TestAnInstallIsStoppedAtAnyStepAndTriedAgain(t *testing.T) {
 	t.Parallel()
 	for _, step := range []string{
@@ -149,7 +149,7 @@ func TestAnInstallThatWasOvertakenIsNotTriedAgain(t *testing.T) {
 		l.Assign(t, "control-plane-1", other)
 		refused("it is to be another cluster's", second.ID, "another cluster", "server install")
 		l.Assign(t, "control-plane-1", c)
-		m.PowerCut() // nobody exchanges a board under power
+		m.PowerCut() // boards are replaced with the power off
 		m.UUID = "4c4c4544-0042-3510-8050-b4c04f384833"
 		if err := l.Ops.Retry(t.Context(), "test", second.ID); err != nil {
 			t.Fatal(err)
@@ -159,7 +159,7 @@ func TestAnInstallThatWasOvertakenIsNotTriedAgain(t *testing.T) {
 	})
 }
 
-// A machine that takes longer to come than its window lasts, because the install had to wait for something else.
+// The machine comes up after its config window would have ended, because the install had to wait for something else.
 func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 			arm, err = l.Store.ArmOf(t.Context(), op.ServerID)
 			return err
 		})
-		l.ClockOffset.Store(int64(30 * time.Minute)) // of the 45
+		l.ClockOffset.Store(int64(30 * time.Minute)) // of the window's 45 minutes
 		operationtest.Eventually(t, "a longer window", func() error {
 			longer, err := l.Store.ArmOf(t.Context(), op.ServerID)
 			if err == nil && !longer.ExpiresAt.After(arm.ExpiresAt) {
@@ -183,7 +183,7 @@ func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 			return err
 		})
 		m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
-		l.ClockOffset.Store(int64(60 * time.Minute)) // a restart is due: the second boot brings it
+		l.ClockOffset.Store(int64(60 * time.Minute)) // a restart is due; the second boot succeeds
 		l.WaitSuccess(t, op.ID)
 	})
 }
@@ -211,8 +211,8 @@ func TestAnOperationThatRunsIsNotTriedAgain(t *testing.T) {
 	})
 }
 
-// A wrong checksum stops the install before anything is written. It is put right at the retry, which costs no restart: the
-// machine still is in the rescue system.
+// A wrong checksum stops the install before anything is written. Correcting it in the retry costs no restart, because the
+// machine is still in the rescue system.
 func TestAWrongChecksumIsPutRightAtTheRetry(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -225,7 +225,7 @@ func TestAWrongChecksumIsPutRightAtTheRetry(t *testing.T) {
 			t.Fatal(err)
 		}
 		op = l.Wait(t, op.ID, 60*time.Second)
-		if sum, err := l.Ops.Checksum(t.Context(), op); err != nil || sum != strings.Repeat("0", 64) || op.Step != "write the image" {
+		if sum, err := l.Ops.SuspectChecksum(t.Context(), op); err != nil || sum != strings.Repeat("0", 64) || op.Step != "write the image" {
 			t.Fatalf("it is %s at %q, and compares with %q, %v", op.State, op.Step, sum, err)
 		}
 		boots, none, wrong := m.Boots(), "", "abc"

@@ -13,22 +13,22 @@ const (
 	stepLabel          = "label the node"
 )
 
-// nodeSkips are for the last steps of what makes a server a node.
-func (o *Operations) nodeSkips() map[string]workflow.Skipping {
+// joinSkipRules allows skipping the last steps of the operations that make a server a node.
+func (o *Operations) joinSkipRules() map[string]workflow.Skipping {
 	return map[string]workflow.Skipping{
 		stepWaitKubernetes: {
 			NotDone: "Nobody waits for the node to be Ready. The server counts as not Ready, until its node is seen to be.",
-			Instead: o.leaveUnready,
+			Instead: o.onSkipWaitReady,
 		},
 		stepLabel: {
 			NotDone: "The node gets none of its labels and taints now. They are put on once it is seen to be Ready; until then its taints keep no pods away.",
-			Instead: o.leaveUnlabelled,
+			Instead: o.onSkipLabel,
 		},
 	}
 }
 
-// leaveUnready is instead of waitKubernetes: the server may be broken, and tried again.
-func (o *Operations) leaveUnready(ctx context.Context, run *workflow.Run) error {
+// onSkipWaitReady replaces waitForNodeReady. It still sets Configured, because the server may be Broken if this is a retry.
+func (o *Operations) onSkipWaitReady(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -36,8 +36,8 @@ func (o *Operations) leaveUnready(ctx context.Context, run *workflow.Run) error 
 	return o.SetServerState(ctx, s, fleet.Configured)
 }
 
-// leaveUnlabelled is instead of labelNode.
-func (o *Operations) leaveUnlabelled(ctx context.Context, run *workflow.Run) error {
+// onSkipLabel replaces labelNode.
+func (o *Operations) onSkipLabel(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -45,12 +45,12 @@ func (o *Operations) leaveUnlabelled(ctx context.Context, run *workflow.Run) err
 	if err := o.Store.Disarm(ctx, s.ID); err != nil { // as labelNode does
 		return err
 	}
-	return o.SetServerState(ctx, s, joinedAs(run))
+	return o.SetServerState(ctx, s, finalState(run))
 }
 
-// joinedAs is what a server is at the end of what makes it a node: nobody knows that it is Ready if that was skipped.
-// Package reconcile looks after both.
-func joinedAs(run *workflow.Run) fleet.State {
+// finalState returns the server's state at the end of the operation: Ready, or Unhealthy if the wait for that was skipped.
+// Package reconcile takes over in both cases.
+func finalState(run *workflow.Run) fleet.State {
 	unseen := slices.ContainsFunc(run.Operation().Steps, func(s fleet.OperationStep) bool {
 		return s.Name == stepWaitKubernetes && s.State == fleet.Skipped
 	})

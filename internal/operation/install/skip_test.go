@@ -24,7 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// blockKubernetes has a Kubernetes API that does not answer us while the switch is on.
+// blockKubernetes makes the Kubernetes API unreachable while off is true.
 func blockKubernetes(t *testing.T, l *operationtest.Lab, off *atomic.Bool) {
 	t.Helper()
 	env := l.Ops.Env
@@ -70,7 +70,7 @@ func TestOnlyTheLastStepsOfANodeCanBeSkipped(t *testing.T) {
 	}
 }
 
-// The Kubernetes API cannot be reached from here. What is left out then is made up for as soon as it can.
+// The manager cannot reach the Kubernetes API. The skipped work is done as soon as it can.
 func TestAnInstallGoesOnWithoutKubernetes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -141,7 +141,7 @@ func TestAnInstallGoesOnWithoutKubernetes(t *testing.T) {
 	})
 }
 
-// failInstallAtLabels has an install fail at its last step: its node was seen to be Ready before.
+// failInstallAtLabels makes an install fail at its last step, after its node was seen Ready.
 func failInstallAtLabels(t *testing.T) (*operationtest.Lab, fleet.Operation) {
 	t.Helper()
 	l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
@@ -176,11 +176,11 @@ func TestAStepAtWhichAnInstallFailedIsSkipped(t *testing.T) {
 	})
 }
 
-func TestAFailedInstallThatWasOvertakenIsNotGoneOnWith(t *testing.T) {
+func TestASupersededInstallCannotSkipItsStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, op := failInstallAtLabels(t)
-		l.Machine(t, "control-plane-1").PowerCut() // while its etcd has the quorum, it is not stopped
+		l.Machine(t, "control-plane-1").PowerCut() // a control plane is not stopped while its etcd has the quorum
 		later, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
@@ -196,7 +196,7 @@ func TestAFailedInstallThatWasOvertakenIsNotGoneOnWith(t *testing.T) {
 	})
 }
 
-// The program dies around what is skipped: it stays skipped, and is skipped once.
+// The manager crashes around a skip. The step stays skipped, and is skipped only once.
 func TestASkippedInstallSurvivesDeath(t *testing.T) {
 	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
@@ -214,7 +214,7 @@ func TestASkippedInstallSurvivesDeath(t *testing.T) {
 			},
 			Person: func(ctx context.Context, _ *workflow.Engine, op fleet.Operation) {
 				if l.Ops.SkipConsequence(op) != "" {
-					_ = l.Ops.SkipStep(ctx, "anna", op.ID, op.Step) // refused if it went on meanwhile
+					_ = l.Ops.SkipStep(ctx, "anna", op.ID, op.Step) // rejected if the operation has moved on
 				}
 			},
 			Within: 60 * time.Second,
@@ -225,11 +225,11 @@ func TestASkippedInstallSurvivesDeath(t *testing.T) {
 				}
 				for _, step := range []string{"wait for Kubernetes", "label the node"} {
 					lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
-					said := slices.DeleteFunc(lines, func(line fleet.LogLine) bool {
+					reply := slices.DeleteFunc(lines, func(line fleet.LogLine) bool {
 						return line.Step != step || !strings.HasPrefix(line.Text, "skipped by anna")
 					})
-					if err != nil || len(said) != 1 {
-						t.Errorf("%q was skipped %d times, %v", step, len(said), err)
+					if err != nil || len(reply) != 1 {
+						t.Errorf("%q was skipped %d times, %v", step, len(reply), err)
 					}
 				}
 				if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != fleet.Unhealthy {

@@ -12,15 +12,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// SSHAccess is where somebody may log in as root.
+// SSHAccess describes where a user can log in as root.
 type SSHAccess struct {
 	Address string
 	Port    int
-	HostKey string // type and key, as files of known hosts have it behind the name
+	HostKey string // type and key, as in a known_hosts line after the host name
 }
 
-// LetIn lets a key of a person log in to the rescue system that a server is in, until it boots again.
-func (o *Operations) LetIn(ctx context.Context, actor, ref, publicKey string) (SSHAccess, error) {
+// AuthorizeSSHKey lets a user's key log in to the server's current rescue system, until the next boot.
+func (o *Operations) AuthorizeSSHKey(ctx context.Context, actor, ref, publicKey string) (SSHAccess, error) {
 	key, _, _, _, err := ssh.ParseAuthorizedKey([]byte(publicKey))
 	if err != nil {
 		return SSHAccess{}, fleet.Errorf(fleet.Invalid, "this is no public SSH key: %w", err).WithHint("give one as it stands in ~/.ssh/id_ed25519.pub")
@@ -41,14 +41,14 @@ func (o *Operations) LetIn(ctx context.Context, actor, ref, publicKey string) (S
 	return access, o.Audit(ctx, actor, "server.ssh", "server", s.ID, "key "+ssh.FingerprintSHA256(key)+" may log in to the rescue system of "+s.Name)
 }
 
-// openLastRescue connects to the rescue system that a server is in: the one that an operation of ours booted last.
+// openLastRescue connects to the rescue system that one of our operations booted last on the server.
 func (o *Operations) openLastRescue(ctx context.Context, s fleet.Server) (*rescue.Session, error) {
-	pins, err := o.lastPins(ctx, s)
+	hostKeys, err := o.lastHostKeys(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	if len(pins) > 0 || s.Provider == fleet.Manual {
-		session, err := o.open(ctx, s, pins)
+	if len(hostKeys) > 0 || s.Provider == fleet.Manual {
+		session, err := o.openRescue(ctx, s, hostKeys)
 		if err == nil {
 			return session, nil
 		}
@@ -57,8 +57,8 @@ func (o *Operations) openLastRescue(ctx context.Context, s fleet.Server) (*rescu
 		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it, which stops what runs there: %s", fleet.Command("server rescue", s.Name, "--wait"))
 }
 
-// lastPins are the host keys of the last rescue system of a server.
-func (o *Operations) lastPins(ctx context.Context, s fleet.Server) ([]string, error) {
+// lastHostKeys returns the host keys of the server's last rescue system.
+func (o *Operations) lastHostKeys(ctx context.Context, s fleet.Server) ([]string, error) {
 	if s.Provider == fleet.Manual {
 		return s.HostKeys(), nil
 	}
@@ -68,19 +68,19 @@ func (o *Operations) lastPins(ctx context.Context, s fleet.Server) ([]string, er
 	}
 
 	for _, op := range all {
-		value, err := o.Store.OperationValue(ctx, op.ID, bootKey)
+		value, err := o.Store.OperationValue(ctx, op.ID, rescueStateKey)
 		if err != nil {
 			return nil, err
 		}
-		var b boot
+		var boot rescueState
 		if value == nil {
 			continue
 		}
-		if err := json.Unmarshal(value, &b); err != nil {
+		if err := json.Unmarshal(value, &boot); err != nil {
 			return nil, err
 		}
-		if len(b.Pins) > 0 {
-			return b.Pins, nil
+		if len(boot.HostKeys) > 0 {
+			return boot.HostKeys, nil
 		}
 	}
 

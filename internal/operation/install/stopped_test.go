@@ -18,8 +18,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Somebody sees that it is the wrong disk while the image is only looked at, and cancels: the disk keeps what it has, though what was
-// begun in the rescue system goes on by itself.
+// A user notices the wrong disk while the image is still being checked, and cancels. The disk keeps its data, even though the
+// job in the rescue system keeps running.
 func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -30,7 +30,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, step string) error {
 			switch {
 			case step == "release the disk":
-				l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 }) // the rescue system asks for the image again and again
+				l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 }) // the rescue system keeps requesting the image
 			case strings.Contains(op.WaitingFor, "(checking"):
 				return l.Ops.Cancel(context.WithoutCancel(t.Context()), "test", op.ID)
 			}
@@ -38,7 +38,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 		}})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 10*time.Minute)
 		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 0 })
-		time.Sleep(time.Minute) // ten of the world
+		time.Sleep(time.Minute) // ten simulated minutes
 		if n := disk.Written() - before; n != 0 || op.State != fleet.Cancelled {
 			l.Dump(t, op)
 			t.Errorf("it is %s; %d bytes were written to the disk", op.State, n)
@@ -49,7 +49,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 	})
 }
 
-// What is cancelled before the server was restarted leaves no rescue system armed: the next reboot is an ordinary one.
+// Cancelling before the restart disarms the rescue system, so that the next reboot is a normal one.
 func TestWhatIsCancelledLeavesNoRescueSystemArmed(t *testing.T) {
 	t.Parallel()
 	for name, cloud := range map[string]bool{"control-plane-1": false, "control-plane-2": true} {
@@ -70,7 +70,7 @@ func TestWhatIsCancelledLeavesNoRescueSystemArmed(t *testing.T) {
 	}
 }
 
-// wantDisarmed sees to it that an operation was cancelled, and that the next boot of its server is an ordinary one.
+// wantDisarmed checks that an operation was cancelled and that its server's rescue system is not armed.
 func wantDisarmed(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), op.ServerID)
@@ -87,7 +87,7 @@ func wantDisarmed(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 	}
 }
 
-// The provider has armed the rescue system, and before that is written down somebody cancels.
+// A user cancels after the provider has armed the rescue system, but before that is recorded.
 func TestWhatIsCancelledWhileItArmsTheRescueSystemDisarmsIt(t *testing.T) {
 	t.Parallel()
 	for name, order := range map[string]func(*operationtest.Lab, *testing.T, string) fleet.Operation{"install": (*operationtest.Lab).StartInstall, "rescue": (*operationtest.Lab).StartRescue} {
@@ -95,7 +95,7 @@ func TestWhatIsCancelledWhileItArmsTheRescueSystemDisarmsIt(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := operationtest.New(t)
-				l.WrapDriver = (&driverHooks{armed: func() error {
+				l.WrapDriver = (&driverHooks{afterArm: func() error {
 					all, err := l.Store.Operations(t.Context(), store.OperationFilter{Active: true})
 					if err != nil || len(all) != 1 {
 						t.Errorf("active: %v, %v", all, err)
@@ -112,7 +112,7 @@ func TestWhatIsCancelledWhileItArmsTheRescueSystemDisarmsIt(t *testing.T) {
 	}
 }
 
-// A rescue boot waits an hour for the budget of restarts, and somebody cancels it.
+// A rescue boot waits an hour for the restart budget, and a user cancels it.
 func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -135,7 +135,7 @@ func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
 	})
 }
 
-// An install is stopped while it waits for a node, which comes up all the same: nobody installs over it, and it counts as a node again.
+// An install is cancelled while it waits for a node, which comes up anyway. Nothing is installed over it, and it counts as a node again.
 func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -176,7 +176,7 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 	})
 }
 
-// reconcileUntil looks at the nodes, as the manager does by itself, until servers are in a state.
+// reconcileUntil runs the node reconciler until the named servers are in a state.
 func reconcileUntil(t *testing.T, l *operationtest.Lab, state fleet.State, names ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {

@@ -10,84 +10,83 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// byKexec is behind the name of a phase that goes otherwise where Talos is started from the rescue system: its kernel is
-// loaded, no firmware is gone through, and before it is a node, Talos installs itself and starts once more.
-const byKexec = " (kexec)"
+// kexecSuffix marks the phases that differ with kexec: a kernel is loaded, the firmware is skipped, and Talos installs itself
+// and restarts before it becomes a node.
+const kexecSuffix = " (kexec)"
 
-// ofKexec are the phases that go otherwise.
-func ofKexec() []string { return []string{PhaseWrite, PhaseBoot, PhaseNode} }
+// kexecPhases lists the phases whose duration differs with kexec.
+func kexecPhases() []string { return []string{PhaseWrite, PhaseBoot, PhaseNode} }
 
-// byItself is behind the name of a phase that goes otherwise where a Talos in maintenance mode installs itself: it has only to
-// be handed its config, and starts once more.
-const byItself = " (maintenance mode)"
+// maintenanceSuffix marks the phases that differ when a Talos in maintenance mode installs itself: it only gets its config and restarts.
+const maintenanceSuffix = " (maintenance mode)"
 
-// ofMaintenance are the phases that go otherwise then.
-func ofMaintenance() []string { return []string{PhaseBoot, PhaseNode} }
+// maintenancePhases lists the phases whose duration differs in maintenance mode.
+func maintenancePhases() []string { return []string{PhaseBoot, PhaseNode} }
 
-// typical are the times of phases where nothing was measured yet. The rescue system and an installed system take 2 to 4
-// minutes on dedicated servers, most of it the firmware's; 30 to 60 s at the Cloud. An image takes 1 to 3 minutes. A Talos in
-// maintenance mode was a node after half a minute. Those of etcd and Kubernetes are of Talos 1.14 on such machines: images
-// have to be pulled.
-func typical() map[fleet.Provider]map[string]time.Duration {
+// typicalDurations returns the phase durations to use until enough are measured. Booting the rescue system or an installed
+// system takes 2 to 4 minutes on dedicated servers, mostly in the firmware, and 30 to 60 s in the Cloud. Writing an image takes
+// 1 to 3 minutes. A Talos in maintenance mode became a node in half a minute. The etcd and Kubernetes times are for Talos 1.14
+// on such machines, including image pulls.
+func typicalDurations() map[fleet.Provider]map[string]time.Duration {
 	dedicated := map[string]time.Duration{
-		PhasePrepare: 5 * time.Second, PhaseRescue: 150 * time.Second, PhaseWrite: 90 * time.Second, PhaseBoot: 150 * time.Second, PhaseWrite + byKexec: 25 * time.Second, PhaseBoot + byKexec: 45 * time.Second, PhaseNode + byKexec: 130 * time.Second,
+		PhasePrepare: 5 * time.Second, PhaseRescue: 150 * time.Second, PhaseWrite: 90 * time.Second, PhaseBoot: 150 * time.Second, PhaseWrite + kexecSuffix: 25 * time.Second, PhaseBoot + kexecSuffix: 45 * time.Second, PhaseNode + kexecSuffix: 130 * time.Second,
 		PhaseNode: 40 * time.Second, PhaseJoin: 60 * time.Second, PhaseBootstrap: 15 * time.Second, PhaseAPI: 90 * time.Second,
 	}
 	cloud := map[string]time.Duration{
-		PhasePrepare: 10 * time.Second, PhaseRescue: 45 * time.Second, PhaseWrite: 60 * time.Second, PhaseBoot: 45 * time.Second, PhaseWrite + byKexec: 20 * time.Second, PhaseBoot + byKexec: 30 * time.Second, PhaseNode + byKexec: 100 * time.Second,
+		PhasePrepare: 10 * time.Second, PhaseRescue: 45 * time.Second, PhaseWrite: 60 * time.Second, PhaseBoot: 45 * time.Second, PhaseWrite + kexecSuffix: 20 * time.Second, PhaseBoot + kexecSuffix: 30 * time.Second, PhaseNode + kexecSuffix: 100 * time.Second,
 		PhaseNode: 30 * time.Second, PhaseJoin: 60 * time.Second, PhaseBootstrap: 15 * time.Second, PhaseAPI: 90 * time.Second,
 	}
-	byHand := map[string]time.Duration{ // its rescue system is taken to be up
-		PhasePrepare: 2 * time.Second, PhaseRescue: 5 * time.Second, PhaseWrite: 90 * time.Second, PhaseBoot: 150 * time.Second, PhaseWrite + byKexec: 25 * time.Second, PhaseBoot + byKexec: 45 * time.Second, PhaseNode + byKexec: 130 * time.Second,
+	manual := map[string]time.Duration{ // its rescue system is assumed to be up
+		PhasePrepare: 2 * time.Second, PhaseRescue: 5 * time.Second, PhaseWrite: 90 * time.Second, PhaseBoot: 150 * time.Second, PhaseWrite + kexecSuffix: 25 * time.Second, PhaseBoot + kexecSuffix: 45 * time.Second, PhaseNode + kexecSuffix: 130 * time.Second,
 		PhaseNode: 40 * time.Second, PhaseJoin: 60 * time.Second, PhaseBootstrap: 15 * time.Second, PhaseAPI: 90 * time.Second,
-		PhaseBoot + byItself: 3 * time.Second, PhaseNode + byItself: 30 * time.Second,
+		PhaseBoot + maintenanceSuffix: 3 * time.Second, PhaseNode + maintenanceSuffix: 30 * time.Second,
 	}
-	return map[fleet.Provider]map[string]time.Duration{fleet.HetznerRobot: dedicated, fleet.HetznerCloud: cloud, fleet.Manual: byHand}
+	return map[fleet.Provider]map[string]time.Duration{fleet.HetznerRobot: dedicated, fleet.HetznerCloud: cloud, fleet.Manual: manual}
 }
 
-// allPhases are those of installs and of clusters.
+// allPhases lists the phases of installs, with their variants, and of clusters.
 func allPhases() []string {
 	all := Phases()
-	for _, phase := range ofKexec() {
-		all = append(all, phase+byKexec)
+	for _, phase := range kexecPhases() {
+		all = append(all, phase+kexecSuffix)
 	}
-	for _, phase := range ofMaintenance() {
-		all = append(all, phase+byItself)
+	for _, phase := range maintenancePhases() {
+		all = append(all, phase+maintenanceSuffix)
 	}
 	return append(all, PhaseBootstrap, PhaseAPI)
 }
 
-// enough is how many measured operations are worth more than what is typical, and lookBack how many are looked at.
+// minSamples is how many measured operations outweigh the typical duration. maxSamples is how many recent ones are read.
 const (
-	enough   = 3
-	lookBack = 60
+	minSamples = 3
+	maxSamples = 60
 )
 
-// phaseTimes are the medians of what was measured here, and what is typical where too little was.
+// phaseTimes returns the measured median of each phase, or its typical duration if there are too few samples.
 func (o *Operations) phaseTimes(ctx context.Context) ([]PhaseTime, error) {
-	installs, err := o.Store.StepTimes(ctx, verb.Install.Kind, lookBack)
+	installs, err := o.Store.StepTimes(ctx, verb.Install.Kind, maxSamples)
 	if err != nil {
 		return nil, err
 	}
-	bootstraps, err := o.Store.StepTimes(ctx, verb.Bootstrap.Kind, lookBack)
+	bootstraps, err := o.Store.StepTimes(ctx, verb.Bootstrap.Kind, maxSamples)
 	if err != nil {
 		return nil, err
 	}
 
-	measured := measure(append(installs, bootstraps...), o.Paced(time.Second))
+	measured := measurePhases(append(installs, bootstraps...), o.Paced(time.Second))
 	var all []PhaseTime
 	for _, kind := range []fleet.Provider{fleet.HetznerRobot, fleet.HetznerCloud, fleet.Manual} {
 		for _, phase := range allPhases() {
-			if typical()[kind][phase] == 0 { // it has none such
+			if typicalDurations()[kind][phase] == 0 { // this provider has no such phase
 				continue
 			}
-			t := PhaseTime{Provider: kind, Phase: phase, Takes: o.Paced(typical()[kind][phase])}
+			t := PhaseTime{Provider: kind, Phase: phase, Duration: o.Paced(typicalDurations()[kind][phase])}
 			of := kind
 			if phase == PhaseBootstrap || phase == PhaseAPI {
-				of = "" // of a cluster, whose servers may be anybody's
+				of = "" // a cluster's servers may be at any provider
 			}
-			if m := measured[phaseOf{of, phase}]; len(m) >= enough {
-				t.Takes, t.Measured = median(m), len(m)
+			if m := measured[phaseKey{of, phase}]; len(m) >= minSamples {
+				t.Duration, t.Samples = median(m), len(m)
 			}
 			all = append(all, t)
 		}
@@ -96,35 +95,35 @@ func (o *Operations) phaseTimes(ctx context.Context) ([]PhaseTime, error) {
 	return all, nil
 }
 
-type phaseOf struct {
+type phaseKey struct {
 	provider fleet.Provider
 	phase    string
 }
 
-// span is from where to where a phase goes: the end or the start of one step, the end of another.
-type span struct {
+// stepSpan defines a phase: it begins at the end of step after or the start of step from, and ends with step to.
+type stepSpan struct {
 	after, from, to string
 }
 
-// spans are the phases in the steps of operations. What a person or a budget was waited for is in none of them.
-func spans() map[string]span {
-	return map[string]span{
-		PhasePrepare:         {from: "check the records", to: "ask for the rescue system"},
-		PhaseRescue:          {after: "boot the rescue system", to: "read the facts"},
-		PhaseWrite:           {from: "write the image", to: "write the boot data"},
-		PhaseBoot:            {from: "boot Talos", to: "hand over the config"},
-		PhaseNode:            {from: "check the node", to: "check the node"},
-		PhaseWrite + byKexec: {from: "load Talos' kernel", to: "clear the way for the boot"},
-		PhaseBoot + byKexec:  {from: "start Talos' kernel", to: "hand over the config"},
-		PhaseJoin:            {from: stepWaitKubernetes, to: stepLabel},
-		PhaseBootstrap:       {after: "choose the control plane", to: "bootstrap etcd"},
-		PhaseAPI:             {from: "wait for etcd", to: "wait for the Kubernetes API"},
+// phaseSpans maps phases to operation steps. The spans exclude waits for a person or a budget.
+func phaseSpans() map[string]stepSpan {
+	return map[string]stepSpan{
+		PhasePrepare:             {from: "check the records", to: "ask for the rescue system"},
+		PhaseRescue:              {after: "boot the rescue system", to: "read the facts"},
+		PhaseWrite:               {from: "write the image", to: "write the boot data"},
+		PhaseBoot:                {from: "boot Talos", to: "hand over the config"},
+		PhaseNode:                {from: "check the node", to: "check the node"},
+		PhaseWrite + kexecSuffix: {from: "load Talos' kernel", to: "clear the way for the boot"},
+		PhaseBoot + kexecSuffix:  {from: "start Talos' kernel", to: "hand over the config"},
+		PhaseJoin:                {from: stepWaitKubernetes, to: stepLabel},
+		PhaseBootstrap:           {after: "choose the control plane", to: "bootstrap etcd"},
+		PhaseAPI:                 {from: "wait for etcd", to: "wait for the Kubernetes API"},
 	}
 }
 
-// measure gives the durations of phases, as operations had them. Those whose image was written within moment had none: a Talos
-// in maintenance mode installed itself.
-func measure(steps []store.StepTime, moment time.Duration) map[phaseOf][]time.Duration {
+// measurePhases returns the phase durations of past operations. An image write faster than minWriteTime means that there was
+// none: a Talos in maintenance mode installed itself.
+func measurePhases(steps []store.StepTime, minWriteTime time.Duration) map[phaseKey][]time.Duration {
 	operations := map[string]map[string]store.StepTime{}
 	for _, s := range steps {
 		if operations[s.OperationID] == nil {
@@ -133,11 +132,11 @@ func measure(steps []store.StepTime, moment time.Duration) map[phaseOf][]time.Du
 		operations[s.OperationID][s.Step] = s
 	}
 
-	all := map[phaseOf][]time.Duration{}
+	all := map[phaseKey][]time.Duration{}
 	for _, op := range operations {
 		write := op["write the image"]
-		itself := !write.Finished.IsZero() && write.Finished.Sub(write.Started) < moment
-		for phase, s := range spans() {
+		selfInstalled := !write.Finished.IsZero() && write.Finished.Sub(write.Started) < minWriteTime
+		for phase, s := range phaseSpans() {
 			first, last := op[s.from], op[s.to]
 			start := first.Started
 			if s.after != "" {
@@ -149,15 +148,15 @@ func measure(steps []store.StepTime, moment time.Duration) map[phaseOf][]time.Du
 				continue
 			case phase == PhaseJoin && start.Before(first.Bootstrapped):
 				continue // it waited for the cluster
-			case itself && (phase == PhaseRescue || phase == PhaseWrite):
+			case selfInstalled && (phase == PhaseRescue || phase == PhaseWrite):
 				continue
-			case itself && slices.Contains(ofMaintenance(), phase):
-				phase += byItself
+			case selfInstalled && slices.Contains(maintenancePhases(), phase):
+				phase += maintenanceSuffix
 			}
 			if phase == PhaseNode && !op["start Talos' kernel"].Finished.IsZero() {
-				phase += byKexec
+				phase += kexecSuffix
 			}
-			key := phaseOf{first.Provider, phase}
+			key := phaseKey{first.Provider, phase}
 			all[key] = append(all[key], last.Finished.Sub(start))
 		}
 	}

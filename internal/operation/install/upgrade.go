@@ -19,36 +19,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A server that left a cluster still has Talos on its disk. That Talos does not install itself again, and takes no upgrade in
-// maintenance mode. So it joins the cluster as it is, and the install upgrades it then. The upgrade is Talos' own sequence, which
-// drains the node, installs, reboots and uncordons it.
+// A server that left a cluster still has Talos on its disk. That Talos does not install itself again, and accepts no upgrade in
+// maintenance mode. So it joins the cluster as it is, and the install then upgrades it with Talos' own sequence, which drains
+// the node, installs, reboots and uncordons it.
 
 const stepUpgrade = "upgrade the installed Talos"
 
 const (
-	// upgradeOrderTime is how long the order may take: the node pulls the installer before it answers.
-	upgradeOrderTime = 10 * time.Minute
-	// upgradeStartTime is how long after the order a node says at the latest that it upgrades.
-	upgradeStartTime = 30 * time.Second
+	// upgradeCallTimeout is long because the node pulls the installer before it replies.
+	upgradeCallTimeout = 10 * time.Minute
+	// upgradeStartDelay is how long after the request a node may take to report that it is upgrading.
+	upgradeStartDelay = 30 * time.Second
 )
 
-// withUpgrade adds the upgrade to the steps of an install, before the last one.
-func (o *Operations) withUpgrade(steps []workflow.Step) []workflow.Step {
-	return slices.Insert(steps, len(steps)-1, workflow.Step{Name: stepUpgrade, Do: o.upgradeInstalled, Long: upgradeOrderTime})
+// withUpgradeStep inserts the upgrade before an install's last step.
+func (o *Operations) withUpgradeStep(steps []workflow.Step) []workflow.Step {
+	return slices.Insert(steps, len(steps)-1, workflow.Step{Name: stepUpgrade, Do: o.upgradeInstalled, Long: upgradeCallTimeout})
 }
 
 // chooseInstaller returns the installer that upgrades an installed Talos to the planned one. It refuses a Talos for which that
 // would not work, before the machine has any config.
 func (o *Operations) chooseInstaller(ctx context.Context, run *workflow.Run, s fleet.Server) (string, error) {
-	var b boot
-	if _, err := run.Get(bootKey, &b); err != nil {
+	var boot rescueState
+	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return "", err
 	}
 	made, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return "", err
 	}
-	version, _, err := o.ask(ctx, s, b.Maintenance)
+	version, _, err := o.queryMaintenance(ctx, s, boot.MaintenanceFingerprint)
 	if err != nil {
 		return "", err
 	}
@@ -67,7 +67,7 @@ func (o *Operations) chooseInstaller(ctx context.Context, run *workflow.Run, s f
 func checkUpgradable(s fleet.Server, made patches.Made, installed string) error {
 	wanted, why := made.Input.TalosVersion, ""
 	switch {
-	case installed == "": // only Talos before 1.10 does not tell in maintenance mode
+	case installed == "": // only Talos before 1.10 hides its version in maintenance mode
 		if !machineconfig.IsNewerMinor(wanted, "v1.10.0") {
 			return nil
 		}
@@ -94,47 +94,48 @@ func checkUpgradable(s fleet.Server, made patches.Made, installed string) error 
 
 // upgradeInstalled upgrades the node unless it runs the planned version and schematic, and waits until it is back.
 func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) error {
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
 	var ended operation.ShutdownRecord
 	if _, err := run.Get(operation.ShutdownKey, &ended); err != nil {
 		return err
 	}
-	in, err := o.orderOf(ctx, run)
+	req, err := o.loadInstallRequest(ctx, run)
 	if err != nil {
 		return err
 	}
 
-	s := in.Server
+	s := req.Server
 	b, err := o.BootInfo(ctx, s)
 	rebooted := ended.BootID != "" && b.Boot != ended.BootID
 	switch {
 	case err != nil, b.Leaving:
-		return o.upgradeNotYet(run, s)
-	case p.runs(b, rebooted):
-		return o.awaitUpgraded(ctx, run, in, b)
+		return o.upgradePause(run, s)
+	case state.isRunningOn(b, rebooted):
+		return o.waitForUpgradedNode(ctx, run, req, b)
 	case rebooted:
-		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with schematic %q after its upgrade to %s: the new one was not installed, or did not start", s.Name, b.Tag, b.Schematic, p.Installer).
+		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with schematic %q after its upgrade to %s: the new one was not installed, or did not start", s.Name, b.Tag, b.Schematic, state.Installer).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.ServiceLogsCommand(s, "machined"), operation.RetryCommand(run))
-	case o.Now().Before(ended.RequestedAt.Add(o.Paced(upgradeStartTime))):
-		return o.upgradeNotYet(run, s)
+	case o.Now().Before(ended.RequestedAt.Add(o.Paced(upgradeStartDelay))):
+		return o.upgradePause(run, s)
 	}
 
-	if err := o.awaitRebootTurn(ctx, run, in); err != nil {
+	if err := o.waitUntilSafeToReboot(ctx, run, req); err != nil {
 		return err
 	}
 	if err := o.setCordon(ctx, run, s, true); err != nil {
 		return err
 	}
-	return o.orderUpgrade(ctx, run, s, b, p.Installer)
+	return o.requestUpgrade(ctx, run, s, b, state.Installer)
 }
 
-// setCordon cordons a worker for its upgrade, or ends that. Talos gives up unless the node is cordoned, and cannot do that itself while its config
-// has a taint or label that a worker may not set. Package reconcile ends a cordon that stays behind.
+// setCordon cordons a worker for its upgrade, or uncordons it. Talos aborts unless the node is cordoned, and cannot cordon it
+// itself while its config has a taint or label that a worker may not set. Package reconcile removes a cordon that is left
+// behind.
 func (o *Operations) setCordon(ctx context.Context, run *workflow.Run, s fleet.Server, cordon bool) error {
-	if s.Assignment.Role != fleet.Worker || joinedAs(run) != fleet.Ready {
+	if s.Assignment.Role != fleet.Worker || finalState(run) != fleet.Ready {
 		return nil
 	}
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
@@ -149,57 +150,57 @@ func (o *Operations) setCordon(ctx context.Context, run *workflow.Run, s fleet.S
 	return err
 }
 
-// runs reports whether a node runs the planned Talos. An installer that is not the factory's names no schematic: only the reboot
-// after the upgrade shows that the node has it.
-func (p *plan) runs(b talos.Booted, rebooted bool) bool {
-	schematic, _, _ := strings.Cut(path.Base(p.Installer), ":")
+// isRunningOn reports whether the boot b runs the planned Talos. An installer from outside the factory names no schematic, so
+// only the reboot after the upgrade shows that the node has it.
+func (state *installState) isRunningOn(b talos.Booted, rebooted bool) bool {
+	schematic, _, _ := strings.Cut(path.Base(state.Installer), ":")
 	switch {
-	case !p.installs(b.Tag):
+	case !state.isPlannedVersion(b.Tag):
 		return false
 	case len(schematic) != len(fleet.VanillaSchematic):
 		return rebooted
-	case b.Schematic == "": // an image from elsewhere
+	case b.Schematic == "": // not a factory image
 		return schematic == fleet.VanillaSchematic && len(b.Extensions) == 0
 	}
 	return b.Schematic == schematic
 }
 
-// orderOf reads the server and the cluster of an install, and refuses a server that has left the cluster meanwhile.
-func (o *Operations) orderOf(ctx context.Context, run *workflow.Run) (in operation.Request, err error) {
+// loadInstallRequest reads the install's server and cluster. It refuses a server that has since left the cluster.
+func (o *Operations) loadInstallRequest(ctx context.Context, run *workflow.Run) (req operation.Request, err error) {
 	op := run.Operation()
-	in.Kind = op.Kind
-	if in.Server, err = o.Store.Server(ctx, op.ServerID); err != nil {
-		return in, err
+	req.Kind = op.Kind
+	if req.Server, err = o.Store.Server(ctx, op.ServerID); err != nil {
+		return req, err
 	}
-	if err := operation.CheckSameCluster(op, in.Server); err != nil {
-		return in, err
+	if err := operation.CheckSameCluster(op, req.Server); err != nil {
+		return req, err
 	}
-	in.Cluster, err = o.Store.Cluster(ctx, op.ClusterID)
-	return in, err
+	req.Cluster, err = o.Store.Cluster(ctx, op.ClusterID)
+	return req, err
 }
 
-func (o *Operations) upgradeNotYet(run *workflow.Run, s fleet.Server) error {
-	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodeLook)).Within(o.Paced(operation.NodeReadyTimeout)).
+func (o *Operations) upgradePause(run *workflow.Run, s fleet.Server) error {
+	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodePollInterval)).Within(o.Paced(operation.NodeReadyTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
-// awaitRebootTurn has a control plane wait until etcd can do without it. The only member does not wait. One of two waits for a
-// third one that is being installed, or asks.
-func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in operation.Request) error {
-	name := in.Server.Name
+// waitUntilSafeToReboot has a control plane wait until etcd can do without it. A sole member does not wait. One of two members
+// waits for a third that is being installed, or asks a person.
+func (o *Operations) waitUntilSafeToReboot(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	name := req.Server.Name
 	answer, _ := run.Answer()
 	pair := false
-	way := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
-	err := o.WaitUntilSafeToStop(ctx, run, in, way, func(v etcd.Votes) bool {
-		whole := v.Problem == "" && v.IsVoter && v.Left == v.Voters-1
-		pair = whole && v.Voters == 2
-		return whole && v.Voters == 1 || pair && strings.TrimSpace(answer) == name
+	override := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
+	err := o.WaitUntilSafeToStop(ctx, run, req, override, func(v etcd.Votes) bool {
+		healthy := v.Problem == "" && v.IsVoter && v.Left == v.Voters-1
+		pair = healthy && v.Voters == 2
+		return healthy && v.Voters == 1 || pair && strings.TrimSpace(answer) == name
 	})
 	if !pair || fleet.KindOf(err) != fleet.Refused {
 		return err
 	}
 
-	third, err := o.joiningControlPlane(ctx, in)
+	third, err := o.joiningControlPlane(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -208,12 +209,12 @@ func (o *Operations) awaitRebootTurn(ctx context.Context, run *workflow.Run, in 
 	}
 	title := fmt.Sprintf("Reboot control plane %s into its new Talos?", name)
 	return workflow.Ask(fleet.Question{Title: title, Answers: []string{name}, Text: fmt.Sprintf(
-		"%s It has joined cluster %s with the Talos that was on its disk. etcd has two members: the Kubernetes API does not answer until it is back. To go on, answer %s", title, in.Cluster.Name, name)})
+		"%s It has joined cluster %s with the Talos that was on its disk. etcd has two members: the Kubernetes API does not answer until it is back. To go on, answer %s", title, req.Cluster.Name, name)})
 }
 
-// joiningControlPlane returns the name of another control plane whose install has yet to bring it into etcd; "" if there is none.
-func (o *Operations) joiningControlPlane(ctx context.Context, in operation.Request) (string, error) {
-	installs, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: verb.Install.Kind, Active: true})
+// joiningControlPlane returns the name of another control plane whose install has not yet joined it to etcd, or "".
+func (o *Operations) joiningControlPlane(ctx context.Context, req operation.Request) (string, error) {
+	installs, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: verb.Install.Kind, Active: true})
 	if err != nil {
 		return "", err
 	}
@@ -229,8 +230,8 @@ func (o *Operations) joiningControlPlane(ctx context.Context, in operation.Reque
 	return "", nil
 }
 
-// orderUpgrade notes the boot before it gives the order, so that a second run does not give it again.
-func (o *Operations) orderUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, b talos.Booted, installer string) error {
+// requestUpgrade records the boot ID before sending the request, so that a repeated step does not send it again.
+func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, b talos.Booted, installer string) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
@@ -243,7 +244,7 @@ func (o *Operations) orderUpgrade(ctx context.Context, run *workflow.Run, s flee
 	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.Boot, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
-	const force, cold = true, false // awaitRebootTurn has looked at etcd
+	const force, cold = true, false // waitUntilSafeToReboot has checked etcd
 	if err := node.Upgrade(ctx, installer, force, cold); err != nil {
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
 			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", b.Tag, installer, operation.RetryCommand(run))
@@ -255,23 +256,23 @@ func (o *Operations) orderUpgrade(ctx context.Context, run *workflow.Run, s flee
 	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 		return err
 	}
-	return o.upgradeNotYet(run, s)
+	return o.upgradePause(run, s)
 }
 
-// awaitUpgraded waits until Kubernetes and etcd have the node back in the boot that runs the planned Talos.
-func (o *Operations) awaitUpgraded(ctx context.Context, run *workflow.Run, in operation.Request, b talos.Booted) error {
-	s := in.Server
+// waitForUpgradedNode waits until the node is back in Kubernetes and etcd with the boot that runs the planned Talos.
+func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run, req operation.Request, b talos.Booted) error {
+	s := req.Server
 	if s.TalosVersion != b.Tag {
 		if err := o.Store.SetVersions(ctx, s.ID, b.Tag, s.KubernetesVersion); err != nil {
 			return err
 		}
 	}
-	if joinedAs(run) == fleet.Ready { // else a person has skipped that wait
+	if finalState(run) == fleet.Ready { // otherwise a person has skipped that wait
 		err := o.WaitForReadyQuietly(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) { return o.NotReadyAfterBoot(ctx, s, b.Boot) })
 		if err != nil {
 			return err
 		}
-		if err := o.WaitForEtcdRejoin(ctx, in); err != nil {
+		if err := o.WaitForEtcdRejoin(ctx, req); err != nil {
 			return err
 		}
 	}

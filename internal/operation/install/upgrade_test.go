@@ -44,7 +44,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			t.Errorf("its extensions are %v, %v", b.Extensions, err)
 		}
 
-		// The second member of etcd takes the quorum with it.
+		// Stopping the second etcd member loses the quorum.
 		second := l.AddFormerNode(t, 2, "cp-2", "v1.14.0")
 		op := l.Wait(t, l.StartInstall(t, "cp-2").ID, time.Minute)
 		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "etcd has two members") || second.Boots() != 1 {

@@ -14,37 +14,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A mainboard that is exchanged brings another UUID, and disks that Talos encrypted by nodeID do not open any more. The
-// UUID by which a server's Talos ran is remembered: META gives it back to Talos, and the node is as it was.
+// A new mainboard has another UUID, so disks that Talos encrypted by nodeID no longer open. The manager records the UUID under
+// which a server's Talos ran. META can give it back to Talos, which restores the node.
 
-// recovery is what a recovery of a UUID was ordered with.
-type recovery struct {
-	UUID string `json:"uuid,omitempty"` // "": the remembered one
+type recoverUUIDInput struct {
+	UUID string `json:"uuid,omitempty"` // "" means the recorded one
 }
 
-// RecoverUUID boots a server into its rescue system, has the META of its Talos say the UUID by which that ran before
-// ("": the remembered one), and boots the node again. Nothing else on the disk is changed.
+// RecoverUUID starts an operation that boots a server into its rescue system, writes its former UUID to META, and boots the node
+// again. An empty uuid means the recorded one. Nothing else on the disk is changed.
 func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (fleet.Operation, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
 	uuid = strings.ToLower(strings.TrimSpace(uuid))
-	if uuid, err = mayRecover(s, uuid); err != nil {
+	if uuid, err = resolveRecoveryUUID(s, uuid); err != nil {
 		return fleet.Operation{}, err
 	}
 	if err := o.CheckBootFromDisk(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recovery{uuid}})
+	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recoverUUIDInput{uuid}})
 	if err != nil {
 		return op, err
 	}
 	return op, o.Audit(ctx, actor, verb.RecoverUUID.Kind, "server", s.ID, "give Talos on "+s.Name+" the UUID "+uuid+" again, by META")
 }
 
-// mayRecover says which UUID is recovered.
-func mayRecover(s fleet.Server, uuid string) (string, error) {
+// resolveRecoveryUUID checks that the server's UUID can be recovered, and returns the UUID to restore.
+func resolveRecoveryUUID(s fleet.Server, uuid string) (string, error) {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
 		return "", fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, as far as is known; the rescue system would stop it without warning", s.Name).
 			WithHint("if it does not run: its health is looked at every minute, and once it is unhealthy this can be ordered")
@@ -65,8 +64,7 @@ func mayRecover(s fleet.Server, uuid string) (string, error) {
 	return uuid, fleet.CheckUUID(s.Name, uuid)
 }
 
-// OverrideUUID notes the UUID that the next install has META give to Talos, "" for the board's own. The machine is not
-// touched.
+// OverrideUUID records the UUID that the next install writes to META; "" means the board's own. The machine is not touched.
 func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) (fleet.Server, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
@@ -86,7 +84,7 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 
 	s.UUIDOverride = uuid
 	if uuid != "" {
-		if err := o.uniqueUUID(ctx, s); err != nil {
+		if err := o.checkUUIDUnique(ctx, s); err != nil {
 			return s, err
 		}
 	}
@@ -101,22 +99,22 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 	return s, o.Audit(ctx, actor, "server.override-uuid", "server", s.ID, text)
 }
 
-func (o *Operations) recoverUUIDWork() operation.Definition {
+func (o *Operations) recoverUUIDDefinition() operation.Definition {
 	steps := append(o.rescueSteps(),
 		workflow.Step{Name: "find the disk of Talos", Do: o.findTalosDisk},
-		workflow.Step{Name: "write the UUID", Do: o.writeUUID, Long: longFacts},
-		workflow.Step{Name: "boot Talos", Do: o.bootTalos, Long: longFacts},
-		workflow.Step{Name: "wait for the node", Do: o.waitRecovered, Long: operation.RestartStepTimeout},
-		workflow.Step{Name: stepWaitKubernetes, Do: o.waitKubernetes},
+		workflow.Step{Name: "write the UUID", Do: o.writeUUID, Long: rescueStepTimeout},
+		workflow.Step{Name: "boot Talos", Do: o.bootTalos, Long: rescueStepTimeout},
+		workflow.Step{Name: "wait for the node", Do: o.waitForRecoveredNode, Long: operation.RestartStepTimeout},
+		workflow.Step{Name: stepWaitKubernetes, Do: o.waitForNodeReady},
 		workflow.Step{Name: stepLabel, Do: o.labelNode},
 	)
 	return operation.Definition{
-		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.nodeSkips(), RetryPoint: rescueAgain(verb.RecoverUUID),
-		OnFail: o.rescueStopped, OnCancel: o.rescueStopped, NeedsNoCleanup: unarmed(steps),
+		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.joinSkipRules(), RetryPoint: rescueRetryPoint(verb.RecoverUUID),
+		OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: needsNoDisarm(steps),
 	}
 }
 
-// findTalosDisk finds the disk that Talos boots from: the one that was installed last, or else the only one with META.
+// findTalosDisk finds the disk that Talos boots from: the disk of the last install, or else the only one with a META partition.
 func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
@@ -139,7 +137,7 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Name))
 	case 1:
 		run.Log(ctx, "Talos is on disk %s", fleet.DescribeDisks(found))
-		return run.Set(ctx, planKey, plan{Disk: found[0], Firmware: s.Facts.Firmware})
+		return run.Set(ctx, installStateKey, installState{Disk: found[0], Firmware: s.Facts.Firmware})
 	}
 
 	return fleet.Errorf(fleet.Refused, "several disks of server %s have a Talos on them: %s", s.Name, fleet.DescribeDisks(found)).
@@ -147,19 +145,19 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 		WithHint("take the other ones out, or wipe them in the rescue system (%s): talosctl cannot tell either which one boots", fleet.Command("server ssh", s.Name))
 }
 
-// writeUUID has META say the UUID, unless the board says it.
+// writeUUID writes the UUID to META, unless the board already has it.
 func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	var in recovery
+	var in recoverUUIDInput
 	if err := run.Input(&in); err != nil {
 		return err
 	}
 
-	var p plan
-	if _, err := run.Get(planKey, &p); err != nil {
+	var state installState
+	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
 	uuid := in.UUID
@@ -169,10 +167,10 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
 	}
 
 	s.UUIDOverride = uuid
-	if err := o.uniqueUUID(ctx, s); err != nil {
+	if err := o.checkUUIDUnique(ctx, s); err != nil {
 		return err
 	}
-	_, session, disk, err := o.inRescue(ctx, run, s, p)
+	_, session, disk, err := o.connectAndFindDisk(ctx, run, s, state)
 	if err != nil {
 		return err
 	}
@@ -191,8 +189,8 @@ func (o *Operations) writeUUID(ctx context.Context, run *workflow.Run) error {
 		fmt.Sprintf("META gives %s UUID %s, by which its Talos ran, in place of %s of its new board", s.Name, uuid, s.Facts.UUID))
 }
 
-// waitRecovered waits for the node to answer with its cluster's certificates and the old UUID.
-func (o *Operations) waitRecovered(ctx context.Context, run *workflow.Run) error {
+// waitForRecoveredNode waits for the node to answer with its cluster's certificates and the old UUID.
+func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run) error {
 	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -221,10 +219,10 @@ func (o *Operations) waitRecovered(ctx context.Context, run *workflow.Run) error
 	}
 
 	hint := fleet.Advicef("look at the server's screen: it says whether its disks open. If they were encrypted by another UUID: %s", fleet.Command("server recover-uuid", s.Name, "--uuid", "UUID"))
-	follows, last, err := o.talosNotYet(ctx, run, s, driver, hint)
+	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return workflow.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+follows, o.Paced(nodeLook)).
-		Within(o.since(run, last, nodeGiveUp)).Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
+	return workflow.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+nextAction, o.Paced(nodePollInterval)).
+		Within(o.timeoutFrom(run, last, nodeStartTimeout)).Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// uuidFromMeta reads what META of a machine's first disk says in place of its UUID.
+// uuidFromMeta returns the UUID override in the META partition of a machine's first disk.
 func uuidFromMeta(t *testing.T, m *world.Machine) string {
 	t.Helper()
 	meta, err := world.ReadMeta(m.Disks[0])
@@ -25,7 +25,7 @@ func uuidFromMeta(t *testing.T, m *world.Machine) string {
 	return meta[world.MetaUUIDOverride]
 }
 
-// encryptByNodeID has every node of the cluster encrypt its disks by nodeID.
+// encryptByNodeID adds a patch that encrypts the disks of all nodes with a nodeID key.
 func encryptByNodeID(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 	t.Helper()
 	const text = "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}, ephemeral: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}}}\n"
@@ -35,7 +35,7 @@ func encryptByNodeID(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 	}
 }
 
-// A UUID that Talos could make no disk key of is replaced by META, once for all installs of the server.
+// A UUID from which Talos cannot derive a disk key is overridden in META, once for all installs of the server.
 func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 		if !audited {
 			t.Error("the override is not in the audit log")
 		}
-		// Once it is known again, the next install keeps it without being told.
+		// The next install keeps the override without being asked to.
 		if err := l.Store.SetState(t.Context(), s.ID, fleet.Ready, fleet.Known); err != nil {
 			t.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func TestABadUUIDIsOverriddenByMETAOnceAndForAll(t *testing.T) {
 	})
 }
 
-// An override can be noted by hand for the next install, and taken back.
+// An override can be set by hand for the next install, and cleared again.
 func TestAnOverrideIsNotedForTheNextInstall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestOneOfTwoServersWithOneUUIDIsGivenAnother(t *testing.T) {
 	})
 }
 
-// The board is exchanged: disks that are encrypted by nodeID do not open. META gives the old UUID back, and they do.
+// After a board change, disks encrypted by nodeID do not unlock. They do once META restores the old UUID.
 func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 	})
 }
 
-func TestARecoveryThatCannotBeIsRefused(t *testing.T) {
+func TestAnImpossibleUUIDRecoveryIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

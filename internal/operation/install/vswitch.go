@@ -16,18 +16,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// vswitchInput is where a server is to be.
+// vswitchInput is the input of a vSwitch change.
 type vswitchInput struct {
-	VSwitchID string `json:"vswitchID,omitempty"` // "": in none
+	VSwitchID string `json:"vswitchID,omitempty"` // "" means none
 }
 
-// SetVSwitch moves a dedicated server into a vSwitch and out of all others; "" only takes it out.
+// SetVSwitch starts an operation that moves a dedicated server into a vSwitch and out of all others. An empty vswitchID only removes it.
 func (o *Operations) SetVSwitch(ctx context.Context, actor, ref, vswitchID string) (fleet.Operation, error) {
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	if err := o.mayMove(ctx, s, vswitchID); err != nil {
+	if err := o.checkVSwitchMove(ctx, s, vswitchID); err != nil {
 		return fleet.Operation{}, err
 	}
 	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.VSwitch.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: vswitchInput{vswitchID}})
@@ -37,8 +37,8 @@ func (o *Operations) SetVSwitch(ctx context.Context, actor, ref, vswitchID strin
 	return op, o.Audit(ctx, actor, verb.VSwitch.Kind, "server", s.ID, "move "+s.Name+" to another vSwitch")
 }
 
-// mayMove refuses what Robot would, and to cut a node off from the private network of its cluster.
-func (o *Operations) mayMove(ctx context.Context, s fleet.Server, vswitchID string) error {
+// checkVSwitchMove refuses a move that Robot would reject, or that cuts a node off from its cluster's private network.
+func (o *Operations) checkVSwitchMove(ctx context.Context, s fleet.Server, vswitchID string) error {
 	v, err := fleet.VSwitch{AccountID: s.AccountID}, error(nil)
 	if vswitchID != "" {
 		if v, err = o.Store.VSwitch(ctx, vswitchID); err != nil {
@@ -66,30 +66,30 @@ func (o *Operations) mayMove(ctx context.Context, s fleet.Server, vswitchID stri
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", operation.UnassignCommand(s))
 }
 
-func (o *Operations) vswitchWork() operation.Definition {
-	return operation.Definition{Verb: verb.VSwitch, Steps: operation.FixedSteps(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Long: longMove})}
+func (o *Operations) vswitchDefinition() operation.Definition {
+	return operation.Definition{Verb: verb.VSwitch, Steps: operation.FixedSteps(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Long: vswitchStepTimeout})}
 }
 
-// Robot allows 100 changes of vSwitches an hour, and one at a time at each: of the operations that move servers of an account
-// to the same vSwitch, the oldest asks for all of them, and the others wait for what it notes.
+// Robot allows 100 vSwitch changes an hour, and one at a time per vSwitch. So the operations that move an account's servers to
+// the same vSwitch form a batch: the oldest calls Robot for all of them, and the others wait for the result that it records.
 
-// turn is who asks Robot for the server of an operation.
-type turn struct {
-	By   string `json:"by"`             // an operation
-	With string `json:"with,omitempty"` // the server of that operation
+// batchLeader is the operation that calls Robot on behalf of this one.
+type batchLeader struct {
+	OperationID string `json:"by"`
+	ServerName  string `json:"with,omitempty"`
 }
 
 const (
-	turnKey  = "turn"
-	movedKey = "moved" // the operations whose servers are where they are to be
+	batchLeaderKey = "turn"
+	movedKey       = "moved" // IDs of the operations whose servers have been moved
 )
 
-// longMove is how long one look at all vSwitches of an account may take: Robot tells the members of each by a call of its own.
-const longMove = 5 * time.Minute
+// vswitchStepTimeout allows for reading all vSwitches of an account. Robot needs one call for the members of each.
+const vswitchStepTimeout = 5 * time.Minute
 
 const (
-	vswitchLook = 10 * time.Second // a change takes Robot 10 to 120 s
-	turnLook    = 5 * time.Second
+	vswitchPollInterval = 10 * time.Second // a change takes Robot 10 to 120 s
+	leaderPollInterval  = 5 * time.Second
 )
 
 func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error {
@@ -109,17 +109,17 @@ func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error
 		}
 	}
 
-	var t turn
-	if _, err := run.Get(turnKey, &t); err != nil {
+	var leader batchLeader
+	if _, err := run.Get(batchLeaderKey, &leader); err != nil {
 		return err
 	}
-	there, err := o.movedBy(ctx, run, t)
+	moved, err := o.wasMovedByLeader(ctx, run, leader)
 	if err != nil {
 		return err
 	}
 
-	if !there {
-		if there, err = o.moveTogether(ctx, run, s, driver, v, t); !there {
+	if !moved {
+		if moved, err = o.moveBatch(ctx, run, s, driver, v, leader); !moved {
 			return err
 		}
 	}
@@ -127,12 +127,12 @@ func (o *Operations) changeVSwitch(ctx context.Context, run *workflow.Run) error
 	return o.Store.SetVSwitch(ctx, s.ID, in.VSwitchID)
 }
 
-// movedBy says whether another operation has seen the server of this one where it is to be.
-func (o *Operations) movedBy(ctx context.Context, run *workflow.Run, t turn) (bool, error) {
-	if t.By == "" || t.By == run.ID() {
+// wasMovedByLeader reports whether the batch leader has recorded this operation's server as moved.
+func (o *Operations) wasMovedByLeader(ctx context.Context, run *workflow.Run, leader batchLeader) (bool, error) {
+	if leader.OperationID == "" || leader.OperationID == run.ID() {
 		return false, nil
 	}
-	value, err := o.Store.OperationValue(ctx, t.By, movedKey)
+	value, err := o.Store.OperationValue(ctx, leader.OperationID, movedKey)
 	if err != nil || value == nil {
 		return false, err
 	}
@@ -141,32 +141,31 @@ func (o *Operations) movedBy(ctx context.Context, run *workflow.Run, t turn) (bo
 	return slices.Contains(moved, run.ID()), err
 }
 
-// moveTogether asks Robot for all servers that go the same way, if it is this operation's turn. It says whether its own
-// server is there.
-func (o *Operations) moveTogether(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, v fleet.VSwitch, t turn) (there bool, err error) {
-	if others, err := o.othersTurn(ctx, run, t); others || err != nil {
-		return false, cmp.Or(err, o.movesWith(t))
+// moveBatch has Robot move all servers of the batch if this operation is its leader. It reports whether its own server has been moved.
+func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, v fleet.VSwitch, leader batchLeader) (ownMoved bool, err error) {
+	if others, err := o.isOtherLeaderActive(ctx, run, leader); others || err != nil {
+		return false, cmp.Or(err, o.batchPause(leader))
 	}
-	all, err := o.movers(ctx, s.AccountID, v.ID, 1)
+	all, err := o.listMoves(ctx, s.AccountID, v.ID, 1)
 	if err != nil {
 		return false, err
 	}
 
-	first := mover{run.ID(), s}
+	first := vswitchMove{run.ID(), s}
 	if len(all) > 0 {
 		first = all[0]
 	}
-	if t.By != first.operation {
-		t = turn{first.operation, first.server.Name}
-		if err := run.Set(ctx, turnKey, t); err != nil {
+	if leader.OperationID != first.operationID {
+		leader = batchLeader{first.operationID, first.server.Name}
+		if err := run.Set(ctx, batchLeaderKey, leader); err != nil {
 			return false, err
 		}
 	}
 
-	if first.operation != run.ID() {
-		return false, o.movesWith(t)
+	if first.operationID != run.ID() {
+		return false, o.batchPause(leader)
 	}
-	if all, err = o.movers(ctx, s.AccountID, v.ID, mostMembers); err != nil {
+	if all, err = o.listMoves(ctx, s.AccountID, v.ID, maxVSwitchMembers); err != nil {
 		return false, err
 	}
 	ids := make([]string, len(all))
@@ -176,14 +175,14 @@ func (o *Operations) moveTogether(ctx context.Context, run *workflow.Run, s flee
 
 	moved, err := driver.SetVSwitch(ctx, ids, v.ProviderID)
 	if kind := fleet.KindOf(err); len(ids) > 1 && (kind == fleet.Invalid || kind == fleet.NotFound || kind == fleet.Refused) {
-		run.Warn(ctx, "Robot refuses to move %d servers together: %v", len(ids), err) // perhaps for one of them
+		run.Warn(ctx, "Robot refuses to move %d servers together: %v", len(ids), err) // perhaps because of only one of them
 		moved, err = driver.SetVSwitch(ctx, []string{s.ProviderID}, v.ProviderID)
 	}
 
 	var done []string
 	for _, m := range all {
 		if slices.Contains(moved, m.server.ProviderID) {
-			done = append(done, m.operation)
+			done = append(done, m.operationID)
 		}
 	}
 
@@ -197,47 +196,47 @@ func (o *Operations) moveTogether(ctx context.Context, run *workflow.Run, s flee
 		return true, nil
 	}
 	if fleet.KindOf(err) == fleet.Conflict {
-		err = workflow.Wait(fmt.Sprintf("Robot to move %s (%v)", some(all), err), o.Paced(vswitchLook)).
+		err = workflow.Wait(fmt.Sprintf("Robot to move %s (%v)", describeMoves(all), err), o.Paced(vswitchPollInterval)).
 			Within(o.Paced(operation.BusyTimeout)).Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return false, err
 }
 
-// othersTurn says whether the operation that asks Robot goes on. Hundreds may wait for it: they do not look at each other.
-func (o *Operations) othersTurn(ctx context.Context, run *workflow.Run, t turn) (bool, error) {
-	if t.By == run.ID() || t.With == "" {
+// isOtherLeaderActive reports whether another operation leads the batch and is still active. Hundreds may wait for it, so each
+// checks only the leader.
+func (o *Operations) isOtherLeaderActive(ctx context.Context, run *workflow.Run, leader batchLeader) (bool, error) {
+	if leader.OperationID == run.ID() || leader.ServerName == "" {
 		return false, nil
 	}
-	by, err := o.Store.Operation(ctx, t.By)
+	by, err := o.Store.Operation(ctx, leader.OperationID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}
 	return err == nil && !by.State.IsFinal(), err
 }
 
-func (o *Operations) movesWith(t turn) error {
-	return workflow.Wait("Robot to move it together with "+t.With, o.Paced(turnLook))
+func (o *Operations) batchPause(leader batchLeader) error {
+	return workflow.Wait("Robot to move it together with "+leader.ServerName, o.Paced(leaderPollInterval))
 }
 
-// mostMembers is how many servers a vSwitch may have.
-const mostMembers = 100
+const maxVSwitchMembers = 100
 
-// mover is an operation that moves a server.
-type mover struct {
-	operation string
-	server    fleet.Server
+// vswitchMove is an operation and the server that it moves.
+type vswitchMove struct {
+	operationID string
+	server      fleet.Server
 }
 
-// some names the servers of movers.
-func some(all []mover) string {
+// describeMoves names the first server and counts the rest.
+func describeMoves(all []vswitchMove) string {
 	if len(all) == 1 {
 		return "server " + all[0].server.Name
 	}
 	return fmt.Sprintf("server %s and %d more", all[0].server.Name, len(all)-1)
 }
 
-// movers lists the first operations that move servers of an account to a vSwitch ("": out of all), oldest first.
-func (o *Operations) movers(ctx context.Context, accountID, vswitchID string, most int) ([]mover, error) {
+// listMoves lists the oldest active operations that move an account's servers to the vSwitch, or out of all if vswitchID is "".
+func (o *Operations) listMoves(ctx context.Context, accountID, vswitchID string, limit int) ([]vswitchMove, error) {
 	active, err := o.Store.Operations(ctx, store.OperationFilter{Kind: verb.VSwitch.Kind, Active: true})
 	if err != nil || len(active) == 0 {
 		return nil, err
@@ -255,18 +254,18 @@ func (o *Operations) movers(ctx context.Context, accountID, vswitchID string, mo
 	for _, s := range servers {
 		byID[s.ID] = s
 	}
-	return sameWay(active, byID, vswitchID, most, func(id string) ([]byte, error) { return o.Store.OperationInput(ctx, id) })
+	return filterMoves(active, byID, vswitchID, limit, func(id string) ([]byte, error) { return o.Store.OperationInput(ctx, id) })
 }
 
-// sameWay finds, among operations that begin with the newest, the first that move their servers to a vSwitch. It reads no more inputs than
-// that takes.
-func sameWay(active []fleet.Operation, byID map[string]fleet.Server, vswitchID string, most int, input func(id string) ([]byte, error)) (all []mover, err error) {
+// filterMoves returns the oldest operations in active, which is ordered newest first, that move their servers to the vSwitch. It
+// reads no more inputs than needed.
+func filterMoves(active []fleet.Operation, byID map[string]fleet.Server, vswitchID string, limit int, input func(id string) ([]byte, error)) (all []vswitchMove, err error) {
 	for _, op := range slices.Backward(active) {
 		server, known := byID[op.ServerID]
 		if !known {
 			continue
 		}
-		if len(all) == most {
+		if len(all) == limit {
 			break
 		}
 		var in vswitchInput
@@ -278,7 +277,7 @@ func sameWay(active []fleet.Operation, byID map[string]fleet.Server, vswitchID s
 			return nil, err
 		}
 		if in.VSwitchID == vswitchID {
-			all = append(all, mover{op.ID, server})
+			all = append(all, vswitchMove{op.ID, server})
 		}
 	}
 

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// createVSwitch makes a vSwitch, as its owner does on Robot's pages.
+// createVSwitch creates a vSwitch, as its owner would in Robot.
 func createVSwitch(t *testing.T, l *operationtest.Lab, name string, vlan int) {
 	t.Helper()
 	form := url.Values{"name": {name}, "vlan": {fmt.Sprint(vlan)}}
@@ -80,7 +80,7 @@ func TestAServerIsMovedFromOneVSwitchToAnother(t *testing.T) {
 	})
 }
 
-// Robot allows 100 changes of vSwitches an hour, and none while one runs: servers that go the same way go together.
+// Robot allows 100 vSwitch changes an hour, and none while one is running. Servers with the same move share a call.
 func TestServersOfOneVSwitchAreMovedWithOneCall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestServersOfOneVSwitchAreMovedWithOneCall(t *testing.T) {
 		if err != nil || len(all) != 1 {
 			t.Fatalf("vSwitches %v, %v", all, err)
 		}
-		if _, err := l.NewEngine(workflow.Options{}); err != nil { // it takes orders, and carries out none
+		if _, err := l.NewEngine(workflow.Options{}); err != nil { // accepts operations, but runs none
 			t.Fatal(err)
 		}
 		reads := b.calls["robot /vswitch"]

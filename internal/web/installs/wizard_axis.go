@@ -86,17 +86,17 @@ func waitsOf(s install.PlannedInstall) []wait {
 }
 
 // saving says what a shorter way saves.
-func saving(s install.ShorterPlan) string {
-	if s.Saves >= time.Second {
-		return "Over " + page.Span(s.Saves) + " earlier"
+func saving(s install.Alternative) string {
+	if s.SavesTotal >= time.Second {
+		return "Over " + page.Span(s.SavesTotal) + " earlier"
 	}
-	return page.Span(s.Each) + " earlier for each, on the average"
+	return page.Span(s.SavesAverage) + " earlier for each, on the average"
 }
 
 // budgetText says what a plan takes from a budget.
 func budgetText(p install.Plan, b install.PlannedBudget) string {
 	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, page.Count(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
-	if back := b.Back.Sub(p.At); b.Used > 0 && back > 0 {
+	if back := b.RestoredAt.Sub(p.At); b.Used > 0 && back > 0 {
 		text += ", all back in " + page.Span(back)
 	}
 	return text

@@ -27,8 +27,8 @@ type wizardDisksData struct {
 // diskRow is one server with its disks.
 type diskRow struct {
 	Server  fleet.Server
-	Outlook []install.DiskOutlook // none: its disks are not known
-	Single  bool                  // one disk of 10 GB or more: none need be chosen
+	Outlook []install.DiskChoice // none: its disks are not known
+	Single  bool                 // one disk of 10 GB or more: none need be chosen
 }
 
 // unknown are servers that never said what disks they have.
@@ -89,7 +89,7 @@ func (s *Site) WizardDisks(r *http.Request) (page.View, error) {
 	for _, v := range d.Servers {
 		row := diskRow{Server: v}
 		if v.Assignment.Assigned() {
-			if row.Outlook, err = s.Operations.DiskOutlooks(ctx, v, d.options()); err != nil {
+			if row.Outlook, err = s.Operations.DiskChoices(ctx, v, d.options()); err != nil {
 				return page.View{}, err
 			}
 		}
@@ -181,7 +181,7 @@ type consequence struct {
 }
 
 // verdict says what a policy does to the disks of a machine, as they are known now.
-func verdict(l install.DiskOutlook, p fleet.DiskPolicy) consequence {
+func verdict(l install.DiskChoice, p fleet.DiskPolicy) consequence {
 	if l.Problem != "" {
 		return consequence{page.Attention, "Cannot", page.Upper(l.Problem)}
 	}
@@ -194,12 +194,12 @@ func verdict(l install.DiskOutlook, p fleet.DiskPolicy) consequence {
 		}
 	}
 
-	asked, also := strings.Join(c.Asks, " and "), ""
+	asked, also := strings.Join(c.ToConfirm, " and "), ""
 	if len(others) > 0 {
 		also = " " + page.Upper(strings.Join(others, " and ")) + " changes, too."
 	}
 	switch {
-	case c.Installed && len(c.Asks) > 0:
+	case c.Installed && len(c.ToConfirm) > 0:
 		return consequence{page.Attention, "Asks", "Talos is installed on it already, with the data of an earlier node. It asks before the node starts with that."}
 	case c.Installed:
 		return consequence{page.Ok, "Nothing is lost", "Talos is installed on it already. The node is upgraded if its version or schematic differs."}
@@ -207,11 +207,11 @@ func verdict(l install.DiskOutlook, p fleet.DiskPolicy) consequence {
 		return consequence{page.Ok, "Nothing is lost", "The disk was blank before the last install, which wrote another one."}
 	case len(c.Losses) == 0:
 		return consequence{page.Ok, "Nothing is lost", "The disk is blank."}
-	case len(c.Asks) == 0 && c.Provided != "" && p != fleet.WipeAll:
-		return consequence{page.Ok, "Nothing of yours is lost", "Only " + c.Provided + " is on it, as its provider put it there: nobody has worked with it." + also}
-	case len(c.Asks) > 0 && len(c.Notes) > 0:
+	case len(c.ToConfirm) == 0 && c.StockSystem != "" && p != fleet.WipeAll:
+		return consequence{page.Ok, "Nothing of yours is lost", "Only " + c.StockSystem + " is on it, as its provider put it there: nobody has worked with it." + also}
+	case len(c.ToConfirm) > 0 && len(c.Notes) > 0:
 		return consequence{page.Attention, "Asks", "It stops and asks before it touches " + asked + ": " + strings.Join(c.Notes, "; ") + "."}
-	case len(c.Asks) > 0:
+	case len(c.ToConfirm) > 0:
 		return consequence{page.Attention, "Asks", "It stops and asks before it touches " + asked + "."}
 	case l.Disk.IsBlank():
 		return consequence{page.Attention, "Hides", "The disk is blank. What would be booted from " + strings.Join(others, " and ") + " is hidden; nothing of it is lost."}

@@ -714,7 +714,7 @@ func ruleOption(d diskRow) templ.Component {
 }
 
 // diskOption is a disk: what it is, what is on it, and what each policy would do.
-func diskOption(d diskRow, l install.DiskOutlook) templ.Component {
+func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -920,7 +920,7 @@ func diskOption(d diskRow, l install.DiskOutlook) templ.Component {
 }
 
 // onDisk says what is on a disk: what is lost with it, or that it is blank.
-func onDisk(l install.DiskOutlook) []string {
+func onDisk(l install.DiskChoice) []string {
 	losses := l.Outcome(fleet.CleanOnly).Losses
 	if len(losses) == 0 {
 		return []string{page.Contents(l.Disk)}

@@ -10,9 +10,9 @@ import (
 
 func TestADiskWithAnInstalledTalosIsNeitherBlankNorOverwritten(t *testing.T) {
 	old := []install.DiskLoss{{Disk: "B1"}}
-	for _, c := range []install.DiskOutcome{{Policy: fleet.CleanOnly}, {Policy: fleet.CleanOnly, Losses: old, Asks: []string{"B1"}}, {Policy: fleet.WipeAll, Losses: old}} {
+	for _, c := range []install.DiskOutcome{{Policy: fleet.CleanOnly}, {Policy: fleet.CleanOnly, Losses: old, ToConfirm: []string{"B1"}}, {Policy: fleet.WipeAll, Losses: old}} {
 		c.Installed = true
-		l := install.DiskOutlook{Disk: fleet.Disk{Serial: "B1", Contents: []string{"META"}}, Outcomes: []install.DiskOutcome{c}}
+		l := install.DiskChoice{Disk: fleet.Disk{Serial: "B1", Contents: []string{"META"}}, Outcomes: []install.DiskOutcome{c}}
 		if got := verdict(l, c.Policy).Text; !strings.HasPrefix(got, "Talos is installed on it already") {
 			t.Errorf("%+v: %q", c, got)
 		}

@@ -88,7 +88,7 @@ func (d diskRow) becomes(p fleet.DiskPolicy) consequence {
 		return c
 	}
 	disk, err := fleet.ChooseDisk(d.Server.Name, d.Server.Assignment.InstallDisk, d.Server.Facts.Disks)
-	i := slices.IndexFunc(d.Outlook, func(l install.DiskOutlook) bool { return l.Disk.Name == disk.Name })
+	i := slices.IndexFunc(d.Outlook, func(l install.DiskChoice) bool { return l.Disk.Name == disk.Name })
 	if err != nil || i < 0 {
 		return consequence{page.Attention, "Asks", ""}
 	}

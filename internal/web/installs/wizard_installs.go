@@ -113,7 +113,7 @@ func (s *Site) installCards(ctx context.Context, d *installsData, all []fleet.Op
 			return err
 		}
 		run.Ways.Back = progress.InstallsAddress(d.Chosen...)
-		if run.Ways.Checksum, err = s.Operations.Checksum(ctx, op); err != nil {
+		if run.Ways.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
 			return err
 		}
 		d.Cards = append(d.Cards, installCard{Op: op, Run: run, Row: rows[i], Phases: cardPhases(op)})

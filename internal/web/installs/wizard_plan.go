@@ -143,7 +143,7 @@ func (s *Site) planned(ctx context.Context, d *wizardPlanData) (err error) {
 // promised counts the servers whose end is foretold, and choosing those that ask on which disk to install.
 func (d wizardPlanData) promised() (promised, choosing int) {
 	for _, row := range d.may() {
-		if row.Chooses {
+		if row.AsksForDisk {
 			choosing++
 		} else if !row.End.IsZero() {
 			promised++
@@ -215,16 +215,16 @@ func (s *Site) foreseen(ctx context.Context, v fleet.Server, policy fleet.DiskPo
 		f.consequence = consequence{page.Attention, "Asks", "It asks on which disk to install: " + err.Error() + "."}
 		return f, nil
 	}
-	all, err := s.Operations.DiskOutlooks(ctx, v, options)
+	all, err := s.Operations.DiskChoices(ctx, v, options)
 	if err != nil {
 		return f, err
 	}
 
-	i := slices.IndexFunc(all, func(l install.DiskOutlook) bool { return l.Disk.Name == disk.Name })
+	i := slices.IndexFunc(all, func(l install.DiskChoice) bool { return l.Disk.Name == disk.Name })
 	f.consequence, f.Lines = verdict(all[i], policy), onDisk(all[i])
 	f.Disk = page.Joined(page.DiskSize(disk.SizeBytes), disk.Model, "serial "+cmp.Or(disk.Serial, "unknown"))
 	c := all[i].Outcome(policy)
-	f.Unasked = !c.Installed && len(c.Losses) > len(c.Asks) && !all[i].Disk.IsBlank() && (c.Provided == "" || policy == fleet.WipeAll)
+	f.Unasked = !c.Installed && len(c.Losses) > len(c.ToConfirm) && !all[i].Disk.IsBlank() && (c.StockSystem == "" || policy == fleet.WipeAll)
 	return f, nil
 }
 
@@ -383,7 +383,7 @@ func (w wizard) flags() (flags string, fields []string) {
 }
 
 // shorterAddress is the plan that goes the shorter way; "" if that is nothing to be chosen here.
-func (d wizardPlanData) shorterAddress(s install.ShorterPlan) string {
+func (d wizardPlanData) shorterAddress(s install.Alternative) string {
 	w := d.wizard
 	switch {
 	case len(s.Order) > 0:

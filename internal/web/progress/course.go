@@ -104,7 +104,7 @@ func (s *Site) timeLeft(ctx context.Context, all []fleet.Operation) (string, err
 	defer s.ends.mu.Unlock()
 	now := time.Now()
 	if now.Sub(s.ends.at) > forecastKept {
-		ends, err := s.Operations.InstallsEnd(ctx)
+		ends, err := s.Operations.ForecastInstallEnds(ctx)
 		if err != nil {
 			return "", err
 		}

@@ -196,7 +196,7 @@ func (s *Site) Stops(ctx context.Context, all []operation.StopGroup, back string
 		}
 		d := StopData{Run: RunOf(op), Rows: rows, Shared: stop.BulkAnswer}
 		d.Run.Ways = WaysOn{Back: back, Name: rows[0].Name}
-		if d.Run.Ways.Checksum, err = s.Operations.Checksum(ctx, op); err != nil {
+		if d.Run.Ways.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
 			return nil, err
 		}
 		out = append(out, d)
@@ -220,7 +220,7 @@ func (s *Site) WaysOn(ctx context.Context, op fleet.Operation, back string) (w W
 	if op.State != fleet.Failed && op.State != fleet.Asking {
 		return w, nil
 	}
-	if w.Checksum, err = s.Operations.Checksum(ctx, op); err != nil {
+	if w.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
 		return w, err
 	}
 	called, err := s.ServerNames(ctx, op.ServerID)

@@ -138,7 +138,7 @@ func (s *Site) RescueServer(w http.ResponseWriter, r *http.Request) error {
 
 // BootServer leads the server out of the rescue system.
 func (s *Site) BootServer(w http.ResponseWriter, r *http.Request) error {
-	op, err := s.Operations.Boot(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
+	op, err := s.Operations.BootFromDisk(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
 		return s.Again(w, r, s.Server, err)
 	}
@@ -211,7 +211,7 @@ func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 	if p.Found == install.FoundRescue || p.Found == install.FoundMaintenance {
 		return s.Done(w, r, "/servers/"+r.PathValue("ref"), text)
 	}
-	return s.Answer(w, r, "/servers/"+r.PathValue("ref"), page.SentForm{ByAddress: true, Notice: &page.Notice{Tone: page.Attention, Text: text, Hint: p.Hint, Ways: p.Ways}})
+	return s.Answer(w, r, "/servers/"+r.PathValue("ref"), page.SentForm{ByAddress: true, Notice: &page.Notice{Tone: page.Attention, Text: text, Hint: p.Hint, Ways: p.Remedies}})
 }
 
 // MoveServer tells where a server that was added by hand is now.

@@ -37,7 +37,7 @@ func diskViews(d serverData) []diskView {
 				v.Kinds = append(v.Kinds, s.Kind)
 			}
 		}
-		for _, f := range d.Forecast.Fates {
+		for _, f := range d.Forecast.Effects {
 			if f.Disk == disk.Name {
 				v.Fate = f.Lines
 			}

@@ -67,7 +67,7 @@ func (s *Site) Settings(r *http.Request) (page.View, error) {
 	}
 
 	if page.Asking(r) {
-		d.Address = s.Operations.CheckAddress(r.Context())
+		d.Address = s.Operations.CheckPublicAddress(r.Context())
 		v.Address, v.Wants = "/settings?ask=now", nil // what was answered is of one moment
 	}
 	if d.Made != nil {

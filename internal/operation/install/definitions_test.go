@@ -12,8 +12,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// A description names steps by what they are called here: one that is misspelt would be found by nobody.
-func TestDescriptionsAndWorksAgree(t *testing.T) {
+// Verbs refer to steps by name, so a misspelt name would silently match nothing.
+func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
 	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
 	node.New(o.Runner)
@@ -29,7 +29,7 @@ func TestDescriptionsAndWorksAgree(t *testing.T) {
 		var steps []string
 		if w.Kind == verb.Install.Kind {
 			for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
-				for _, s := range o.withUpgrade(o.installSteps(boot)) {
+				for _, s := range o.withUpgradeStep(o.installSteps(boot)) {
 					steps = append(steps, s.Name)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-func TestEachRestartIsRougherThanTheLast(t *testing.T) {
+func TestRestartsEscalate(t *testing.T) {
 	const (
 		on, ssh, soft, hard, cycle = provider.PowerOn, operation.SSHReboot, provider.SoftReset, provider.HardReset, provider.PowerCycle
 	)
@@ -34,9 +34,9 @@ func TestEachRestartIsRougherThanTheLast(t *testing.T) {
 		{"nobody can do anything", nil, list{ssh}, ""},
 		{"only what is ignored", list{soft}, list{ssh, soft}, ""},
 	} {
-		var done []order
+		var done []resetAttempt
 		for _, kind := range c.done {
-			done = append(done, order{kind, time.Time{}})
+			done = append(done, resetAttempt{kind, time.Time{}})
 		}
 		if got := nextReset(c.offered, done); got != c.want {
 			t.Errorf("%s: %q after %v of %v, want %q", c.why, got, c.done, c.offered, c.want)

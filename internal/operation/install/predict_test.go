@@ -13,13 +13,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A Cloud server carries the system that it was ordered with. Nobody is asked about that, unless somebody has worked with it.
-func TestWhatACloudServerWasOrderedWithIsNobodysData(t *testing.T) {
+// A Cloud server carries the system that it was ordered with. The install asks about it only if it shows signs of use.
+func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why    string
 		system world.Delivered
-		asks   string // "": it does not
+		asks   string // "" if there is no question
 	}{
 		{"as it was delivered", world.Delivered{}, ""},
 		{"somebody logged in", world.Delivered{Journal: world.Used()}, "somebody has logged in to it"},
@@ -55,7 +55,7 @@ func TestWhatACloudServerWasOrderedWithIsNobodysData(t *testing.T) {
 	}
 }
 
-// The disk of a Cloud server that was made over the API has neither a WWID nor a serial number.
+// The disk of a Cloud server created through the API has neither a WWID nor a serial number.
 func TestOurOwnDiskIsKnownWithoutAName(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -80,7 +80,7 @@ func TestOurOwnDiskIsKnownWithoutAName(t *testing.T) {
 		if err != nil || len(p.Servers[0].Questions) > 0 {
 			t.Errorf("planned are %+v, %v", p.Servers, err)
 		}
-		l.Machine(t, "control-plane-1").PowerCut() // while its etcd has the quorum, it is not stopped
+		l.Machine(t, "control-plane-1").PowerCut() // a control plane is not stopped while its etcd has the quorum
 		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
@@ -92,8 +92,8 @@ func TestOurOwnDiskIsKnownWithoutAName(t *testing.T) {
 	})
 }
 
-// Plan, dry run, wizard and server page refuse what the install would refuse after its restart.
-func TestWhatWouldStopAnInstallIsSaidBefore(t *testing.T) {
+// The plan, dry run, wizard and server page reject whatever the install would reject after its restart.
+func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -124,7 +124,7 @@ func TestWhatWouldStopAnInstallIsSaidBefore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			outlook, err := l.Ops.DiskOutlooks(t.Context(), s, install.Options{})
+			outlook, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -132,16 +132,16 @@ func TestWhatWouldStopAnInstallIsSaidBefore(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			said := []string{outlook[0].Problem, page.Refused}
+			reply := []string{outlook[0].Problem, page.Refusal}
 			for _, all := range [][]install.Problem{plan.Servers[0].Problems, dry.Problems} {
 				if (len(all) == 1) != (tc.text != "") {
 					t.Fatalf("%q: %+v", tc.text, all)
 				}
 				if len(all) > 0 {
-					said = append(said, all[0].Text)
+					reply = append(reply, all[0].Text)
 				}
 			}
-			for _, text := range said {
+			for _, text := range reply {
 				if !strings.Contains(text, tc.text) {
 					t.Errorf("%q is not said in %q", tc.text, text)
 				}

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// What is foreseen for a disk is what the install decides by.
+// The prediction for a disk matches the install's decision.
 func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
 			{Name: "sdb", WWID: "naa.4", Serial: "SMALL", SizeBytes: 1 << 30},
 		}}
 		s.Installed = fleet.InstallRecord{Disk: "eui.2", Serial: "OURS", ClusterID: c.ID, Cluster: c.Name, At: time.Now()}
-		all, err := l.Ops.DiskOutlooks(t.Context(), s, install.Options{})
+		all, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
 		if err != nil || len(all) != 4 {
 			t.Fatalf("%+v, %v", all, err)
 		}
@@ -41,7 +41,7 @@ func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
 			disk   int
 			policy fleet.DiskPolicy
 			asks   string
-			lost   int // lines of the disk itself
+			lost   int // lines about the disk itself
 		}{
 			{"foreign data is asked about", 0, fleet.CleanOnly, "DATA", 1},
 			{"foreign data is not ours", 0, fleet.WipeOurs, "DATA", 1},
@@ -57,7 +57,7 @@ func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
 					lost = len(loss.Lines)
 				}
 			}
-			if slices.Contains(o.Asks, tc.asks) != (tc.asks != "") || lost != tc.lost {
+			if slices.Contains(o.ToConfirm, tc.asks) != (tc.asks != "") || lost != tc.lost {
 				t.Errorf("%s: %+v", tc.why, o)
 			}
 		}

@@ -9,10 +9,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// InstallsEnd forecasts when each install that is under way ends, by its server. Those that ask a person are not in it, nor
-// those that wait for what does not come.
-func (o *Operations) InstallsEnd(ctx context.Context) (map[string]time.Time, error) {
-	in, err := o.planInput(ctx, nil, Options{})
+// ForecastInstallEnds predicts when each active install ends, by server ID. It omits installs that are asking a person or
+// waiting for something that will not happen.
+func (o *Operations) ForecastInstallEnds(ctx context.Context) (map[string]time.Time, error) {
+	in, err := o.loadForecastInput(ctx, nil, Options{})
 	if err != nil {
 		return nil, err
 	}
@@ -25,10 +25,10 @@ func (o *Operations) InstallsEnd(ctx context.Context) (map[string]time.Time, err
 	for _, op := range asking {
 		asks[op.ServerID] = true
 	}
-	var jobs []job
+	var jobs []installJob
 	for _, j := range in.jobs {
 		if !asks[j.ServerID] {
-			j.hidden = false
+			j.alreadyRunning = false
 			jobs = append(jobs, j)
 		}
 	}

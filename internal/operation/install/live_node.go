@@ -6,9 +6,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// noLiveNode refuses to install over a node that somebody else made, or that came up after its install had stopped. It asks now: what
-// was noted may be old.
-func (o *Operations) noLiveNode(ctx context.Context, s fleet.Server) error {
+// checkNoLiveNode refuses to install over a node that was created externally, or that came up after its install had stopped. It
+// probes the server now, because the records may be stale.
+func (o *Operations) checkNoLiveNode(ctx context.Context, s fleet.Server) error {
 	if s.State == fleet.Broken && o.RunsAsNode(ctx, s) {
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster, though its install had stopped; another one would wipe it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
@@ -24,10 +24,10 @@ func (o *Operations) noLiveNode(ctx context.Context, s fleet.Server) error {
 	if err != nil {
 		return err
 	}
-	return o.installable(s)
+	return o.checkInstallable(s)
 }
 
-func runsAlready(s fleet.Server) error {
+func unadoptedNodeError(s fleet.Server) error {
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos already, as a node of its cluster that was not installed here", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
 		WithHint("take it over: %s. To install it anew all the same, take it out of its cluster after that", fleet.Command("server adopt", s.Name))

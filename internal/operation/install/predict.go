@@ -13,31 +13,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
-// Who says beforehand what an install would do asks package verdict, as the install itself does: by the records, and by what
-// the machine said of itself last.
+// Predictions of an install use package verdict, as the install itself does. They rely on the records and on the machine's last facts.
 
-// foreseen gives the verdict on an install that is not begun. maintenance says that a Talos in maintenance mode is known to
-// answer.
-func (o *Operations) foreseen(ctx context.Context, s fleet.Server, options Options, maintenance bool) (verdict.Verdict, fleet.DiskPolicy, error) {
-	c, err := o.caseOf(ctx, s, options)
+// predictVerdict returns the verdict on an install that has not started. maintenance is set if Talos is known to answer in
+// maintenance mode.
+func (o *Operations) predictVerdict(ctx context.Context, s fleet.Server, options Options, maintenance bool) (verdict.Verdict, fleet.DiskPolicy, error) {
+	c, err := o.verdictInput(ctx, s, options)
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
 	c.Maintenance = maintenance
 	if !maintenance {
-		if c.Image, err = o.knownImage(ctx, s, options); err != nil {
+		if c.Image, err = o.predictImage(ctx, s, options); err != nil {
 			return verdict.Verdict{}, "", err
 		}
 	}
 	return verdict.Foresee(c), c.Policy, nil
 }
 
-// knownImage is what can be told of the image without a word to the factory: nothing, if the server's config cannot be made.
-func (o *Operations) knownImage(ctx context.Context, s fleet.Server, options Options) (verdict.Image, error) {
+// predictImage describes the image without contacting the factory. It returns the zero value if the server's config cannot be rendered.
+func (o *Operations) predictImage(ctx context.Context, s fleet.Server, options Options) (verdict.Image, error) {
 	boot := options.Boot
 	if boot == fleet.BootAuto {
 		var err error
-		if boot, _, err = o.betterBoot(ctx, s); err != nil {
+		if boot, _, err = o.preferredBootMethod(ctx, s); err != nil {
 			return verdict.Image{}, err
 		}
 	}
@@ -49,33 +48,33 @@ func (o *Operations) knownImage(ctx context.Context, s fleet.Server, options Opt
 	}
 	made, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
-		return verdict.Image{}, ctx.Err() // it is refused for that
+		return verdict.Image{}, ctx.Err() // the install is refused for that anyway
 	}
-	sector, err := sectorOf(made)
+	sector, err := imageSectorSize(made)
 	return verdict.Image{File: o.Factory.ImageURL("", made.Input.TalosVersion, "metal", string(s.Architecture)), Sector: sector}, err
 }
 
-// sectorOf is the size of the sectors, in bytes, of the disks that the factory makes a server's image for.
-func sectorOf(made patches.Made) (int, error) {
+// imageSectorSize returns the disk sector size, in bytes, for which the factory builds the server's image.
+func imageSectorSize(made patches.Made) (int, error) {
 	what, err := imagefactory.ParseSchematic(made.Schematic.YAML)
 	return cmp.Or(int(what.SectorSize), 512), err
 }
 
-// foresee says what would refuse an install of the server now, and what it would ask.
-func (o *Operations) foresee(ctx context.Context, s fleet.Server, options Options, maintenance bool) (problems []Problem, questions []string, err error) {
+// predictProblems returns why an install of the server would be refused now, and what it would ask.
+func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, options Options, maintenance bool) (problems []Problem, questions []string, err error) {
 	refused := func(err error) {
 		problems = append(problems, problemFrom(err))
 	}
-	if err := cmp.Or(o.mayInstall(ctx, s), o.reachableBy(s, options.Delivery)); err != nil {
+	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
 		if ctx.Err() != nil {
 			return nil, nil, ctx.Err()
 		}
 		refused(err)
-	} else if err := o.checkVersion(ctx, s, maintenance || options.Boot == fleet.BootKexec); err != nil {
+	} else if err := o.checkTalosVersion(ctx, s, maintenance || options.Boot == fleet.BootKexec); err != nil {
 		refused(err)
 	}
 
-	if err := o.mayKexec(s); err != nil && options.Boot == fleet.BootKexec && !maintenance {
+	if err := o.checkKexecPossible(s); err != nil && options.Boot == fleet.BootKexec && !maintenance {
 		refused(err)
 	}
 	busy, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true, Limit: 1})
@@ -94,19 +93,19 @@ func (o *Operations) foresee(ctx context.Context, s fleet.Server, options Option
 		return problems, []string{"its disks are not known yet: it asks if the one to install on holds data"}, nil
 	}
 
-	if err := o.checkIdentity(ctx, s); err != nil && !options.OverrideUUID {
+	if err := o.checkUUID(ctx, s); err != nil && !options.OverrideUUID {
 		refused(err)
 	}
-	if !s.Assignment.Assigned() { // refused already
+	if !s.Assignment.Assigned() { // already refused above
 		return problems, nil, nil
 	}
 
-	v, _, err := o.foreseen(ctx, s, options, maintenance)
+	v, _, err := o.predictVerdict(ctx, s, options, maintenance)
 	for _, err := range v.Refusals {
 		refused(err)
 	}
 	if v.Installed {
-		if err := o.foreseeUpgrade(ctx, s); err != nil {
+		if err := o.precheckUpgradable(ctx, s); err != nil {
 			refused(err)
 		}
 	}
@@ -116,34 +115,35 @@ func (o *Operations) foresee(ctx context.Context, s fleet.Server, options Option
 	return problems, questions, err
 }
 
-// foreseeUpgrade is checkUpgradable for the Talos that answers in maintenance mode now. What cannot be found out is left to the install.
-func (o *Operations) foreseeUpgrade(ctx context.Context, s fleet.Server) error {
+// precheckUpgradable runs checkUpgradable on the Talos that answers in maintenance mode now. Anything that cannot be determined
+// is left to the install.
+func (o *Operations) precheckUpgradable(ctx context.Context, s fleet.Server) error {
 	made, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return nil //nolint:nilerr // one of the problems already
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookBriefly)
+	ctx, cancel := context.WithTimeout(ctx, previewProbeTimeout)
 	defer cancel()
-	version, facts, err := o.ask(ctx, s, "")
+	version, facts, err := o.queryMaintenance(ctx, s, "")
 	if _, installed := verdict.SystemDisk(facts); err != nil || !installed {
 		return nil //nolint:nilerr // it does not say, or was wiped since its facts were read
 	}
 	return checkUpgradable(s, made, version.Tag)
 }
 
-// lookBriefly is how long a machine has to answer that somebody only wants to know of what an install would do to it.
-const lookBriefly = time.Second
+// previewProbeTimeout is how long a machine may take to answer for a mere prediction.
+const previewProbeTimeout = time.Second
 
-// inMaintenance says of each server whether a Talos in maintenance mode answers there. Only servers that were added by hand
-// are installed from it, so only they are looked at.
-func (o *Operations) inMaintenance(ctx context.Context, servers ...fleet.Server) map[string]bool {
-	ctx, cancel := context.WithTimeout(ctx, lookBriefly)
+// probeMaintenanceMode reports, by server ID, whether Talos answers in maintenance mode. It probes only manually added servers,
+// because only they are installed from that mode.
+func (o *Operations) probeMaintenanceMode(ctx context.Context, servers ...fleet.Server) map[string]bool {
+	ctx, cancel := context.WithTimeout(ctx, previewProbeTimeout)
 	defer cancel()
 	found := make([]bool, len(servers))
 	operation.ForEachParallel(len(servers), func(i int) {
 		if s := servers[i]; s.Provider == fleet.Manual && !s.IsNode() {
-			door := o.ProbeTalos(ctx, s)
-			found[i] = door.Err == nil && !door.Configured
+			probe := o.ProbeTalos(ctx, s)
+			found[i] = probe.Err == nil && !probe.Configured
 		}
 	})
 	out := map[string]bool{}
