@@ -12,30 +12,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A node that runs gets the machine config that the records make. Talos never reboots it for that: what needs a reboot is written to its
-// disk once its pods have left, and then the node is rebooted as by Reboot. A node that needs none passes these steps without a stop.
-func (o *Operations) applyWork() operation.Definition {
+// An apply gives a running node the machine config rendered from the records. Talos never reboots on its own for it: a config
+// that needs a reboot is staged once the pods have left, and the node is then rebooted as in a reboot operation. Otherwise the
+// reboot steps do nothing.
+func (o *Operations) applyDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Apply, Precheck: o.mayApplyToNode, Confirmation: o.askApply, RetryPoint: o.applyAgain, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Verb: verb.Apply, Precheck: o.checkApplyAndName, Confirmation: o.applyQuestion, RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ApplyOptions
 			err := run.Input(&options)
-			give := workflow.Step{Name: "give it the config", Do: o.give}
-			steps := []workflow.Step{give}
+			send := workflow.Step{Name: "give it the config", Do: o.sendConfig}
+			steps := []workflow.Step{send}
 			if options.Reboots() {
-				steps = o.around(options.MovesPods(), give, workflow.Step{Name: "reboot the server", Do: o.rebootConfigured})
+				steps = o.withDowntimeSteps(options.MovesPods(), send, workflow.Step{Name: "reboot the server", Do: o.rebootWithNewConfig})
 			}
 
 			for i, s := range steps {
-				if s.Name != give.Name {
-					steps[i].Do = ifReboots(s.Do)
+				if s.Name != send.Name {
+					steps[i].Do = onlyIfRebooting(s.Do)
 				}
 			}
-			steps = append([]workflow.Step{{Name: compareStep, Do: o.compare}}, steps...)
-			if options.Mode == verb.ApplyTry { // it must be free for who has it kept
+			steps = append([]workflow.Step{{Name: compareStep, Do: o.compareConfigs}}, steps...)
+			if options.Mode == verb.ApplyTry { // end now, so that the server is free for "server keep"
 				return steps, err
 			}
-			return append(steps, workflow.Step{Name: "wait for its services", Do: o.settle}), err
+			return append(steps, workflow.Step{Name: "wait for its services", Do: o.finishApply}), err
 		},
 	}
 }
@@ -44,170 +45,171 @@ const (
 	compareStep = "compare the configs"
 	applyKey    = "apply"
 
-	restartsAfter = 15 * time.Second // Talos has begun by then to restart what a config changes
-	holdsAfter    = 5 * time.Second  // the rest is in effect by then: addresses, routes, rules of the firewall
-	serviceLook   = 2 * time.Second
-	busyGiveUp    = 5 * time.Minute
-	serviceGiveUp = 10 * time.Minute
+	serviceRestartDelay = 15 * time.Second // until Talos has begun to restart the affected services
+	configEffectDelay   = 5 * time.Second  // until addresses, routes and firewall rules are in effect
+	servicePollInterval = 2 * time.Second
+	nodeBusyTimeout     = 5 * time.Minute
+	serviceTimeout      = 10 * time.Minute
 )
 
-// applied is what is remembered of an apply. It holds no secrets.
-type applied struct {
-	Reboots  bool      `json:"reboots,omitempty"`
-	Given    time.Time `json:"given,omitzero"`
-	When     string    `json:"when,omitempty"`     // what changes, and when it takes effect
-	Services []string  `json:"services,omitempty"` // that restart
-	Later    []string  `json:"later,omitempty"`    // what it runs then, but follows after its next boot only
-	Parts    []string  `json:"parts,omitempty"`    // of Kubernetes that get another version
-	Unwell   bool      `json:"unwell,omitempty"`   // the node was not well before: the new config may be what mends it, or may not
-	Holds    bool      `json:"holds,omitempty"`    // some of it is in effect at once, and may keep the node from working
-	Heard    time.Time `json:"heard,omitzero"`     // what its kubelet had said last when the config was in effect, by the clock of the node
+// applyState is the stored progress of an apply. It holds no secrets.
+type applyState struct {
+	Reboots      bool      `json:"reboots,omitempty"`
+	SentAt       time.Time `json:"given,omitzero"`
+	Summary      string    `json:"when,omitempty"`     // what changes, and when it takes effect
+	Services     []string  `json:"services,omitempty"` // the services that restart
+	AfterReboot  []string  `json:"later,omitempty"`    // settings that are applied but take effect only at the next boot
+	Components   []string  `json:"parts,omitempty"`    // Kubernetes components whose version changes
+	WasUnhealthy bool      `json:"unwell,omitempty"`   // the new config may or may not repair the node
+	MayDisrupt   bool      `json:"holds,omitempty"`    // some changes take effect at once and may break the node
+	Heartbeat    time.Time `json:"heard,omitzero"`     // the kubelet's last heartbeat once the config was in effect, by the node's clock
 }
 
-func appliedIn(run *workflow.Run) (a applied, err error) {
-	_, err = run.Get(applyKey, &a)
-	return a, err
+func loadApplyState(run *workflow.Run) (state applyState, err error) {
+	_, err = run.Get(applyKey, &state)
+	return state, err
 }
 
-// mayApplyToNode is mayApply that also refuses a node that somebody has renamed: its name would change back, and its pods stop with that.
-func (o *Operations) mayApplyToNode(ctx context.Context, in operation.Request) error {
-	if err := o.mayApply(ctx, in); err != nil {
+// checkApplyAndName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
+// stops its pods.
+func (o *Operations) checkApplyAndName(ctx context.Context, req operation.Request) error {
+	if err := o.checkApply(ctx, req); err != nil {
 		return err
 	}
-	return o.checkNameIfUp(ctx, in)
+	return o.checkNodeNameIfUp(ctx, req)
 }
 
-// ifReboots is a step that only a node which reboots has to go.
-func ifReboots(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+// onlyIfRebooting wraps a step so that it does nothing unless the apply reboots the node.
+func onlyIfRebooting(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		a, err := appliedIn(run)
-		if err != nil || !a.Reboots {
+		state, err := loadApplyState(run)
+		if err != nil || !state.Reboots {
 			return err
 		}
 		return do(ctx, run)
 	}
 }
 
-// compare decides what is to be done. Of the control planes of a cluster, one at a time gets its config: their API servers may restart.
-func (o *Operations) compare(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// compareConfigs decides what the apply must do. Control planes get their configs one at a time, because their API servers may restart.
+func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	l, err := o.outlook(ctx, in)
+	plan, err := o.planApply(ctx, req)
 	if err != nil {
-		return o.notNow(in, err)
+		return o.waitIfUnavailable(req, err)
 	}
-	if l.Deadly != "" {
-		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", l.Deadly, fleet.Command("server encrypt", in.Server.Name))
+	if plan.Deadly != "" {
+		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.Deadly, fleet.Command("server encrypt", req.Server.Name))
 	}
-	if l.nothing() {
-		run.Log(ctx, "%s", l.says(in))
+	if plan.isNoop() {
+		run.Log(ctx, "%s", plan.noopMessage(req))
 		return nil
 	}
-	if operation.HasVote(in) {
-		if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
+	if operation.HasVote(req) {
+		if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 			return err
 		}
 	}
-	for _, w := range l.warnings {
-		run.Warn(ctx, "%s", withHint(w))
+	for _, w := range plan.warnings {
+		run.Warn(ctx, "%s", formatWithHint(w))
 	}
-	a, err := appliedIn(run) // an earlier try may wait for parts that this one does not change
+	state, err := loadApplyState(run) // an earlier attempt may wait for components that this one does not change
 	if err != nil {
 		return err
 	}
-	return run.Set(ctx, applyKey, applied{Reboots: l.reboots, When: l.when(), Services: l.Verdict.Services, Parts: a.Parts, Unwell: in.Server.State != fleet.Ready})
+	return run.Set(ctx, applyKey, applyState{Reboots: plan.reboots, Summary: plan.summary(), Services: plan.Verdict.Services, Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready})
 }
 
-// give gives the node the config as the records make it at this moment.
-func (o *Operations) give(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// sendConfig sends the node the config rendered from the current records.
+func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	a, err := appliedIn(run)
+	state, err := loadApplyState(run)
 	if err != nil {
 		return err
 	}
-	var p probation
-	if _, err := run.Get(probationKey, &p); err != nil {
+	var trial networkTrial
+	if _, err := run.Get(networkTrialKey, &trial); err != nil {
 		return err
 	}
-	if !p.Ordered.IsZero() {
-		if err := o.prove(ctx, run, in, p); err != nil {
+	if !trial.RequestedAt.IsZero() {
+		if err := o.verifyNetworkTrial(ctx, run, req, trial); err != nil {
 			return err
 		}
-		return o.sayGiven(ctx, run, in, a, len(a.Later) > 0)
+		return o.logApplied(ctx, run, req, state, len(state.AfterReboot) > 0)
 	}
-	return o.giveNew(ctx, run, in, a)
+	return o.sendNewConfig(ctx, run, req, state)
 }
 
-// giveNew is give for a node that is not on probation.
-func (o *Operations) giveNew(ctx context.Context, run *workflow.Run, in operation.Request, a applied) error {
-	if err := o.awaitTriedNetwork(ctx, in); err != nil { // this apply may keep it
+// sendNewConfig is the part of sendConfig for a node that is not in a network trial.
+func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req operation.Request, state applyState) error {
+	if err := o.waitForUserNetworkTrial(ctx, req); err != nil { // this apply may make that trial permanent
 		return err
 	}
-	l, err := o.outlook(ctx, in)
+	plan, err := o.planApply(ctx, req)
 	switch {
 	case err != nil:
-		return o.notNow(in, err)
-	case l.reboots && !a.Reboots && l.how != "":
-		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", in.Server.Name).WithHint("%s", operation.RetryCommand(run))
-	case l.changesNetwork() && (l.reboots || l.how == talos.AtOnce):
-		err = o.WaitForNetworkCanary(ctx, run, in, l.Diff.NetworkChanges().ChangeNames())
+		return o.waitIfUnavailable(req, err)
+	case plan.reboots && !state.Reboots && plan.mode != "":
+		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
+	case plan.changesNetwork() && (plan.reboots || plan.mode == talos.AtOnce):
+		err = o.WaitForNetworkCanary(ctx, run, req, plan.Diff.NetworkChanges().ChangeNames())
 	}
-	if err != nil || l.how == "" {
+	if err != nil || plan.mode == "" {
 		return err
 	}
 
-	if err := o.checkName(ctx, in); err != nil {
-		return o.notNow(in, err)
+	if err := o.checkNodeName(ctx, req); err != nil {
+		return o.waitIfUnavailable(req, err)
 	}
 
-	a.Given, a.When, a.Services, a.Later = o.Now(), l.when(), l.Verdict.Services, l.inert()
-	a.Holds = l.how == talos.AtOnce && l.Verdict.MayDisruptNow()
-	if a.Reboots || l.how == talos.AtOnce {
-		a.Parts = both(a.Parts, l.parts)
+	state.SentAt, state.Summary, state.Services, state.AfterReboot = o.Now(), plan.summary(), plan.Verdict.Services, plan.deferredSettings()
+	state.MayDisrupt = plan.mode == talos.AtOnce && plan.Verdict.MayDisruptNow()
+	if state.Reboots || plan.mode == talos.AtOnce {
+		state.Components = union(state.Components, plan.components)
 	}
-	if err := run.Set(ctx, applyKey, a); err != nil {
+	if err := run.Set(ctx, applyKey, state); err != nil {
 		return err
 	}
 	switch {
-	case l.onProbation():
-		return o.beginProbation(ctx, run, in, l)
-	case l.how == talos.OnTrial:
-		err = o.begin(ctx, run, in, l)
+	case plan.needsNetworkTrial():
+		return o.startNetworkTrial(ctx, run, req, plan)
+	case plan.mode == talos.OnTrial:
+		err = o.recordTrialStart(ctx, run, req, plan)
 	default:
-		err = o.ClearTrial(ctx, in.Server.ID) // any other config ends it
+		err = o.ClearTrial(ctx, req.Server.ID) // any other config ends a trial
 	}
 	if err != nil {
 		return err
 	}
-	if err := o.hand(ctx, in, l); err != nil {
-		return o.notNow(in, l.Hide(err))
+	if err := o.applyPlannedConfig(ctx, req, plan); err != nil {
+		return o.waitIfUnavailable(req, plan.Hide(err))
 	}
-	return o.sayGiven(ctx, run, in, a, l.later())
+	return o.logApplied(ctx, run, req, state, plan.leavesRebootPending())
 }
 
-// sayGiven logs what is in effect. later: some of it waits for a reboot.
-func (o *Operations) sayGiven(ctx context.Context, run *workflow.Run, in operation.Request, a applied, later bool) error {
+// logApplied logs what is in effect. awaitsReboot is set if some changes wait for a reboot.
+func (o *Operations) logApplied(ctx context.Context, run *workflow.Run, req operation.Request, state applyState, awaitsReboot bool) error {
 	switch {
-	case in.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
+	case req.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
 		run.Log(ctx, "%s After %s, the node takes back what it ran before. To keep it: %s. To take it back now: %s",
-			a.When, fleet.FormatDuration(talos.TrialTime), fleet.Command("server keep", in.Server.Name), fleet.Command("server revert", in.Server.Name))
-	case a.Reboots:
+			state.Summary, fleet.FormatDuration(talos.TrialTime), fleet.Command("server keep", req.Server.Name), fleet.Command("server revert", req.Server.Name))
+	case state.Reboots:
 		run.Log(ctx, "the node has the new config, and reboots with it")
-	case later:
-		run.Warn(ctx, "%s To reboot it: %s", a.When, rebootOf(in.Server))
+	case awaitsReboot:
+		run.Warn(ctx, "%s To reboot it: %s", state.Summary, rebootHint(req.Server))
 	default:
-		run.Log(ctx, "%s", a.When)
+		run.Log(ctx, "%s", state.Summary)
 	}
-	return o.takeUp(ctx, run, in.Server)
+	return o.logRetryHint(ctx, run, req.Server)
 }
 
-// takeUp says how to go on with what had stopped on a server that never became a node: its config may have been the reason.
-func (o *Operations) takeUp(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+// logRetryHint logs how to resume the failed operation of a server that never became a node. Its config may have been the cause.
+func (o *Operations) logRetryHint(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if s.IsNode() {
 		return nil
 	}
@@ -218,49 +220,49 @@ func (o *Operations) takeUp(ctx context.Context, run *workflow.Run, s fleet.Serv
 	return err
 }
 
-func (o *Operations) hand(ctx context.Context, in operation.Request, l outlook) error {
-	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
+func (o *Operations) applyPlannedConfig(ctx context.Context, req operation.Request, plan applyPlan) error {
+	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	if l.how == talos.OnTrial {
+	if plan.mode == talos.OnTrial {
 		if err := node.Settle(ctx); err != nil {
 			return err
 		}
 	}
-	return node.Give(ctx, l.Wanted, l.how)
+	return node.Give(ctx, plan.Wanted, plan.mode)
 }
 
-// notNow waits for a node that does not answer, or is busy with another config.
-func (o *Operations) notNow(in operation.Request, err error) error {
+// waitIfUnavailable turns an Unavailable error into a pause: the node does not answer or is busy with another config.
+func (o *Operations) waitIfUnavailable(req operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("Talos on "+in.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(serviceLook)).Within(o.Paced(busyGiveUp)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
+	return workflow.Wait("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(servicePollInterval)).Within(o.Paced(nodeBusyTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
-func (o *Operations) rebootConfigured(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) rebootWithNewConfig(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	return o.endBoot(ctx, run, in, false, func() error { return o.orderReboot(ctx, run, in.Server, false) })
+	return o.requestShutdownOnce(ctx, run, req, false, func() error { return o.sendReboot(ctx, run, req.Server, false) })
 }
 
-// applyAgain compares anew: the node may have the config by now, or the settings are others.
-func (o *Operations) applyAgain(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	if !operation.HasReachedStep(op, compareStep) { // nobody has agreed to it
+// applyRetryPoint starts over with the comparison, because the node may have the config by now or the settings may have changed.
+func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
+	if !operation.HasReachedStep(op, compareStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	values := operation.ClearValues(awayKey, decisionKey, applyKey, probationKey)
+	values := operation.ClearValues(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
 	values[operation.RetriedKey] = o.Now()
-	parts, err := o.partsOf(ctx, op.ID)
-	if len(parts) > 0 {
-		values[applyKey] = applied{Parts: parts}
+	components, err := o.pendingComponentsOf(ctx, op.ID)
+	if len(components) > 0 {
+		values[applyKey] = applyState{Components: components}
 	}
 	return compareStep, values, err
 }

@@ -10,38 +10,38 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// The nodes of a cluster get their machine config one after the other, each by an operation of its own: see Apply. Workers come first: a
-// config that does harm is found out where it does the least.
-func (o *Operations) applyClusterWork() operation.Definition {
+// The nodes of a cluster get their machine configs one after the other, each in an apply operation of its own. Workers come
+// first, so that a harmful config is discovered where it does the least damage.
+func (o *Operations) applyClusterDefinition() operation.Definition {
 	sr := rollout.Series{
-		Each: verb.Apply, CompareStep: "compare the nodes", UpToDate: "run the machine config of the settings already", Recompare: true, Preview: o.foreseeApply,
+		Each: verb.Apply, CompareStep: "compare the nodes", UpToDate: "run the machine config of the settings already", Recompare: true, Preview: o.previewApply,
 		Options: func(options any) any { return options.(verb.ApplyClusterOptions).Each() },
 	}
 	return operation.Definition{
-		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.Retry(sr), OnCancel: cancelEach, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "configure one after the other")...),
-		Precheck: func(ctx context.Context, in operation.Request) error { return o.rollouts.Check(ctx, in, sr) },
-		Confirmation: func(ctx context.Context, in operation.Request) (fleet.Question, error) {
-			return o.rollouts.Plan(ctx, in, sr, fmt.Sprintf("Give the new machine config to %%s of %s?", in.Cluster.Name), o.foretellAll)
+		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.Retry(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "configure one after the other")...),
+		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, sr) },
+		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
+			return o.rollouts.Plan(ctx, req, sr, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }
 
-// foreseeApply says what changes on a node. One that has its config is not rebooted for nothing.
-func (o *Operations) foreseeApply(ctx context.Context, _ any, in operation.Request) (g rollout.Change, err error) {
-	l, err := o.outlook(ctx, in)
+// previewApply describes what changes on a node. A node that already has its config is not rebooted.
+func (o *Operations) previewApply(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+	plan, err := o.planApply(ctx, req)
 	if err != nil {
-		return g, err
+		return change, err
 	}
-	g.Nothing, g.Away, g.What = l.nothing() || l.runs && l.boots, l.reboots, l.when()
-	if l.Deadly != "" {
-		g.What += " Left as it is: " + l.Deadly + "."
+	change.Nothing, change.Away, change.What = plan.isNoop() || plan.runsWanted && plan.bootsWanted, plan.reboots, plan.summary()
+	if plan.Deadly != "" {
+		change.What += " Left as it is: " + plan.Deadly + "."
 	}
-	g.What += warningsText(l.warnings)
-	if l.reboots {
-		g.What += " Reboots for that."
+	change.What += warningsText(plan.warnings)
+	if plan.reboots {
+		change.What += " Reboots for that."
 	}
-	if g.Network = l.changesNetwork(); g.Network {
-		g.Notes = append(g.Notes, l.networkNote())
+	if change.Network = plan.changesNetwork(); change.Network {
+		change.Notes = append(change.Notes, plan.networkNote())
 	}
-	return g, nil
+	return change, nil
 }

@@ -23,7 +23,7 @@ func TestAClusterGetsItsConfigNodeByNode(t *testing.T) {
 	})
 }
 
-// checkApplyCluster gives a cluster of a worker and three control planes its config: the worker first, and one after the other.
+// checkApplyCluster applies the config to a worker and three control planes, one at a time, worker first.
 func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	order := func(actor, options string) fleet.Operation {
@@ -41,7 +41,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 		return all
 	}
 
-	// The worker asks about a pod that cannot leave. Who stops it there has changed nothing, and no other node is begun with.
+	// The worker asks about a pod that cannot be evicted. Cancelling there changes nothing and starts no other node.
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"7\"}}")
 	l.RunPod(t, "worker-1", "stays", map[string]string{"stays": "yes"})
 	op := order("test", `{"mode": "reboot", "yes": true}`)
@@ -56,7 +56,7 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	}
 	l.WaitUntil(t, each(op)[0].ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
 
-	// One that does not answer keeps nobody from it.
+	// An unreachable node does not block the others.
 	l.Unreachable.Store(l.Machine(t, "control-plane-2").IPv4.String())
 	f, err := l.Ops.DryRun(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
 	if want := "Give the new machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: In effect: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
@@ -75,8 +75,8 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	l.WantLog(t, l.WaitSuccess(t, order("test", `{"yes": true}`).ID), "run the machine config of the settings already")
 }
 
-// Talos takes a config that cuts its node off, and one with which its kubelet never starts again; Kubernetes says for most of a minute that all is well.
-// The next node does not get it.
+// Talos accepts a config that cuts the node off, or that keeps its kubelet from starting. Kubernetes reports the node as healthy
+// for almost a minute. The next node must not get the config.
 func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ what, patch, why string }{
@@ -98,7 +98,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 				op := l.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
 				for n := 0; n < 600 && !op.State.IsFinal() && op.State != fleet.Asking; n++ {
 					time.Sleep(l.Ops.Paced(5 * time.Second))
-					if err := l.Reconciler.LookAtNodes(t.Context()); err != nil { // which finds that the node is not well
+					if err := l.Reconciler.LookAtNodes(t.Context()); err != nil { // finds that the node is unhealthy
 						t.Fatal(err)
 					}
 					var err error

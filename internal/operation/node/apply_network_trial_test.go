@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// firewallPatch is a firewall that lets one network in at port 50000. The manager is 192.0.2.1, which no judge can know.
+// firewallPatch returns a patch that admits one subnet to port 50000. The manager is 192.0.2.1, which no static check can know.
 func firewallPatch(subnet string) string {
 	return "{apiVersion: v1alpha1, kind: NetworkRuleConfig, name: apid, portSelector: {protocol: tcp, ports: [50000]}, ingress: [{subnet: " + subnet + "}]}"
 }
@@ -26,7 +26,7 @@ const (
 	otherNetwork    = "203.0.113.0/24"
 )
 
-// wantFailure waits for an operation to fail with these words in its error or hint.
+// wantFailure waits for an operation to fail, and checks that its error or hint contains the words.
 func wantFailure(t *testing.T, l *operationtest.Lab, op fleet.Operation, words ...string) {
 	t.Helper()
 	op = l.Wait(t, op.ID, 10*time.Minute)
@@ -38,7 +38,7 @@ func wantFailure(t *testing.T, l *operationtest.Lab, op fleet.Operation, words .
 	}
 }
 
-// wantQuestion checks the question of an operation.
+// wantQuestion checks that the dry run of an operation asks a question containing words.
 func wantQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, name, options, words string) {
 	t.Helper()
 	f, err := l.Ops.DryRun(t.Context(), v.Kind, name, []byte(options))
@@ -47,7 +47,7 @@ func wantQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, name, options
 	}
 }
 
-// wantFirewall checks, once any trial is over, whether a node runs and boots with a network in its firewall.
+// wantFirewall waits until any trial is over, then checks whether a node's running and boot configs admit the subnet.
 func wantFirewall(t *testing.T, l *operationtest.Lab, name, subnet string, want bool) {
 	t.Helper()
 	time.Sleep(l.Ops.Paced(2 * talos.TrialTime))
@@ -63,7 +63,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1", "worker-2")
 		const yes, tries = `{"yes": true}`, "tries the config"
 
-		// The first node takes it back, and the second never gets it.
+		// The first node reverts the change, and the second never gets it.
 		l.SetPatch(t, "firewall", firewallPatch(otherNetwork))
 		wantQuestion(t, l, verb.Apply, "worker-1", ``, "given on trial")
 		first := l.Start(t, verb.Apply, "worker-1", yes)
@@ -76,7 +76,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 		}
 		wantFirewall(t, l, "worker-1", otherNetwork, false)
 
-		// A person cannot keep it either, and one that was staged does not stay for the next boot.
+		// A user cannot keep the change either, and a staged one does not survive until the next boot.
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "mode": "try"}`)
 		wantFailure(t, l, l.Start(t, verb.Keep, "worker-1", ``), "tries no machine config")
 		wantQuestion(t, l, verb.Apply, "worker-1", `{"mode": "staged"}`, "cannot be given on trial, because it waits for the next boot")
@@ -85,7 +85,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 		wantFailure(t, l, l.Start(t, verb.Apply, "worker-1", yes), "has taken it back")
 		wantFirewall(t, l, "worker-1", otherNetwork, false)
 
-		// Mended, both get it.
+		// Once the patch is fixed, both nodes get it.
 		l.SetPatch(t, "firewall", firewallPatch(managersNetwork))
 		if err := l.Ops.Retry(t.Context(), "test", second.ID); err != nil {
 			t.Fatal(err)
@@ -95,7 +95,7 @@ func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 		}
 		wantFirewall(t, l, "worker-2", managersNetwork, true)
 
-		// Without a trial, a roll-out loses one node, though two may be away.
+		// Without a trial, a roll-out loses only one node, even though two may be down at once.
 		l.SetPatch(t, "firewall", firewallPatch(otherNetwork))
 		const reboots = `{"yes": true, "mode": "reboot", "nodes": "role=worker", "atOnce": "2", "pods": "leave"}`
 		wantQuestion(t, l, verb.ApplyCluster, "prod", reboots, "cannot be given on trial, because it comes with a reboot. One node goes first")

@@ -17,7 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// applyConfig gives a node its machine config, and waits for that.
+// applyConfig applies a node's machine config and waits for success.
 func applyConfig(t *testing.T, l *operationtest.Lab, actor, name, options string) fleet.Operation {
 	t.Helper()
 	op := l.StartAs(t, actor, verb.Apply, name, options)
@@ -36,7 +36,7 @@ func TestAConfigIsAppliedInEveryMode(t *testing.T) {
 	})
 }
 
-// checkApplyModes gives a config to the only control plane of a cluster with Talos 1.14, in every way.
+// checkApplyModes applies a config in every mode to the only control plane of a Talos 1.14 cluster.
 func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	const name = "control-plane-1"
@@ -58,7 +58,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	}
 	l.WantLog(t, applyConfig(t, l, "test", name, ``), "runs the machine config of the settings already")
 
-	// A trial ends by itself, unless it is kept. Nothing else is applied meanwhile.
+	// A trial ends by itself unless it is kept. Nothing else is applied meanwhile.
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"2\"}}")
 	wantOutdatedNodes(t, l, 1)
 	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "try", "yes": true}`), "takes back what it ran before", "server keep "+name, "server revert "+name)
@@ -81,7 +81,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 
 	checkPatchTrial(t, l, name)
 
-	// What etcd is started with waits for a reboot, and the only control plane is not rebooted unasked.
+	// etcd's arguments need a reboot, and the only control plane is not rebooted without consent.
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"4294967296\"}}}")
 	refused(`{"yes": true}`, "has no quorum", "server apply "+name+" --lose-quorum")
 	l.WantLog(t, applyConfig(t, l, "test", name, `{"mode": "no-reboot", "yes": true}`), "Not in effect before the next reboot: cluster.etcd.extraArgs", "server reboot "+name)
@@ -89,7 +89,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	wantDifferingFields(t, l, name, 0)
 	wantPendingReboot(t, l, name, "cluster.etcd.extraArgs")
 
-	// How its disks are encrypted stays as it is; the rest is applied.
+	// The disk encryption stays unchanged; the rest is applied.
 	l.SetPatch(t, "disks", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, static: {passphrase: secret-phrase}}]}")
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"2147483648\"}}}")
 	op := applyConfig(t, l, operationtest.CrashActor, name, `{"yes": true, "loseQuorum": true}`)
@@ -100,7 +100,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	}
 	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "left as it is on the node", "runs the machine config of the settings already")
 
-	// One whose install has stopped gets its config, too: that may be what was wrong.
+	// A node whose install has stopped also gets its config, which may have been the cause.
 	becomes := func(from, to fleet.State) {
 		t.Helper()
 		if err := l.Store.SetState(t.Context(), l.ServerID(t, name), from, to); err != nil {
@@ -111,7 +111,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"5\"}}")
 	l.WantLog(t, applyConfig(t, l, "test", name, `{"yes": true}`), "In effect: machine.sysctls")
 	l.SetPatch(t, "etcd", "cluster: {etcd: {extraArgs: {quota-backend-bytes: \"3221225472\"}}}")
-	refused(`{"yes": true}`, "has no quorum") // etcd runs on it, whatever our records call it
+	refused(`{"yes": true}`, "has no quorum") // etcd runs on it, whatever its recorded state
 	op = applyConfig(t, l, "test", name, `{"yes": true, "loseQuorum": true}`)
 	l.WantLog(t, op, "Talos was told to restart", "In effect: cluster.etcd.extraArgs")
 	if l.LogContains(t, op.ID, "takes no new pods") {
@@ -120,7 +120,7 @@ func checkApplyModes(t *testing.T, l *operationtest.Lab) {
 	becomes(fleet.Broken, fleet.Ready)
 }
 
-// checkPatchTrial has a node try a patch that is saved nowhere yet.
+// checkPatchTrial makes a node try a patch that is not saved yet.
 func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	const order = `{"mode": "try", "yes": true, "patch": "machine: {sysctls: {vm.swappiness: \"9\"}}", "as": "swap", "layer": "cluster/prod"}`
@@ -142,14 +142,14 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 		}
 		return err
 	}
-	if err := begin(verb.Reboot.Kind, `{"yes": true, "pods": "leave", "loseQuorum": true}`); err != nil { // now it does not say what it boots with
+	if err := begin(verb.Reboot.Kind, `{"yes": true, "pods": "leave", "loseQuorum": true}`); err != nil { // now the node does not report its boot config
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
 	operationtest.WantError(t, "nothing to keep", begin(verb.Keep.Kind, ""), "tries no machine config", "server apply "+name+" --mode=try")
 	operationtest.WantError(t, "a patch that is not tried", begin(verb.Apply.Kind, `{"patch": "machine: {}", "yes": true}`), "can only be tried", "patch add server/"+name)
 	operationtest.WantError(t, "a wrong patch", begin(verb.Apply.Kind, `{"mode": "try", "patch": "machine: {sysctlz: {}}", "yes": true}`), "sysctlz", "")
 
-	// It is taken back, and the settings stay as they were. Meanwhile nobody takes it for a difference, and nothing else is tried.
+	// The patch is reverted, and the settings stay unchanged. Meanwhile it does not count as drift, and no other trial starts.
 	if err := begin(verb.Apply.Kind, order); err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
@@ -165,7 +165,7 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 		t.Errorf("taken back, it differs in %q, and %q is saved", d, saved())
 	}
 
-	// It is kept: saved, and in effect after the minute is over.
+	// The patch is kept: it is saved, and still in effect after the minute is over.
 	if err := errors.Join(begin(verb.Apply.Kind, order), begin(verb.Keep.Kind, "")); err != nil {
 		t.Error(err)
 	}
@@ -176,7 +176,7 @@ func checkPatchTrial(t *testing.T, l *operationtest.Lab, name string) {
 	operationtest.WantError(t, "what is kept already", begin(verb.Keep.Kind, ""), "tries no machine config", "")
 }
 
-// wantDifferingFields looks what is known of a node's config, after somebody has looked.
+// wantDifferingFields compares the configs and checks the recorded number of drifted fields on a node.
 func wantDifferingFields(t *testing.T, l *operationtest.Lab, name string, fields int) {
 	t.Helper()
 	if err := l.Reconciler.CompareConfigs(t.Context()); err != nil {
@@ -198,7 +198,7 @@ func TestAnOlderTalosGetsConfigsAndEncryptsItsState(t *testing.T) {
 	})
 }
 
-// checkApplyToOlderTalos gives a config to a node that reboots by itself for some changes, if it is let.
+// checkApplyToOlderTalos applies a config to a node that reboots by itself for some changes, if allowed to.
 func checkApplyToOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	l.SetPatch(t, "files", "machine: {files: [{path: /var/etc/motd, op: create, permissions: 0o644, content: hello}]}")
@@ -222,7 +222,7 @@ func checkApplyToOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 	wantPendingReboot(t, l, name, "")
 }
 
-// wantPendingReboot looks which settings of a node wait for its next boot, after somebody has looked; "" are none.
+// wantPendingReboot checks that the setting is recorded as waiting for a node's next boot. "" expects none.
 func wantPendingReboot(t *testing.T, l *operationtest.Lab, name, setting string) {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
@@ -232,7 +232,7 @@ func wantPendingReboot(t *testing.T, l *operationtest.Lab, name, setting string)
 	}
 }
 
-// wantOutdatedNodes looks how many nodes do not run what is saved, by the records alone.
+// wantOutdatedNodes checks how many nodes do not run the saved settings, according to the records.
 func wantOutdatedNodes(t *testing.T, l *operationtest.Lab, want int) {
 	t.Helper()
 	nodes, err := l.Manager.NotOn(t.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"})
@@ -241,8 +241,8 @@ func wantOutdatedNodes(t *testing.T, l *operationtest.Lab, want int) {
 	}
 }
 
-// checkEncryptOlderTalos encrypts the STATE of the only control plane, and changes its key. Before Talos 1.14, a node takes such a config only with a reboot, and
-// opens STATE at that as before.
+// checkEncryptOlderTalos encrypts STATE on the only control plane and changes its key. Before Talos 1.14, a node needs a reboot
+// for such a config, and still unlocks STATE the old way in that boot.
 func checkEncryptOlderTalos(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	const field = "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: %s, nodeID: {}}]}}}"

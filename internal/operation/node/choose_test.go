@@ -10,35 +10,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Some cheap disks and virtual ones all have one serial number.
-func TestADiskIsWipedOnlyIfItsNameIsItsOwn(t *testing.T) {
+// Some cheap or virtual disks share one serial number.
+func TestADiskIsWipedOnlyIfItsNameIsUnique(t *testing.T) {
 	t.Parallel()
 	const same = "0123456789ABCDEF"
 	all := []fleet.Disk{{Name: "sdb", Serial: same, SizeBytes: 4 << 40}, {Name: "sdc", Serial: same, SizeBytes: 1 << 40}, {Name: "sdd", Serial: "own"}}
-	paths, err := chosenDisks(fleet.Server{Name: "db-1"}, []string{"serial:" + same}, all)
+	paths, err := resolveDisks(fleet.Server{Name: "db-1"}, []string{"serial:" + same}, all)
 	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "2 disks with the same name") {
 		t.Errorf("it wipes %q, %v", paths, err)
 	}
-	if paths, err = chosenDisks(fleet.Server{Name: "db-1"}, []string{"serial:own"}, all); err != nil || len(paths) != 1 || paths[0] != "/dev/sdd" {
+	if paths, err = resolveDisks(fleet.Server{Name: "db-1"}, []string{"serial:own"}, all); err != nil || len(paths) != 1 || paths[0] != "/dev/sdd" {
 		t.Errorf("it wipes %q, %v", paths, err)
 	}
 }
 
-func TestAWipeLosesNothingThatNobodyNamed(t *testing.T) {
+func TestAWipeDeletesOnlyWhatWasNamed(t *testing.T) {
 	t.Parallel()
 	volumes := []talos.Volume{{Name: "EPHEMERAL", Disk: "/dev/sdb"}, {Name: "STATE", Disk: "/dev/sda"}, {Name: "u-data", Disk: "/dev/sdc", Locked: true}}
 	others := []fleet.Disk{{Name: "sdb", Serial: "B", Partitions: []fleet.Partition{{Name: "sdb1", Label: "EPHEMERAL"}, {Name: "sdb2", Label: "ceph"}}}, {Name: "sdc"}}
 	for _, tc := range []struct {
 		why  string
 		wipe talos.Wipe
-		want string // in the refusal, or else in the question
+		want string // in the error, or else in the question
 	}{
 		{"Talos wipes the disk of EPHEMERAL with its own", talos.Wipe{Whole: true}, "and with it sdb2: keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks serial:B"},
 		{"both disks are named", talos.Wipe{Whole: true, Disks: []string{"/dev/sdb", "/dev/sdc"}}, "itself included: EPHEMERAL, STATE, u-data."},
 		{"the key of a volume is on STATE", talos.Wipe{Volumes: []string{"EPHEMERAL", "STATE"}}, "server reset db-1 --volumes=EPHEMERAL,STATE,u-data"},
 		{"a volume goes with its disk", talos.Wipe{Disks: []string{"/dev/sdc"}}, "Talos deletes u-data. It wipes the disks /dev/sdc. These volumes stay: EPHEMERAL, STATE."},
 	} {
-		p := wipePlan{Wipe: tc.wipe, volumes: volumes, others: others}
+		p := wipePlan{Wipe: tc.wipe, volumes: volumes, otherDisks: others}
 		got := p.String()
 		if err := p.check(operation.Request{Server: fleet.Server{Name: "db-1"}}); err != nil {
 			got = err.Error() + ": " + fleet.HintOf(err)
@@ -48,13 +48,13 @@ func TestAWipeLosesNothingThatNobodyNamed(t *testing.T) {
 		}
 	}
 
-	l := insight{volumes: volumes, changes: []diff.EncryptionChange{{Volume: "STATE", RecreateReason: "it is not encrypted"}}}
-	if err := (&Operations{}).mayBecome(t.Context(), operation.Request{}, l); err == nil || !strings.Contains(err.Error(), "it has the key of u-data") {
-		t.Errorf("encrypting STATE anew deletes %q: %v", l.anew(), err)
+	l := encryptPlan{volumes: volumes, changes: []diff.EncryptionChange{{Volume: "STATE", RecreateReason: "it is not encrypted"}}}
+	if err := (&Operations{}).checkEncryptPlan(t.Context(), operation.Request{}, l); err == nil || !strings.Contains(err.Error(), "it has the key of u-data") {
+		t.Errorf("encrypting STATE anew deletes %q: %v", l.volumesToRecreate(), err)
 	}
 }
 
-func TestSecretsOfObjectsAreNotTold(t *testing.T) {
+func TestSecretsOfObjectsAreNotShown(t *testing.T) {
 	t.Parallel()
 	hidden, err := diff.NewRedactor(
 		[]byte(`{"kind": "ConfigMap", "data": {"db-password": "old-and-secret", "mode": "fast"}}`),

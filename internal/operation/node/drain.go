@@ -12,64 +12,64 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) drainWork() operation.Definition {
+func (o *Operations) drainDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Drain, Precheck: mayEmpty, Confirmation: o.askDrain, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Verb: verb.Drain, Precheck: checkIsKubernetesNode, Confirmation: o.drainQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: operation.FixedSteps(slices.Concat(
-			[]workflow.Step{{Name: firstStep, Do: o.lookFirst}}, o.emptying(), []workflow.Step{{Name: "leave it cordoned", Do: o.leaveCordoned}},
+			[]workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}}, o.drainSteps(), []workflow.Step{{Name: "leave it cordoned", Do: o.makeCordonPermanent}},
 		)...),
 	}
 }
 
-// mayEmpty refuses a server that Kubernetes knows nothing of.
-func mayEmpty(_ context.Context, in operation.Request) error {
-	if in.Server.IsNode() && !in.Cluster.BootstrappedAt.IsZero() {
+// checkIsKubernetesNode refuses a server that is not a node of a bootstrapped cluster.
+func checkIsKubernetesNode(_ context.Context, req operation.Request) error {
+	if req.Server.IsNode() && !req.Cluster.BootstrappedAt.IsZero() {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", in.Server.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", in.Server.Name))
+	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", req.Server.Name).
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", req.Server.Name))
 }
 
-func (o *Operations) askDrain(ctx context.Context, in operation.Request) (fleet.Question, error) {
-	q := fleet.Question{Title: fmt.Sprintf("Drain node %s?", in.Server.Hostname()), Answers: []string{in.Server.Name}}
-	guests, err := o.guests(ctx, in)
+func (o *Operations) drainQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	q := fleet.Question{Title: fmt.Sprintf("Drain node %s?", req.Server.Hostname()), Answers: []string{req.Server.Name}}
+	pods, err := o.podsToEvict(ctx, req)
 	if err != nil {
 		return q, err
 	}
-	q.Text = q.Title + " " + partings(guests, "These stay on it")
+	q.Text = q.Title + " " + describeDrain(pods, "These stay on it")
 	return q, nil
 }
 
-// leaveCordoned makes our cordon one that only a person ends.
-func (o *Operations) leaveCordoned(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// makeCordonPermanent turns the operation's cordon into one that only a person removes.
+func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	a, err := awayOf(run)
+	state, err := loadDowntimeState(run)
 	if err != nil {
 		return err
 	}
-	a.Leaves = !a.Foreign // who cancels this from now on means that cordon, too
-	if err := run.Set(ctx, awayKey, a); err != nil {
+	state.KeepCordon = !state.CordonedByOther // a cancellation from now on removes that cordon too
+	if err := run.Set(ctx, downtimeKey, state); err != nil {
 		return err
 	}
-	return o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error {
-		if err := k.Cordon(ctx, in.Server.Hostname()); err != nil {
+	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		if err := k.Cordon(ctx, req.Server.Hostname()); err != nil {
 			return err
 		}
-		stayed, err := k.PodsToEvict(ctx, in.Server.Hostname(), false)
+		stayed, err := k.PodsToEvict(ctx, req.Server.Hostname(), false)
 		if err != nil {
 			return err
 		}
-		reportStayed(ctx, run, stayed)
-		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", in.Server.Hostname(), fleet.Command("server uncordon", in.Server.Name))
-		return o.noteCordon(ctx, in, true)
+		reportRemainingPods(ctx, run, stayed)
+		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Name))
+		return o.recordCordon(ctx, req, true)
 	})
 }
 
-// reportStayed has a drain end with the number of pods that are still on the node.
-func reportStayed(ctx context.Context, run *workflow.Run, stayed []kube.DrainPod) {
+// reportRemainingPods sets the drain's outcome to the number of pods still on the node.
+func reportRemainingPods(ctx context.Context, run *workflow.Run, stayed []kube.DrainPod) {
 	switch len(stayed) {
 	case 0:
 		run.SetOutcome("") // an earlier attempt may have left some
@@ -79,5 +79,5 @@ func reportStayed(ctx context.Context, run *workflow.Run, stayed []kube.DrainPod
 	default:
 		run.SetOutcome(fmt.Sprintf("Drained, %d pods stayed", len(stayed)))
 	}
-	run.Warn(ctx, "still on the node: %s", why(stayed))
+	run.Warn(ctx, "still on the node: %s", formatPodsWithReasons(stayed))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// A drain that leaves pods says so at its end, and its node shows as cordoned before any checkup has looked.
+// A drain reports the pods that stayed, and its node shows as cordoned before the next health check.
 func TestADrainSaysWhatStayed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestADrainSaysWhatStayed(t *testing.T) {
 	})
 }
 
-// A drain leaves its node cordoned on purpose: not if it was cancelled at that moment.
+// A drain normally leaves its node cordoned, but not if it is cancelled at the last moment.
 func TestADrainThatIsCancelledInTheEndLeavesNoCordon(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -68,9 +68,9 @@ func TestADrainThatIsCancelledInTheEndLeavesNoCordon(t *testing.T) {
 	})
 }
 
-// One pod can never leave, and a person has it stay. Of a service, two pods are on the same node: the second one goes when the first is ready elsewhere,
-// and does not stay with the pod that it was decided about.
-func TestAPodThatStaysKeepsNoOtherBack(t *testing.T) {
+// One pod can never be evicted, and the user lets it stay. Two pods of a service share the node: the second is still evicted
+// once the first is ready elsewhere.
+func TestAPodThatStaysBlocksNoOtherEviction(t *testing.T) {
 	t.Parallel()
 	for _, pods := range []string{"ask", "leave"} {
 		t.Run(pods, func(t *testing.T) {

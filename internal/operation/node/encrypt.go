@@ -14,57 +14,57 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Talos encrypts a volume when it makes it, and never later. So the disks of a node that runs follow its settings in one of two ways: keys are
-// changed one after the other, each with a reboot; or the volume is deleted, and made anew.
+// Talos encrypts a volume only when it creates it. So a running node's disks follow its settings in one of two ways: keys are
+// changed one at a time, each with a reboot, or the volume is deleted and recreated.
 //
-//	compare ──▶ its pods move ──▶ other keys, reboot (again and again) ──▶ EPHEMERAL deleted, reboot             ──▶ it is back ──▶ look
-//	                                                                       STATE deleted, reboot, config once more
-func (o *Operations) encryptWork() operation.Definition {
+//	compare ──▶ drain ──▶ new keys, reboot (repeated) ──▶ delete EPHEMERAL, reboot ──▶ node is back ──▶ verify
+//	                                                      delete STATE, reboot, resend config
+func (o *Operations) encryptDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Encrypt, Precheck: o.mayEncrypt, Confirmation: o.askEncrypt, RetryPoint: o.encryptAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
+		Verb: verb.Encrypt, Precheck: o.checkEncrypt, Confirmation: o.encryptQuestion, RetryPoint: o.encryptRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.EncryptOptions
 			err := run.Input(&options)
-			steps := o.around(options.MovesPods(),
+			steps := o.withDowntimeSteps(options.MovesPods(),
 				workflow.Step{Name: "change the keys", Do: o.changeKeys},
-				workflow.Step{Name: makeAnew, Do: o.makeAnew},
-				workflow.Step{Name: "hand over the config", Do: o.configureAgain},
+				workflow.Step{Name: recreateVolumesStep, Do: o.recreateVolumes},
+				workflow.Step{Name: "hand over the config", Do: o.redeliverConfig},
 			)
 			for i := range steps {
-				steps[i].Do = ifDisksDiffer(steps[i].Do)
+				steps[i].Do = onlyIfDisksDiffer(steps[i].Do)
 			}
-			return append(append([]workflow.Step{{Name: compareDisks, Do: o.compareDisks}}, steps...), workflow.Step{Name: "look how its disks open", Do: o.lookAtDisks}), err
+			return append(append([]workflow.Step{{Name: compareDisksStep, Do: o.compareDisks}}, steps...), workflow.Step{Name: "look how its disks open", Do: o.verifyEncryption}), err
 		},
 	}
 }
 
 const (
-	compareDisks = "compare the disks"
-	makeAnew     = "make the volumes anew"
-	disksKey     = "disks"
+	compareDisksStep    = "compare the disks"
+	recreateVolumesStep = "make the volumes anew"
+	encryptStateKey     = "disks"
 )
 
-// disks is what is remembered of a node whose disks change. It holds no secrets.
-type disks struct {
-	Differ  bool     `json:"differ,omitempty"`
-	Anew    []string `json:"anew,omitempty"`    // volumes that are deleted
-	Keys    int      `json:"keys,omitempty"`    // how often it is to get other keys
-	Given   int      `json:"given,omitempty"`   // how often it got some
-	Settled bool     `json:"settled,omitempty"` // the keys on its disks are those of its config
-	Later   bool     `json:"later,omitempty"`   // it takes another boot until they are on STATE
-	// Pushed is when a machine in maintenance mode got the config: it needs some seconds to leave that.
-	Pushed time.Time `json:"pushed,omitzero"`
+// encryptState is the stored progress of an encryption change. It holds no secrets.
+type encryptState struct {
+	Differ         bool     `json:"differ,omitempty"`
+	Recreate       []string `json:"anew,omitempty"`    // volumes to delete
+	KeyChanges     int      `json:"keys,omitempty"`    // how many configs with new keys are needed
+	KeyChangesSent int      `json:"given,omitempty"`   // how many were sent
+	KeysOnDisk     bool     `json:"settled,omitempty"` // the disks have the keys of the config
+	NeedsExtraBoot bool     `json:"later,omitempty"`   // the keys reach STATE only after another boot
+	// PushedAt is when the config was sent to the machine in maintenance mode, which takes some seconds to leave that mode.
+	PushedAt time.Time `json:"pushed,omitzero"`
 }
 
-func disksOf(run *workflow.Run) (d disks, err error) {
-	_, err = run.Get(disksKey, &d)
-	return d, err
+func loadEncryptState(run *workflow.Run) (progress encryptState, err error) {
+	_, err = run.Get(encryptStateKey, &progress)
+	return progress, err
 }
 
-// ifDisksDiffer is a step that only a node goes whose disks are not as its settings say.
-func ifDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+// onlyIfDisksDiffer wraps a step so that it does nothing if the disks already match the settings.
+func onlyIfDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		if d, err := disksOf(run); err != nil || !d.Differ {
+		if progress, err := loadEncryptState(run); err != nil || !progress.Differ {
 			return err
 		}
 		return do(ctx, run)
@@ -72,126 +72,126 @@ func ifDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.C
 }
 
 func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	l, err := o.lookInto(ctx, in)
+	plan, err := o.planEncryption(ctx, req)
 	if err == nil {
-		err = o.mayBecome(ctx, in, l)
+		err = o.checkEncryptPlan(ctx, req, plan)
 	}
 	if err != nil {
-		return o.notNow(in, err)
+		return o.waitIfUnavailable(req, err)
 	}
-	if len(l.changes) == 0 {
-		run.Log(ctx, "the disks of %s are as its settings say", in.Server.Name)
+	if len(plan.changes) == 0 {
+		run.Log(ctx, "the disks of %s are as its settings say", req.Server.Name)
 		return nil
 	}
-	d := disks{Differ: true, Anew: l.anew(), Keys: l.keys(), Settled: l.settled()}
-	run.Log(ctx, "%s", l.says())
-	return run.Set(ctx, disksKey, d)
+	d := encryptState{Differ: true, Recreate: plan.volumesToRecreate(), KeyChanges: plan.keyChanges(), KeysOnDisk: plan.hasKeysOnDisk()}
+	run.Log(ctx, "%s", plan.describe())
+	return run.Set(ctx, encryptStateKey, d)
 }
 
-// mayEncrypt refuses what a node would not come back from.
-func (o *Operations) mayEncrypt(ctx context.Context, in operation.Request) error {
-	if !in.Server.IsNode() {
-		return noNode(in, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", in.Server.Name)))
+// checkEncrypt refuses a change that the node would not come back from.
+func (o *Operations) checkEncrypt(ctx context.Context, req operation.Request) error {
+	if !req.Server.IsNode() {
+		return notANodeError(req, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", req.Server.Name)))
 	}
-	l, err := o.lookInto(ctx, in)
+	plan, err := o.planEncryption(ctx, req)
 	switch kind := fleet.KindOf(err); {
 	case kind == fleet.Unavailable || kind == fleet.Forbidden:
-		return silentNode(in, err)
+		return configUnreadableError(req, err)
 	case err != nil:
 		return err
-	case len(l.changes) == 0:
+	case len(plan.changes) == 0:
 		return nil
 	}
-	if err := o.mayBecome(ctx, in, l); err != nil {
+	if err := o.checkEncryptPlan(ctx, req, plan); err != nil {
 		return err
 	}
-	if hasEtcd(l.anew(), l.volumes) { // a quorum that is lost with its data does not come back
-		if err := o.mayLeaveEtcd(ctx, in); err != nil {
+	if includesEtcdVolume(plan.volumesToRecreate(), plan.volumes) { // a quorum lost together with its data does not come back
+		if err := o.checkCanLeaveEtcd(ctx, req); err != nil {
 			return err
 		}
 	}
-	if in.Options.(verb.EncryptOptions).LoseQuorum {
+	if req.Options.(verb.EncryptOptions).LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// askEncrypt names what is deleted, and how often the node reboots.
-func (o *Operations) askEncrypt(ctx context.Context, in operation.Request) (fleet.Question, error) {
-	l, err := o.lookInto(ctx, in)
+// encryptQuestion describes what is deleted and how often the node reboots.
+func (o *Operations) encryptQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	plan, err := o.planEncryption(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	if len(l.changes) == 0 {
-		return fleet.Question{Title: fmt.Sprintf("The disks of %s are as its settings say", in.Server.Name)}, nil
+	if len(plan.changes) == 0 {
+		return fleet.Question{Title: fmt.Sprintf("The disks of %s are as its settings say", req.Server.Name)}, nil
 	}
-	q := fleet.Question{Title: fmt.Sprintf("Change how the disks of %s are encrypted?", in.Server.Name), Answers: []string{in.Server.Name}}
-	parting, err := o.parting(ctx, in)
-	q.Text = strings.Join([]string{q.Title, l.says(), parting}, " ")
-	if slices.Contains(l.anew(), ephemeral) {
+	q := fleet.Question{Title: fmt.Sprintf("Change how the disks of %s are encrypted?", req.Server.Name), Answers: []string{req.Server.Name}}
+	downtime, err := o.describeDowntime(ctx, req)
+	q.Text = strings.Join([]string{q.Title, plan.describe(), downtime}, " ")
+	if slices.Contains(plan.volumesToRecreate(), ephemeralVolume) {
 		q.Text += " What pods keep on its disk is lost."
 	}
 	return q, err
 }
 
-// lookAtDisks makes sure that the disks are what they were to become.
-func (o *Operations) lookAtDisks(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// verifyEncryption checks that the disks now match the settings.
+func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	d, err := disksOf(run)
-	if err != nil || !d.Differ {
+	progress, err := loadEncryptState(run)
+	if err != nil || !progress.Differ {
 		return err
 	}
-	l, err := o.lookInto(ctx, in)
+	plan, err := o.planEncryption(ctx, req)
 	if err != nil {
-		return o.notNow(in, err)
+		return o.waitIfUnavailable(req, err)
 	}
-	for _, c := range grouped(l.changes) {
-		return fleet.Errorf(fleet.Refused, "the disks of %s are not as its settings say: %s", in.Server.Name, changeOf(c...)).
+	for _, c := range groupDiskChanges(plan.changes) {
+		return fleet.Errorf(fleet.Refused, "the disks of %s are not as its settings say: %s", req.Server.Name, describeDiskChange(c...)).
 			WithHint("if the settings have changed meanwhile: %s", operation.RetryCommand(run))
 	}
-	if why := l.failed(); why != "" {
-		return fleet.Errorf(fleet.Refused, "%s opens its disks, but has not all keys that its settings name: %s", in.Server.Name, why).
-			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", in.Server.Name))
+	if why := plan.keyErrors(); why != "" {
+		return fleet.Errorf(fleet.Refused, "%s opens its disks, but has not all keys that its settings name: %s", req.Server.Name, why).
+			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", req.Server.Name))
 	}
-	for _, v := range l.volumes {
+	for _, v := range plan.volumes {
 		if slot := v.Slot; slot != nil {
 			run.Log(ctx, "volume %s opens with the key in slot %d", v.Name, *slot)
 		}
 	}
-	made, err := o.Renderer.MachineConfig(ctx, in.Server)
+	made, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err == nil {
-		err = o.RecordConfigDrift(ctx, in.Server, made)
+		err = o.RecordConfigDrift(ctx, req.Server, made)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
-		return nil // it is asked again soon
+		return nil // it is compared again soon
 	}
 	return err
 }
 
-// encryptAgain compares the disks anew. A node that has no machine config gets it first.
-func (o *Operations) encryptAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if !operation.HasReachedStep(op, compareDisks) { // nobody has agreed to it
+// encryptRetryPoint starts over with the comparison. A node that has lost its machine config gets it first.
+func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	if !operation.HasReachedStep(op, compareDisksStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	a, err := o.awayIn(ctx, op.ID)
+	state, err := o.downtimeStateOf(ctx, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
-	if _, silent := o.BootID(ctx, s); silent != nil && !a.RequestedAt.IsZero() && operation.HasReachedStep(op, makeAnew) { // on its way
+	if _, bootErr := o.BootID(ctx, s); bootErr != nil && !state.RequestedAt.IsZero() && operation.HasReachedStep(op, recreateVolumesStep) { // it is restarting
 		return "", nil, nil
 	}
-	return compareDisks, operation.ClearValues(awayKey, decisionKey, disksKey), nil
+	return compareDisksStep, operation.ClearValues(downtimeKey, stuckPodsKey, encryptStateKey), nil
 }
 
-// grouped has together volumes to which the same happens.
-func grouped(changes []diff.EncryptionChange) (groups [][]diff.EncryptionChange) {
+// groupDiskChanges groups the volumes that get the same change.
+func groupDiskChanges(changes []diff.EncryptionChange) (groups [][]diff.EncryptionChange) {
 	for _, c := range changes {
 		i := slices.IndexFunc(groups, func(g []diff.EncryptionChange) bool {
 			return g[0].RecreateReason == c.RecreateReason && g[0].NewKeys == c.NewKeys && g[0].KeyChanges == c.KeyChanges
@@ -204,8 +204,8 @@ func grouped(changes []diff.EncryptionChange) (groups [][]diff.EncryptionChange)
 	return groups
 }
 
-// changeOf says in a sentence what happens to volumes that are alike.
-func changeOf(all ...diff.EncryptionChange) string {
+// describeDiskChange describes the change of one group of volumes in a sentence.
+func describeDiskChange(all ...diff.EncryptionChange) string {
 	names, c, who, is, gets := []string{}, all[0], "volume", "is", "gets"
 	for _, d := range all {
 		names = append(names, d.Volume)
@@ -220,5 +220,5 @@ func changeOf(all ...diff.EncryptionChange) string {
 	case c.RecreateReason != "":
 		return fmt.Sprintf("%s %s deleted, and made anew with the keys %s", who, is, c.NewKeys)
 	}
-	return fmt.Sprintf("%s %s the keys %s, with at least %s", who, gets, c.NewKeys, reboots(c.KeyChanges))
+	return fmt.Sprintf("%s %s the keys %s, with at least %s", who, gets, c.NewKeys, formatRebootCount(c.KeyChanges))
 }

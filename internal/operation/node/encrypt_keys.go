@@ -13,69 +13,69 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// changeKeys gives the node other keys for its disks, and reboots it, until it has those of its settings. A key is taken away only when it is sure
-// that others are on the disk: after a boot with them.
+// changeKeys sends new disk keys and reboots the node until it has the keys of its settings. A key is removed only when others
+// are certain to be on the disk, that is, after a boot with them.
 func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	d, err := disksOf(run)
-	if err != nil || d.Keys == 0 {
+	progress, err := loadEncryptState(run)
+	if err != nil || progress.KeyChanges == 0 {
 		return err
 	}
-	reboots := func() error {
-		err := o.endBoot(ctx, run, in, false, func() error { return o.orderReboot(ctx, run, in.Server, false) })
+	rebootAndWait := func() error {
+		err := o.requestShutdownOnce(ctx, run, req, false, func() error { return o.sendReboot(ctx, run, req.Server, false) })
 		if err == nil {
-			err = o.backWithKeys(ctx, run, in, &d)
+			err = o.waitForKeyReboot(ctx, run, req, &progress)
 		}
 		return err
 	}
-	if err := o.backWithKeys(ctx, run, in, &d); err != nil {
+	if err := o.waitForKeyReboot(ctx, run, req, &progress); err != nil {
 		return err
 	}
-	if d.Later { // it was about to get a config that waits for its next boot
-		return reboots()
+	if progress.NeedsExtraBoot { // a staged config was being sent, and needs a boot
+		return rebootAndWait()
 	}
 
-	l, err := o.lookInto(ctx, in)
+	plan, err := o.planEncryption(ctx, req)
 	if err != nil {
-		return o.notNow(in, err)
+		return o.waitIfUnavailable(req, err)
 	}
-	next, drops, err := diff.NextKeyStep(l.has, l.Whole, l.opened)
+	next, drops, err := diff.NextKeyStep(plan.running, plan.Whole, plan.opened)
 	if err != nil {
-		return l.Hide(err)
+		return plan.Hide(err)
 	}
-	same, err := patches.Same(l.has, next)
+	same, err := patches.Same(plan.running, next)
 	switch {
 	case err != nil:
-		return l.Hide(err)
-	case same && l.keys() > 0:
-		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", in.Server.Hostname(), l.failed()).
+		return plan.Hide(err)
+	case same && plan.keyChanges() > 0:
+		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", req.Server.Hostname(), plan.keyErrors()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("it opens them as before. Mend what Talos says, or choose another key, then %s", operation.RetryCommand(run))
-	case same && d.Settled:
+	case same && progress.KeysOnDisk:
 		return nil
-	case same || drops && !d.Settled:
+	case same || drops && !progress.KeysOnDisk:
 		run.Log(ctx, "it reboots, so that the keys of its config are on its disks")
 	default:
-		if err := o.giveKeys(ctx, run, in, &d, next); err != nil {
-			return o.notNow(in, l.Hide(err))
+		if err := o.sendKeys(ctx, run, req, &progress, next); err != nil {
+			return o.waitIfUnavailable(req, plan.Hide(err))
 		}
-		run.Log(ctx, "it has other keys, and reboots with them (%d of %d)", d.Given, max(d.Given, d.Keys))
+		run.Log(ctx, "it has other keys, and reboots with them (%d of %d)", progress.KeyChangesSent, max(progress.KeyChangesSent, progress.KeyChanges))
 	}
-	return reboots()
+	return rebootAndWait()
 }
 
-// giveKeys gives the node a config with other keys. Where Talos takes it with a reboot only, STATE is opened at that with the keys from before, and has
-// the new ones after yet another boot.
-func (o *Operations) giveKeys(ctx context.Context, run *workflow.Run, in operation.Request, d *disks, config []byte) error {
-	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
+// sendKeys sends the node a config with new keys. If Talos accepts it only with a reboot, that boot opens STATE with the old
+// keys, and STATE gets the new ones after one more boot.
+func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operation.Request, progress *encryptState, config []byte) error {
+	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
 	refuses, err := node.Rehearse(ctx, config)
 	if err != nil {
@@ -85,38 +85,38 @@ func (o *Operations) giveKeys(ctx context.Context, run *workflow.Run, in operati
 	if refuses {
 		how = talos.NextBoot
 	}
-	d.Given, d.Settled, d.Later = d.Given+1, false, refuses
-	if err := run.Set(ctx, disksKey, d); err != nil {
+	progress.KeyChangesSent, progress.KeysOnDisk, progress.NeedsExtraBoot = progress.KeyChangesSent+1, false, refuses
+	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
 		return err
 	}
-	if err := o.Store.SetVolumes(ctx, in.Server.ID, nil); err != nil { // they are seen anew when this is over
+	if err := o.Store.SetVolumes(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
 		return err
 	}
 	return node.Give(ctx, config, how)
 }
 
-// backWithKeys waits for a node that reboots, and for its etcd.
-func (o *Operations) backWithKeys(ctx context.Context, run *workflow.Run, in operation.Request, d *disks) error {
-	a, err := awayOf(run)
-	if err != nil || a.RequestedAt.IsZero() {
+// waitForKeyReboot waits for the node and its etcd if a reboot was requested.
+func (o *Operations) waitForKeyReboot(ctx context.Context, run *workflow.Run, req operation.Request, progress *encryptState) error {
+	state, err := loadDowntimeState(run)
+	if err != nil || state.RequestedAt.IsZero() {
 		return err
 	}
-	if err = o.waitBooted(ctx, run); err == nil {
-		err = o.WaitForEtcdRejoin(ctx, in)
+	if err = o.waitForNewBoot(ctx, run); err == nil {
+		err = o.WaitForEtcdRejoin(ctx, req)
 	}
-	if pause, ok := errors.AsType[*workflow.Pause](err); ok { // each boot has its own time
-		return pause.Within(o.Paced(bootGiveUp) * time.Duration(d.Given+2))
+	if pause, ok := errors.AsType[*workflow.Pause](err); ok { // each boot adds to the timeout
+		return pause.Within(o.Paced(bootTimeout) * time.Duration(progress.KeyChangesSent+2))
 	}
 	if err != nil {
 		return err
 	}
-	d.Settled, d.Later = !d.Later, false
-	if err := run.Set(ctx, disksKey, d); err != nil {
+	progress.KeysOnDisk, progress.NeedsExtraBoot = !progress.NeedsExtraBoot, false
+	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
 		return err
 	}
-	if a, err = awayOf(run); err != nil {
+	if state, err = loadDowntimeState(run); err != nil {
 		return err
 	}
-	a.ShutdownRecord = operation.ShutdownRecord{}
-	return run.Set(ctx, awayKey, a)
+	state.ShutdownRecord = operation.ShutdownRecord{}
+	return run.Set(ctx, downtimeKey, state)
 }

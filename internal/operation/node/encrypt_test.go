@@ -15,12 +15,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// volumePatch is how a volume is encrypted, with these keys.
+// volumePatch returns a patch that encrypts a volume with the keys.
 func volumePatch(name string, keys ...string) string {
 	return "apiVersion: v1alpha1\nkind: VolumeConfig\nname: " + name + "\nencryption:\n  provider: luks2\n  keys:\n    - " + strings.Join(keys, "\n    - ") + "\n"
 }
 
-// The disks of nodes that run are encrypted, get other keys, and are not encrypted any more. The program dies after each step.
+// The disks of running nodes are encrypted, get new keys and are decrypted again. The manager crashes after each step.
 func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		names := []string{"control-plane-1", "worker-1"}
 		c := l.CreateCluster(t, nil, names)
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		installs := []fleet.Operation{l.StartInstall(t, names[0]), l.StartPush(t, names[1])} // the worker has nobody to ask for a config
+		installs := []fleet.Operation{l.StartInstall(t, names[0]), l.StartPush(t, names[1])} // the worker has nowhere to fetch a config from
 		for _, op := range installs {
 			l.WaitSuccess(t, op.ID)
 		}
@@ -48,7 +48,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 			t.Errorf("no disk is encrypted yet: %v", err)
 		}
 		l.SetPatch(t, "ephemeral", volumePatch("EPHEMERAL", nodeID))
-		l.SetPatch(t, "other", "machine: {sysctls: {vm.swappiness: \"9\"}}") // which the nodes do not get
+		l.SetPatch(t, "other", "machine: {sysctls: {vm.swappiness: \"9\"}}") // must not reach the nodes
 		encryptDisks(t, l, operationtest.CrashActor, "worker-1")
 		wantEncrypted(t, l, "worker-1", "EPHEMERAL")
 		operationtest.WantError(t, "what opens a disk", removePatch(t, l, "ephemeral"), "server worker-1: the node runs: EPHEMERAL is encrypted on its disk", "--next-install")
@@ -88,7 +88,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 	})
 }
 
-// removePatch removes a patch, after somebody has looked at the nodes.
+// removePatch compares the nodes' configs, then removes a patch from the cluster.
 func removePatch(t *testing.T, l *operationtest.Lab, patch string) error {
 	t.Helper()
 	if err := l.Reconciler.CompareConfigs(t.Context()); err != nil {
@@ -98,7 +98,7 @@ func removePatch(t *testing.T, l *operationtest.Lab, patch string) error {
 	return err
 }
 
-// encryptDisks has the disks of a node follow its settings.
+// encryptDisks makes a node's disk encryption match its settings.
 func encryptDisks(t *testing.T, l *operationtest.Lab, actor, name string) fleet.Operation {
 	t.Helper()
 	op := l.StartAs(t, actor, verb.Encrypt, name, `{"yes": true}`)
@@ -113,7 +113,7 @@ func encryptDisks(t *testing.T, l *operationtest.Lab, actor, name string) fleet.
 	return op
 }
 
-// wantEncrypted looks which volumes of a node are encrypted.
+// wantEncrypted checks which volumes of a node are encrypted.
 func wantEncrypted(t *testing.T, l *operationtest.Lab, name string, want ...string) {
 	t.Helper()
 	var has []string
@@ -132,7 +132,7 @@ func wantEncrypted(t *testing.T, l *operationtest.Lab, name string, want ...stri
 	}
 }
 
-func TestNoEncryptionTakesTheQuorumForGood(t *testing.T) {
+func TestEncryptionNeverLosesTheQuorumPermanently(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewCalm(t)

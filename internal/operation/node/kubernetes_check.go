@@ -21,17 +21,18 @@ import (
 )
 
 const (
-	clusterLook    = 10 * time.Second // how often it is looked whether a cluster is ready for an upgrade
-	clusterPatient = 10 * time.Minute
-	// oldestKubelet is how many minors a kubelet may be older than an API server. Source: the version skew policy of Kubernetes.
-	oldestKubelet = 3
+	clusterPollInterval = 10 * time.Second
+	clusterReadyTimeout = 10 * time.Minute
+	// maxKubeletSkew is how many minors a kubelet may be older than an API server. Source: the version skew policy of Kubernetes.
+	maxKubeletSkew = 3
 )
 
-// kubernetesFor decides which Kubernetes a cluster is upgraded to: the one that was asked for, or is wanted already, or that its Talos brings.
-func kubernetesFor(in operation.Request) (u kubernetesUpgrade, err error) {
-	c := in.Cluster
+// resolveKubernetesUpgrade picks the target version: the requested one, else the one already wanted, else the default of the
+// cluster's Talos.
+func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err error) {
+	c := req.Cluster
 	u.From = c.KubernetesVersion
-	asked := in.Options.(verb.KubernetesOptions).To
+	asked := req.Options.(verb.KubernetesOptions).To
 	if u.To = cmp.Or(asked, c.NextKubernetes()); asked+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
 		if next := machineconfig.DefaultKubernetesFor(c.TalosVersion); machineconfig.IsOlder(u.From, next) {
 			u.To = next
@@ -44,61 +45,61 @@ func kubernetesFor(in operation.Request) (u kubernetesUpgrade, err error) {
 	if err := machineconfig.CheckKubernetesRollback(c, u.To); err != nil {
 		return u, err
 	}
-	return u, machineconfig.CheckUpgradeTarget(c.TalosVersion, c.NextTalos(), u.From, u.To) // what each node runs is looked at later
+	return u, machineconfig.CheckUpgradeTarget(c.TalosVersion, c.NextTalos(), u.From, u.To) // each node's own version is checked later
 }
 
-// mayUpgradeKubernetes refuses what a cluster cannot run, and a cluster that is not well.
-func (o *Operations) mayUpgradeKubernetes(ctx context.Context, in operation.Request) error {
-	if _, err := rollout.MaxAway(in.Options, 0); err != nil {
+// checkUpgradeKubernetes refuses a version that the cluster cannot run, and an unhealthy cluster.
+func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req operation.Request) error {
+	if _, err := rollout.MaxAway(req.Options, 0); err != nil {
 		return err
 	}
-	u, err := kubernetesFor(in)
+	u, err := resolveKubernetesUpgrade(req)
 	if err != nil {
 		return err
 	}
-	if in.Cluster.BootstrappedAt.IsZero() {
-		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", in.Cluster.Name).WithHint("change the version that it begins with: %s", fleet.Command("cluster update", in.Cluster.Name, "--kubernetes-version="+u.To))
+	if req.Cluster.BootstrappedAt.IsZero() {
+		return fleet.Errorf(fleet.Refused, "cluster %s does not run yet", req.Cluster.Name).WithHint("change the version that it begins with: %s", fleet.Command("cluster update", req.Cluster.Name, "--kubernetes-version="+u.To))
 	}
-	if err := o.fitsKubernetes(ctx, in, u); err != nil {
+	if err := o.checkKubernetesCompatible(ctx, req, u); err != nil {
 		return err
 	}
-	why, err := o.unready(ctx, in)
+	why, err := o.clusterNotReadyReason(ctx, req)
 	if err != nil || why == "" {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "cluster %s is not ready for an upgrade: %s", in.Cluster.Name, why).
-		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
+	return fleet.Errorf(fleet.Refused, "cluster %s is not ready for an upgrade: %s", req.Cluster.Name, why).
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
-// fitsKubernetes refuses a version that a node, or a patch of the settings, does not go along with.
-func (o *Operations) fitsKubernetes(ctx context.Context, in operation.Request, u kubernetesUpgrade) error {
-	servers, err := o.rollouts.Servers(ctx, in)
+// checkKubernetesCompatible refuses a version that is incompatible with a node or a patch.
+func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operation.Request, u kubernetesUpgrade) error {
+	servers, err := o.rollouts.Servers(ctx, req)
 	if err != nil {
 		return err
 	}
-	if err := o.layers.CheckKubernetes(ctx, in.Cluster, servers, u.To); err != nil {
+	if err := o.layers.CheckKubernetes(ctx, req.Cluster, servers, u.To); err != nil {
 		return err
 	}
 	for _, s := range servers {
 		if s.TalosVersion != "" && machineconfig.CheckTalosVersion(s.TalosVersion) == nil {
 			if err := machineconfig.CheckVersions(s.TalosVersion, u.To); err != nil {
 				return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-					WithHint("upgrade Talos first: %s", fleet.Command(verb.UpgradeCluster.Command(), in.Cluster.Name))
+					WithHint("upgrade Talos first: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name))
 			}
 		}
-		if behind := len(machineconfig.UpgradeMinors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > oldestKubelet {
+		if behind := len(machineconfig.UpgradeMinors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > maxKubeletSkew {
 			return fleet.Errorf(fleet.Refused, "the kubelet of %s is %s, too old for API servers of %s", s.Name, s.KubernetesVersion, u.To).
 				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.GivesConfigs().Command(), s.Name))
 		}
-		if err := o.takesKubernetes(ctx, s, u.To); err != nil {
+		if err := o.checkNoPinnedImages(ctx, s, u.To); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// takesKubernetes refuses settings that would keep a part of Kubernetes at another version.
-func (o *Operations) takesKubernetes(ctx context.Context, s fleet.Server, version string) error {
+// checkNoPinnedImages refuses settings that would keep a Kubernetes component at another version.
+func (o *Operations) checkNoPinnedImages(ctx context.Context, s fleet.Server, version string) error {
 	config, err := o.Renderer.WithKubernetes(ctx, s, version)
 	if err != nil {
 		return fleet.Errorf(fleet.Refused, "%s cannot run Kubernetes %s with its settings: %w", s.Name, version, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
@@ -108,9 +109,9 @@ func (o *Operations) takesKubernetes(ctx context.Context, s fleet.Server, versio
 	if err != nil {
 		return err
 	}
-	for _, part := range fleet.KubernetesComponents() {
-		if image := images[part]; image != "" && machineconfig.ImageVersion(image) != version {
-			return fleet.Errorf(fleet.Refused, "a patch of %s gives %s the image %s, whatever the cluster runs", s.Name, part, image).
+	for _, component := range fleet.KubernetesComponents() {
+		if image := images[component]; image != "" && machineconfig.ImageVersion(image) != version {
+			return fleet.Errorf(fleet.Refused, "a patch of %s gives %s the image %s, whatever the cluster runs", s.Name, component, image).
 				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 				WithHint("write ${kubernetes_version} there instead of the version, or leave the image out. To see which patch it is: %s", fleet.Command("machine-config explain", s.Name))
 		}
@@ -118,25 +119,25 @@ func (o *Operations) takesKubernetes(ctx context.Context, s fleet.Server, versio
 	return nil
 }
 
-// unready says why a cluster cannot be upgraded now, "" if it can.
-func (o *Operations) unready(ctx context.Context, in operation.Request) (why string, err error) {
-	silent, others, err := o.driftsFrom(ctx, in)
+// clusterNotReadyReason explains why the cluster cannot be upgraded now, or returns "".
+func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Request) (why string, err error) {
+	unreachable, drifted, err := o.findDriftedNodes(ctx, req)
 	switch {
 	case err != nil:
 		return "", err
-	case len(silent) > 0:
-		return "these nodes do not answer: " + fleet.JoinTruncated(silent, mostNames), nil
-	case len(others) > 0:
-		return "", fleet.Errorf(fleet.Refused, "these nodes do not run the machine config of the settings: %s. They would get more than a new Kubernetes", fleet.JoinTruncated(others, mostNames)).
+	case len(unreachable) > 0:
+		return "these nodes do not answer: " + fleet.JoinTruncated(unreachable, maxNamesInSentence), nil
+	case len(drifted) > 0:
+		return "", fleet.Errorf(fleet.Refused, "these nodes do not run the machine config of the settings: %s. They would get more than a new Kubernetes", fleet.JoinTruncated(drifted, maxNamesInSentence)).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("give it to them first: %s", fleet.Command(verb.ApplyCluster.Command(), in.Cluster.Name))
+			WithHint("give it to them first: %s", fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	}
 
-	servers, err := o.rollouts.Servers(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, req)
 	if err != nil {
 		return "", err
 	}
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return talos.ErrorText(err), nil
 	}
@@ -154,54 +155,53 @@ func (o *Operations) unready(ctx context.Context, in operation.Request) (why str
 	}
 
 	planes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
-	if why := o.Etcd.Inspect(ctx, in.Cluster, planes).UnsettledReason(func(etcd.Member) bool { return true }); why != "" {
+	if why := o.Etcd.Inspect(ctx, req.Cluster, planes).UnsettledReason(func(etcd.Member) bool { return true }); why != "" {
 		return "etcd: " + why, nil
 	}
 	return "", ctx.Err()
 }
 
-// driftsFrom names the nodes that differ from the settings by more than the images of Kubernetes, and those that do not answer.
-func (o *Operations) driftsFrom(ctx context.Context, in operation.Request) (silent, others []string, err error) {
+// findDriftedNodes returns the nodes that do not answer, and the nodes that differ from the settings by more than the Kubernetes images.
+func (o *Operations) findDriftedNodes(ctx context.Context, req operation.Request) (unreachable, drifted []string, err error) {
 	var mu sync.Mutex
 	sr := o.kubernetesSeries()
-	sr.Preview = func(ctx context.Context, _ any, in operation.Request) (g rollout.Change, err error) {
-		l, err := o.outlook(ctx, in)
-		if err != nil || l.runs || !slices.ContainsFunc(l.Diff.ChangeNames(), func(name string) bool { return !slices.Contains(imagesOfKubernetes, name) }) {
-			return g, err
+	sr.Preview = func(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+		plan, err := o.planApply(ctx, req)
+		if err != nil || plan.runsWanted || !slices.ContainsFunc(plan.Diff.ChangeNames(), func(name string) bool { return !slices.Contains(kubernetesImageFields, name) }) {
+			return change, err
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		others = append(others, in.Server.Name)
-		return g, nil
+		drifted = append(drifted, req.Server.Name)
+		return change, nil
 	}
-	_, silent, err = o.rollouts.Scan(ctx, in, sr)
-	slices.SortFunc(others, fleet.CompareNames)
-	return silent, others, err
+	_, unreachable, err = o.rollouts.Scan(ctx, req, sr)
+	slices.SortFunc(drifted, fleet.CompareNames)
+	return unreachable, drifted, err
 }
 
-// imagesOfKubernetes are how a difference of machine configs names the images of the parts of Kubernetes, in both forms of configs.
-var imagesOfKubernetes = []string{
+// kubernetesImageFields are the names of the Kubernetes image fields in a config diff, for both config forms.
+var kubernetesImageFields = []string{
 	"cluster.apiServer.image", "cluster.controllerManager.image", "cluster.scheduler.image", "cluster.proxy.image", "machine.kubelet.image",
 	"KubeAPIServerConfig image", "KubeControllerManagerConfig image", "KubeSchedulerConfig image", "KubeProxyConfig image", "KubeletConfig image",
 }
 
-// checkKubernetes waits until the cluster is ready for the upgrade.
-func (o *Operations) checkKubernetes(ctx context.Context, run *workflow.Run) error {
-	in, u, err := o.wantedUpgrade(ctx, run)
+func (o *Operations) waitUntilUpgradable(ctx context.Context, run *workflow.Run) error {
+	req, u, err := o.loadKubernetesUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.fitsKubernetes(ctx, in, u); err != nil {
+	if err := o.checkKubernetesCompatible(ctx, req, u); err != nil {
 		return err
 	}
-	why, err := o.unready(ctx, in)
+	why, err := o.clusterNotReadyReason(ctx, req)
 	if err != nil || why == "" {
 		return err
 	}
-	return o.awaitNodes(in, why)
+	return o.clusterNotReadyPause(req, why)
 }
 
-func (o *Operations) awaitNodes(in operation.Request, why string) error {
-	return workflow.Wait(fmt.Sprintf("%s to be ready for the upgrade: %s", in.Cluster.Name, why), o.Paced(clusterLook)).Within(o.Paced(clusterPatient)).
-		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
+func (o *Operations) clusterNotReadyPause(req operation.Request, why string) error {
+	return workflow.Wait(fmt.Sprintf("%s to be ready for the upgrade: %s", req.Cluster.Name, why), o.Paced(clusterPollInterval)).Within(o.Paced(clusterReadyTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

@@ -14,23 +14,24 @@ import (
 )
 
 const (
-	fetchLook   = 3 * time.Second
-	fetchGiveUp = 30 * time.Minute // for all nodes
-	fetchedKey  = "fetched"
+	pullPollInterval = 3 * time.Second
+	pullTimeout      = 30 * time.Minute // for all nodes
+	fetchedKey       = "fetched"
 )
 
-// fetchKubernetes has every node fetch the images of the new Kubernetes before anything restarts. A version that does not exist is found out here, and
-// little waits for a registry later: Talos deletes the image of the kubelet after an hour if the node's turn has not come by then, and fetches it again.
-func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) error {
-	in, u, err := o.wantedUpgrade(ctx, run)
+// pullKubernetesImages has every node pull the new images before anything restarts. That reveals a version that does not exist,
+// and later steps rarely wait for a registry. Talos does delete the kubelet image if it is still unused after an hour, and pulls
+// it again.
+func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run) error {
+	req, u, err := o.loadKubernetesUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}
-	servers, err := o.rollouts.Servers(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, req)
 	if err != nil {
 		return err
 	}
-	var fetched []string // ids of servers
+	var fetched []string // server IDs
 	if _, err := run.Get(fetchedKey, &fetched); err != nil {
 		return err
 	}
@@ -43,8 +44,8 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		if len(missing) == operation.MaxParallelQueries {
 			break
 		}
-		_, over, err := o.calls.make(ctx, "images "+s.ID+tryOf(run), o.withNode(s, func(ctx context.Context, node *talos.Node) (string, error) {
-			return "", o.fetchOn(ctx, node, s, u.To)
+		_, done, err := o.calls.startOrPoll(ctx, "images "+s.ID+attemptKey(run), o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
+			return "", o.pullImagesOn(ctx, node, s, u.To)
 		}))
 		switch {
 		case err != nil && fleet.KindOf(err) != fleet.Unavailable:
@@ -52,7 +53,7 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 				WithHint("nothing has changed yet. When the reason is gone: %s", operation.RetryCommand(run))
 		case err != nil:
 			missing = append(missing, fmt.Sprintf("%s (%s)", s.Name, talos.ErrorText(err)))
-		case !over:
+		case !done:
 			missing = append(missing, s.Name)
 		default:
 			fetched = append(fetched, s.ID)
@@ -66,12 +67,12 @@ func (o *Operations) fetchKubernetes(ctx context.Context, run *workflow.Run) err
 		run.Log(ctx, "all nodes have the images of Kubernetes %s", u.To)
 		return nil
 	}
-	return workflow.Wait(fleet.JoinTruncated(missing, mostNames)+" to fetch the images", o.Paced(fetchLook)).Within(o.Paced(fetchGiveUp)).
+	return workflow.Wait(fleet.JoinTruncated(missing, maxNamesInSentence)+" to fetch the images", o.Paced(pullPollInterval)).Within(o.Paced(pullTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.RetryCommand(run))
 }
 
-// fetchOn has one node fetch the images that its machine config will name.
-func (o *Operations) fetchOn(ctx context.Context, node *talos.Node, s fleet.Server, version string) error {
+// pullImagesOn has one node pull the images that its machine config will name.
+func (o *Operations) pullImagesOn(ctx context.Context, node *talos.Node, s fleet.Server, version string) error {
 	config, err := o.Renderer.WithKubernetes(ctx, s, version)
 	if err != nil {
 		return err
@@ -80,9 +81,9 @@ func (o *Operations) fetchOn(ctx context.Context, node *talos.Node, s fleet.Serv
 	if err != nil {
 		return err
 	}
-	for _, part := range fleet.KubernetesComponents() {
-		if image := images[part]; image != "" {
-			if err := node.PullKubernetes(ctx, image, part == fleet.Kubelet); err != nil {
+	for _, component := range fleet.KubernetesComponents() {
+		if image := images[component]; image != "" {
+			if err := node.PullKubernetes(ctx, image, component == fleet.Kubelet); err != nil {
 				return err
 			}
 		}

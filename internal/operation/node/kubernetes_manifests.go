@@ -16,18 +16,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Talos creates the objects that its machine config describes, and leaves them alone when they are there: CoreDNS, flannel and others stay as they were
-// when the cluster began. An upgrade brings them up to date. What the machine config has no more, it deletes only if a person wants that.
+// Talos creates the objects that its machine config describes but never updates them, so CoreDNS, flannel and others stay as
+// they were at bootstrap. An upgrade updates them. It deletes objects that the config no longer has only on request.
 
-// manifests are those of the first control plane that answers.
-func (o *Operations) manifests(ctx context.Context, cluster fleet.Cluster) ([]map[string]any, error) {
+// fetchManifests returns the manifests of the first control plane that answers.
+func (o *Operations) fetchManifests(ctx context.Context, cluster fleet.Cluster) ([]map[string]any, error) {
 	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
 	var problems []error
 	for _, s := range planes {
-		all, _, err := o.manifestsOn(ctx, cluster, s)
+		all, _, err := o.fetchManifestsFrom(ctx, cluster, s)
 		if err == nil {
 			return all, nil
 		}
@@ -36,8 +36,8 @@ func (o *Operations) manifests(ctx context.Context, cluster fleet.Cluster) ([]ma
 	return nil, errors.Join(problems...)
 }
 
-// manifestsOn are those of one control plane, and from where it fetches some of them.
-func (o *Operations) manifestsOn(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (all []map[string]any, from string, err error) {
+// fetchManifestsFrom returns one control plane's manifests, and the URL from which it downloads some of them, if any.
+func (o *Operations) fetchManifestsFrom(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (all []map[string]any, remoteURL string, err error) {
 	node, err := o.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return nil, "", err
@@ -45,16 +45,17 @@ func (o *Operations) manifestsOn(ctx context.Context, cluster fleet.Cluster, s f
 	defer node.Close()
 	err = talos.Look(ctx, func(ctx context.Context) (err error) {
 		if all, err = node.Manifests(ctx); err == nil {
-			from, err = node.FetchesManifests(ctx)
+			remoteURL, err = node.FetchesManifests(ctx)
 		}
 		return err
 	})
-	return all, from, err
+	return all, remoteURL, err
 }
 
-// eachManifest applies the manifests of a cluster, or only looks what that would change. One that cannot be applied keeps nobody from the others.
-func (o *Operations) eachManifest(ctx context.Context, cluster fleet.Cluster, dry bool, told func(kube.Drift, error)) error {
-	all, err := o.manifests(ctx, cluster)
+// syncManifests applies the cluster's manifests and calls report for each that differs or fails. A failed manifest does not stop
+// the others.
+func (o *Operations) syncManifests(ctx context.Context, cluster fleet.Cluster, dryRun bool, report func(kube.Drift, error)) error {
+	all, err := o.fetchManifests(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -64,12 +65,12 @@ func (o *Operations) eachManifest(ctx context.Context, cluster fleet.Cluster, dr
 	}
 	defer k.Close()
 	for _, manifest := range all {
-		d, err := k.ApplyManifest(ctx, manifest, dry)
+		d, err := k.ApplyManifest(ctx, manifest, dryRun)
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return err
 		}
 		if err != nil || !d.Empty() {
-			hidden, unread := diff.NewRedactor(d.JSON...) // passwords stand in other objects than Secrets, too
+			hidden, unread := diff.NewRedactor(d.JSON...) // objects other than Secrets hold passwords too
 			if unread != nil {
 				return unread
 			}
@@ -77,15 +78,15 @@ func (o *Operations) eachManifest(ctx context.Context, cluster fleet.Cluster, dr
 			if err != nil {
 				err = fleet.Errorf(fleet.KindOf(err), "%s", hidden.String(talos.ErrorText(err)))
 			}
-			told(d, err)
+			report(d, err)
 		}
 	}
 	return nil
 }
 
-// leftovers are the objects that Talos has made, and no control plane has in its machine config any more. All have to say so. Where manifests are fetched,
-// one that is missing may only not have come: then nothing may be deleted.
-func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *kube.Cluster) ([]kube.Leftover, error) {
+// findLeftovers returns the objects that Talos created and that no control plane's machine config has any more. All control
+// planes must answer. If manifests are downloaded, a missing one may just have failed to arrive, so nothing may be deleted.
+func (o *Operations) findLeftovers(ctx context.Context, cluster fleet.Cluster, k *kube.Cluster) ([]kube.Leftover, error) {
 	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
@@ -93,11 +94,11 @@ func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *ku
 	var manifests []map[string]any
 	from := ""
 	for _, s := range planes {
-		own, fetched, err := o.manifestsOn(ctx, cluster, s)
+		own, fetched, err := o.fetchManifestsFrom(ctx, cluster, s)
 		if err != nil {
 			return nil, err
 		}
-		if len(own) == 0 { // it starts, and has none yet
+		if len(own) == 0 { // it is starting and has none yet
 			return nil, nil
 		}
 		manifests, from = append(manifests, own...), cmp.Or(from, fetched)
@@ -111,24 +112,25 @@ func (o *Operations) leftovers(ctx context.Context, cluster fleet.Cluster, k *ku
 	return all, err
 }
 
-// staleManifests are the objects that differ from their manifests now, for who looks before the upgrade, and those that it deletes.
-func (o *Operations) staleManifests(ctx context.Context, in operation.Request) (all []operation.TextChange, err error) {
-	err = o.eachManifest(ctx, in.Cluster, true, func(d kube.Drift, err error) {
+// previewManifestChanges returns, for a dry run, the objects that differ from their manifests and the objects that the upgrade
+// would delete.
+func (o *Operations) previewManifestChanges(ctx context.Context, req operation.Request) (all []operation.TextChange, err error) {
+	err = o.syncManifests(ctx, req.Cluster, true, func(d kube.Drift, err error) {
 		text := operation.TextChange{Name: d.Object, Was: strings.Join(d.Before, "\n"), Is: strings.Join(d.After, "\n")}
 		if err != nil {
 			text.Is = "it stays as it is: " + talos.ErrorText(err)
 		}
 		all = append(all, text)
 	})
-	if err != nil || !prunes(in) {
+	if err != nil || !wantsPrune(req) {
 		return all, err
 	}
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return nil, err
 	}
 	defer k.Close()
-	left, err := o.leftovers(ctx, in.Cluster, k)
+	left, err := o.findLeftovers(ctx, req.Cluster, k)
 	for _, l := range left {
 		if l.KeepReason != "" {
 			continue
@@ -142,8 +144,8 @@ func (o *Operations) staleManifests(ctx context.Context, in operation.Request) (
 	return all, err
 }
 
-func prunes(in operation.Request) bool {
-	switch options := in.Options.(type) {
+func wantsPrune(req operation.Request) bool {
+	switch options := req.Options.(type) {
 	case verb.KubernetesOptions:
 		return options.Prune
 	case verb.UpgradeClusterOptions:
@@ -152,39 +154,39 @@ func prunes(in operation.Request) bool {
 	return false
 }
 
-// onTheWay is staleManifests for an upgrade of a cluster, which may leave Kubernetes as it is.
-func (o *Operations) onTheWay(ctx context.Context, in operation.Request) ([]operation.TextChange, error) {
-	if wantedKubernetes(in) == "" {
+// previewClusterManifestChanges is like previewManifestChanges for a cluster upgrade, which may leave Kubernetes unchanged.
+func (o *Operations) previewClusterManifestChanges(ctx context.Context, req operation.Request) ([]operation.TextChange, error) {
+	if targetKubernetes(req) == "" {
 		return nil, nil
 	}
-	return o.staleManifests(ctx, in)
+	return o.previewManifestChanges(ctx, req)
 }
 
-// applyManifests brings the objects up to date.
+// applyManifests updates the objects that Talos created and, if requested, deletes the leftovers.
 func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) error {
-	in, _, err := o.wantedUpgrade(ctx, run)
+	req, _, err := o.loadKubernetesUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}
-	err = o.eachManifest(ctx, in.Cluster, false, func(d kube.Drift, err error) {
+	err = o.syncManifests(ctx, req.Cluster, false, func(d kube.Drift, err error) {
 		switch {
 		case err != nil:
 			run.Warn(ctx, "%s stays as it is: %s", d.Object, talos.ErrorText(err))
 		case d.New:
 			run.Log(ctx, "%s is new", d.Object)
 		default:
-			run.Log(ctx, "%s has changed: %s", d.Object, changedTo(d))
+			run.Log(ctx, "%s has changed: %s", d.Object, describeDrift(d))
 		}
 	})
-	if err != nil || !prunes(in) {
+	if err != nil || !wantsPrune(req) {
 		return err
 	}
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
 	defer k.Close()
-	left, err := o.leftovers(ctx, in.Cluster, k)
+	left, err := o.findLeftovers(ctx, req.Cluster, k)
 	for _, l := range left {
 		if l.KeepReason != "" {
 			run.Warn(ctx, "%s is in no machine config any more, and stays: %s", l.Object, l.KeepReason)
@@ -198,9 +200,9 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 	return err
 }
 
-func changedTo(d kube.Drift) string {
+func describeDrift(d kube.Drift) string {
 	if len(d.After) == 0 {
-		return fmt.Sprintf("%s left out", fleet.JoinTruncated(d.Before, mostNames))
+		return fmt.Sprintf("%s left out", fleet.JoinTruncated(d.Before, maxNamesInSentence))
 	}
-	return fleet.JoinTruncated(d.After, mostNames)
+	return fleet.JoinTruncated(d.After, maxNamesInSentence)
 }

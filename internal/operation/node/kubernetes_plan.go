@@ -13,45 +13,46 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 )
 
-// askUpgradeKubernetes is the plan: what is upgraded in which order, what restarts, how long it takes, and what cannot be undone.
-func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
-	u, err := kubernetesFor(in)
+// upgradeKubernetesQuestion describes the plan: what is upgraded in which order, what restarts, how long it takes, and what
+// cannot be undone.
+func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+	u, err := resolveKubernetesUpgrade(req)
 	if err != nil {
 		return q, err
 	}
-	if u.From == u.To && in.Cluster.KubernetesUpgrade.Version == "" {
-		due, _, err := o.rollouts.Scan(ctx, in, o.kubernetesSeries())
+	if u.From == u.To && req.Cluster.KubernetesUpgrade.Version == "" {
+		due, _, err := o.rollouts.Scan(ctx, req, o.kubernetesSeries())
 		if err != nil || len(due) == 0 {
-			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", in.Cluster.Name, u.To)}, err
+			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, u.To)}, err
 		}
 	}
-	servers, err := o.rollouts.Servers(ctx, in)
+	servers, err := o.rollouts.Servers(ctx, req)
 	if err != nil {
 		return q, err
 	}
 	planes := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
 
-	q = fleet.Question{Title: kubernetesTitle(in.Cluster, u), Answers: []string{in.Cluster.Name}}
+	q = fleet.Question{Title: kubernetesTitle(req.Cluster, u), Answers: []string{req.Cluster.Name}}
 	text := []string{
 		q.Title, "All nodes fetch the images first.",
-		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(serverNames(planes), mostInOrder)),
-		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(serverNames(servers), mostInOrder)),
+		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(serverNames(planes), maxNamesInPlan)),
+		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(serverNames(servers), maxNamesInPlan)),
 		"No node reboots, and pods stay where they are.",
 	}
 	if len(planes) == 1 {
 		text = append(text, "There is one control plane: the Kubernetes API does not answer while its API server restarts.")
 	}
-	if takes := o.kubernetesTakes(ctx, in, planes, servers); takes != "" {
+	if takes := o.estimateKubernetesUpgrade(ctx, req, planes, servers); takes != "" {
 		text = append(text, takes)
 	}
-	removed, err := o.removedFor(ctx, in, u)
+	removed, err := o.describeRemovedAPIUses(ctx, req, u)
 	if err != nil {
 		return q, err
 	}
 	if removed != "" {
 		text = append(text, removed)
 	}
-	left, err := o.leftFor(ctx, in)
+	left, err := o.describeLeftovers(ctx, req)
 	if err != nil {
 		return q, err
 	}
@@ -65,7 +66,7 @@ func (o *Operations) askUpgradeKubernetes(ctx context.Context, in operation.Requ
 	return q, nil
 }
 
-// kubernetesTitle asks whether to go to a version, forward or back.
+// kubernetesTitle returns the question's title for an upgrade or a downgrade.
 func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
 	if machineconfig.IsOlder(u.To, u.From) || u.To == u.From && c.KubernetesUpgrade.Version != "" {
 		return fmt.Sprintf("Take Kubernetes of %s back to %s?", c.Name, u.To)
@@ -73,9 +74,10 @@ func kubernetesTitle(c fleet.Cluster, u kubernetesUpgrade) string {
 	return fmt.Sprintf("Upgrade Kubernetes of %s from %s to %s?", c.Name, u.From, u.To)
 }
 
-// removedFor names the objects that somebody still writes by a version of an API which the new Kubernetes does not serve, "" if there are none.
-func (o *Operations) removedFor(ctx context.Context, in operation.Request, u kubernetesUpgrade) (string, error) {
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+// describeRemovedAPIUses names the objects that are still written through an API version that the new Kubernetes does not serve,
+// or returns "".
+func (o *Operations) describeRemovedAPIUses(ctx context.Context, req operation.Request, u kubernetesUpgrade) (string, error) {
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return "", err
 	}
@@ -89,23 +91,23 @@ func (o *Operations) removedFor(ctx context.Context, in operation.Request, u kub
 		names = append(names, user.String()+" by "+user.Writer)
 	}
 	return fmt.Sprintf("Kubernetes %s does not serve the version any more by which these are written: %s. They stay, but whoever writes them in the same way again is refused: change that first.",
-		u.To, fleet.JoinTruncated(names, mostInOrder)), nil
+		u.To, fleet.JoinTruncated(names, maxNamesInPlan)), nil
 }
 
-// leftFor names the objects that the machine configs have no more, and what becomes of them; "" if there are none.
-func (o *Operations) leftFor(ctx context.Context, in operation.Request) (string, error) {
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+// describeLeftovers names the objects that the machine configs no longer have and what happens to them, or returns "".
+func (o *Operations) describeLeftovers(ctx context.Context, req operation.Request) (string, error) {
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return "", err
 	}
 	defer k.Close()
-	all, err := o.leftovers(ctx, in.Cluster, k)
+	all, err := o.findLeftovers(ctx, req.Cluster, k)
 	var deleted, stay []string
 	for _, l := range all {
 		switch {
 		case l.KeepReason != "":
 			stay = append(stay, fmt.Sprintf("%s (%s)", l.Object, l.KeepReason))
-		case prunes(in):
+		case wantsPrune(req):
 			deleted = append(deleted, l.Object)
 		default:
 			stay = append(stay, l.Object)
@@ -113,16 +115,17 @@ func (o *Operations) leftFor(ctx context.Context, in operation.Request) (string,
 	}
 	var text []string
 	if len(deleted) > 0 {
-		text = append(text, fmt.Sprintf("At the end these are deleted, which Talos has made and no machine config has any more: %s.", fleet.JoinTruncated(deleted, mostInOrder)))
+		text = append(text, fmt.Sprintf("At the end these are deleted, which Talos has made and no machine config has any more: %s.", fleet.JoinTruncated(deleted, maxNamesInPlan)))
 	}
 	if len(stay) > 0 {
-		text = append(text, fmt.Sprintf("No machine config has these any more, which Talos has made: %s. They stay as they are.", fleet.JoinTruncated(stay, mostInOrder)))
+		text = append(text, fmt.Sprintf("No machine config has these any more, which Talos has made: %s. They stay as they are.", fleet.JoinTruncated(stay, maxNamesInPlan)))
 	}
 	return strings.Join(text, " "), err
 }
 
-// kubernetesTakes says how long it takes by what earlier config changes of the cluster took: each control plane has one for each part.
-func (o *Operations) kubernetesTakes(ctx context.Context, in operation.Request, planes, all []fleet.Server) string {
+// estimateKubernetesUpgrade estimates the duration from the cluster's earlier config changes. Each control plane gets one change
+// per component.
+func (o *Operations) estimateKubernetesUpgrade(ctx context.Context, req operation.Request, planes, all []fleet.Server) string {
 	var due []rollout.Planned
 	for range fleet.KubernetesComponents()[1:] {
 		for _, s := range planes {
@@ -132,7 +135,7 @@ func (o *Operations) kubernetesTakes(ctx context.Context, in operation.Request, 
 	for _, s := range all {
 		due = append(due, rollout.Planned{Order: operation.Request{Server: s}})
 	}
-	return o.rollouts.Estimate(ctx, in, o.kubernetesSeries(), due)
+	return o.rollouts.Estimate(ctx, req, o.kubernetesSeries(), due)
 }
 
 func serverNames(all []fleet.Server) (names []string) {

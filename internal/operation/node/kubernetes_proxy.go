@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	proxyLook   = 5 * time.Second
-	proxyGiveUp = 30 * time.Minute // Kubernetes replaces it on one node after the other
+	proxyPollInterval   = 5 * time.Second
+	proxyRolloutTimeout = 30 * time.Minute // Kubernetes replaces it node by node
 )
 
-// upgradeProxy notes the new kube-proxy in the machine configs of the control planes, and has its DaemonSet run it: Talos does not change one that is
-// there.
-func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error {
-	if err := o.upgradePart(fleet.Proxy)(ctx, run); err != nil {
+// upgradeKubeProxy sets the new kube-proxy in the control planes' machine configs and updates its DaemonSet, because Talos does
+// not change an existing one.
+func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) error {
+	if err := o.upgradeComponentFunc(fleet.Proxy)(ctx, run); err != nil {
 		return err
 	}
-	in, u, err := o.wantedUpgrade(ctx, run)
+	req, u, err := o.loadKubernetesUpgrade(ctx, run)
 	if err != nil {
 		return err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil || len(planes) == 0 {
 		return err
 	}
@@ -40,7 +40,7 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 
-	k, err := o.Kubernetes(ctx, in.Cluster.ID)
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func (o *Operations) upgradeProxy(ctx context.Context, run *workflow.Run) error 
 	if err != nil || left == 0 {
 		return err
 	}
-	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.CountNodes(left)), o.Paced(proxyLook)).Within(o.Paced(proxyGiveUp)).
+	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.CountNodes(left)), o.Paced(proxyPollInterval)).Within(o.Paced(proxyRolloutTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeNotReady}).
 		WithHint("look why: %s. When it is well: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
 }

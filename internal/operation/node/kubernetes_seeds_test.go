@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// While Kubernetes is upgraded, nodes lose their power, images are missing for a while, and the program dies all the time. Who is asked says: try again.
-// In the end all runs the new version. TALOS_MANAGER_TEST_SEEDS chooses what happens.
+// During a Kubernetes upgrade, nodes lose power, images are missing for a while, and the manager keeps crashing. Every question
+// is answered with a retry. In the end everything runs the new version. TALOS_MANAGER_TEST_SEEDS selects the seeds.
 func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
@@ -40,7 +40,7 @@ func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 				l.Dump(t, op)
 				t.Fatalf("it does not end: %s at %q, waiting for %s", op.State, op.Step, op.WaitingFor)
 			}
-			if happened++; happened > 12 { // then all is well
+			if happened++; happened > 12 { // no more faults after that
 				continue
 			}
 			m := l.Machine(t, names[luck.IntN(len(names))])
@@ -57,9 +57,9 @@ func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 		}
 		l.WaitSuccess(t, id)
 		for _, name := range names {
-			for part, version := range componentVersions(t, l, name) {
+			for component, version := range componentVersions(t, l, name) {
 				if version != "v1.37.0" {
-					t.Errorf("%s on %s is %s", part, name, version)
+					t.Errorf("%s on %s is %s", component, name, version)
 				}
 			}
 		}

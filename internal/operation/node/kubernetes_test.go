@@ -21,7 +21,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// componentVersions are the versions that run on a node, as the node and Kubernetes say.
+// componentVersions returns the versions of the Kubernetes components on a node, as the node and Kubernetes report them.
 func componentVersions(t *testing.T, l *operationtest.Lab, name string) map[string]string {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
@@ -59,7 +59,7 @@ func componentVersions(t *testing.T, l *operationtest.Lab, name string) map[stri
 	return all
 }
 
-// wantProxyImage looks whether all nodes run this kube-proxy.
+// wantProxyImage checks that all nodes run this kube-proxy image.
 func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 	t.Helper()
 	c, err := l.Store.Cluster(t.Context(), "prod")
@@ -76,7 +76,7 @@ func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 	}
 }
 
-// Kubernetes is upgraded part by part, each on all nodes. The program dies all the time. Afterwards the settings and the nodes say the same.
+// Each component is upgraded on all nodes before the next, while the manager keeps crashing. Afterwards the settings match the nodes.
 func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -101,9 +101,9 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 		wantProxyImage(t, l, "registry.k8s.io/kube-proxy:v1.37.0")
 		l.WantLog(t, op, "all nodes have the images", "kube-apiserver v1.37.0 comes to control-plane-1, control-plane-2, control-plane-3", "kubelet v1.37.0 comes to worker-1, control-plane-1", "prod runs Kubernetes v1.37.0")
 		for _, name := range []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"} {
-			for part, version := range componentVersions(t, l, name) {
+			for component, version := range componentVersions(t, l, name) {
 				if version != "v1.37.0" {
-					t.Errorf("%s on %s is %s", part, name, version)
+					t.Errorf("%s on %s is %s", component, name, version)
 				}
 			}
 		}
@@ -124,8 +124,8 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 	})
 }
 
-// One wish brings a cluster to another Talos, and then to a Kubernetes that is two minors away.
-func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
+// One request upgrades Talos, and then Kubernetes by two minor versions.
+func TestTalosAndKubernetesAreUpgradedInOneRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.35.4", "control-plane-1")
@@ -145,15 +145,15 @@ func TestTalosAndKubernetesAreUpgradedInOneWish(t *testing.T) {
 		if got := l.TalosVersion(t, "control-plane-1"); got != "v1.14.1" {
 			t.Errorf("it runs Talos %s", got)
 		}
-		for part, version := range componentVersions(t, l, "control-plane-1") {
+		for component, version := range componentVersions(t, l, "control-plane-1") {
 			if version != "v1.37.0" {
-				t.Errorf("%s is %s", part, version)
+				t.Errorf("%s is %s", component, version)
 			}
 		}
 	})
 }
 
-// A Talos that does not run the cluster's Kubernetes is reached all the same: Kubernetes goes first, as far as it has to.
+// If the target Talos does not support the cluster's Kubernetes, Kubernetes is upgraded first, as far as needed.
 func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -180,7 +180,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 	})
 }
 
-// What Talos has made, and no machine config has any more, stays. It is deleted if somebody wants that.
+// Objects that Talos created and no machine config has any more stay, unless the user asks to delete them.
 func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -202,13 +202,13 @@ func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
 	})
 }
 
-// What does not come stops the upgrade, which says where and why. What comes after it is not begun.
+// A component that does not start stops the upgrade, which says where and why. Later components are not touched.
 func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 	t.Parallel()
 	for why, tc := range map[string]struct {
 		fault       func(*world.Faults)
 		node, words string
-		later       string // part that must still run the version before
+		later       string // component that must still run the old version
 	}{
 		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodImageGone = fleet.Scheduler }, "control-plane-1", "kube-scheduler does not start: ImagePullBackOff", fleet.Kubelet},
 		"the kubelet runs on as it is":          {func(f *world.Faults) { f.KubeletStays = true }, "worker-1", "its kubelet still runs v1.36.3", ""},
@@ -228,7 +228,7 @@ func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 					t.Errorf("%s was upgraded all the same: %v", tc.later, componentVersions(t, l, "control-plane-1"))
 				}
 				l.Machine(t, tc.node).Fault(func(f *world.Faults) { *f = world.Faults{} })
-				if tc.later != fleet.Kubelet { // what runs begins anew
+				if tc.later != fleet.Kubelet { // the running component restarts
 					l.Machine(t, tc.node).PowerCut()
 					l.Machine(t, tc.node).PowerOn()
 				}
@@ -241,12 +241,12 @@ func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 	}
 }
 
-// kube-proxy has its time once, however often the gates of the cluster say yes meanwhile.
+// kube-proxy's timeout is not reset when the cluster's gates pass again.
 func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
-		l.Ops.Pace = 15 // gates are asked again after a minute, whatever the pace is
+		l.Ops.Pace = 15 // gates are checked again after a minute, at any pace
 		if _, err := l.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "nodes"}); err != nil {
 			t.Fatal(err)
 		}

@@ -12,25 +12,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// An upgrade of Kubernetes writes its target into the record of the cluster once. From then on the record decides: a person may give the upgrade up,
-// or order another one, while it runs or before it is retried.
+// A Kubernetes upgrade writes its target into the cluster's record once. From then on the record decides: a person may abandon
+// the upgrade or request another one while it runs or before it is retried.
 
-// wantedUpgrade reads the order and the versions of a running upgrade. It refuses if the cluster is to run another version by now.
-func (o *Operations) wantedUpgrade(ctx context.Context, run *workflow.Run) (in operation.Request, u kubernetesUpgrade, err error) {
-	if in, err = o.RequestOf(ctx, run); err != nil {
-		return in, u, err
+// loadKubernetesUpgrade returns the request and the versions of a running upgrade. It fails if the cluster's target has changed since.
+func (o *Operations) loadKubernetesUpgrade(ctx context.Context, run *workflow.Run) (req operation.Request, u kubernetesUpgrade, err error) {
+	if req, err = o.RequestOf(ctx, run); err != nil {
+		return req, u, err
 	}
 	known, err := run.Get(kubernetesKey, &u)
 	if err != nil {
-		return in, u, err
+		return req, u, err
 	}
 	if !known {
-		return in, u, fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.RetryCommand(run))
+		return req, u, fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.RetryCommand(run))
 	}
-	return in, u, checkTarget(in.Cluster, u.To)
+	return req, u, checkTarget(req.Cluster, u.To)
 }
 
-// checkStillWanted refuses to retry an upgrade of Kubernetes that was given up since it stopped.
+// checkStillWanted refuses to retry a Kubernetes upgrade that was abandoned after it stopped.
 func (o *Operations) checkStillWanted(ctx context.Context, op fleet.Operation) error {
 	data, err := o.Store.OperationValue(ctx, op.ID, kubernetesKey)
 	if err != nil || len(data) == 0 {
@@ -47,16 +47,17 @@ func (o *Operations) checkStillWanted(ctx context.Context, op fleet.Operation) e
 	return checkTarget(c, u.To)
 }
 
-// checkLegStillWanted is checkStillWanted for the minor at which an upgrade of a cluster has stopped.
-func (o *Operations) checkLegStillWanted(ctx context.Context, op fleet.Operation) error {
-	legs, err := o.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID, Kind: verb.Kubernetes.Kind, Limit: 1})
-	if err != nil || len(legs) == 0 {
+// checkHopStillWanted is like checkStillWanted for the minor at which a cluster upgrade stopped.
+func (o *Operations) checkHopStillWanted(ctx context.Context, op fleet.Operation) error {
+	hops, err := o.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID, Kind: verb.Kubernetes.Kind, Limit: 1})
+	if err != nil || len(hops) == 0 {
 		return err
 	}
-	return o.checkStillWanted(ctx, legs[0])
+	return o.checkStillWanted(ctx, hops[0])
 }
 
-// checkTarget refuses a version that a cluster is not to run. The kubelets may finish with the recorded one while a later one is wanted.
+// checkTarget refuses a version that is not the cluster's target. The kubelets may still finish the recorded version while a
+// later one is wanted.
 func checkTarget(c fleet.Cluster, version string) error {
 	next := c.NextKubernetes()
 	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && machineconfig.IsOlder(version, next)

@@ -12,12 +12,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// nextPatch is the release of Kubernetes after smallKubernetes.
+// nextPatch is the Kubernetes release after operationtest.SmallKubernetes.
 const nextPatch = "v1.36.4"
 
-// One person upgrades Kubernetes, another one gives the upgrade up at any moment. Then both retry, cancel and apply at random, while nodes
-// hang and the program dies. Rendered configs always match the cluster's record, and in the end no node runs the abandoned version.
-func TestAnUpgradeOfKubernetesThatWasGivenUpStaysAway(t *testing.T) {
+// One user upgrades Kubernetes, and another abandons the upgrade at a random moment. Both then retry, cancel and apply at
+// random, while nodes hang and the manager crashes. Rendered configs always match the cluster's record, and in the end no node
+// runs the abandoned version.
+func TestAnAbandonedKubernetesUpgradeDoesNotResume(t *testing.T) {
 	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
 		a := operationtest.NewSettled(t, seed)
 		a.Start(t, verb.Kubernetes, "prod", `{"yes": true, "to": "`+nextPatch+`"}`)
@@ -48,7 +49,7 @@ func TestAnUpgradeOfKubernetesThatWasGivenUpStaysAway(t *testing.T) {
 	})
 }
 
-// disturbKubernetes does one thing by which an upgrade might come back.
+// disturbKubernetes takes one random action that might revive the upgrade.
 func disturbKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	t.Helper()
 	start := func(kind, name, options string) {
@@ -90,7 +91,7 @@ func applyAll(t *testing.T, a *operationtest.SmallLab) {
 	a.WaitSuccessAfterCrashes(t, op.ID)
 }
 
-// checkRenderedKubernetes wants the machine config of a control plane to have only versions that the record names.
+// checkRenderedKubernetes checks that a control plane's machine config has only versions from the cluster's record.
 func checkRenderedKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	t.Helper()
 	s, err := a.Store.Server(t.Context(), "control-plane-3")
@@ -113,7 +114,7 @@ func checkRenderedKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	}
 }
 
-// checkRunningKubernetes wants all nodes and the record to have one version.
+// checkRunningKubernetes checks that all nodes and the record have the version.
 func checkRunningKubernetes(t *testing.T, a *operationtest.SmallLab, version string) {
 	t.Helper()
 	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
@@ -125,9 +126,9 @@ func checkRunningKubernetes(t *testing.T, a *operationtest.SmallLab, version str
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	for _, n := range a.Nodes[:5] {
-		for _, part := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler, fleet.Kubelet} {
-			if runs := n.KubernetesVersion(part); runs != version {
-				t.Errorf("%s on %s is %s", part, n.Name, runs)
+		for _, component := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler, fleet.Kubelet} {
+			if runs := n.KubernetesVersion(component); runs != version {
+				t.Errorf("%s on %s is %s", component, n.Name, runs)
 			}
 		}
 	}

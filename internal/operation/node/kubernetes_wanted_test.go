@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// cancelHalfWay orders an upgrade, and cancels it when one API server has the new version.
+// cancelHalfWay starts an upgrade and cancels it once one API server has the new version.
 func cancelHalfWay(t *testing.T, a *operationtest.SmallLab, kind, options, version string) fleet.Operation {
 	t.Helper()
 	op, err := a.Ops.Start(t.Context(), "test", kind, "prod", []byte(options))
@@ -59,8 +59,8 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 	})
 }
 
-// While a control plane has the version that was given up, the way back does not end: its API server would be taken for an upgrade by hand.
-func TestTheWayBackWaitsForEveryControlPlane(t *testing.T) {
+// The downgrade does not finish while a control plane has the abandoned version, because its API server would look like a manual upgrade.
+func TestAKubernetesDowngradeWaitsForEveryControlPlane(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSettled(t, 1)
@@ -81,7 +81,7 @@ func TestTheWayBackWaitsForEveryControlPlane(t *testing.T) {
 	})
 }
 
-// The release before let people take back what was wanted, and left the parts ahead.
+// The previous release let users withdraw the wanted version, and left the upgraded components as they were.
 func TestPartsThatWereLeftAheadAreTakenBackOrNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

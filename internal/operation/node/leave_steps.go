@@ -14,130 +14,128 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// unknowing are the steps after which its cluster does not know a node any more that is wiped, or lost.
-func (o *Operations) unknowing() []workflow.Step {
-	return []workflow.Step{{Name: "take it out of etcd", Do: o.leaveEtcd}, {Name: "delete its node", Do: o.deleteNode}}
+// removeFromClusterSteps returns the steps that remove a wiped or lost node from etcd and Kubernetes.
+func (o *Operations) removeFromClusterSteps() []workflow.Step {
+	return []workflow.Step{{Name: "take it out of etcd", Do: o.ensureRemovedFromEtcd}, {Name: "delete its node", Do: o.deleteNode}}
 }
 
-// forgetting are the steps after which the server is free as well.
-func (o *Operations) forgetting() []workflow.Step {
-	return append(o.unknowing(), workflow.Step{Name: "free the server", Do: o.free})
+func (o *Operations) removeAndUnassignSteps() []workflow.Step {
+	return append(o.removeFromClusterSteps(), workflow.Step{Name: "free the server", Do: o.unassignServer})
 }
 
-// lookIfLost looks once more at a server that is said to be lost.
-func (o *Operations) lookIfLost(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// verifyLost checks once more that a server declared lost is really gone.
+func (o *Operations) verifyLost(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.mayLeave(ctx, in); err != nil {
+	if err := o.checkLeave(ctx, req); err != nil {
 		return err
 	}
-	if err := o.rememberEndpoint(ctx, run); err != nil {
+	if err := o.saveOldEndpoint(ctx, run); err != nil {
 		return err
 	}
-	return o.awaitLoss(ctx, in)
+	return o.waitUntilKnownDead(ctx, req)
 }
 
-func ownMember(look etcd.View, s fleet.Server) int {
-	return slices.IndexFunc(look.Members, func(m etcd.Member) bool { return m.RunsOn(s) })
+func memberIndexOf(view etcd.View, s fleet.Server) int {
+	return slices.IndexFunc(view.Members, func(m etcd.Member) bool { return m.RunsOn(s) })
 }
 
-// leaveEtcd asks the others whether a control plane has left etcd, and takes it out if it has not: one whose etcd did not run is wiped
-// without a word to them.
-func (o *Operations) leaveEtcd(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
-	if err != nil || !operation.HasVote(in) {
+// ensureRemovedFromEtcd removes the control plane from etcd if the others still list it. A node whose etcd was not running is
+// wiped without leaving.
+func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !operation.HasVote(req) {
 		return err
 	}
-	if err := o.stillLost(ctx, in); err != nil {
+	if err := o.checkStillLost(ctx, req); err != nil {
 		return err
 	}
-	planes, err := o.otherPlanes(ctx, in)
+	planes, err := o.otherControlPlanes(ctx, req)
 	if err != nil {
 		return err
 	}
-	look := o.Etcd.Inspect(ctx, in.Cluster, planes)
-	unwell := look.Problem != "" && !look.Alarmed || len(look.Members) == 0
-	if unwell && in.Options.(taking).LosesQuorum() {
-		run.Warn(ctx, "etcd of %s does not go on without %s: %s", in.Cluster.Name, in.Server.Name, look.Problem)
+	view := o.Etcd.Inspect(ctx, req.Cluster, planes)
+	unhealthy := view.Problem != "" && !view.Alarmed || len(view.Members) == 0
+	if unhealthy && req.Options.(disruptionOptions).LosesQuorum() {
+		run.Warn(ctx, "etcd of %s does not go on without %s: %s", req.Cluster.Name, req.Server.Name, view.Problem)
 		return nil
 	}
-	if unwell {
-		return workflow.Wait("etcd of "+in.Cluster.Name+" to say who its members are: "+look.Problem, o.Paced(emptyLook)).Within(o.Paced(apiPatience)).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", in.Cluster.Name), operation.RetryCommand(run))
+	if unhealthy {
+		return workflow.Wait("etcd of "+req.Cluster.Name+" to say who its members are: "+view.Problem, o.Paced(drainPollInterval)).Within(o.Paced(apiUnreachableTimeout)).
+			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 	}
 
-	i := ownMember(look, in.Server)
+	i := memberIndexOf(view, req.Server)
 	if i < 0 {
-		run.Log(ctx, "etcd of %s has %d members, and %s is none", in.Cluster.Name, len(look.Members), in.Server.Name)
-		return o.Etcd.RecordMembers(ctx, in.Cluster.ID, look)
+		run.Log(ctx, "etcd of %s has %d members, and %s is none", req.Cluster.Name, len(view.Members), req.Server.Name)
+		return o.Etcd.RecordMembers(ctx, req.Cluster.ID, view)
 	}
-	if err := o.Etcd.RemoveMemberUnchecked(ctx, &in.Cluster, look, look.Members[i].ID); err != nil {
+	if err := o.Etcd.RemoveMemberUnchecked(ctx, &req.Cluster, view, view.Members[i].ID); err != nil {
 		return err
 	}
-	run.Log(ctx, "member %s (%x) removed from etcd", look.Members[i].Name(), look.Members[i].ID)
+	run.Log(ctx, "member %s (%x) removed from etcd", view.Members[i].Name(), view.Members[i].ID)
 	return nil
 }
 
-// deleteNode deletes the node from Kubernetes, which starts its pods elsewhere.
+// deleteNode deletes the node from Kubernetes, which then starts its pods elsewhere.
 func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
-	if err != nil || !in.Server.Assignment.Assigned() || in.Cluster.BootstrappedAt.IsZero() {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !req.Server.Assignment.Assigned() || req.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}
-	if err := o.stillLost(ctx, in); err != nil {
+	if err := o.checkStillLost(ctx, req); err != nil {
 		return err
 	}
-	if err := o.RecordNodeLeft(ctx, in.Cluster.ID, in.Server.Hostname()); err != nil {
+	if err := o.RecordNodeLeft(ctx, req.Cluster.ID, req.Server.Hostname()); err != nil {
 		return err
 	}
-	err = o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, in.Server.Hostname()) })
+	err = o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, req.Server.Hostname()) })
 	_, waits := errors.AsType[*workflow.Pause](err)
 	switch {
-	case waits && in.Options.(taking).LosesQuorum():
-		run.Warn(ctx, "the Kubernetes API does not answer: node %s is not deleted there", in.Server.Hostname())
+	case waits && req.Options.(disruptionOptions).LosesQuorum():
+		run.Warn(ctx, "the Kubernetes API does not answer: node %s is not deleted there", req.Server.Hostname())
 		return nil
 	case err == nil:
-		run.Log(ctx, "node %s deleted from Kubernetes", in.Server.Hostname())
+		run.Log(ctx, "node %s deleted from Kubernetes", req.Server.Hostname())
 	}
 	return err
 }
 
-// free takes the server out of the records of its cluster.
-func (o *Operations) free(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) unassignServer(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
 	var lost time.Time
-	if isLost(in) {
+	if isDeclaredLost(req) {
 		lost = o.Now()
 	}
-	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, in.Server.ID, lost)
+	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, req.Server.ID, lost)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the record of "+in.Server.Name+" to be left alone", o.Paced(bootLook))
+		return workflow.Wait("the record of "+req.Server.Name+" to be left alone", o.Paced(bootPollInterval))
 	}
 	if err == nil {
-		run.Log(ctx, "%s belongs to no cluster", in.Server.Name)
+		run.Log(ctx, "%s belongs to no cluster", req.Server.Name)
 	}
 	return err
 }
 
-// stayAway has a node take pods again that is not wiped. One that is on its way keeps our cordon: Kubernetes believes for most of a minute that
-// it is there, and would give it pods. Package reconcile takes the cordon back later.
-func (o *Operations) stayAway(ctx context.Context, run *workflow.Run) error {
-	a, err := awayOf(run)
-	if err != nil || a.Node == "" {
+// releaseCordonUnlessWiping uncordons a node that was not wiped. A node that is going down keeps our cordon, because Kubernetes
+// considers it Ready for most of a minute and would schedule pods on it. Package reconcile removes that cordon later.
+func (o *Operations) releaseCordonUnlessWiping(ctx context.Context, run *workflow.Run) error {
+	state, err := loadDowntimeState(run)
+	if err != nil || state.Node == "" {
 		return err
 	}
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	boot, silent := o.BootID(ctx, s)
-	if !a.RequestedAt.IsZero() && (silent != nil || boot == a.BootID) {
+	boot, bootErr := o.BootID(ctx, s)
+	if !state.RequestedAt.IsZero() && (bootErr != nil || boot == state.BootID) {
 		return nil
 	}
-	return o.uncordonOwn(ctx, run)
+	return o.releaseCordon(ctx, run)
 }

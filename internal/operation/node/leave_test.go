@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Nodes are wiped, and leave their cluster until one control plane is left. The program dies after each step.
+// Nodes are wiped and leave their cluster until one control plane is left. The manager crashes after each step.
 func TestNodesAreWipedAndLeaveTheirCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestNodesAreWipedAndLeaveTheirCluster(t *testing.T) {
 	})
 }
 
-// checkReset has a node lose one volume, and come back; then all of them, and be installed again.
+// checkReset wipes one volume of a node and waits for it, then wipes all volumes and reinstalls it.
 func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	reset := func(actor, options string) fleet.Operation {
@@ -83,7 +83,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 	reinstall(t, l, name)
 }
 
-// reinstall installs a server with an old Talos of ours on its disk.
+// reinstall installs a server that has an earlier install of ours on its disk.
 func reinstall(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	op, err := l.Ops.Install(t.Context(), "test", name, install.Options{DiskPolicy: fleet.WipeOurs})
@@ -93,7 +93,7 @@ func reinstall(t *testing.T, l *operationtest.Lab, name string) {
 	l.WaitSuccess(t, op.ID)
 }
 
-// checkResetLastControlPlane wipes the last control plane of a cluster, with all of its disk.
+// checkResetLastControlPlane wipes the whole disk of a cluster's last control plane.
 func checkResetLastControlPlane(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	op := l.StartAs(t, operationtest.CrashActor, verb.Reset, name, `{"yes": true, "wholeDisk": true, "loseQuorum": true}`)
@@ -109,7 +109,7 @@ func checkResetLastControlPlane(t *testing.T, l *operationtest.Lab, name string)
 	}
 }
 
-// checkJoinAnotherCluster makes a server that is free the control plane of a new cluster.
+// checkJoinAnotherCluster makes a free server the control plane of a new cluster.
 func checkJoinAnotherCluster(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	bundle, err := operationtest.Secrets()
@@ -129,7 +129,7 @@ func checkJoinAnotherCluster(t *testing.T, l *operationtest.Lab, name string) {
 	}
 }
 
-// checkLostNodeLeaves takes a control plane out that is lost. While it answers, that is refused.
+// checkLostNodeLeaves removes a lost control plane. That is rejected while the node still answers.
 func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	t.Helper()
 	const lost = `{"yes": true, "lost": true}`
@@ -144,7 +144,7 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	}
 }
 
-// wantServer wants a server in a state, in the cluster or free.
+// wantServer checks a server's state and whether it is assigned.
 func wantServer(t *testing.T, a *operationtest.SmallLab, name string, state fleet.State, assigned bool) {
 	t.Helper()
 	s, err := a.Store.Server(t.Context(), name)
@@ -169,7 +169,7 @@ func TestALostNodeLeavesThoughTheProgramDies(t *testing.T) {
 	})
 }
 
-// One connection of the many that a step makes fails. The last but one control plane leaves etcd all the same before it is wiped.
+// One of a step's many connections fails. The second-last control plane still leaves etcd before it is wiped.
 func TestALeavingControlPlaneWaitsForTheOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -196,7 +196,7 @@ func TestALeavingControlPlaneWaitsForTheOthers(t *testing.T) {
 	})
 }
 
-func TestWhoIsBackIsNotLost(t *testing.T) {
+func TestANodeThatCameBackIsNotLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewCalm(t)

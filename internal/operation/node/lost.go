@@ -11,41 +11,42 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// awaitLoss waits until nobody believes in a lost node any more: this program may be the only one that does not reach it.
-func (o *Operations) awaitLoss(ctx context.Context, in operation.Request) error {
-	why, err := o.Etcd.SignOfLife(ctx, in.Cluster, etcd.Member{ServerID: in.Server.ID, Hostname: in.Server.Hostname()})
+// waitUntilKnownDead waits until neither Kubernetes nor etcd considers a lost node alive. The manager may be the only one that
+// cannot reach it.
+func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Request) error {
+	why, err := o.Etcd.SignOfLife(ctx, req.Cluster, etcd.Member{ServerID: req.Server.ID, Hostname: req.Server.Hostname()})
 	if err != nil || why == "" {
 		return err
 	}
-	return workflow.Wait("Kubernetes and etcd to know that "+in.Server.Name+" is gone: "+why, o.Paced(emptyLook)).Within(o.Paced(patience)).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Command("cluster health", in.Cluster.Name))
+	return workflow.Wait("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, o.Paced(drainPollInterval)).Within(o.Paced(blockedTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
-// goesAsSaid refuses a server that answers though it is said to be lost, and one that does not though it is to leave by itself. well and lost are
-// how to order the other one.
-func (o *Operations) goesAsSaid(ctx context.Context, s fleet.Server, isLost bool, well, lost fleet.Advice) error {
-	_, silent := o.BootID(ctx, s)
+// checkLostFlag refuses a server that is declared lost but answers, or that should leave gracefully but does not answer. The
+// hints explain how to request the other mode.
+func (o *Operations) checkLostFlag(ctx context.Context, s fleet.Server, declaredLost bool, gracefulHint, lostHint fleet.Advice) error {
+	_, bootErr := o.BootID(ctx, s)
 	switch {
-	case isLost && silent == nil:
-		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", well)
-	case !isLost && silent != nil:
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, talos.ErrorText(silent)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s. %s", byForce(s), lost)
+	case declaredLost && bootErr == nil:
+		return fleet.Errorf(fleet.Refused, "server %s is not lost: its Talos answers", s.Name).WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("%s", gracefulHint)
+	case !declaredLost && bootErr != nil:
+		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to leave: %s", s.Name, talos.ErrorText(bootErr)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s. %s", hardRebootHint(s), lostHint)
 	}
 	return nil
 }
 
-// stillLost refuses to go on without a server that answers again: from here on its cluster would forget a node that runs.
-func (o *Operations) stillLost(ctx context.Context, in operation.Request) error {
-	if !isLost(in) {
+// checkStillLost refuses to continue if a server declared lost answers again, because the next steps would remove a running node.
+func (o *Operations) checkStillLost(ctx context.Context, req operation.Request) error {
+	if !isDeclaredLost(req) {
 		return nil
 	}
-	well := fleet.Advicef("see how it does: %s. To have it leave in good order: %s", fleet.Command("cluster health", in.Cluster.Name), fleet.Command("server leave", in.Server.Name))
-	return o.goesAsSaid(ctx, in.Server, true, well, fleet.Advice{})
+	gracefulHint := fleet.Advicef("see how it does: %s. To have it leave in good order: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Name))
+	return o.checkLostFlag(ctx, req.Server, true, gracefulHint, fleet.Advice{})
 }
 
-// unasked says what may become of a lost server, of which nothing is asked.
-func unasked(s fleet.Server) string {
+// lostServerWarning describes the risks of removing a server without contacting it.
+func lostServerWarning(s fleet.Server) string {
 	text := "Its Talos does not answer, so nothing on it is deleted. If it still runs, so do its pods, while Kubernetes starts them on other nodes: two may write to the same data. "
 	if s.Assignment.Role == fleet.ControlPlane {
 		text += "It must never start from its disks again: it has the old etcd."

@@ -1,9 +1,9 @@
-// Package node is what an operator does to nodes that run, one after the other so that their cluster goes on: a file for each operation.
-// What it shares with other operations is package operation's.
+// Package node implements the operations on running nodes, one file each. They work on one node after the other, so that the
+// cluster stays available. Package operation has the shared parts.
 //
-// What it promises: a person agrees to what stops; no pod is deleted against its disruption budget; no control plane is taken away
-// without which etcd has no quorum, unless that is accepted; an operation is done when Kubernetes says that the node is Ready again, and
-// a node that it cordoned takes pods again however it ends.
+// A person confirms every disruption. No pod is deleted against its disruption budget. No control plane that etcd's quorum needs
+// is taken down, unless that is accepted. An operation is done when Kubernetes reports the node Ready again, and a node that it
+// cordoned is uncordoned however it ends.
 package node
 
 import (
@@ -16,23 +16,23 @@ import (
 )
 
 const (
-	mostNames   = 5  // that a sentence has
-	mostInOrder = 40 // that a plan has
+	maxNamesInSentence = 5
+	maxNamesInPlan     = 40
 )
 
-// Operations are all operations, those of this package among them.
+// Operations extends the shared Runner with the operations of this package.
 type Operations struct {
 	*operation.Runner
 	layers   *patches.Layers
 	rollouts *rollout.Controller
-	calls    calls // to nodes that take longer than a step
+	calls    backgroundCalls // node calls that outlast a step
 }
 
-// New makes the operations of this package known to the others.
-func New(all *operation.Runner) *Operations {
-	o := &Operations{Runner: all, layers: patches.New(all.Renderer), rollouts: rollout.New(all)}
-	all.Register(o.rebootWork(), o.rebootClusterWork(), o.applyWork(), o.applyClusterWork(), o.keepWork(), o.revertWork(), o.encryptWork(), o.encryptClusterWork(), o.upgradeWork(), o.upgradeClusterWork(), o.upgradeKubernetesWork(), o.rollbackWork(), o.drainWork(), o.uncordonWork(), o.shutdownWork(), o.powerWork(), o.renewEtcdWork(), o.resetWork(), o.leaveWork(), o.replaceWork())
+// New registers this package's operations with the runner.
+func New(runner *operation.Runner) *Operations {
+	o := &Operations{Runner: runner, layers: patches.New(runner.Renderer), rollouts: rollout.New(runner)}
+	runner.Register(o.rebootDefinition(), o.rebootClusterDefinition(), o.applyDefinition(), o.applyClusterDefinition(), o.keepDefinition(), o.revertDefinition(), o.encryptDefinition(), o.encryptClusterDefinition(), o.upgradeDefinition(), o.upgradeClusterDefinition(), o.upgradeKubernetesDefinition(), o.rollbackDefinition(), o.drainDefinition(), o.uncordonDefinition(), o.shutdownDefinition(), o.powerDefinition(), o.renewEtcdDefinition(), o.resetDefinition(), o.leaveDefinition(), o.replaceDefinition())
 	return o
 }
 
-func cancelEach(ctx context.Context, run *workflow.Run) error { return run.CancelChildren(ctx) }
+func cancelChildren(ctx context.Context, run *workflow.Run) error { return run.CancelChildren(ctx) }

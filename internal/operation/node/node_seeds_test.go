@@ -12,9 +12,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Two people do to the nodes of a cluster what comes to their minds, while servers fail, the Kubernetes API drops, pods may never leave,
-// etcd is slow, and the program dies. Whatever happens: we never take away a control plane while another one is away; no node is cordoned
-// but by an operation that says so; every operation ends, or asks.
+// Two users start random operations on nodes, while servers fail, the Kubernetes API drops out, pods cannot be evicted, etcd is
+// slow and the manager crashes. The manager must never stop a control plane while another is down. Every cordon must belong to
+// an operation, and every operation must end or ask a question.
 func TestNodesAreSafeWhateverHappens(t *testing.T) {
 	operationtest.EachSeed(t, 40, func(t *testing.T, seed uint64) { runRandomScenario(t, operationtest.NewSmall(t, seed)) })
 }
@@ -54,7 +54,7 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 	a.CheckEnd(t)
 }
 
-// startRandomOperations has one or two people order something.
+// startRandomOperations starts one or two random operations concurrently.
 func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 	var people sync.WaitGroup
 	for range 1 + a.Rand.IntN(2) {
@@ -109,14 +109,15 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 	people.Wait()
 }
 
-// checkCordons looks for nodes that take no pods though no operation says so. One that had no API to say otherwise is uncordoned later.
+// checkCordons records a violation for each cordon that no operation accounts for. A node that could not be uncordoned during an
+// API outage is uncordoned later.
 func checkCordons(t testing.TB, a *operationtest.SmallLab) {
 	t.Helper()
 	for _, n := range a.Nodes {
 		if a.IsCordonExplained(t, n) {
 			continue
 		}
-		// A reset that was stopped leaves its cordon on a node that is on its way. If that comes back, the program sees it at its next look.
+		// A cancelled reset leaves its cordon on a node that is going down. If the node comes back, the next reconcile notices.
 		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
 			a.Record("nobody looks at the nodes: %v", err)
 		}

@@ -10,13 +10,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// checkName refuses a node whose pods are to move and that has another name in Kubernetes than the records say: a drain would empty a
-// node object that is left over, and the real pods would stop unasked. It fails with fleet.Unavailable if Talos does not answer.
-func (o *Operations) checkName(ctx context.Context, in operation.Request) error {
-	if !o.moves(in) {
+// checkNodeName refuses to drain a node whose Kubernetes name differs from the records. The drain would empty a stale node
+// object, and the real pods would stop without eviction. It returns a fleet.Unavailable error if Talos does not answer.
+func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) error {
+	if !o.needsDrain(req) {
 		return nil
 	}
-	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
+	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
 	if err != nil {
 		return err
 	}
@@ -26,29 +26,29 @@ func (o *Operations) checkName(ctx context.Context, in operation.Request) error 
 		name, err = node.KubernetesName(ctx)
 		return err
 	})
-	if err != nil || name == "" || name == in.Server.Hostname() {
+	if err != nil || name == "" || name == req.Server.Hostname() {
 		return err
 	}
 
-	return fleet.Errorf(fleet.Refused, "server %s runs as node %s, and the manager knows it as %s: its pods would stop without being moved", in.Server.Name, name, in.Server.Hostname()).
-		WithCause(fleet.Cause{Code: fleet.CodePods, Servers: []string{in.Server.Name}}).
+	return fleet.Errorf(fleet.Refused, "server %s runs as node %s, and the manager knows it as %s: its pods would stop without being moved", req.Server.Name, name, req.Server.Hostname()).
+		WithCause(fleet.Cause{Code: fleet.CodePods, Servers: []string{req.Server.Name}}).
 		WithHint("move them yourself: %s. Remove the patch that names the node, if there is one, and give it its name back: %s. Then: %s",
 			fleet.ExternalCommand("kubectl drain %s --ignore-daemonsets --delete-emptydir-data", name),
-			fleet.Command("server apply", in.Server.Name, "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
+			fleet.Command("server apply", req.Server.Name, "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
 }
 
-// checkNameIfUp is checkName that lets a node pass whose Talos does not answer: a dead node can be drained, too. Talos is asked again
-// before it is told to stop.
-func (o *Operations) checkNameIfUp(ctx context.Context, in operation.Request) error {
-	if err := o.checkName(ctx, in); fleet.CauseOf(err).Code == fleet.CodePods {
+// checkNodeNameIfUp is like checkNodeName but passes a node whose Talos does not answer, because a dead node can be drained too.
+// The name is checked again before Talos is told to stop.
+func (o *Operations) checkNodeNameIfUp(ctx context.Context, req operation.Request) error {
+	if err := o.checkNodeName(ctx, req); fleet.CauseOf(err).Code == fleet.CodePods {
 		return err
 	}
 	return nil
 }
 
-// checkNames is checkNameIfUp for the nodes of a roll-out.
-func (o *Operations) checkNames(ctx context.Context, due []rollout.Planned) error {
+// checkNodeNames runs checkNodeNameIfUp on the nodes of a roll-out.
+func (o *Operations) checkNodeNames(ctx context.Context, due []rollout.Planned) error {
 	refusals := make([]error, len(due))
-	operation.ForEachParallel(len(due), func(i int) { refusals[i] = o.checkNameIfUp(ctx, due[i].Order) })
+	operation.ForEachParallel(len(due), func(i int) { refusals[i] = o.checkNodeNameIfUp(ctx, due[i].Order) })
 	return cmp.Or(refusals...)
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Two people save patches that name nodes, and apply, drain and reboot, while somebody renames nodes with talosctl, servers lose their
-// power and the program dies. The manager never renames a node, and never stops one whose pods run under another name.
+// Two users save patches that name nodes, and apply, drain and reboot. Meanwhile nodes are renamed with talosctl, servers lose
+// power and the manager crashes. The manager must never rename a node, or stop a node whose pods run under another name.
 func TestNodesKeepTheirNamesWhateverHappens(t *testing.T) {
 	operationtest.EachSeed(t, 8, func(t *testing.T, seed uint64) {
 		a := &renameScenario{SmallLab: operationtest.NewSmall(t, seed), renamed: map[*operationtest.SmallNode]rename{}}
@@ -36,7 +36,7 @@ var namingPatches = []string{
 
 type renameScenario struct {
 	*operationtest.SmallLab
-	renamed map[*operationtest.SmallNode]rename // with talosctl; the cluster's mutex guards it
+	renamed map[*operationtest.SmallNode]rename // with talosctl; guarded by Mu
 }
 
 type rename struct {
@@ -79,7 +79,7 @@ func (a *renameScenario) run(t *testing.T) {
 	a.CheckViolations(t)
 }
 
-// saveNamePatch has somebody try to save a patch that names a server's node, in one of its layers.
+// saveNamePatch tries to save a patch that names a server's node, in a random layer.
 func (a *renameScenario) saveNamePatch(t *testing.T, server string) {
 	layers := []patches.LayerRef{
 		{Scope: fleet.ScopeServer, Owner: server}, {Scope: fleet.ScopeRole, Owner: "prod", Role: fleet.Worker}, {Scope: fleet.ScopeCluster, Owner: "prod"},
@@ -93,7 +93,7 @@ func (a *renameScenario) saveNamePatch(t *testing.T, server string) {
 	}
 }
 
-// startRandom has two people order something at once, one of them on this server.
+// startRandom starts two random operations concurrently, one of them on this server.
 func (a *renameScenario) startRandom(t *testing.T, server string) {
 	kinds := []verb.Verb{verb.Apply, verb.Apply, verb.Reboot, verb.Shutdown, verb.Drain}
 	var people sync.WaitGroup
@@ -109,7 +109,7 @@ func (a *renameScenario) startRandom(t *testing.T, server string) {
 	people.Wait()
 }
 
-// renameByHand has somebody give a node another name with talosctl.
+// renameByHand renames a node, as a user would with talosctl.
 func (a *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
@@ -131,7 +131,7 @@ func (a *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) 
 	a.Record("%s is called %s now", n.Name, operationtest.RegisteredName(n.RunningConfig))
 }
 
-// checkNames looks for a node that got another name from the manager. Even the name that it had before stops its pods.
+// checkNames records a violation if the manager renamed a node. Even restoring its former name stops its pods.
 func (a *renameScenario) checkNames() {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
@@ -145,7 +145,7 @@ func (a *renameScenario) checkNames() {
 	}
 }
 
-// checkStop is told of a kubelet that starts, or stops because its node was told to.
+// checkStop is the OnKubelet hook. It records a violation if a renamed node is shut down.
 func (a *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
@@ -154,7 +154,7 @@ func (a *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
 	}
 }
 
-// A node that was renamed behind the manager's back is refused with a way back, and that way works.
+// Operations on a node that was renamed outside the manager are rejected, with a hint that restores the name.
 func TestARenamedNodeGetsItsNameBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -12,26 +12,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) powerWork() operation.Definition {
+func (o *Operations) powerDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Power, Precheck: o.maySwitch, Confirmation: o.askSwitch, RetryPoint: o.again,
+		Verb: verb.Power, Precheck: o.checkPower, Confirmation: o.powerQuestion, RetryPoint: o.downtimeRetryPoint,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.PowerOptions
 			err := run.Input(&options)
-			act := workflow.Step{Name: "switch the server", Do: o.switchServer, Long: operation.RestartStepTimeout}
+			act := workflow.Step{Name: "switch the server", Do: o.switchPower, Long: operation.RestartStepTimeout}
 			switch options.State {
-			case "on": // it is away already: nobody has to wait for it
-				return slices.Concat([]workflow.Step{{Name: firstStep, Do: o.lookFirst}, act}, o.returning()), err
+			case "on": // it is already down, so no lock is needed
+				return slices.Concat([]workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}, act}, o.comeBackSteps()), err
 			case "off":
-				return append(o.leaving(false), act, workflow.Step{Name: waitOff, Do: o.waitOff}), err
+				return append(o.takeDownSteps(false), act, workflow.Step{Name: waitOffStep, Do: o.waitUntilOff}), err
 			}
-			return o.around(false, act), err
+			return o.withDowntimeSteps(false, act), err
 		},
 	}
 }
 
-func (o *Operations) maySwitch(ctx context.Context, in operation.Request) error {
-	s, options := in.Server, in.Options.(verb.PowerOptions)
+func (o *Operations) checkPower(ctx context.Context, req operation.Request) error {
+	s, options := req.Server, req.Options.(verb.PowerOptions)
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
@@ -48,12 +48,12 @@ func (o *Operations) maySwitch(ctx context.Context, in operation.Request) error 
 	if options.State == "on" || options.LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// askSwitch says what stops; nothing does on a server that is switched on.
-func (o *Operations) askSwitch(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
-	s, options := in.Server, in.Options.(verb.PowerOptions)
+// powerQuestion describes what stops. Powering on needs no question.
+func (o *Operations) powerQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+	s, options := req.Server, req.Options.(verb.PowerOptions)
 	if options.State == "on" {
 		return q, nil
 	}
@@ -63,7 +63,7 @@ func (o *Operations) askSwitch(ctx context.Context, in operation.Request) (q fle
 	case s.IsLost():
 		text = "It was given up as lost: its cluster goes on without it."
 	case s.IsNode():
-		if text, err = o.parting(ctx, in); err != nil {
+		if text, err = o.describeDowntime(ctx, req); err != nil {
 			return q, err
 		}
 	}
@@ -71,31 +71,31 @@ func (o *Operations) askSwitch(ctx context.Context, in operation.Request) (q fle
 	return q, nil
 }
 
-func (o *Operations) switchServer(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) switchPower(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	state := in.Options.(verb.PowerOptions).State
+	state := req.Options.(verb.PowerOptions).State
 	if state != "off" {
-		if err := o.CheckBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
+		if err := o.CheckBootFromDisk(ctx, req.Server); err != nil { // it may have been declared lost since the request
 			return err
 		}
 	}
-	if state == "on" && in.Server.IsNode() {
-		if _, silent := o.BootID(ctx, in.Server); silent == nil {
-			run.Log(ctx, "%s is on: Talos answers", in.Server.Name)
+	if state == "on" && req.Server.IsNode() {
+		if _, bootErr := o.BootID(ctx, req.Server); bootErr == nil {
+			run.Log(ctx, "%s is on: Talos answers", req.Server.Name)
 			return nil
 		}
-		if err := o.surelyOff(ctx, in.Server); err != nil {
+		if err := o.waitUntilKnownOff(ctx, req.Server); err != nil {
 			return err
 		}
 	}
-	return o.endBoot(ctx, run, in, true, func() error { return o.orderPower(ctx, run, in.Server, state) })
+	return o.requestShutdownOnce(ctx, run, req, true, func() error { return o.requestPowerState(ctx, run, req.Server, state) })
 }
 
-// orderPower gives the order that leads to a state from where the server is now.
-func (o *Operations) orderPower(ctx context.Context, run *workflow.Run, s fleet.Server, state string) error {
+// requestPowerState sends the provider the reset that takes the server from its current state to state.
+func (o *Operations) requestPowerState(ctx context.Context, run *workflow.Run, s fleet.Server, state string) error {
 	_, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -109,17 +109,17 @@ func (o *Operations) orderPower(ctx context.Context, run *workflow.Run, s fleet.
 		switch kind = provider.PowerOn; {
 		case slices.Contains(offered, kind):
 		case state == "on":
-			return o.wake(ctx, run, s, driver, offered)
+			return o.powerOnByHardReset(ctx, run, s, driver, offered)
 		case slices.Contains(offered, provider.PowerCycle):
 			kind = provider.PowerCycle
 		default:
 			kind = provider.HardReset
 		}
 	}
-	return o.order(ctx, run, s, driver, kind)
+	return o.sendProviderReset(ctx, run, s, driver, kind)
 }
 
-func (o *Operations) order(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
+func (o *Operations) sendProviderReset(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, kind provider.Reset) error {
 	if err := driver.Reset(ctx, s.ProviderID, kind); err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}
@@ -130,32 +130,33 @@ func (o *Operations) order(ctx context.Context, run *workflow.Run, s fleet.Serve
 		power = fleet.PowerOff
 	}
 	if err := o.Store.SetObserved(ctx, s.ID, s.Name, s.Status, power, s.Locked, o.Now()); err != nil {
-		o.Log.Warn("power of a server not noted", "server", s.ID, "error", err) // the order is given, and must not be given again
+		o.Log.Warn("power of a server not noted", "server", s.ID, "error", err) // do not fail: the reset was sent and must not be repeated
 	}
 	return nil
 }
 
-// surelyOff waits until Kubernetes has noticed that a node is off whose board tells nobody. One that is on, and that only this program does not reach,
-// would be restarted.
-func (o *Operations) surelyOff(ctx context.Context, s fleet.Server) error {
-	if power, err := o.powerOf(ctx, s); err != nil || power != fleet.PowerUnknown {
+// waitUntilKnownOff waits for Kubernetes to notice that a node is off, if its board does not report the power state. Otherwise a
+// running node that only we cannot reach would be restarted.
+func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) error {
+	if power, err := o.queryPower(ctx, s); err != nil || power != fleet.PowerUnknown {
 		return err
 	}
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
-		return nil // nobody knows better
+		return nil // there is no other source
 	}
 	defer k.Close()
 	if node, err := k.Node(ctx, s.Hostname()); err != nil || !node.Ready {
 		return nil
 	}
-	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
+	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout)).
 		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Command("server power", s.Name, "cycle"))
 }
 
-// wake switches a node on whose board tells nobody whether it is off. A hard reset wakes such boards, too, if they can be woken.
-func (o *Operations) wake(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, offered []provider.Reset) error {
+// powerOnByHardReset starts a node whose board does not report whether it is off. A hard reset wakes such a board, if it can be
+// woken at all.
+func (o *Operations) powerOnByHardReset(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, offered []provider.Reset) error {
 	power, err := driver.Power(ctx, s.ProviderID)
 	if err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
@@ -164,11 +165,12 @@ func (o *Operations) wake(ctx context.Context, run *workflow.Run, s fleet.Server
 		run.Log(ctx, "its provider does not say that %s is off: nothing was switched", s.Name)
 		return nil
 	}
-	return o.order(ctx, run, s, driver, provider.HardReset)
+	return o.sendProviderReset(ctx, run, s, driver, provider.HardReset)
 }
 
-// powerOf is what its provider says of a server's power: unknown where it cannot tell, and off of one that it does not have any more.
-func (o *Operations) powerOf(ctx context.Context, s fleet.Server) (fleet.Power, error) {
+// queryPower returns the server's power state according to its provider, which may be unknown. A server that the provider no
+// longer lists counts as off.
+func (o *Operations) queryPower(ctx context.Context, s fleet.Server) (fleet.Power, error) {
 	if !s.MissingAt.IsZero() {
 		return fleet.PowerOff, nil
 	}

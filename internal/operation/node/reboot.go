@@ -11,20 +11,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) rebootWork() operation.Definition {
+func (o *Operations) rebootDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Reboot, Precheck: o.mayReboot, Confirmation: o.askReboot, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Verb: verb.Reboot, Precheck: o.checkReboot, Confirmation: o.rebootQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RebootOptions
 			err := run.Input(&options)
-			return o.around(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Long: operation.RestartStepTimeout}), err
+			return o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Long: operation.RestartStepTimeout}), err
 		},
 	}
 }
 
-// mayReboot refuses what cannot reboot, and what would stop more than this server.
-func (o *Operations) mayReboot(ctx context.Context, in operation.Request) error {
-	s, options := in.Server, in.Options.(verb.RebootOptions)
+// checkReboot refuses a server that cannot be rebooted, or whose reboot would disrupt more than itself.
+func (o *Operations) checkReboot(ctx context.Context, req operation.Request) error {
+	s, options := req.Server, req.Options.(verb.RebootOptions)
 	hard := fleet.Command("server reboot", s.Name, "--hard")
 	switch {
 	case !s.MissingAt.IsZero():
@@ -45,24 +45,24 @@ func (o *Operations) mayReboot(ctx context.Context, in operation.Request) error 
 	}
 	if !options.Hard {
 		if _, err := o.BootID(ctx, s); err != nil {
-			return silentTalos(s, err)
+			return talosUnreachableError(s, err)
 		}
 	}
 
 	if options.LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// silentTalos says of a node that cannot be asked to reboot who can do that.
-func silentTalos(s fleet.Server, err error) error {
+// talosUnreachableError returns the refusal to reboot an unreachable node through Talos, with a hint on how to force it.
+func talosUnreachableError(s fleet.Server, err error) error {
 	return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to reboot: %s", s.Name, talos.ErrorText(err)).
-		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", byForce(s))
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
 }
 
-// byForce is how a server is rebooted that does not answer.
-func byForce(s fleet.Server) fleet.Advice {
+// hardRebootHint explains how to reboot a server that does not answer.
+func hardRebootHint(s fleet.Server) fleet.Advice {
 	switch {
 	case s.IsLost():
 		return fleet.Advicef("it was given up as lost, so leave it off")
@@ -72,15 +72,15 @@ func byForce(s fleet.Server) fleet.Advice {
 	return fleet.Advicef("let its provider reboot it: %s", fleet.Command("server reboot", s.Name, "--hard"))
 }
 
-// askReboot says what stops with the server.
-func (o *Operations) askReboot(ctx context.Context, in operation.Request) (fleet.Question, error) {
-	s, hard := in.Server, in.Options.(verb.RebootOptions).Hard
+// rebootQuestion describes what stops with the server.
+func (o *Operations) rebootQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	s, hard := req.Server, req.Options.(verb.RebootOptions).Hard
 	q := fleet.Question{Title: fmt.Sprintf("Reboot server %s?", s.Name), Answers: []string{s.Name}}
 	if !s.IsNode() {
 		q.Text = q.Title + " It runs no Talos of a cluster here. Whatever runs on it stops without warning."
 		return q, nil
 	}
-	text, err := o.parting(ctx, in)
+	text, err := o.describeDowntime(ctx, req)
 	if hard {
 		text += " Nothing is stopped in order: what its pods have not written to disk is lost."
 	}
@@ -89,19 +89,19 @@ func (o *Operations) askReboot(ctx context.Context, in operation.Request) (fleet
 }
 
 func (o *Operations) reboot(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.CheckBootFromDisk(ctx, in.Server); err != nil { // it may have been given up since this was ordered
+	if err := o.CheckBootFromDisk(ctx, req.Server); err != nil { // it may have been declared lost since the request
 		return err
 	}
-	hard := in.Options.(verb.RebootOptions).Hard
-	return o.endBoot(ctx, run, in, hard, func() error { return o.orderReboot(ctx, run, in.Server, hard) })
+	hard := req.Options.(verb.RebootOptions).Hard
+	return o.requestShutdownOnce(ctx, run, req, hard, func() error { return o.sendReboot(ctx, run, req.Server, hard) })
 }
 
-// orderReboot has the provider, or else Talos, reboot a server.
-func (o *Operations) orderReboot(ctx context.Context, run *workflow.Run, s fleet.Server, hard bool) error {
+// sendReboot reboots a server through Talos or, if hard is set, through its provider.
+func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.Server, hard bool) error {
 	if !hard {
 		node, err := o.Connect(ctx, s)
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The certificate of a kubelet lasts for a year from the boot of its node. Before it ends, the health of the cluster says so, and what helps: the nodes
-// reboot one after the other.
+// A kubelet's certificate is valid for a year from its node's boot. Before it expires, the cluster's health warns and suggests a
+// rolling reboot.
 func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

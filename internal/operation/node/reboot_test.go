@@ -36,7 +36,7 @@ func TestNodesAreRebootedDrainedAndSwitchedOff(t *testing.T) {
 	})
 }
 
-// checkReboots are those of a cluster with a worker, and three control planes of which the second is off.
+// checkReboots tests reboots in a cluster with a worker and three control planes, the second one off.
 func checkReboots(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Reboot.Kind, "control-plane-1", nil)
@@ -67,7 +67,7 @@ func checkReboots(t *testing.T, l *operationtest.Lab) {
 	late.Fault(func(f *world.Faults) { f.APIServerTime = 20 * time.Minute })
 	wantRestartedBy(t, l, l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true}`).ID, "power on")
 	prod, err := l.Store.Cluster(t.Context(), "prod")
-	if err == nil { // the endpoint of a cluster may lead to this one only
+	if err == nil { // the cluster's endpoint may point only to this node
 		_, err = l.Ops.KubernetesVersionAt(t.Context(), prod, "https://"+late.IPv4.String()+":6443")
 	}
 	late.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
@@ -78,7 +78,7 @@ func checkReboots(t *testing.T, l *operationtest.Lab) {
 	checkRescueWaitsForReboot(t, l)
 }
 
-// checkRescueWaitsForReboot boots the rescue system of a control plane that still votes: that waits until the other one is back.
+// checkRescueWaitsForReboot checks that a rescue boot of a voting control plane waits until another one is back from its reboot.
 func checkRescueWaitsForReboot(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.SetState(t, "control-plane-3", fleet.Unhealthy)
@@ -96,7 +96,7 @@ func checkRescueWaitsForReboot(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// runOnWorker begins an operation on the worker, and waits for its end.
+// runOnWorker runs an operation on the worker and waits for success.
 func runOnWorker(t *testing.T, l *operationtest.Lab, kind, options string) fleet.Operation {
 	t.Helper()
 	op, err := l.Ops.Start(t.Context(), "test", kind, "worker-1", []byte(options))
@@ -106,7 +106,7 @@ func runOnWorker(t *testing.T, l *operationtest.Lab, kind, options string) fleet
 	return l.WaitSuccess(t, op.ID)
 }
 
-// checkDrain is a node that stays cordoned until somebody uncordons it: a reboot, or who looks after left cordons, does not.
+// checkDrain checks that a drained node stays cordoned until a user uncordons it. Neither a reboot nor the cleanup of stale cordons does.
 func checkDrain(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	l.RunPod(t, "worker-1", "moves", nil)
@@ -141,7 +141,7 @@ func checkShutdownAndPowerOn(t *testing.T, l *operationtest.Lab) {
 	runOnWorker(t, l, verb.Power.Kind, `{"state": "cycle", "yes": true}`)
 }
 
-// Older boards do not tell whether they are off, and their reset button does nothing then.
+// Older boards do not report their power state, and their reset button does nothing while they are off.
 func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -171,7 +171,7 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 		}
 		for kind, options := range map[string]string{verb.Power.Kind: `{"state": "on"}`, verb.Reboot.Kind: `{"hard": true, "yes": true, "pods": "stop"}`} {
 			l.Machine(t, "old-board").PowerCut()
-			l.Sim.Robot.Inject(hetzner.Fault{Method: http.MethodPost, Path: "/reset/*", Status: http.StatusServiceUnavailable}) // the node was silent before, too
+			l.Sim.Robot.Inject(hetzner.Fault{Method: http.MethodPost, Path: "/reset/*", Status: http.StatusServiceUnavailable}) // the node was unreachable before, too
 			l.WantLog(t, l.WaitSuccess(t, order(kind, options).ID), "attempt 2 of", "hard reset ordered")
 			if !l.Machine(t, "old-board").On() || !l.KubeNode(t, "old-board").Ready {
 				t.Errorf("%s: it is off or not Ready", kind)
@@ -180,8 +180,8 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 	})
 }
 
-// rebootWithPods reboots a worker with a pod that can move, one that its budget keeps, and one that nobody would start again. It is given
-// up once, and then the pod that cannot leave stays.
+// rebootWithPods reboots a worker with a movable pod, a pod that its budget blocks, and a pod without a controller. The reboot
+// is cancelled once; the second time, the blocked pod stays.
 func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	t.Helper()
 	l.RunPod(t, "worker-1", "free", nil)
@@ -216,7 +216,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	if err := l.Ops.Cancel(t.Context(), "test", id); err != nil {
 		t.Fatal(err)
 	}
-	for l.OperationState(t, id) != fleet.Cancelled { // its clean-up may take a moment
+	for l.OperationState(t, id) != fleet.Cancelled { // its cleanup may take a moment
 		time.Sleep(time.Second)
 	}
 	if err := l.Ops.Retry(t.Context(), "test", id); err != nil {
@@ -255,13 +255,13 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	return id
 }
 
-// wantRestartedBy waits for the end of a restart, and looks what was ordered.
-func wantRestartedBy(t *testing.T, l *operationtest.Lab, id, ordered string) {
+// wantRestartedBy waits for an operation to succeed and checks the kind of restart that it recorded.
+func wantRestartedBy(t *testing.T, l *operationtest.Lab, id, kind string) {
 	t.Helper()
-	l.WantRestarts(t, l.WaitSuccess(t, id), ordered)
+	l.WantRestarts(t, l.WaitSuccess(t, id), kind)
 }
 
-// checkControlPlanesRebootInTurn restarts two control planes at once: the second goes when the first is back.
+// checkControlPlanesRebootInTurn reboots two control planes at once. The second must wait until the first is back.
 func checkControlPlanesRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	var all []fleet.Operation
@@ -279,8 +279,8 @@ func checkControlPlanesRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkWorkersRebootInTurn restarts the only two workers at once: a service on them goes on answering, because the second one goes when the first is
-// back. If the first does not come back, the second stays.
+// checkWorkersRebootInTurn reboots the only two workers at once. Their service keeps answering, because the second waits for the
+// first. If the first does not come back, the second stays up.
 func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	client := startService(t, l)
@@ -312,7 +312,7 @@ func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	l.WaitSuccess(t, second.ID)
 }
 
-// startService runs two pods behind a service, and asks them.
+// startService runs two pods behind a service and starts polling them.
 func startService(t *testing.T, l *operationtest.Lab) *answers.Counter {
 	t.Helper()
 	admin, two, own := l.Clientset(t), int32(2), map[string]string{"app": "web"}

@@ -13,85 +13,86 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) renewEtcdWork() operation.Definition {
+func (o *Operations) renewEtcdDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.RenewEtcd, Precheck: o.mayRenewEtcd, Confirmation: o.askRenewEtcd, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Verb: verb.RenewEtcd, Precheck: o.checkRenewEtcd, Confirmation: o.renewEtcdQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RenewEtcdOptions
 			err := run.Input(&options)
-			return o.around(options.MovesPods(),
-				workflow.Step{Name: "remove it from etcd", Do: o.removeMember}, workflow.Step{Name: "delete its etcd data", Do: o.wipeEtcd}), err
+			return o.withDowntimeSteps(options.MovesPods(),
+				workflow.Step{Name: "remove it from etcd", Do: o.removeStuckMember}, workflow.Step{Name: "delete its etcd data", Do: o.wipeEtcd}), err
 		},
 	}
 }
 
-// mayRenewEtcd refuses where nothing is stuck, and where the others could not take the node in again.
-func (o *Operations) mayRenewEtcd(ctx context.Context, in operation.Request) error {
-	s := in.Server
-	if !operation.HasVote(in) {
+// checkRenewEtcd refuses if the member is not stuck, or if the others could not take the node back.
+func (o *Operations) checkRenewEtcd(ctx context.Context, req operation.Request) error {
+	s := req.Server
+	if !operation.HasVote(req) {
 		return fleet.Errorf(fleet.Refused, "server %s is no control plane of a cluster that runs", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Command("server show", s.Name))
 	}
 	if _, err := o.BootID(ctx, s); err != nil {
-		return silentTalos(s, err)
+		return talosUnreachableError(s, err)
 	}
-	_, err := o.stuckMember(ctx, in)
+	_, err := o.checkMemberStuck(ctx, req)
 	return err
 }
 
-// stuckMember finds the members of etcd that a node has, to remove them: none if somebody has done that.
-func (o *Operations) stuckMember(ctx context.Context, in operation.Request) (look etcd.View, err error) {
-	s, status := in.Server, fleet.Command("etcd status", in.Cluster.Name)
-	if err := o.CheckSafeToJoinEtcd(ctx, in.Cluster, s); err != nil {
-		return look, err
+// checkMemberStuck returns an error unless the node's etcd member needs renewing. The returned view has the members to remove,
+// which may be gone already.
+func (o *Operations) checkMemberStuck(ctx context.Context, req operation.Request) (view etcd.View, err error) {
+	s, status := req.Server, fleet.Command("etcd status", req.Cluster.Name)
+	if err := o.CheckSafeToJoinEtcd(ctx, req.Cluster, s); err != nil {
+		return view, err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, in.Cluster, fleet.NodeStates...)
+	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
-		return look, err
+		return view, err
 	}
-	look = o.Etcd.Inspect(ctx, in.Cluster, planes)
-	if look.RunsSeparateEtcd(s) { // the others know who belongs to them
-		look = o.Etcd.Inspect(ctx, in.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
-		return look, nil
+	view = o.Etcd.Inspect(ctx, req.Cluster, planes)
+	if view.RunsSeparateEtcd(s) { // only the others know the real membership
+		view = o.Etcd.Inspect(ctx, req.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
+		return view, nil
 	}
-	if why := look.Problem; why != "" && !look.Alarmed {
-		return look, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot take %s in again: %s", in.Cluster.Name, s.Name, why).
+	if why := view.Problem; why != "" && !view.Alarmed {
+		return view, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot take %s in again: %s", req.Cluster.Name, s.Name, why).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", status)
 	}
 
-	for _, m := range look.Members {
+	for _, m := range view.Members {
 		switch {
 		case !m.RunsOn(s):
 		case m.Running && !m.Learner:
-			return look, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", status)
+			return view, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", status)
 		case m.Learner && !s.Installed.At.IsZero() && etcd.MayBeJoining(s, o.Now()):
-			return look, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", status)
+			return view, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", status)
 		}
 	}
-	return look, nil
+	return view, nil
 }
 
-func (o *Operations) askRenewEtcd(ctx context.Context, in operation.Request) (fleet.Question, error) {
-	q := fleet.Question{Title: fmt.Sprintf("Delete the etcd data of server %s, and have it join again?", in.Server.Name), Answers: []string{in.Server.Name}}
-	text, err := o.parting(ctx, in)
+func (o *Operations) renewEtcdQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	q := fleet.Question{Title: fmt.Sprintf("Delete the etcd data of server %s, and have it join again?", req.Server.Name), Answers: []string{req.Server.Name}}
+	text, err := o.describeDowntime(ctx, req)
 	q.Text = q.Title + " " + text + " What its pods keep on its disk outside of volumes is lost."
 	return q, err
 }
 
-func (o *Operations) removeMember(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	look, err := o.stuckMember(ctx, in)
+	view, err := o.checkMemberStuck(ctx, req)
 	if err != nil {
 		return err
 	}
-	for _, m := range look.Members {
-		if !m.RunsOn(in.Server) {
+	for _, m := range view.Members {
+		if !m.RunsOn(req.Server) {
 			continue
 		}
-		if err := o.Etcd.RemoveMemberUnchecked(ctx, &in.Cluster, look, m.ID); err != nil {
+		if err := o.Etcd.RemoveMemberUnchecked(ctx, &req.Cluster, view, m.ID); err != nil {
 			return err
 		}
 		run.Log(ctx, "member %s (%x) removed from etcd", m.Name(), m.ID)
@@ -100,12 +101,12 @@ func (o *Operations) removeMember(ctx context.Context, run *workflow.Run) error 
 }
 
 func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	return o.endBoot(ctx, run, in, false, func() error {
-		node, err := o.Connect(ctx, in.Server)
+	return o.requestShutdownOnce(ctx, run, req, false, func() error {
+		node, err := o.Connect(ctx, req.Server)
 		if err != nil {
 			return err
 		}

@@ -12,68 +12,68 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A server takes the place of a node. Where both can be there at once, the new one comes first: etcd has all its votes at every moment, and pods
-// have somewhere to go. A control plane that joins under the name of another one throws that out of etcd, alive or not: so whoever is to
-// have the old name or address comes when the old one has left. So it is with a lost one: etcd would wait for it with every vote.
-func (o *Operations) replaceWork() operation.Definition {
+// A replacement puts a new server in the place of a node. If both can run at once, the new one joins first, so that etcd always
+// has all its votes and pods have somewhere to go. A control plane that joins under another one's name evicts that member from
+// etcd, alive or not. So a successor that keeps the old name or address joins only after the old node has left. The same goes
+// for a lost node, which etcd would wait for in every vote.
+func (o *Operations) replaceDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Replace, Precheck: o.mayReplace, Confirmation: o.askReplace, RetryPoint: o.replaceAgain, OnFail: o.stopReplacing, OnCancel: o.cancelReplacing,
+		Verb: verb.Replace, Precheck: o.checkReplace, Confirmation: o.replaceQuestion, RetryPoint: o.replaceRetryPoint, OnFail: o.cleanUpReplace, OnCancel: o.cancelReplace,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ReplaceOptions
 			err := run.Input(&options)
-			look := []workflow.Step{{Name: lookAtBoth, Do: o.lookAtBoth}}
-			move := []workflow.Step{o.movingEndpoint()}
+			inspect := []workflow.Step{{Name: inspectBothStep, Do: o.planReplacement}}
+			move := []workflow.Step{o.moveEndpointStep()}
 			switch {
 			case options.Lost:
-				return slices.Concat(look, o.forgetting(), move, o.succeeding()), err
+				return slices.Concat(inspect, o.removeAndUnassignSteps(), move, o.newServerJoinSteps()), err
 			case options.OldFirst():
-				return slices.Concat(look, o.preparing(), move, o.parted(options), o.succeeding()), err
+				return slices.Concat(inspect, o.prepareSuccessorSteps(), move, o.oldServerLeaveSteps(options), o.newServerJoinSteps()), err
 			}
-			return slices.Concat(look, o.succeeding(), move, o.parted(options)), err
+			return slices.Concat(inspect, o.newServerJoinSteps(), move, o.oldServerLeaveSteps(options)), err
 		},
 	}
 }
 
-const lookAtBoth = "look at both servers"
+const inspectBothStep = "look at both servers"
 
-// parted are the steps by which the old server leaves.
-func (o *Operations) parted(options verb.ReplaceOptions) []workflow.Step {
-	return slices.Concat(o.leavingForGood(options.MovesPods()), o.wiping(), o.forgetting())
+func (o *Operations) oldServerLeaveSteps(options verb.ReplaceOptions) []workflow.Step {
+	return slices.Concat(o.beforeWipeSteps(options.MovesPods()), o.wipeSteps(), o.removeAndUnassignSteps())
 }
 
-// inheritance is who takes the place of whom, as it was ordered.
-func inheritance(in operation.Request) manage.ReplaceRequest {
-	options := in.Options.(verb.ReplaceOptions)
-	return manage.ReplaceRequest{Old: in.Server.ID, New: options.With, KeepName: options.KeepName, KeepAddress: options.KeepAddress}
+// inheritanceOf returns which server replaces which and what it keeps, as requested.
+func inheritanceOf(req operation.Request) manage.ReplaceRequest {
+	options := req.Options.(verb.ReplaceOptions)
+	return manage.ReplaceRequest{Old: req.Server.ID, New: options.With, KeepName: options.KeepName, KeepAddress: options.KeepAddress}
 }
 
-// mayReplace refuses a server that cannot take the place, and an old one that cannot go as the order says.
-func (o *Operations) mayReplace(ctx context.Context, in operation.Request) error {
-	if err := mayEmpty(ctx, in); err != nil {
+// checkReplace refuses a new server that cannot take over, and an old one that cannot leave as requested.
+func (o *Operations) checkReplace(ctx context.Context, req operation.Request) error {
+	if err := checkIsKubernetesNode(ctx, req); err != nil {
 		return err
 	}
-	_, heir, err := o.heir(ctx, in)
+	_, heir, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return err
 	}
-	if err := o.mayTakeIn(ctx, heir); err != nil {
+	if err := o.checkSuccessorInstallable(ctx, heir); err != nil {
 		return err
 	}
-	if err := o.asOrdered(ctx, in); err != nil {
+	if err := o.checkOldServer(ctx, req); err != nil {
 		return err
 	}
-	if in.Options.(verb.ReplaceOptions).OldFirst() {
-		return o.mayLeaveEtcd(ctx, in)
+	if req.Options.(verb.ReplaceOptions).OldFirst() {
+		return o.checkCanLeaveEtcd(ctx, req)
 	}
-	return o.mayJoinEtcd(ctx, in)
+	return o.checkEtcdCanGrow(ctx, req)
 }
 
-// heir is the new server as it would be.
-func (o *Operations) heir(ctx context.Context, in operation.Request) (manage.Replacement, fleet.Server, error) {
-	want := inheritance(in)
+// planSuccessor returns what the new server would inherit, and its record with that assignment. Nothing is stored.
+func (o *Operations) planSuccessor(ctx context.Context, req operation.Request) (manage.Replacement, fleet.Server, error) {
+	want := inheritanceOf(req)
 	if want.New == "" {
-		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", in.Server.Name).
-			WithHint("name one: %s. These are free: %s", ordered(in, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
+		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", req.Server.Name).
+			WithHint("name one: %s. These are free: %s", commandWithFlag(req, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
 	h, err := manage.PlanReplacement(ctx, o.layers, want)
 	if err != nil {
@@ -84,8 +84,8 @@ func (o *Operations) heir(ctx context.Context, in operation.Request) (manage.Rep
 	return h, s, err
 }
 
-// mayTakeIn refuses what an install of the new server would refuse by the records.
-func (o *Operations) mayTakeIn(ctx context.Context, s fleet.Server) error {
+// checkSuccessorInstallable runs the record checks of an install on the new server.
+func (o *Operations) checkSuccessorInstallable(ctx context.Context, s fleet.Server) error {
 	busy, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Active: true, Limit: 1})
 	if err != nil {
 		return err
@@ -101,29 +101,29 @@ func (o *Operations) mayTakeIn(ctx context.Context, s fleet.Server) error {
 	return nil
 }
 
-// asOrdered refuses an old server that answers though it is said to be lost, and one that does not though it is to leave by itself.
-func (o *Operations) asOrdered(ctx context.Context, in operation.Request) error {
-	s, options := in.Server, in.Options.(verb.ReplaceOptions)
-	well := options
-	well.Lost = false
-	inOrder := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.Flags(well)...))
-	gone := fleet.Advicef("If the server is lost for good: %s", ordered(in, "--lost"))
-	if err := o.goesAsSaid(ctx, s, options.Lost, inOrder, gone); err != nil {
-		if !options.Lost && o.isWiped(ctx, in) { // it has no vote and cannot take a new endpoint, so it has to go first
+// checkOldServer refuses an old server that is declared lost but answers, or that should leave gracefully but does not answer.
+func (o *Operations) checkOldServer(ctx context.Context, req operation.Request) error {
+	s, options := req.Server, req.Options.(verb.ReplaceOptions)
+	graceful := options
+	graceful.Lost = false
+	inOrder := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.Flags(graceful)...))
+	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req, "--lost"))
+	if err := o.checkLostFlag(ctx, s, options.Lost, inOrder, lostHint); err != nil {
+		if !options.Lost && o.isAlreadyWiped(ctx, req) { // it has no vote and cannot accept a new endpoint, so it must go first
 			return fleet.Errorf(fleet.Refused, "server %s is wiped already: its Talos has no machine config any more", s.Name).
-				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", ordered(in, "--lost"))
+				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", commandWithFlag(req, "--lost"))
 		}
 		return err
 	}
 	if options.Lost && (options.KeepName || options.KeepAddress) {
-		return o.mustBeOff(ctx, s)
+		return o.checkNotPoweredOn(ctx, s)
 	}
 	return nil
 }
 
-// mustBeOff refuses to give away the name or the address of a lost server that is on: two nodes would have it.
-func (o *Operations) mustBeOff(ctx context.Context, s fleet.Server) error {
-	power, err := o.powerOf(ctx, s)
+// checkNotPoweredOn refuses to reuse the name or address of a lost server that is on, because two nodes would have it.
+func (o *Operations) checkNotPoweredOn(ctx context.Context, s fleet.Server) error {
+	power, err := o.queryPower(ctx, s)
 	if err != nil || power != fleet.PowerOn {
 		return err
 	}
@@ -131,42 +131,42 @@ func (o *Operations) mustBeOff(ctx context.Context, s fleet.Server) error {
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("switch it off first: %s", fleet.Command("server power", s.Name, "off"))
 }
 
-// mayJoinEtcd refuses to add a control plane while another one is not well: one more member needs one more vote.
-func (o *Operations) mayJoinEtcd(ctx context.Context, in operation.Request) error {
-	if !operation.HasVote(in) {
+// checkEtcdCanGrow refuses to add a control plane while another one is unhealthy, because one more member needs one more vote.
+func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request) error {
+	if !operation.HasVote(req) {
 		return nil
 	}
-	v, err := o.VotesWithout(ctx, in)
+	v, err := o.VotesWithout(ctx, req)
 	if err != nil || v.Problem == "" && v.Left >= v.OtherVoters() {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not well: %s", in.Cluster.Name, v).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", in.Cluster.Name))
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not well: %s", req.Cluster.Name, v).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", req.Cluster.Name))
 }
 
-// replaceAgain goes on where it stopped: with the install of the new server, or with the old one as if that left by itself.
-func (o *Operations) replaceAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	anew := map[string]any{againKey: true}
+// replaceRetryPoint resumes where the replacement stopped: at the new server's install, or at the old server as a leave would.
+func (o *Operations) replaceRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	fresh := map[string]any{retryChildKey: true}
 	left := s.Assignment.ClusterID != op.ClusterID
-	going := slices.ContainsFunc(o.parted(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })
+	going := slices.ContainsFunc(o.oldServerLeaveSteps(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })
 	if left || !going {
-		return "", anew, nil
+		return "", fresh, nil
 	}
-	return o.leaveAgain(ctx, op, s)
+	return o.leaveRetryPoint(ctx, op, s)
 }
 
-// stopReplacing has the old node take pods again if it is still there.
-func (o *Operations) stopReplacing(ctx context.Context, run *workflow.Run) error {
+// cleanUpReplace uncordons the old node if it is still in the cluster.
+func (o *Operations) cleanUpReplace(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
-	if err != nil || s.Assignment.ClusterID != run.Operation().ClusterID { // its name may be another one's by now
+	if err != nil || s.Assignment.ClusterID != run.Operation().ClusterID { // its name may belong to the successor by now
 		return err
 	}
-	return o.stayAway(ctx, run)
+	return o.releaseCordonUnlessWiping(ctx, run)
 }
 
-func (o *Operations) cancelReplacing(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) cancelReplace(ctx context.Context, run *workflow.Run) error {
 	if err := run.CancelChildren(ctx); err != nil {
 		return err
 	}
-	return o.stopReplacing(ctx, run)
+	return o.cleanUpReplace(ctx, run)
 }

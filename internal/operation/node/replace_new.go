@@ -13,60 +13,59 @@ import (
 )
 
 const (
-	successionKey = "succession"
-	againKey      = "again" // what was begun for this operation, and has stopped, is tried again
+	replaceStateKey = "succession"
+	retryChildKey   = "again" // set to retry a child operation that has stopped
 )
 
-// succession is what was decided when both servers were looked at: the old one's record is free before the new one needs it.
-type succession struct {
-	Server string             `json:"server"` // id of the new one
-	Heir   manage.Replacement `json:"heir"`
-	Labels map[string]string  `json:"labels,omitempty"`
-	Taints []fleet.Taint      `json:"taints,omitempty"`
-	Asked  string             `json:"asked,omitempty"` // operation whose question was passed on
-	Held   bool               `json:"held,omitempty"`  // its install has begun before the old server left
-	// Endpoint is that of the cluster, if it is an address of the old server, and Private says of which kind; To is the one that it gets.
-	Endpoint string `json:"endpoint,omitempty"`
-	Private  bool   `json:"private,omitempty"`
-	To       string `json:"to,omitempty"`
+// replaceState stores what was decided when both servers were inspected. The old server's assignment is gone before the new one needs it.
+type replaceState struct {
+	NewServerID       string             `json:"server"`
+	Heir              manage.Replacement `json:"heir"`
+	Labels            map[string]string  `json:"labels,omitempty"`
+	Taints            []fleet.Taint      `json:"taints,omitempty"`
+	ForwardedQuestion string             `json:"asked,omitempty"` // operation ID and title of the question last passed on
+	Held              bool               `json:"held,omitempty"`  // the install began before the old server left
+	// OldEndpoint is the cluster's endpoint if it points to the old server. NewEndpoint replaces it.
+	OldEndpoint       string `json:"endpoint,omitempty"`
+	EndpointIsPrivate bool   `json:"private,omitempty"`
+	NewEndpoint       string `json:"to,omitempty"`
 }
 
-// succeeding are the steps by which the new server comes.
-func (o *Operations) succeeding() []workflow.Step {
+func (o *Operations) newServerJoinSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "assign the new server", Do: o.assignNew},
-		{Name: operation.ReleaseStep, Do: o.installNew},
-		{Name: "label the new node", Do: o.labelNew},
+		{Name: "assign the new server", Do: o.assignSuccessor},
+		{Name: operation.ReleaseStep, Do: o.installSuccessor},
+		{Name: "label the new node", Do: o.labelSuccessor},
 	}
 }
 
-// lookAtBoth decides what the new server takes over, while the old one is there to tell.
-func (o *Operations) lookAtBoth(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// planReplacement records what the new server inherits, while the old one still has it.
+func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.mayReplace(ctx, in); err != nil {
+	if err := o.checkReplace(ctx, req); err != nil {
 		return err
 	}
-	if in.Options.(verb.ReplaceOptions).Lost {
-		if err := o.awaitLoss(ctx, in); err != nil {
+	if req.Options.(verb.ReplaceOptions).Lost {
+		if err := o.waitUntilKnownDead(ctx, req); err != nil {
 			return err
 		}
 	}
 
-	heir, s, err := o.heir(ctx, in)
+	heir, s, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return err
 	}
-	next := succession{Server: s.ID, Heir: heir}
-	next.noteEndpoint(in)
-	if err := o.withKubernetes(ctx, in.Cluster.ID, func(k *kube.Cluster) error {
-		n, err := k.Node(ctx, in.Server.Hostname())
+	state := replaceState{NewServerID: s.ID, Heir: heir}
+	state.recordEndpoint(req)
+	if err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		n, err := k.Node(ctx, req.Server.Hostname())
 		if fleet.KindOf(err) == fleet.NotFound {
 			return nil
 		}
-		next.Labels, next.Taints = n.UserLabelsAndTaints()
+		state.Labels, state.Taints = n.UserLabelsAndTaints()
 		return err
 	}); err != nil {
 		return err
@@ -74,49 +73,49 @@ func (o *Operations) lookAtBoth(ctx context.Context, run *workflow.Run) error {
 	for _, text := range heir.Warnings {
 		run.Warn(ctx, "%s", text)
 	}
-	return run.Set(ctx, successionKey, next)
+	return run.Set(ctx, replaceStateKey, state)
 }
 
-// newServer reads who takes the place; nobody does of a server that only leaves.
-func (o *Operations) newServer(ctx context.Context, run *workflow.Run) (next succession, s fleet.Server, err error) {
-	if _, err := run.Get(successionKey, &next); err != nil || next.Server == "" {
-		return next, s, err
+// loadSuccessor returns the stored state and the new server, which is zero if the old one only leaves.
+func (o *Operations) loadSuccessor(ctx context.Context, run *workflow.Run) (state replaceState, s fleet.Server, err error) {
+	if _, err := run.Get(replaceStateKey, &state); err != nil || state.NewServerID == "" {
+		return state, s, err
 	}
-	s, err = o.Store.Server(ctx, next.Server)
-	return next, s, err
+	s, err = o.Store.Server(ctx, state.NewServerID)
+	return state, s, err
 }
 
-func (o *Operations) assignNew(ctx context.Context, run *workflow.Run) error {
-	next, s, err := o.newServer(ctx, run)
+func (o *Operations) assignSuccessor(ctx context.Context, run *workflow.Run) error {
+	state, s, err := o.loadSuccessor(ctx, run)
 	if err != nil {
 		return err
 	}
-	if next.Held { // the install has chosen the disk since
-		next.Heir.Assignment.InstallDisk = s.Assignment.InstallDisk
-		next.Heir.Assignment.Hostname = cmp.Or(next.Heir.Assignment.Hostname, s.Name)
+	if state.Held { // the install has chosen the disk since
+		state.Heir.Assignment.InstallDisk = s.Assignment.InstallDisk
+		state.Heir.Assignment.Hostname = cmp.Or(state.Heir.Assignment.Hostname, s.Name)
 	}
-	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, next.Heir); err != nil {
+	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, state.Heir); err != nil {
 		return err
 	}
-	s.Assignment = next.Heir.Assignment
+	s.Assignment = state.Heir.Assignment
 	run.Log(ctx, "%s is assigned as a %s, node name %s", s.Name, s.Assignment.Role, s.Hostname())
 	return nil
 }
 
-// installNew has the new server installed by an operation of its own, which asks about its disks as ever.
-func (o *Operations) installNew(ctx context.Context, run *workflow.Run) error {
-	next, s, err := o.newServer(ctx, run)
+// installSuccessor installs the new server in a child operation, which asks about its disks as usual.
+func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) error {
+	state, s, err := o.loadSuccessor(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.takesPlace(ctx, run, s); err != nil {
+	if err := o.checkSuccessorAssigned(ctx, run, s); err != nil {
 		return err
 	}
-	if s.State == fleet.Ready { // somebody has installed it after ours had stopped
+	if s.State == fleet.Ready { // it was installed separately after our install stopped
 		run.Log(ctx, "%s is a node, and Ready", s.Name)
 		return nil
 	}
-	op, err := o.installPart(ctx, run, next, s)
+	op, err := o.ensureInstallChild(ctx, run, state, s)
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}
@@ -125,32 +124,32 @@ func (o *Operations) installNew(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 	}
-	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeFallbackInterval)))
+	return o.waitForInstall(ctx, run, state, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeFallbackInterval)))
 }
 
-// installPart starts the install of the new server, or finds it.
-func (o *Operations) installPart(ctx context.Context, run *workflow.Run, next succession, s fleet.Server) (fleet.Operation, error) {
-	install := workflow.New{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: next.Held}}
-	return o.part(ctx, run, install, s.Name)
+// ensureInstallChild starts the new server's install, or finds the existing one.
+func (o *Operations) ensureInstallChild(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server) (fleet.Operation, error) {
+	install := workflow.New{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: state.Held}}
+	return o.ensureChild(ctx, run, install, s.Name)
 }
 
-// awaitInstall returns wait, unless the install asks: then its question is passed on.
-func (o *Operations) awaitInstall(ctx context.Context, run *workflow.Run, next succession, s fleet.Server, op fleet.Operation, wait error) error {
+// waitForInstall returns wait, unless the install has a question, which it then passes on.
+func (o *Operations) waitForInstall(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server, op fleet.Operation, wait error) error {
 	if op.State != fleet.Asking {
 		return wait
 	}
-	if next.Asked != op.ID+op.Question.Title {
-		next.Asked = op.ID + op.Question.Title
+	if state.ForwardedQuestion != op.ID+op.Question.Title {
+		state.ForwardedQuestion = op.ID + op.Question.Title
 		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
-		if err := run.Set(ctx, successionKey, next); err != nil {
+		if err := run.Set(ctx, replaceStateKey, state); err != nil {
 			return err
 		}
 	}
 	return workflow.Wait("an answer to the question of "+s.Name, o.Paced(operation.ChildPollInterval))
 }
 
-// takesPlace refuses a new server that is not in the cluster any more.
-func (o *Operations) takesPlace(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+// checkSuccessorAssigned refuses a new server that is no longer assigned to the cluster.
+func (o *Operations) checkSuccessorAssigned(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if s.Assignment.ClusterID == run.Operation().ClusterID {
 		return nil
 	}
@@ -163,27 +162,28 @@ func (o *Operations) takesPlace(ctx context.Context, run *workflow.Run, s fleet.
 		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Name, "--cluster", c.Name), fleet.Command("server install", s.Name), operation.RetryCommand(run))
 }
 
-// heirStands has the old node stay until the new one has its place, or is ready to take it, also where a person has let days go by.
-func (o *Operations) heirStands(ctx context.Context, run *workflow.Run, in operation.Request) error {
-	options, ok := in.Options.(verb.ReplaceOptions)
+// waitForSuccessor keeps the old node until the new one has taken over or is ready to. It checks each time, because days may
+// have passed since the last step.
+func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	options, ok := req.Options.(verb.ReplaceOptions)
 	if !ok {
 		return nil
 	}
 	if options.OldFirst() {
-		return o.awaitPrepared(ctx, run)
+		return o.waitForSuccessorPrepared(ctx, run)
 	}
-	_, s, err := o.newServer(ctx, run)
+	_, s, err := o.loadSuccessor(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.takesPlace(ctx, run, s); err != nil {
+	if err := o.checkSuccessorAssigned(ctx, run, s); err != nil {
 		return err
 	}
 	return o.WaitForReadyQuietly(ctx, run, s, o.NotReadyReason)
 }
 
-// part runs an operation as a part of this one, and says how it stands. One that has stopped is tried again once with each retry of this one.
-func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New, name string) (fleet.Operation, error) {
+// ensureChild starts or finds a child operation and returns it. A stopped child is retried once for each retry of this operation.
+func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workflow.New, name string) (fleet.Operation, error) {
 	id, err := run.Start(ctx, n)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildPollInterval))
@@ -196,15 +196,15 @@ func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New
 		return op, err
 	}
 
-	again := false
-	if _, err := run.Get(againKey, &again); err != nil {
+	retry := false
+	if _, err := run.Get(retryChildKey, &retry); err != nil {
 		return op, err
 	}
-	if again {
+	if retry {
 		if err := o.Retry(ctx, run.Operation().Actor, id); err != nil {
 			return op, err
 		}
-		if err := run.Set(ctx, againKey, nil); err != nil {
+		if err := run.Set(ctx, retryChildKey, nil); err != nil {
 			return op, err
 		}
 		return o.Store.Operation(ctx, id)
@@ -213,10 +213,10 @@ func (o *Operations) part(ctx context.Context, run *workflow.Run, n workflow.New
 		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 
-// labelNew gives the new node the labels and taints that people gave the old one. What it has from its machine config stays.
-func (o *Operations) labelNew(ctx context.Context, run *workflow.Run) error {
-	next, s, err := o.newServer(ctx, run)
-	if err != nil || len(next.Labels)+len(next.Taints) == 0 {
+// labelSuccessor copies the labels and taints that users gave the old node. The ones from the new node's machine config stay.
+func (o *Operations) labelSuccessor(ctx context.Context, run *workflow.Run) error {
+	state, s, err := o.loadSuccessor(ctx, run)
+	if err != nil || len(state.Labels)+len(state.Taints) == 0 {
 		return err
 	}
 	return o.withKubernetes(ctx, run.Operation().ClusterID, func(k *kube.Cluster) error {
@@ -224,7 +224,7 @@ func (o *Operations) labelNew(ctx context.Context, run *workflow.Run) error {
 		if err != nil {
 			return err
 		}
-		labels, taints := n.MissingLabelsAndTaints(next.Labels, next.Taints)
+		labels, taints := n.MissingLabelsAndTaints(state.Labels, state.Taints)
 		if err := k.SetLabels(ctx, n.Name, labels); err != nil {
 			return err
 		}

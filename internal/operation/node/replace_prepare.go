@@ -9,17 +9,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A successor that keeps the name or address of a living node can join only when that node is wiped. Its install begins first all the
-// same, under an interim name and address, and is held back once its disk is agreed on: see operation.Hold.
+// A successor that keeps the name or address of a running node can join only after that node is wiped. Its install still starts
+// first, under an interim name and address, and pauses once its disk is agreed on; see operation.HoldStep.
 
-// preparing returns the steps that bring the new server that far.
-func (o *Operations) preparing() []workflow.Step {
-	return []workflow.Step{{Name: "reserve the new server", Do: o.reserveNew}, {Name: "check the new server", Do: o.awaitPrepared}}
+// prepareSuccessorSteps returns the steps that bring the new server to that point.
+func (o *Operations) prepareSuccessorSteps() []workflow.Step {
+	return []workflow.Step{{Name: "reserve the new server", Do: o.reserveSuccessor}, {Name: "check the new server", Do: o.waitForSuccessorPrepared}}
 }
 
-// reserveNew assigns the new server under a name and an address of its own.
-func (o *Operations) reserveNew(ctx context.Context, run *workflow.Run) error {
-	next, s, err := o.newServer(ctx, run)
+// reserveSuccessor assigns the new server under an interim name and address.
+func (o *Operations) reserveSuccessor(ctx context.Context, run *workflow.Run) error {
+	state, s, err := o.loadSuccessor(ctx, run)
 	if err != nil {
 		return err
 	}
@@ -30,17 +30,17 @@ func (o *Operations) reserveNew(ctx context.Context, run *workflow.Run) error {
 	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, interim); err != nil {
 		return err
 	}
-	next.Held = true
-	return run.Set(ctx, successionKey, next)
+	state.Held = true
+	return run.Set(ctx, replaceStateKey, state)
 }
 
-// awaitPrepared waits until the install of the new server has nothing left to ask or refuse.
-func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error {
-	next, s, err := o.newServer(ctx, run)
-	if err != nil || !next.Held { // an earlier release has begun this replacement
+// waitForSuccessorPrepared waits until the new server's install has nothing left to ask or refuse.
+func (o *Operations) waitForSuccessorPrepared(ctx context.Context, run *workflow.Run) error {
+	state, s, err := o.loadSuccessor(ctx, run)
+	if err != nil || !state.Held { // an earlier release started this replacement
 		return err
 	}
-	if err := o.takesPlace(ctx, run, s); err != nil {
+	if err := o.checkSuccessorAssigned(ctx, run, s); err != nil {
 		return err
 	}
 	if s.IsNode() {
@@ -53,9 +53,9 @@ func (o *Operations) awaitPrepared(ctx context.Context, run *workflow.Run) error
 			WithHint("keep it as it is, and have the old server leave: %s", fleet.Command("server leave", old.Name))
 	}
 
-	op, err := o.installPart(ctx, run, next, s)
+	op, err := o.ensureInstallChild(ctx, run, state, s)
 	if err != nil || op.Step == operation.HoldStep {
 		return err
 	}
-	return o.awaitInstall(ctx, run, next, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildPollInterval)))
+	return o.waitForInstall(ctx, run, state, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildPollInterval)))
 }

@@ -12,19 +12,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A control plane is replaced under its own name. The install of its successor asks about the disk, refuses it, or hangs; people answer, cancel,
-// retry and reboot other nodes at random, and the program dies. The old one keeps its data and its vote until the successor's disk is settled.
+// A control plane is replaced under its own name. The successor's install asks about the disk, rejects it, or hangs. Users
+// answer, cancel, retry and reboot other nodes at random, and the manager crashes. The old node must keep its data and its vote
+// until the successor's disk is confirmed.
 func TestAPredecessorStaysUntilItsSuccessorIsChecked(t *testing.T) {
 	operationtest.EachSeed(t, 10, func(t *testing.T, seed uint64) { (&replaceScenario{SmallLab: operationtest.NewSmall(t, seed)}).run(t) })
 }
 
 type replaceScenario struct {
 	*operationtest.SmallLab
-	old      *operationtest.SmallNode
-	obstacle int
-	attempts atomic.Int64
-	settled  atomic.Bool // the disk of the successor is agreed on
-	written  atomic.Bool
+	old           *operationtest.SmallNode
+	obstacle      int
+	attempts      atomic.Int64
+	diskConfirmed atomic.Bool
+	written       atomic.Bool
 }
 
 func (a *replaceScenario) run(t *testing.T) {
@@ -52,7 +53,7 @@ func (a *replaceScenario) run(t *testing.T) {
 		}
 		a.Sleep(time.Duration(5+a.Rand.IntN(20)) * time.Second)
 		a.Supervise(t, a.Healed || a.Rand.IntN(5) == 0)
-		if !a.settled.Load() && !a.oldIsIntact() {
+		if !a.diskConfirmed.Load() && !a.oldIsIntact() {
 			a.Violation("%s has left while the disk of its successor is not settled", a.old.Name)
 			break
 		}
@@ -60,7 +61,6 @@ func (a *replaceScenario) run(t *testing.T) {
 	a.CheckEnd(t)
 }
 
-// retryIfStopped tries an operation again if it has stopped.
 func (a *replaceScenario) retryIfStopped(t *testing.T, id string) {
 	if op, err := a.Store.Operation(t.Context(), id); err == nil && op.State.IsFinal() {
 		a.Record("retry at %q: %v", op.Step, a.Ops.Retry(t.Context(), "test", id))
@@ -76,7 +76,7 @@ func (a *replaceScenario) oldIsIntact() bool {
 func (a *replaceScenario) chooseDisk(_ context.Context, run *workflow.Run) error {
 	_, answered := run.Answer()
 	switch looks := a.attempts.Add(1); {
-	case a.settled.Load():
+	case a.diskConfirmed.Load():
 	case a.obstacle == 0 && !answered:
 		return workflow.Ask(fleet.Question{Title: "Delete the data?", Text: "Delete the data?", Answers: []string{"sda"}})
 	case a.obstacle == 1 && looks == 1:
@@ -84,11 +84,11 @@ func (a *replaceScenario) chooseDisk(_ context.Context, run *workflow.Run) error
 	case a.obstacle == 2 && looks < 5:
 		return workflow.Wait("the rescue system", a.Ops.Paced(time.Minute))
 	}
-	a.settled.Store(true)
+	a.diskConfirmed.Store(true)
 	return nil
 }
 
-// write is where the successor would get its config: by then it has the name, and nobody else has.
+// write is the step at which the successor would get its config. By then only the successor may have the name.
 func (a *replaceScenario) write(ctx context.Context, run *workflow.Run) error {
 	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil {

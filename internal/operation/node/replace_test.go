@@ -16,9 +16,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// Other servers take the place of a worker, of a control plane that runs, and of one that is lost. The program dies after each step, and etcd
-// has its quorum at every moment.
-func TestServersTakeThePlaceOfNodes(t *testing.T) {
+// A worker, a running control plane and a lost one are replaced. The manager crashes after each step, and etcd keeps its quorum
+// throughout.
+func TestServersReplaceNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -65,7 +65,8 @@ func checkReplaceWorker(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkSuccessorDiskQuestion has the install of the new server ask about its disk. Who cancels that has changed nothing, and can go on.
+// checkSuccessorDiskQuestion makes the new server's install ask about its disk. Cancelling there changes nothing, and the
+// operation can be retried.
 func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 	t.Helper()
 	asks := func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "question of spare-1") }
@@ -88,7 +89,7 @@ func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Ope
 	l.WaitUntil(t, op.ID, 15*time.Minute, asks)
 }
 
-// checkReplaceControlPlane replaces the control plane that the endpoint of the cluster leads to.
+// checkReplaceControlPlane replaces the control plane that the cluster's endpoint points to.
 func checkReplaceControlPlane(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	f, err := l.Ops.DryRun(t.Context(), verb.Replace.Kind, "control-plane-1", []byte(`{"with": "spare-2"}`))
@@ -128,7 +129,7 @@ func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkReplaceKeepingName has a server that was replaced take a place again, under the name of a node that runs: that one leaves first.
+// checkReplaceKeepingName reuses a replaced server under the name of a running node, which must leave first.
 func checkReplaceKeepingName(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	op := l.StartAs(t, operationtest.CrashActor, verb.Replace, "spare-1", `{"with": "worker-1", "keepName": true, "yes": true}`)
@@ -142,8 +143,8 @@ func checkReplaceKeepingName(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// A control plane has the private address that the endpoint leads to, and which this program does not reach. Another server gets that address, and
-// the endpoint leads to a control plane that is there all the time.
+// The endpoint is a control plane's private address, which the manager cannot reach. Another server takes over that address, and
+// the endpoint leads to a live control plane throughout.
 func TestAServerGetsThePrivateAddressOfAnotherOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -199,14 +200,14 @@ func TestAReplacementSurvivesDeathAtEveryPoint(t *testing.T) {
 	})
 }
 
-func TestANodeStaysUntilItsSuccessorStands(t *testing.T) {
+func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewCalm(t)
-		var gone fleet.Operation
+		var lostHint fleet.Operation
 		a.AfterStep(t, verb.Replace, "label the new node", func(fleet.Operation) {
-			gone = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
-			a.WaitUntil(t, gone.ID, time.Hour, workflowtest.Final)
+			lostHint = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
+			a.WaitUntil(t, lostHint.ID, time.Hour, workflowtest.Final)
 		})
 		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
 		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")

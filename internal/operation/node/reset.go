@@ -14,89 +14,89 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) resetWork() operation.Definition {
+func (o *Operations) resetDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Reset, Precheck: o.mayReset, Confirmation: o.askReset, RetryPoint: o.resetAgain, OnFail: o.stayAway, OnCancel: o.stayAway,
-		SkippableSteps: map[string]workflow.Skipping{waitQuiet: {NotDone: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
+		Verb: verb.Reset, Precheck: o.checkReset, Confirmation: o.resetQuestion, RetryPoint: o.resetRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
+		SkippableSteps: map[string]workflow.Skipping{verifyOffStep: {NotDone: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)
-			wiping := o.wiping()
+			wiping := o.wipeSteps()
 			if options.WholeDisk {
-				wiping = append(wiping, workflow.Step{Name: waitQuiet, Do: o.waitQuiet})
+				wiping = append(wiping, workflow.Step{Name: verifyOffStep, Do: o.verifyStaysOff})
 			}
 			if options.Forgets() {
-				return slices.Concat(o.leavingForGood(options.MovesPods()), wiping, o.unknowing(), []workflow.Step{{Name: "note that it is wiped", Do: o.noteWiped}}), err
+				return slices.Concat(o.beforeWipeSteps(options.MovesPods()), wiping, o.removeFromClusterSteps(), []workflow.Step{{Name: "note that it is wiped", Do: o.recordWiped}}), err
 			}
-			return slices.Concat(o.around(options.MovesPods(), workflow.Step{Name: resetStep, Do: o.resetNode}), []workflow.Step{{Name: lookEmpty, Do: o.lookEmpty}}), err
+			return slices.Concat(o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: resetStep, Do: o.resetNode}), []workflow.Step{{Name: verifyVolumesStep, Do: o.verifyVolumesRecreated}}), err
 		},
 	}
 }
 
-// mayReset refuses what cannot be wiped, and what the cluster cannot do without.
-func (o *Operations) mayReset(ctx context.Context, in operation.Request) error {
-	s, options := in.Server, in.Options.(verb.ResetOptions)
+// checkReset refuses a server that cannot be wiped or that the cluster cannot do without.
+func (o *Operations) checkReset(ctx context.Context, req operation.Request) error {
+	s, options := req.Server, req.Options.(verb.ResetOptions)
 	if !s.IsNode() {
-		return noNode(in, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Name)))
+		return notANodeError(req, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Name)))
 	}
-	_, silent := o.BootID(ctx, s)
-	if silent != nil {
-		silent = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(silent)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", byForce(s))
+	_, unreachable := o.BootID(ctx, s)
+	if unreachable != nil {
+		unreachable = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(unreachable)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
 	}
-	if err := o.mayWipe(ctx, in, silent); err != nil {
+	if err := o.checkWipe(ctx, req, unreachable); err != nil {
 		return err
 	}
 
-	leaves, err := o.leavesEtcd(ctx, in)
+	leaves, err := o.willLeaveEtcd(ctx, req)
 	switch {
 	case err != nil || options.LoseQuorum:
 		return err
 	case leaves:
-		return o.mayLeaveEtcd(ctx, in)
+		return o.checkCanLeaveEtcd(ctx, req)
 	}
-	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// mayWipe refuses what a node cannot delete as it is ordered. silent is the refusal of a node that does not answer, nil if it does. It does not
-// apply to one that is wiped already.
-func (o *Operations) mayWipe(ctx context.Context, in operation.Request, silent error) error {
-	if silent == nil {
-		_, err := o.planWipe(ctx, in)
+// checkWipe refuses a wipe that the node cannot do as requested. unreachable is the error to return if the node does not answer,
+// or nil if it answers. It does not apply to a node that is already wiped.
+func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unreachable error) error {
+	if unreachable == nil {
+		_, err := o.planWipe(ctx, req)
 		return err
 	}
 
-	s := in.Server
-	switch blank := o.identifyBlank(ctx, s, o.ProbeTalos(ctx, s), beforeReset{}); {
-	case blank == blankNobody:
-		return silent
-	case blank != blankItself:
+	s := req.Server
+	switch machine := o.identifyInMaintenance(ctx, s, o.ProbeTalos(ctx, s), preResetState{}); {
+	case machine == matchNone:
+		return unreachable
+	case machine != matchSameServer:
 		return fleet.Errorf(fleet.Refused, "a Talos without a machine config answers at %s, and is not known to be server %s", s.Address(), s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
 			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Command("server leave", s.Name, "--lost"))
-	case choosesVolumes(in):
+	case hasCustomWipe(req):
 		return fleet.Errorf(fleet.Refused, "Talos on %s has no machine config any more, and deletes nothing in maintenance mode", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Command("server leave", s.Name))
 	}
 	return nil
 }
 
-// askReset names what is deleted.
-func (o *Operations) askReset(ctx context.Context, in operation.Request) (fleet.Question, error) {
-	s, options := in.Server, in.Options.(verb.ResetOptions)
+// resetQuestion describes what is deleted.
+func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	s, options := req.Server, req.Options.(verb.ResetOptions)
 	q := fleet.Question{Title: fmt.Sprintf("Delete data of server %s?", s.Name), Answers: []string{s.Name}}
-	lost, err := o.farewell(ctx, in)
+	lost, err := o.describeWipe(ctx, req)
 	if err != nil {
 		return q, err
 	}
-	leaves, err := o.leavesEtcd(ctx, in)
+	leaves, err := o.willLeaveEtcd(ctx, req)
 	if err != nil {
 		return q, err
 	}
 
 	etcd := ""
 	if leaves {
-		if etcd, err = o.etcdWithout(ctx, in); err != nil {
+		if etcd, err = o.describeEtcdAfterLeave(ctx, req); err != nil {
 			return q, err
 		}
 	}
@@ -107,15 +107,15 @@ func (o *Operations) askReset(ctx context.Context, in operation.Request) (fleet.
 	return q, nil
 }
 
-// noteWiped has the records say that the server is no node any more. Its place in the cluster stays.
-func (o *Operations) noteWiped(ctx context.Context, run *workflow.Run) error {
+// recordWiped records that the server is no longer a node. Its assignment stays.
+func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil || s.State == fleet.Known {
 		return err
 	}
 	err = o.Store.SetState(ctx, s.ID, s.State, fleet.Known)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait("the record of "+s.Name+" to be left alone", o.Paced(bootLook))
+		return workflow.Wait("the record of "+s.Name+" to be left alone", o.Paced(bootPollInterval))
 	}
 	if err == nil {
 		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Name), fleet.UnassignCommand(s.Name))
@@ -123,13 +123,13 @@ func (o *Operations) noteWiped(ctx context.Context, run *workflow.Run) error {
 	return err
 }
 
-// resetAgain goes on with a server that is wiped. Else it begins anew.
-func (o *Operations) resetAgain(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	if err := o.notOvertaken(ctx, op, s); err != nil {
+// resetRetryPoint continues with a server that is already wiped, and otherwise starts over.
+func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	if err := o.checkNotSuperseded(ctx, op, s); err != nil {
 		return "", nil, err
 	}
-	if op.Step == lookEmpty { // it came back with its data
-		return firstStep, operation.ClearValues(awayKey, decisionKey, wipedKey), nil
+	if op.Step == verifyVolumesStep { // it came back with its data
+		return inspectNodeStep, operation.ClearValues(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)
 	if err != nil {
@@ -140,22 +140,22 @@ func (o *Operations) resetAgain(ctx context.Context, op fleet.Operation, s fleet
 		return "", nil, err
 	}
 	if options.Forgets() {
-		return o.leaveAgain(ctx, op, s)
+		return o.leaveRetryPoint(ctx, op, s)
 	}
 
-	a, err := o.awayIn(ctx, op.ID)
+	state, err := o.downtimeStateOf(ctx, op.ID)
 	if err != nil {
 		return "", nil, err
 	}
-	if _, silent := o.BootID(ctx, s); silent != nil && !a.RequestedAt.IsZero() && op.Step == resetStep { // on its way
+	if _, bootErr := o.BootID(ctx, s); bootErr != nil && !state.RequestedAt.IsZero() && op.Step == resetStep { // it is restarting
 		return "wait for Talos", nil, nil
 	}
-	return o.again(ctx, op, s)
+	return o.downtimeRetryPoint(ctx, op, s)
 }
 
-// notOvertaken refuses to retry a reset after another operation has deleted or written data of the server. The reset was agreed to for the data
-// of before, and its proof would take the other one's work for its own.
-func (o *Operations) notOvertaken(ctx context.Context, op fleet.Operation, s fleet.Server) error {
+// checkNotSuperseded refuses to retry a reset after another operation has deleted or written the server's data. The reset was
+// confirmed for the earlier data, and its verification would mistake the other operation's work for its own.
+func (o *Operations) checkNotSuperseded(ctx context.Context, op fleet.Operation, s fleet.Server) error {
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
 	if err != nil {
 		return err

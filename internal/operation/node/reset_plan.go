@@ -12,17 +12,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// wipePlan is what a reset, a leave or a replacement deletes on a node, and what the node has.
+// wipePlan is what a reset, leave or replacement deletes on a node, and what the node has.
 type wipePlan struct {
 	talos.Wipe
-	volumes []talos.Volume
-	others  []fleet.Disk // beside the system disk; read only if one of them is wiped
+	volumes    []talos.Volume
+	otherDisks []fleet.Disk // besides the system disk; read only if one of them is wiped
 }
 
 // planWipe reads a node's volumes and selects the ones to delete. The default is the system volumes.
-func (o *Operations) planWipe(ctx context.Context, in operation.Request) (p wipePlan, err error) {
-	options, _ := in.Options.(verb.ResetOptions)
-	node, err := o.Connect(ctx, in.Server)
+func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wipePlan, err error) {
+	options, _ := req.Options.(verb.ResetOptions)
+	node, err := o.Connect(ctx, req.Server)
 	if err != nil {
 		return p, err
 	}
@@ -31,7 +31,7 @@ func (o *Operations) planWipe(ctx context.Context, in operation.Request) (p wipe
 	p.Whole = options.WholeDisk
 	err = talos.Look(ctx, func(ctx context.Context) (err error) {
 		if p.volumes, err = node.Volumes(ctx); err == nil && (options.Disks != "" || len(p.WholeDisks(p.volumes)) > 1) {
-			p.others, err = node.OtherDisks(ctx)
+			p.otherDisks, err = node.OtherDisks(ctx)
 		}
 		return err
 	})
@@ -39,19 +39,19 @@ func (o *Operations) planWipe(ctx context.Context, in operation.Request) (p wipe
 		return p, err
 	}
 
-	if p.Disks, err = chosenDisks(in.Server, options.NamedDisks(), p.others); err != nil {
+	if p.Disks, err = resolveDisks(req.Server, options.NamedDisks(), p.otherDisks); err != nil {
 		return p, err
 	}
 	if !p.Whole {
-		if p.Volumes, err = chosenVolumes(in.Server, options.Named(), p.volumes); err != nil {
+		if p.Volumes, err = resolveVolumes(req.Server, options.Named(), p.volumes); err != nil {
 			return p, err
 		}
 	}
-	return p, p.check(in)
+	return p, p.check(req)
 }
 
-// chosenVolumes finds volumes by name. If none is named, it returns the system volumes.
-func chosenVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string, error) {
+// resolveVolumes checks the named volumes against all. If none is named, it returns the system volumes.
+func resolveVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string, error) {
 	var has []string
 	for _, v := range all {
 		has = append(has, v.Name)
@@ -71,8 +71,8 @@ func chosenVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string
 	return named, nil
 }
 
-// chosenDisks finds disks by what they are, and gives their names of this boot.
-func chosenDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []string, err error) {
+// resolveDisks maps stable disk IDs to the device paths of the current boot.
+func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []string, err error) {
 	for _, id := range named {
 		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.MatchesID(id) })
 		if len(found) == 0 {
@@ -92,15 +92,15 @@ func chosenDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []stri
 	return paths, nil
 }
 
-// check refuses a plan that deletes nothing, and one that loses data which nobody has named.
-func (p wipePlan) check(in operation.Request) error {
-	s := in.Server
+// check refuses a plan that deletes nothing, or that would lose data which the request does not name.
+func (p wipePlan) check(req operation.Request) error {
+	s := req.Server
 	if !p.Whole && len(p.Volumes)+len(p.Disks) == 0 {
 		return fleet.Errorf(fleet.Invalid, "nothing is chosen to be deleted on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
 	}
 
-	for _, d := range p.wipedOthers() {
-		i := slices.IndexFunc(d.Partitions, func(part fleet.Partition) bool { return !talos.IsSystemVolume(part.Label) })
+	for _, d := range p.wipedOtherDisks() {
+		i := slices.IndexFunc(d.Partitions, func(partition fleet.Partition) bool { return !talos.IsSystemVolume(partition.Label) })
 		if i >= 0 && !slices.Contains(p.Disks, "/dev/"+d.Name) {
 			return fleet.Errorf(fleet.Refused, "Talos on %s would also wipe disk %s, which has one of its own volumes, and with it %s", s.Name, d.Name, d.Partitions[i].Name).
 				WithHint("keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks %s", d.ID())
@@ -108,35 +108,35 @@ func (p wipePlan) check(in operation.Request) error {
 	}
 
 	deleted := p.Deleted(p.volumes)
-	locked := lockedOut(deleted, p.volumes)
+	locked := lockedOutVolumes(deleted, p.volumes)
 	if len(locked) == 0 {
 		return nil
 	}
 	refused := fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be opened without STATE: its key is there", locked[0], s.Hostname())
 	reset := fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(deleted, locked...), ","))
-	if in.Kind == verb.Reset.Kind {
+	if req.Kind == verb.Reset.Kind {
 		return refused.WithHint("copy what you need from it, and delete both: %s", reset)
 	}
 	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.UnassignCommand(s.Name))
 }
 
-// lockedOut returns the volumes that stay, but can never be opened again, when others are deleted.
-func lockedOut(deleted []string, all []talos.Volume) (names []string) {
+// lockedOutVolumes returns the remaining volumes that can never be opened again once deleted are gone.
+func lockedOutVolumes(deleted []string, all []talos.Volume) (names []string) {
 	for _, v := range all {
-		if v.Locked && slices.Contains(deleted, stateful) && !slices.Contains(deleted, v.Name) {
+		if v.Locked && slices.Contains(deleted, stateVolume) && !slices.Contains(deleted, v.Name) {
 			names = append(names, v.Name)
 		}
 	}
 	return names
 }
 
-// wipedOthers returns the disks that are wiped beside the system disk.
-func (p wipePlan) wipedOthers() []fleet.Disk {
+// wipedOtherDisks returns the disks that are wiped besides the system disk.
+func (p wipePlan) wipedOtherDisks() []fleet.Disk {
 	wiped := p.WholeDisks(p.volumes)
-	return slices.DeleteFunc(slices.Clone(p.others), func(d fleet.Disk) bool { return !slices.Contains(wiped, "/dev/"+d.Name) })
+	return slices.DeleteFunc(slices.Clone(p.otherDisks), func(d fleet.Disk) bool { return !slices.Contains(wiped, "/dev/"+d.Name) })
 }
 
-// String says in sentences what is deleted, and what stays.
+// String describes in sentences what is deleted and what stays.
 func (p wipePlan) String() string {
 	var goes, stays, disks []string
 	deleted := p.Deleted(p.volumes)
@@ -151,7 +151,7 @@ func (p wipePlan) String() string {
 			stays = append(stays, name)
 		}
 	}
-	for _, d := range p.wipedOthers() {
+	for _, d := range p.wipedOtherDisks() {
 		disks = append(disks, "/dev/"+d.Name)
 	}
 
@@ -171,13 +171,13 @@ func (p wipePlan) String() string {
 	return strings.Join(text, " ")
 }
 
-// leavesEtcd reports whether the server of an order gives up its member of etcd. If the node keeps its machine config, that depends on
-// which volume has the data of etcd.
-func (o *Operations) leavesEtcd(ctx context.Context, in operation.Request) (bool, error) {
-	if options, ok := in.Options.(verb.ResetOptions); ok && !options.Forgets() && operation.HasVote(in) {
-		p, err := o.planWipe(ctx, in)
-		return err == nil && hasEtcd(p.Deleted(p.volumes), p.volumes), err
+// willLeaveEtcd reports whether the request's server gives up its etcd membership. If the node keeps its machine config, that
+// depends on which volume holds the etcd data.
+func (o *Operations) willLeaveEtcd(ctx context.Context, req operation.Request) (bool, error) {
+	if options, ok := req.Options.(verb.ResetOptions); ok && !options.Forgets() && operation.HasVote(req) {
+		p, err := o.planWipe(ctx, req)
+		return err == nil && includesEtcdVolume(p.Deleted(p.volumes), p.volumes), err
 	}
-	leaver, ok := in.Options.(interface{ LeavesEtcd() bool })
+	leaver, ok := req.Options.(interface{ LeavesEtcd() bool })
 	return ok && leaver.LeavesEtcd(), nil
 }

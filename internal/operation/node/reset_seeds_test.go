@@ -16,16 +16,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Two people reset nodes, have them leave and replace them, while plugs are pulled in the middle of resets, a blank machine takes
-// a node's address, and the program dies. No volume is deleted that nobody named, and none is reported as deleted that still has its data.
+// Two users reset, remove and replace nodes, while power fails during resets, a blank machine takes a node's address, and the
+// manager crashes. Only named volumes may be deleted, and no volume that still has its data may be reported as deleted.
 func TestOnlyNamedVolumesAreWipedAndEveryWipeIsReal(t *testing.T) {
 	operationtest.EachSeed(t, 6, func(t *testing.T, seed uint64) { newWipeScenario(t, seed).run(t) })
 }
 
-// wipeScenario is a tale of operations that delete data.
+// wipeScenario runs random operations that delete data.
 type wipeScenario struct {
 	*operationtest.SmallLab
-	taken atomic.Value // address of a node, at which the blank spare answers
+	hijackedAddress atomic.Value // a node's address at which the blank spare answers
 }
 
 func newWipeScenario(t testing.TB, seed uint64) *wipeScenario {
@@ -33,7 +33,7 @@ func newWipeScenario(t testing.TB, seed uint64) *wipeScenario {
 	a := &wipeScenario{SmallLab: operationtest.NewSmall(t, seed)}
 	spare := a.Node("spare-1").Machine.IPv4.String()
 	a.Ops.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if host, port, _ := net.SplitHostPort(addr); host == a.taken.Load() {
+		if host, port, _ := net.SplitHostPort(addr); host == a.hijackedAddress.Load() {
 			addr = net.JoinHostPort(spare, port)
 		}
 		return a.Dial(ctx, network, addr)
@@ -61,7 +61,7 @@ func (a *wipeScenario) run(t testing.TB) {
 				a.Supervise(t, true)
 			}
 		}
-		a.taken.Store("")
+		a.hijackedAddress.Store("")
 	}
 
 	a.Heal()
@@ -78,7 +78,7 @@ func (a *wipeScenario) run(t testing.TB) {
 	a.CheckViolations(t)
 }
 
-// startRandom has two people order something at the same moment.
+// startRandom starts two random operations concurrently.
 func (a *wipeScenario) startRandom(t testing.TB) {
 	var people sync.WaitGroup
 	for range 2 {
@@ -103,7 +103,7 @@ func (a *wipeScenario) startRandom(t testing.TB) {
 	people.Wait()
 }
 
-// interruptResets now and then pulls the plug of a node that was told to reset, before it has deleted anything.
+// interruptResets sometimes cuts the power of a node with a pending reset, before it has deleted anything.
 func (a *wipeScenario) interruptResets() {
 	for _, n := range a.Nodes {
 		a.Mu.Lock()
@@ -118,13 +118,13 @@ func (a *wipeScenario) interruptResets() {
 		a.CutPower(n)
 		if a.Rand.IntN(2) == 0 {
 			a.Record("the spare has the address of %s", n.Name)
-			a.taken.Store(n.Machine.IPv4.String())
+			a.hijackedAddress.Store(n.Machine.IPv4.String())
 		}
 		n.Machine.PowerOn()
 	}
 }
 
-// checkVolumes compares what was deleted with what was ordered, and with what was reported.
+// checkVolumes compares the deleted volumes with the requested and the reported ones.
 func (a *wipeScenario) checkVolumes(t testing.TB) {
 	t.Helper()
 	for _, n := range a.Nodes {

@@ -11,36 +11,36 @@ import (
 )
 
 const (
-	resetStep = "reset the server"
-	waitWiped = "wait until it is wiped"
-	waitQuiet = "make sure that it stays off"
+	resetStep     = "reset the server"
+	waitWipedStep = "wait until it is wiped"
+	verifyOffStep = "make sure that it stays off"
 )
 
-// wiping are the steps that delete a node.
-func (o *Operations) wiping() []workflow.Step {
-	return []workflow.Step{{Name: resetStep, Do: o.resetUnlessWiped}, {Name: waitWiped, Do: o.waitWiped}}
+// wipeSteps returns the steps that reset a node and verify the result.
+func (o *Operations) wipeSteps() []workflow.Step {
+	return []workflow.Step{{Name: resetStep, Do: o.resetUnlessWiped}, {Name: waitWipedStep, Do: o.waitUntilWiped}}
 }
 
-// resetNode has Talos delete data of a node.
+// resetNode has Talos delete the node's data.
 func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	return o.endBoot(ctx, run, in, false, func() error {
-		p, err := o.planWipe(ctx, in)
+	return o.requestShutdownOnce(ctx, run, req, false, func() error {
+		p, err := o.planWipe(ctx, req)
 		if err != nil {
 			return err
 		}
-		if p.Leaves, err = o.leavesByItself(ctx, in); err != nil {
+		if p.Leaves, err = o.shouldLeaveEtcdOnReset(ctx, req); err != nil {
 			return err
 		}
-		node, err := o.Connect(ctx, in.Server)
+		node, err := o.Connect(ctx, req.Server)
 		if err != nil {
 			return err
 		}
 		defer node.Close()
-		if err := o.prepareProof(ctx, run, in, node, p); err != nil {
+		if err := o.recordPreResetState(ctx, run, req, node, p); err != nil {
 			return err
 		}
 
@@ -52,22 +52,23 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 	})
 }
 
-// leavesByItself says whether a control plane leaves etcd before it is wiped.
-func (o *Operations) leavesByItself(ctx context.Context, in operation.Request) (bool, error) {
-	if leaves, err := o.leavesEtcd(ctx, in); !leaves || !operation.HasVote(in) {
+// shouldLeaveEtcdOnReset reports whether a control plane leaves etcd gracefully before it is wiped.
+func (o *Operations) shouldLeaveEtcdOnReset(ctx context.Context, req operation.Request) (bool, error) {
+	if leaves, err := o.willLeaveEtcd(ctx, req); !leaves || !operation.HasVote(req) {
 		return false, err
 	}
-	return o.partsWithEtcd(ctx, in, in.Options.(taking).LosesQuorum())
+	return o.canLeaveEtcdGracefully(ctx, req, req.Options.(disruptionOptions).LosesQuorum())
 }
 
-// partsWithEtcd says whether a control plane can leave etcd before its data goes. Without a quorum it cannot: Talos would try for minutes, and delete
-// nothing. Who deletes it all the same may end etcd for good: so it waits for the others, unless a person wants that.
-func (o *Operations) partsWithEtcd(ctx context.Context, in operation.Request, ends bool) (bool, error) {
-	v, err := o.VotesWithout(ctx, in)
-	if err != nil || v.RunsSeparateEtcd || v.HasQuorumAfterRemoval() || ends {
+// canLeaveEtcdGracefully reports whether a control plane can leave etcd before its data is deleted. Without a quorum it cannot:
+// Talos would try for minutes and delete nothing. Deleting the data regardless may destroy etcd, so it returns a pause unless
+// acceptsLoss is set.
+func (o *Operations) canLeaveEtcdGracefully(ctx context.Context, req operation.Request, acceptsLoss bool) (bool, error) {
+	v, err := o.VotesWithout(ctx, req)
+	if err != nil || v.RunsSeparateEtcd || v.HasQuorumAfterRemoval() || acceptsLoss {
 		return v.HasQuorumAfterRemoval() && !v.RunsSeparateEtcd, err
 	}
-	return false, workflow.Wait(fmt.Sprintf("etcd of %s to be well without %s: %s", in.Cluster.Name, in.Server.Name, v), o.Paced(emptyLook)).Within(o.Paced(patience)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{in.Server.Name}}).
-		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", in.Cluster.Name))
+	return false, workflow.Wait(fmt.Sprintf("etcd of %s to be well without %s: %s", req.Cluster.Name, req.Server.Name, v), o.Paced(drainPollInterval)).Within(o.Paced(blockedTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
+		WithHint("bring back the other control planes first: %s", fleet.Command("etcd status", req.Cluster.Name))
 }

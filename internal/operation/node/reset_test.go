@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A node that another manager has installed asks that one for a config once it is wiped, and never reaches maintenance mode.
+// After a wipe, a node installed by another manager asks that manager for a config and never reaches maintenance mode.
 func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -33,7 +33,7 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 			t.Errorf("%v, %v: %s", err, f.Problem, f.Question.Text)
 		}
 
-		// What listens for SSH is no Talos, however long it refuses port 50000.
+		// A machine that listens for SSH is not Talos, however long it refuses port 50000.
 		ssh, err := l.Sim.World.Net.Listen(net.JoinHostPort(l.Machine(t, "worker-1").IPv4.String(), "22"))
 		if err != nil {
 			t.Fatal(err)
@@ -54,7 +54,7 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 	})
 }
 
-// Nobody can tell whether a server is off that was added by hand. The wait says what it is for, and who sees the server can end it.
+// The power state of a manual server is unknown. The wait explains its purpose, and a user who can see the server may skip it.
 func TestTheWaitAfterAWholeDiskCanBeSkipped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -80,7 +80,7 @@ func (noPowerDriver) Power(context.Context, string) (fleet.Power, error) {
 	return fleet.PowerUnknown, nil
 }
 
-// Somebody wipes a node with talosctl after its leave has stopped. At first another blank machine has its address.
+// A user wipes a node with talosctl after its leave has stopped. At first another blank machine has its address.
 func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -88,10 +88,10 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 		a.Luck = nil
 		a.StartManager(t)
 		n := a.Node("worker-1")
-		a.taken.Store(n.Machine.IPv4.String())
+		a.hijackedAddress.Store(n.Machine.IPv4.String())
 		_, err := a.TryStart(t, verb.Leave.Kind, n.Name, `{"yes": true}`)
 		operationtest.WantError(t, "a stranger", err, "is not known to be server worker-1", "server leave worker-1 --lost")
-		a.taken.Store("")
+		a.hijackedAddress.Store("")
 
 		a.Mu.Lock()
 		for _, p := range a.Pods {
@@ -143,7 +143,7 @@ func TestAResetSurvivesDeathAtEveryPoint(t *testing.T) {
 	})
 }
 
-// A reset that was cut off is not taken up after another one: it would report that one's work, or delete newer data.
+// An interrupted reset cannot be retried after a later one: it would report the later reset's work, or delete newer data.
 func TestAResetThatWasOvertakenIsNotRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

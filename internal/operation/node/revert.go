@@ -8,11 +8,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) revertWork() operation.Definition {
-	return operation.Definition{Verb: verb.Revert, Precheck: o.mayEndTrial, Steps: operation.FixedSteps(workflow.Step{Name: "take the config back", Do: o.takeBack})}
+func (o *Operations) revertDefinition() operation.Definition {
+	return operation.Definition{Verb: verb.Revert, Precheck: o.checkTrialActive, Steps: operation.FixedSteps(workflow.Step{Name: "take the config back", Do: o.revertConfig})}
 }
 
-// takeBack gives the node what it would take back by itself.
-func (o *Operations) takeBack(ctx context.Context, run *workflow.Run) error {
-	return o.endTrial(ctx, run, func(_, before []byte) []byte { return before }, "%s runs again what it ran before")
+// revertConfig ends a trial early by applying the node's previous config.
+func (o *Operations) revertConfig(ctx context.Context, run *workflow.Run) error {
+	return o.finishTrial(ctx, run, func(_, before []byte) []byte { return before }, "%s runs again what it ran before")
 }

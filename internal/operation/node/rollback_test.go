@@ -14,8 +14,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A node that was never Ready since its upgrade goes back by itself when something fails. It gets no config that the Talos before cannot read.
-func TestANodeThatMayGoBackGetsNoConfigThatEndsIt(t *testing.T) {
+// A node that has not been Ready since its upgrade rolls back by itself on failure. It must not get a config that the previous
+// Talos cannot read.
+func TestANodeThatMayRollBackGetsNoIncompatibleConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewCalm(t)
@@ -40,7 +41,7 @@ func TestANodeThatMayGoBackGetsNoConfigThatEndsIt(t *testing.T) {
 	})
 }
 
-// recordDiskVersions has the records say which two Talos are on the disk of a worker.
+// recordDiskVersions records the two Talos versions on the worker's disk.
 func recordDiskVersions(t *testing.T, a *operationtest.SmallLab, from, to string) {
 	t.Helper()
 	if err := a.Store.SetSetting(t.Context(), "talos-before."+a.ServerID(t, "worker-1"), `{"from": "`+from+`", "to": "`+to+`"}`); err != nil {
@@ -48,8 +49,9 @@ func recordDiskVersions(t *testing.T, a *operationtest.SmallLab, from, to string
 	}
 }
 
-// giveConfig has a worker run the machine config of the settings, with a Kubernetes. It boots with that, unless it only tries it.
-func giveConfig(t *testing.T, a *operationtest.SmallLab, kubernetes string, tries bool) {
+// setWorkerConfig makes the worker run its rendered config with a Kubernetes version. Unless trial is set, that also becomes its
+// boot config.
+func setWorkerConfig(t *testing.T, a *operationtest.SmallLab, kubernetes string, trial bool) {
 	t.Helper()
 	s, err := a.Store.Server(t.Context(), "worker-1")
 	if err != nil {
@@ -66,14 +68,14 @@ func giveConfig(t *testing.T, a *operationtest.SmallLab, kubernetes string, trie
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	n := a.Node("worker-1")
-	if n.RunningConfig = config; !tries {
+	if n.RunningConfig = config; !trial {
 		n.BootConfig = config
 	}
 }
 
 const newInTalos14 = "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {vm.swappiness: \"7\"}\n"
 
-func TestWhatANodeGoesBackToIsWhatIsOnItsDisk(t *testing.T) {
+func TestARollbackUsesTheVersionOnTheDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)
@@ -93,16 +95,16 @@ func TestWhatANodeGoesBackToIsWhatIsOnItsDisk(t *testing.T) {
 				t.Errorf("%s: it asks %q, %v", why, f.Question.Title, f.Problem)
 			}
 		}
-		giveConfig(t, a, operationtest.SmallKubernetes, false)
+		setWorkerConfig(t, a, operationtest.SmallKubernetes, false)
 		recordDiskVersions(t, a, "v1.14.0", "v1.14.0-rc.1")
 		back("after an upgrade", "from Talos v1.14.0 back to v1.14.0-rc.1?", "", "")
 		recordDiskVersions(t, a, "v1.14.1", "v1.14.0")
 		back("it went back by itself", "from Talos v1.14.0 back to v1.14.1?", "", "")
 
 		recordDiskVersions(t, a, "v1.14.0", "v1.13.9")
-		giveConfig(t, a, "v1.37.0", false)
+		setWorkerConfig(t, a, "v1.37.0", false)
 		back("Kubernetes has gone on", "", "Kubernetes never goes back: version of Kubernetes 1.37.0 is too new", "server upgrade worker-1")
-		giveConfig(t, a, operationtest.SmallKubernetes, false)
+		setWorkerConfig(t, a, operationtest.SmallKubernetes, false)
 		back("a setting is too new", "", "is known since Talos v1.14", "server apply worker-1")
 		op := a.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "stop", "image": "ghcr.io/siderolabs/installer:v1.14.0"}`)
 		a.WaitSuccess(t, op.ID)
@@ -135,14 +137,14 @@ func TestWhatANodeGoesBackToIsWhatIsOnItsDisk(t *testing.T) {
 	})
 }
 
-// A config that is tried is gone after the next boot. To keep it is what may end the node.
-func TestANodeThatMayGoBackKeepsNoConfigThatEndsIt(t *testing.T) {
+// A config on trial is gone after the next boot. Only keeping it could break the node.
+func TestANodeThatMayRollBackKeepsNoIncompatibleConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewCalm(t)
 		recordDiskVersions(t, a, "v1.14.0", "v1.13.9")
 		a.SetPatch(t, "new", newInTalos14)
-		giveConfig(t, a, operationtest.SmallKubernetes, true)
+		setWorkerConfig(t, a, operationtest.SmallKubernetes, true)
 		if err := a.Ops.RecordTrial(t.Context(), a.ServerID(t, "worker-1"), operation.Trial{Until: time.Now().Add(time.Minute)}); err != nil {
 			t.Fatal(err)
 		}

@@ -14,73 +14,73 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) shutdownWork() operation.Definition {
+func (o *Operations) shutdownDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Shutdown, Precheck: o.mayShutDown, Confirmation: o.askShutdown, RetryPoint: o.again, OnFail: o.uncordonOwn, OnCancel: o.uncordonOwn,
+		Verb: verb.Shutdown, Precheck: o.checkShutdown, Confirmation: o.shutdownQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ShutdownOptions
 			err := run.Input(&options)
-			return slices.Concat(o.leaving(options.MovesPods()), []workflow.Step{
-				{Name: "shut the server down", Do: o.shutDown}, {Name: waitOff, Do: o.waitOff}, {Name: "uncordon the node", Do: o.uncordonLater},
+			return slices.Concat(o.takeDownSteps(options.MovesPods()), []workflow.Step{
+				{Name: "shut the server down", Do: o.shutDown}, {Name: waitOffStep, Do: o.waitUntilOff}, {Name: "uncordon the node", Do: o.uncordonAfterShutdown},
 			}), err
 		},
 	}
 }
 
-const waitOff = "wait until it is off"
+const waitOffStep = "wait until it is off"
 
-func (o *Operations) mayShutDown(ctx context.Context, in operation.Request) error {
-	if !in.Server.IsNode() {
-		return mayEmpty(ctx, in)
+func (o *Operations) checkShutdown(ctx context.Context, req operation.Request) error {
+	if !req.Server.IsNode() {
+		return checkIsKubernetesNode(ctx, req)
 	}
-	if _, err := o.BootID(ctx, in.Server); err != nil {
-		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", in.Server.Name, talos.ErrorText(err)).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: in.Server.Address()}).WithHint("look at the node: %s", fleet.Command("cluster health", in.Cluster.Name))
+	if _, err := o.BootID(ctx, req.Server); err != nil {
+		return fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to shut down: %s", req.Server.Name, talos.ErrorText(err)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
-	if in.Options.(verb.ShutdownOptions).LoseQuorum {
+	if req.Options.(verb.ShutdownOptions).LoseQuorum {
 		return nil
 	}
-	return o.CheckQuorumWithout(ctx, in, lossAccepted(in))
+	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// askShutdown says who can switch the server on again: after its shutdown Talos cannot.
-func (o *Operations) askShutdown(ctx context.Context, in operation.Request) (fleet.Question, error) {
-	s := in.Server
+// shutdownQuestion also explains how to power the server on again, which Talos cannot do.
+func (o *Operations) shutdownQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	s := req.Server
 	q := fleet.Question{Title: fmt.Sprintf("Shut down server %s?", s.Name), Answers: []string{s.Name}}
-	text, err := o.parting(ctx, in)
+	text, err := o.describeDowntime(ctx, req)
 	if err != nil {
 		return q, err
 	}
 
-	q.Text = q.Title + " " + text + " " + o.wayOn(ctx, s)
+	q.Text = q.Title + " " + text + " " + o.describePowerOn(ctx, s)
 	return q, nil
 }
 
-// wayOn says how a server that was shut down gets on again.
-func (o *Operations) wayOn(ctx context.Context, s fleet.Server) string {
-	can, told := false, fleet.PowerUnknown
+// describePowerOn explains how to start the server again after a shutdown.
+func (o *Operations) describePowerOn(ctx context.Context, s fleet.Server) string {
+	can, power := false, fleet.PowerUnknown
 	if driver, err := o.Drivers.Driver(ctx, s.AccountID); err == nil && s.Provider != fleet.Manual {
 		offered, err := driver.Resets(ctx, s.ProviderID)
 		can = err == nil && operation.ChooseForcedReset(offered) != ""
-		told, _ = driver.Power(ctx, s.ProviderID)
+		power, _ = driver.Power(ctx, s.ProviderID)
 	}
 	if !can {
 		return "It stays off until somebody presses its button: no program can switch it on."
 	}
 	text := fmt.Sprintf("It stays off until you switch it on: %s.", fleet.Command("server power", s.Name, "on"))
-	if told == fleet.PowerUnknown {
+	if power == fleet.PowerUnknown {
 		text += " Its board does not tell whether it is off, and not every such board starts by that: else somebody has to press its button."
 	}
 	return text
 }
 
 func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	return o.endBoot(ctx, run, in, false, func() error {
-		node, err := o.Connect(ctx, in.Server)
+	return o.requestShutdownOnce(ctx, run, req, false, func() error {
+		node, err := o.Connect(ctx, req.Server)
 		if err != nil {
 			return err
 		}
@@ -90,20 +90,21 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
 	})
 }
 
-// waitOff waits until Talos is silent, and the provider says that the server is off. Where none can tell, time has to pass.
-func (o *Operations) waitOff(ctx context.Context, run *workflow.Run) error {
+// waitUntilOff waits until Talos stops answering and the provider reports the server as off. If the power state is unknown, it
+// waits for unmountDelay instead.
+func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error {
 	s, _, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
 	wait := func(what string) error {
-		return workflow.Wait(what, o.Paced(bootLook)).Within(o.Paced(bootGiveUp)).
+		return workflow.Wait(what, o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout)).
 			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")
 	}
-	if _, silent := o.BootID(ctx, s); silent == nil {
+	if _, bootErr := o.BootID(ctx, s); bootErr == nil {
 		return wait("Talos on " + s.Name + " to stop what runs on it")
 	}
-	power, err := o.powerOf(ctx, s)
+	power, err := o.queryPower(ctx, s)
 	if err != nil || power == fleet.PowerOn {
 		return wait("server " + s.Name + " to be off")
 	}
@@ -112,39 +113,39 @@ func (o *Operations) waitOff(ctx context.Context, run *workflow.Run) error {
 		return nil
 	}
 
-	var silentSince time.Time
-	known, err := run.Get(silentKey, &silentSince)
-	if err == nil && (!known || silentSince.Before(run.StepStarted())) {
-		silentSince = o.Now()
-		err = run.Set(ctx, silentKey, silentSince)
+	var unreachableSince time.Time
+	known, err := run.Get(unreachableSinceKey, &unreachableSince)
+	if err == nil && (!known || unreachableSince.Before(run.StepStarted())) {
+		unreachableSince = o.Now()
+		err = run.Set(ctx, unreachableSinceKey, unreachableSince)
 	}
 	if err != nil {
 		return err
 	}
-	if o.Now().Sub(silentSince) < o.Paced(unmountTime) {
+	if o.Now().Sub(unreachableSince) < o.Paced(unmountDelay) {
 		return wait("Talos on " + s.Name + " to unmount its disks")
 	}
-	run.Log(ctx, "%s has not answered for %s, and is taken to be off: nothing reports its power", s.Name, fleet.FormatDuration(unmountTime))
+	run.Log(ctx, "%s has not answered for %s, and is taken to be off: nothing reports its power", s.Name, fleet.FormatDuration(unmountDelay))
 	return nil
 }
 
 const (
-	silentKey = "silent since"
-	// unmountTime is how long Talos may run on after its API has stopped. Nine seconds were seen on a real node.
-	unmountTime = 30 * time.Second
+	unreachableSinceKey = "silent since"
+	// unmountDelay is how long Talos may keep running after its API has stopped. Nine seconds were seen on a real node.
+	unmountDelay = 30 * time.Second
 )
 
-// uncordonLater has the node take pods when it is on again. While Kubernetes still believes that it is there, it would get some now.
-// Without an API, package reconcile does it.
-func (o *Operations) uncordonLater(ctx context.Context, run *workflow.Run) error {
-	a, err := awayOf(run)
-	if err != nil || a.Node == "" {
+// uncordonAfterShutdown uncordons the node so that it takes pods once it is on again. It waits until the node is NotReady, or
+// pods would be scheduled on it now. If the API is down, package reconcile does it later.
+func (o *Operations) uncordonAfterShutdown(ctx context.Context, run *workflow.Run) error {
+	state, err := loadDowntimeState(run)
+	if err != nil || state.Node == "" {
 		return err
 	}
 	k, err := o.Kubernetes(ctx, run.Operation().ClusterID)
 	if err == nil {
 		defer k.Close()
-		err = o.releaseOnceGone(ctx, run, k, a.Node)
+		err = o.releaseCordonWhenNotReady(ctx, run, k, state.Node)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
 		run.Log(ctx, "the node takes pods again some time after Kubernetes answers: %s", talos.ErrorText(err))
@@ -153,7 +154,7 @@ func (o *Operations) uncordonLater(ctx context.Context, run *workflow.Run) error
 	return err
 }
 
-func (o *Operations) releaseOnceGone(ctx context.Context, run *workflow.Run, k *kube.Cluster, node string) error {
+func (o *Operations) releaseCordonWhenNotReady(ctx context.Context, run *workflow.Run, k *kube.Cluster, node string) error {
 	n, err := k.Node(ctx, node)
 	switch {
 	case fleet.KindOf(err) == fleet.NotFound:
@@ -161,7 +162,7 @@ func (o *Operations) releaseOnceGone(ctx context.Context, run *workflow.Run, k *
 	case err != nil:
 		return err
 	case n.Ready:
-		return workflow.Wait("Kubernetes to notice that node "+node+" is off", o.Paced(bootLook)).Within(o.Paced(bootGiveUp))
+		return workflow.Wait("Kubernetes to notice that node "+node+" is off", o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout))
 	}
 	return k.UncordonFor(ctx, node, run.ID())
 }

@@ -11,38 +11,38 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A node tries a machine config for a minute: see Apply. If nobody has it kept, it takes the config back by itself. A patch that is tried
-// may be saved nowhere yet: then it is, before the node keeps it.
+// A node tries a machine config for a minute (see verb.ApplyTry) and then reverts it, unless it is kept. The patch on trial may
+// be unsaved, in which case it is saved before the node keeps it.
 
-const triedKey = "tried"
+const trialPatchKey = "tried"
 
-// tried is a patch that is tried before it is saved.
-type tried struct {
+// trialPatch is a patch that is tried before it is saved.
+type trialPatch struct {
 	Layer fleet.LayerRef `json:"layer"`
 	Name  string         `json:"name"`
 	Text  string         `json:"text"`
 }
 
-// patchOf is the patch that somebody wants to try; none if it is only what is saved.
-func patchOf(in operation.Request) (t tried, err error) {
-	options, _ := in.Options.(verb.ApplyOptions)
+// trialPatchOf returns the unsaved patch in the request, or the zero value if there is none.
+func trialPatchOf(req operation.Request) (t trialPatch, err error) {
+	options, _ := req.Options.(verb.ApplyOptions)
 	if options.Patch == "" {
 		return t, nil
 	}
 	if options.Mode != verb.ApplyTry {
 		return t, fleet.Errorf(fleet.Invalid, "a patch that is not saved can only be tried").
-			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+in.Server.Name, "NAME", "@FILE"))
+			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+req.Server.Name, "NAME", "@FILE"))
 	}
-	t = tried{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: in.Server.ID}, Name: options.As, Text: options.Patch}
+	t = trialPatch{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: req.Server.ID}, Name: options.As, Text: options.Patch}
 	if options.Layer != "" {
 		t.Layer, err = fleet.ParseLayerRef(options.Layer)
 	}
 	return t, err
 }
 
-// withPatch is the change of settings that a trial is of; none if it is of what is saved.
-func (o *Operations) withPatch(ctx context.Context, in operation.Request) ([]patches.LayerChange, error) {
-	t, err := patchOf(in)
+// trialLayerChanges returns the settings change that the request's unsaved patch makes, or nil if there is none.
+func (o *Operations) trialLayerChanges(ctx context.Context, req operation.Request) ([]patches.LayerChange, error) {
+	t, err := trialPatchOf(req)
 	if err != nil || t.Text == "" {
 		return nil, err
 	}
@@ -50,74 +50,73 @@ func (o *Operations) withPatch(ctx context.Context, in operation.Request) ([]pat
 	return []patches.LayerChange{{LayerRef: t.Layer, Contents: contents}}, err
 }
 
-// maySavePatch refuses to try a patch that could not be kept.
-func (o *Operations) maySavePatch(ctx context.Context, in operation.Request) error {
-	change, err := o.withPatch(ctx, in)
+// checkTrialPatchSavable refuses to try a patch that could not be kept afterwards.
+func (o *Operations) checkTrialPatchSavable(ctx context.Context, req operation.Request) error {
+	change, err := o.trialLayerChanges(ctx, req)
 	if err != nil || len(change) == 0 {
 		return err
 	}
 	return o.layers.CheckSave(ctx, change[0].LayerRef, change[0].Contents, patches.Save{})
 }
 
-// begin notes a trial before the node begins with it: nobody may ask the node about another config from then on.
-func (o *Operations) begin(ctx context.Context, run *workflow.Run, in operation.Request, l outlook) error {
-	t, err := patchOf(in)
+// recordTrialStart records a trial before the node starts it. From then on no other config may be dry-run on the node.
+func (o *Operations) recordTrialStart(ctx context.Context, run *workflow.Run, req operation.Request, plan applyPlan) error {
+	t, err := trialPatchOf(req)
 	if err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), OperationID: run.ID(), ChangesNetwork: !l.Diff.NetworkChanges().Empty()}
+	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), OperationID: run.ID(), ChangesNetwork: !plan.Diff.NetworkChanges().Empty()}
 	if t.Text != "" {
 		layer := t.Layer
 		if layer.Scope == fleet.ScopeServer {
-			layer.Owner = in.Server.Name
+			layer.Owner = req.Server.Name
 		}
 		trial.Patch, trial.Layer = t.Name, layer.Name()
-		if err := run.Set(ctx, triedKey, t); err != nil {
+		if err := run.Set(ctx, trialPatchKey, t); err != nil {
 			return err
 		}
 	}
-	return o.RecordTrial(ctx, in.Server.ID, trial)
+	return o.RecordTrial(ctx, req.Server.ID, trial)
 }
 
-// mayEndTrial refuses where nothing is tried.
-func (o *Operations) mayEndTrial(ctx context.Context, in operation.Request) error {
-	_, trying, err := o.ActiveTrial(ctx, in.Server.ID)
+func (o *Operations) checkTrialActive(ctx context.Context, req operation.Request) error {
+	_, trying, err := o.ActiveTrial(ctx, req.Server.ID)
 	if err != nil || trying {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", in.Server.Name, fleet.FormatDuration(talos.TrialTime)).
-		WithHint("begin one: %s", fleet.Command("server apply", in.Server.Name, "--mode=try"))
+	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", req.Server.Name, fleet.FormatDuration(talos.TrialTime)).
+		WithHint("begin one: %s", fleet.Command("server apply", req.Server.Name, "--mode=try"))
 }
 
-// endTrial gives a node one of the two configs that it has, for good.
-func (o *Operations) endTrial(ctx context.Context, run *workflow.Run, which func(running, before []byte) []byte, done string) error {
-	in, err := o.RequestOf(ctx, run)
+// finishTrial permanently applies one of the node's two configs, as selected by choose.
+func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose func(running, before []byte) []byte, logFormat string) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	node, err := o.ConnectWith(ctx, &in.Cluster, in.Server)
+	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	bounded, cancel := context.WithTimeout(ctx, answerTime)
+	bounded, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
 
 	running, before, err := node.MachineConfigs(bounded)
 	if err != nil {
-		return o.notNow(in, err)
+		return o.waitIfUnavailable(req, err)
 	}
 	same, err := patches.Same(running, before)
 	if err != nil {
 		return err
 	}
 	if same {
-		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", in.Server.Name, fleet.Command("server apply", in.Server.Name))
-		return o.ClearTrial(ctx, in.Server.ID)
+		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", req.Server.Name, fleet.Command("server apply", req.Server.Name))
+		return o.ClearTrial(ctx, req.Server.ID)
 	}
-	if err := node.Give(bounded, which(running, before), talos.AtOnce); err != nil {
-		return o.notNow(in, err)
+	if err := node.Give(bounded, choose(running, before), talos.AtOnce); err != nil {
+		return o.waitIfUnavailable(req, err)
 	}
-	run.Log(ctx, done, in.Server.Name)
-	return o.ClearTrial(ctx, in.Server.ID)
+	run.Log(ctx, logFormat, req.Server.Name)
+	return o.ClearTrial(ctx, req.Server.ID)
 }

@@ -13,64 +13,64 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// calls are those to nodes that take longer than a step may: they go on while their operation waits. They end with the program, so whoever makes
-// one can make it again, or has a record of it.
-type calls struct {
-	mu  sync.Mutex
-	all map[string]*call
+// backgroundCalls tracks node calls that take longer than a step may. They continue while their operation waits but end with the
+// program, so callers must be able to repeat them or keep a record.
+type backgroundCalls struct {
+	mu    sync.Mutex
+	byKey map[string]*backgroundCall
 }
 
-type call struct {
-	over   bool
-	answer string
+type backgroundCall struct {
+	done   bool
+	result string
 	err    error
 }
 
-// longestCall is how long a node may take to fetch an image, or to install it.
-const longestCall = 20 * time.Minute
+// backgroundCallTimeout is how long a node may take to pull or install an image.
+const backgroundCallTimeout = 20 * time.Minute
 
-// make begins a call, unless it is under way. When it is over, it gives the answer once.
-func (c *calls) make(ctx context.Context, key string, do func(context.Context) (string, error)) (answer string, over bool, err error) {
+// startOrPoll starts the call for key unless it is running. When the call is done, it returns the result once.
+func (c *backgroundCalls) startOrPoll(ctx context.Context, key string, do func(context.Context) (string, error)) (result string, done bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch made := c.all[key]; {
-	case made != nil && made.over:
-		delete(c.all, key)
-		return made.answer, true, made.err
-	case made != nil:
+	switch call := c.byKey[key]; {
+	case call != nil && call.done:
+		delete(c.byKey, key)
+		return call.result, true, call.err
+	case call != nil:
 		return "", false, nil
-	case c.all == nil:
-		c.all = map[string]*call{}
+	case c.byKey == nil:
+		c.byKey = map[string]*backgroundCall{}
 	}
 
-	made := &call{}
-	c.all[key] = made
-	goOn(ctx, func(ctx context.Context) {
-		answer, err := do(ctx)
+	call := &backgroundCall{}
+	c.byKey[key] = call
+	goDetached(ctx, func(ctx context.Context) {
+		result, err := do(ctx)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		made.answer, made.err, made.over = answer, err, true
+		call.result, call.err, call.done = result, err, true
 	})
 	return "", false, nil
 }
 
-// tryOf names what a step does since it began, or since a person had it tried again. A call of an earlier try goes on, and its answer is about what
-// was wanted then.
-func tryOf(run *workflow.Run) string {
+// attemptKey identifies the current attempt of a step. A call from before a retry may still be running, and its result belongs
+// to the earlier request.
+func attemptKey(run *workflow.Run) string {
 	return fmt.Sprintf("%s %d", run.ID(), run.StepStarted().UnixMilli())
 }
 
-// goOn does something that does not end with the step that began it.
-func goOn(ctx context.Context, do func(context.Context)) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), longestCall)
+// goDetached runs do in a goroutine that outlives the calling step.
+func goDetached(ctx context.Context, do func(context.Context)) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), backgroundCallTimeout)
 	go func() {
 		defer cancel()
 		do(ctx)
 	}()
 }
 
-// withNode makes a call to the node of a server.
-func (o *Operations) withNode(s fleet.Server, do func(context.Context, *talos.Node) (string, error)) func(context.Context) (string, error) {
+// nodeCall returns a function that connects to the server's node and calls do.
+func (o *Operations) nodeCall(s fleet.Server, do func(context.Context, *talos.Node) (string, error)) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		node, err := o.Connect(ctx, s)
 		if err != nil {
@@ -81,23 +81,24 @@ func (o *Operations) withNode(s fleet.Server, do func(context.Context, *talos.No
 	}
 }
 
-// installer is what is known of the last installer that worked on a node.
-type installer struct {
-	Operation string    `json:"operation"` // that has begun it
-	Boot      string    `json:"boot"`      // id of the boot in which it works; the next one runs what it has installed
-	Version   string    `json:"version"`
-	Image     string    `json:"image"`
-	Begun     time.Time `json:"begun"`
-	Ended     time.Time `json:"ended,omitzero"` // zero: it works, or nobody has heard its end
-	Problem   string    `json:"problem,omitempty"`
-	Untouched bool      `json:"untouched,omitempty"` // it has written nothing
-	Said      []string  `json:"said,omitempty"`
+// installerRun is the record of the last installer that ran on a node.
+type installerRun struct {
+	OperationID  string    `json:"operation"` // the operation that started it
+	BootID       string    `json:"boot"`      // the boot in which it runs; the next boot runs what it installed
+	Version      string    `json:"version"`
+	Image        string    `json:"image"`
+	StartedAt    time.Time `json:"begun"`
+	EndedAt      time.Time `json:"ended,omitzero"` // zero while it runs, or if its end was missed
+	Problem      string    `json:"problem,omitempty"`
+	WroteNothing bool      `json:"untouched,omitempty"`
+	Output       []string  `json:"said,omitempty"`
 }
 
-func (i *installer) over() bool { return !i.Ended.IsZero() }
+func (i *installerRun) hasEnded() bool { return !i.EndedAt.IsZero() }
 
-// installerOn reads what is known of the installer of a server. It outlives its operation: nobody may install a second time in the same boot.
-func (o *Operations) installerOn(ctx context.Context, s fleet.Server) (i installer, err error) {
+// lastInstallerRun reads the server's installer record. The record outlives its operation, because a second install in the same
+// boot is not allowed.
+func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (i installerRun, err error) {
 	text, err := o.Store.Setting(ctx, installerKey(s))
 	if err != nil || text == "" {
 		return i, err
@@ -105,19 +106,19 @@ func (o *Operations) installerOn(ctx context.Context, s fleet.Server) (i install
 	return i, json.Unmarshal([]byte(text), &i)
 }
 
-// armed is the Talos that a node runs from its next boot on, "" if that is the one that it runs.
-func (o *Operations) armed(ctx context.Context, s fleet.Server) (version string, err error) {
-	i, err := o.installerOn(ctx, s)
-	if err != nil || i.Boot == "" || i.Untouched {
+// stagedTalosVersion returns the Talos version that the node runs from its next boot on, or "" if none is staged.
+func (o *Operations) stagedTalosVersion(ctx context.Context, s fleet.Server) (version string, err error) {
+	i, err := o.lastInstallerRun(ctx, s)
+	if err != nil || i.BootID == "" || i.WroteNothing {
 		return "", err
 	}
-	if boot, err := o.BootID(ctx, s); err != nil || boot != i.Boot {
-		return "", nil // it has rebooted since, or nobody can say
+	if boot, err := o.BootID(ctx, s); err != nil || boot != i.BootID {
+		return "", nil // it has rebooted since, or is unreachable
 	}
 	return i.Version, nil
 }
 
-func (o *Operations) noteInstaller(ctx context.Context, s fleet.Server, i installer) error {
+func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, i installerRun) error {
 	text, err := json.Marshal(i)
 	if err != nil {
 		return err
@@ -125,36 +126,37 @@ func (o *Operations) noteInstaller(ctx context.Context, s fleet.Server, i instal
 	return o.Store.SetSetting(ctx, installerKey(s), string(text))
 }
 
-// installedWell notes that what was installed last runs: whatever an installer before it has left is gone.
-func (o *Operations) installedWell(ctx context.Context, s fleet.Server, version string) error {
-	i, err := o.installerOn(ctx, s)
-	if err != nil || i.Boot == "" || i.over() && i.Problem == "" {
+// markInstallSucceeded records that the last installed version runs, which clears any earlier installer problem.
+func (o *Operations) markInstallSucceeded(ctx context.Context, s fleet.Server, version string) error {
+	i, err := o.lastInstallerRun(ctx, s)
+	if err != nil || i.BootID == "" || i.hasEnded() && i.Problem == "" {
 		return err
 	}
-	i.Version, i.Ended, i.Problem = version, o.Now(), ""
-	return o.noteInstaller(ctx, s, i)
+	i.Version, i.EndedAt, i.Problem = version, o.Now(), ""
+	return o.saveInstallerRun(ctx, s, i)
 }
 
 func installerKey(s fleet.Server) string { return "installer." + s.ID }
 
-// runInstaller installs, and writes down how that ended. Where nobody heard that, it says nothing: the installer may work on.
-func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, i installer) error {
+// runInstaller runs the installer and records the result. If the connection is lost it records nothing, because the installer
+// may still be running.
+func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, i installerRun) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	err = node.Install(ctx, i.Image, func(line string) { i.Said = append(i.Said[max(0, len(i.Said)-mostSaid):], line) })
+	err = node.Install(ctx, i.Image, func(line string) { i.Output = append(i.Output[max(0, len(i.Output)-maxInstallerLines):], line) })
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return err
 	}
-	i.Ended = o.Now()
+	i.EndedAt = o.Now()
 	if err != nil {
 		ran, began := errors.AsType[*talos.InstallError](err)
-		i.Problem, i.Untouched = talos.ErrorText(err), !began || ran.Untouched()
+		i.Problem, i.WroteNothing = talos.ErrorText(err), !began || ran.Untouched()
 	}
-	return o.noteInstaller(ctx, s, i)
+	return o.saveInstallerRun(ctx, s, i)
 }
 
-// mostSaid is how many lines of an installer are kept, and one more.
-const mostSaid = 20
+// maxInstallerLines is how many output lines are kept before the latest one.
+const maxInstallerLines = 20

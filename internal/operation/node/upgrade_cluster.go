@@ -15,19 +15,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (o *Operations) upgradeClusterWork() operation.Definition {
+func (o *Operations) upgradeClusterDefinition() operation.Definition {
 	sr := rollout.Series{
-		Each: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.foreseeUpgraded,
+		Each: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.previewUpgrade,
 		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).Each() },
 	}
 	return operation.Definition{
-		Verb: verb.UpgradeCluster, OnCancel: cancelEach, TextChanges: o.onTheWay,
+		Verb: verb.UpgradeCluster, OnCancel: cancelChildren, TextChanges: o.previewClusterManifestChanges,
 		RetryPoint: func(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-			if op.Step == wayBefore.step || op.Step == wayAfter.step {
-				if err := o.checkLegStillWanted(ctx, op); err != nil {
+			if op.Step == phaseBeforeTalos.step || op.Step == phaseAfterTalos.step {
+				if err := o.checkHopStillWanted(ctx, op); err != nil {
 					return "", nil, err
 				}
-				return "", operation.ClearValues(wayBefore.key, wayAfter.key), o.rollouts.ForgetPause(ctx, op.ID)
+				return "", operation.ClearValues(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ForgetPause(ctx, op.ID)
 			}
 			return o.rollouts.Retry(sr)(ctx, op, s)
 		},
@@ -35,62 +35,63 @@ func (o *Operations) upgradeClusterWork() operation.Definition {
 			var options verb.UpgradeClusterOptions
 			err := run.Input(&options)
 			if options.Kubernetes != "" && options.Talos == "" {
-				return []workflow.Step{wayAfter.stepOf(o)}, err
+				return []workflow.Step{phaseAfterTalos.newStep(o)}, err
 			}
-			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.noteTalos}}, o.rollouts.Steps(sr, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.noteMet}})
+			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.recordTargetTalos}}, o.rollouts.Steps(sr, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.clearReachedTarget}})
 			if options.Kubernetes != "" {
-				steps = slices.Concat([]workflow.Step{wayBefore.stepOf(o)}, steps, []workflow.Step{wayAfter.stepOf(o)})
+				steps = slices.Concat([]workflow.Step{phaseBeforeTalos.newStep(o)}, steps, []workflow.Step{phaseAfterTalos.newStep(o)})
 			}
 			return steps, err
 		},
-		Precheck: func(ctx context.Context, in operation.Request) (err error) {
-			options := in.Options.(verb.UpgradeClusterOptions)
+		Precheck: func(ctx context.Context, req operation.Request) (err error) {
+			options := req.Options.(verb.UpgradeClusterOptions)
 			if options.Kubernetes != "" && options.Talos == "" {
-				return o.mayGoTheWay(ctx, in, in.Cluster.TalosVersion)
+				return o.checkKubernetesTarget(ctx, req, req.Cluster.TalosVersion)
 			}
-			if in.Cluster.WantedTalos, err = o.talosFor(ctx, in); err != nil {
+			if req.Cluster.WantedTalos, err = o.targetTalos(ctx, req); err != nil {
 				return err
 			}
 			if options.Kubernetes != "" {
-				if err := o.mayGoTheWay(ctx, in, in.Cluster.WantedTalos); err != nil {
+				if err := o.checkKubernetesTarget(ctx, req, req.Cluster.WantedTalos); err != nil {
 					return err
 				}
-				if needed, err := o.neededKubernetes(ctx, in); err != nil {
+				if needed, err := o.requiredKubernetes(ctx, req); err != nil {
 					return err
 				} else if needed != "" {
-					return o.mayGoBefore(ctx, in, needed)
+					return o.checkKubernetesFirst(ctx, req, needed)
 				}
 			}
-			return o.rollouts.Check(ctx, in, sr)
+			return o.rollouts.Check(ctx, req, sr)
 		},
-		Confirmation: func(ctx context.Context, in operation.Request) (q fleet.Question, err error) {
-			options := in.Options.(verb.UpgradeClusterOptions)
+		Confirmation: func(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+			options := req.Options.(verb.UpgradeClusterOptions)
 			if options.Kubernetes != "" && options.Talos == "" {
-				return o.askTheWay(ctx, in)
+				return o.kubernetesHopsQuestion(ctx, req)
 			}
-			if in.Cluster.WantedTalos, err = o.talosFor(ctx, in); err != nil {
+			if req.Cluster.WantedTalos, err = o.targetTalos(ctx, req); err != nil {
 				return q, err
 			}
 			if options.Kubernetes != "" {
-				if needed, err := o.neededKubernetes(ctx, in); err != nil {
+				if needed, err := o.requiredKubernetes(ctx, req); err != nil {
 					return q, err
 				} else if needed != "" {
-					return o.askBefore(ctx, in, needed, in.Cluster.WantedTalos)
+					return o.kubernetesFirstQuestion(ctx, req, needed, req.Cluster.WantedTalos)
 				}
 			}
-			q, err = o.rollouts.Plan(ctx, in, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", in.Cluster.Name, in.Cluster.WantedTalos), o.foretellAll)
-			if later := o.laterLegs(in.Cluster.KubernetesVersion, wantedKubernetes(in)); err == nil && options.Kubernetes != "" && later != "" {
-				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{in.Cluster.Name}
+			q, err = o.rollouts.Plan(ctx, req, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
+			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
+				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
 			}
 			return q, err
 		},
 	}
 }
 
-// talosFor is the Talos that a cluster is to run: the one that was asked for, or is wanted already, or the newest that runs its Kubernetes.
-func (o *Operations) talosFor(ctx context.Context, in operation.Request) (string, error) {
-	c := in.Cluster
-	wanted := in.Options.(verb.UpgradeClusterOptions).Talos
+// targetTalos returns the Talos version for the cluster: the requested one, else the one already wanted, else the newest that
+// supports its Kubernetes.
+func (o *Operations) targetTalos(ctx context.Context, req operation.Request) (string, error) {
+	c := req.Cluster
+	wanted := req.Options.(verb.UpgradeClusterOptions).Talos
 	if wanted == "" || wanted == verb.Newest {
 		wanted = c.WantedTalos
 	}
@@ -98,73 +99,73 @@ func (o *Operations) talosFor(ctx context.Context, in operation.Request) (string
 		if err := machineconfig.CheckTalosVersion(wanted); err != nil {
 			return "", err
 		}
-		return release(wanted, "--talos")
+		return normalizeRelease(wanted, "--talos")
 	}
-	newest, err := o.NewestTalos(ctx, c, machineconfig.NewestTalos(), fitsOnTheWay(in))
+	newest, err := o.NewestTalos(ctx, c, machineconfig.NewestTalos(), reachableTalosFilter(req))
 	if err != nil {
 		return "", fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command(verb.UpgradeCluster.Command(), c.Name, "--talos", machineconfig.NewestTalos()))
 	}
 	return cmp.Or(newest, c.TalosVersion), nil
 }
 
-// noteTalos writes down what the cluster is to run, before any node does: who looks meanwhile, or adds a node, knows where it goes.
-func (o *Operations) noteTalos(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// recordTargetTalos records the cluster's target version before any node runs it, so that pages and new nodes know it during the upgrade.
+func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := o.LockVersions(ctx, run, in.Cluster); err != nil {
+	if err := o.LockVersions(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	to, err := o.talosFor(ctx, in)
+	to, err := o.targetTalos(ctx, req)
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "%s is to run Talos %s", in.Cluster.Name, to)
-	if to == in.Cluster.WantedTalos {
+	run.Log(ctx, "%s is to run Talos %s", req.Cluster.Name, to)
+	if to == req.Cluster.WantedTalos {
 		return nil
 	}
-	was := in.Cluster
-	in.Cluster.WantedTalos = to
-	if err := o.Store.ChangeCluster(ctx, was, in.Cluster); err != nil {
+	was := req.Cluster
+	req.Cluster.WantedTalos = to
+	if err := o.Store.ChangeCluster(ctx, was, req.Cluster); err != nil {
 		return err
 	}
-	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", in.Cluster.ID, in.Cluster.Name+" is to run Talos "+to)
+	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" is to run Talos "+to)
 }
 
-// noteMet forgets a wish that was for the version which the record has already.
-func (o *Operations) noteMet(ctx context.Context, run *workflow.Run) error {
+// clearReachedTarget clears the wanted Talos version if the record already has it.
+func (o *Operations) clearReachedTarget(ctx context.Context, run *workflow.Run) error {
 	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil || c.WantedTalos != c.TalosVersion {
 		return err
 	}
-	met := c
-	met.WantedTalos = ""
-	return o.Store.ChangeCluster(ctx, c, met)
+	updated := c
+	updated.WantedTalos = ""
+	return o.Store.ChangeCluster(ctx, c, updated)
 }
 
-// foreseeUpgraded says what the upgrade of one node would do. One that runs a later Talos already stays as it is.
-func (o *Operations) foreseeUpgraded(ctx context.Context, _ any, in operation.Request) (g rollout.Change, err error) {
-	if g.Nothing = machineconfig.IsOlder(in.Cluster.WantedTalos, in.Server.TalosVersion); g.Nothing {
-		return g, nil
+// previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.
+func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+	if change.Nothing = machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion); change.Nothing {
+		return change, nil
 	}
-	u, err := o.foreseeUpgrade(ctx, in)
+	u, err := o.planUpgrade(ctx, req)
 	if err != nil {
-		return g, err
+		return change, err
 	}
-	g.Nothing, g.Away, g.More = u.Done, true, u.Wanted != ""
-	if to := cmp.Or(u.Wanted, u.To); to == u.From { // by another schematic
-		g.What = fmt.Sprintf("Talos %s is installed anew.", to)
+	change.Nothing, change.Away, change.More = u.UpToDate, true, u.FinalVersion != ""
+	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic changes
+		change.What = fmt.Sprintf("Talos %s is installed anew.", to)
 	} else {
-		g.What = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
+		change.What = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
 	}
-	if g.More {
-		g.Notes = append(g.Notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
+	if change.More {
+		change.Notes = append(change.Notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
 	}
-	if u.Cold {
-		g.Notes = append(g.Notes, "The first node of each hardware boots through its firmware, which takes some minutes.")
+	if u.ColdBoot {
+		change.Notes = append(change.Notes, "The first node of each hardware boots through its firmware, which takes some minutes.")
 	}
-	u.To, u.Wanted, u.Cold = cmp.Or(u.Wanted, u.To), "", false
-	g.Notes = append(g.Notes, u.notes()...)
-	return g, nil
+	u.To, u.FinalVersion, u.ColdBoot = cmp.Or(u.FinalVersion, u.To), "", false
+	change.Notes = append(change.Notes, u.notes()...)
+	return change, nil
 }

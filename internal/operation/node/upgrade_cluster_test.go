@@ -24,7 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A cluster goes from Talos 1.12 to 1.14 in one operation: all of its nodes to 1.13 first. The program dies after each step.
+// One operation upgrades a cluster from Talos 1.12 to 1.14, taking all nodes to 1.13 first. The manager crashes after each step.
 func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -69,8 +69,8 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 	})
 }
 
-// A cluster whose Kubernetes is real gets another Talos, node by node. A service with a disruption budget answers all the time: a client asks each
-// pod that a proxy would send somebody to, and counts.
+// A cluster with a real Kubernetes API is upgraded node by node. A service with a disruption budget must answer throughout: a
+// client polls every pod that a proxy would route to.
 func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	t.Parallel()
 	api := &kubetest.Server{}
@@ -138,13 +138,13 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	op := a.Start(t, verb.UpgradeCluster, "prod", `{"talos": "v1.14.1", "yes": true}`)
 	a.WaitSuccess(t, op.ID)
 	who, lost := client.Stop()
-	if len(lost) > 0 || len(who) < 4 { // each pod had to move, some of them more than once
+	if len(lost) > 0 || len(who) < 4 { // each pod had to move, some more than once
 		t.Errorf("%v answered, nobody did %d times: %.500q", who, len(lost), lost)
 	}
 	a.CheckEnd(t)
 }
 
-// adminProxy leads to a real API as its administrator, whoever asks.
+// adminProxy forwards every request to a real API server as its administrator.
 func adminProxy(t *testing.T, api *kubetest.Server) http.Handler {
 	t.Helper()
 	to, err := url.Parse(api.URL)

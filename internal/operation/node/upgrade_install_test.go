@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// downgradeWorker takes the worker back to Talos 1.13.9.
+// downgradeWorker rolls the worker back to Talos 1.13.9.
 func downgradeWorker(t *testing.T, l *operationtest.Lab) fleet.Operation {
 	t.Helper()
 	op := runOnWorker(t, l, verb.Rollback.Kind, `{"yes": true, "pods": "leave"}`)
@@ -24,7 +24,7 @@ func downgradeWorker(t *testing.T, l *operationtest.Lab) fleet.Operation {
 	return op
 }
 
-// wantWorkerQuestion is the question before an operation on the worker begins.
+// wantWorkerQuestion checks the question that an operation on the worker would ask first.
 func wantWorkerQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, text string) {
 	t.Helper()
 	f, err := l.Ops.DryRun(t.Context(), v.Kind, "worker-1", nil)
@@ -33,8 +33,8 @@ func wantWorkerQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, text st
 	}
 }
 
-// A worker is upgraded in other ways than the usual one. Where that fails, what the error names as the next step is done.
-func TestAnUpgradeThatGoesAnotherWayEndsWell(t *testing.T) {
+// A worker is upgraded in unusual ways. After each failure, the test follows the error's hint.
+func TestUnusualUpgradesEndWell(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
@@ -47,7 +47,7 @@ func TestAnUpgradeThatGoesAnotherWayEndsWell(t *testing.T) {
 	})
 }
 
-// checkRollbackWithoutUpgrade rolls a node back that was never upgraded.
+// checkRollbackWithoutUpgrade tries to roll back a node that was never upgraded.
 func checkRollbackWithoutUpgrade(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	wantWorkerQuestion(t, l, verb.Rollback, "If no other Talos is on its disk")
@@ -62,7 +62,8 @@ func checkRollbackWithoutUpgrade(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkLostInstallerConnection cuts the connection on which the installer says how it does. It works on, and nobody starts another one.
+// checkLostInstallerConnection cuts the connection on which the installer reports progress. The installer continues, and no
+// second one starts.
 func checkLostInstallerConnection(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
@@ -72,8 +73,8 @@ func checkLostInstallerConnection(t *testing.T, l *operationtest.Lab) {
 	downgradeWorker(t, l)
 }
 
-// checkCancelAfterInstall cancels an upgrade between the install and the reboot. Everybody who would reboot the node is told, and a rollback gives the new
-// Talos up.
+// checkCancelAfterInstall cancels an upgrade between the install and the reboot. Any later reboot warns about the new Talos, and
+// a rollback discards it.
 func checkCancelAfterInstall(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	op := l.Wait(t, l.StartAs(t, operationtest.CancelActor, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID, 60*time.Second)
@@ -95,7 +96,7 @@ func checkCancelAfterInstall(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-// checkCustomInstallers takes an installer of one's own, and the signed one of the factory where the firmware starts no other.
+// checkCustomInstallers upgrades with a custom installer, and with the factory's signed one where the firmware requires it.
 func checkCustomInstallers(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"image": "registry.example.com/infra/installer"}`))
@@ -110,7 +111,8 @@ func checkCustomInstallers(t *testing.T, l *operationtest.Lab) {
 	m.Fault(func(f *world.Faults) { f.SecureBoot = false })
 }
 
-// checkHangingKernel upgrades a node to a Talos whose kernel hangs on it. A reboot by force does not help, so it is installed anew, as the error says.
+// checkHangingKernel upgrades a node to a Talos whose kernel hangs. A hard reboot does not help, so the node is reinstalled, as
+// the hint says.
 func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 	t.Helper()
 	l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.KernelHangs = "v1.14.1" })

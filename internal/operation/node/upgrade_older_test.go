@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Before Talos 1.10, only a file tells what a node boots with.
+// Before Talos 1.10, a node's boot config is available only as a file.
 func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -40,8 +40,9 @@ func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 	})
 }
 
-// Talos v1.12.11 knows a field that v1.13.2 does not. The installer reads the config that runs, so a staged one without the field does not help.
-func TestTheInstallerJudgesTheRunningConfig(t *testing.T) {
+// Talos v1.12.11 knows a field that v1.13.2 does not. The installer reads the running config, so a staged config without the
+// field does not help.
+func TestTheInstallerValidatesTheRunningConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"

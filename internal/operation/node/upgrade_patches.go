@@ -11,65 +11,65 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The new Talos boots with the machine config that is on the node. So where it refuses a patch, that is brought up to date, in a form that both
-// versions take, and is on the node before anything is installed. It is in effect from the reboot on.
+// The new Talos boots with the machine config on the node. If it rejects a patch, the patch is modernised to a form that both
+// versions accept, and reaches the node before anything is installed. It takes effect at the reboot.
 
-// renewed are the patches that an upgrade brings up to date, for who looks before.
-func (o *Operations) renewed(ctx context.Context, in operation.Request) (all []operation.TextChange, err error) {
-	if !in.Options.(verb.UpgradeOptions).Modernise {
+// previewModernisedPatches returns the patches that the upgrade would modernise, for a dry run.
+func (o *Operations) previewModernisedPatches(ctx context.Context, req operation.Request) (all []operation.TextChange, err error) {
+	if !req.Options.(verb.UpgradeOptions).Modernise {
 		return nil, nil
 	}
-	u, err := o.foreseeUpgrade(ctx, in)
-	if err != nil || u.Done {
+	u, err := o.planUpgrade(ctx, req)
+	if err != nil || u.UpToDate {
 		return nil, err
 	}
-	patches, err := o.layers.Renew(ctx, in.Server, u.To)
+	patches, err := o.layers.Renew(ctx, req.Server, u.To)
 	for _, p := range patches {
 		all = append(all, operation.TextChange{Name: fmt.Sprintf("%s, patch %s", p.Layer, p.Patch), Was: p.Was, Is: p.Is})
 	}
 	return all, err
 }
 
-// renewPatches saves the patches in their new form. Nodes that have them go on with what they run.
-func (o *Operations) renewPatches(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+// saveModernisedPatches saves the patches in their new form. Other nodes that use them keep their running configs.
+func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	u, err := upgradeIn(run)
+	u, err := loadUpgradePlan(run)
 	if err != nil {
 		return err
 	}
-	all, err := o.layers.Renew(ctx, in.Server, u.To)
+	all, err := o.layers.Renew(ctx, req.Server, u.To)
 	if err != nil {
 		return err
 	}
 	if err := o.layers.SaveRenewed(ctx, run.Operation().Actor, all, "for Talos "+u.To); err != nil {
 		return err
 	}
-	for _, name := range u.Renews { // also those that were saved before this program died
+	for _, name := range u.PatchesToModernise { // includes the ones saved before a crash
 		run.Log(ctx, "%s: brought up to date for Talos %s", name, u.To)
 	}
-	upgraded := in.Server
+	upgraded := req.Server
 	upgraded.TalosVersion = u.To
-	_, err = o.Renderer.MachineConfig(ctx, upgraded) // somebody may have changed them at the same moment
+	_, err = o.Renderer.MachineConfig(ctx, upgraded) // the patches may have been changed concurrently
 	return err
 }
 
-// giveRenewed stages the updated machine config if the new Talos would reject the current one. It applies it immediately if
+// sendModernisedConfig stages the updated machine config if the new Talos would reject the current one. It applies it immediately if
 // the installer would reject it too, because the installer reads the running config.
-func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	u, err := upgradeIn(run)
+	u, err := loadUpgradePlan(run)
 	if err != nil {
 		return err
 	}
-	running, boots, err := o.MachineConfigs(ctx, in.Server)
+	running, boots, err := o.MachineConfigs(ctx, req.Server)
 	if err != nil {
-		return o.notNow(in, err)
+		return o.waitIfUnavailable(req, err)
 	}
 	why, mode := machineconfig.InstallerRejectionReason(running, u.From, u.To), verb.ApplyNoReboot
 	if why == "" {
@@ -78,40 +78,40 @@ func (o *Operations) giveRenewed(ctx context.Context, run *workflow.Run) error {
 	if why == "" {
 		return nil
 	}
-	if mode == verb.ApplyNoReboot && operation.HasVote(in) { // its API server may restart
-		if err := o.LockControlPlane(ctx, run, in.Cluster); err != nil {
+	if mode == verb.ApplyNoReboot && operation.HasVote(req) { // its API server may restart
+		if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 			return err
 		}
 	}
 
-	in.Options = verb.ApplyOptions{Mode: mode}
-	l, err := o.outlook(ctx, in)
+	req.Options = verb.ApplyOptions{Mode: mode}
+	plan, err := o.planApply(ctx, req)
 	switch {
-	case err != nil && l.refusesNow && mode == verb.ApplyNoReboot:
-		return refusedRunning(in.Server, u.To, why)
+	case err != nil && plan.onlyWithReboot && mode == verb.ApplyNoReboot:
+		return installerRejectsConfigError(req.Server, u.To, why)
 	case err != nil:
-		return o.notNow(in, err)
-	case l.how == "", l.changesNetwork(): // an apply gives a change of the network on trial
-		return refusedOnNode(in.Server, u.To, why)
+		return o.waitIfUnavailable(req, err)
+	case plan.mode == "", plan.changesNetwork(): // a network change needs the trial of an apply
+		return talosRejectsConfigError(req.Server, u.To, why)
 	}
-	if err := o.ClearTrial(ctx, in.Server.ID); err != nil {
+	if err := o.ClearTrial(ctx, req.Server.ID); err != nil {
 		return err
 	}
-	if err := o.hand(ctx, in, l); err != nil {
-		return o.notNow(in, l.Hide(err))
+	if err := o.applyPlannedConfig(ctx, req, plan); err != nil {
+		return o.waitIfUnavailable(req, plan.Hide(err))
 	}
 	run.Log(ctx, "the node boots with the machine config of the settings from now on")
-	return workflow.Wait(in.Server.Name+" to have its machine config", o.Paced(serviceLook)).Within(o.Paced(busyGiveUp))
+	return workflow.Wait(req.Server.Name+" to have its machine config", o.Paced(servicePollInterval)).Within(o.Paced(nodeBusyTimeout))
 }
 
-// refusedRunning says that a node has to run another machine config before it is upgraded: one that waits on its disk does not help.
-func refusedRunning(s fleet.Server, version, why string) error {
+// installerRejectsConfigError reports that the node must run another machine config before the upgrade. A staged one is not enough.
+func installerRejectsConfigError(s fleet.Server, version, why string) error {
 	return fleet.Errorf(fleet.Refused, "the installer of Talos %s does not take the machine config that %s runs: %s", version, s.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Name))
 }
 
-// refusedOnNode says that the machine config on a node is older than that of the settings, and what a later Talos has against it.
-func refusedOnNode(s fleet.Server, version, why string) error {
+// talosRejectsConfigError reports that the new Talos rejects the config on the node, which is older than the settings.
+func talosRejectsConfigError(s fleet.Server, version, why string) error {
 	return fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config that is on %s: %s", version, s.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the one of the settings first: %s", fleet.Command("server apply", s.Name))
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// hardening is a patch for Talos 1.13. With it, the API server does not start on 1.14, and each boot stops at the file.
-const hardening = `# what the audit wants
+// hardeningPatch works on Talos 1.13. On 1.14 the API server does not start with it, and every boot stops at the file.
+const hardeningPatch = `# what the audit wants
 cluster:
   apiServer:
     extraArgs:
@@ -25,14 +25,14 @@ machine:
       content: ""
 `
 
-// A patch that two nodes share is refused by the next Talos. The upgrade of the first node brings it up to date, though the program dies after each
-// step. The other one goes on, and is upgraded later; and the first can go back.
+// The next Talos rejects a patch that two nodes share. Upgrading the first node updates the patch, while the manager crashes
+// after each step. The other node keeps running and is upgraded later, and the first can still roll back.
 func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
 		layer := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
-		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardening}, -1, patches.Save{}); err != nil {
+		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardeningPatch}, -1, patches.Save{}); err != nil {
 			t.Fatal(err)
 		}
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "pods": "leave"}`)
@@ -44,7 +44,7 @@ func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 		if err != nil || f.Problem != nil || len(f.Texts) != 1 || !strings.Contains(f.Question.Text, "cluster prod, patch hardening") {
 			t.Fatalf("the plan is %+v, %v; %v", f, err, f.Problem)
 		}
-		if is := f.Texts[0]; is.Was != hardening || strings.Contains(is.Is, "tls-min-version") || !strings.Contains(is.Is, "op: create") || !strings.Contains(is.Is, "# what the audit wants") {
+		if is := f.Texts[0]; is.Was != hardeningPatch || strings.Contains(is.Is, "tls-min-version") || !strings.Contains(is.Is, "op: create") || !strings.Contains(is.Is, "# what the audit wants") {
 			t.Errorf("%s was\n%s\nand would be\n%s", is.Name, is.Was, is.Is)
 		}
 
@@ -58,7 +58,7 @@ func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 		_, err = l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "control-plane-1", []byte(`{"loseQuorum": true}`))
 		operationtest.WantError(t, "a node that has the old patch", err, "the machine config that is on control-plane-1", "talos-manager server apply control-plane-1")
 		const modernise = `{"yes": true, "loseQuorum": true, "modernise": true}`
-		l.SetPatch(t, "more", firewallPatch(otherNetwork)) // nothing would take it back after the reboot
+		l.SetPatch(t, "more", firewallPatch(otherNetwork)) // nothing would revert it after the reboot
 		wantFailure(t, l, l.Start(t, verb.Upgrade, "control-plane-1", modernise), "talos-manager server apply control-plane-1")
 		l.SetPatch(t, "more", "machine: {sysctls: {vm.swappiness: \"1\"}}")
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", modernise).ID)

@@ -19,8 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Three control planes are ordered to upgrade at once, and do it one after the other. Until the last one has, each can go back. Then etcd has
-// written in a form that the one before does not read, and has to go back first.
+// Upgrades of three control planes start at once and run one at a time. Each can roll back until the last has finished. After
+// that, etcd's data has a format that the old version cannot read, so etcd must be downgraded first.
 func TestControlPlanesAreUpgradedOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -91,7 +91,7 @@ func downgradeEtcd(t *testing.T, l *operationtest.Lab, c fleet.Cluster, name, to
 	}
 }
 
-// Before Talos 1.8, an upgrade deletes EPHEMERAL unless it is told not to: the data of etcd, if there is one control plane.
+// Before Talos 1.8, an upgrade deletes EPHEMERAL unless told not to. With one control plane, that loses etcd's data.
 func TestTheDataOfAnOldTalosStaysWhenItIsUpgraded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

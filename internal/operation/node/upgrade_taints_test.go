@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A worker's config has a taint that it may not set, so its Talos sets nothing on its node, and cannot cordon it.
+// A worker's config has a taint that it may not set, so its Talos can neither update nor cordon its Node.
 func TestAWorkerWhoseTalosIsRefusedIsUpgradedAndFollowsRules(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// A cluster goes from Talos 1.12, which upgrades itself as a whole, to 1.13 and to 1.14, where we reboot it.
+// A cluster goes from Talos 1.12, which does the whole upgrade itself, to 1.13 and then to 1.14, where the manager reboots it.
 func TestTalosIsUpgraded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestTalosIsUpgraded(t *testing.T) {
 	})
 }
 
-// checkUpgradeAfterFaults upgrades a worker from Talos 1.13 on which everything goes wrong once.
+// checkUpgradeAfterFaults upgrades a worker from Talos 1.13 while every possible fault happens once.
 func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	m := l.Machine(t, "worker-1")
@@ -104,7 +104,7 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 	m.Fault(func(f *world.Faults) { f.TalosFails = "" })
 	l.RunPod(t, "worker-1", "kept-again", map[string]string{"kept": "yes"})
 	op = l.Wait(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true, "to": "v1.14.1"}`).ID, 15*time.Minute)
-	time.Sleep(90 * 60 * l.WorldSecond()) // nobody reads the question, and Talos deletes the installer
+	time.Sleep(90 * 60 * l.WorldSecond()) // the question stays unanswered, and Talos deletes the installer
 	if err := l.Ops.Approve(t.Context(), "test", op.ID, "leave"); err != nil {
 		t.Fatal(err)
 	}
@@ -116,8 +116,8 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 	wantPendingReboot(t, l, "worker-1", "")
 }
 
-// The program dies after every step of an upgrade, and before every write of its journal, and its connections with it. The next one ends the same
-// upgrade: Talos is installed once, the node boots once, and takes pods again.
+// The manager crashes, and loses its connections, after every step of an upgrade and before every journal write. The next
+// manager finishes the same upgrade: Talos is installed once, and the node boots once and accepts pods again.
 func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		a := operationtest.NewSmall(t, 1)
@@ -127,11 +127,11 @@ func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 			Deaths:  8,
 			Journal: a.Store,
 			Engine: func(o workflow.Options) (*workflow.Engine, error) {
-				// What was said to the node before the death arrives. An installer that was never begun is another tale: the upgrade fails then, and
-				// says how to try it again.
+				// Let requests sent before the crash arrive. An installer that never started is a different case: the upgrade
+				// then fails and says how to retry.
 				synctest.Wait()
 				a.CloseConnections("")
-				a.Ops = operationtest.NewOperations(a.Ops.Env) // what the program before had in mind is gone
+				a.Ops = operationtest.NewOperations(a.Ops.Env) // the crashed manager's memory is gone
 				return a.NewEngine(o)
 			},
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
@@ -151,7 +151,7 @@ func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 	})
 }
 
-// checkRollback takes a worker from Talos 1.14 back to 1.13, and to 1.14 again: the other one is always on its disk.
+// checkRollback rolls a worker back from Talos 1.14 to 1.13, and then to 1.14 again, since the other version always stays on its disk.
 func checkRollback(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Rollback.Kind, "control-plane-1", nil)

@@ -13,53 +13,53 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A node that somebody has wiped with talosctl is in maintenance mode. It can still leave its cluster: it has no pods to move and nothing
-// to delete, but etcd, Kubernetes and the records here have yet to forget it.
+// A node that was wiped with talosctl is in maintenance mode. It can still leave its cluster: it has no pods to move and nothing
+// to delete, but must be removed from etcd, Kubernetes and our records.
 
-// blank says who answers in maintenance mode at the address of a server.
-type blank int
+// maintenanceMatch identifies the machine that answers in maintenance mode at a server's address.
+type maintenanceMatch int
 
 const (
-	blankNobody   blank = iota
-	blankUnknown        // the machine does not say who it is, or nothing is known of the server
-	blankStranger       // another machine
-	blankItself
+	matchNone    maintenanceMatch = iota
+	matchUnknown                  // the machine's or the server's identity is unknown
+	matchOtherMachine
+	matchSameServer
 )
 
-// identifyBlank asks a machine in maintenance mode who it is. Any machine may have got the server's address.
-func (o *Operations) identifyBlank(ctx context.Context, s fleet.Server, door operation.TalosProbe, before beforeReset) blank {
-	if door.Err != nil || door.Configured {
-		return blankNobody
+// identifyInMaintenance compares a machine in maintenance mode with the server. Any machine may have taken over the address.
+func (o *Operations) identifyInMaintenance(ctx context.Context, s fleet.Server, probe operation.TalosProbe, before preResetState) maintenanceMatch {
+	if probe.Err != nil || probe.Configured {
+		return matchNone
 	}
-	var is talos.Identity
-	err := o.askBlank(ctx, s, door, func(ctx context.Context, node *talos.Node) (err error) {
-		is, err = node.Identity(ctx)
+	var identity talos.Identity
+	err := o.withMaintenanceNode(ctx, s, probe, func(ctx context.Context, node *talos.Node) (err error) {
+		identity, err = node.Identity(ctx)
 		return err
 	})
-	if err != nil || !knownIdentity(s, before) {
-		return blankUnknown
+	if err != nil || !hasKnownIdentity(s, before) {
+		return matchUnknown
 	}
 
-	// Boards of some makers share one UUID, so a network card has to match as well.
-	uuid, macs := wantedIdentity(s, before)
-	sameCard := len(macs) == 0 || slices.ContainsFunc(is.MACs, func(mac string) bool { return slices.Contains(macs, mac) })
-	if sameCard && (uuid == "" || strings.EqualFold(uuid, is.UUID)) {
-		return blankItself
+	// Some vendors' boards share one UUID, so a network card must match too.
+	uuid, macs := expectedIdentity(s, before)
+	sameCard := len(macs) == 0 || slices.ContainsFunc(identity.MACs, func(mac string) bool { return slices.Contains(macs, mac) })
+	if sameCard && (uuid == "" || strings.EqualFold(uuid, identity.UUID)) {
+		return matchSameServer
 	}
-	return blankStranger
+	return matchOtherMachine
 }
 
-func (o *Operations) askBlank(ctx context.Context, s fleet.Server, door operation.TalosProbe, ask func(context.Context, *talos.Node) error) error {
-	node, err := talos.OpenMaintenance(ctx, s.Address(), door.Fingerprint, o.Dial)
+func (o *Operations) withMaintenanceNode(ctx context.Context, s fleet.Server, probe operation.TalosProbe, do func(context.Context, *talos.Node) error) error {
+	node, err := talos.OpenMaintenance(ctx, s.Address(), probe.Fingerprint, o.Dial)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	return talos.Look(ctx, func(ctx context.Context) error { return ask(ctx, node) })
+	return talos.Look(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
-// wantedIdentity returns what the node said of itself before its reset, or else what the records have.
-func wantedIdentity(s fleet.Server, before beforeReset) (uuid string, macs []string) {
+// expectedIdentity returns the identity that the node reported before its reset, or else the recorded one.
+func expectedIdentity(s fleet.Server, before preResetState) (uuid string, macs []string) {
 	if before.UUID != "" || len(before.MACs) > 0 {
 		return before.UUID, before.MACs
 	}
@@ -69,27 +69,28 @@ func wantedIdentity(s fleet.Server, before beforeReset) (uuid string, macs []str
 	return cmp.Or(s.NodeUUID(), s.LastNodeUUID), macs
 }
 
-func knownIdentity(s fleet.Server, before beforeReset) bool {
-	uuid, macs := wantedIdentity(s, before)
+func hasKnownIdentity(s fleet.Server, before preResetState) bool {
+	uuid, macs := expectedIdentity(s, before)
 	return uuid != "" || len(macs) > 0
 }
 
-// isWiped reports whether the server of an order is in maintenance mode, and that is all that the order wants.
-func (o *Operations) isWiped(ctx context.Context, in operation.Request) bool {
-	return !choosesVolumes(in) && o.identifyBlank(ctx, in.Server, o.ProbeTalos(ctx, in.Server), beforeReset{}) == blankItself
+// isAlreadyWiped reports whether the request's server is in maintenance mode and the request asks for no more than that.
+func (o *Operations) isAlreadyWiped(ctx context.Context, req operation.Request) bool {
+	return !hasCustomWipe(req) && o.identifyInMaintenance(ctx, req.Server, o.ProbeTalos(ctx, req.Server), preResetState{}) == matchSameServer
 }
 
-// choosesVolumes reports whether an order deletes anything else than just the system volumes.
-func choosesVolumes(in operation.Request) bool {
-	options, _ := in.Options.(verb.ResetOptions)
+// hasCustomWipe reports whether the request selects volumes or disks instead of the default system volumes.
+func hasCustomWipe(req operation.Request) bool {
+	options, _ := req.Options.(verb.ResetOptions)
 	return options.Volumes != "" || options.Disks != "" || options.WholeDisk
 }
 
-// leavingForGood are the steps before a node is wiped. One that is wiped already only waits for its turn: its pods would never end.
-func (o *Operations) leavingForGood(moves bool) []workflow.Step {
-	steps := o.leaving(moves)
+// beforeWipeSteps returns the steps that run before a node is wiped. A node that is already wiped only takes the locks, because
+// its pods would never terminate.
+func (o *Operations) beforeWipeSteps(drain bool) []workflow.Step {
+	steps := o.takeDownSteps(drain)
 	for i, step := range steps {
-		if step.Name != turnStep {
+		if step.Name != lockStep {
 			steps[i].Do = o.unlessWiped(step.Do)
 		}
 	}
@@ -98,35 +99,35 @@ func (o *Operations) leavingForGood(moves bool) []workflow.Step {
 
 func (o *Operations) unlessWiped(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		in, err := o.RequestOf(ctx, run)
-		if err != nil || o.isWiped(ctx, in) {
+		req, err := o.RequestOf(ctx, run)
+		if err != nil || o.isAlreadyWiped(ctx, req) {
 			return err
 		}
 		return do(ctx, run)
 	}
 }
 
-// resetUnlessWiped resets a node, or says what is left on one that somebody else has wiped.
+// resetUnlessWiped resets a node. If it was already wiped externally, it warns about the data that remains.
 func (o *Operations) resetUnlessWiped(ctx context.Context, run *workflow.Run) error {
-	in, err := o.RequestOf(ctx, run)
+	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	if !o.isWiped(ctx, in) {
+	if !o.isAlreadyWiped(ctx, req) {
 		return o.resetNode(ctx, run)
 	}
 
-	s := in.Server
+	s := req.Server
 	run.Log(ctx, "Talos on %s has no machine config any more: it needs no reset", s.Name)
 	var facts fleet.Facts
-	_ = o.askBlank(ctx, s, o.ProbeTalos(ctx, s), func(ctx context.Context, node *talos.Node) (err error) { // before 1.8 it tells nothing of its disks
+	_ = o.withMaintenanceNode(ctx, s, o.ProbeTalos(ctx, s), func(ctx context.Context, node *talos.Node) (err error) { // Talos before 1.8 does not report its disks
 		facts, err = node.Facts(ctx)
 		return err
 	})
 	for _, d := range facts.Disks {
-		for _, part := range d.Partitions {
-			if talos.IsSystemVolume(part.Label) && part.Label != stateful && part.FSType != "" {
-				run.Warn(ctx, "volume %s of %s was not wiped with it: its data stays on %s until an install overwrites that disk", part.Label, s.Name, d.Name)
+		for _, partition := range d.Partitions {
+			if talos.IsSystemVolume(partition.Label) && partition.Label != stateVolume && partition.FSType != "" {
+				run.Warn(ctx, "volume %s of %s was not wiped with it: its data stays on %s until an install overwrites that disk", partition.Label, s.Name, d.Name)
 			}
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// An earlier release saved and applied configs that fail only after a boot. The node's next reboot is the moment to say so.
-func TestRebootsAndUpgradesTellOfAConfigThatFailsAfterTheBoot(t *testing.T) {
+// An earlier release saved and applied configs that fail only after a boot. The warning must come before the node's next reboot.
+func TestRebootsAndUpgradesWarnOfAConfigThatFailsAfterTheBoot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name, upgrade = "control-plane-1", `{"image": "registry.example.com/installer:v1.14.1", "loseQuorum": true}`

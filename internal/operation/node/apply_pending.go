@@ -1,0 +1,43 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// deferredSettings lists the settings that are applied at once but take effect only at the next boot.
+func (plan *applyPlan) deferredSettings() []string {
+	if plan.mode != talos.AtOnce || !plan.leavesRebootPending() {
+		return nil
+	}
+	return plan.Verdict.ChangesAfterReboot()
+}
+
+// recordPendingReboot records the deferred settings, because the node itself does not show them.
+func (o *Operations) recordPendingReboot(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	state, err := loadApplyState(run)
+	if err != nil || len(state.AfterReboot) == 0 {
+		return err
+	}
+	boot, err := o.BootID(ctx, req.Server)
+	if err != nil {
+		return o.waitIfUnavailable(req, err)
+	}
+
+	was := req.Server.PendingReboot
+	pending := fleet.PendingReboot{BootID: boot, Since: o.Now().UTC()}
+	if was.BootID == boot && !was.Staged {
+		pending.Since, pending.Settings = was.Since, slices.Clone(was.Settings)
+	}
+	for _, name := range state.AfterReboot {
+		if !slices.Contains(pending.Settings, name) {
+			pending.Settings = append(pending.Settings, name)
+		}
+	}
+	return o.Store.SetAtReboot(ctx, req.Server.ID, was, pending)
+}

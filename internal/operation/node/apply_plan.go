@@ -1,0 +1,245 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// configCheckTimeout is how long a node may take to validate a machine config.
+const configCheckTimeout = 15 * time.Second
+
+// applyPlan is the difference between a node's running config and the rendered one, and what an apply does about it.
+type applyPlan struct {
+	patches.Difference
+	configState
+	mode       talos.Taking // "" if the node already has the config
+	reboots    bool         // after its pods have moved
+	warnings   []error      // problems that do not block the config
+	components []string     // Kubernetes components whose version changes
+}
+
+// configState compares a node's running and persistent configs with the wanted one. The two differ while a config is staged or on trial.
+type configState struct {
+	runsWanted, bootsWanted bool // that config equals the rendered one
+	settled                 bool // the running and persistent configs are equal
+	needsReboot             bool // for all of the new config to take effect
+	onlyWithReboot          bool // Talos refuses to apply it without one
+}
+
+func (plan *applyPlan) isNoop() bool { return plan.mode == "" && !plan.reboots }
+
+// planApply reads the node's configs and dry-runs the new one. It changes nothing.
+func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan applyPlan, err error) {
+	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
+	if err != nil {
+		return plan, err
+	}
+	defer node.Close()
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	defer cancel()
+	version, err := node.Version(ctx)
+	if err != nil {
+		return plan, err
+	}
+	running, persistent, err := node.MachineConfigs(ctx)
+	if err != nil {
+		return plan, err
+	}
+
+	with, err := o.trialLayerChanges(ctx, req)
+	if err != nil {
+		return plan, err
+	}
+	if plan.Difference, err = o.layers.Difference(ctx, req.Server, running, version.Tag, with...); err != nil {
+		return plan, err
+	}
+	if plan.runsWanted = plan.Diff.Empty(); !plan.runsWanted {
+		if plan.components, err = changedComponents(running, plan.Wanted); err != nil {
+			return plan, plan.Hide(err)
+		}
+	}
+	if plan.bootsWanted, err = plan.Is(persistent); err != nil {
+		return plan, err
+	}
+	if plan.settled, err = patches.Same(running, persistent); err != nil {
+		return plan, plan.Hide(err)
+	}
+	_, trying, err := o.ActiveTrial(ctx, req.Server.ID) // a trial may have begun since the configs were read
+	if err != nil {
+		return plan, err
+	}
+	if plan.settled && !plan.runsWanted && !trying { // a dry run would end a trial
+		if plan.onlyWithReboot, err = node.Rehearse(ctx, plan.Wanted); err != nil {
+			return plan, wrapConfigRejection(req.Server, plan.Hide(err))
+		}
+	}
+	plan.onlyWithReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Verdict.Reboots)
+	plan.needsReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Verdict.NeedsReboot())
+
+	options := req.Options.(verb.ApplyOptions)
+	if plan.mode, plan.reboots, err = plan.chooseMode(req.Server, options.Mode); err != nil || plan.isNoop() {
+		return plan, err
+	}
+	if err := plan.checkOnNode(ctx, node, running, version.Tag); err != nil || plan.bootsWanted || plan.mode == talos.OnTrial {
+		return plan, err
+	}
+	return plan, o.checkConfigForAutoRollback(ctx, req, version.Tag, plan.Wanted)
+}
+
+func wrapConfigRejection(s fleet.Server, err error) error {
+	if fleet.KindOf(err) == fleet.Unavailable {
+		return err
+	}
+	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		WithHint("look which patch sets that, and change it: %s", fleet.Command("machine-config explain", s.Name))
+}
+
+// chooseMode decides how the node gets the config, and whether it is then rebooted.
+func (n configState) chooseMode(s fleet.Server, mode string) (how talos.Taking, reboots bool, err error) {
+	next := talos.NextBoot
+	if n.bootsWanted {
+		next = ""
+	}
+	switch {
+	case !n.settled && !n.runsWanted && (!n.bootsWanted || mode == verb.ApplyTry):
+		return "", false, fleet.Errorf(fleet.Refused, "node %s has another machine config that waits for its next boot, or tries one", s.Hostname()).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node, so that it runs what it has: %s", rebootHint(s))
+	case n.runsWanted && (n.bootsWanted && mode != verb.ApplyReboot || mode == verb.ApplyTry):
+		return "", false, nil
+	case mode == verb.ApplyStaged:
+		return next, false, nil
+	case n.onlyWithReboot && (mode == verb.ApplyNoReboot || mode == verb.ApplyTry):
+		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s takes this config only with a reboot", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Name), fleet.Command("server apply", s.Name, "--mode=staged"))
+	case mode == verb.ApplyTry:
+		return talos.OnTrial, false, nil
+	case mode == verb.ApplyNoReboot || !n.needsReboot && mode != verb.ApplyReboot:
+		return talos.AtOnce, false, nil
+	}
+	return next, true, nil
+}
+
+// rebootHint explains how to reboot a server that runs Talos, whether or not it is a node yet.
+func rebootHint(s fleet.Server) fleet.Advice {
+	if s.IsNode() {
+		return fleet.Advicef("%s", fleet.Command("server reboot", s.Name))
+	}
+	return hardRebootHint(s)
+}
+
+// leavesRebootPending reports whether some changes wait for a reboot that this operation does not do.
+func (plan *applyPlan) leavesRebootPending() bool {
+	return !plan.reboots && plan.mode != talos.OnTrial && (plan.needsReboot || plan.mode == talos.NextBoot)
+}
+
+// summary describes what changes, and when it takes effect.
+func (plan *applyPlan) summary() string {
+	switch {
+	case plan.mode == talos.NextBoot && !plan.reboots:
+		return fmt.Sprintf("%s: not in effect before the next reboot.", formatChangeCount(len(plan.Verdict.Outcomes)))
+	case plan.runsWanted && plan.reboots:
+		return "The node had this config already."
+	case plan.runsWanted:
+		return "The node runs this config already, and keeps it when it boots."
+	case len(plan.warnings) > 0: // Talos accepts it, but may not act on it
+		return strings.Replace(plan.Verdict.DescribeTiming(plan.reboots), "In effect:", "Taken by Talos:", 1)
+	}
+	return plan.Verdict.DescribeTiming(plan.reboots)
+}
+
+func formatChangeCount(n int) string {
+	if n == 1 {
+		return "1 change"
+	}
+	return fmt.Sprintf("%d changes", n)
+}
+
+// noopMessage describes a node that already has the config.
+func (plan *applyPlan) noopMessage(req operation.Request) string {
+	switch {
+	case !plan.runsWanted:
+		return fmt.Sprintf("%s has the machine config of the settings, and runs it from its next reboot on: %s", req.Server.Name, rebootHint(req.Server))
+	case !plan.bootsWanted:
+		return fmt.Sprintf("%s tries the machine config of the settings already. To keep it: %s", req.Server.Name, fleet.Command("server keep", req.Server.Name))
+	}
+	return req.Server.Name + " runs the machine config of the settings already"
+}
+
+// checkApply refuses a config that the node would reject or not survive.
+func (o *Operations) checkApply(ctx context.Context, req operation.Request) error {
+	s := req.Server
+	switch {
+	case !s.Assignment.Assigned():
+		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
+	case s.Assignment.Draft:
+		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Name, "--cluster", req.Cluster.Name))
+	}
+
+	if err := o.checkTrialPatchSavable(ctx, req); err != nil {
+		return err
+	}
+	plan, err := o.planApply(ctx, req)
+	switch kind := fleet.KindOf(err); {
+	case kind == fleet.Unavailable || kind == fleet.Forbidden:
+		return configUnreadableError(req, err)
+	case err != nil || !plan.reboots || req.Options.(verb.ApplyOptions).LoseQuorum:
+		return err
+	}
+	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
+}
+
+// configUnreadableError returns the refusal for a server whose running config cannot be read.
+func configUnreadableError(req operation.Request, err error) error {
+	e := fleet.Errorf(fleet.Refused, "Talos on %s does not say what it runs: %s", req.Server.Name, talos.ErrorText(err)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()})
+	if req.Server.IsNode() {
+		return e.WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+	}
+	return e.WithHint("if Talos is not installed there yet: %s", fleet.Command("server install", req.Server.Name))
+}
+
+// applyQuestion describes what changes and what is disrupted by it.
+func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
+	plan, err := o.planApply(ctx, req)
+	if err != nil {
+		return fleet.Question{}, err
+	}
+	if plan.isNoop() {
+		return fleet.Question{Title: plan.noopMessage(req)}, nil
+	}
+
+	q := fleet.Question{Title: fmt.Sprintf("Give %s its new machine config?", req.Server.Name), Answers: []string{req.Server.Name}}
+	if plan.mode == talos.OnTrial {
+		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", req.Server.Name, fleet.FormatDuration(talos.TrialTime))
+	}
+	q.Text = q.Title + " " + plan.summary()
+	if plan.Deadly != "" {
+		q.Text += " Left as it is on the node: " + plan.Deadly + "."
+	}
+	q.Text += warningsText(plan.warnings)
+	if note := plan.networkNote(); note != "" {
+		q.Text += " " + note
+	}
+	if !plan.reboots {
+		return q, nil
+	}
+	if !req.Server.IsNode() {
+		q.Text += " It reboots for that. It is no node yet: no pod moves."
+		return q, nil
+	}
+	downtime, err := o.describeDowntime(ctx, req)
+	q.Text += " It reboots for that. " + downtime
+	return q, err
+}

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"context"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// checkOnNode refuses a config that would break the node in its current state, and records the warnings.
+func (plan *applyPlan) checkOnNode(ctx context.Context, node *talos.Node, running []byte, version string) error {
+	seen, err := operation.ObserveNode(ctx, node, running, version)
+	if err != nil {
+		return plan.Hide(err)
+	}
+	v, err := plan.Judge(ctx, seen)
+	if err != nil {
+		return err
+	}
+	plan.warnings = v.Warnings
+	return configRefusedError(v.Refusal)
+}
+
+// configRefusedError wraps the refusal of a machine config as an operation's error. It returns nil for nil.
+func configRefusedError(reason error) error {
+	if reason == nil {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "%w", reason).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(reason))
+}
+
+// bootWarning explains why a node that runs its settings may not work after a reboot, or returns "". Earlier releases saved and
+// applied configs that fail only then.
+func (o *Operations) bootWarning(ctx context.Context, s fleet.Server) string {
+	if s.DriftedFields > 0 && !s.PendingReboot.Staged {
+		return ""
+	}
+	v, err := o.Renderer.Judge(ctx, s)
+	if fleet.KindOf(err) != fleet.Invalid {
+		err = v.Refusal
+	}
+	if err == nil {
+		return ""
+	}
+	return " If it has the machine config of its settings, it may not work after the reboot: " + formatWithHint(err) + "."
+}
+
+// warningsText formats warnings as sentences for a question, each with a leading space.
+func warningsText(warnings []error) string {
+	var b strings.Builder
+	for _, w := range warnings {
+		b.WriteString(" Warning: " + formatWithHint(w) + ".")
+	}
+	return b.String()
+}
+
+// formatWithHint puts the hint in parentheses, because a full stop after a command would look like part of it.
+func formatWithHint(err error) string {
+	if hint := fleet.HintOf(err); hint != "" {
+		return err.Error() + " (" + hint + ")"
+	}
+	return err.Error()
+}

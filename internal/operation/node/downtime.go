@@ -1,0 +1,313 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Many operations take a node down, act on it, and bring it back. They share the steps around the action:
+//
+//	look at the node → wait for its turn → hand over etcd's leadership → cordon it → move its pods → wait for its volumes
+//	→ the action →
+//	wait for Talos → wait for the node → wait for etcd → uncordon it
+//
+// If the operation ends early, OnFail and OnCancel uncordon the node. Package reconcile removes any cordon that is left behind regardless.
+
+// disruptionOptions is implemented by the options of every operation that takes a node down; see verb.DowntimeOptions.
+type disruptionOptions interface {
+	MovesPods() bool
+	LeavesPods() bool
+	LosesQuorum() bool
+}
+
+// withDowntimeSteps surrounds an action with the steps that take the node down and bring it back.
+func (o *Operations) withDowntimeSteps(drain bool, action ...workflow.Step) []workflow.Step {
+	steps := slices.Concat(o.takeDownSteps(drain), action, o.comeBackSteps())
+	if drain {
+		steps = append(steps, workflow.Step{Name: "uncordon the node", Do: o.releaseCordon})
+	}
+	return steps
+}
+
+// comeBackSteps returns the steps that wait for a node after a boot.
+func (o *Operations) comeBackSteps() []workflow.Step {
+	return []workflow.Step{{Name: "wait for Talos", Do: o.waitForNewBoot}, {Name: "wait for the node", Do: o.waitForReadyAfterBoot}, {Name: "wait for etcd", Do: o.waitForEtcdCatchUp}}
+}
+
+// takeDownSteps returns the steps that run before a node goes down.
+func (o *Operations) takeDownSteps(drain bool) []workflow.Step {
+	steps := []workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}, {Name: lockStep, Do: o.acquireLocks}}
+	if !drain {
+		return steps
+	}
+	return append(append(steps, workflow.Step{Name: "hand over etcd's leadership", Do: o.forfeitEtcdLeadership}), o.drainSteps()...)
+}
+
+const (
+	inspectNodeStep = "look at the node"
+	lockStep        = "wait for its turn"
+)
+
+// downtimeState is the stored state of an operation that takes a node down.
+type downtimeState struct {
+	operation.ShutdownRecord
+	Node            string `json:"node,omitempty"` // the Kubernetes node that we have cordoned or are about to
+	NewBootID       string `json:"after,omitempty"`
+	CordonedByOther bool   `json:"foreign,omitempty"` // it was already cordoned
+	KeepCordon      bool   `json:"leaves,omitempty"`  // our cordon is, or is about to become, permanent
+}
+
+const downtimeKey = operation.ShutdownKey
+
+func loadDowntimeState(run *workflow.Run) (state downtimeState, err error) {
+	_, err = run.Get(downtimeKey, &state)
+	return state, err
+}
+
+// checkBlockedPods asks a person about pods that can never be evicted, before anything is changed.
+func (o *Operations) checkBlockedPods(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !o.needsDrain(req) {
+		return err
+	}
+	pods, err := o.podsToEvict(ctx, req)
+	if err != nil {
+		return err
+	}
+	stuck := slices.DeleteFunc(pods, func(g kube.DrainPod) bool { return !g.Permanent })
+	if len(stuck) == 0 {
+		return nil
+	}
+	return o.handleStuckPods(ctx, run, req, stuck)
+}
+
+// needsDrain reports whether the node's pods are moved before it goes down.
+func (o *Operations) needsDrain(req operation.Request) bool {
+	t, ok := req.Options.(disruptionOptions)
+	return ok && t.MovesPods() && req.Server.IsNode() && !req.Cluster.BootstrappedAt.IsZero()
+}
+
+// acquireLocks waits until the nodes that could take this node's pods are back. A control plane also waits until no other one is
+// down and etcd is healthy without it.
+func (o *Operations) acquireLocks(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil || !o.needsDrain(req) {
+		return err
+	}
+	return o.LockPodMoves(ctx, run, req)
+}
+
+func (o *Operations) waitUntilMayGoDown(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	if power, ok := req.Options.(verb.PowerOptions); ok && power.State == "on" { // it is already down
+		return nil
+	}
+	if err := o.waitForSuccessor(ctx, run, req); err != nil {
+		return err
+	}
+	acceptsLoss := req.Options.(disruptionOptions).LosesQuorum()
+	leaves, _ := o.willLeaveEtcd(ctx, req) // on error assume that it stays a member, which needs more votes
+	err := o.WaitUntilSafeToStop(ctx, run, req, loseQuorumHint(req), func(v etcd.Votes) bool {
+		return acceptsLoss || leaves && v.LosesQuorum() && v.HasQuorumAfterRemoval() // one of two members can continue alone
+	})
+	if leaves && fleet.KindOf(err) == fleet.Refused { // a leaving member cannot accept the quorum loss
+		return cmp.Or(o.checkCanLeaveEtcd(ctx, req), err)
+	}
+	return err
+}
+
+// requestShutdownOnce calls request, which reboots or stops the node, unless the node has already gone down or is about to. It
+// records the boot ID first, so that a repeated step does not restart the node twice.
+func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run, req operation.Request, hard bool, request func() error) error {
+	state, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+	boot, bootErr := "", error(nil)
+	if req.Server.IsNode() {
+		boot, bootErr = o.BootID(ctx, req.Server)
+	}
+
+	alreadySent := !state.RequestedAt.IsZero() && !state.RequestedAt.Before(run.StepStarted())
+	switch {
+	case !state.RequestedAt.IsZero() && boot != "" && boot != state.BootID: // it has come back
+		return nil
+	case alreadySent && bootErr != nil && state.BootID != "": // it is going down; this proves nothing if it was unreachable before
+		return nil
+	case alreadySent && o.Now().Before(state.RequestedAt.Add(o.Paced(providerActionDelay))):
+		return workflow.Wait("a sign that this was ordered before this program ended", o.Paced(providerActionDelay/4))
+	case bootErr != nil && !hard:
+		return talosUnreachableError(req.Server, bootErr)
+	}
+	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil { // another control plane may have failed during the drain
+		return err
+	}
+	if !hard && boot != "" {
+		if err := o.waitUntilInstallerIdle(ctx, req.Server, boot); err != nil {
+			return err
+		}
+		if err := o.checkNodeName(ctx, req); err != nil { // it may have been renamed since the drain
+			return err
+		}
+	}
+
+	was := state
+	state.BootID, state.RequestedAt = boot, o.Now()
+	if err := run.Set(ctx, downtimeKey, state); err != nil {
+		return err
+	}
+	switch err = request(); {
+	case operation.WasRejected(err) || talos.Answered(err):
+		return cmp.Or(run.Set(ctx, downtimeKey, was), err)
+	case hard: // the provider may have accepted it; wait and see before sending it again
+		return workflow.Retry(err, o.Paced(providerActionDelay))
+	}
+	return err
+}
+
+// providerActionDelay is how long a provider may take to carry out a request.
+const providerActionDelay = 30 * time.Second
+
+const (
+	bootPollInterval = 2 * time.Second
+	// bootTimeout is long because pods get minutes to stop, and some boards take five to start.
+	bootTimeout = 15 * time.Minute
+)
+
+// waitForNewBoot waits until Talos answers with a new boot ID.
+func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) error {
+	s, _, err := o.ServerAndDriver(ctx, run)
+	if err != nil {
+		return err
+	}
+	if !s.IsNode() {
+		run.Log(ctx, "%s is no node: nothing is waited for", s.Name)
+		return nil
+	}
+	state, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+
+	boot, err := o.BootID(ctx, s)
+	if state.BootID == "" && o.Now().Before(state.RequestedAt.Add(o.Paced(providerActionDelay))) {
+		boot = "" // the old boot ID is unknown; an answer this early may come from it
+	}
+	if err == nil && boot != state.BootID {
+		run.Log(ctx, "Talos answers after a new boot")
+		if err := o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, fleet.PendingReboot{}); err != nil {
+			return err
+		}
+		state.NewBootID = boot
+		return run.Set(ctx, downtimeKey, state)
+	}
+	what := "Talos on " + s.Name + " to answer after its reboot"
+	if err == nil {
+		what = "Talos on " + s.Name + " to stop what runs on it"
+	}
+	return workflow.Wait(what, o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+		WithHint("look at the server's screen. %s", hardRebootHint(s))
+}
+
+// waitForReadyAfterBoot waits until Kubernetes reports the new boot and a Ready node. Kubernetes keeps a node Ready for most of
+// a minute after it has gone down.
+func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !req.Server.IsNode() || req.Cluster.BootstrappedAt.IsZero() {
+		return err
+	}
+	state, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+	if err := o.WaitForReady(ctx, run, req.Server, func(ctx context.Context, s fleet.Server) (string, error) {
+		return o.NotReadyAfterBoot(ctx, s, state.NewBootID)
+	}); err != nil || req.Server.State != fleet.Unhealthy {
+		return err
+	}
+	return o.SetServerState(ctx, req.Server, fleet.Ready)
+}
+
+// waitForEtcdCatchUp keeps the operation, and so its control plane lock, until the node's etcd has caught up.
+func (o *Operations) waitForEtcdCatchUp(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	return o.WaitForEtcdRejoin(ctx, req)
+}
+
+// downtimeRetryPoint resumes after the action if the node has come back in the meantime. Otherwise it starts over, because the
+// node was uncordoned when the operation stopped.
+func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
+	if !operation.HasReachedStep(op, inspectNodeStep) { // it has not been confirmed yet
+		return "", nil, nil
+	}
+	fresh := operation.ClearValues(downtimeKey, stuckPodsKey)
+	if !slices.Contains([]string{"wait for Talos", "wait for the node", "wait for etcd", waitOffStep, "uncordon the node"}, op.Step) {
+		return inspectNodeStep, fresh, nil
+	}
+	state, err := o.downtimeStateOf(ctx, op.ID)
+	if err != nil {
+		return "", nil, err
+	}
+	boot, bootErr := o.BootID(ctx, s)
+	if bootErr == nil && boot != state.BootID || bootErr != nil && op.Step == waitOffStep || op.Step == "uncordon the node" || !s.IsNode() {
+		return "", nil, nil
+	}
+	return inspectNodeStep, fresh, nil
+}
+
+// describeDowntime describes what stops and what moves when the node goes down.
+func (o *Operations) describeDowntime(ctx context.Context, req operation.Request) (string, error) {
+	pods, err := o.previewPods(ctx, req)
+	if err != nil {
+		return "", err
+	}
+	text := fmt.Sprintf("It is a node of cluster %s. %s", req.Cluster.Name, pods)
+	if verb.Of(req.Kind).Part != "Talos" { // Talos upgrades and rollbacks mention this themselves
+		version, err := o.stagedTalosVersion(ctx, req.Server)
+		if err != nil {
+			return "", err
+		}
+		if version != "" {
+			text += fmt.Sprintf(" Talos %s is installed on it, and waits: from its next boot on, it runs that.", version)
+		}
+	}
+	if !operation.HasVote(req) {
+		return text, nil
+	}
+	v, err := o.VotesWithout(ctx, req)
+	if err != nil {
+		return "", err
+	}
+	if v.LosesQuorum() {
+		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API does not answer until it is back.", text, v), nil
+	}
+	return fmt.Sprintf("%s It is a control plane. In etcd, %s.", text, v), nil
+}
+
+// loseQuorumHint returns the same request as a command with --lose-quorum.
+func loseQuorumHint(req operation.Request) fleet.Advice {
+	return fleet.Advicef("%s", commandWithFlag(req, "--lose-quorum"))
+}
+
+// commandWithFlag returns the command line of the request with one more flag.
+func commandWithFlag(req operation.Request, flag string) fleet.Remedy {
+	v := verb.Of(req.Kind)
+	return fleet.Command(v.Command(), req.Server.Name, append(v.Flags(req.Options), flag)...)
+}

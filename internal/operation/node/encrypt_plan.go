@@ -1,0 +1,222 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/talos"
+)
+
+// Talos volumes whose encryption follows the settings.
+const (
+	ephemeralVolume = "EPHEMERAL"
+	stateVolume     = "STATE"
+)
+
+// encryptPlan describes a node's disk encryption and the changes needed to match its settings.
+type encryptPlan struct {
+	patches.Difference
+	running          []byte // the config that it runs and boots with, secrets included
+	volumes          []talos.Volume
+	opened           map[string]diff.VolumeStatus
+	changes          []diff.EncryptionChange
+	bootedWithConfig bool // the config was not applied after the boot
+	hasTPM           bool
+	configSource     string // where it fetches its first config, by its kernel arguments; "" if it waits for one
+}
+
+// planEncryption inspects a node's disks. It changes nothing.
+func (o *Operations) planEncryption(ctx context.Context, req operation.Request) (plan encryptPlan, err error) {
+	node, err := o.ConnectWith(ctx, &req.Cluster, req.Server)
+	if err != nil {
+		return plan, err
+	}
+	defer node.Close()
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	defer cancel()
+	b, err := node.Booted(ctx)
+	if err != nil {
+		return plan, err
+	}
+	plan.configSource = configSourceOf(b.Arguments)
+	running, persistent, err := node.MachineConfigs(ctx)
+	if err != nil {
+		return plan, err
+	}
+	if same, err := patches.Same(running, persistent); err != nil || !same {
+		return plan, fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", req.Server.Hostname()).
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Name))
+	}
+	plan.running = running
+	if plan.bootedWithConfig, err = node.KeepsConfig(ctx); err != nil {
+		return plan, err
+	}
+	if plan.volumes, err = node.Volumes(ctx); err != nil {
+		return plan, err
+	}
+	if plan.hasTPM, err = node.HasTPM(ctx); err != nil {
+		return plan, err
+	}
+
+	if plan.Difference, err = o.layers.Difference(ctx, req.Server, running, b.Tag); err != nil {
+		return plan, err
+	}
+	plan.opened = map[string]diff.VolumeStatus{}
+	for _, v := range plan.volumes {
+		plan.opened[v.Name] = diff.VolumeStatus{Reported: v.Told, Encrypted: v.Encrypted, Slot: v.Slot, KeysInSync: len(v.Failed) == 0}
+	}
+	plan.changes, err = diff.PlanEncryption(plan.running, plan.Whole, plan.opened)
+	return plan, plan.Hide(err)
+}
+
+// configSourceOf returns where a Talos without a machine config fetches one.
+func configSourceOf(kernelArgs []string) string {
+	platform, source := "", ""
+	for _, a := range kernelArgs {
+		if v, ok := strings.CutPrefix(a, "talos.platform="); ok {
+			platform = v
+		}
+		if v, ok := strings.CutPrefix(a, "talos.config="); ok && v != "none" {
+			source = v
+		}
+	}
+	if platform != "metal" {
+		return "the platform " + platform
+	}
+	return source
+}
+
+func (plan *encryptPlan) volumesToRecreate() (all []string) {
+	for _, c := range plan.changes {
+		if c.RecreateReason != "" {
+			all = append(all, c.Volume)
+		}
+	}
+	return append(all, lockedOutVolumes(all, plan.volumes)...)
+}
+
+// keyChanges returns how many times the node must get new keys.
+func (plan *encryptPlan) keyChanges() (most int) {
+	for _, c := range plan.changes {
+		most = max(most, c.KeyChanges)
+	}
+	return most
+}
+
+// hasKeysOnDisk reports whether the config's keys are certain to be on the disks. Talos writes them at boot; on STATE it writes
+// the keys that it knew before reading its config.
+func (plan *encryptPlan) hasKeysOnDisk() bool {
+	return plan.bootedWithConfig && !slices.ContainsFunc(plan.changes, func(c diff.EncryptionChange) bool { return c.Volume == stateVolume && c.KeyChanges > 0 })
+}
+
+// keyErrors returns Talos' errors about keys that it could not write to a disk.
+func (plan *encryptPlan) keyErrors() string {
+	var all []string
+	for _, v := range plan.volumes {
+		for _, why := range v.Failed {
+			all = append(all, v.Name+": "+plan.Hide(fmt.Errorf("%s", why)).Error())
+		}
+	}
+	return strings.Join(all, "; ")
+}
+
+func (plan *encryptPlan) describe() string {
+	var text []string
+	for _, group := range groupDiskChanges(plan.changes) {
+		text = append(text, fleet.AsSentence(describeDiskChange(group...)))
+	}
+	for _, v := range plan.volumesToRecreate() {
+		if !slices.ContainsFunc(plan.changes, func(c diff.EncryptionChange) bool { return c.Volume == v }) {
+			text = append(text, fmt.Sprintf("Volume %s is deleted as well: its key is on STATE.", v))
+		}
+	}
+	return strings.Join(text, " ")
+}
+
+func formatRebootCount(n int) string {
+	if n == 1 {
+		return "1 reboot"
+	}
+	return fmt.Sprintf("%d reboots", n)
+}
+
+// checkEncryptPlan refuses disks that the node could not open, and the deletion of the last copy of etcd.
+func (o *Operations) checkEncryptPlan(ctx context.Context, req operation.Request, plan encryptPlan) error {
+	s := req.Server
+	for _, c := range plan.changes {
+		by := strings.Split(c.NewKeys, ", ")
+		only := func(kind string) bool {
+			return !slices.ContainsFunc(by, func(k string) bool { return !strings.HasPrefix(k, kind+" ") })
+		}
+		if strings.Contains(c.NewKeys, "nodeID") {
+			if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
+				return err
+			}
+		}
+		if strings.Contains(c.NewKeys, "tpm") && !plan.hasTPM && (c.RecreateReason != "" || only("tpm")) { // a volume is created with all its keys or not at all
+			return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be encrypted: its settings want a key of the kind tpm, and the server has no TPM", c.Volume, s.Hostname()).
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Command("machine-config explain", s.Name))
+		}
+	}
+
+	recreated := plan.volumesToRecreate()
+	if err := checkNoUserVolumeLost(s, recreated, plan.volumes); err != nil {
+		return err
+	}
+	if slices.Contains(recreated, stateVolume) {
+		if err := o.checkStateDeletable(req, plan); err != nil {
+			return err
+		}
+	}
+	if includesEtcdVolume(recreated, plan.volumes) && operation.HasVote(req) {
+		others, err := o.otherControlPlanes(ctx, req)
+		if err != nil {
+			return err
+		}
+		if len(others) == 0 {
+			return fleet.Errorf(fleet.Refused, "volume %s of %s has the only copy of etcd: without it, cluster %s and all its data are lost", talos.EtcdVolume(plan.volumes), s.Name, req.Cluster.Name).
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).
+				WithHint("add two control planes first: %s", fleet.Command("server assign", fleet.NamePlaceholder, "--cluster", req.Cluster.Name, "--role", string(fleet.ControlPlane)))
+		}
+	}
+	return nil
+}
+
+// checkNoUserVolumeLost refuses to recreate STATE if it holds the key of a user volume.
+func checkNoUserVolumeLost(s fleet.Server, recreated []string, all []talos.Volume) error {
+	others := slices.DeleteFunc(slices.Clone(recreated), talos.IsSystemVolume)
+	if len(others) == 0 {
+		return nil
+	}
+	system, _ := resolveVolumes(s, nil, all)
+	return fleet.Errorf(fleet.Refused, "volume STATE of node %s cannot be made anew: it has the key of %s, whose data would be lost", s.Hostname(), strings.Join(others, ", ")).
+		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+		WithHint("copy what you need from it, and delete both: %s. Then: %s",
+			fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(system, others...), ",")), fleet.Command("server install", s.Name))
+}
+
+// checkStateDeletable refuses to delete a node's machine config if the node would fetch the next one from elsewhere, or if that
+// one changes more than the disks.
+func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan) error {
+	s := req.Server
+	if plan.configSource != "" && !o.isOwnConfigURL(plan.configSource) {
+		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be made anew: its Talos would ask %s for its machine config, and not this program", stateVolume, s.Hostname(), plan.configSource).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
+			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
+	}
+	rest, err := diff.WithEncryptionOf(plan.running, plan.Whole)
+	if err != nil {
+		return plan.Hide(err)
+	}
+	if same, err := patches.Same(rest, plan.Whole); err != nil || !same {
+		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Name))
+	}
+	return nil
+}

@@ -1,0 +1,225 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// recreateVolumes deletes the volumes whose encryption changes. Talos recreates them at its next boot.
+func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	progress, err := loadEncryptState(run)
+	if err != nil || len(progress.Recreate) == 0 {
+		return err
+	}
+	state, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+	if state.RequestedAt.IsZero() { // not yet requested; decide by the current state
+		plan, err := o.planEncryption(ctx, req)
+		if err == nil {
+			err = o.checkEncryptPlan(ctx, req, plan)
+		}
+		if err != nil {
+			return o.waitIfUnavailable(req, err)
+		}
+		if progress.Recreate = plan.volumesToRecreate(); len(progress.Recreate) == 0 {
+			return run.Set(ctx, encryptStateKey, progress)
+		}
+		if slices.Contains(progress.Recreate, stateVolume) && plan.configSource != "" {
+			if err := o.issueConfigCode(ctx, run, req.Server, plan.configSource); err != nil {
+				return err
+			}
+		}
+		if err := run.Set(ctx, encryptStateKey, progress); err != nil {
+			return err
+		}
+	}
+	return o.requestShutdownOnce(ctx, run, req, false, func() error { return o.deleteVolumes(ctx, run, req, progress.Recreate) })
+}
+
+// issueConfigCode writes a new one-time code to the node, so that it can fetch its machine config again.
+func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s fleet.Server, source string) error {
+	code := rand.Text()
+	if _, err := o.Store.Arm(ctx, store.Arm{
+		ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: !strings.Contains(source, "${code}"),
+		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow),
+	}); err != nil {
+		return err
+	}
+	node, err := o.Connect(ctx, s)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	return talos.Look(ctx, func(ctx context.Context) error { return node.WriteCode(ctx, code) })
+}
+
+// deleteVolumes has Talos delete the volumes and reboot. A node that keeps its machine config first gets the new encryption
+// staged for its next boot.
+func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req operation.Request, volumes []string) error {
+	node, err := o.Connect(ctx, req.Server)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	w := talos.Wipe{Volumes: volumes}
+	if w.Leaves, err = o.shouldLeaveEtcdFirst(ctx, req, node, volumes); err != nil {
+		return err
+	}
+
+	var running []byte
+	if !slices.Contains(volumes, stateVolume) {
+		if running, err = o.stageEncryption(ctx, req, node); err != nil {
+			return err
+		}
+	}
+	if err := o.Store.SetVolumes(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
+		return err
+	}
+	run.Log(ctx, "Talos deletes %s", strings.Join(volumes, " and "))
+	err = talos.Look(ctx, func(ctx context.Context) error { return node.Reset(ctx, w) })
+	if running != nil && talos.Answered(err) { // refused: unstage, or the next boot would not find the disks as configured
+		return cmp.Or(talos.Look(ctx, func(ctx context.Context) error { return node.Give(ctx, running, talos.AtOnce) }), err)
+	}
+	return err
+}
+
+// stageEncryption stages the new disk encryption for the node's next boot, and returns the running config.
+func (o *Operations) stageEncryption(ctx context.Context, req operation.Request, node *talos.Node) (running []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	defer cancel()
+	version, err := node.Version(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if running, err = node.MachineConfig(ctx); err != nil {
+		return nil, err
+	}
+	to, err := o.layers.Difference(ctx, req.Server, running, version.Tag)
+	if err != nil {
+		return nil, err
+	}
+	next, err := diff.WithEncryptionOf(running, to.Whole)
+	if err == nil {
+		err = node.Give(ctx, next, talos.NextBoot)
+	}
+	return running, to.Hide(err)
+}
+
+// includesEtcdVolume reports whether one of the named volumes holds the etcd data.
+func includesEtcdVolume(names []string, all []talos.Volume) bool {
+	return slices.Contains(names, talos.EtcdVolume(all))
+}
+
+// shouldLeaveEtcdFirst reports whether a control plane loses its etcd data with these volumes and can leave etcd beforehand.
+func (o *Operations) shouldLeaveEtcdFirst(ctx context.Context, req operation.Request, node *talos.Node, volumes []string) (bool, error) {
+	if !operation.HasVote(req) {
+		return false, nil
+	}
+	all, err := node.Volumes(ctx)
+	if err != nil || !includesEtcdVolume(volumes, all) {
+		return false, err
+	}
+	return o.canLeaveEtcdGracefully(ctx, req, false)
+}
+
+// redeliverConfig gets the machine config back onto a node whose STATE was recreated. Most nodes fetch it. A node without a
+// config URL waits in maintenance mode, and is sent the config once it is verified to be the server.
+func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	progress, err := loadEncryptState(run)
+	if err != nil || !slices.Contains(progress.Recreate, stateVolume) {
+		return err
+	}
+	state, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+
+	s := req.Server
+	boot, bootErr := o.BootID(ctx, s)
+	if bootErr == nil && boot != state.BootID {
+		run.Log(ctx, "%s has its machine config", s.Name)
+		return o.Store.Disarm(ctx, s.ID)
+	}
+	what := "to stop what runs on it"
+	if bootErr != nil {
+		what = "to ask for its machine config"
+		if probe := o.ProbeTalos(ctx, s); probe.Err == nil && !probe.Configured {
+			if o.Now().Sub(progress.PushedAt) > o.Paced(leaveMaintenanceTimeout) {
+				if err := o.pushConfigInMaintenance(ctx, run, req, probe.Fingerprint); err != nil {
+					return err
+				}
+				progress.PushedAt = o.Now()
+				if err := run.Set(ctx, encryptStateKey, progress); err != nil {
+					return err
+				}
+			}
+			what = "to take its machine config"
+		}
+	}
+	if arm, err := o.Store.ArmOf(ctx, s.ID); err == nil && arm.OperationID == run.ID() && arm.Refusal != "" {
+		what += " (it got none: " + arm.Refusal + ")"
+	}
+	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).Within(o.Paced(wipeTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+		WithHint("look at the server's screen. To wait on: %s. To install it again: %s, then %s",
+			operation.RetryCommand(run), fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
+}
+
+const (
+	leaveMaintenanceTimeout  = time.Minute     // how long a machine may stay in maintenance mode after getting a config
+	hardwareDiscoveryTimeout = 2 * time.Minute // for Talos to find all disks and network cards
+)
+
+// pushConfigInMaintenance sends the server's config to the machine in maintenance mode, after verifying that it is that server.
+func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.Run, req operation.Request, fingerprint string) error {
+	node, err := talos.OpenMaintenance(ctx, req.Server.Address(), fingerprint, o.Dial)
+	if err != nil {
+		return err
+	}
+	defer node.Close()
+	var facts fleet.Facts
+	if err := talos.Look(ctx, func(ctx context.Context) (err error) {
+		facts, err = node.Facts(ctx)
+		return err
+	}); err != nil {
+		return o.waitIfUnavailable(req, err)
+	}
+	if err := operation.CheckSameMachine(req.Server, facts); err != nil {
+		if o.Now().Sub(run.StepStarted()) > o.Paced(wipeTimeout) {
+			return err
+		}
+		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(bootPollInterval)).Within(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
+	}
+	made, err := o.Renderer.MachineConfig(ctx, req.Server)
+	if err != nil {
+		return err
+	}
+	return talos.Look(ctx, func(ctx context.Context) error {
+		reply, err := node.Apply(ctx, made.YAML)
+		if err == nil {
+			run.Log(ctx, "%s is in maintenance mode, and gets its machine config: %s", req.Server.Name, reply)
+		}
+		return err
+	})
+}

@@ -1,0 +1,394 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/kube"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/operation/rollout"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// drainSteps returns the steps that move a node's pods to other nodes.
+func (o *Operations) drainSteps() []workflow.Step {
+	return []workflow.Step{
+		{Name: "cordon the node", Do: o.cordonIfDraining},
+		{Name: "move its pods", Do: o.evictPods},
+		{Name: "wait for its volumes", Do: o.waitForVolumeDetach},
+	}
+}
+
+const (
+	drainPollInterval     = 5 * time.Second
+	blockedTimeout        = 5 * time.Minute // how long blocked pods are waited for before a person is asked
+	volumeDetachTimeout   = 5 * time.Minute
+	apiUnreachableTimeout = 15 * time.Minute
+)
+
+// forfeitEtcdLeadership saves the cluster the second or two of an election. A failure is harmless.
+func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !operation.HasVote(req) {
+		return err
+	}
+	to := ""
+	node, err := o.Connect(ctx, req.Server)
+	if err == nil {
+		defer node.Close()
+		err = talos.Look(ctx, func(ctx context.Context) error {
+			to, err = node.ForfeitLeadership(ctx)
+			return err
+		})
+	}
+	switch {
+	case err != nil:
+		run.Log(ctx, "etcd elects another leader by itself: %s", talos.ErrorText(err))
+	case to != "":
+		run.Log(ctx, "%s leads etcd now", to)
+	}
+	return nil
+}
+
+func (o *Operations) cordonIfDraining(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !o.needsDrain(req) {
+		return err
+	}
+	return o.cordonForOperation(ctx, run, req)
+}
+
+// cordonForOperation cordons the node in the operation's name. It records the node first, so that the cordon can always be released.
+func (o *Operations) cordonForOperation(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	state, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+	state.Node = req.Server.Hostname()
+	if err := run.Set(ctx, downtimeKey, state); err != nil {
+		return err
+	}
+
+	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		held, err := k.CordonFor(ctx, state.Node, run.ID())
+		if err != nil {
+			return err
+		}
+		if state.CordonedByOther = !held; state.CordonedByOther {
+			run.Log(ctx, "node %s was cordoned before, and stays so", state.Node)
+			return run.Set(ctx, downtimeKey, state)
+		}
+		run.Log(ctx, "node %s takes no new pods", state.Node)
+		return nil
+	})
+}
+
+// releaseCordon removes the cordon that this operation has set.
+func (o *Operations) releaseCordon(ctx context.Context, run *workflow.Run) error {
+	state, err := loadDowntimeState(run)
+	if err != nil || state.Node == "" {
+		return err
+	}
+	return o.withKubernetes(ctx, run.Operation().ClusterID, func(k *kube.Cluster) error {
+		release := func() error { return k.UncordonFor(ctx, state.Node, run.ID()) }
+		if state.KeepCordon { // the cordon may no longer carry our ID
+			release = func() error { return k.Uncordon(ctx, state.Node) }
+		}
+		err := release()
+		if fleet.KindOf(err) == fleet.NotFound {
+			return nil
+		}
+		return err
+	})
+}
+
+// withKubernetes calls do with the cluster's API, and pauses the operation while the API is unreachable.
+func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do func(*kube.Cluster) error) error {
+	k, err := o.Kubernetes(ctx, clusterID)
+	if err == nil {
+		defer k.Close()
+		err = do(k)
+	}
+	if fleet.KindOf(err) != fleet.Unavailable {
+		return err
+	}
+	return workflow.Wait("the Kubernetes API to answer ("+talos.ErrorText(err)+")", o.Paced(drainPollInterval)).Within(o.Paced(apiUnreachableTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s", fleet.Command("cluster health", clusterID))
+}
+
+// evictPods evicts the node's pods and waits until all that can leave have left.
+func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !o.needsDrain(req) {
+		return err
+	}
+	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		overdue := o.Now().Sub(run.StepStarted()) > o.Paced(blockedTimeout)
+		p, err := k.EvictPods(ctx, req.Server.Hostname(), o.Now(), overdue)
+		switch {
+		case err != nil:
+			return err
+		case len(p.Terminating) > 0:
+			return workflow.Wait(formatPods(p.Terminating)+" to leave node "+req.Server.Hostname(), o.Paced(drainPollInterval))
+		case len(p.LastReplicas) > 0:
+			return workflow.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(p.LastReplicas), o.Paced(drainPollInterval))
+		case len(p.Stuck) > 0:
+			return o.handleStuckPods(ctx, run, req, p.Stuck)
+		case len(p.Skipped) > 0:
+			run.Log(ctx, "these stay until the node stops: %s", formatPods(p.Skipped))
+		}
+		return nil
+	})
+}
+
+// waitForVolumeDetach waits until the evicted pods' volumes are detached. It continues after a timeout, because the component
+// that detaches them may be the broken one.
+func (o *Operations) waitForVolumeDetach(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil || !o.needsDrain(req) {
+		return err
+	}
+	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
+		volumes, err := k.UnusedAttachedVolumes(ctx, req.Server.Hostname())
+		if err != nil || len(volumes) == 0 {
+			return err
+		}
+		list := strings.Join(volumes, ", ")
+		if o.Now().Sub(run.StepStarted()) < o.Paced(volumeDetachTimeout) {
+			return workflow.Wait("volumes to be detached: "+list, o.Paced(drainPollInterval))
+		}
+		run.Warn(ctx, "still attached to the node after %s: %s. Their pods may have to wait elsewhere until it is back", fleet.FormatDuration(volumeDetachTimeout), list)
+		return nil
+	})
+}
+
+// Answers to the question about pods that cannot be evicted.
+const (
+	answerWait   = "wait"
+	answerLeave  = "leave"
+	answerGiveUp = "give-up"
+)
+
+// stuckPodsState tracks the decision about pods that cannot be evicted. It covers only the pods stuck at that moment; others
+// still wait for their budgets.
+type stuckPodsState struct {
+	Stuck []string  `json:"stuck,omitempty"` // pods not yet decided on
+	AskAt time.Time `json:"askAt,omitzero"`  // when to ask a person about them
+	Asked bool      `json:"asked,omitempty"`
+	Stay  []string  `json:"stay,omitempty"` // pods that stay until the node stops
+}
+
+const stuckPodsKey = "stuck pods"
+
+// handleStuckPods waits for pods that cannot be evicted, then asks a person what to do. The wait restarts whenever one of them
+// leaves. A nil result means that the remaining pods stay until the node stops.
+func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req operation.Request, stuck []kube.DrainPod) error {
+	var d stuckPodsState
+	if _, err := run.Get(stuckPodsKey, &d); err != nil {
+		return err
+	}
+	keepWaiting := false
+	if answer, ok := run.Answer(); ok && d.Asked {
+		if d.Asked = false; len(d.Stuck) == 0 { // an earlier release asked without recording the pods
+			d.Stuck = podNames(stuck)
+		}
+		switch strings.ToLower(strings.TrimSpace(answer)) {
+		case answerGiveUp:
+			return fleet.Errorf(fleet.Refused, "given up: %s cannot leave node %s", formatPods(stuck), req.Server.Hostname()).
+				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.RetryCommand(run))
+		case answerLeave:
+			d.markStaying(ctx, run, stuck)
+		default:
+			keepWaiting = true
+		}
+	}
+
+	stuck = slices.DeleteFunc(stuck, func(g kube.DrainPod) bool { return slices.Contains(d.Stay, g.String()) })
+	if names := podNames(stuck); keepWaiting || !slices.Equal(names, d.Stuck) {
+		d.Stuck, d.AskAt = names, o.Now()
+		if keepWaiting || slices.ContainsFunc(stuck, func(g kube.DrainPod) bool { return !g.Permanent }) {
+			d.AskAt = d.AskAt.Add(o.Paced(blockedTimeout))
+		}
+	}
+	due := len(stuck) > 0 && !o.Now().Before(d.AskAt)
+	if due && !req.Options.(disruptionOptions).LeavesPods() {
+		d.Asked = true
+		if err := run.Note(stuckPodsKey, d); err != nil { // saved with the question, so that an earlier answer does not count
+			return err
+		}
+		return workflow.Ask(stuckPodsQuestion(req, stuck))
+	}
+	if due {
+		d.markStaying(ctx, run, stuck)
+	}
+	if err := run.Set(ctx, stuckPodsKey, d); err != nil || due || len(stuck) == 0 {
+		return err
+	}
+	return workflow.Wait(formatPodsWithReasons(stuck), o.Paced(drainPollInterval))
+}
+
+// markStaying lets the given pods stay, as far as the decision covered them.
+func (s *stuckPodsState) markStaying(ctx context.Context, run *workflow.Run, all []kube.DrainPod) {
+	all = slices.DeleteFunc(slices.Clone(all), func(g kube.DrainPod) bool { return !slices.Contains(s.Stuck, g.String()) })
+	s.Stay = append(s.Stay, podNames(all)...)
+	if len(all) > 0 {
+		run.Warn(ctx, "these stay until the node stops them: %s", formatPodsWithReasons(all))
+	}
+}
+
+func podNames(all []kube.DrainPod) (names []string) {
+	for _, g := range all {
+		names = append(names, g.String())
+	}
+	return names
+}
+
+// stuckPodsQuestion explains which pods cannot be evicted, why, and who can change that.
+func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Question {
+	q := fleet.Question{
+		Title:   fmt.Sprintf("What is to become of the pods that cannot leave node %s?", req.Server.Hostname()),
+		Answers: []string{answerWait, answerLeave, answerGiveUp},
+	}
+	text := []string{q.Title, "These are stuck: " + formatPodsWithReasons(stuck) + "."}
+	for _, g := range stuck {
+		if g.Budget != "" {
+			text = append(text, fmt.Sprintf("Whoever runs them can start more of them, or change the budget: kubectl -n %s edit pdb %s.", g.Namespace, g.Budget))
+			break
+		}
+	}
+	q.Text = strings.Join(append(text, fmt.Sprintf(
+		"Answer %s to look again for %s; %s to let them run until the node stops them; %s to end this here: then the node takes pods again.",
+		answerWait, fleet.FormatDuration(blockedTimeout), answerLeave, answerGiveUp)), " ")
+	return q
+}
+
+const maxPodsListed = 5
+
+// formatPods names the first maxPodsListed pods.
+func formatPods(all []kube.DrainPod) string {
+	return joinPods(all, func(g kube.DrainPod) string { return "pod " + g.String() })
+}
+
+// formatPodsWithReasons is like formatPods and adds why each pod does not leave.
+func formatPodsWithReasons(all []kube.DrainPod) string {
+	return joinPods(all, func(g kube.DrainPod) string {
+		if g.SkipReason+g.BlockReason == "" {
+			return "pod " + g.String()
+		}
+		return "pod " + g.String() + " (" + g.SkipReason + g.BlockReason + ")"
+	})
+}
+
+func joinPods(all []kube.DrainPod, format func(kube.DrainPod) string) string {
+	names := make([]string, len(all))
+	for i, g := range all {
+		names[i] = format(g)
+	}
+	return fleet.JoinTruncated(names, maxPodsListed)
+}
+
+// podsToEvict lists the pods that would have to leave the node now.
+func (o *Operations) podsToEvict(ctx context.Context, req operation.Request) (all []kube.DrainPod, err error) {
+	if err := o.checkNodeNameIfUp(ctx, req); err != nil {
+		return nil, err
+	}
+	k, err := o.Kubernetes(ctx, req.Cluster.ID)
+	if err == nil {
+		defer k.Close()
+		all, err = k.PodsToEvict(ctx, req.Server.Hostname(), true)
+	}
+	return all, wrapPodListError(req, err)
+}
+
+// wrapPodListError adds a hint to an Unavailable error from listing a node's pods.
+func wrapPodListError(req operation.Request, err error) error {
+	if fleet.KindOf(err) != fleet.Unavailable {
+		return err
+	}
+	return fleet.Errorf(fleet.Unavailable, "the Kubernetes API does not say which pods have to move: %w", err).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s. To move no pod: %s", fleet.Command("cluster health", req.Cluster.Name), commandWithFlag(req, "--pods=stop"))
+}
+
+// previewPods describes what will happen to the node's pods, for the confirmation question.
+func (o *Operations) previewPods(ctx context.Context, req operation.Request) (string, error) {
+	if !o.needsDrain(req) {
+		return podsStopText, nil
+	}
+	pods, err := o.podsToEvict(ctx, req)
+	if err != nil {
+		return "", err
+	}
+	return describeDrain(pods, stopWithNodeText), nil
+}
+
+// addPodPreviews appends the result of previewPods to each node of a roll-out that will go down.
+func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, due []rollout.Planned) error {
+	if err := o.checkNodeNames(ctx, due); err != nil {
+		return err
+	}
+	var all *kube.DrainSnapshot
+	for i := range due {
+		p := &due[i]
+		switch {
+		case !p.Away:
+		case !o.needsDrain(p.Order):
+			p.What = strings.TrimSpace(p.What + " " + podsStopText)
+		default:
+			if all == nil {
+				k, err := o.Kubernetes(ctx, req.Cluster.ID)
+				if err == nil {
+					all, err = k.DrainSnapshot(ctx)
+					k.Close()
+				}
+				if err != nil {
+					return wrapPodListError(p.Order, err)
+				}
+			}
+			p.What = strings.TrimSpace(p.What + " " + describeDrain(all.PodsToEvict(p.Order.Server.Hostname()), stopWithNodeText))
+		}
+	}
+	return nil
+}
+
+const stopWithNodeText = "These stop with it"
+
+const podsStopText = "Its pods stop: none is moved to another node, and they start again when it is back."
+
+// describeDrain describes which pods will move, stay, or block the drain. staying introduces the list of pods that stay.
+func describeDrain(pods []kube.DrainPod, staying string) string {
+	var stay, blocked []kube.DrainPod
+	for _, g := range pods {
+		if g.SkipReason != "" {
+			stay = append(stay, g)
+		} else if g.BlockReason != "" {
+			blocked = append(blocked, g)
+		}
+	}
+
+	text := []string{"No pod has to move."}
+	if move := len(pods) - len(stay) - len(blocked); move > 0 {
+		text = []string{fmt.Sprintf("Of its pods, %d will move to other nodes.", move)}
+	}
+	if len(stay) > 0 {
+		text = append(text, staying+": "+formatPodsWithReasons(stay)+".")
+	}
+	if len(blocked) > 0 {
+		text = append(text, "These cannot leave now: "+formatPodsWithReasons(blocked)+".")
+	}
+	return strings.Join(text, " ")
+}
+
+// downtimeStateOf reads the downtime state of the operation with the given ID.
+func (o *Operations) downtimeStateOf(ctx context.Context, id string) (state downtimeState, err error) {
+	data, err := o.Store.OperationValue(ctx, id, downtimeKey)
+	if err != nil || len(data) == 0 {
+		return state, err
+	}
+	return state, json.Unmarshal(data, &state)
+}

@@ -1,0 +1,86 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// componentStartTimeout is how long a Kubernetes component may take to start with a new version.
+const componentStartTimeout = 5 * time.Minute
+
+// changedComponents lists the Kubernetes components whose image differs between two machine configs. It omits kube-proxy, whose
+// version comes from its DaemonSet.
+func changedComponents(running, wanted []byte) (components []string, err error) {
+	was, err := machineconfig.KubernetesImages(running)
+	if err != nil {
+		return nil, err
+	}
+	is, err := machineconfig.KubernetesImages(wanted)
+	for _, component := range fleet.KubernetesComponents() {
+		if component != fleet.Proxy && is[component] != "" && is[component] != was[component] {
+			components = append(components, component)
+		}
+	}
+	return components, err
+}
+
+// union returns a followed by the elements of b that are not in it.
+func union(a, b []string) []string {
+	all := slices.Clone(a)
+	for _, component := range b {
+		if !slices.Contains(all, component) {
+			all = append(all, component)
+		}
+	}
+	return all
+}
+
+// pendingComponentsOf returns the components that a stopped apply was still waiting for.
+func (o *Operations) pendingComponentsOf(ctx context.Context, id string) ([]string, error) {
+	var state applyState
+	data, err := o.Store.OperationValue(ctx, id, applyKey)
+	if err != nil || len(data) == 0 {
+		return nil, err
+	}
+	err = json.Unmarshal(data, &state)
+	return state.Components, err
+}
+
+// waitForComponents waits until the components whose version changed run the new version.
+func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, req operation.Request) error {
+	state, err := loadApplyState(run)
+	if err != nil || len(state.Components) == 0 || req.Cluster.BootstrappedAt.IsZero() {
+		return err
+	}
+	if state.Summary != "" && !state.Reboots && o.Now().Sub(state.SentAt) < o.Paced(serviceRestartDelay) {
+		return workflow.Wait(strings.Join(state.Components, ", ")+" on "+req.Server.Name+" to restart", o.Paced(servicePollInterval))
+	}
+	why := ""
+	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+		why, err = o.ComponentsPendingReason(ctx, req.Cluster, req.Server, state.Components)
+		return err
+	})
+	if err != nil {
+		if fleet.KindOf(err) != fleet.Unavailable {
+			return err
+		}
+		why = talos.ErrorText(err)
+	}
+	if why == "" {
+		run.Log(ctx, "%s runs the new %s", req.Server.Name, strings.Join(state.Components, ", "))
+		return nil
+	}
+	why += o.KubeletFailure(ctx, req.Server)
+	return workflow.Wait(req.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(servicePollInterval)).Within(o.Paced(componentStartTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
+		WithHint("look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))
+}

@@ -1,0 +1,224 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// A cluster upgrade may change both Talos and Kubernetes. Talos goes first, and Kubernetes follows one minor at a time, each hop
+// in an operation of its own. If the new Talos does not support the cluster's Kubernetes, Kubernetes is first upgraded as far as
+// needed. A person may stop between any two hops.
+
+// kubernetesPhase is the series of Kubernetes hops before or after the Talos upgrade.
+type kubernetesPhase struct {
+	step, key string
+	target    func(o *Operations, ctx context.Context, in operation.Request) (string, error) // returns "" if there is nothing to do
+}
+
+var (
+	phaseBeforeTalos = kubernetesPhase{"bring Kubernetes to what that Talos runs", "leg before", (*Operations).requiredKubernetes}
+	phaseAfterTalos  = kubernetesPhase{"upgrade Kubernetes minor by minor", "leg", func(_ *Operations, _ context.Context, in operation.Request) (string, error) {
+		return targetKubernetes(in), nil
+	}}
+)
+
+// hop is the Kubernetes version that a cluster upgrade is currently moving to.
+type hop struct {
+	To  string `json:"to"`
+	Key string `json:"key"` // of its child operation
+}
+
+func (phase kubernetesPhase) newStep(o *Operations) workflow.Step {
+	return workflow.Step{Name: phase.step, Do: func(ctx context.Context, run *workflow.Run) error { return o.runKubernetesHops(ctx, run, phase) }}
+}
+
+// requiredKubernetes returns the Kubernetes version that the cluster needs before its next Talos, or "" if it has it.
+func (o *Operations) requiredKubernetes(ctx context.Context, req operation.Request) (string, error) {
+	talos, err := o.targetTalos(ctx, req)
+	if needed := machineconfig.MinKubernetesForTalos(talos, req.Cluster.KubernetesVersion); err == nil && needed != req.Cluster.KubernetesVersion {
+		return needed, nil
+	}
+	return "", err
+}
+
+// reachableTalosFilter returns a predicate for the Talos versions that the cluster can move to. More qualify if Kubernetes is
+// upgraded too.
+func reachableTalosFilter(req operation.Request) func(talos string) bool {
+	c, to := req.Cluster, req.Options.(verb.UpgradeClusterOptions).Kubernetes
+	return func(talos string) bool {
+		if to == "" {
+			return machineconfig.CheckVersions(talos, c.KubernetesVersion) == nil
+		}
+		needed := machineconfig.MinKubernetesForTalos(talos, c.KubernetesVersion)
+		return needed != "" && machineconfig.CheckVersions(c.TalosVersion, needed) == nil && (to == verb.Newest || machineconfig.CheckVersions(talos, to) == nil)
+	}
+}
+
+// targetKubernetes returns the Kubernetes version that a cluster upgrade ends at, or "" if it leaves Kubernetes unchanged.
+// verb.Newest means the default of the Talos that the cluster has by then.
+func targetKubernetes(req operation.Request) string {
+	switch version := req.Options.(verb.UpgradeClusterOptions).Kubernetes; version {
+	case "":
+		return ""
+	case verb.Newest:
+		has := cmp.Or(req.Cluster.KubernetesUpgrade.Version, req.Cluster.KubernetesVersion)
+		if to := machineconfig.DefaultKubernetesFor(req.Cluster.NextTalos()); machineconfig.IsOlder(has, to) {
+			return to
+		}
+		return has
+	default:
+		return "v" + strings.TrimPrefix(version, "v")
+	}
+}
+
+// nextHopRequest returns the request for the next minor on the way to version to.
+func nextHopRequest(req operation.Request, to string) operation.Request {
+	options := req.Options.(verb.UpgradeClusterOptions)
+	to = machineconfig.NextKubernetes(req.Cluster.KubernetesVersion, to)
+	return operation.Request{Kind: verb.Kubernetes.Kind, Cluster: req.Cluster, Options: verb.KubernetesOptions{Sure: verb.Sure{Yes: true}, To: to, Prune: options.Prune, AtOnce: options.AtOnce}}
+}
+
+// checkKubernetesTarget refuses a Kubernetes target that the cluster's future Talos does not support.
+func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Request, talos string) error {
+	to := targetKubernetes(req)
+	if machineconfig.IsNewerMinor(req.Cluster.KubernetesVersion, to) {
+		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, req.Cluster.KubernetesVersion, req.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
+	}
+	if err := machineconfig.CheckVersions(talos, to); err != nil {
+		return err
+	}
+	servers, err := o.rollouts.Servers(ctx, req)
+	if err != nil {
+		return err
+	}
+	if err := o.layers.CheckKubernetes(ctx, req.Cluster, servers, to); err != nil { // check now, not after Talos or some minors are upgraded
+		return err
+	}
+	if req.Options.(verb.UpgradeClusterOptions).Talos != "" { // checked again after the Talos upgrade
+		return nil
+	}
+	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, to))
+}
+
+// checkKubernetesFirst refuses a Talos target that needs a Kubernetes which the cluster's current Talos does not support.
+func (o *Operations) checkKubernetesFirst(ctx context.Context, req operation.Request, needed string) error {
+	c := req.Cluster
+	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
+		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).
+			WithHint("go to a Talos between them first: --talos %s", machineconfig.MinTalosForKubernetes(c.TalosVersion, needed))
+	}
+	req.Cluster.WantedTalos = "" // Talos is upgraded later
+	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, needed))
+}
+
+// kubernetesFirstQuestion describes the plan if Kubernetes must go first: its first hop in detail, then what follows.
+func (o *Operations) kubernetesFirstQuestion(ctx context.Context, req operation.Request, needed, talos string) (q fleet.Question, err error) {
+	to := targetKubernetes(req) // depends on the next Talos, so read it first
+	req.Cluster.WantedTalos = ""
+	first := nextHopRequest(req, needed)
+	if q, err = o.upgradeKubernetesQuestion(ctx, first); err != nil {
+		return q, err
+	}
+	at := first.Options.(verb.KubernetesOptions).To
+	q.Text = fmt.Sprintf("Talos %s does not run Kubernetes %s, so that goes first. %s%s Then the nodes are upgraded to Talos %s, one after the other.%s",
+		talos, req.Cluster.KubernetesVersion, q.Text, o.describeLaterHops(at, needed), talos, o.describeLaterHops(needed, to))
+	return q, nil
+}
+
+// kubernetesHopsQuestion describes the next Kubernetes hop in detail and lists the later ones.
+func (o *Operations) kubernetesHopsQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
+	to := targetKubernetes(req)
+	first := nextHopRequest(req, to)
+	if q, err = o.upgradeKubernetesQuestion(ctx, first); err != nil || q.Text == "" {
+		return q, err
+	}
+	q.Text += o.describeLaterHops(first.Options.(verb.KubernetesOptions).To, to)
+	return q, nil
+}
+
+func (o *Operations) describeLaterHops(from, to string) string {
+	var versions []string
+	for at := from; machineconfig.IsOlder(at, to); {
+		at = machineconfig.NextKubernetes(at, to)
+		versions = append(versions, at)
+	}
+	if len(versions) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" Then Kubernetes goes on in the same way: %s. You can stop between them.", strings.Join(versions, ", then "))
+}
+
+// runKubernetesHops upgrades Kubernetes one minor at a time.
+func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, phase kubernetesPhase) error {
+	var h hop
+	if _, err := run.Get(phase.key, &h); err != nil {
+		return err
+	}
+	for {
+		req, err := o.RequestOf(ctx, run)
+		if err != nil {
+			return err
+		}
+		to, err := phase.target(o, ctx, req)
+		if err != nil || to == "" && h.Key == "" {
+			return err
+		}
+		if h.Key == "" {
+			if err := o.LockVersions(ctx, run, req.Cluster); err != nil {
+				return err
+			}
+			if err := o.rollouts.HeedWish(ctx, run); err != nil {
+				return err
+			}
+			h = hop{To: nextHopRequest(req, to).Options.(verb.KubernetesOptions).To, Key: fleet.NewID()}
+			if err := run.Set(ctx, phase.key, h); err != nil {
+				return err
+			}
+		}
+		if err := o.runHop(ctx, run, req, h); err != nil {
+			return err
+		}
+		if h.To == to {
+			return nil
+		}
+		h = hop{}
+		if err := run.Set(ctx, phase.key, h); err != nil {
+			return err
+		}
+	}
+}
+
+// runHop starts the upgrade to one Kubernetes version and waits for it.
+func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operation.Request, h hop) error {
+	options := nextHopRequest(req, h.To).Options.(verb.KubernetesOptions)
+	options.To = h.To
+	id, err := run.Start(ctx, workflow.New{Kind: verb.Kubernetes.Kind, Key: h.Key, ClusterID: req.Cluster.ID, Input: options})
+	if fleet.KindOf(err) == fleet.Conflict {
+		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildPollInterval))
+	}
+	if err != nil {
+		return err
+	}
+	op, err := o.Store.Operation(ctx, id)
+	switch {
+	case err != nil:
+		return err
+	case op.State == fleet.Succeeded:
+		run.Log(ctx, "%s runs Kubernetes %s", req.Cluster.Name, h.To)
+		return nil
+	case op.State.IsFinal():
+		return fleet.Errorf(fleet.Refused, "the upgrade to Kubernetes %s %s", h.To, operation.DescribeOutcome(op)).
+			WithHint("see what stopped it: %s. To go on: %s", fleet.Command("operation show", id), operation.RetryCommand(run))
+	case op.State == fleet.Asking:
+		return workflow.Wait("an answer to the question of the upgrade to Kubernetes "+h.To+": "+fleet.Command("operation approve", id).Command, o.Paced(operation.WakeFallbackInterval))
+	}
+	return workflow.Wait("the upgrade to Kubernetes "+h.To, o.Paced(operation.WakeFallbackInterval))
+}

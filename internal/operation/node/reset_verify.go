@@ -1,0 +1,290 @@
+package node
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// A reset is finished only once it is verified, because Talos may silently come back with all its data.
+//
+//	the node keeps its machine config  its volumes are new
+//	it loses its machine config        it is in maintenance mode, or requests a config here or elsewhere (reset_source.go)
+//	it loses its whole disk            it is off
+
+const (
+	volumeFingerprintsKey = "wiped" // fingerprints of the deleted volumes, by name
+	preResetKey           = "before-reset"
+)
+
+// preResetState holds what else is recorded about a node right before its reset. Operations of earlier releases do not have it.
+type preResetState struct {
+	UUID           string   `json:"uuid,omitempty"`
+	MACs           []string `json:"macs,omitempty"`
+	ConfigHost     string   `json:"source,omitempty"`     // see externalConfigHost
+	PartitionUUIDs []string `json:"partitions,omitempty"` // on the other disks that are wiped
+	RefusedProbes  int      `json:"refusals,omitempty"`   // consecutive probes since the reset that found its port closed
+}
+
+func loadPreResetState(run *workflow.Run) (b preResetState, err error) {
+	_, err = run.Get(preResetKey, &b)
+	return b, err
+}
+
+// recordPreResetState records what is needed to verify the reset afterwards.
+func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run, req operation.Request, node *talos.Node, p wipePlan) error {
+	var id talos.Identity
+	_ = talos.Look(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
+		id, err = node.Identity(ctx)
+		return err
+	})
+	before := preResetState{UUID: id.UUID, MACs: id.MACs, ConfigHost: o.externalConfigHost(ctx, req.Server, p)}
+	for _, d := range p.wipedOtherDisks() {
+		for _, partition := range d.Partitions {
+			before.PartitionUUIDs = append(before.PartitionUUIDs, partition.UUID)
+		}
+	}
+	fingerprints := map[string]string{}
+	for _, name := range p.Deleted(p.volumes) {
+		v, _ := talos.FindVolume(p.volumes, name)
+		fingerprints[name] = v.Mark()
+	}
+
+	if err := run.Set(ctx, preResetKey, before); err != nil {
+		return err
+	}
+	if err := run.Set(ctx, volumeFingerprintsKey, fingerprints); err != nil {
+		return err
+	}
+	return o.watchConfigRequests(ctx, run, req.Server)
+}
+
+const verifyVolumesStep = "look if its volumes are new"
+
+// verifyVolumesRecreated checks that a node that came back has new volumes.
+func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	var fingerprints map[string]string
+	if _, err := run.Get(volumeFingerprintsKey, &fingerprints); err != nil {
+		return err
+	}
+	all, err := o.fetchVolumes(ctx, req.Server) // a user volume may not have reappeared yet
+	if err != nil {
+		return err
+	}
+	old, err := o.survivingPartitions(ctx, run, req.Server)
+	if err != nil {
+		return err
+	}
+	for _, v := range all {
+		if mark, deleted := fingerprints[v.Name]; deleted && v.Told && !v.NewSince(mark) {
+			old = append(old, v.Name)
+		}
+	}
+
+	switch {
+	case len(old) > 0:
+		return notWipedError(req.Server, "it has rebooted with the old data of "+strings.Join(old, ", "), run)
+	case len(fingerprints) == 0:
+		run.Log(ctx, "%s is back", req.Server.Name)
+	case !all[0].Told:
+		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: look if its data is gone", req.Server.Name)
+	default:
+		run.Log(ctx, "%s is back with empty volumes", req.Server.Name)
+	}
+	if _, err := o.Observe(ctx, req.Server); err != nil { // configs are checked against its new partitions
+		run.Log(ctx, "its partitions are read later: %v", err)
+	}
+	return nil
+}
+
+func (o *Operations) fetchVolumes(ctx context.Context, s fleet.Server) (all []talos.Volume, err error) {
+	node, err := o.Connect(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	defer node.Close()
+	err = talos.Look(ctx, func(ctx context.Context) error {
+		all, err = node.Volumes(ctx)
+		return err
+	})
+	return all, err
+}
+
+// survivingPartitions returns the old partitions that remain on disks which the reset should have wiped.
+func (o *Operations) survivingPartitions(ctx context.Context, run *workflow.Run, s fleet.Server) (old []string, err error) {
+	before, err := loadPreResetState(run)
+	if err != nil || len(before.PartitionUUIDs) == 0 {
+		return nil, err
+	}
+	node, err := o.Connect(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	defer node.Close()
+	var disks []fleet.Disk
+	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+		disks, err = node.OtherDisks(ctx)
+		return err
+	})
+
+	for _, d := range disks {
+		for _, partition := range d.Partitions {
+			if partition.UUID != "" && slices.Contains(before.PartitionUUIDs, partition.UUID) {
+				old = append(old, partition.Name)
+			}
+		}
+	}
+	return old, err
+}
+
+// configFetchWindow is how long Talos keeps requesting a machine config, at growing intervals.
+const configFetchWindow = 3 * time.Hour
+
+// watchConfigRequests makes the manager record the server's config requests. It stores no code, so they are all refused.
+func (o *Operations) watchConfigRequests(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	if s.NodeUUID() == "" {
+		return nil
+	}
+	_, err := o.Store.Arm(ctx, store.Arm{ServerID: s.ID, OperationID: run.ID(), UUID: s.NodeUUID(), ArmedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow)})
+	return err
+}
+
+// hasRequestedConfig reports whether the server has requested its machine config since watchConfigRequests.
+func (o *Operations) hasRequestedConfig(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
+	arm, err := o.Store.ArmOf(ctx, s.ID)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return false, nil
+	}
+	return arm.OperationID == run.ID() && arm.Attempts > 0, err
+}
+
+// waitUntilWiped waits until the server no longer has a machine config.
+func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run) error {
+	req, err := o.RequestOf(ctx, run)
+	if err != nil {
+		return err
+	}
+	s := req.Server
+	if err := o.waitUntilNodeGone(ctx, run, s); err != nil {
+		return err
+	}
+	if options, ok := req.Options.(verb.ResetOptions); ok && options.WholeDisk {
+		return o.waitForOffAfterWipe(ctx, run, s)
+	}
+	before, err := loadPreResetState(run)
+	if err != nil {
+		return err
+	}
+	asks, err := o.hasRequestedConfig(ctx, run, s)
+	if err != nil {
+		return err
+	}
+
+	what, probe := "to come back without a machine config", o.ProbeTalos(ctx, s)
+	switch machine := o.identifyInMaintenance(ctx, s, probe, before); {
+	case machine == matchSameServer, machine == matchUnknown && !hasKnownIdentity(s, before):
+		run.Log(ctx, "%s is wiped: its Talos is in maintenance mode", s.Name)
+		return nil
+	case asks:
+		run.Log(ctx, "%s is wiped: its Talos asks for a machine config, and gets none", s.Name)
+		return nil
+	case machine == matchOtherMachine:
+		what += " (another machine answers at " + s.Address() + ")"
+	}
+	if before.ConfigHost != "" {
+		return o.waitForRefusedProbes(ctx, run, req, probe, before)
+	}
+	return o.wipePause(run, s, what, bootPollInterval)
+}
+
+// waitUntilNodeGone waits until the server stops answering as a node. It fails if the node answers again after a reboot.
+func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	a, err := loadDowntimeState(run)
+	if err != nil {
+		return err
+	}
+	boot, bootErr := o.BootID(ctx, s)
+	switch {
+	case bootErr != nil:
+		return nil
+	case boot == a.BootID:
+		return o.wipePause(run, s, "to stop what runs on it", bootPollInterval)
+	}
+
+	var fingerprints map[string]string
+	if _, err := run.Get(volumeFingerprintsKey, &fingerprints); err != nil {
+		return err
+	}
+	all, err := o.fetchVolumes(ctx, s)
+	if state, _ := talos.FindVolume(all, stateVolume); err == nil && state.NewSince(fingerprints[stateVolume]) {
+		return reconfiguredError(s, run)
+	}
+	return notWipedError(s, "it has rebooted, and runs as the same node", run)
+}
+
+// waitForOffAfterWipe waits until the server is off, as Talos leaves it after wiping its own disk. A failed wipe reboots it
+// instead. If the provider cannot report the power state, the next step watches for that reboot.
+func (o *Operations) waitForOffAfterWipe(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+	power, err := o.queryPower(ctx, s)
+	switch {
+	case err != nil || power == fleet.PowerOn:
+		return o.wipePause(run, s, "to switch the server off", bootPollInterval)
+	case power == fleet.PowerOff:
+		run.Log(ctx, "%s is wiped: it is off", s.Name)
+	default:
+		run.Log(ctx, "%s is silent, and nobody can tell from here whether it is off. After a failed reset it would be back within %s. If you see that it is off, you need not wait: %s",
+			s.Name, fleet.FormatDuration(maxBootTime), fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(verifyOffStep)))
+	}
+	return nil
+}
+
+// verifyStaysOff waits for longer than a boot takes, unless the provider reports the server as off.
+func (o *Operations) verifyStaysOff(ctx context.Context, run *workflow.Run) error {
+	s, _, err := o.ServerAndDriver(ctx, run)
+	if err != nil {
+		return err
+	}
+	if err := o.waitUntilNodeGone(ctx, run, s); err != nil {
+		return err
+	}
+	if power, err := o.queryPower(ctx, s); err == nil && power == fleet.PowerOff {
+		return nil
+	}
+	if o.Now().Sub(run.StepStarted()) < o.Paced(maxBootTime) {
+		return workflow.Wait(s.Name+" to stay off for "+fleet.FormatDuration(maxBootTime)+": after a failed reset it would boot again", o.Paced(bootPollInterval))
+	}
+	run.Log(ctx, "%s is wiped: nothing has answered for %s", s.Name, fleet.FormatDuration(maxBootTime))
+	return nil
+}
+
+const (
+	maxBootTime = 10 * time.Minute
+	// wipeTimeout allows five minutes each for the node's pods and its etcd to stop, and then a boot.
+	wipeTimeout = 25 * time.Minute
+)
+
+func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, what string, interval time.Duration) error {
+	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(interval)).Within(o.Paced(wipeTimeout)).
+		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
+}
+
+// notWipedError returns the error for a server that rebooted with its data intact.
+func notWipedError(s fleet.Server, how string, run *workflow.Run) error {
+	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, how).
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
+		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.RetryCommand(run))
+}
