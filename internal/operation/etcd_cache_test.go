@@ -14,7 +14,7 @@ import (
 func TestACheckAsksEtcdOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		var dials atomic.Int64
 		other := a.Node("control-plane-3").Machine.IPv4.String() + ":50000"
 		a.FailDial.Store(func(addr string) bool {

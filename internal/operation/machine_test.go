@@ -23,7 +23,7 @@ func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
 		written := m.Disks[0].Written()
 		l.StartEngine(t, workflow.Options{})
 
-		op := l.Wait(t, l.StartPush(t, "worker-1").ID, time.Minute)
+		op := l.Wait(t, l.StartPushInstall(t, "worker-1").ID, time.Minute)
 		if op.State != fleet.Failed || op.Cause.Code != fleet.CodeOtherMachine || !strings.Contains(op.Error, "does not say its number") {
 			t.Errorf("the install is %s: %s", op.State, op.Error)
 		}
@@ -37,7 +37,7 @@ func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
 func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewCalm(t).Lab
+		l := operationtest.NewSmallWithoutFaults(t).Lab
 		l.SwapAddresses(t, "worker-1", "worker-2")
 		time.Sleep(time.Minute / operationtest.Speed)
 

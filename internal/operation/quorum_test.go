@@ -35,7 +35,7 @@ func TestControlPlanesAreStoppedOneAtATime(t *testing.T) {
 			first := a.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "move its pods")
 			a.CutPower(a.Node("control-plane-2"))
 			if op := a.Wait(t, first.ID, 30*time.Minute); op.State != fleet.Failed || !strings.Contains(op.Error, "has no quorum") {
-				a.Dump(t, op)
+				a.LogOperation(t, op)
 				t.Errorf("it is %s", op.State)
 			}
 		},

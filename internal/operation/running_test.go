@@ -60,7 +60,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 func TestWhatNodesRunIsAcceptedIntoTheSettings(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		checkAccept(t, operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))
+		checkAccept(t, operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))
 	})
 }
 

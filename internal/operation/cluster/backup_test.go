@@ -33,7 +33,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "backups")
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2")
+		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2")
 		back := func(actor string) (fleet.Operation, error) {
 			return l.Ops.Start(t.Context(), actor, verb.Backup.Kind, "prod", nil)
 		}
@@ -190,7 +190,7 @@ func TestAFullFolderOfTheManagerIsNoFaultOfEtcd(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "backups")
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "control-plane-2")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "control-plane-2")
 		if _, err := l.Manager.SetBackupPlan(t.Context(), "test", "prod", fleet.BackupPlan{Destination: dir, Recipient: who.Recipient().String()}); err != nil {
 			t.Fatal(err)
 		}
@@ -202,7 +202,7 @@ func TestAFullFolderOfTheManagerIsNoFaultOfEtcd(t *testing.T) {
 		op = l.Wait(t, op.ID, 15*time.Minute)
 		full := strings.Contains(op.Error, "the folder "+small+" of the manager is full") && strings.Contains(op.Hint, "make room there")
 		if !full || l.LogContains(t, op.ID, "gives no snapshot") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it says %s; %s", op.Error, op.Hint)
 		}
 	})

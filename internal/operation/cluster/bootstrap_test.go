@@ -47,7 +47,7 @@ func TestALostControlPlaneDoesNotBlockTheBootstrap(t *testing.T) {
 				first := l.StartInstall(t, "control-plane-1")
 				op := l.Wait(t, l.LastBootstrap(t, c).ID, 60*time.Second)
 				if op.State != fleet.Failed || !strings.Contains(op.Hint, "server assign control-plane-1 --cluster ''") || !strings.Contains(op.Hint, "operation retry "+op.ID) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("bootstrap is %s", op.State)
 				}
 				if tc.called {
@@ -120,7 +120,7 @@ func approveWithName(t *testing.T, l *operationtest.Lab, id, name string) {
 	t.Helper()
 	op := l.Wait(t, id, 60*time.Second)
 	if op.State != fleet.Asking || !strings.Contains(op.Question.Text, name) {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Fatalf("it is %s", op.State)
 	}
 	if err := l.Ops.Approve(t.Context(), "test", id, "yes"); fleet.KindOf(err) != fleet.Invalid {

@@ -138,7 +138,7 @@ func TestAnInvalidEndpointIsRefused(t *testing.T) {
 func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSettled(t, 1)
+		a := operationtest.NewSmallInSync(t, 1)
 		options := cluster.EndpointOptions{Endpoint: "https://api.example.com:6443", InvalidateTokens: true}
 		stage := func() {
 			a.Mu.Lock()

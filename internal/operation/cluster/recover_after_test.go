@@ -19,7 +19,7 @@ import (
 func TestChangesSinceASnapshotAreReappliedAfterARecovery(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-repaired", "worker-drained", "worker-left")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-repaired", "worker-drained", "worker-left")
 		order := func(v verb.Verb, name, options string) {
 			op, err := l.Ops.Start(t.Context(), "test", v.Kind, name, []byte(options))
 			if err != nil {

@@ -26,8 +26,8 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 		t.Run(c.back+" of "+c.lost, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				a := operationtest.NewCalm(t)
-				a.AfterStep(t, verb.Recover, "keep a snapshot", func(fleet.Operation) {
+				a := operationtest.NewSmallWithoutFaults(t)
+				a.StartEngineWithHook(t, verb.Recover, "keep a snapshot", func(fleet.Operation) {
 					for name := range strings.SplitSeq(c.back, ",") {
 						a.Node(name).Machine.PowerOn()
 					}
@@ -50,7 +50,7 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 				operationtest.LoseNodes(strings.Split(c.lost, ",")...)(a)
 				op := a.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "`+c.lost+`"}`)
 				a.WantFailure(t, op.ID, c.text, c.hint)
-				a.WantData(t, "control-plane-1", "control-plane-2", "control-plane-3")
+				a.WantNotWiped(t, "control-plane-1", "control-plane-2", "control-plane-3")
 			})
 		})
 	}
@@ -59,12 +59,12 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		operationtest.LoseNodes("control-plane-2", "control-plane-3")(a)
-		a.AfterStep(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
+		a.StartEngineWithHook(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
 			if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 				t.Error(err)
 			}

@@ -17,7 +17,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)
-		a.Luck = nil
+		a.FaultRand = nil
 		a.StartManager(t)
 		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
 			t.Fatal(err)
@@ -37,7 +37,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		last.RefuseResets(true)
 		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the node that left need not be named
 		if op.State != fleet.Failed || a.LogContains(t, op.ID, "was told to delete") || !a.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
-			a.Dump(t, op)
+			a.LogOperation(t, op)
 			t.Fatalf("the recovery is %s", op.State)
 		}
 

@@ -60,7 +60,7 @@ func (a *lostScenario) loseControlPlanes(t *testing.T) {
 		t.Fatal(err)
 	}
 	operationtest.LoseNodes(a.lost...)(a.SmallLab)
-	a.Luck = nil
+	a.FaultRand = nil
 	if len(a.lost) == 1 {
 		a.WaitSuccess(t, a.Start(t, verb.Leave, a.lost[0], `{"yes": true, "lost": true}`).ID)
 	} else {
@@ -88,7 +88,7 @@ func (a *lostScenario) installStep(ctx context.Context, run *workflow.Run) error
 	}
 	for _, name := range running {
 		if a.Node(name).Machine.On() {
-			a.Violation("%s is installed as a control plane while %s runs with the old etcd", s.Name, name)
+			a.RecordViolation("%s is installed as a control plane while %s runs with the old etcd", s.Name, name)
 		}
 	}
 	return nil
@@ -112,7 +112,7 @@ func (a *lostScenario) startRandom(t *testing.T) {
 			_, err := a.TryStart(t, order.Kind, name, `{"yes": true, `+order.options+`}`)
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
-			a.Record("%s %s %s: %v", order.Kind, name, order.options, err)
+			a.RecordEvent("%s %s %s: %v", order.Kind, name, order.options, err)
 		})
 	}
 	people.Wait()
@@ -123,7 +123,7 @@ func (a *lostScenario) restorePower(t *testing.T, name string) {
 	n := a.Node(name)
 	a.Mu.Lock()
 	a.poweredOnAt[name] = time.Now()
-	a.Record("the power of %s returns", name)
+	a.RecordEvent("the power of %s returns", name)
 	a.Mu.Unlock()
 	n.Machine.PowerOn()
 	a.Sleep(20 * time.Second)
@@ -134,7 +134,7 @@ func (a *lostScenario) restorePower(t *testing.T, name string) {
 	}
 	all := look.Faults()
 	if len(all) == 0 || !strings.Contains(all[0].Reason, "was given up as lost, and runs again") || !strings.HasSuffix(all[0].Hint.Remedies[0].Command, " off") {
-		a.Violation("%s runs again, and the look says %q", name, all)
+		a.RecordViolation("%s runs again, and the look says %q", name, all)
 	}
 	busy, err := a.Store.Operations(t.Context(), store.OperationFilter{ServerID: a.ServerID(t, name), Active: true})
 	if err != nil || len(busy) > 0 || a.Crash.WritesLeft.Load() > 0 || a.Crash.Dead.Load() || a.Rand.IntN(2) == 0 {
@@ -143,7 +143,7 @@ func (a *lostScenario) restorePower(t *testing.T, name string) {
 
 	op, err := a.TryStart(t, verb.Power.Kind, name, `{"yes": true, "state": "off"}`)
 	if err != nil || a.Wait(t, op.ID, time.Hour).State != fleet.Succeeded {
-		a.Violation("%s cannot be switched off: %v", name, err)
+		a.RecordViolation("%s cannot be switched off: %v", name, err)
 		return
 	}
 	a.Mu.Lock()
@@ -157,7 +157,7 @@ func (a *lostScenario) checkStillOff() {
 		_, back := a.poweredOnAt[name]
 		a.Mu.Unlock()
 		if !back && a.Node(name).Machine.On() {
-			a.Violation("%s was started with the old etcd", name)
+			a.RecordViolation("%s was started with the old etcd", name)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func TestACARotationLocksNoKubeletOut(t *testing.T) {
 		if seed%2 == 0 { // this case is slower
 			e.names = append(e.names, "control-plane-2")
 		}
-		e.Lab = operationtest.NewRunning(t, workflow.Options{}, e.names...)
+		e.Lab = operationtest.NewWithRunningCluster(t, workflow.Options{}, e.names...)
 		e.Ops.Pace = 60 // poll less often, since polling dominates a seed's cost
 		e.id = e.Start(t, verb.RotateCA, "prod", rotationOptions).ID
 		e.watch(t, 3*time.Hour, func(op fleet.Operation) bool { return op.Step == "forget the old ones" })

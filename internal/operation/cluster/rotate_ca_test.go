@@ -83,7 +83,7 @@ func wantWarning(t *testing.T, l *operationtest.Lab, c fleet.Cluster, text strin
 func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 		before, err := l.Store.Cluster(t.Context(), "prod")
 		if err != nil {
 			t.Fatal(err)
@@ -158,7 +158,7 @@ func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, rotation flee
 func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "worker-1")
+		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "worker-1")
 		talosconfig, kubeconfig := fetchCredentials(t, l)
 		l.Machine(t, "worker-1").PowerCut()
 		time.Sleep(l.Ops.Paced(time.Minute))

@@ -29,7 +29,7 @@ func TestAControlPlaneThatEtcdCountsIsNotWiped(t *testing.T) {
 			}
 			op = l.Wait(t, op.ID, 60*time.Second)
 			if op.State != fleet.Failed || op.Step != "check the records" || !strings.Contains(op.Error, text) || !strings.Contains(op.Hint, hint) {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("%s at %q: %s", op.State, op.Step, op.Error)
 			}
 			if m.Boots() != boots {

@@ -24,7 +24,7 @@ import (
 func TestEtcdIsRepairedByItsCommands(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		checkRepairs(t, operationtest.NewRunning(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3"))
+		checkRepairs(t, operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3"))
 	})
 }
 
@@ -148,7 +148,7 @@ func checkRenewStuckLearner(t *testing.T, l *operationtest.Lab) {
 	op := startRenew(t, l)
 	for n := 0; !strings.Contains(op.WaitingFor, "vote"); n++ {
 		if time.Sleep(100 * time.Millisecond); n > 600 || op.State.IsFinal() {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("it is %s, and waits for %q", op.State, op.WaitingFor)
 		}
 		var err error

@@ -210,11 +210,11 @@ func TestWhatWeInstalledBeforeIsOverwrittenWhereThePolicySaysSo(t *testing.T) {
 				}
 				op = l.Wait(t, op.ID, 120*time.Second)
 				if (op.State == fleet.Asking) != tc.asks || !tc.asks && op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it is %s: %s", op.State, op.Question.Text)
 				}
 				if !l.LogContains(t, op.ID, tc.text) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Errorf("nobody says %q", tc.text)
 				}
 			})

@@ -74,7 +74,7 @@ func TestACachedImageIsServedDuringAFactoryOutage(t *testing.T) {
 				t.Fatal(err)
 			}
 			if op = l.Wait(t, op.ID, 90*time.Second); op.State != fleet.Succeeded {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("install of %s is %s", name, op.State)
 			}
 			if asked() == before {
@@ -96,7 +96,7 @@ func TestAKernelIsServedFromTheCacheToo(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 90*time.Second); op.State != fleet.Succeeded || asked() < 2 {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("install is %s, machines asked us %d times", op.State, asked())
 		}
 	})
@@ -115,7 +115,7 @@ func TestAnUnavailableImageIsReportedBeforeTheMachineIsTouched(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || op.Step != "check the records" || !strings.Contains(op.Error, "404") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("install is %s at %q: %s", op.State, op.Step, op.Error)
 		}
 	})

@@ -97,7 +97,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 				}
 				op = l.Wait(t, op.ID, 60*time.Second)
 				if op.State != fleet.Failed || op.Step != tc.step || !strings.Contains(op.Error, tc.text) || !strings.Contains(op.Hint, tc.hint) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("%s at %q: %s; hint: %s", op.State, op.Step, op.Error, op.Hint)
 				}
 				if op.Cause.Code != tc.code {
@@ -149,7 +149,7 @@ func TestAnInstallSurvivesTransientFaults(t *testing.T) {
 					t.Fatal(err)
 				}
 				if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
 			})
@@ -201,7 +201,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 		}
 		op = l.Wait(t, op.ID, 30*time.Second)
 		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, m.Disks[0].Serial) || !strings.Contains(op.Question.Text, "META") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("%s: %s", op.State, op.Question.Text)
 		}
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, "yes"); fleet.KindOf(err) != fleet.Invalid || m.Disks[0].Written() != before {
@@ -216,7 +216,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 			}
 		}
 		if op.State != fleet.Succeeded {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s", op.State)
 		}
 	})
@@ -236,7 +236,7 @@ func TestANodeIsNotInstalledAgainByAccident(t *testing.T) {
 			t.Errorf("a second install at once: %v", err)
 		}
 		if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("install is %s", op.State)
 		}
 		for what, try := range map[string]func() error{

@@ -42,7 +42,7 @@ func TestFiveRentedServersBecomeAHealthyCluster(t *testing.T) {
 		}
 		for _, id := range ids {
 			if op := l.Wait(t, id, 90*time.Second); op.State != fleet.Succeeded {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("install is %s", op.State)
 			}
 		}
@@ -86,7 +86,7 @@ func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("install is %s", op.State)
 		}
 		boot, err := world.ReadBoot(l.Machine(t, "control-plane-1").Disks[0])
@@ -114,7 +114,7 @@ func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 			Within: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
 				c, err := l.Store.Cluster(t.Context(), c.ID)

@@ -60,7 +60,7 @@ func TestTalosInstallsItselfFromTheRescueSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("install is %s", op.State)
 		}
 		if n := m.Boots() - boots; n != 1 {
@@ -108,7 +108,7 @@ func TestAKexecInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 			Within: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
 				if n := m.Boots(); n > 3 { // first boot, rescue; a crash between a restart and its record may cost one more
@@ -149,7 +149,7 @@ func TestAMachineThatCannotStartAKernelGetsTheImageNext(t *testing.T) {
 			Within: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Failed || op.Step != "load Talos' kernel" || !strings.Contains(op.Error, "nothing was changed") || !strings.Contains(op.Hint, "the next attempt writes the image") {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it is %s at %q", op.State, op.Step)
 				}
 				if s := l.Server(t, "control-plane-1"); s.State != fleet.Known {
@@ -189,7 +189,7 @@ func TestBootIsDecidedByTheRestartsThatAreLeft(t *testing.T) {
 					t.Fatal(err)
 				}
 				if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
 				kernel := slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == "load Talos' kernel" })

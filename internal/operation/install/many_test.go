@@ -47,7 +47,7 @@ func TestFortyServersQueueForTheirResets(t *testing.T) {
 		}
 		for _, id := range ids {
 			if op := l.Wait(t, id, time.Hour); op.State != fleet.Succeeded || l.LogContains(t, id, "attempt 2 of") {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("it is %s", op.State)
 			}
 		}
@@ -69,7 +69,7 @@ func TestAnInstallWaitsForTheEndOfABlock(t *testing.T) {
 		}})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 2*time.Hour)
 		if op.State != fleet.Succeeded || !l.LogContains(t, op.ID, "Robot to let this address in again") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s", op.State)
 		}
 	})
@@ -98,7 +98,7 @@ func TestAMoveIntoOneOfManyVSwitchesEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 50*time.Minute); op.State != fleet.Succeeded { // without waiting for the budget to refill
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s", op.State)
 		}
 	})

@@ -128,7 +128,7 @@ func TestAPlanIsWhatHappens(t *testing.T) {
 		for _, id := range ids {
 			op := l.Wait(t, id, 3*time.Minute)
 			if op.State != fleet.Succeeded {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("install is %s", op.State)
 			}
 			i := slices.IndexFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == "boot the rescue system" })

@@ -47,7 +47,7 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 					return
 				}
 				if tc.asks == "" || op.State != fleet.Asking || !l.LogContains(t, op.ID, tc.asks) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Errorf("it is %s: %s", op.State, op.Question.Text)
 				}
 			})

@@ -39,8 +39,8 @@ func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 		if _, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{}); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "--delivery push") {
 			t.Errorf("without an address of ours: %v, hint %q", err, fleet.HintOf(err))
 		}
-		first := l.StartPush(t, "worker-1")
-		second := l.StartPush(t, "control-plane-1")
+		first := l.StartPushInstall(t, "worker-1")
+		second := l.StartPushInstall(t, "control-plane-1")
 		for _, id := range []string{first.ID, second.ID} {
 			op := l.WaitSuccess(t, id)
 			wantLogInOrder(t, l, op, "in maintenance mode with certificate ", "its UUID, network cards and disks are the server's", "config handed over to UUID ", "Applied configuration without a reboot", "!one-time code")
@@ -91,7 +91,7 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 				m := l.Machine(t, "worker-1")
 				m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
 				l.StartEngine(t, workflow.Options{})
-				op := l.StartPush(t, "worker-1")
+				op := l.StartPushInstall(t, "worker-1")
 				l.WaitForReason(t, op.ID, "Talos on worker-1 to run in maintenance mode; hard reset at ")
 				c.meddle(m)
 				m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
@@ -99,7 +99,7 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 				m.PowerOn()
 				op = l.Wait(t, op.ID, 60*time.Second)
 				if op.State != fleet.Failed || op.Step != "hand over the config" || op.Hint == "" {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it is %s at %q", op.State, op.Step)
 				}
 				for _, text := range c.texts {
@@ -126,7 +126,7 @@ func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 		// The worker's address leads to a node that has a config.
 		m := l.Machine(t, "worker-1")
 		m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
-		op := l.StartPush(t, "worker-1")
+		op := l.StartPushInstall(t, "worker-1")
 		l.WaitForReason(t, op.ID, "Talos on worker-1 to run in maintenance mode")
 		node := l.Machine(t, "control-plane-1")
 		m.PowerCut()
@@ -136,7 +136,7 @@ func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 		m.PowerOn()
 		op = l.Wait(t, op.ID, 60*time.Second)
 		if op.State != fleet.Failed || !strings.Contains(op.Error, "has a config already, and not from this install") || !strings.Contains(op.Hint, "older Talos") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s: %s; hint: %s", op.State, op.Error, op.Hint)
 		}
 	})
@@ -184,7 +184,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 			Within: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
 				wantLogInOrder(t, l, op, "in maintenance mode", "left to Talos", "config handed over to UUID "+b.m.UUID)
@@ -258,7 +258,7 @@ func TestAnotherMachineAtTheAddressIsReported(t *testing.T) {
 			t.Fatalf("it is %s: %s%s", op.State, op.Error, op.Question.Text)
 		}
 		if op = answerAndWait(t, l, op.ID, b.m.UUID, 90*time.Second); op.State != fleet.Succeeded {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s: %s", op.State, op.Error)
 		}
 	})

@@ -35,7 +35,7 @@ func TestADiskThatDoesNotAnswerKeepsNoServerFromItsInstall(t *testing.T) {
 				l.StartEngine(t, workflow.Options{})
 				op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 2*time.Hour)
 				if op.State != tc.state || !l.LogContains(t, op.ID, "does not answer: ask Hetzner to exchange it") || !l.LogContains(t, op.ID, bad.Serial) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it is %s at %q", op.State, op.Step)
 				}
 				if op.State == fleet.Failed && (op.Step != "choose the disk" || !strings.Contains(op.Error, "does not answer")) {

@@ -69,7 +69,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 				op = l.Wait(t, op.ID, time.Hour)
 				restarts, err := l.Ops.Restarts(t.Context(), op.ID, nil)
 				if err != nil || op.State != fleet.Succeeded || len(restarts) != 2 || restarts[1].At.Sub(restarts[0].At) > c.within {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it %s after the restarts %+v, %v", op.State, restarts, err)
 				}
 				wantLogInOrder(t, l, op, c.says, "rescue system armed", "rescue system answers", "!at 00:00:00")

@@ -42,7 +42,7 @@ func wantLogInOrder(t *testing.T, l *operationtest.Lab, op fleet.Operation, text
 		}
 		_, after, ok := strings.Cut(rest, text)
 		if !ok {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("it does not say %q, or not in this order", text)
 		}
 		rest = after
@@ -182,7 +182,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.StartEngine(t, workflow.Options{})
 			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 20*time.Second)
 			if op.State != fleet.Failed || op.Step != "boot the rescue system" || !strings.Contains(op.Error, "a technician is at work on the server") || !strings.Contains(op.Hint, "wait for the mail from Hetzner") {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Errorf("%s at %q: %s; hint: %s", op.State, op.Step, op.Error, op.Hint)
 			}
 		})

@@ -37,7 +37,7 @@ func cancelInstallAfter(t *testing.T, step string, o install.Options) (*operatio
 		t.Fatal(err)
 	}
 	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Cancelled || op.Step != step {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Fatalf("it is %s at %q", op.State, op.Step)
 	}
 	return l, b, op
@@ -112,7 +112,7 @@ func TestDataAddedAfterAnAttemptNeedsConfirmation(t *testing.T) {
 					t.Fatal(err)
 				}
 				if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Asking {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Errorf("it is %s, and asks nothing", op.State)
 				}
 			})
@@ -150,11 +150,11 @@ func TestBootDataIsNotWrittenByKernelNameAlone(t *testing.T) {
 		}
 		op = l.Wait(t, op.ID, 60*time.Second)
 		if !swapped.Load() {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatal("it was not booted once more")
 		}
 		if n := old.Written() - before; n > 0 {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("%d bytes were written to the other disk", n)
 		}
 		if op.State != fleet.Failed || op.Step != "write the boot data" {
@@ -180,7 +180,7 @@ func TestAnImageForOtherSectorsIsNotWritten(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 		if op.State != fleet.Failed || op.Step != "choose the disk" || !strings.Contains(op.Error, "sectors of 512 bytes") || op.Hint == "" {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s at %q", op.State, op.Step)
 		}
 		if n := l.Machine(t, "control-plane-1").Disks[0].Written() - delivered; n > 0 {
@@ -216,11 +216,11 @@ func TestAPasswordInAnImagesAddressIsNotLogged(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 		if l.LogContains(t, op.ID, "geheim") || strings.Contains(op.Error+op.Hint, "geheim") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Error("the password is in the log")
 		}
 		if op.State != fleet.Succeeded {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s at %q", op.State, op.Step)
 		}
 	})
@@ -231,8 +231,8 @@ func TestAPasswordInAnImagesAddressIsNotLogged(t *testing.T) {
 func TestAnUpgradeThatIsTriedAgainInstallsWhatIsWantedNow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
-		a.Luck, a.InstallersSucceed, a.PullTime = rand.New(rand.NewPCG(1, 1)), true, time.Minute
+		a := operationtest.NewSmallWithoutFaults(t)
+		a.FaultRand, a.InstallersSucceed, a.PullTime = rand.New(rand.NewPCG(1, 1)), true, time.Minute
 		a.StartEngine(t, workflow.Options{})
 		op := a.RunToStep(t, verb.Upgrade.Kind, "worker-1", `{"yes": true, "to": "v1.14.1"}`, "fetch the installer")
 		a.WaitForReason(t, op.ID, "to fetch the installer")

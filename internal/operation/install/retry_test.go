@@ -73,7 +73,7 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 				l.StartEngine(t, workflow.Options{MaxAttempts: 3, Backoff: 20 * time.Millisecond})
 				op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 				if op.State != fleet.Failed || op.Step != tc.step {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("%s at %q", op.State, op.Step)
 				}
 				tc.mend(l, m)

@@ -156,7 +156,7 @@ func failInstallAtLabels(t *testing.T) (*operationtest.Lab, fleet.Operation) {
 	}})
 	op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 	if op.State != fleet.Failed || op.Step != "label the node" {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Fatalf("it is %s at %q", op.State, op.Step)
 	}
 	return l, op
@@ -220,7 +220,7 @@ func TestASkippedInstallSurvivesDeath(t *testing.T) {
 			Within: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
 				for _, step := range []string{"wait for Kubernetes", "label the node"} {

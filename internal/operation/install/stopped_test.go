@@ -40,7 +40,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 0 })
 		time.Sleep(time.Minute) // ten simulated minutes
 		if n := disk.Written() - before; n != 0 || op.State != fleet.Cancelled {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s; %d bytes were written to the disk", op.State, n)
 		}
 		if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != fleet.Known {
@@ -82,7 +82,7 @@ func wantDisarmed(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 		t.Fatal(err)
 	}
 	if armed, err := d.RescueArmed(t.Context(), s.ProviderID); err != nil || armed || op.State != fleet.Cancelled {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Errorf("it is %s; armed is %v, %v", op.State, armed, err)
 	}
 }
@@ -162,7 +162,7 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 		}
 		op = l.Wait(t, op.ID, 60*time.Second)
 		if op.State != fleet.Failed || !strings.Contains(op.Error, "runs as a node") || !strings.Contains(op.Hint, "server adopt worker-1") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("an install over it is %s", op.State)
 		}
 		if m.Boots() != boots {

@@ -48,11 +48,11 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 		second := l.AddFormerNode(t, 2, "cp-2", "v1.14.0")
 		op := l.Wait(t, l.StartInstall(t, "cp-2").ID, time.Minute)
 		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "etcd has two members") || second.Boots() != 1 {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("it is %s after %d boots, and asks %q", op.State, second.Boots(), op.Question.Text)
 		}
 		if op = answerAndWait(t, l, op.ID, "cp-2", time.Minute); op.State != fleet.Succeeded || l.TalosVersion(t, "cp-2") != newest {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("it is %s, and runs %s", op.State, l.TalosVersion(t, "cp-2"))
 		}
 
@@ -81,7 +81,7 @@ func TestTheUpgradeOfAnInstallSurvivesDeath(t *testing.T) {
 			},
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded || l.TalosVersion(t, "cp-1") != machineconfig.NewestTalos() {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Errorf("the install is %s", op.State)
 				}
 			},

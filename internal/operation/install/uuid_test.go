@@ -201,7 +201,7 @@ func TestAnImpossibleUUIDRecoveryIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 30*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "no disk of server worker-1 has a Talos on it") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("%s: %s", op.State, op.Error)
 		}
 		if s := l.Server(t, "worker-1"); s.UUIDOverride != "" {

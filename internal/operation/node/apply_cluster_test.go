@@ -19,7 +19,7 @@ import (
 func TestAClusterGetsItsConfigNodeByNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		checkApplyCluster(t, operationtest.NewRunning(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))
+		checkApplyCluster(t, operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"))
 	})
 }
 
@@ -87,7 +87,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var l *operationtest.Lab
-				l = operationtest.NewRunning(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
+				l = operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
 					if c.what == "cut off" && op.Kind == verb.Apply.Kind && at == "give it the config" {
 						l.Unreachable.Store(l.Machine(t, "worker-1").IPv4.String())
 					}
@@ -108,7 +108,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 				}
 				all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID})
 				if err != nil || op.State != fleet.Asking || len(all) != 1 || !strings.Contains(all[0].Error, c.why) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Errorf("it is %s after %d nodes: %+v, %v", op.State, len(all), all, err)
 				}
 			})

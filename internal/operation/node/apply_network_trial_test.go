@@ -32,7 +32,7 @@ func wantFailure(t *testing.T, l *operationtest.Lab, op fleet.Operation, words .
 	op = l.Wait(t, op.ID, 10*time.Minute)
 	for _, w := range words {
 		if op.State != fleet.Failed || !strings.Contains(op.Error+" "+op.Hint, w) {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("it has not failed with %q", w)
 		}
 	}
@@ -60,7 +60,7 @@ func wantFirewall(t *testing.T, l *operationtest.Lab, name, subnet string, want 
 func TestAChangeOfTheNetworkIsProvenOnOneNodeFirst(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1", "worker-2")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1", "worker-2")
 		const yes, tries = `{"yes": true}`, "tries the config"
 
 		// The first node reverts the change, and the second never gets it.
@@ -115,7 +115,7 @@ func TestATrialOfTheNetworkSurvivesDeathAtEveryPoint(t *testing.T) {
 		t.Run(strings.ReplaceAll(subnet, "/", "-"), func(t *testing.T) {
 			t.Parallel()
 			workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
-				l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+				l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 				l.Ops.Engine.Stop(t.Context())
 				l.SetPatch(t, "firewall", firewallPatch(subnet))
 				return workflowtest.Scenario{
@@ -125,7 +125,7 @@ func TestATrialOfTheNetworkSurvivesDeathAtEveryPoint(t *testing.T) {
 					},
 					Check: func(t *testing.T, op fleet.Operation) {
 						if (op.State == fleet.Succeeded) != kept {
-							l.Dump(t, op)
+							l.LogOperation(t, op)
 							t.Errorf("it is %s", op.State)
 						}
 						wantFirewall(t, l, "control-plane-1", subnet, kept)

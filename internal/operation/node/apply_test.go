@@ -30,7 +30,7 @@ func applyConfig(t *testing.T, l *operationtest.Lab, actor, name, options string
 func TestAConfigIsAppliedInEveryMode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 		l.SetPatch(t, "swap", "machine: {sysctls: {vm.swappiness: \"1\"}}")
 		checkApplyModes(t, l)
 	})

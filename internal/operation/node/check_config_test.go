@@ -16,7 +16,7 @@ func TestRebootsAndUpgradesWarnOfAConfigThatFailsAfterTheBoot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name, upgrade = "control-plane-1", `{"image": "registry.example.com/installer:v1.14.1", "loseQuorum": true}`
-		l := operationtest.NewRunning(t, workflow.Options{}, name)
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, name)
 		id := l.Server(t, name).ID
 		saveUnchecked := func(text string) {
 			t.Helper()

@@ -76,11 +76,11 @@ func TestAPodThatStaysBlocksNoOtherEviction(t *testing.T) {
 		t.Run(pods, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				a := operationtest.NewCalm(t)
+				a := operationtest.NewSmallWithoutFaults(t)
 				a.Pods = []*operationtest.SmallPod{
 					{Name: "alone", Node: "worker-1", Blocked: true}, {Name: "web-1", Node: "worker-1", Service: "web"}, {Name: "web-2", Node: "worker-1", Service: "web"},
 				}
-				a.AfterStep(t, verb.Reboot, "move its pods", func(fleet.Operation) {
+				a.StartEngineWithHook(t, verb.Reboot, "move its pods", func(fleet.Operation) {
 					a.Mu.Lock()
 					defer a.Mu.Unlock()
 					for _, p := range a.Pods {

@@ -28,7 +28,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 		names := []string{"control-plane-1", "worker-1"}
 		c := l.CreateCluster(t, nil, names)
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
-		installs := []fleet.Operation{l.StartInstall(t, names[0]), l.StartPush(t, names[1])} // the worker has nowhere to fetch a config from
+		installs := []fleet.Operation{l.StartInstall(t, names[0]), l.StartPushInstall(t, names[1])} // the worker has nowhere to fetch a config from
 		for _, op := range installs {
 			l.WaitSuccess(t, op.ID)
 		}
@@ -72,7 +72,7 @@ func TestDisksOfRunningNodesAreEncrypted(t *testing.T) {
 			t.Fatal(err)
 		}
 		if op = l.Wait(t, op.ID, 5*time.Minute); op.State != fleet.Failed || !strings.Contains(op.Error, "does not get all keys of its settings onto its disks: STATE: ") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("with a key that nobody seals it is %s", op.State)
 		}
 		wantEncrypted(t, l, "worker-1", "EPHEMERAL", "STATE")
@@ -135,7 +135,7 @@ func wantEncrypted(t *testing.T, l *operationtest.Lab, name string, want ...stri
 func TestEncryptionNeverLosesTheQuorumPermanently(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		a.SetPatch(t, "ephemeral", volumePatch("EPHEMERAL", "{slot: 0, static: {passphrase: of-a-test}}"))
 		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
 			t.Fatal(err)
@@ -144,6 +144,6 @@ func TestEncryptionNeverLosesTheQuorumPermanently(t *testing.T) {
 		a.StartEngine(t, workflow.Options{})
 		_, err := a.Ops.Start(t.Context(), "test", verb.Encrypt.Kind, "control-plane-1", []byte(`{"yes": true, "loseQuorum": true}`))
 		operationtest.WantError(t, "the loss of one more copy", err, "cannot go on without control-plane-1", "bring back the other control planes first")
-		a.WantData(t, "control-plane-1")
+		a.WantNotWiped(t, "control-plane-1")
 	})
 }

@@ -16,7 +16,7 @@ import (
 func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
-		l, luck := operationtest.NewRunning(t, operationtest.CrashEverywhere(), names...), rand.New(rand.NewPCG(seed, 5))
+		l, luck := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), names...), rand.New(rand.NewPCG(seed, 5))
 		id := l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID
 		for happened := 0; ; {
 			time.Sleep(time.Duration(1+luck.IntN(8)) * time.Second / 2)
@@ -37,7 +37,7 @@ func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 				break
 			}
 			if happened > 1000 {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("it does not end: %s at %q, waiting for %s", op.State, op.Step, op.WaitingFor)
 			}
 			if happened++; happened > 12 { // no more faults after that

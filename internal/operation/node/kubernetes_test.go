@@ -80,7 +80,7 @@ func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 		f, err := l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "1.37.0"}`))
 		if err != nil || f.Problem != nil {
 			t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
@@ -184,7 +184,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 		l.SetPatch(t, "no-dns", "apiVersion: v1alpha1\nkind: KubeCoreDNSConfig\nenabled: false\n")
 		l.WaitSuccess(t, applyConfig(t, l, "test", "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID)
 		says := func(options, words string, deleted bool) {
@@ -217,11 +217,11 @@ func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1")
+				l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1")
 				l.Machine(t, tc.node).Fault(tc.fault)
 				op := l.Wait(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
 				if op.State != fleet.Asking || !strings.Contains(op.Question.Text, tc.words) || !strings.Contains(op.Question.Text, tc.node) {
-					l.Dump(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
 				}
 				if tc.later != "" && componentVersions(t, l, "control-plane-1")[tc.later] != "v1.36.3" {
@@ -245,7 +245,7 @@ func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 		l.Ops.Pace = 15 // gates are checked again after a minute, at any pace
 		if _, err := l.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "nodes"}); err != nil {
 			t.Fatal(err)
@@ -260,7 +260,7 @@ func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 		readyAfter(1e9)
 		op := l.Wait(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
 		if op.State != fleet.Failed || !strings.Contains(op.Error, "waited 2 min for kube-proxy v1.37.0 to run on all nodes") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("it is %s: %s", op.State, op.Error)
 		}
 		readyAfter(0)
@@ -275,7 +275,7 @@ func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 func TestAnUpgradeOfKubernetesRefusesWhatDoesNotFit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 		start := func(options string) error {
 			_, err := l.Ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(options))
 			return err

@@ -20,7 +20,7 @@ const nextPatch = "v1.36.4"
 // runs the abandoned version.
 func TestAnAbandonedKubernetesUpgradeDoesNotResume(t *testing.T) {
 	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
-		a := operationtest.NewSettled(t, seed)
+		a := operationtest.NewSmallInSync(t, seed)
 		a.Start(t, verb.Kubernetes, "prod", `{"yes": true, "to": "`+nextPatch+`"}`)
 		for !a.ClusterRecord(t).KubernetesUpgrade.Has(fleet.APIServer) {
 			time.Sleep(a.Ops.Paced(time.Second))
@@ -54,7 +54,7 @@ func disturbKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	t.Helper()
 	start := func(kind, name, options string) {
 		op, err := a.Ops.Start(t.Context(), "test", kind, name, []byte(options))
-		a.Record("%s %s %s: %s %v", kind, name, options, op.ID, err)
+		a.RecordEvent("%s %s %s: %s %v", kind, name, options, op.ID, err)
 	}
 	switch a.Rand.IntN(6) {
 	case 0:
@@ -67,11 +67,11 @@ func disturbKubernetes(t *testing.T, a *operationtest.SmallLab) {
 			t.Fatal(err)
 		}
 		first := all[len(all)-1]
-		a.Record("%s: retry: %v", first.ID, a.Ops.Retry(t.Context(), "test", first.ID))
+		a.RecordEvent("%s: retry: %v", first.ID, a.Ops.Retry(t.Context(), "test", first.ID))
 	case 3:
 		a.InjectFault()
 	default:
-		a.Record("the nodes are looked at: %v", a.Reconciler.LookAtNodes(t.Context()))
+		a.RecordEvent("the nodes are looked at: %v", a.Reconciler.LookAtNodes(t.Context()))
 	}
 }
 
@@ -79,7 +79,7 @@ func cancelAll(t *testing.T, a *operationtest.SmallLab) {
 	t.Helper()
 	for ops := a.ActiveOperations(t); len(ops) > 0; ops = a.ActiveOperations(t) {
 		for _, op := range ops {
-			a.Record("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
+			a.RecordEvent("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
 		}
 		time.Sleep(time.Second)
 	}

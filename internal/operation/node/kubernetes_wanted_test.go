@@ -37,7 +37,7 @@ func cancelHalfWay(t *testing.T, a *operationtest.SmallLab, kind, options, versi
 func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSettled(t, 1)
+		a := operationtest.NewSmallInSync(t, 1)
 		first := cancelHalfWay(t, a, verb.UpgradeCluster.Kind, `{"yes": true, "kubernetes": "`+nextPatch+`"}`, nextPatch)
 		if says := a.ClusterRecord(t).KubernetesProgress(nil); says != "half-way to "+nextPatch {
 			t.Errorf("the record says %q", says)
@@ -63,7 +63,7 @@ func TestAnUpgradeOfKubernetesGoesBackWithinAMinor(t *testing.T) {
 func TestAKubernetesDowngradeWaitsForEveryControlPlane(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSettled(t, 1)
+		a := operationtest.NewSmallInSync(t, 1)
 		cancelHalfWay(t, a, verb.Kubernetes.Kind, `{"yes": true, "to": "`+nextPatch+`"}`, nextPatch)
 		n := a.Nodes[slices.IndexFunc(a.Nodes, func(n *operationtest.SmallNode) bool { return n.KubernetesVersion(fleet.APIServer) == nextPatch })]
 		ahead := n.RunningConfig
@@ -85,7 +85,7 @@ func TestAKubernetesDowngradeWaitsForEveryControlPlane(t *testing.T) {
 func TestPartsThatWereLeftAheadAreTakenBackOrNamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSettled(t, 1)
+		a := operationtest.NewSmallInSync(t, 1)
 		for _, tc := range []struct{ ahead, says string }{{nextPatch, "half-way back from v1.36.4"}, {"v1.37.0", "half-way to v1.37.0"}} {
 			if err := a.Store.SetKubernetes(t.Context(), a.Cluster, operationtest.SmallKubernetes, "", fleet.KubernetesUpgrade{Version: tc.ahead, Components: []string{fleet.APIServer}}); err != nil {
 				t.Fatal(err)

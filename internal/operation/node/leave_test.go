@@ -66,7 +66,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 	l.Machine(t, name).PowerCut() // before anything is deleted
 	l.Machine(t, name).PowerOn()
 	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "is not wiped: it has rebooted, and runs as the same node") {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Fatalf("it came back with its data, and its reset is %s: %s", op.State, op.Error)
 	}
 	if l.KubeNode(t, name).Unschedulable {
@@ -173,7 +173,7 @@ func TestALostNodeLeavesThoughTheProgramDies(t *testing.T) {
 func TestALeavingControlPlaneWaitsForTheOthers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		other := a.Node("control-plane-1").Machine.IPv4.String() + ":50000"
 		var looks atomic.Int64
 		a.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
@@ -199,12 +199,12 @@ func TestALeavingControlPlaneWaitsForTheOthers(t *testing.T) {
 func TestANodeThatCameBackIsNotLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		operationtest.LoseNodes("control-plane-3")(a)
-		a.AfterStep(t, verb.Leave, "look at the node", func(fleet.Operation) {
+		a.StartEngineWithHook(t, verb.Leave, "look at the node", func(fleet.Operation) {
 			a.CutPower(a.Node("control-plane-2"))
 			a.Sleep(10 * time.Second)
 		})

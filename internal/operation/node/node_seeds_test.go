@@ -38,7 +38,7 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 	a.Heal()
 	for n := 0; len(a.ActiveOperations(t)) > 0; n++ {
 		if n == 2000 {
-			a.Violation("an operation does not end")
+			a.RecordViolation("an operation does not end")
 			break
 		}
 		a.Sleep(20 * time.Second)
@@ -47,7 +47,7 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 	}
 	a.Sleep(10 * time.Minute)
 	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
-		a.Violation("%v", err)
+		a.RecordViolation("%v", err)
 	}
 	checkCordons(t, a)
 	a.CheckRecords(t)
@@ -100,7 +100,7 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 			op, err := a.TryStart(t, kind.Kind, name, options)
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
-			a.Record("%s %s %s: %s %v", kind.Kind, name, options, op.ID, err)
+			a.RecordEvent("%s %s %s: %s %v", kind.Kind, name, options, op.ID, err)
 			if err != nil && fleet.KindOf(err) == fleet.Internal {
 				a.Violations = append(a.Violations, err.Error())
 			}
@@ -119,10 +119,10 @@ func checkCordons(t testing.TB, a *operationtest.SmallLab) {
 		}
 		// A cancelled reset leaves its cordon on a node that is going down. If the node comes back, the next reconcile notices.
 		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
-			a.Record("nobody looks at the nodes: %v", err)
+			a.RecordEvent("nobody looks at the nodes: %v", err)
 		}
 		if !a.IsCordonExplained(t, n) {
-			a.Violation("%s is cordoned, and no operation says so", n.Name)
+			a.RecordViolation("%s is cordoned, and no operation says so", n.Name)
 		}
 	}
 }

@@ -87,9 +87,9 @@ func (a *renameScenario) saveNamePatch(t *testing.T, server string) {
 	layer, name := layers[a.Rand.IntN(len(layers))], []string{"db-3", "worker-1", "${hostname}"}[a.Rand.IntN(3)]
 	patch := fleet.Patch{Name: "name", Text: fmt.Sprintf(namingPatches[a.Rand.IntN(len(namingPatches))], name)}
 	_, err := a.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.Save{NextInstall: a.Rand.IntN(2) == 0})
-	a.Record("save %q in %s: %v", patch.Text, layer, err)
+	a.RecordEvent("save %q in %s: %v", patch.Text, layer, err)
 	if err != nil && !strings.Contains(err.Error(), "knows the node by another name") {
-		a.Violation("refused for another reason: %v", err)
+		a.RecordViolation("refused for another reason: %v", err)
 	}
 }
 
@@ -103,7 +103,7 @@ func (a *renameScenario) startRandom(t *testing.T, server string) {
 			op, err := a.TryStart(t, kind, name, `{"yes": true, "pods": "leave"}`)
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
-			a.Record("%s %s: %s %v", kind, name, op.ID, err)
+			a.RecordEvent("%s %s: %s %v", kind, name, op.ID, err)
 		})
 	}
 	people.Wait()
@@ -128,7 +128,7 @@ func (a *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) 
 		t.Fatal(err)
 	}
 	n.BootConfig, a.renamed[n] = n.RunningConfig, rename{operationtest.RegisteredName(n.RunningConfig), time.Now()}
-	a.Record("%s is called %s now", n.Name, operationtest.RegisteredName(n.RunningConfig))
+	a.RecordEvent("%s is called %s now", n.Name, operationtest.RegisteredName(n.RunningConfig))
 }
 
 // checkNames records a violation if the manager renamed a node. Even restoring its former name stops its pods.

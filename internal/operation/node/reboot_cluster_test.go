@@ -18,7 +18,7 @@ import (
 func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{}, "control-plane-1", "worker-1")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1")
 		c, err := l.Store.Cluster(t.Context(), "prod")
 		if err != nil {
 			t.Fatal(err)

@@ -29,7 +29,7 @@ import (
 func TestNodesAreRebootedDrainedAndSwitchedOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunning(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
 		l.Machine(t, "control-plane-2").PowerCut()
 		checkReboots(t, l)
 		checkWorkersRebootInTurn(t, l)
@@ -197,7 +197,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 		op := l.Wait(t, id, 60*time.Second)
 		for _, words := range text {
 			if op.State != fleet.Asking || !strings.Contains(op.Question.Text, words) {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("it is %s, and asks %q", op.State, op.Question.Text)
 			}
 		}

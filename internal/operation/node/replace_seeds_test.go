@@ -39,7 +39,7 @@ func (a *replaceScenario) run(t *testing.T) {
 	op := a.Start(t, verb.Replace, a.old.Name, `{"yes": true, "with": "spare-1", "keepName": true, "pods": "stop"}`)
 	for round := 0; !a.written.Load(); round++ {
 		if round == 400 {
-			a.Violation("the successor is never installed")
+			a.RecordViolation("the successor is never installed")
 			break
 		}
 		switch a.Healed = round > 25; {
@@ -49,12 +49,12 @@ func (a *replaceScenario) run(t *testing.T) {
 			a.Crash.WritesLeft.Store(int64(1 + a.Rand.IntN(20)))
 		case a.Rand.IntN(12) == 0:
 			_, err := a.TryStart(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true, "pods": "stop"}`)
-			a.Record("reboot control-plane-1: %v", err)
+			a.RecordEvent("reboot control-plane-1: %v", err)
 		}
 		a.Sleep(time.Duration(5+a.Rand.IntN(20)) * time.Second)
 		a.Supervise(t, a.Healed || a.Rand.IntN(5) == 0)
 		if !a.diskConfirmed.Load() && !a.oldIsIntact() {
-			a.Violation("%s has left while the disk of its successor is not settled", a.old.Name)
+			a.RecordViolation("%s has left while the disk of its successor is not settled", a.old.Name)
 			break
 		}
 	}
@@ -63,7 +63,7 @@ func (a *replaceScenario) run(t *testing.T) {
 
 func (a *replaceScenario) retryIfStopped(t *testing.T, id string) {
 	if op, err := a.Store.Operation(t.Context(), id); err == nil && op.State.IsFinal() {
-		a.Record("retry at %q: %v", op.Step, a.Ops.Retry(t.Context(), "test", id))
+		a.RecordEvent("retry at %q: %v", op.Step, a.Ops.Retry(t.Context(), "test", id))
 	}
 }
 
@@ -95,7 +95,7 @@ func (a *replaceScenario) write(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	if s.Hostname() != a.old.Name || a.oldIsIntact() {
-		a.Violation("the successor is installed as %s; %s is still a member: %t", s.Hostname(), a.old.Name, a.oldIsIntact())
+		a.RecordViolation("the successor is installed as %s; %s is still a member: %t", s.Hostname(), a.old.Name, a.oldIsIntact())
 	}
 	a.written.Store(true)
 	return nil

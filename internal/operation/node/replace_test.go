@@ -148,7 +148,7 @@ func checkReplaceKeepingName(t *testing.T, l *operationtest.Lab) {
 func TestAServerGetsThePrivateAddressOfAnotherOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		a.Cluster.PrivateNetwork, a.Cluster.Endpoint = "10.0.0.0/16", "https://10.0.0.1:6443"
 		if err := a.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: a.Cluster.ID}, a.Cluster); err != nil {
 			t.Fatal(err)
@@ -167,7 +167,7 @@ func TestAServerGetsThePrivateAddressOfAnotherOne(t *testing.T) {
 		a.StartManager(t)
 		op := a.Start(t, verb.Replace, "control-plane-1", `{"yes": true, "with": "spare-1", "keepAddress": true}`)
 		if op = a.Wait(t, op.ID, 30*time.Minute); op.State != fleet.Succeeded {
-			a.Dump(t, op)
+			a.LogOperation(t, op)
 			t.Fatalf("it is %s", op.State)
 		}
 		wantServer(t, a, "control-plane-1", fleet.Known, false)
@@ -203,9 +203,9 @@ func TestAReplacementSurvivesDeathAtEveryPoint(t *testing.T) {
 func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		var lostHint fleet.Operation
-		a.AfterStep(t, verb.Replace, "label the new node", func(fleet.Operation) {
+		a.StartEngineWithHook(t, verb.Replace, "label the new node", func(fleet.Operation) {
 			lostHint = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
 			a.WaitUntil(t, lostHint.ID, time.Hour, workflowtest.Final)
 		})
@@ -213,6 +213,6 @@ func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")
 		wantServer(t, a, "spare-1", fleet.Known, false)
 		wantServer(t, a, "worker-1", fleet.Ready, true)
-		a.WantData(t, "worker-1")
+		a.WantNotWiped(t, "worker-1")
 	})
 }

@@ -67,7 +67,7 @@ func (a *wipeScenario) run(t testing.TB) {
 	a.Heal()
 	for n := 0; len(a.ActiveOperations(t)) > 0; n++ {
 		if n == 500 {
-			a.Violation("an operation does not end")
+			a.RecordViolation("an operation does not end")
 			break
 		}
 		a.Sleep(20 * time.Second)
@@ -97,7 +97,7 @@ func (a *wipeScenario) startRandom(t testing.TB) {
 			op, err := a.TryStart(t, kind.Kind, name, `{"yes": true, "pods": "stop", `+options+`}`)
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
-			a.Record("%s %s %s: %s %v", kind.Kind, name, options, op.ID, err)
+			a.RecordEvent("%s %s %s: %s %v", kind.Kind, name, options, op.ID, err)
 		})
 	}
 	people.Wait()
@@ -117,7 +117,7 @@ func (a *wipeScenario) interruptResets() {
 		}
 		a.CutPower(n)
 		if a.Rand.IntN(2) == 0 {
-			a.Record("the spare has the address of %s", n.Name)
+			a.RecordEvent("the spare has the address of %s", n.Name)
 			a.hijackedAddress.Store(n.Machine.IPv4.String())
 		}
 		n.Machine.PowerOn()

@@ -85,7 +85,7 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := newWipeScenario(t, 1)
-		a.Luck = nil
+		a.FaultRand = nil
 		a.StartManager(t)
 		n := a.Node("worker-1")
 		a.hijackedAddress.Store(n.Machine.IPv4.String())
@@ -147,7 +147,7 @@ func TestAResetSurvivesDeathAtEveryPoint(t *testing.T) {
 func TestAResetThatWasOvertakenIsNotRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		a.StartManager(t)
 		first := a.RunToStep(t, verb.Reset.Kind, "worker-2", `{"yes": true, "pods": "stop", "volumes": "/dev/sdb-1"}`, "wait for Talos")
 		if err := a.Ops.Cancel(t.Context(), "test", first.ID); err != nil {

@@ -19,7 +19,7 @@ import (
 func TestANodeThatMayRollBackGetsNoIncompatibleConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		recordDiskVersions(t, a, "v1.14.0", "v1.13.9")
 		a.SetPatch(t, "new", newInTalos14)
 		for _, trial := range []bool{true, false} {
@@ -141,7 +141,7 @@ func TestARollbackUsesTheVersionOnTheDisk(t *testing.T) {
 func TestANodeThatMayRollBackKeepsNoIncompatibleConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewCalm(t)
+		a := operationtest.NewSmallWithoutFaults(t)
 		recordDiskVersions(t, a, "v1.14.0", "v1.13.9")
 		a.SetPatch(t, "new", newInTalos14)
 		setWorkerConfig(t, a, operationtest.SmallKubernetes, true)

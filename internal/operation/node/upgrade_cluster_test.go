@@ -78,7 +78,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	t.Cleanup(api.Stop)
 	api.StartControllers(t)
 	admin := api.Admin(t)
-	a := operationtest.NewSmallAt(t, 0, 20)
+	a := operationtest.NewSmallWithSpeed(t, 0, 20)
 	a.WithExactPolling() // time is real here
 	a.InstallersSucceed = true
 

@@ -54,7 +54,7 @@ func checkRollbackWithoutUpgrade(t *testing.T, l *operationtest.Lab) {
 	op := l.Start(t, verb.Rollback, "worker-1", `{"yes": true, "pods": "leave"}`)
 	op = l.Wait(t, op.ID, 60*time.Second)
 	if op.State != fleet.Failed || !strings.Contains(op.Error, "has no other Talos on its disk than v1.13.9") || !strings.Contains(op.Hint, "talos-manager server upgrade worker-1") {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Errorf("without another Talos, it is %s: %s; %s", op.State, op.Error, op.Hint)
 	}
 	if got := l.TalosVersion(t, "worker-1"); got != "v1.13.9" || l.KubeNode(t, "worker-1").Unschedulable {
@@ -79,7 +79,7 @@ func checkCancelAfterInstall(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	op := l.Wait(t, l.StartAs(t, operationtest.CancelActor, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID, 60*time.Second)
 	if op.State != fleet.Cancelled {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Fatalf("cancelled, it is %s", op.State)
 	}
 	l.WantLog(t, op, "Talos v1.14.1 is installed on worker-1, and runs from its next reboot on: talos-manager server reboot worker-1")
@@ -124,7 +124,7 @@ func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 		}
 		op := l.Wait(t, id, 5*time.Minute)
 		if op.State != fleet.Failed || !strings.Contains(op.Error, "Talos on worker-1 to answer") {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("with a kernel that hangs, it is %s: %s", op.State, op.Error)
 		}
 		if next := "talos-manager server leave worker-1 --lost, then talos-manager server assign worker-1 --cluster prod --role worker, then talos-manager server install worker-1"; !hard && !strings.Contains(op.Hint, next) {

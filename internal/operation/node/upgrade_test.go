@@ -63,7 +63,7 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 		op := l.Wait(t, id, 60*time.Second)
 		for _, words := range text {
 			if op.State != fleet.Failed || !strings.Contains(op.Error+" "+op.Hint, words) {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("it is %s and does not say %q: %s; %s", op.State, words, op.Error, op.Hint)
 			}
 		}
@@ -143,7 +143,7 @@ func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 				a.Mu.Lock()
 				defer a.Mu.Unlock()
 				if op.State != fleet.Succeeded || n.Talos != "v1.14.1" || n.OtherTalos != operationtest.SmallTalos || n.Cordoned || len(a.Violations) > 0 {
-					a.Dump(t, op)
+					a.LogOperation(t, op)
 					t.Errorf("the upgrade is %s; %s runs %s, has %s beside it, and is cordoned: %t; wrong: %q", op.State, n.Name, n.Talos, n.OtherTalos, n.Cordoned, a.Violations)
 				}
 			},
@@ -176,7 +176,7 @@ func checkRollback(t *testing.T, l *operationtest.Lab) {
 		}
 		l.WaitSuccessAfterCrashes(t, op.ID)
 		if got := l.TalosVersion(t, "worker-1"); got != c.runs || l.KubeNode(t, "worker-1").Unschedulable {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("the worker runs %s, not %s", got, c.runs)
 		}
 	}

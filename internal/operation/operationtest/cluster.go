@@ -19,8 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Secrets returns the secrets that all clusters share, because new RSA keys take a second. They are valid from before the year 2000, when
-// the clock of a bubble begins.
+// Secrets returns the secrets that all clusters share, because generating RSA keys takes a second. They are valid from before
+// the year 2000, when the clock of a synctest bubble starts.
 var Secrets = sync.OnceValues(func() ([]byte, error) {
 	return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC))
 })
@@ -101,8 +101,8 @@ func (l *Lab) WaitBooted(t testing.TB, name string) *world.Machine {
 	return m
 }
 
-// NewRunning returns a lab with a running engine, and a cluster of these Cloud servers on Kubernetes v1.36.3.
-func NewRunning(t *testing.T, o workflow.Options, names ...string) *Lab {
+// NewWithRunningCluster returns a lab with a running engine, and a cluster of these Cloud servers on Kubernetes v1.36.3.
+func NewWithRunningCluster(t *testing.T, o workflow.Options, names ...string) *Lab {
 	t.Helper()
 	l := New(t)
 	l.StartEngine(t, o)
@@ -110,7 +110,7 @@ func NewRunning(t *testing.T, o workflow.Options, names ...string) *Lab {
 	return l
 }
 
-// NewRunningVersions is NewRunning with other versions, and with an engine that obeys CrashActor and CancelActor.
+// NewRunningVersions is NewWithRunningCluster with other versions, and with an engine that obeys CrashActor and CancelActor.
 func NewRunningVersions(t *testing.T, talos, kubernetes string, names ...string) *Lab {
 	t.Helper()
 	l := New(t)

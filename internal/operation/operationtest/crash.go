@@ -31,7 +31,7 @@ func CrashAfterSteps() func(op fleet.Operation, step string) error {
 	}
 }
 
-// CrashEverywhere returns engine options that add to CrashAfterSteps a crash before each of the first writes of a step.
+// CrashEverywhere returns engine options that crash as CrashAfterSteps does, and also before each of a step's first three writes.
 func CrashEverywhere() workflow.Options {
 	var mu sync.Mutex
 	writes := map[string]int{}
@@ -41,7 +41,7 @@ func CrashEverywhere() workflow.Options {
 		if op.Actor != CrashActor || op.State != fleet.Running {
 			return nil
 		}
-		writes[op.Kind+step]++ // the next one is the same again
+		writes[op.Kind+step]++ // the write is repeated after the crash
 		if n := writes[op.Kind+step]; n > 5 || n%2 == 0 {
 			return nil
 		}
@@ -49,12 +49,12 @@ func CrashEverywhere() workflow.Options {
 	}}
 }
 
-// KillEverywhere kills the manager at every point of an operation on a small cluster, or only within steps if there are any. The
+// KillEverywhere crashes the manager at every point of an operation on a small cluster, or only in the given steps. The
 // operation must succeed, the records must match the nodes, and no node may stay cordoned. before and check may be nil.
 func KillEverywhere(t *testing.T, v verb.Verb, name, options string, before func(*SmallLab), steps []string, check func(*testing.T, *SmallLab)) {
 	t.Helper()
 	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
-		a := NewCalm(t)
+		a := NewSmallWithoutFaults(t)
 		if before != nil {
 			before(a)
 		}
@@ -70,7 +70,7 @@ func KillEverywhere(t *testing.T, v verb.Verb, name, options string, before func
 			},
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
-					a.Dump(t, op)
+					a.LogOperation(t, op)
 					t.Fatalf("it is %s", op.State)
 				}
 				a.CheckRecords(t)
@@ -95,8 +95,8 @@ func (l *Lab) CancelAfterStep(t *testing.T, step string) {
 	}})
 }
 
-// AfterStep starts an engine that calls do once, when an operation of this verb has finished the step.
-func (l *Lab) AfterStep(t *testing.T, v verb.Verb, step string, do func(op fleet.Operation)) {
+// StartEngineWithHook starts an engine that calls do once, when an operation of this verb has finished the step.
+func (l *Lab) StartEngineWithHook(t *testing.T, v verb.Verb, step string, do func(op fleet.Operation)) {
 	t.Helper()
 	var done atomic.Bool
 	l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {

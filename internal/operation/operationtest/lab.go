@@ -48,7 +48,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// How many times faster than the test's clock the simulated world runs.
+// Speeds of the simulated world, as multiples of the test's clock.
 const (
 	Speed     = 60
 	FastSpeed = 4 * Speed // for tests that wait for timeouts
@@ -80,7 +80,7 @@ type Lab struct {
 	Unreachable  atomic.Value                          // an IP address that the manager cannot dial, although the machine is up
 	FailDial     atomic.Value                          // a func(addr string) bool that makes single dials fail
 	WrapDriver   func(provider.Driver) provider.Driver // may be nil
-	InstallSteps []workflow.Step                       // replace the steps of an install, unless nil
+	InstallSteps []workflow.Step                       // if not nil, these replace the steps of an install
 	exactPolling bool
 	conns        sync.Map // the address of each connection that Dial has opened
 }
@@ -245,7 +245,7 @@ func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
 // NewEngine returns an engine for all operations, which is not started yet.
 func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 	o.SingleReplica = true
-	o.Poll = cmp.Or(o.Poll, time.Second) // it is told of jobs, and a test's clock has many seconds
+	o.Poll = cmp.Or(o.Poll, time.Second) // jobs wake the engine, and a test spans many simulated seconds
 	if !l.exactPolling {
 		o.WaitInterval = growQuickly
 	}

@@ -46,13 +46,13 @@ func EachSeed(t *testing.T, n uint64, test func(t *testing.T, seed uint64)) {
 	}
 }
 
-// Record adds an event to the list that is logged if the test fails.
-func (a *SmallLab) Record(format string, args ...any) {
+// RecordEvent adds an event to the list that is logged if the test fails.
+func (a *SmallLab) RecordEvent(format string, args ...any) {
 	a.events = append(a.events, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 }
 
-// Violation records that a safety rule was violated.
-func (a *SmallLab) Violation(format string, args ...any) {
+// RecordViolation records that a safety rule was violated.
+func (a *SmallLab) RecordViolation(format string, args ...any) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
 	a.Violations = append(a.Violations, fmt.Sprintf(format, args...))
@@ -71,16 +71,16 @@ func (a *SmallLab) InjectFault() {
 	switch what {
 	case 1:
 		n.Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
-		a.Record("%s does not boot any more", n.Name)
+		a.RecordEvent("%s does not boot any more", n.Name)
 	case 2:
 		a.apiDownUntil = lasts
-		a.Record("the Kubernetes API is silent until %s", lasts.Format(time.TimeOnly))
+		a.RecordEvent("the Kubernetes API is silent until %s", lasts.Format(time.TimeOnly))
 	case 3:
 		a.etcdSlowUntil = lasts
-		a.Record("etcd is slow until %s", lasts.Format(time.TimeOnly))
+		a.RecordEvent("etcd is slow until %s", lasts.Format(time.TimeOnly))
 	default:
 		a.Crash.WritesLeft.Store(int64(1 + a.Rand.IntN(30)))
-		a.Record("the program is about to die")
+		a.RecordEvent("the program is about to die")
 	}
 }
 
@@ -92,11 +92,11 @@ func (a *SmallLab) Heal() {
 		n.lagsUntil = time.Time{}
 	}
 	a.Healed = true
-	a.Record("all is mended")
+	a.RecordEvent("all is mended")
 	a.Mu.Unlock()
 	for _, n := range a.Nodes {
 		a.Mu.Lock()
-		lost := n.accident && !n.Machine.On()
+		lost := n.faultInjected && !n.Machine.On()
 		a.Mu.Unlock()
 		hangs := n.Machine.Faulty().TalosNeverComes && n.Machine.On() && n.Machine.System() == nil
 		n.Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
@@ -119,12 +119,12 @@ func (a *SmallLab) ActiveOperations(t testing.TB) []fleet.Operation {
 	return slices.DeleteFunc(all, func(op fleet.Operation) bool { return op.State.IsFinal() })
 }
 
-// Supervise restarts a crashed manager and acts as an operator: it answers questions if answers is set, and cancels and retries at
-// random.
-func (a *SmallLab) Supervise(t testing.TB, answers bool) {
+// Supervise restarts a crashed manager and acts as a user: it answers questions if answerQuestions is set, and cancels and
+// retries operations at random.
+func (a *SmallLab) Supervise(t testing.TB, answerQuestions bool) {
 	t.Helper()
 	if a.Crash.Dead.Load() {
-		a.Record("the program died, and starts again")
+		a.RecordEvent("the program died, and starts again")
 		a.StartManager(t)
 	}
 	all, err := a.Store.Operations(t.Context(), store.OperationFilter{ClusterID: a.Cluster.ID})
@@ -133,7 +133,7 @@ func (a *SmallLab) Supervise(t testing.TB, answers bool) {
 	}
 	for _, op := range all {
 		switch {
-		case op.State == fleet.Asking && answers:
+		case op.State == fleet.Asking && answerQuestions:
 			answer := op.Question.Answers[0]
 			if can := func(answer string) bool { return a.Healed && slices.Contains(op.Question.Answers, answer) }; can("leave") {
 				answer = "leave"
@@ -142,12 +142,12 @@ func (a *SmallLab) Supervise(t testing.TB, answers bool) {
 			} else if len(op.Question.Answers) > 1 {
 				answer = op.Question.Answers[a.Rand.IntN(len(op.Question.Answers))]
 			}
-			a.Record("%s: answer %s: %v", op.ID, answer, a.Ops.Approve(t.Context(), "test", op.ID, answer))
+			a.RecordEvent("%s: answer %s: %v", op.ID, answer, a.Ops.Approve(t.Context(), "test", op.ID, answer))
 		case a.Healed:
 		case !op.State.IsFinal() && a.Rand.IntN(12) == 0:
-			a.Record("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
+			a.RecordEvent("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
 		case (op.State == fleet.Failed || op.State == fleet.Cancelled) && a.Rand.IntN(8) == 0:
-			a.Record("%s: retry at %q: %v", op.ID, op.Step, a.Ops.Retry(t.Context(), "test", op.ID))
+			a.RecordEvent("%s: retry at %q: %v", op.ID, op.Step, a.Ops.Retry(t.Context(), "test", op.ID))
 		}
 	}
 }
@@ -169,7 +169,7 @@ func (a *SmallLab) IsCordonExplained(t testing.TB, n *SmallNode) bool {
 	defer a.Mu.Unlock()
 	says := func(op fleet.Operation) bool {
 		drains := op.Kind == verb.Drain.Kind && (op.State == fleet.Succeeded || !op.State.IsFinal())
-		leaves := time.Since(op.FinishedAt) < a.Ops.Paced(2*time.Minute) // it may be on its way
+		leaves := time.Since(op.FinishedAt) < a.Ops.Paced(2*time.Minute) // the node may still be shutting down
 		return drains || op.ID == holder && (!op.State.IsFinal() || leaves || a.lastOutage.After(op.CreatedAt))
 	}
 	return !n.Cordoned || n.cordonedBy != holder || slices.ContainsFunc(all, says)
@@ -202,7 +202,7 @@ func (a *SmallLab) CheckViolations(t testing.TB) {
 	}
 	for _, op := range all {
 		t.Logf("%s %s of %s is %s at %q", op.ID, op.Kind, op.ServerID, op.State, op.Step)
-		a.Dump(t, op)
+		a.LogOperation(t, op)
 	}
 	t.Error(strings.Join(slices.Compact(a.Violations), "\n"))
 }
@@ -236,8 +236,8 @@ func (a *SmallLab) CheckRecords(t testing.TB) {
 	}
 }
 
-// WantData checks that nothing on these nodes was ever wiped.
-func (a *SmallLab) WantData(t *testing.T, names ...string) {
+// WantNotWiped checks that nothing on these nodes was ever wiped.
+func (a *SmallLab) WantNotWiped(t *testing.T, names ...string) {
 	t.Helper()
 	a.Mu.Lock()
 	defer a.Mu.Unlock()

@@ -47,60 +47,60 @@ import (
 type SmallCluster struct {
 	World *world.World
 	ca    []byte
-	cert  tls.Certificate // of every server
+	cert  tls.Certificate // shared by all servers
 
 	Mu                sync.Mutex
 	Nodes             []*SmallNode
 	Pods              []*SmallPod
 	Leader            uint64
 	term              uint64
-	joined            uint64                         // how many have joined etcd since it began
-	apiDownUntil      time.Time                      // until when the Kubernetes API answers nobody
-	etcdSlowUntil     time.Time                      // until when etcd lags behind on who comes back
-	lastOutage        time.Time                      // when the Kubernetes API last did not answer
-	ShutdownDelay     time.Duration                  // that a node runs on which was told to stop; 0: some seconds
-	Violations        []string                       // what must never happen, and did
-	PullTime          time.Duration                  // that an image takes to be fetched
-	Luck              *rand.Rand                     // of installers
-	API               http.Handler                   // Kubernetes, if it is another one than this
-	OnKubelet         func(n *SmallNode, ready bool) // what a kubelet says there
-	InstallersSucceed bool                           // they need none
+	joined            uint64 // number of members that have joined etcd since it started
+	apiDownUntil      time.Time
+	etcdSlowUntil     time.Time                      // until then, a returning member lags behind
+	lastOutage        time.Time                      // when a Kubernetes API request last failed
+	ShutdownDelay     time.Duration                  // how long a node keeps running after a stop request; 0 means a few seconds
+	Violations        []string                       // violated safety rules
+	PullTime          time.Duration                  // duration of an image pull
+	FaultRand         *rand.Rand                     // decides which installers and resets fail
+	API               http.Handler                   // if set, replaces the built-in Kubernetes API
+	OnKubelet         func(n *SmallNode, ready bool) // called when a kubelet starts or stops
+	InstallersSucceed bool                           // disables random installer failures
 }
 
 // SmallNode is a node of a SmallCluster, running or not. The cluster's Mu guards it.
 type SmallNode struct {
-	c        *SmallCluster
-	Name     string
-	Machine  *world.Machine
-	plane    bool
-	MemberID uint64 // of its member
+	c            *SmallCluster
+	Name         string
+	Machine      *world.Machine
+	controlPlane bool
+	MemberID     uint64 // in etcd
 
-	BootID                    string    // id
-	Voting                    bool      // its member answers and votes
-	lagsUntil                 time.Time // until when it has to catch up
-	size                      int64     // of its database
+	BootID                    string    // "" while the node is down
+	Voting                    bool      // its etcd member runs and votes
+	lagsUntil                 time.Time // its etcd member is catching up until then
+	dbSize                    int64
 	KubeletUp                 bool
-	lastHeartbeat             time.Time // when its kubelet was last heard
-	reportedBootID            string    // id of the boot that Kubernetes knows of
-	Deleted                   bool      // Kubernetes has no object of it
+	lastHeartbeat             time.Time // of its kubelet
+	reportedBootID            string    // the boot ID that Kubernetes has
+	Deleted                   bool      // Kubernetes has no Node object for it
 	Cordoned                  bool
-	cordonedBy                string // who cordoned it, as the annotation says
-	version                   int
-	accident                  bool      // it is down, or is about to be, because of what this test did
-	downSince                 time.Time // since when it does not vote
+	cordonedBy                string // value of cordonedByAnnotation
+	resourceVersion           int
+	faultInjected             bool      // the test, not the manager, took it down
+	downSince                 time.Time // when it stopped voting
 	halt                      chan world.Halt
 	RunningConfig, BootConfig config.Provider
-	Configs                   []config.Provider // the config of the settings, and three that differ from it
+	Configs                   []config.Provider // the rendered config, and three variants
 	sharesConfig              bool              // Configs are another worker's, so their hostname is not its own
 	smallSystems
 	smallData
 }
 
-// smallTimes are those of a node, in the world.
+// Startup times of a node, in simulated time.
 const (
-	smallBoot    = 6 * time.Second
-	smallEtcd    = 2 * time.Second
-	smallKubelet = 3 * time.Second
+	smallBootTime         = 6 * time.Second
+	smallEtcdStartTime    = 2 * time.Second
+	smallKubeletStartTime = 3 * time.Second
 )
 
 // Node returns the node of a server.
@@ -109,10 +109,10 @@ func (c *SmallCluster) Node(name string) *SmallNode {
 	return c.Nodes[i]
 }
 
-// Run implements world.System: one boot.
+// Run implements world.System. It runs one boot of the node.
 func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	c, w, told := n.c, n.c.World, make(chan world.Halt, 1)
-	if !w.Sleep(ctx, smallBoot) {
+	if !w.Sleep(ctx, smallBootTime) {
 		return world.PowerOff
 	}
 	c.Mu.Lock()
@@ -132,14 +132,14 @@ func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	w.Net.Up(n.Machine.Addresses()...)
 	defer w.Net.Down(n.Machine.Addresses()...)
 	all.Go(func() { n.serveTalos(ctx) })
-	if n.plane {
+	if n.controlPlane {
 		all.Go(func() { n.serveKubernetes(ctx) })
 	}
 	all.Go(func() {
-		if w.Sleep(ctx, smallEtcd) && n.waitForEtcd(ctx) {
+		if w.Sleep(ctx, smallEtcdStartTime) && n.waitForEtcd(ctx) {
 			n.SetVoting(true)
 		}
-		if w.Sleep(ctx, smallKubelet) {
+		if w.Sleep(ctx, smallKubeletStartTime) {
 			n.setKubelet(true)
 		}
 	})
@@ -148,7 +148,7 @@ func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	select {
 	case <-ctx.Done(): // its power was cut
 	case halt = <-told:
-		w.Sleep(ctx, cmp.Or(c.ShutdownDelay, time.Duration(1+w.IntN(20))*time.Second)) // its pods end, and etcd works on
+		w.Sleep(ctx, cmp.Or(c.ShutdownDelay, time.Duration(1+w.IntN(20))*time.Second)) // its pods terminate while etcd keeps running
 		n.setKubelet(false)
 		n.applyReset()
 	}
@@ -161,40 +161,41 @@ func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	return halt
 }
 
-// SetVoting starts or stops the node's etcd. It records a violation if the manager takes a control plane away while another one is away.
-func (n *SmallNode) SetVoting(yes bool) {
+// SetVoting starts or stops the node's etcd. It records a violation if the manager stops a control plane while another is down
+// or catching up.
+func (n *SmallNode) SetVoting(voting bool) {
 	c := n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	if !n.plane || n.Voting == yes {
+	if !n.controlPlane || n.Voting == voting {
 		return
 	}
-	n.Voting = yes
-	if yes {
+	n.Voting = voting
+	if voting {
 		n.joinEtcd()
-		n.downSince, n.accident = time.Time{}, false
+		n.downSince, n.faultInjected = time.Time{}, false
 		if n.lagsUntil = time.Now(); c.etcdSlowUntil.After(n.lagsUntil) {
 			n.lagsUntil = c.etcdSlowUntil
 		}
-		c.elect()
+		c.electLeader()
 		return
 	}
 
 	n.downSince = time.Now()
 	for _, o := range c.Nodes {
 		switch {
-		case o == n || !o.Member || n.accident || c.Leader == 0: // nothing is lost without a quorum
-		case !o.Voting && (!o.accident || time.Since(o.downSince) > c.World.Real(time.Minute)):
+		case o == n || !o.Member || n.faultInjected || c.Leader == 0: // without a quorum, there is none to lose
+		case !o.Voting && (!o.faultInjected || time.Since(o.downSince) > c.World.Real(time.Minute)):
 			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s was away since %s", n.Name, o.Name, o.downSince.Format(time.TimeOnly)))
 		case o.Voting && o.lagsUntil.After(time.Now().Add(c.World.Real(time.Minute))):
 			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s had to catch up", n.Name, o.Name))
 		}
 	}
-	c.elect()
+	c.electLeader()
 }
 
-// elect finds a leader if there is a quorum. The mutex is held.
-func (c *SmallCluster) elect() {
+// electLeader picks a leader if there is a quorum. The caller holds Mu.
+func (c *SmallCluster) electLeader() {
 	var up []uint64
 	all := 0
 	for _, n := range c.Nodes {
@@ -214,7 +215,7 @@ func (c *SmallCluster) elect() {
 }
 
 // requestHalt ends the current boot. Like Talos, it returns before anything stops, and ignores a second request.
-func (n *SmallNode) requestHalt(halt world.Halt) (heard bool) {
+func (n *SmallNode) requestHalt(halt world.Halt) (accepted bool) {
 	n.c.Mu.Lock()
 	defer n.c.Mu.Unlock()
 	select {
@@ -316,7 +317,7 @@ func (v *machineService) ServiceList(context.Context, *emptypb.Empty) (*machine.
 	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: []*machine.ServiceInfo{s}}}}, nil
 }
 
-// List tells of the folder of etcd: it has data since the node was a member, until that is thrown out.
+// List lists etcd's directory, which has data once the node was a member, until it is wiped.
 func (v *machineService) List(in *machine.ListRequest, out grpc.ServerStreamingServer[machine.FileInfo]) error {
 	v.n.c.Mu.Lock()
 	data := v.n.Voting || v.n.RemovedFromEtcd || v.n.EtcdFailed
@@ -349,7 +350,7 @@ func (v *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*mac
 	index := uint64(time.Now().Unix())
 	s := &machine.EtcdMemberStatus{
 		StorageVersion: "3.6.0", ProtocolVersion: "3.6.12", MemberId: n.MemberID, Leader: c.Leader, RaftTerm: c.term,
-		RaftIndex: index, RaftAppliedIndex: index, DbSize: n.size, DbSizeInUse: 1 << 20,
+		RaftIndex: index, RaftAppliedIndex: index, DbSize: n.dbSize, DbSizeInUse: 1 << 20,
 	}
 	if n.lagsUntil.After(time.Now()) {
 		s.RaftAppliedIndex -= 5000
@@ -396,7 +397,7 @@ func (v *machineService) EtcdForfeitLeadership(ctx context.Context, _ *machine.E
 	return &machine.EtcdForfeitLeadershipResponse{Messages: []*machine.EtcdForfeitLeadership{{Member: to}}}, nil
 }
 
-// EtcdDefragment has the member answer nobody for a moment.
+// EtcdDefragment makes the member unresponsive for a moment.
 func (v *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
 	if err := v.requireEtcd(ctx); err != nil {
 		return nil, err
@@ -406,9 +407,9 @@ func (v *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (
 	boot := n.BootID
 	c.Mu.Unlock()
 	n.SetVoting(false)
-	c.World.Sleep(c.World.Context(), 2*time.Second) // whoever asked for it may be gone
+	c.World.Sleep(c.World.Context(), 2*time.Second) // continues even if the caller disconnects
 	c.Mu.Lock()
-	n.size = 1 << 20
+	n.dbSize = 1 << 20
 	runs := n.BootID == boot
 	c.Mu.Unlock()
 	if runs {
@@ -436,7 +437,7 @@ func (v *machineService) ApplyConfiguration(_ context.Context, in *machine.Apply
 	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{did}}, nil
 }
 
-// smallKubeconfig is for a server that asks nobody who they are.
+// smallKubeconfig has no credentials, because the API server does not authenticate.
 const smallKubeconfig = `{apiVersion: v1, kind: Config, current-context: a, contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, user: {}}],
 clusters: [{name: a, cluster: {server: "https://%s:6443", certificate-authority-data: %s}}]}`
 
@@ -476,7 +477,7 @@ func (v *stateService) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha
 	case strings.EqualFold(in.GetType(), k8s.KubeletSpecType) && v.n.RunningConfig != nil:
 		found = v.n.kubeletSpec()
 	case strings.EqualFold(in.GetType(), runtime.MachineStatusType):
-		found = v.n.stage()
+		found = v.n.machineStatus()
 	case strings.EqualFold(in.GetType(), runtime.MetaKeyType) && back != nil:
 		found = back
 	default:
@@ -494,7 +495,7 @@ func marshalResource(r resource.Resource) (*v1alpha1.Resource, error) {
 	return p.Marshal()
 }
 
-// List tells of the API server and of volumes, and of nothing else.
+// List serves only static pod statuses, volumes and extensions.
 func (v *stateService) List(in *v1alpha1.ListRequest, out grpc.ServerStreamingServer[v1alpha1.ListResponse]) error {
 	v.n.c.Mu.Lock()
 	var all []resource.Resource

@@ -27,53 +27,53 @@ import (
 )
 
 const (
-	SmallTalos           = "v1.14.0" // of Talos, before somebody upgrades it
+	SmallTalos           = "v1.14.0" // Talos version before any upgrade
 	SmallKubernetes      = "v1.36.3"
 	cordonedByAnnotation = "talos-manager/cordoned-by"
-	// nodeGracePeriod is how long Kubernetes believes that a node is there which says nothing.
+	// nodeGracePeriod is how long Kubernetes keeps a node Ready without a heartbeat.
 	nodeGracePeriod = 40 * time.Second
 )
 
 // SmallPod is a pod that a controller restarts on another node after an eviction.
 type SmallPod struct {
 	Name, Node string
-	Blocked    bool   // its disruption budget lets it never go
-	NeverReady bool   // it is never ready
-	Service    string // the service whose budget wants another pod of it to be ready while this one is away; "" it has none
+	Blocked    bool // its disruption budget always forbids eviction
+	NeverReady bool
+	Service    string // if set, eviction needs another ready pod of this service
 	evictedAt  time.Time
-	readyAt    time.Time // when it is ready
+	readyAt    time.Time
 }
 
-// podStartTime is how long a pod of a service takes until it is ready.
+// podStartTime is how long a service's pod takes to become ready.
 const podStartTime = time.Minute
 
-func (p *SmallPod) ready() bool {
+func (p *SmallPod) isReady() bool {
 	return !p.NeverReady && p.evictedAt.IsZero() && !time.Now().Before(p.readyAt)
 }
 
 // hasReadyPeer reports whether another pod of the same service is ready.
 func (c *SmallCluster) hasReadyPeer(p *SmallPod) bool {
-	return slices.ContainsFunc(c.Pods, func(o *SmallPod) bool { return o != p && o.Service == p.Service && o.ready() })
+	return slices.ContainsFunc(c.Pods, func(o *SmallPod) bool { return o != p && o.Service == p.Service && o.isReady() })
 }
 
-// setKubelet starts the kubelet, or has it announce the shutdown of its node.
-func (n *SmallNode) setKubelet(yes bool) {
+// setKubelet starts the kubelet, or makes it announce its node's shutdown.
+func (n *SmallNode) setKubelet(running bool) {
 	if n.c.OnKubelet != nil {
-		defer n.c.OnKubelet(n, yes)
+		defer n.c.OnKubelet(n, running)
 	}
 	n.c.Mu.Lock()
 	defer n.c.Mu.Unlock()
-	n.KubeletUp, n.lastHeartbeat = yes, time.Time{}
-	if yes {
-		if n.Deleted { // it makes its object anew
+	n.KubeletUp, n.lastHeartbeat = running, time.Time{}
+	if running {
+		if n.Deleted { // the kubelet registers its Node again
 			n.Deleted, n.Cordoned, n.cordonedBy = false, false, ""
 		}
 		n.reportedBootID, n.lastHeartbeat, n.OnTrial = n.BootID, time.Now(), false
 	}
 }
 
-// ready says what Kubernetes believes. The mutex is held.
-func (n *SmallNode) ready() bool {
+// isReady reports whether Kubernetes considers the node Ready. The caller holds Mu.
+func (n *SmallNode) isReady() bool {
 	if n.KubeletUp {
 		n.lastHeartbeat = time.Now()
 	}
@@ -81,23 +81,23 @@ func (n *SmallNode) ready() bool {
 }
 
 // KubernetesVersion returns the version of a component in the running config. The caller holds Mu.
-func (n *SmallNode) KubernetesVersion(part string) string {
+func (n *SmallNode) KubernetesVersion(component string) string {
 	switch c := n.RunningConfig; {
-	case c == nil || part != fleet.Kubelet && !c.Machine().Type().IsControlPlane():
+	case c == nil || component != fleet.Kubelet && !c.Machine().Type().IsControlPlane():
 		return SmallKubernetes
-	case part == fleet.APIServer:
+	case component == fleet.APIServer:
 		return machineconfig.ImageVersion(c.K8sAPIServerConfig().Image())
-	case part == fleet.ControllerManager:
+	case component == fleet.ControllerManager:
 		return machineconfig.ImageVersion(c.K8sControllerManagerConfig().Image())
-	case part == fleet.Scheduler:
+	case component == fleet.Scheduler:
 		return machineconfig.ImageVersion(c.K8sSchedulerConfig().Image())
 	default:
 		return machineconfig.ImageVersion(c.K8sKubeletConfig().Image())
 	}
 }
 
-// versionAt is the version of the API server at an address. The mutex is held.
-func (c *SmallCluster) versionAt(address string) string {
+// apiServerVersionAt returns the version of the API server at an address. The caller holds Mu.
+func (c *SmallCluster) apiServerVersionAt(address string) string {
 	for _, n := range c.Nodes {
 		if strings.HasPrefix(address, n.Machine.IPv4.String()+":") {
 			return n.KubernetesVersion(fleet.APIServer)
@@ -106,23 +106,23 @@ func (c *SmallCluster) versionAt(address string) string {
 	return SmallKubernetes
 }
 
-func (n *SmallNode) object() corev1.Node {
+func (n *SmallNode) kubeNode() corev1.Node {
 	o := corev1.Node{TypeMeta: metav1.TypeMeta{Kind: "Node", APIVersion: "v1"}}
-	o.Name, o.UID, o.ResourceVersion, o.Annotations = n.Name, types.UID(n.Name), strconv.Itoa(n.version), map[string]string{}
+	o.Name, o.UID, o.ResourceVersion, o.Annotations = n.Name, types.UID(n.Name), strconv.Itoa(n.resourceVersion), map[string]string{}
 	if n.cordonedBy != "" {
 		o.Annotations[cordonedByAnnotation] = n.cordonedBy
 	}
 	o.Spec.Unschedulable = n.Cordoned
 	o.Status.NodeInfo = corev1.NodeSystemInfo{BootID: n.reportedBootID, KubeletVersion: n.KubernetesVersion(fleet.Kubelet), OSImage: "Talos (" + n.Talos + ")"}
 	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionUnknown, Reason: "NodeStatusUnknown", Message: "Kubelet stopped posting node status."}
-	if n.ready() {
+	if n.isReady() {
 		ready.Status = corev1.ConditionTrue
 	}
 	o.Status.Conditions = []corev1.NodeCondition{ready}
 	return o
 }
 
-// ServeHTTP is as much of the API of Kubernetes as operations need.
+// ServeHTTP implements the part of the Kubernetes API that operations use.
 func (c *SmallCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.Mu.Lock()
 	dead := c.Leader == 0 || time.Now().Before(c.apiDownUntil)
@@ -138,17 +138,17 @@ func (c *SmallCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	c.movePods()
+	c.rescheduleEvictedPods()
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
 	last := parts[len(parts)-1]
 	switch {
 	case last == "version":
-		writeJSON(w, version.Info{GitVersion: c.versionAt(r.Host)})
+		writeJSON(w, version.Info{GitVersion: c.apiServerVersionAt(r.Host)})
 	case last == "nodes":
 		l := corev1.NodeList{TypeMeta: metav1.TypeMeta{Kind: "NodeList", APIVersion: "v1"}}
 		for _, n := range c.Nodes {
 			if !n.Deleted {
-				l.Items = append(l.Items, n.object())
+				l.Items = append(l.Items, n.kubeNode())
 			}
 		}
 		writeJSON(w, l)
@@ -181,7 +181,7 @@ func writeJSON(w http.ResponseWriter, v any) {
 	_ = json.NewEncoder(w).Encode(v)
 }
 
-// serveNode reads or patches one. A node is never cordoned but by an operation that says so on it.
+// serveNode gets, patches or deletes a Node. It tracks the annotation that names the operation behind a cordon.
 func (c *SmallCluster) serveNode(w http.ResponseWriter, r *http.Request, name string) {
 	i := slices.IndexFunc(c.Nodes, func(n *SmallNode) bool { return n.Name == name && !n.Deleted })
 	if i < 0 {
@@ -200,7 +200,7 @@ func (c *SmallCluster) serveNode(w http.ResponseWriter, r *http.Request, name st
 		return
 	}
 	if r.Method != http.MethodPatch {
-		writeJSON(w, n.object())
+		writeJSON(w, n.kubeNode())
 		return
 	}
 	var patch struct {
@@ -214,7 +214,7 @@ func (c *SmallCluster) serveNode(w http.ResponseWriter, r *http.Request, name st
 		writeJSON(w, apierrors.NewBadRequest(err.Error()).ErrStatus)
 		return
 	}
-	if v := patch.Metadata.ResourceVersion; v != "" && v != strconv.Itoa(n.version) {
+	if v := patch.Metadata.ResourceVersion; v != "" && v != strconv.Itoa(n.resourceVersion) {
 		writeJSON(w, apierrors.NewConflict(schema.GroupResource{Resource: "nodes"}, name, fmt.Errorf("it was changed")).ErrStatus)
 		return
 	}
@@ -228,17 +228,16 @@ func (c *SmallCluster) serveNode(w http.ResponseWriter, r *http.Request, name st
 	if patch.Spec.Unschedulable != nil {
 		n.Cordoned = *patch.Spec.Unschedulable
 	}
-	n.version++
-	writeJSON(w, n.object())
+	n.resourceVersion++
+	writeJSON(w, n.kubeNode())
 }
 
-// movePods starts those elsewhere that have left.
-func (c *SmallCluster) movePods() {
+func (c *SmallCluster) rescheduleEvictedPods() {
 	for _, p := range c.Pods {
 		if p.evictedAt.IsZero() || time.Now().Before(p.evictedAt) {
 			continue
 		}
-		open := func(n *SmallNode) bool { return !n.Cordoned && !n.Deleted && n.ready() && n.Name != p.Node }
+		open := func(n *SmallNode) bool { return !n.Cordoned && !n.Deleted && n.isReady() && n.Name != p.Node }
 		if i := slices.IndexFunc(c.Nodes, open); i >= 0 {
 			p.Node, p.evictedAt = c.Nodes[i].Name, time.Time{}
 			if p.Service != "" {
@@ -263,7 +262,7 @@ func (c *SmallCluster) listPods(w http.ResponseWriter, node string) {
 		}
 		o.Spec.NodeName, o.Status.Phase = p.Node, corev1.PodRunning
 		o.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse}}
-		if p.ready() || !p.evictedAt.IsZero() {
+		if p.isReady() || !p.evictedAt.IsZero() {
 			o.Status.Conditions[0].Status = corev1.ConditionTrue
 		}
 		l.Items = append(l.Items, o)

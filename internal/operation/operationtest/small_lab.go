@@ -42,10 +42,10 @@ var cachedRecords [2]struct {
 
 // smallRecords hold the database and the credentials of a small cluster, so that tests can share the work of making them.
 type smallRecords struct {
-	file    []byte // the database
+	file    []byte // the SQLite database
 	ca      []byte
 	cert    tls.Certificate
-	configs map[string][]config.Provider // by node: that of the settings, and others
+	configs map[string][]config.Provider // by node; see configVariants
 }
 
 func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
@@ -82,7 +82,7 @@ func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
 		l.SetState(t, m.Name, fleet.Ready)
 		if len(r.configs) < len(SmallNames) {
 			r.configs[m.Name] = l.configVariants(t, m.Name)
-		} else { // as another worker
+		} else { // reuse another worker's configs
 			r.configs[m.Name] = r.configs["worker-1"]
 		}
 	}
@@ -170,25 +170,25 @@ type SmallLab struct {
 	engine  *workflow.Engine
 	Crash   *crashCounter
 	Healed  bool
-	events  []string // what happened
+	events  []string // logged if the test fails
 }
 
-// NewSmall returns a small lab whose nodes run outdated configs and have blocked pods at random. Its engine does not run yet.
-func NewSmall(t testing.TB, seed uint64) *SmallLab { return NewSmallAt(t, seed, FastSpeed) }
+// NewSmall returns a small lab in which, at random, nodes run outdated configs and pods are blocked. Its engine does not run yet.
+func NewSmall(t testing.TB, seed uint64) *SmallLab { return NewSmallWithSpeed(t, seed, FastSpeed) }
 
-// NewSmallAt is NewSmall with another speed of the world.
-func NewSmallAt(t testing.TB, seed uint64, speed float64) *SmallLab {
+// NewSmallWithSpeed is NewSmall with another speed of the world.
+func NewSmallWithSpeed(t testing.TB, seed uint64, speed float64) *SmallLab {
 	t.Helper()
 	at := &cachedRecords[0]
-	if time.Now().Year() > 2001 { // certificates of a bubble's time are worth nothing outside
+	if time.Now().Year() > 2001 { // certificates issued in a synctest bubble are invalid outside it
 		at = &cachedRecords[1]
 	}
 	at.once.Do(func() { at.records = newSmallRecords(t, SmallNames) })
 	return newSmallFrom(t, seed, speed, at.records, SmallNames)
 }
 
-// NewSmallOf returns a small lab with other servers than SmallNames. The first three are control planes.
-func NewSmallOf(t testing.TB, names []string) *SmallLab {
+// NewSmallWithServers returns a small lab with other servers than SmallNames. The first three are control planes.
+func NewSmallWithServers(t testing.TB, names []string) *SmallLab {
 	t.Helper()
 	return newSmallFrom(t, 0, Speed, newSmallRecords(t, names), names)
 }
@@ -200,31 +200,31 @@ func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallRecords, name
 		t.Fatal(err)
 	}
 	l := newWithDatabase(t, records, speed, rescuehost.Options{})
-	l.Ops.Pace = min(speed, 60) // nodes are quick, so that they are not looked at a hundred times
+	l.Ops.Pace = min(speed, 60) // keep nodes fast relative to polling, to avoid hundreds of polls
 	a := &SmallLab{Lab: l, Rand: rand.New(rand.NewPCG(seed, 3))}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(strings.Join(a.events, "\n"))
 		}
 	})
-	a.SmallCluster = &SmallCluster{World: l.Sim.World, ca: r.ca, cert: r.cert, Luck: rand.New(rand.NewPCG(seed, 4))}
+	a.SmallCluster = &SmallCluster{World: l.Sim.World, ca: r.ca, cert: r.cert, FaultRand: rand.New(rand.NewPCG(seed, 4))}
 	l.Sim.World.BootDisk = func(m *world.Machine) world.System { return a.Node(m.Name) }
 	for i, m := range l.addSmallMachines(names) {
-		n := &SmallNode{c: a.SmallCluster, Name: m.Name, Machine: m, plane: i < 3, MemberID: uint64(i + 1), size: 9 << 20, smallSystems: smallSystems{Talos: SmallTalos}}
+		n := &SmallNode{c: a.SmallCluster, Name: m.Name, Machine: m, controlPlane: i < 3, MemberID: uint64(i + 1), dbSize: 9 << 20, smallSystems: smallSystems{Talos: SmallTalos}}
 		a.Nodes = append(a.Nodes, n)
 		if r.configs[m.Name] == nil {
 			n.Blank, n.Deleted = true, true
 			continue
 		}
 		n.Configs, n.sharesConfig = r.configs[m.Name], i >= len(SmallNames)
-		n.BootConfig, n.Member = n.Configs[a.Rand.IntN(4)], n.plane
+		n.BootConfig, n.Member = n.Configs[a.Rand.IntN(4)], n.controlPlane
 		a.Pods = append(a.Pods, &SmallPod{Name: "pod-" + m.Name, Node: m.Name, Blocked: a.Rand.IntN(8) == 0})
 	}
 	for _, n := range a.Nodes {
 		n.Machine.PowerOn()
 	}
 	a.Sleep(20 * time.Second)
-	a.InstallSteps = []workflow.Step{{Name: "check the records", Do: a.InstallStep}, {Name: "wait for Kubernetes", Do: a.awaitInstalled}}
+	a.InstallSteps = []workflow.Step{{Name: "check the records", Do: a.InstallStep}, {Name: "wait for Kubernetes", Do: a.waitForInstall}}
 
 	var err error
 	if a.Cluster, err = l.Store.Cluster(t.Context(), "prod"); err != nil {
@@ -236,20 +236,20 @@ func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallRecords, name
 // Sleep waits until d has passed in the simulated world.
 func (a *SmallLab) Sleep(d time.Duration) { time.Sleep(a.World.Real(d)) }
 
-// CutPower cuts the power of a node. Its absence then counts as an accident, not as the manager's doing.
+// CutPower cuts the power of a node. Its downtime then counts as an injected fault, not as the manager's doing.
 func (a *SmallLab) CutPower(n *SmallNode) {
 	a.Mu.Lock()
-	n.accident = true
-	a.Record("%s loses its power", n.Name)
+	n.faultInjected = true
+	a.RecordEvent("%s loses its power", n.Name)
 	a.Mu.Unlock()
 	n.Machine.PowerCut()
 }
 
-// NewCalm returns a small lab in which no reset fails and no pod is blocked.
-func NewCalm(t *testing.T) *SmallLab {
+// NewSmallWithoutFaults returns a small lab in which no reset fails and no pod is blocked.
+func NewSmallWithoutFaults(t *testing.T) *SmallLab {
 	t.Helper()
 	a := NewSmall(t, 1)
-	a.Luck = nil
+	a.FaultRand = nil
 	for _, p := range a.Pods {
 		p.Blocked = false
 	}
@@ -266,8 +266,8 @@ func LoseNodes(names ...string) func(*SmallLab) {
 	}
 }
 
-// NewSettled returns a small lab with a running engine, whose nodes run the machine configs of the settings.
-func NewSettled(t *testing.T, seed uint64) *SmallLab {
+// NewSmallInSync returns a small lab with a running engine, whose nodes run their rendered machine configs.
+func NewSmallInSync(t *testing.T, seed uint64) *SmallLab {
 	t.Helper()
 	a := NewSmall(t, seed)
 	a.Mu.Lock()
@@ -307,7 +307,7 @@ func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
 	n := a.Node(s.Name)
 	n.Machine.PowerCut()
 	a.Mu.Lock()
-	n.plane, n.BootConfig = s.Assignment.Role == fleet.ControlPlane, config
+	n.controlPlane, n.BootConfig = s.Assignment.Role == fleet.ControlPlane, config
 	n.Blank, n.EtcdEmpty, n.RemovedFromEtcd = false, true, false
 	n.smallSystems = smallSystems{Talos: SmallTalos}
 	a.Mu.Unlock()
@@ -315,7 +315,7 @@ func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
 	return a.Store.SetState(ctx, s.ID, fleet.Installing, fleet.Configured)
 }
 
-func (a *SmallLab) awaitInstalled(ctx context.Context, run *workflow.Run) error {
+func (a *SmallLab) waitForInstall(ctx context.Context, run *workflow.Run) error {
 	s, _, err := a.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 
 // etcdDatabase returns a database that a real etcd wrote, which stands for the data of every member.
 var etcdDatabase = sync.OnceValues(func() ([]byte, error) {
-	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz") // from a package below operation
+	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz") // relative to a subpackage of operation
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +31,7 @@ var etcdDatabase = sync.OnceValues(func() ([]byte, error) {
 	return io.ReadAll(unpacked)
 })
 
-// EtcdSnapshot needs a member that runs, and no quorum.
+// EtcdSnapshot needs a running member, but no quorum.
 func (v *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
 	if err := v.requireEtcd(out.Context()); err != nil {
 		return err
@@ -43,7 +43,7 @@ func (v *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.S
 	return out.Send(&common.Data{Bytes: data})
 }
 
-// Copy packs the database file of a member that does not run. It has no checksum.
+// Copy returns the database file of a stopped member as an archive. The file has no checksum.
 func (v *machineService) Copy(_ *machine.CopyRequest, out grpc.ServerStreamingServer[common.Data]) error {
 	data, err := etcdDatabase()
 	if err != nil {
@@ -60,7 +60,7 @@ func (v *machineService) Copy(_ *machine.CopyRequest, out grpc.ServerStreamingSe
 	return out.Send(&common.Data{Bytes: packed.Bytes()})
 }
 
-// EtcdRecover takes a snapshot, which is gone with the next boot.
+// EtcdRecover receives a snapshot, which is lost at the next boot.
 func (v *machineService) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
 	size := 0
 	for {
@@ -79,7 +79,7 @@ func (v *machineService) EtcdRecover(in grpc.ClientStreamingServer[common.Data, 
 	return in.SendAndClose(&machine.EtcdRecoverResponse{Messages: []*machine.EtcdRecover{{}}})
 }
 
-// Bootstrap begins an etcd from the snapshot that was sent. There must be no other one.
+// Bootstrap starts etcd from the uploaded snapshot. It records a violation if another etcd still exists.
 func (v *machineService) Bootstrap(_ context.Context, in *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
 	n, c := v.n, v.n.c
 	c.Mu.Lock()

@@ -21,25 +21,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// smallData is what a node keeps on its disks, and what etcd keeps of it. The cluster's mutex guards it.
+// smallData is the state on a node's disks, and its etcd membership. The cluster's Mu guards it.
 type smallData struct {
-	Blank           bool                  // it has no machine config, and waits for one in maintenance mode
-	Member          bool                  // etcd counts it
-	EtcdEmpty       bool                  // it has no data of etcd
-	RemovedFromEtcd bool                  // its data is of a member that etcd has thrown out: with that, it never joins
-	EtcdFailed      bool                  // its etcd has failed, with all its data
-	encrypted       bool                  // somebody has encrypted its EPHEMERAL, which the settings do not say
-	refusesResets   bool                  // it refuses resets
-	snapshotSize    int                   // size of the snapshot that it was sent to begin from
-	WipeCount       [4]int                // how often each of smallVolumes was made anew
-	wipedInBoot     [4]int                // in which of the machine's boots they were made
-	PendingReset    *machine.ResetRequest // that it does before it reboots
+	Blank           bool // has no machine config and waits in maintenance mode
+	Member          bool // is a member of etcd
+	EtcdEmpty       bool // has no etcd data
+	RemovedFromEtcd bool // has the data of a removed member, with which it can never join
+	EtcdFailed      bool // its etcd has failed, but keeps its data
+	encrypted       bool // EPHEMERAL is encrypted, contrary to the settings
+	refusesResets   bool
+	snapshotSize    int                   // of the uploaded snapshot
+	WipeCount       [4]int                // how often each of SmallVolumes was wiped
+	wipedInBoot     [4]int                // the boot in which each was recreated
+	PendingReset    *machine.ResetRequest // carried out before the next reboot
 }
 
-// SmallVolumes are those of Talos, a partition of machine.disks, and swap.
+// SmallVolumes are Talos' own volumes, a partition from machine.disks, and swap.
 var SmallVolumes = []string{"EPHEMERAL", "STATE", "/dev/sdb-1", "s-swap"}
 
-// volumes each get another partition when they are made anew. The UUID of a file system is told only from the next boot on.
+// volumes returns the node's volume statuses. A wiped volume gets a new partition UUID, and reports its file system UUID only
+// from the next boot on.
 func (n *SmallNode) volumes() (all []resource.Resource) {
 	for i, name := range SmallVolumes {
 		v := block.NewVolumeStatus(block.NamespaceName, name)
@@ -73,7 +74,7 @@ func (n *SmallNode) RefuseResets(yes bool) {
 	n.refusesResets = yes
 }
 
-// Reset has a node wipe itself before it reboots.
+// Reset schedules a wipe for the end of the current boot.
 func (v *machineService) Reset(_ context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
 	v.n.c.Mu.Lock()
 	refuses := v.n.refusesResets
@@ -93,7 +94,7 @@ func (v *machineService) Reset(_ context.Context, in *machine.ResetRequest) (*ma
 	return &machine.ResetResponse{Messages: []*machine.Reset{{}}}, nil
 }
 
-// applyReset wipes what a pending reset names. With Luck it sometimes fails silently, and the node keeps its data.
+// applyReset wipes what a pending reset names. If FaultRand is set, it sometimes fails silently, and the node keeps its data.
 func (n *SmallNode) applyReset() {
 	c := n.c
 	c.Mu.Lock()
@@ -103,13 +104,13 @@ func (n *SmallNode) applyReset() {
 		return
 	}
 	if w.GetGraceful() && n.Member {
-		if c.Leader == 0 { // it tries for minutes, and gives up
+		if c.Leader == 0 { // Talos tries for minutes, then gives up
 			return
 		}
 		n.Member, n.EtcdEmpty = false, true
-		c.elect()
+		c.electLeader()
 	}
-	if c.Luck != nil && c.Luck.IntN(5) == 0 {
+	if c.FaultRand != nil && c.FaultRand.IntN(5) == 0 {
 		return
 	}
 	goes := func(label string) bool {
@@ -127,7 +128,7 @@ func (n *SmallNode) applyReset() {
 	}
 }
 
-// runMaintenance is a boot without a machine config. Its API asks for no client certificate.
+// runMaintenance runs a boot without a machine config. Its API needs no client certificate.
 func (n *SmallNode) runMaintenance(ctx context.Context) world.Halt {
 	w := n.c.World
 	w.Net.Up(n.Machine.Addresses()...)
@@ -167,7 +168,7 @@ func (maintenanceState) List(*v1alpha1.ListRequest, grpc.ServerStreamingServer[v
 func (n *SmallNode) waitForEtcd(ctx context.Context) bool {
 	for {
 		n.c.Mu.Lock()
-		ready := !n.plane || !n.RemovedFromEtcd && !n.EtcdFailed && (n.Member && !n.EtcdEmpty || n.c.Leader != 0)
+		ready := !n.controlPlane || !n.RemovedFromEtcd && !n.EtcdFailed && (n.Member && !n.EtcdEmpty || n.c.Leader != 0)
 		n.c.Mu.Unlock()
 		if ready {
 			return true
@@ -186,7 +187,6 @@ func (n *SmallNode) joinEtcd() {
 	}
 }
 
-// EtcdRemoveMemberByID throws a member out.
 func (v *machineService) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
 	if err := v.requireEtcd(ctx); err != nil {
 		return nil, err
@@ -204,6 +204,6 @@ func (v *machineService) EtcdRemoveMemberByID(ctx context.Context, in *machine.E
 	n := c.Nodes[i]
 	n.Member, n.Voting = false, false
 	n.RemovedFromEtcd = !n.EtcdEmpty && !n.Blank
-	c.elect()
+	c.electLeader()
 	return &machine.EtcdRemoveMemberByIDResponse{Messages: []*machine.EtcdRemoveMemberByID{{}}}, nil
 }

@@ -19,20 +19,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// smallSystems are the two versions of Talos on the disk of a node. The cluster's mutex guards them.
+// smallSystems holds the two Talos versions on a node's disk. The cluster's Mu guards it.
 type smallSystems struct {
-	Talos      string            // version
-	OtherTalos string            // on the disk beside it, "" if there is none
-	switches   bool              // the next boot takes the other one
-	otherFails bool              // which does not start: the node goes back by itself
-	OnTrial    bool              // it would go back if it failed: until it was Ready once
-	Installing bool              // an installer works
-	written    string            // id of the boot in which one has written to the disk
-	Stopping   bool              // it was told to end this boot
-	schematics map[string]string // schematics of the installers that brought a version, by that
+	Talos           string            // running version
+	OtherTalos      string            // the other version on the disk, or ""
+	bootOther       bool              // the next boot uses OtherTalos
+	otherFails      bool              // OtherTalos does not start, so the node falls back
+	OnTrial         bool              // falls back on failure, until it has been Ready once
+	Installing      bool              // an installer is running
+	installedInBoot string            // ID of the boot in which an installer wrote to the disk
+	Stopping        bool              // a reboot or shutdown was requested
+	schematics      map[string]string // schematic ID by Talos version
 }
 
-// extensions are what tells the schematic of the Talos that runs.
+// extensions returns the extension status that names the running Talos' schematic.
 func (s *smallSystems) extensions() (all []resource.Resource) {
 	if id := s.schematics[s.Talos]; id != "" {
 		e := runtime.NewExtensionStatus(runtime.NamespaceName, "0")
@@ -45,13 +45,13 @@ func (s *smallSystems) extensions() (all []resource.Resource) {
 // selectSystem chooses the Talos for a new boot.
 func (s *smallSystems) selectSystem() {
 	s.Installing, s.Stopping = false, false
-	if s.switches && !s.otherFails {
+	if s.bootOther && !s.otherFails {
 		s.Talos, s.OtherTalos, s.OnTrial = s.OtherTalos, s.Talos, true
 	}
-	s.switches, s.otherFails = false, false
+	s.bootOther, s.otherFails = false, false
 }
 
-// imageService has every image.
+// imageService pulls any image successfully.
 type imageService struct {
 	machine.UnimplementedImageServiceServer
 	c *SmallCluster
@@ -73,10 +73,10 @@ func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, o
 	c.Mu.Lock()
 	boot, busy := n.BootID, n.Installing
 	if image != "" && !busy {
-		if n.written == boot {
+		if n.installedInBoot == boot {
 			c.Violations = append(c.Violations, "a second installer writes over the Talos that runs on "+n.Name)
 		}
-		n.Installing, n.written = true, boot
+		n.Installing, n.installedInBoot = true, boot
 	}
 	c.Mu.Unlock()
 	switch {
@@ -86,19 +86,19 @@ func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, o
 		return status.Error(codes.InvalidArgument, "installer image name is required")
 	}
 
-	c.World.Sleep(c.World.Context(), 10*time.Second) // whoever asked for it may be gone
+	c.World.Sleep(c.World.Context(), 10*time.Second) // continues even if the caller disconnects
 	code := int32(0)
 	c.Mu.Lock()
 	if n.BootID == boot {
 		n.Installing = false
-		switch luck := c.Luck.IntN(8); {
+		switch luck := c.FaultRand.IntN(8); {
 		case luck == 0 && !c.InstallersSucceed:
-			code, n.written = 2, "" // it refuses, and has written nothing
+			code, n.installedInBoot = 2, "" // the installer refuses and writes nothing
 		case luck == 1 && !c.InstallersSucceed:
 			code = 7
 		default:
 			from, version, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
-			n.OtherTalos, n.switches, n.otherFails = version, true, c.Luck.IntN(5) == 0 && !c.InstallersSucceed
+			n.OtherTalos, n.bootOther, n.otherFails = version, true, c.FaultRand.IntN(5) == 0 && !c.InstallersSucceed
 			if len(from) == sha256.Size*2 {
 				n.schematics = map[string]string{version: from}
 			}
@@ -110,13 +110,13 @@ func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, o
 	}})
 }
 
-// Rollback has the other system boot, or gives up one that was to.
+// Rollback reboots into the other system, or cancels a pending switch to it.
 func (v *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
 	n := v.n
 	n.c.Mu.Lock()
 	there := n.OtherTalos != ""
 	if there {
-		n.switches, n.otherFails = !n.switches, false
+		n.bootOther, n.otherFails = !n.bootOther, false
 	}
 	n.c.Mu.Unlock()
 	if !there {
@@ -126,8 +126,8 @@ func (v *machineService) Rollback(context.Context, *machine.RollbackRequest) (*m
 	return &machine.RollbackResponse{Messages: []*machine.Rollback{{}}}, nil
 }
 
-// stage says whether a node is about to end its boot.
-func (n *SmallNode) stage() *runtime.MachineStatus {
+// machineStatus returns the node's stage: running, or rebooting once a halt was requested.
+func (n *SmallNode) machineStatus() *runtime.MachineStatus {
 	s := runtime.NewMachineStatus()
 	s.TypedSpec().Stage = runtime.MachineStageRunning
 	if n.Stopping {

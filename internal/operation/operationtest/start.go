@@ -38,8 +38,8 @@ func (l *Lab) StartInstall(t *testing.T, name string) fleet.Operation {
 	return op
 }
 
-// StartPush starts an install that wipes the disk and pushes the config.
-func (l *Lab) StartPush(t *testing.T, name string) fleet.Operation {
+// StartPushInstall starts an install that wipes the disk and pushes the config.
+func (l *Lab) StartPushInstall(t *testing.T, name string) fleet.Operation {
 	t.Helper()
 	op, err := l.Ops.Install(t.Context(), "test", name, install.Options{Delivery: fleet.Push, Wipe: true})
 	if err != nil {
@@ -99,7 +99,7 @@ func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, old string) {
 	for n := 0; !op.State.IsFinal(); n++ {
 		if n%10 == 0 {
 			if h := l.EtcdStatus(t).Health; h.Running < h.Quorum {
-				l.Dump(t, op)
+				l.LogOperation(t, op)
 				t.Fatalf("at %q, etcd has %d of %d members, and needs %d", op.Step, h.Running, h.Voters, h.Quorum)
 			}
 		}
@@ -107,7 +107,7 @@ func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, old string) {
 			l.approveSuccessorDisk(t, op)
 		}
 		if n > 6000 {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("it stands at %q, and waits for %s", op.Step, op.WaitingFor)
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -121,7 +121,7 @@ func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, old string) {
 	}
 }
 
-// approveSuccessorDisk answers what the install of the new server asks about its disk.
+// approveSuccessorDisk answers the disk question of the new server's install.
 func (l *Lab) approveSuccessorDisk(t *testing.T, op fleet.Operation) {
 	t.Helper()
 	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ParentID: op.ID, States: []fleet.OperationState{fleet.Asking}})

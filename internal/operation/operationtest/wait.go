@@ -19,7 +19,7 @@ func (l *Lab) WaitUntil(t testing.TB, id string, within time.Duration, want func
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	changes := l.Store.Changes(ctx)
-	for deadline := time.Now().Add(within); ; awaitWrite(changes, id) {
+	for deadline := time.Now().Add(within); ; waitForWrite(changes, id) {
 		op, err := l.Store.Operation(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)
@@ -28,14 +28,14 @@ func (l *Lab) WaitUntil(t testing.TB, id string, within time.Duration, want func
 			return op
 		}
 		if time.Now().After(deadline) {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Fatalf("after %s, operation %s is %s at step %q, waiting for %s", within, op.Kind, op.State, op.Step, op.WaitingFor)
 		}
 	}
 }
 
-// awaitWrite returns shortly after the next write of an operation, or after a second.
-func awaitWrite(changes <-chan store.Change, id string) {
+// waitForWrite returns shortly after the next write of an operation, or after a second.
+func waitForWrite(changes <-chan store.Change, id string) {
 	for enough := time.After(time.Second); ; {
 		select {
 		case c, open := <-changes:
@@ -66,8 +66,8 @@ func (l *Lab) WaitForReason(t *testing.T, id, text string) {
 	l.WaitUntil(t, id, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, text) })
 }
 
-// Dump logs the steps and the log of an operation.
-func (l *Lab) Dump(t testing.TB, op fleet.Operation) {
+// LogOperation logs the steps and the log of an operation.
+func (l *Lab) LogOperation(t testing.TB, op fleet.Operation) {
 	t.Helper()
 	lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
 	if err != nil {
@@ -87,7 +87,7 @@ func (l *Lab) WaitSuccess(t *testing.T, id string) fleet.Operation {
 	t.Helper()
 	op := l.Wait(t, id, 60*time.Second)
 	if op.State != fleet.Succeeded {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Fatalf("operation %s is %s at %q, asks %q", op.Kind, op.State, op.Step, op.Question.Text)
 	}
 	return op
@@ -133,7 +133,7 @@ func (l *Lab) WantLog(t *testing.T, op fleet.Operation, text ...string) {
 	t.Helper()
 	for _, words := range text {
 		if !l.LogContains(t, op.ID, words) {
-			l.Dump(t, op)
+			l.LogOperation(t, op)
 			t.Errorf("nobody says %q", words)
 		}
 	}
@@ -158,15 +158,15 @@ func WantError(t *testing.T, what string, err error, text, hint string) {
 }
 
 // WantRestarts checks the kinds of restart that an operation has recorded.
-func (l *Lab) WantRestarts(t *testing.T, op fleet.Operation, ordered ...string) {
+func (l *Lab) WantRestarts(t *testing.T, op fleet.Operation, want ...string) {
 	t.Helper()
 	all, err := l.Ops.Restarts(t.Context(), op.ID, nil)
 	var kinds []string
 	for _, r := range all {
 		kinds = append(kinds, r.Kind)
 	}
-	if err != nil || !slices.Equal(kinds, ordered) {
-		l.Dump(t, op)
+	if err != nil || !slices.Equal(kinds, want) {
+		l.LogOperation(t, op)
 		t.Errorf("it was restarted by %+v, %v", all, err)
 	}
 }
@@ -176,7 +176,7 @@ func (l *Lab) WantFailure(t *testing.T, id, text, hint string) {
 	t.Helper()
 	op := l.WaitUntil(t, id, time.Hour, workflowtest.Final)
 	if op.State != fleet.Failed || !strings.Contains(op.Error, text) || !strings.Contains(op.Hint, hint) {
-		l.Dump(t, op)
+		l.LogOperation(t, op)
 		t.Errorf("it %s: %s; %s", op.State, op.Error, op.Hint)
 	}
 }

@@ -15,7 +15,7 @@ func BenchmarkRolloutPlan(b *testing.B) {
 	for i := range 997 {
 		names = append(names, fmt.Sprintf("worker-%d", i+1))
 	}
-	a := operationtest.NewSmallOf(b, names)
+	a := operationtest.NewSmallWithServers(b, names)
 	for b.Loop() {
 		begun := time.Now()
 		f, err := a.Ops.DryRun(b.Context(), verb.RebootCluster.Kind, "prod", nil)
