@@ -41,11 +41,11 @@ func (a *api) rolloutNodes(ctx context.Context, o fleet.Operation) (all []client
 	}
 	r, err := a.rollouts.State(ctx, o.ID)
 	for _, n := range r.Nodes {
-		turn := n.Turn
-		if turn == rollout.TurnWaits {
+		turn := n.Status
+		if turn == rollout.NodePending {
 			turn = "waiting"
 		}
-		all = append(all, client.Rolled{Name: n.Name, Turn: string(turn), Operation: n.Operation, Why: n.Why})
+		all = append(all, client.Rolled{Name: n.Name, Turn: string(turn), Operation: n.OperationID, Why: n.Reason})
 	}
 	return all, err
 }

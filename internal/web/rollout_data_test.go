@@ -18,16 +18,16 @@ func (l *lab) rolloutAt(t testing.TB, cluster fleet.Cluster, server string, node
 	r := rollout.State{Round: "1"}
 	on := l.notReadyAt(t, server, cluster, time.Now().Add(-2*time.Minute))
 	for i := range nodes {
-		n := rollout.Node{Server: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Turn: rollout.TurnDone, Operation: on}
+		n := rollout.Node{ServerID: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Status: rollout.NodeDone, OperationID: on}
 		switch nodes - i {
 		case 5:
-			n.Turn, n.Why = rollout.TurnFailed, "its upgrade failed: web-2 runs Talos v1.13.9 again: the new one was not installed, or did not start, and the node went back by itself"
+			n.Status, n.Reason = rollout.NodeFailed, "its upgrade failed: web-2 runs Talos v1.13.9 again: the new one was not installed, or did not start, and the node went back by itself"
 		case 4:
-			n.Turn, n.Why = rollout.TurnLeft, "anna wanted that: the nightly import runs"
+			n.Status, n.Reason = rollout.NodeSkipped, "anna wanted that: the nightly import runs"
 		case 3:
-			n.Turn = rollout.TurnIsOn
+			n.Status = rollout.NodeActive
 		case 2, 1:
-			n.Turn, n.Operation = rollout.TurnWaits, ""
+			n.Status, n.OperationID = rollout.NodePending, ""
 		}
 		r.Nodes = append(r.Nodes, n)
 	}

@@ -14,14 +14,14 @@ import (
 // first, so that a harmful config is discovered where it does the least damage.
 func (o *Operations) applyClusterDefinition() operation.Definition {
 	sr := rollout.Series{
-		Each: verb.Apply, CompareStep: "compare the nodes", UpToDate: "run the machine config of the settings already", Recompare: true, Preview: o.previewApply,
+		Verb: verb.Apply, CompareStep: "compare the nodes", UpToDate: "run the machine config of the settings already", Recompare: true, Preview: o.previewApply,
 		Options: func(options any) any { return options.(verb.ApplyClusterOptions).Each() },
 	}
 	return operation.Definition{
-		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.Retry(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "configure one after the other")...),
+		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.RetryPointFunc(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "configure one after the other")...),
 		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, sr) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.Plan(ctx, req, sr, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+			return o.rollouts.Question(ctx, req, sr, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }

@@ -328,7 +328,7 @@ func (o *Operations) previewPods(ctx context.Context, req operation.Request) (st
 }
 
 // addPodPreviews appends the result of previewPods to each node of a roll-out that will go down.
-func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, due []rollout.Planned) error {
+func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, due []rollout.PlannedNode) error {
 	if err := o.checkNodeNames(ctx, due); err != nil {
 		return err
 	}
@@ -337,7 +337,7 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 		p := &due[i]
 		switch {
 		case !p.Away:
-		case !o.needsDrain(p.Order):
+		case !o.needsDrain(p.Request):
 			p.What = strings.TrimSpace(p.What + " " + podsStopText)
 		default:
 			if all == nil {
@@ -347,10 +347,10 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 					k.Close()
 				}
 				if err != nil {
-					return wrapPodListError(p.Order, err)
+					return wrapPodListError(p.Request, err)
 				}
 			}
-			p.What = strings.TrimSpace(p.What + " " + describeDrain(all.PodsToEvict(p.Order.Server.Hostname()), stopWithNodeText))
+			p.What = strings.TrimSpace(p.What + " " + describeDrain(all.PodsToEvict(p.Request.Server.Hostname()), stopWithNodeText))
 		}
 	}
 	return nil

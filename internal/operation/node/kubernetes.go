@@ -53,7 +53,7 @@ type kubernetesUpgrade struct {
 // kubernetesSeries returns the roll-out that applies the rendered machine config to each node.
 func (o *Operations) kubernetesSeries() rollout.Series {
 	return rollout.Series{
-		Each: verb.GivesConfigs(), Preview: o.previewApply,
+		Verb: verb.GivesConfigs(), Preview: o.previewApply,
 		Options: func(options any) any { return options.(verb.KubernetesOptions).Each() },
 	}
 }
@@ -139,10 +139,10 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 	}
 	r := rollout.State{Round: fleet.NewID(), Nodes: []rollout.Node{}}
 	for _, p := range due {
-		r.Nodes = append(r.Nodes, rollout.Node{Server: p.Order.Server.ID, Name: p.Order.Server.Name})
+		r.Nodes = append(r.Nodes, rollout.Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name})
 	}
 	if len(due) > 0 {
-		run.Log(ctx, "%s %s comes to %s", component, u.To, strings.Join(rollout.Names(due), ", "))
+		run.Log(ctx, "%s %s comes to %s", component, u.To, strings.Join(rollout.ServerNames(due), ", "))
 	}
 	if err := run.Set(ctx, rollout.StateKey, r); err != nil {
 		return err
@@ -230,7 +230,7 @@ func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.
 		return err
 	}
 
-	servers, err := o.rollouts.Servers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -267,5 +267,5 @@ func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operatio
 			return "", nil, err
 		}
 	}
-	return "", operation.ClearValues(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ForgetPause(ctx, op.ID)
+	return "", operation.ClearValues(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 }

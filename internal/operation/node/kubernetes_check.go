@@ -50,7 +50,7 @@ func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err e
 
 // checkUpgradeKubernetes refuses a version that the cluster cannot run, and an unhealthy cluster.
 func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req operation.Request) error {
-	if _, err := rollout.MaxAway(req.Options, 0); err != nil {
+	if _, err := rollout.MaxUnavailable(req.Options, 0); err != nil {
 		return err
 	}
 	u, err := resolveKubernetesUpgrade(req)
@@ -73,7 +73,7 @@ func (o *Operations) checkUpgradeKubernetes(ctx context.Context, req operation.R
 
 // checkKubernetesCompatible refuses a version that is incompatible with a node or a patch.
 func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operation.Request, u kubernetesUpgrade) error {
-	servers, err := o.rollouts.Servers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Re
 			WithHint("give it to them first: %s", fleet.Command(verb.ApplyCluster.Command(), req.Cluster.Name))
 	}
 
-	servers, err := o.rollouts.Servers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req)
 	if err != nil {
 		return "", err
 	}

@@ -95,7 +95,7 @@ func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Re
 	if err := machineconfig.CheckVersions(talos, to); err != nil {
 		return err
 	}
-	servers, err := o.rollouts.Servers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 			if err := o.LockVersions(ctx, run, req.Cluster); err != nil {
 				return err
 			}
-			if err := o.rollouts.HeedWish(ctx, run); err != nil {
+			if err := o.rollouts.CheckPauseAndStop(ctx, run); err != nil {
 				return err
 			}
 			h = hop{To: nextHopRequest(req, to).Options.(verb.KubernetesOptions).To, Key: fleet.NewID()}

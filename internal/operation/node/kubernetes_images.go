@@ -27,7 +27,7 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	servers, err := o.rollouts.Servers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req)
 	if err != nil {
 		return err
 	}

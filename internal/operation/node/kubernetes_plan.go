@@ -26,7 +26,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, u.To)}, err
 		}
 	}
-	servers, err := o.rollouts.Servers(ctx, req)
+	servers, err := o.rollouts.SelectServers(ctx, req)
 	if err != nil {
 		return q, err
 	}
@@ -126,16 +126,16 @@ func (o *Operations) describeLeftovers(ctx context.Context, req operation.Reques
 // estimateKubernetesUpgrade estimates the duration from the cluster's earlier config changes. Each control plane gets one change
 // per component.
 func (o *Operations) estimateKubernetesUpgrade(ctx context.Context, req operation.Request, planes, all []fleet.Server) string {
-	var due []rollout.Planned
+	var due []rollout.PlannedNode
 	for range fleet.KubernetesComponents()[1:] {
 		for _, s := range planes {
-			due = append(due, rollout.Planned{Order: operation.Request{Server: s}})
+			due = append(due, rollout.PlannedNode{Request: operation.Request{Server: s}})
 		}
 	}
 	for _, s := range all {
-		due = append(due, rollout.Planned{Order: operation.Request{Server: s}})
+		due = append(due, rollout.PlannedNode{Request: operation.Request{Server: s}})
 	}
-	return o.rollouts.Estimate(ctx, req, o.kubernetesSeries(), due)
+	return o.rollouts.EstimateDuration(ctx, req, o.kubernetesSeries(), due)
 }
 
 func serverNames(all []fleet.Server) (names []string) {

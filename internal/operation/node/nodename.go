@@ -47,8 +47,8 @@ func (o *Operations) checkNodeNameIfUp(ctx context.Context, req operation.Reques
 }
 
 // checkNodeNames runs checkNodeNameIfUp on the nodes of a roll-out.
-func (o *Operations) checkNodeNames(ctx context.Context, due []rollout.Planned) error {
+func (o *Operations) checkNodeNames(ctx context.Context, due []rollout.PlannedNode) error {
 	refusals := make([]error, len(due))
-	operation.ForEachParallel(len(due), func(i int) { refusals[i] = o.checkNodeNameIfUp(ctx, due[i].Order) })
+	operation.ForEachParallel(len(due), func(i int) { refusals[i] = o.checkNodeNameIfUp(ctx, due[i].Request) })
 	return cmp.Or(refusals...)
 }

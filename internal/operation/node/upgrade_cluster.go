@@ -17,7 +17,7 @@ import (
 
 func (o *Operations) upgradeClusterDefinition() operation.Definition {
 	sr := rollout.Series{
-		Each: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.previewUpgrade,
+		Verb: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.previewUpgrade,
 		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).Each() },
 	}
 	return operation.Definition{
@@ -27,9 +27,9 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 				if err := o.checkHopStillWanted(ctx, op); err != nil {
 					return "", nil, err
 				}
-				return "", operation.ClearValues(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ForgetPause(ctx, op.ID)
+				return "", operation.ClearValues(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 			}
-			return o.rollouts.Retry(sr)(ctx, op, s)
+			return o.rollouts.RetryPointFunc(sr)(ctx, op, s)
 		},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.UpgradeClusterOptions
@@ -78,7 +78,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 					return o.kubernetesFirstQuestion(ctx, req, needed, req.Cluster.WantedTalos)
 				}
 			}
-			q, err = o.rollouts.Plan(ctx, req, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
+			q, err = o.rollouts.Question(ctx, req, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
 			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
 				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
 			}

@@ -144,7 +144,7 @@ func (l *Lab) RolloutSummary(t *testing.T, id string) string {
 	}
 	var all []string
 	for _, n := range r.Nodes {
-		all = append(all, strings.TrimSpace(n.Name+" "+string(n.Turn)))
+		all = append(all, strings.TrimSpace(n.Name+" "+string(n.Status)))
 	}
 	return strings.Join(all, ", ")
 }

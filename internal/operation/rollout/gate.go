@@ -10,48 +10,48 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// Seen is what a gate says at one moment.
-type Seen struct {
-	Gate fleet.Gate
-	Yes  bool
-	Saw  string // for people: why it says that
+// GateResult is the result of checking a gate once.
+type GateResult struct {
+	Gate   fleet.Gate
+	Passed bool
+	Detail string // the reason, for people
 }
 
-// mostSeen is how many names a gate says.
-const mostSeen = 3
+// maxGateNames limits the names in a gate's detail.
+const maxGateNames = 3
 
-// mostSaid is how many characters of an error a gate says.
-const mostSaid = 160
+// maxGateErrorLen limits the characters of an error in a gate's detail.
+const maxGateErrorLen = 160
 
-// LookAtGates asks what these gates of a cluster say now, side by side. before is how many pods were unready before the roll-out, -1 if there is
-// none: then the gate says yes, with how many there are.
-func (c *Controller) LookAtGates(ctx context.Context, cluster fleet.Cluster, gates []fleet.Gate, before int) []Seen {
-	all := make([]Seen, len(gates))
-	var looks sync.WaitGroup
+// CheckGates checks the gates in parallel. unreadyBefore is the number of unready pods before the roll-out. Outside a roll-out
+// it is -1, and the pods gate passes and reports the number.
+func (c *Controller) CheckGates(ctx context.Context, cluster fleet.Cluster, gates []fleet.Gate, unreadyBefore int) []GateResult {
+	all := make([]GateResult, len(gates))
+	var wg sync.WaitGroup
 	for i, g := range gates {
-		looks.Go(func() {
+		wg.Go(func() {
 			all[i].Gate = g
 			var err error
-			if all[i].Yes, all[i].Saw, err = c.lookAtGate(ctx, cluster, g, before); err != nil {
-				all[i].Yes, all[i].Saw = false, shortly(err)
+			if all[i].Passed, all[i].Detail, err = c.checkGate(ctx, cluster, g, unreadyBefore); err != nil {
+				all[i].Passed, all[i].Detail = false, truncateError(err)
 			}
 		})
 	}
-	looks.Wait()
+	wg.Wait()
 	return all
 }
 
-// shortly is the beginning of an error: some name what every control plane said.
-func shortly(err error) string {
+// truncateError shortens an error's text. Some errors quote every control plane.
+func truncateError(err error) string {
 	text := []rune(err.Error())
-	if len(text) <= mostSaid {
+	if len(text) <= maxGateErrorLen {
 		return string(text)
 	}
-	return string(text[:mostSaid]) + "…"
+	return string(text[:maxGateErrorLen]) + "…"
 }
 
-// TestGates asks what all gates of a cluster say now.
-func (c *Controller) TestGates(ctx context.Context, ref string) ([]Seen, error) {
+// TestGates checks all gates of a cluster once, outside any roll-out.
+func (c *Controller) TestGates(ctx context.Context, ref string) ([]GateResult, error) {
 	cluster, err := c.ops.Store.Cluster(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -60,11 +60,10 @@ func (c *Controller) TestGates(ctx context.Context, ref string) ([]Seen, error) 
 	if err != nil {
 		return nil, err
 	}
-	return c.LookAtGates(ctx, cluster, gates, -1), ctx.Err()
+	return c.CheckGates(ctx, cluster, gates, -1), ctx.Err()
 }
 
-// UnreadyPods is how many pods of a cluster are not Ready.
-func (c *Controller) UnreadyPods(ctx context.Context, cluster fleet.Cluster) (int, error) {
+func (c *Controller) CountUnreadyPods(ctx context.Context, cluster fleet.Cluster) (int, error) {
 	k, err := c.ops.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return 0, err
@@ -74,20 +73,20 @@ func (c *Controller) UnreadyPods(ctx context.Context, cluster fleet.Cluster) (in
 	return len(all), err
 }
 
-func (c *Controller) lookAtGate(ctx context.Context, cluster fleet.Cluster, g fleet.Gate, before int) (yes bool, saw string, err error) {
+func (c *Controller) checkGate(ctx context.Context, cluster fleet.Cluster, g fleet.Gate, unreadyBefore int) (passed bool, detail string, err error) {
 	switch g.Check {
 	case fleet.GateEtcd:
 		planes, err := c.ops.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 		if err != nil {
 			return false, "", err
 		}
-		look := c.ops.Etcd.Inspect(ctx, cluster, planes)
-		if look.Problem != "" {
-			return false, look.Problem, nil
+		view := c.ops.Etcd.Inspect(ctx, cluster, planes)
+		if view.Problem != "" {
+			return false, view.Problem, nil
 		}
-		return true, fmt.Sprintf("%d members, no alarm", len(look.Members)), nil
+		return true, fmt.Sprintf("%d members, no alarm", len(view.Members)), nil
 	case fleet.GateHTTP:
-		return c.answers(ctx, cluster, g)
+		return c.checkHTTPGate(ctx, cluster, g)
 	}
 
 	k, err := c.ops.Kubernetes(ctx, cluster.ID)
@@ -97,48 +96,48 @@ func (c *Controller) lookAtGate(ctx context.Context, cluster fleet.Cluster, g fl
 	defer k.Close()
 	switch g.Check {
 	case fleet.GateNodes:
-		return nodesReady(ctx, k)
+		return checkNodesGate(ctx, k)
 	case fleet.GatePods:
-		return podsReady(ctx, k, before)
+		return checkPodsGate(ctx, k, unreadyBefore)
 	case fleet.GateObject:
-		return holds(ctx, k, g)
+		return checkObjectGate(ctx, k, g)
 	}
 	return false, "", fleet.Errorf(fleet.Invalid, "this release does not know what %q looks at", g.Check)
 }
 
-func nodesReady(ctx context.Context, k *kube.Cluster) (bool, string, error) {
+func checkNodesGate(ctx context.Context, k *kube.Cluster) (bool, string, error) {
 	all, err := k.Nodes(ctx)
 	if err != nil {
 		return false, "", err
 	}
-	var not []string
+	var failing []string
 	for _, n := range all {
 		if !n.Ready {
-			not = append(not, n.Name)
+			failing = append(failing, n.Name)
 		}
 	}
-	if len(not) > 0 {
-		return false, "not Ready: " + fleet.JoinTruncated(not, mostSeen), nil
+	if len(failing) > 0 {
+		return false, "not Ready: " + fleet.JoinTruncated(failing, maxGateNames), nil
 	}
 	return true, fmt.Sprintf("%d nodes, all Ready", len(all)), nil
 }
 
-func podsReady(ctx context.Context, k *kube.Cluster, before int) (bool, string, error) {
-	not, err := k.UnreadyPods(ctx)
+func checkPodsGate(ctx context.Context, k *kube.Cluster, unreadyBefore int) (bool, string, error) {
+	failing, err := k.UnreadyPods(ctx)
 	switch {
 	case err != nil:
 		return false, "", err
-	case len(not) == 0:
+	case len(failing) == 0:
 		return true, "all pods are ready", nil
-	case before < 0:
-		return true, fmt.Sprintf("%d not ready: %s", len(not), fleet.JoinTruncated(not, mostSeen)), nil
+	case unreadyBefore < 0:
+		return true, fmt.Sprintf("%d not ready: %s", len(failing), fleet.JoinTruncated(failing, maxGateNames)), nil
 	}
-	return len(not) <= before, fmt.Sprintf("%d not ready, %d before: %s", len(not), before, fleet.JoinTruncated(not, mostSeen)), nil
+	return len(failing) <= unreadyBefore, fmt.Sprintf("%d not ready, %d before: %s", len(failing), unreadyBefore, fleet.JoinTruncated(failing, maxGateNames)), nil
 }
 
-// holds says whether an expression is true of all objects that a gate means. Where there are none, nothing is well.
-func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, error) {
-	wants, err := expression.Compile(g.Expression)
+// checkObjectGate reports whether the gate's expression is true for all objects that it selects. It fails if there are none.
+func checkObjectGate(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, error) {
+	expr, err := expression.Compile(g.Expression)
 	if err != nil {
 		return false, "", err
 	}
@@ -146,11 +145,11 @@ func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, er
 	if err != nil {
 		return false, "", err
 	}
-	var not []string
+	var failing []string
 	why := ""
 	for _, object := range all {
-		if yes, problem := wants.Eval(ctx, object); !yes {
-			not = append(not, nameOf(object))
+		if passed, problem := expr.Eval(ctx, object); !passed {
+			failing = append(failing, objectName(object))
 			why = problem
 		}
 	}
@@ -158,16 +157,16 @@ func holds(ctx context.Context, k *kube.Cluster, g fleet.Gate) (bool, string, er
 	case len(all) == 0:
 		return false, "there is no such object", nil
 	case why != "":
-		return false, fmt.Sprintf("%s: %s", fleet.JoinTruncated(not, mostSeen), why), nil
-	case len(not) > 0:
-		return false, "not true of " + fleet.JoinTruncated(not, mostSeen), nil
+		return false, fmt.Sprintf("%s: %s", fleet.JoinTruncated(failing, maxGateNames), why), nil
+	case len(failing) > 0:
+		return false, "not true of " + fleet.JoinTruncated(failing, maxGateNames), nil
 	case len(all) == 1:
-		return true, "true of " + nameOf(all[0]), nil
+		return true, "true of " + objectName(all[0]), nil
 	}
 	return true, fmt.Sprintf("true of all %d objects", len(all)), nil
 }
 
-func nameOf(object map[string]any) string {
+func objectName(object map[string]any) string {
 	metadata, _ := object["metadata"].(map[string]any)
 	name, _ := metadata["name"].(string)
 	if namespace, _ := metadata["namespace"].(string); namespace != "" {

@@ -15,24 +15,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// answerTime is how long an address has to answer.
-const answerTime = 10 * time.Second
+const httpGateTimeout = 10 * time.Second
 
-// notPublic are networks that look public to package netip, and lead to others: shared ones of carriers, and IPv4 inside of IPv6.
-var notPublic = []netip.Prefix{netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("64:ff9b::/96"), netip.MustParsePrefix("64:ff9b:1::/48"), netip.MustParsePrefix("2002::/16")}
+// nonPublicPrefixes look public to package netip but lead to other networks: carrier-grade NAT, and IPv4 embedded in IPv6.
+var nonPublicPrefixes = []netip.Prefix{netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("64:ff9b::/96"), netip.MustParsePrefix("64:ff9b:1::/48"), netip.MustParsePrefix("2002::/16")}
 
-// answers says whether an address answers with the status that a gate wants. Who sets gates reaches what this program reaches: so nothing is kept
-// but status and time, no redirect is followed, and nothing is asked in networks that only this program sees.
-func (c *Controller) answers(ctx context.Context, cluster fleet.Cluster, g fleet.Gate) (bool, string, error) {
+// checkHTTPGate reports whether the gate's URL answers with the wanted status. Anyone who can set gates could reach what the
+// manager reaches. So it keeps only the status and the time, follows no redirect, and avoids networks that only the manager can
+// see.
+func (c *Controller) checkHTTPGate(ctx context.Context, cluster fleet.Cluster, g fleet.Gate) (bool, string, error) {
 	nodes, err := c.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return false, "", err
 	}
-	var own []string
+	var nodeAddrs []string
 	for _, s := range nodes {
-		own = append(own, s.Assignment.PrivateIP, s.Address())
+		nodeAddrs = append(nodeAddrs, s.Assignment.PrivateIP, s.Address())
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, httpGateTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, g.URL, nil)
 	if err != nil {
@@ -42,24 +42,24 @@ func (c *Controller) answers(ctx context.Context, cluster fleet.Cluster, g fleet
 	client := http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			return c.dialPublic(ctx, network, addr, own)
+			return c.dialPublic(ctx, network, addr, nodeAddrs)
 		}},
 	}
 	begun := time.Now()
-	answer, err := client.Do(request)
-	if asked, is := errors.AsType[*url.Error](err); is {
-		return false, asked.Err.Error(), nil // without the address, which the gate says already
+	response, err := client.Do(request)
+	if urlErr, is := errors.AsType[*url.Error](err); is {
+		return false, urlErr.Err.Error(), nil // without the URL, which the gate already shows
 	}
 	if err != nil {
 		return false, "", err
 	}
-	defer answer.Body.Close()
-	return answer.StatusCode == g.Status, fmt.Sprintf("%d after %d ms", answer.StatusCode, time.Since(begun).Milliseconds()), nil
+	defer response.Body.Close()
+	return response.StatusCode == g.Status, fmt.Sprintf("%d after %d ms", response.StatusCode, time.Since(begun).Milliseconds()), nil
 }
 
-// dialPublic connects to an address that anybody can reach, or to one of own. It looks at what a name leads to, and connects to that: a name may
-// lead elsewhere a moment later.
-func (c *Controller) dialPublic(ctx context.Context, network, addr string, own []string) (net.Conn, error) {
+// dialPublic connects to a public address or to one of nodeAddrs. It resolves the name once and dials the checked address,
+// because the name may resolve differently a moment later.
+func (c *Controller) dialPublic(ctx context.Context, network, addr string, nodeAddrs []string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -76,7 +76,7 @@ func (c *Controller) dialPublic(ctx context.Context, network, addr string, own [
 	}
 	err = fleet.Errorf(fleet.Refused, "%s is in a network of its own: a gate asks public addresses, and those of the cluster's nodes", host)
 	for _, ip := range found {
-		if ip = ip.Unmap(); !isPublic(ip) && !(ip.IsPrivate() && slices.Contains(own, ip.String())) {
+		if ip = ip.Unmap(); !isPublic(ip) && !(ip.IsPrivate() && slices.Contains(nodeAddrs, ip.String())) {
 			continue
 		}
 		var c net.Conn
@@ -87,10 +87,11 @@ func (c *Controller) dialPublic(ctx context.Context, network, addr string, own [
 	return nil, err
 }
 
-// isPublic says whether an address leads to the same computer from everywhere. Our own one does not: a firewall may protect it from others.
+// isPublic reports whether an address leads to the same computer from everywhere. The manager's own addresses do not count,
+// because a firewall may protect them from others.
 func isPublic(ip netip.Addr) bool {
 	inside := func(p netip.Prefix) bool { return p.Contains(ip) }
-	if !ip.IsGlobalUnicast() || ip.IsPrivate() || ip.Zone() != "" || slices.ContainsFunc(notPublic, inside) {
+	if !ip.IsGlobalUnicast() || ip.IsPrivate() || ip.Zone() != "" || slices.ContainsFunc(nonPublicPrefixes, inside) {
 		return false
 	}
 	ours, err := net.InterfaceAddrs()

@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-func TestNoNodeGoesBeforeTheGatesAreOpen(t *testing.T) {
+func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 	t.Parallel()
 	for why, happens := range map[string]func(t *testing.T, a *operationtest.SmallLab, s *operationtest.Website){
 		"all say yes, and each node waits for them": func(t *testing.T, a *operationtest.SmallLab, _ *operationtest.Website) {
@@ -101,8 +101,8 @@ func TestNoNodeGoesBeforeTheGatesAreOpen(t *testing.T) {
 	}
 }
 
-// A gate is no way to look around in the network of this program.
-func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
+// A gate must not be usable to probe the manager's own network.
+func TestAGateCannotReachTheManagersNetwork(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 0)
@@ -117,9 +117,9 @@ func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
 			if err := g.Normalize(); err != nil {
 				t.Fatal(err)
 			}
-			seen := rollout.New(a.Ops.Runner).LookAtGates(t.Context(), a.Cluster, []fleet.Gate{g}, -1)
-			if seen[0].Yes || !strings.Contains(seen[0].Saw, "in a network of its own") {
-				t.Errorf("%s: %+v", address, seen[0])
+			results := rollout.New(a.Ops.Runner).CheckGates(t.Context(), a.Cluster, []fleet.Gate{g}, -1)
+			if results[0].Passed || !strings.Contains(results[0].Detail, "in a network of its own") {
+				t.Errorf("%s: %+v", address, results[0])
 			}
 		}
 		if dialled.Load() > 0 {
@@ -131,8 +131,8 @@ func TestAGateAsksNoNetworkOfItsOwn(t *testing.T) {
 		if err := g.Normalize(); err != nil {
 			t.Fatal(err)
 		}
-		if seen := rollout.New(a.Ops.Runner).LookAtGates(t.Context(), a.Cluster, []fleet.Gate{g}, -1); seen[0].Yes || !strings.HasPrefix(seen[0].Saw, "302") || dialled.Load() != 1 {
-			t.Errorf("a redirect: %+v, %d connections", seen[0], dialled.Load())
+		if results := rollout.New(a.Ops.Runner).CheckGates(t.Context(), a.Cluster, []fleet.Gate{g}, -1); results[0].Passed || !strings.HasPrefix(results[0].Detail, "302") || dialled.Load() != 1 {
+			t.Errorf("a redirect: %+v, %d connections", results[0], dialled.Load())
 		}
 	})
 }

@@ -12,133 +12,135 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A cluster may have gates: what has to be so between two nodes of a roll-out. All of them have to say yes, each for a time of its own, before the
-// first node, after each that came back, and at the end. Nodes that go together come back together then.
+// A cluster's gates are conditions that must hold between the nodes of a roll-out. All must pass, each for its own duration,
+// before the first node, after each node has come back, and at the end. With gates, nodes that go down together must all be back
+// before the next ones start.
 
-// unseen is how long a gate may go unwatched before its yes counts anew: this program may have been away.
-const unseen = time.Minute
+// maxGateResultAge is how long a passed gate counts without a new check. The manager may have been down in between.
+const maxGateResultAge = time.Minute
 
-// unwatched is after how long without a look the time in which gates have to open begins anew.
-const unwatched = 10 * time.Minute
+// gateTimeoutResetGap is the gap between two checks after which the gates' timeouts start over.
+const gateTimeoutResetGap = 10 * time.Minute
 
-// pass says whether all gates are open. If one says no for too long, a person is asked.
-func (w *walk) pass(ctx context.Context, away []int) (open bool, err error) {
-	if w.r.Gates.Open && w.c.ops.Now().Sub(w.r.Gates.Looked) <= unseen {
+// passGates reports whether all gates are open. If one fails for too long, it asks a person.
+func (sc *scheduler) passGates(ctx context.Context, active []int) (open bool, err error) {
+	if sc.state.Gates.Open && sc.c.ops.Now().Sub(sc.state.Gates.CheckedAt) <= maxGateResultAge {
 		return true, nil
 	}
-	gates, err := w.c.ops.Store.Gates(ctx, w.in.Cluster.ID)
+	gates, err := sc.c.ops.Store.Gates(ctx, sc.req.Cluster.ID)
 	if err != nil {
 		return false, err
 	}
-	gates = slices.DeleteFunc(gates, func(g fleet.Gate) bool { return slices.Contains(w.r.Gates.Left, g.Name) })
+	gates = slices.DeleteFunc(gates, func(g fleet.Gate) bool { return slices.Contains(sc.state.Gates.Skipped, g.Name) })
 	if len(gates) == 0 {
 		return true, nil
 	}
-	if len(away) > 0 { // they are not ready, and their pods neither
+	if len(active) > 0 { // these nodes and their pods are not ready
 		return false, nil
 	}
 
-	g := &w.r.Gates
-	if w.c.ops.Now().Sub(g.Looked) > unwatched { // it was paused, or waited for a maintenance window
-		g.Began = time.Time{}
+	g := &sc.state.Gates
+	if sc.c.ops.Now().Sub(g.CheckedAt) > gateTimeoutResetGap { // it was paused, or waited for a maintenance window
+		g.WaitingSince = time.Time{}
 	}
-	if g.Began.IsZero() {
-		if g.Began = w.c.ops.Now(); !g.Known || len(w.r.In(TurnDone)) == 0 {
-			if g.Pods, err = w.c.UnreadyPods(ctx, w.in.Cluster); err != nil {
+	if g.WaitingSince.IsZero() {
+		if g.WaitingSince = sc.c.ops.Now(); !g.PodsCounted || len(sc.state.WithStatus(NodeDone)) == 0 {
+			if g.UnreadyBefore, err = sc.c.CountUnreadyPods(ctx, sc.req.Cluster); err != nil {
 				return false, err
 			}
-			g.Known = true
+			g.PodsCounted = true
 		}
 	}
-	seen := w.c.LookAtGates(ctx, w.in.Cluster, gates, g.Pods)
-	if i := slices.IndexFunc(seen, func(s Seen) bool { return w.r.Asked == gateKey(s.Gate) }); i >= 0 {
-		return false, w.decideGate(ctx, seen[i])
+	results := sc.c.CheckGates(ctx, sc.req.Cluster, gates, g.UnreadyBefore)
+	if i := slices.IndexFunc(results, func(s GateResult) bool { return sc.state.AskingAbout == gateKey(s.Gate) }); i >= 0 {
+		return false, sc.handleGateTimeout(ctx, results[i])
 	}
-	shut := w.c.stillShut(g, seen, w.c.ops.Now())
-	if len(shut) == 0 {
-		w.run.Log(ctx, "gates say yes: %s", says(seen))
-		g.Open, g.Began, g.Yes = true, time.Time{}, nil
-		return true, w.save(ctx)
+	blocking := sc.c.blockingGates(g, results, sc.c.ops.Now())
+	if len(blocking) == 0 {
+		sc.run.Log(ctx, "gates say yes: %s", formatGateResults(results))
+		g.Open, g.WaitingSince, g.PassingSince = true, time.Time{}, nil
+		return true, sc.save(ctx)
 	}
-	for _, s := range shut {
-		if !s.Yes && w.c.ops.Now().Sub(g.Began) >= w.c.ops.Paced(s.Gate.Timeout) {
-			return false, w.decideGate(ctx, s)
+	for _, s := range blocking {
+		if !s.Passed && sc.c.ops.Now().Sub(g.WaitingSince) >= sc.c.ops.Paced(s.Gate.Timeout) {
+			return false, sc.handleGateTimeout(ctx, s)
 		}
 	}
-	w.against = "gate " + shut[0].Gate.Name + ": " + shut[0].Saw
-	return false, w.save(ctx)
+	sc.waitingFor = "gate " + blocking[0].Gate.Name + ": " + blocking[0].Detail
+	return false, sc.save(ctx)
 }
 
-// stillShut notes since when each gate says yes, and gives those that have not done so for their time: the ones that say no first.
-func (c *Controller) stillShut(g *Gated, seen []Seen, now time.Time) (shut []Seen) {
-	if g.Yes == nil || now.Sub(g.Looked) > unseen {
-		g.Yes = map[string]time.Time{}
+// blockingGates records since when each gate has passed. It returns the failing gates, followed by the ones that have not yet
+// passed for long enough.
+func (c *Controller) blockingGates(g *GateState, results []GateResult, now time.Time) (blocking []GateResult) {
+	if g.PassingSince == nil || now.Sub(g.CheckedAt) > maxGateResultAge {
+		g.PassingSince = map[string]time.Time{}
 	}
-	g.Looked = now
-	var young []Seen
-	for _, s := range seen {
-		since, was := g.Yes[s.Gate.Name]
+	g.CheckedAt = now
+	var unstable []GateResult
+	for _, s := range results {
+		since, was := g.PassingSince[s.Gate.Name]
 		switch {
-		case !s.Yes:
-			delete(g.Yes, s.Gate.Name)
-			shut = append(shut, s)
+		case !s.Passed:
+			delete(g.PassingSince, s.Gate.Name)
+			blocking = append(blocking, s)
 			continue
 		case !was:
 			since = now
-			g.Yes[s.Gate.Name] = now
+			g.PassingSince[s.Gate.Name] = now
 		}
 		if now.Sub(since) < c.ops.Paced(s.Gate.StableFor) {
-			s.Saw = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.FormatDuration(s.Gate.StableFor), s.Saw)
-			young = append(young, s)
+			s.Detail = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.FormatDuration(s.Gate.StableFor), s.Detail)
+			unstable = append(unstable, s)
 		}
 	}
-	return append(shut, young...)
+	return append(blocking, unstable...)
 }
 
-func says(seen []Seen) string {
+func formatGateResults(results []GateResult) string {
 	var all []string
-	for _, s := range seen {
-		all = append(all, s.Gate.Name+" ("+s.Saw+")")
+	for _, s := range results {
+		all = append(all, s.Gate.Name+" ("+s.Detail+")")
 	}
 	return strings.Join(all, ", ")
 }
 
 func gateKey(g fleet.Gate) string { return "gate " + g.Name }
 
-// decideGate asks how to go on where a gate has said no for too long.
-func (w *walk) decideGate(ctx context.Context, s Seen) error {
-	answer, ok := w.run.Answer()
-	if !ok || w.r.Asked != gateKey(s.Gate) {
-		w.r.Asked = gateKey(s.Gate)
-		if err := w.run.Note(StateKey, w.r); err != nil {
+// handleGateTimeout asks a person how to continue after a gate has failed for too long, and acts on the answer.
+func (sc *scheduler) handleGateTimeout(ctx context.Context, s GateResult) error {
+	answer, ok := sc.run.Answer()
+	if !ok || sc.state.AskingAbout != gateKey(s.Gate) {
+		sc.state.AskingAbout = gateKey(s.Gate)
+		if err := sc.run.Note(StateKey, sc.state); err != nil {
 			return err
 		}
-		return workflow.Ask(w.gateQuestion(s))
+		return workflow.Ask(sc.gateQuestion(s))
 	}
 
-	w.r.Asked, w.r.Gates.Began = "", w.c.ops.Now()
+	sc.state.AskingAbout, sc.state.Gates.WaitingSince = "", sc.c.ops.Now()
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case answerRetry:
-		w.against = "gate " + s.Gate.Name
-		return w.save(ctx)
+		sc.waitingFor = "gate " + s.Gate.Name
+		return sc.save(ctx)
 	case answerSkip:
-		w.r.Gates.Left = append(w.r.Gates.Left, s.Gate.Name)
-		w.run.Warn(ctx, "it goes on without gate %s", s.Gate.Name)
-		w.against = "the other gates"
-		return w.save(ctx)
+		sc.state.Gates.Skipped = append(sc.state.Gates.Skipped, s.Gate.Name)
+		sc.run.Warn(ctx, "it goes on without gate %s", s.Gate.Name)
+		sc.waitingFor = "the other gates"
+		return sc.save(ctx)
 	}
-	if err := w.save(ctx); err != nil {
+	if err := sc.save(ctx); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", s.Gate.Name, s.Saw).
-		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", w.in.Cluster.Name), operation.RetryCommand(w.run))
+	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", s.Gate.Name, s.Detail).
+		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", sc.req.Cluster.Name), operation.RetryCommand(sc.run))
 }
 
-func (w *walk) gateQuestion(s Seen) fleet.Question {
+func (sc *scheduler) gateQuestion(s GateResult) fleet.Question {
 	q := fleet.Question{Title: fmt.Sprintf("How to go on, while gate %s says no?", s.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
-	text := []string{q.Title, fmt.Sprintf("It wants that %s.", s.Gate.Description()), fleet.AsSentence("It saw: " + s.Saw)}
-	if left := w.r.In(TurnWaits); len(left) > 0 {
-		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(w.r.Names(left), mostNames)))
+	text := []string{q.Title, fmt.Sprintf("It wants that %s.", s.Gate.Description()), fleet.AsSentence("It saw: " + s.Detail)}
+	if pending := sc.state.WithStatus(NodePending); len(pending) > 0 {
+		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence)))
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.FormatDuration(s.Gate.Timeout), answerSkip, answerStop)), " ")
 	return q

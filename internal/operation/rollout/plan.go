@@ -18,37 +18,37 @@ import (
 )
 
 const (
-	compareTime = 8 * time.Second  // for all nodes: a step has some seconds more
-	pausedLook  = 10 * time.Minute // who resumes it wakes it
-	mostNames   = 5                // that a sentence has
-	mostInOrder = 40               // that a plan has
+	scanTimeout        = 8 * time.Second  // for all nodes; a step has a few seconds more
+	pausedPollInterval = 10 * time.Minute // resuming also wakes the roll-out
+	maxNamesInSentence = 5
+	maxNamesInPlan     = 40
 )
 
-// Change is what an operation would do to one node of several.
+// Change describes what an operation would do to one node of a roll-out.
 type Change struct {
-	Nothing bool     // it has it already
-	What    string   // beside what becomes of its pods
-	Away    bool     // it is away for a while
-	Network bool     // it can cut the node off
-	More    bool     // another round is to follow
-	Notes   []string // for all of them
+	Nothing bool
+	What    string // without what happens to its pods
+	Away    bool   // the node is down for a while
+	Network bool   // so it can cut the node off
+	More    bool
+	Notes   []string // shown once for the whole roll-out
 }
 
-// Planned is a node of a roll-out before that begins.
-type Planned struct {
+// PlannedNode is a node of a roll-out that has not started yet.
+type PlannedNode struct {
 	Change
-	Order operation.Request
-	err   error // it does not answer, or would refuse
+	Request operation.Request
+	err     error // it is unreachable, or would refuse
 }
 
-func (p *Planned) silent() bool {
+func (p *PlannedNode) isUnreachable() bool {
 	kind := fleet.KindOf(p.err)
 	return p.err != nil && (kind == fleet.Unavailable || kind == fleet.Forbidden || fleet.CauseOf(p.err).Code == fleet.CodeTalosUnreachable)
 }
 
-// Servers are the nodes that a roll-out is about: workers by location, then control planes.
-func (c *Controller) Servers(ctx context.Context, in operation.Request) ([]fleet.Server, error) {
-	servers, err := c.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: in.Cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
+// SelectServers returns the nodes that a roll-out covers, in order: workers by location, then control planes.
+func (c *Controller) SelectServers(ctx context.Context, req operation.Request) ([]fleet.Server, error) {
+	servers, err := c.ops.Store.Servers(ctx, store.ServerFilter{ClusterID: req.Cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	if err != nil {
 		return nil, err
 	}
@@ -57,32 +57,32 @@ func (c *Controller) Servers(ctx context.Context, in operation.Request) ([]fleet
 		return cmp.Or(strings.Compare(string(b.Assignment.Role), string(a.Assignment.Role)), strings.Compare(a.Location, b.Location), fleet.CompareNames(a.Name, b.Name))
 	})
 
-	among, ok := in.Options.(interface{ Chosen() string })
-	if !ok || among.Chosen() == "" {
+	options, ok := req.Options.(interface{ Chosen() string })
+	if !ok || options.Chosen() == "" {
 		return servers, nil
 	}
-	choice, err := fleet.ParseNodeSelector(among.Chosen())
+	choice, err := fleet.ParseNodeSelector(options.Chosen())
 	if err != nil {
 		return nil, err
 	}
 	if unknown := choice.UnknownNames(servers); len(unknown) > 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "cluster %s has no node %s", in.Cluster.Name, strings.Join(unknown, ", ")).WithHint("see its nodes: %s", fleet.Command("cluster show", in.Cluster.Name))
+		return nil, fleet.Errorf(fleet.NotFound, "cluster %s has no node %s", req.Cluster.Name, strings.Join(unknown, ", ")).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
 	labels := map[string]map[string]string{}
 	if choice.UsesLabels() {
-		if labels, err = c.labelsOf(ctx, in.Cluster); err != nil {
+		if labels, err = c.nodeLabels(ctx, req.Cluster); err != nil {
 			return nil, err
 		}
 	}
 	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !choice.Matches(&s, labels[s.Hostname()]) })
 	if len(servers) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", in.Cluster.Name, among.Chosen()).WithHint("see its nodes: %s", fleet.Command("cluster show", in.Cluster.Name))
+		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", req.Cluster.Name, options.Chosen()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
 	return servers, nil
 }
 
-// labelsOf are those of a cluster's nodes, by name.
-func (c *Controller) labelsOf(ctx context.Context, cluster fleet.Cluster) (map[string]map[string]string, error) {
+// nodeLabels returns the labels of the cluster's nodes, by node name.
+func (c *Controller) nodeLabels(ctx context.Context, cluster fleet.Cluster) (map[string]map[string]string, error) {
 	k, err := c.ops.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
@@ -96,38 +96,38 @@ func (c *Controller) labelsOf(ctx context.Context, cluster fleet.Cluster) (map[s
 	return labels, err
 }
 
-// MaxAway is how many workers may be away at the same time, of so many nodes.
-func MaxAway(options any, nodes int) (int, error) {
-	among, ok := options.(interface{ Together() string })
-	if !ok || among.Together() == "" {
+// MaxUnavailable returns how many workers may be down at once in a roll-out over the given number of nodes.
+func MaxUnavailable(options any, nodes int) (int, error) {
+	limit, ok := options.(interface{ Together() string })
+	if !ok || limit.Together() == "" {
 		return 1, nil
 	}
-	text, share := strings.CutSuffix(strings.TrimSpace(among.Together()), "%")
+	text, isPercent := strings.CutSuffix(strings.TrimSpace(limit.Together()), "%")
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || share && n > 100 {
-		return 0, fleet.Errorf(fleet.Invalid, "%q is no number of nodes that may be away at the same time", among.Together()).WithHint("write a number from 1, or a share as 20%%")
+	if err != nil || n < 1 || isPercent && n > 100 {
+		return 0, fleet.Errorf(fleet.Invalid, "%q is no number of nodes that may be away at the same time", limit.Together()).WithHint("write a number from 1, or a share as 20%%")
 	}
-	if share {
+	if isPercent {
 		n = nodes * n / 100
 	}
 	return max(1, n), nil
 }
 
-// Scan asks the nodes that a roll-out is about what it would do to them. Those that need nothing are left out.
-func (c *Controller) Scan(ctx context.Context, in operation.Request, sr Series) (due []Planned, silent []string, err error) {
-	servers, err := c.Servers(ctx, in)
+// Scan previews the operation on each selected node. It returns the nodes that need it, and the names of the unreachable ones.
+func (c *Controller) Scan(ctx context.Context, req operation.Request, sr Series) (due []PlannedNode, unreachable []string, err error) {
+	servers, err := c.SelectServers(ctx, req)
 	if err != nil {
 		return nil, nil, err
 	}
-	all := make([]Planned, len(servers))
-	bounded, cancel := context.WithTimeout(ctx, compareTime)
+	all := make([]PlannedNode, len(servers))
+	bounded, cancel := context.WithTimeout(ctx, scanTimeout)
 	defer cancel()
 	operation.ForEachParallel(len(servers), func(i int) {
-		p := Planned{Order: in.ForNode(sr.Each.Kind, servers[i], sr.Options(in.Options))}
-		if p.Change, p.err = sr.Preview(bounded, in.Options, p.Order); p.err != nil && bounded.Err() != nil {
+		p := PlannedNode{Request: req.ForNode(sr.Verb.Kind, servers[i], sr.Options(req.Options))}
+		if p.Change, p.err = sr.Preview(bounded, req.Options, p.Request); p.err != nil && bounded.Err() != nil {
 			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
 		}
-		if p.err == nil && p.Away && !p.Network && c.bootsWithOtherNetwork(bounded, servers[i]) {
+		if p.err == nil && p.Away && !p.Network && c.hasStagedNetworkChange(bounded, servers[i]) {
 			p.Network, p.Notes = true, append(p.Notes, stagedNetworkNote)
 		}
 		all[i] = p
@@ -135,73 +135,73 @@ func (c *Controller) Scan(ctx context.Context, in operation.Request, sr Series) 
 
 	for _, p := range all {
 		switch {
-		case p.silent():
-			silent = append(silent, p.Order.Server.Name)
+		case p.isUnreachable():
+			unreachable = append(unreachable, p.Request.Server.Name)
 		case p.err != nil:
-			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Order.Server.Name, p.err).WithCause(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
+			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Request.Server.Name, p.err).WithCause(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
 		case !p.Nothing:
 			due = append(due, p)
 		}
 	}
-	if len(silent) == len(all) && len(all) > 0 {
-		return nil, nil, fleet.Errorf(fleet.Refused, "no node of cluster %s says what it runs", in.Cluster.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: silent}).WithHint("look at the nodes: %s", fleet.Command("cluster health", in.Cluster.Name))
+	if len(unreachable) == len(all) && len(all) > 0 {
+		return nil, nil, fleet.Errorf(fleet.Refused, "no node of cluster %s says what it runs", req.Cluster.Name).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: unreachable}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
-	return due, silent, ctx.Err()
+	return due, unreachable, ctx.Err()
 }
 
-// Check refuses what a node would not take, and control planes without which etcd has no quorum.
-func (c *Controller) Check(ctx context.Context, in operation.Request, sr Series) error {
-	if _, err := MaxAway(in.Options, 0); err != nil {
+// Check refuses a roll-out that a node would reject, or that takes down a control plane which etcd's quorum needs.
+func (c *Controller) Check(ctx context.Context, req operation.Request, sr Series) error {
+	if _, err := MaxUnavailable(req.Options, 0); err != nil {
 		return err
 	}
-	due, _, err := c.Scan(ctx, in, sr)
-	if err != nil || in.Options.(interface{ LosesQuorum() bool }).LosesQuorum() {
+	due, _, err := c.Scan(ctx, req, sr)
+	if err != nil || req.Options.(interface{ LosesQuorum() bool }).LosesQuorum() {
 		return err
 	}
 	for _, p := range due {
 		if !p.Away {
 			continue
 		}
-		v := verb.Of(in.Kind)
-		way := fleet.Command(v.Command(), in.Cluster.Name, append(v.Flags(in.Options), "--lose-quorum")...)
-		if err := c.ops.CheckQuorumWithout(ctx, p.Order, fleet.Advicef("%s", way)); err != nil {
+		v := verb.Of(req.Kind)
+		override := fleet.Command(v.Command(), req.Cluster.Name, append(v.Flags(req.Options), "--lose-quorum")...)
+		if err := c.ops.CheckQuorumWithout(ctx, p.Request, fleet.Advicef("%s", override)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Plan is the question before a roll-out: what happens to which nodes, in which order, what stops, and how long it takes. does has a place for
-// how many nodes there are. addPods adds to each node's What what becomes of its pods.
-func (c *Controller) Plan(ctx context.Context, in operation.Request, sr Series, does string, addPods func(context.Context, operation.Request, []Planned) error) (fleet.Question, error) {
-	due, silent, err := c.Scan(ctx, in, sr)
+// Question returns the confirmation question for a roll-out: what happens to which nodes, in which order, what stops, and how
+// long it takes. titleFormat has a %s for the node count. addPods appends to each node's Summary what happens to its pods.
+func (c *Controller) Question(ctx context.Context, req operation.Request, sr Series, titleFormat string, addPods func(context.Context, operation.Request, []PlannedNode) error) (fleet.Question, error) {
+	due, unreachable, err := c.Scan(ctx, req, sr)
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	unheard := ""
-	if len(silent) > 0 {
-		unheard = " Left out, because they do not answer: " + fleet.JoinTruncated(silent, mostNames) + "."
+	unreachableText := ""
+	if len(unreachable) > 0 {
+		unreachableText = " Left out, because they do not answer: " + fleet.JoinTruncated(unreachable, maxNamesInSentence) + "."
 	}
 	if len(due) == 0 {
-		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", in.Cluster.Name, sr.UpToDate, unheard)}, nil
+		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", req.Cluster.Name, sr.UpToDate, unreachableText)}, nil
 	}
 
-	if err := addPods(ctx, in, due); err != nil {
+	if err := addPods(ctx, req, due); err != nil {
 		return fleet.Question{}, err
 	}
 
-	q := fleet.Question{Title: fmt.Sprintf(does, CountNodes(len(due))), Answers: []string{in.Cluster.Name}}
+	q := fleet.Question{Title: fmt.Sprintf(titleFormat, FormatNodeCount(len(due))), Answers: []string{req.Cluster.Name}}
 	text := []string{q.Title}
-	groups := alike(due)
-	for _, same := range groups {
-		text = append(text, fmt.Sprintf("%s: %s", fleet.JoinTruncated(same.names, mostNames), same.what))
+	groups := groupBySummary(due)
+	for _, group := range groups {
+		text = append(text, fmt.Sprintf("%s: %s", fleet.JoinTruncated(group.names, maxNamesInSentence), group.summary))
 	}
 	if len(groups) > 1 {
-		text = append(text, "In this order: "+fleet.JoinTruncated(Names(due), mostInOrder)+".")
+		text = append(text, "In this order: "+fleet.JoinTruncated(ServerNames(due), maxNamesInPlan)+".")
 	}
-	if takes := c.Estimate(ctx, in, sr, due); takes != "" {
-		text = append(text, takes)
+	if estimate := c.EstimateDuration(ctx, req, sr, due); estimate != "" {
+		text = append(text, estimate)
 	}
 	for _, p := range due {
 		for _, note := range p.Notes {
@@ -210,49 +210,48 @@ func (c *Controller) Plan(ctx context.Context, in operation.Request, sr Series, 
 			}
 		}
 	}
-	q.Text = strings.Join(text, " ") + unheard
+	q.Text = strings.Join(text, " ") + unreachableText
 	return q, nil
 }
 
-// Names returns the names of the nodes' servers.
-func Names(due []Planned) (names []string) {
+func ServerNames(due []PlannedNode) (names []string) {
 	for _, p := range due {
-		names = append(names, p.Order.Server.Name)
+		names = append(names, p.Request.Server.Name)
 	}
 	return names
 }
 
-// CountNodes returns "1 node" or "n nodes".
-func CountNodes(n int) string {
+// FormatNodeCount returns "1 node" or "n nodes".
+func FormatNodeCount(n int) string {
 	if n == 1 {
 		return "1 node"
 	}
 	return fmt.Sprintf("%d nodes", n)
 }
 
-// same are nodes that the same happens to.
-type same struct {
-	names []string
-	what  string
+// nodeGroup is a set of nodes that get the same change.
+type nodeGroup struct {
+	names   []string
+	summary string
 }
 
-func alike(all []Planned) (groups []same) {
+func groupBySummary(all []PlannedNode) (groups []nodeGroup) {
 	for _, p := range all {
-		i := slices.IndexFunc(groups, func(g same) bool { return g.what == p.What })
+		i := slices.IndexFunc(groups, func(g nodeGroup) bool { return g.summary == p.What })
 		if i < 0 {
-			i, groups = len(groups), append(groups, same{what: p.What})
+			i, groups = len(groups), append(groups, nodeGroup{summary: p.What})
 		}
-		groups[i].names = append(groups[i].names, p.Order.Server.Name)
+		groups[i].names = append(groups[i].names, p.Request.Server.Name)
 	}
 	return groups
 }
 
-// enoughEarlier is of how many earlier operations the time is taken.
-const enoughEarlier = 20
+// estimateSampleSize is how many earlier operations an estimate is based on.
+const estimateSampleSize = 20
 
-// Estimate says how long it takes by what earlier operations of the cluster took, "" if there were none.
-func (c *Controller) Estimate(ctx context.Context, in operation.Request, sr Series, due []Planned) string {
-	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: in.Cluster.ID, Kind: sr.Each.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: enoughEarlier})
+// EstimateDuration returns a sentence on the expected duration, based on the cluster's earlier operations, or "" if there were none.
+func (c *Controller) EstimateDuration(ctx context.Context, req operation.Request, sr Series, due []PlannedNode) string {
+	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: sr.Verb.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: estimateSampleSize})
 	if err != nil || len(earlier) == 0 {
 		return ""
 	}
@@ -261,52 +260,52 @@ func (c *Controller) Estimate(ctx context.Context, in operation.Request, sr Seri
 		took = append(took, op.FinishedAt.Sub(op.CreatedAt))
 	}
 	slices.Sort(took)
-	usual := took[len(took)/2]
+	median := took[len(took)/2]
 
 	workers := 0
 	for _, p := range due {
-		if p.Order.Server.Assignment.Role != fleet.ControlPlane {
+		if p.Request.Server.Assignment.Role != fleet.ControlPlane {
 			workers++
 		}
 	}
-	most, err := MaxAway(in.Options, len(due))
+	limit, err := MaxUnavailable(req.Options, len(due))
 	if err != nil {
 		return ""
 	}
-	turns := (workers+most-1)/most + len(due) - workers
-	return fmt.Sprintf("Earlier ones took %s each: this takes about %s.", fleet.FormatDuration(usual), fleet.FormatDuration(time.Duration(turns)*usual))
+	batches := (workers+limit-1)/limit + len(due) - workers
+	return fmt.Sprintf("Earlier ones took %s each: this takes about %s.", fleet.FormatDuration(median), fleet.FormatDuration(time.Duration(batches)*median))
 }
 
-// chooseNodes decides which nodes a roll-out is about, and in which order.
+// chooseNodes scans the nodes and stores the ones that the roll-out will work on, in order.
 func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Series) error {
-	in, err := c.ops.RequestOf(ctx, run)
+	req, err := c.ops.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	due, silent, err := c.Scan(ctx, in, sr)
+	due, unreachable, err := c.Scan(ctx, req, sr)
 	if err != nil {
 		return err
 	}
-	if len(silent) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(silent, ", "), fleet.Command(verb.Of(in.Kind).Command(), in.Cluster.Name))
+	if len(unreachable) > 0 {
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.Of(req.Kind).Command(), req.Cluster.Name))
 	}
 	r := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range due {
-		r.Nodes = append(r.Nodes, Node{Server: p.Order.Server.ID, Name: p.Order.Server.Name, Network: p.Network})
-		r.More = r.More || p.More
+		r.Nodes = append(r.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, ChangesNetwork: p.Network})
+		r.NeedsAnotherRound = r.NeedsAnotherRound || p.More
 	}
 	if len(due) == 0 {
 		run.Log(ctx, "the others %s", sr.UpToDate)
 	} else {
-		run.Log(ctx, "these are next, in this order: %s", strings.Join(Names(due), ", "))
+		run.Log(ctx, "these are next, in this order: %s", strings.Join(ServerNames(due), ", "))
 	}
 	return run.Set(ctx, StateKey, r)
 }
 
 const stagedNetworkNote = "A change of the network waits for this reboot, and can cut a node off: one node goes first."
 
-// bootsWithOtherNetwork reports whether a change of the network is staged on a node. In doubt it is.
-func (c *Controller) bootsWithOtherNetwork(ctx context.Context, s fleet.Server) bool {
+// hasStagedNetworkChange reports whether a network change is staged on the node. It returns true if that cannot be determined.
+func (c *Controller) hasStagedNetworkChange(ctx context.Context, s fleet.Server) bool {
 	if !s.PendingReboot.Staged {
 		return false
 	}

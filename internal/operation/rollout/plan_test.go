@@ -9,7 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// The plan of a roll-out over 1,000 nodes: each node is asked what it runs, and Kubernetes which of its pods can leave.
+// BenchmarkRolloutPlan plans a roll-out over 1,000 nodes. It queries each node's running state, and asks Kubernetes which pods
+// can be evicted.
 func BenchmarkRolloutPlan(b *testing.B) {
 	names := append([]string(nil), operationtest.SmallNames[:3]...)
 	for i := range 997 {

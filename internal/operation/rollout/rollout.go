@@ -21,7 +21,7 @@ func New(ops *operation.Runner) *Controller { return &Controller{ops} }
 
 // Series describes what a roll-out does to each node.
 type Series struct {
-	Each verb.Verb
+	Verb verb.Verb
 	// Options derives the options for one node from the options of the roll-out.
 	Options func(whole any) any
 	// Preview returns what the operation would change on one node.
@@ -31,7 +31,7 @@ type Series struct {
 	Recompare   bool   // a retry compares all nodes again, because finished nodes then need nothing
 }
 
-// Steps go through the nodes.
+// Steps returns a roll-out's two steps: one chooses the nodes, and the one called name works through them.
 func (c *Controller) Steps(sr Series, name string) []workflow.Step {
 	return []workflow.Step{
 		{Name: sr.CompareStep, Do: func(ctx context.Context, run *workflow.Run) error { return c.chooseNodes(ctx, run, sr) }},
@@ -39,22 +39,22 @@ func (c *Controller) Steps(sr Series, name string) []workflow.Step {
 	}
 }
 
-// Retry goes on with the nodes that are left.
-func (c *Controller) Retry(sr Series) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
+// RetryPointFunc returns the function that resumes a stopped roll-out with its remaining nodes.
+func (c *Controller) RetryPointFunc(sr Series) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
 	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-		if !operation.HasReachedStep(op, sr.CompareStep) { // nobody has agreed to it
+		if !operation.HasReachedStep(op, sr.CompareStep) { // it has not been confirmed yet
 			return "", nil, nil
 		}
-		if err := c.ForgetPause(ctx, op.ID); err != nil {
+		if err := c.ClearPauseAndStop(ctx, op.ID); err != nil {
 			return "", nil, err
 		}
 		r, err := c.State(ctx, op.ID)
 		if err != nil || sr.Recompare || len(r.Nodes) == 0 {
 			return sr.CompareStep, operation.ClearValues(StateKey), err
 		}
-		r.Round, r.Asked, r.Gates = fleet.NewID(), "", Gated{Pods: r.Gates.Pods, Known: r.Gates.Known}
-		for _, i := range r.In(TurnIsOn, TurnFailed) {
-			r.Nodes[i].Turn, r.Nodes[i].Operation, r.Nodes[i].Why = TurnWaits, "", ""
+		r.Round, r.AskingAbout, r.Gates = fleet.NewID(), "", GateState{UnreadyBefore: r.Gates.UnreadyBefore, PodsCounted: r.Gates.PodsCounted}
+		for _, i := range r.WithStatus(NodeActive, NodeFailed) {
+			r.Nodes[i].Status, r.Nodes[i].OperationID, r.Nodes[i].Reason = NodePending, "", ""
 		}
 		return "", map[string]any{StateKey: r}, nil
 	}

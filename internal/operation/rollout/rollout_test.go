@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-func TestARollOutIsLedByPeople(t *testing.T) {
+func TestUsersControlARollOut(t *testing.T) {
 	t.Parallel()
 	for why, happens := range map[string]func(t *testing.T, a *operationtest.SmallLab){
 		"it goes from workers to control planes, and the leader of etcd is last": func(t *testing.T, a *operationtest.SmallLab) {
@@ -61,7 +61,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("while it is paused: %s", got)
 			}
-			a.WaitSuccess(t, a.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // it keeps nobody else waiting
+			a.WaitSuccess(t, a.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // a paused roll-out blocks no other operation
 			operationtest.WantError(t, "a node that is done", rollout.New(a.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
 			if err := rollout.New(a.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
 				t.Fatal(err)
@@ -118,7 +118,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 			a.WaitSuccess(t, op.ID)
 		},
 		"a node that was lost has its hour once, however often the gates say yes": func(t *testing.T, a *operationtest.SmallLab) {
-			a.Ops.Pace = 15 // they are asked again after a minute, whatever the pace is
+			a.Ops.Pace = 15 // gates are checked again after a minute, at any pace
 			if _, err := a.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "etcd"}); err != nil {
 				t.Fatal(err)
 			}
@@ -162,7 +162,7 @@ func TestARollOutIsLedByPeople(t *testing.T) {
 	}
 }
 
-func TestARollOutRefusesWhatIsNoChoice(t *testing.T) {
+func TestARollOutRejectsAnInvalidSelection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 0)

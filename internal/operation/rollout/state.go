@@ -7,70 +7,70 @@ import (
 	"time"
 )
 
-// Node is a node of a roll-out, and how far it is.
+// Node is a node of a roll-out and its progress.
 type Node struct {
-	Server    string `json:"server"` // id
-	Name      string `json:"name"`
-	Turn      Turn   `json:"turn,omitempty"`
-	Operation string `json:"operation,omitempty"` // that is done to it, by id
-	Why       string `json:"why,omitempty"`       // it is left out, or has failed
-	Asked     bool   `json:"asked,omitempty"`     // the log has said that its operation asks
-	Network   bool   `json:"network,omitempty"`   // its network changes
+	ServerID       string     `json:"server"`
+	Name           string     `json:"name"`
+	Status         NodeStatus `json:"turn,omitempty"`
+	OperationID    string     `json:"operation,omitempty"` // its child operation
+	Reason         string     `json:"why,omitempty"`       // why it was left out or has failed
+	QuestionLogged bool       `json:"asked,omitempty"`     // the log already shows its operation's question
+	ChangesNetwork bool       `json:"network,omitempty"`
 }
 
-// Turn is how far a roll-out is with a node.
-type Turn string
+// NodeStatus is a node's progress in a roll-out.
+type NodeStatus string
 
-// A node waits, is under way, and then is done, failed or was left out.
+// A node is pending, then active, and ends as done, failed or skipped.
 const (
-	TurnWaits  Turn = ""
-	TurnIsOn   Turn = "under way"
-	TurnDone   Turn = "done"
-	TurnFailed Turn = "failed"
-	TurnLeft   Turn = "left out"
+	NodePending NodeStatus = ""
+	NodeActive  NodeStatus = "under way"
+	NodeDone    NodeStatus = "done"
+	NodeFailed  NodeStatus = "failed"
+	NodeSkipped NodeStatus = "left out"
 )
 
-// StateKey is the value of an operation that has its nodes, as a Rollout.
+// StateKey is the key of the operation value that holds a roll-out's State.
 const StateKey = "nodes"
 
-// State is what a roll-out remembers.
+// State is the stored progress of a roll-out.
 type State struct {
-	Round string `json:"round"`           // each has operations of its own
-	Nodes []Node `json:"nodes"`           // in their order
-	More  bool   `json:"more,omitempty"`  // another round follows: versions are upgraded minor by minor
-	Asked string `json:"asked,omitempty"` // the operation that has failed, or the gate that says no, about which a person is asked
-	Gates Gated  `json:"gates,omitzero"`
-	Night Night  `json:"night,omitzero"`
+	Round             string      `json:"round"`           // each round starts its own child operations
+	Nodes             []Node      `json:"nodes"`           // in roll-out order
+	NeedsAnotherRound bool        `json:"more,omitempty"`  // versions are upgraded one minor at a time
+	AskingAbout       string      `json:"asked,omitempty"` // the failed operation or gate that a person is asked about
+	Gates             GateState   `json:"gates,omitzero"`
+	Window            WindowUsage `json:"night,omitzero"`
 }
 
-// Night is a maintenance window in which a policy has nodes begin.
-type Night struct {
-	From  time.Time `json:"from,omitzero"`
-	Nodes int       `json:"nodes,omitempty"` // that have begun in it
+// WindowUsage counts the nodes that a policy's roll-out has started in one maintenance window.
+type WindowUsage struct {
+	From         time.Time `json:"from,omitzero"`
+	NodesStarted int       `json:"nodes,omitempty"`
 }
 
-// Gated is how far a roll-out is with the gates of its cluster.
-type Gated struct {
-	Open   bool                 `json:"open,omitempty"`  // all have said yes for their time since the last node came back
-	Pods   int                  `json:"pods,omitempty"`  // that were unready before it began
-	Known  bool                 `json:"known,omitempty"` // somebody has counted them
-	Began  time.Time            `json:"began,omitzero"`  // since when it waits for them
-	Looked time.Time            `json:"looked,omitzero"` // the last time
-	Yes    map[string]time.Time `json:"yes,omitempty"`   // since when each says yes, by name
-	Left   []string             `json:"left,omitempty"`  // those without which a person has it go on
+// GateState is a roll-out's progress with its cluster's gates.
+type GateState struct {
+	Open          bool                 `json:"open,omitempty"`  // all have passed for long enough since the last node came back
+	UnreadyBefore int                  `json:"pods,omitempty"`  // unready pods before the roll-out
+	PodsCounted   bool                 `json:"known,omitempty"` // UnreadyBefore is set
+	WaitingSince  time.Time            `json:"began,omitzero"`
+	CheckedAt     time.Time            `json:"looked,omitzero"`
+	PassingSince  map[string]time.Time `json:"yes,omitempty"`  // by gate name
+	Skipped       []string             `json:"left,omitempty"` // gates that a person chose to skip
 }
 
-// In are the nodes with one of these turns, as indexes.
-func (r *State) In(turns ...Turn) (all []int) {
+// WithStatus returns the indexes of the nodes that have one of the statuses.
+func (r *State) WithStatus(statuses ...NodeStatus) (all []int) {
 	for i, n := range r.Nodes {
-		if slices.Contains(turns, n.Turn) {
+		if slices.Contains(statuses, n.Status) {
 			all = append(all, i)
 		}
 	}
 	return all
 }
 
-// Names are those of some nodes.
+// Names returns the names of the nodes at the indexes.
 func (r *State) Names(indexes []int) (names []string) {
 	for _, i := range indexes {
 		names = append(names, r.Nodes[i].Name)
@@ -78,7 +78,7 @@ func (r *State) Names(indexes []int) (names []string) {
 	return names
 }
 
-// State reads how far a roll-out is with its nodes; none if it has not begun, or is another operation.
+// State reads a roll-out's progress. It is empty if the roll-out has not started, or the operation is not a roll-out.
 func (c *Controller) State(ctx context.Context, id string) (r State, err error) {
 	data, err := c.ops.Store.OperationValue(ctx, id, StateKey)
 	if err != nil || len(data) == 0 {

@@ -7,37 +7,37 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// mayWork says whether the next node may begin now, by the policy that has ordered the roll-out: only in a maintenance window, and only so many nodes
-// in one. A person may have it go on at any time.
-func (w *walk) mayWork(ctx context.Context) (bool, error) {
-	if w.run.Operation().Actor != fleet.PolicyActor || w.wish.Free != "" {
+// isAllowedByWindow reports whether the policy that started the roll-out lets the next node start now: only in a maintenance
+// window, and up to its limit of nodes per window. A person can override that at any time.
+func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
+	if sc.run.Operation().Actor != fleet.PolicyActor || sc.control.WindowOverriddenBy != "" {
 		return true, nil
 	}
-	p, err := w.c.ops.Store.Policy(ctx, w.in.Cluster.ID)
+	p, err := sc.c.ops.Store.Policy(ctx, sc.req.Cluster.ID)
 	if err != nil {
 		return false, err
 	}
-	now := w.c.ops.Now()
+	now := sc.c.ops.Now()
 	window, found := p.NextWindow(now)
 	if !found || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
-		w.against, w.again = "somebody to resume it: the policy is off", w.c.ops.Paced(pausedLook)
+		sc.waitingFor, sc.pollInterval = "somebody to resume it: the policy is off", sc.c.ops.Paced(pausedPollInterval)
 		return false, nil
 	}
-	if n := &w.r.Night; !n.From.Equal(window.From) {
-		n.From, n.Nodes = window.From, 0
+	if n := &sc.state.Window; !n.From.Equal(window.From) {
+		n.From, n.NodesStarted = window.From, 0
 	}
 	why := ""
 	if window.Contains(now) {
-		if p.Nodes == 0 || w.r.Night.Nodes < p.Nodes {
+		if p.Nodes == 0 || sc.state.Window.NodesStarted < p.Nodes {
 			return true, nil
 		}
-		why = ": this one has had " + CountNodes(w.r.Night.Nodes)
+		why = ": this one has had " + FormatNodeCount(sc.state.Window.NodesStarted)
 		if window, found = p.NextWindow(window.To); !found {
-			w.against, w.again = "somebody to resume it: there is no other maintenance window", w.c.ops.Paced(pausedLook)
+			sc.waitingFor, sc.pollInterval = "somebody to resume it: there is no other maintenance window", sc.c.ops.Paced(pausedPollInterval)
 			return false, nil
 		}
 	}
-	w.against = "the maintenance window on " + fleet.FormatDayAndTime(window.From) + why
-	w.again = min(max(window.From.Sub(now), time.Second), w.c.ops.Paced(pausedLook))
+	sc.waitingFor = "the maintenance window on " + fleet.FormatDayAndTime(window.From) + why
+	sc.pollInterval = min(max(window.From.Sub(now), time.Second), sc.c.ops.Paced(pausedPollInterval))
 	return false, nil
 }

@@ -32,7 +32,7 @@ type rolloutsData struct {
 type gateRow struct {
 	Name, Says  string
 	For, Within string
-	Seen        *rollout.Seen
+	Seen        *rollout.GateResult
 }
 
 // plainGates are those that need no more than their name.

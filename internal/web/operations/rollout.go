@@ -43,7 +43,7 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 	if err != nil {
 		return d, err
 	}
-	wish, err := s.Rollouts.WishOf(ctx, op.ID)
+	wish, err := s.Rollouts.ControlOf(ctx, op.ID)
 	if err != nil {
 		return d, err
 	}
@@ -56,22 +56,22 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 		steps[c.ID] = c
 	}
 
-	d = rolloutData{ID: op.ID, Paused: wish.Paused, Stops: wish.Stops, Over: op.State.IsFinal()}
-	if op.Actor == fleet.PolicyActor && wish.Paused+wish.Stops+wish.Free == "" && op.State == fleet.Waiting && !slices.ContainsFunc(r.Nodes, func(n rollout.Node) bool { return n.Turn == rollout.TurnIsOn }) {
+	d = rolloutData{ID: op.ID, Paused: wish.PausedBy, Stops: wish.StoppedBy, Over: op.State.IsFinal()}
+	if op.Actor == fleet.PolicyActor && wish.PausedBy+wish.StoppedBy+wish.WindowOverriddenBy == "" && op.State == fleet.Waiting && !slices.ContainsFunc(r.Nodes, func(n rollout.Node) bool { return n.Status == rollout.NodeActive }) {
 		d.Window = op.WaitingFor
 	}
 	squares := page.SquareGroup{Name: "In their order"}
 	for _, n := range r.Nodes {
-		row := rolledNode{Name: n.Name, Href: "/servers/" + n.Server, Status: rolledStatus(n, steps[n.Operation])}
-		if n.Operation != "" {
-			row.Href = "/operations/" + n.Operation
+		row := rolledNode{Name: n.Name, Href: "/servers/" + n.ServerID, Status: rolledStatus(n, steps[n.OperationID])}
+		if n.OperationID != "" {
+			row.Href = "/operations/" + n.OperationID
 		}
 		d.States.Add(page.Share{Tone: row.Status.Tone, Word: row.Status.Word})
 		squares.Squares = append(squares.Squares, page.Square{Href: row.Href, Title: n.Name + ": " + row.Status.Word, Tone: row.Status.Tone})
-		if n.Turn == rollout.TurnWaits {
+		if n.Status == rollout.NodePending {
 			d.Waiting = append(d.Waiting, page.Option{Value: n.Name, Name: n.Name})
 		}
-		if len(r.Nodes) <= nodesListed || n.Turn != rollout.TurnWaits && n.Turn != rollout.TurnDone {
+		if len(r.Nodes) <= nodesListed || n.Status != rollout.NodePending && n.Status != rollout.NodeDone {
 			d.Nodes = append(d.Nodes, row)
 		}
 	}
@@ -82,14 +82,14 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 }
 
 func rolledStatus(n rollout.Node, op fleet.Operation) page.Status {
-	switch n.Turn {
-	case rollout.TurnDone:
+	switch n.Status {
+	case rollout.NodeDone:
 		return page.Status{Tone: page.Ok, Word: "Done"}
-	case rollout.TurnFailed:
-		return page.Status{Tone: page.Broken, Word: "Failed", Detail: n.Why}
-	case rollout.TurnLeft:
-		return page.Status{Tone: page.Attention, Word: "Left out", Detail: n.Why}
-	case rollout.TurnIsOn:
+	case rollout.NodeFailed:
+		return page.Status{Tone: page.Broken, Word: "Failed", Detail: n.Reason}
+	case rollout.NodeSkipped:
+		return page.Status{Tone: page.Attention, Word: "Left out", Detail: n.Reason}
+	case rollout.NodeActive:
 		if op.State == fleet.Asking {
 			return page.Status{Tone: page.Attention, Word: "Asks you", Detail: op.Question.Title}
 		}

@@ -1,0 +1,161 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// Control holds the instructions that people have given a running roll-out.
+type Control struct {
+	PausedBy           string            `json:"paused,omitempty"`
+	StoppedBy          string            `json:"stops,omitempty"`  // it ends once the active nodes are done
+	SkipReasons        map[string]string `json:"leaves,omitempty"` // nodes to leave out, by server ID
+	WindowOverriddenBy string            `json:"free,omitempty"`   // it continues outside maintenance windows
+}
+
+func controlKey(id string) string { return "rollout." + id }
+
+// ControlOf reads the instructions given to a roll-out.
+func (c *Controller) ControlOf(ctx context.Context, id string) (control Control, err error) {
+	text, err := c.ops.Store.Setting(ctx, controlKey(id))
+	if err != nil || text == "" {
+		return control, err
+	}
+	return control, json.Unmarshal([]byte(text), &control)
+}
+
+// Pause keeps a roll-out from starting more nodes until it is resumed.
+func (c *Controller) Pause(ctx context.Context, actor, id string) error {
+	return c.updateControl(ctx, actor, id, "pause", "paused", func(control *Control, _ State) error {
+		control.PausedBy = actor
+		return nil
+	})
+}
+
+// Resume continues a paused roll-out. A roll-out that waits for a maintenance window continues without one.
+func (c *Controller) Resume(ctx context.Context, actor, id string) error {
+	op, err := c.ops.Store.Operation(ctx, id)
+	if err != nil {
+		return err
+	}
+	return c.updateControl(ctx, actor, id, "resume", "resumed", func(control *Control, _ State) error {
+		if control.PausedBy+control.StoppedBy+control.WindowOverriddenBy == "" && op.Actor == fleet.PolicyActor {
+			control.WindowOverriddenBy = actor
+			return nil
+		}
+		if control.PausedBy == "" && control.StoppedBy == "" {
+			return fleet.Errorf(fleet.Conflict, "operation %s is not paused", id)
+		}
+		control.PausedBy, control.StoppedBy = "", ""
+		return nil
+	})
+}
+
+// Stop ends a roll-out once its active nodes are done. A later retry continues with the remaining nodes.
+func (c *Controller) Stop(ctx context.Context, actor, id string) error {
+	return c.updateControl(ctx, actor, id, "stop", "ends after the nodes that are away", func(control *Control, _ State) error {
+		control.StoppedBy = actor
+		return nil
+	})
+}
+
+// LeaveOut makes a roll-out skip a node that it has not started yet.
+func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) error {
+	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+node, func(control *Control, r State) error {
+		i := slices.IndexFunc(r.Nodes, func(n Node) bool { return strings.EqualFold(n.Name, node) || n.ServerID == node })
+		switch {
+		case i < 0:
+			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Command("operation show", id))
+		case r.Nodes[i].Status != NodePending:
+			return fleet.Errorf(fleet.Conflict, "%s is %s already", node, r.Nodes[i].Status)
+		}
+		if control.SkipReasons == nil {
+			control.SkipReasons = map[string]string{}
+		}
+		control.SkipReasons[r.Nodes[i].ServerID] = strings.TrimSuffix(fmt.Sprintf("%s wanted that: %s", actor, strings.TrimSpace(why)), ": ")
+		return nil
+	})
+}
+
+// updateControl changes a roll-out's Control, wakes the roll-out, and audits the change.
+func (c *Controller) updateControl(ctx context.Context, actor, id, action, auditText string, change func(*Control, State) error) error {
+	op, err := c.ops.Store.Operation(ctx, id)
+	if err != nil {
+		return err
+	}
+	switch {
+	case !verb.Of(op.Kind).IsRollout():
+		return fleet.Errorf(fleet.Refused, "operation %s is no roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
+	case op.State.IsFinal():
+		return fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
+	}
+	r, err := c.State(ctx, id)
+	if err != nil {
+		return err
+	}
+
+	for changed := false; !changed; {
+		was, err := c.ops.Store.Setting(ctx, controlKey(id))
+		if err != nil {
+			return err
+		}
+		var control Control
+		if was != "" {
+			if err := json.Unmarshal([]byte(was), &control); err != nil {
+				return err
+			}
+		}
+		if err := change(&control, r); err != nil {
+			return err
+		}
+		text, err := json.Marshal(control)
+		if err != nil {
+			return err
+		}
+		if changed, err = c.ops.Store.ChangeSetting(ctx, controlKey(id), was, string(text)); err != nil {
+			return err
+		}
+	}
+	if err := c.ops.Engine.Wake(ctx, id); err != nil {
+		return err
+	}
+	return c.ops.Audit(ctx, actor, "operation."+action, "operation", id, auditText)
+}
+
+// ClearPauseAndStop clears the pause and stop instructions of a roll-out that is retried or has ended. Skipped nodes stay skipped.
+func (c *Controller) ClearPauseAndStop(ctx context.Context, id string) error {
+	control, err := c.ControlOf(ctx, id)
+	if err != nil || control.PausedBy == "" && control.StoppedBy == "" {
+		return err
+	}
+	control.PausedBy, control.StoppedBy = "", ""
+	text, err := json.Marshal(control)
+	if err != nil {
+		return err
+	}
+	return c.ops.Store.SetSetting(ctx, controlKey(id), string(text))
+}
+
+// CheckPauseAndStop makes a step wait while its roll-out is paused, and cancels a roll-out that was told to stop.
+func (c *Controller) CheckPauseAndStop(ctx context.Context, run *workflow.Run) error {
+	control, err := c.ControlOf(ctx, run.ID())
+	switch {
+	case err != nil:
+		return err
+	case control.StoppedBy != "":
+		if err := c.ops.Engine.Cancel(ctx, run.ID(), control.StoppedBy); err != nil {
+			return err
+		}
+		return workflow.ErrFenced
+	case control.PausedBy != "":
+		return workflow.Wait("somebody to resume it: "+control.PausedBy+" has paused it", c.ops.Paced(pausedPollInterval))
+	}
+	return nil
+}
