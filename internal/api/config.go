@@ -19,7 +19,7 @@ func (a *api) listConfigs(ctx context.Context, _ *empty) (*body[client.List[clie
 	for i := range all {
 		contents[i] = &all[i].Contents
 	}
-	hidden, err := a.Manager.Hide(ctx, contents...)
+	hidden, err := a.Manager.Redact(ctx, contents...)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (a *api) showConfig(ctx context.Context, in *struct {
 // configResponse responds with a config. It redacts the secrets unless they are requested, which is audited.
 func (a *api) configResponse(ctx context.Context, c fleet.Config, secrets bool) (*body[client.Config], error) {
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: c.ID}
-	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), ref, secrets, &c.Contents)
+	hidden, err := a.Manager.RedactOrAudit(ctx, access.Actor(ctx), ref, secrets, &c.Contents)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (a *api) configResponse(ctx context.Context, c fleet.Config, secrets bool) 
 func (a *api) createConfig(ctx context.Context, in *body[client.NewConfig]) (*body[client.Config], error) {
 	c := fleet.Config{Name: in.Body.Name}
 	c.Contents = fromContents(in.Body.ConfigContents)
-	c, err := a.Manager.SaveConfigAs(ctx, access.Actor(ctx), c, patches.Save{Modernise: in.Body.Modernise})
+	c, err := a.Manager.SaveConfigWithOptions(ctx, access.Actor(ctx), c, patches.SaveOptions{Modernise: in.Body.Modernise})
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (a *api) updateConfig(ctx context.Context, in *struct {
 	}
 	c.Revision = in.Body.Revision
 	c.Contents = fromContents(in.Body.ConfigContents)
-	if c, err = a.Manager.SaveConfigAs(ctx, access.Actor(ctx), c, patches.Save{Base: c.Revision, Modernise: in.Body.Modernise, NextInstall: in.Body.NextInstall}); err != nil {
+	if c, err = a.Manager.SaveConfigWithOptions(ctx, access.Actor(ctx), c, patches.SaveOptions{Base: c.Revision, Modernise: in.Body.Modernise, NextInstall: in.Body.NextInstall}); err != nil {
 		return nil, err
 	}
 	return a.configResponse(ctx, c, false)

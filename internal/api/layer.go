@@ -38,8 +38,8 @@ type ByPatch struct {
 	Name string `path:"name"`
 }
 
-func fromLayerSave(s client.LayerSave) patches.Save {
-	return patches.Save{Why: s.Why, Base: s.Base, Draft: s.Draft, NextInstall: s.NextInstall, Modernise: s.Modernise}
+func fromLayerSave(s client.LayerSave) patches.SaveOptions {
+	return patches.SaveOptions{Reason: s.Why, Base: s.Base, Draft: s.Draft, NextInstall: s.NextInstall, Modernise: s.Modernise}
 }
 
 // layerAfterSave returns err if the save failed, and otherwise responds with the current layer.
@@ -69,7 +69,7 @@ func (a *api) showLayer(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Secrets.Secrets, &l.Contents, &draft)
+	hidden, err := a.Manager.RedactOrAudit(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Secrets.Secrets, &l.Contents, &draft)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (a *api) showLayer(ctx context.Context, in *struct {
 
 // outdatedNodes returns the layer's nodes that do not run the saved settings yet.
 func (a *api) outdatedNodes(ctx context.Context, l patches.LayerRef) ([]client.Ref, error) {
-	nodes, err := a.Manager.NotOn(ctx, l)
+	nodes, err := a.Manager.OutdatedNodes(ctx, l)
 	if len(nodes) == 0 {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func (a *api) showLayerRevision(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	hidden, err := a.Manager.Show(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Secrets.Secrets, &c)
+	hidden, err := a.Manager.RedactOrAudit(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Secrets.Secrets, &c)
 	if err != nil {
 		return nil, err
 	}

@@ -55,7 +55,7 @@ func (a *api) lintCluster(ctx context.Context, in *struct {
 			return client.PatchLint{
 				Layer: toLayerRef(p.Layer), Patch: p.Patch, Servers: p.Servers, Modernise: string(p.Modernise), Problem: p.Problem,
 				Findings: convert(p.Findings, func(f patches.PatchFinding) client.UpgradeFinding {
-					return client.UpgradeFinding{Finding: toFinding(f.Finding), Before: f.Before}
+					return client.UpgradeFinding{Finding: toFinding(f.Finding), Before: f.Preexisting}
 				}),
 			}
 		}),
@@ -67,7 +67,7 @@ func toLayerRef(l patches.LayerRef) client.LayerRef {
 }
 
 func (a *api) modernise(_ context.Context, in *body[client.ModerniseRequest]) (*body[client.Rewriting], error) {
-	r, err := patches.Modern(in.Body.Text, in.Body.TalosVersion, modernise.Options{Role: fleet.Role(in.Body.Role), All: in.Body.All})
+	r, err := patches.ModerniseText(in.Body.Text, in.Body.TalosVersion, modernise.Options{Role: fleet.Role(in.Body.Role), All: in.Body.All})
 	if err != nil {
 		return nil, err
 	}

@@ -63,17 +63,17 @@ func (a *api) showMachineConfig(ctx context.Context, in *struct {
 }
 
 // renderOrFetchConfig renders a server's config from the records or, if running is set, fetches it from the node.
-func (a *api) renderOrFetchConfig(ctx context.Context, s fleet.Server, running bool) (made patches.Made, err error) {
+func (a *api) renderOrFetchConfig(ctx context.Context, s fleet.Server, running bool) (made patches.ServerConfig, err error) {
 	if !running {
 		return a.Manager.Renderer.MachineConfig(ctx, s)
 	}
-	if made, err = a.Manager.Renderer.Compose(ctx, s); err == nil {
+	if made, err = a.Manager.Renderer.CollectInput(ctx, s); err == nil {
 		made.YAML, err = a.Operations.RunningConfig(ctx, s)
 	}
 	return made, err
 }
 
-func toMachineConfig(server client.Ref, made patches.Made, secrets bool) client.MachineConfig {
+func toMachineConfig(server client.Ref, made patches.ServerConfig, secrets bool) client.MachineConfig {
 	m := client.MachineConfig{
 		Server: server, Cluster: client.Ref{ID: made.Cluster.ID, Name: made.Cluster.Name},
 		Revision: made.Config.Revision, TalosVersion: made.Input.TalosVersion, KubernetesVersion: made.Input.KubernetesVersion,

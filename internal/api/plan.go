@@ -49,20 +49,20 @@ func fromLayerRef(l client.LayerRef) patches.LayerRef {
 
 func toPlan(p patches.Plan) client.Plan {
 	out := client.Plan{
-		Groups: []client.PlanGroup{}, Unchanged: convert(p.Unchanged, toPlanServer), Broken: convert(p.Broken, toBrokenServers), Silent: convert(p.Silent, toBrokenServers),
-		Warnings: convertOrNil(p.Warnings, toBrokenServers), Reboots: p.Reboots(),
+		Groups: []client.PlanGroup{}, Unchanged: convert(p.Unchanged, toPlanServer), Broken: convert(p.Broken, toBrokenServers), Silent: convert(p.Unreachable, toBrokenServers),
+		Warnings: convertOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(),
 	}
 	if p.Refusal != nil {
 		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.SuggestedFieldOf(p.Refusal), Places: toPlaces(fleet.LocationsOf(p.Refusal))}
 	}
 	for _, g := range p.Groups {
-		out.Groups = append(out.Groups, client.PlanGroup{Servers: convert(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Verdict)})
+		out.Groups = append(out.Groups, client.PlanGroup{Servers: convert(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Prediction)})
 	}
 	return out
 }
 
 func toPlanServer(s patches.PlanServer) client.PlanServer {
-	return client.PlanServer{Ref: client.Ref{ID: s.ID, Name: s.Name}, Node: s.Node, Note: s.Note}
+	return client.PlanServer{Ref: client.Ref{ID: s.ID, Name: s.Name}, Node: s.IsNode, Note: s.Note}
 }
 
 func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {

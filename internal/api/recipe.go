@@ -78,7 +78,7 @@ func (a *api) applyRecipe(ctx context.Context, in *struct {
 	plan := toPlan(used.Plan)
 	out := client.RecipeResult{
 		Recipe: used.Recipe, TalosVersion: used.TalosVersion, Patches: convert(used.Patches, toPatch), Removed: used.Removed,
-		Extensions: used.Parts.Extensions, KernelArgs: used.Parts.KernelArgs, Schematics: used.Schematics, Schematic: schematicRef(used.Schematic),
+		Extensions: used.SchematicParts.Extensions, KernelArgs: used.SchematicParts.KernelArgs, Schematics: used.Schematics, Schematic: schematicRef(used.Schematic),
 		Notes: used.Notes, Plan: &plan, Saved: used.Saved,
 	}
 

@@ -134,7 +134,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	if a.Key, err = a.loadOrCreateSSHKey(ctx); err != nil {
 		return err
 	}
-	renderer := patches.NewRenderer(a.Store, factory, patches.RenderedBytes)
+	renderer := patches.NewRenderer(a.Store, factory, patches.DefaultCacheBytes)
 	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: d, Factory: factory, Images: a.Settings.Images, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
 	if a.Images, err = a.newImageCache(ctx, o); err != nil {
 		return err

@@ -42,7 +42,7 @@ const acceptedPatchName = "accepted"
 
 // Accept adds the drift of a node's running config to its settings, as patches. Before it writes, it checks that the new patches
 // reproduce the running config of every node in the layer.
-func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches.Running, o AcceptOptions) (out AcceptResult, err error) {
+func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches.RunningConfigFunc, o AcceptOptions) (out AcceptResult, err error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return out, err
@@ -105,7 +105,7 @@ type queriedNode struct {
 }
 
 // fetchOtherConfigs fetches the running configs of the other nodes in scope.
-func (k *acceptor) fetchOtherConfigs(ctx context.Context, running patches.Running, scope fleet.Scope) error {
+func (k *acceptor) fetchOtherConfigs(ctx context.Context, running patches.RunningConfigFunc, scope fleet.Scope) error {
 	if scope == fleet.ScopeServer {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (k *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []que
 	for i, n := range nodes {
 		servers[i], running[i] = n.Server, n.config
 	}
-	wanted, err := k.m.Wanted(ctx, c, servers, running)
+	wanted, err := k.m.RenderForNodes(ctx, c, servers, running)
 	if err != nil {
 		return nil, err
 	}
@@ -220,7 +220,7 @@ func (k *acceptor) tryLayer(ctx context.Context, l *AcceptedLayer) error {
 		contents.Patches = append(contents.Patches, l.patches[i])
 	}
 	shown := fleet.Contents{Patches: slices.Clone(l.patches)}
-	hidden, err := k.m.Hide(ctx, &shown)
+	hidden, err := k.m.Redact(ctx, &shown)
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func containsSetting(all []takeover.Setting, s takeover.Setting) bool {
 
 // save writes the patches into their layer. It fails if the layer has changed since tryLayer.
 func (k *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) error {
-	opts := patches.Save{Why: "accepted: " + k.node.Name + " ran it", Base: l.revision, NextInstall: true}
+	opts := patches.SaveOptions{Reason: "accepted: " + k.node.Name + " ran it", Base: l.revision, NextInstall: true}
 	_, err := k.m.EditLayer(ctx, actor, l.refByID, opts, func(c *fleet.Contents) error {
 		c.Patches = append(slices.Clone(c.Patches), l.patches...)
 		return nil
@@ -296,7 +296,7 @@ func (k *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) erro
 		if err != nil {
 			return err
 		}
-		fields, err := k.m.Renderer.Differs(made, n.config)
+		fields, err := k.m.Renderer.CountDifferences(made, n.config)
 		if err != nil {
 			return err
 		}

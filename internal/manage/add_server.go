@@ -143,7 +143,7 @@ func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, ch
 		}
 	}
 
-	if err := m.CheckServer(ctx, s, updated, "moving server "+s.Name); err != nil {
+	if err := m.CheckServerChange(ctx, s, updated, "moving server "+s.Name); err != nil {
 		return s, err
 	}
 	if err := m.Store.SetAddress(ctx, updated); err != nil {

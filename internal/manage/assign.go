@@ -25,7 +25,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		return assigned, err
 	}
 	var to patches.ServerChange
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		to = patches.ServerChange{}
 		s, err := m.Store.Server(ctx, ref)
 		if err != nil {
@@ -43,26 +43,26 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 			if to, err = newServerChange(t.Records(), s, change); err != nil {
 				return nil, err
 			}
-			if own, err = t.Assign(ctx, to); err != nil {
+			if own, err = t.CheckAssignment(ctx, to); err != nil {
 				return nil, err
 			}
 		}
-		if err := m.checkControlPlaneRemoval(ctx, s, to.Is.Assignment, change.Force); err != nil {
+		if err := m.checkControlPlaneRemoval(ctx, s, to.After.Assignment, change.Force); err != nil {
 			return nil, err
 		}
 		was := t.Records().Layer(fleet.ScopeServer, s.ID)
-		return &patches.Checked{Doing: "assign server " + s.Name, Write: func(e *store.Edit) (err error) {
+		return &patches.PendingWrite{Action: "assign server " + s.Name, Write: func(e *store.Edit) (err error) {
 			if err := writeServerLayer(ctx, e, actor, was, own, leaves); err != nil {
 				return err
 			}
-			assigned, err = m.writeAssignment(ctx, e, actor, s, to.Is.Assignment)
+			assigned, err = m.writeAssignment(ctx, e, actor, s, to.After.Assignment)
 			return err
 		}}, nil
 	})
 	if err == nil && assigned.Assignment.Assigned() && assigned.State == fleet.Known && m.OnAssigned != nil {
 		assigned = m.OnAssigned(ctx, assigned)
 	}
-	return assigned, m.WayToAssign(ctx, err, to)
+	return assigned, m.SuggestAssignOption(ctx, err, to)
 }
 
 // PreviewAssign returns the server before and after an assignment change, for a plan. It writes nothing.
@@ -76,8 +76,8 @@ func (m *Manager) PreviewAssign(ctx context.Context, ref string, change client.A
 		return c, err
 	}
 	if change.Cluster != nil && *change.Cluster == "" {
-		c.Was, c.Is = s, s
-		c.Is.Assignment = fleet.Assignment{}
+		c.Before, c.After = s, s
+		c.After.Assignment = fleet.Assignment{}
 		return c, nil
 	}
 	return newServerChange(records, s, change)
@@ -174,8 +174,8 @@ func newServerChange(records *store.Records, s fleet.Server, c client.Assignment
 	if err != nil {
 		return to, err
 	}
-	to = patches.ServerChange{Was: s, Is: s, Patch: c.Patch, Modernise: c.Modernise}
-	to.Is.Assignment = a
+	to = patches.ServerChange{Before: s, After: s, Patch: c.Patch, Modernise: c.Modernise}
+	to.After.Assignment = a
 	return to, nil
 }
 

@@ -21,26 +21,26 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 	if err := m.checkClusterBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return c, err
 	}
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		if c, err = m.checkClusterChange(ctx, t, ref, change); err != nil {
 			return nil, err
 		}
 		records := t.Records()
 		what := describeClusterChange(records, records.Clusters[c.ID], c)
-		if why := t.HideText(change.Why); why != "" {
+		if why := t.RedactLine(change.Why); why != "" {
 			what += " (" + why + ")"
 		}
-		return &patches.Checked{Doing: "change cluster " + c.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "change cluster " + c.Name, Write: func(e *store.Edit) error {
 			if err := e.UpdateCluster(ctx, c); err != nil {
 				return err
 			}
-			if err := t.WriteReformed(ctx, e, actor, "machine configs in the form of Talos "+c.ConfigFormVersion()); err != nil {
+			if err := t.WriteMigratedLayers(ctx, e, actor, "machine configs in the form of Talos "+c.ConfigFormVersion()); err != nil {
 				return err
 			}
 			return e.Audit(ctx, actor, "cluster.update", "cluster", c.ID, c.Name+": "+what)
 		}}, nil
 	})
-	return c, patches.WayForNodes(err)
+	return c, patches.SuggestNextInstall(err)
 }
 
 // PreviewClusterChange returns the cluster as it would be after the change, for a plan. It writes nothing.
@@ -73,7 +73,7 @@ func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref 
 		}
 	}
 
-	t.ForNextInstall(change.NextInstall)
+	t.SetNextInstall(change.NextInstall)
 	servers, err := t.SetCluster(ctx, c, "this change of cluster "+c.Name)
 	if err != nil {
 		return c, err

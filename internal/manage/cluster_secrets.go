@@ -17,7 +17,7 @@ func (m *Manager) ExtractSecrets(text []byte) ([]byte, error) {
 // ReplaceSecrets replaces a cluster's secrets bundle. It fails once any machine may have the old secrets, because that machine
 // would become inaccessible.
 func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle []byte) error {
-	return m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	return m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		c, err := t.Records().FindCluster(ref)
 		if err != nil {
 			return nil, err
@@ -40,7 +40,7 @@ func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle 
 		if err := t.Check(ctx); err != nil {
 			return nil, err
 		}
-		return &patches.Checked{Doing: "replace the secrets of cluster " + c.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "replace the secrets of cluster " + c.Name, Write: func(e *store.Edit) error {
 			if err := e.ReplaceSecrets(ctx, c.ID, bundle); err != nil {
 				return err
 			}

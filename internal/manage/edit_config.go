@@ -47,7 +47,7 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 	}
 	contents.Patches = append(contents.Patches, made...)
 
-	opts := patches.Save{Why: e.Why, Base: store.BaseOf(layer), NextInstall: e.NextInstall}
+	opts := patches.SaveOptions{Reason: e.Why, Base: store.BaseOf(layer), NextInstall: e.NextInstall}
 	if e.DryRun {
 		return made, m.CheckSave(ctx, own, contents, opts)
 	}
@@ -67,20 +67,20 @@ func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.Con
 	if err != nil {
 		return nil, err
 	}
-	shown, err := patches.Shown(made)
+	shown, err := patches.RedactedYAML(made)
 	if err != nil {
 		return nil, err
 	}
 	if strings.TrimSpace(e.From) != strings.TrimSpace(string(shown)) {
 		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Name))
 	}
-	return patches.Restore([]byte(e.To), shown, made.YAML)
+	return patches.RestoreSecrets([]byte(e.To), shown, made.YAML)
 }
 
 // patchesForEdit returns the patches that turn the config rendered from the given layer contents into wanted.
 func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, own patches.LayerRef, without fleet.Contents, wanted []byte) ([]fleet.Patch, error) {
-	with := func(c fleet.Contents) (patches.Made, error) {
-		return m.With(ctx, s, patches.Change{Layers: []patches.LayerChange{{LayerRef: own, Contents: c}}})
+	with := func(c fleet.Contents) (patches.ServerConfig, error) {
+		return m.RenderWithChange(ctx, s, patches.Change{Layers: []patches.LayerChange{{LayerRef: own, Contents: c}}})
 	}
 	base, err := with(without)
 	if err != nil {

@@ -17,7 +17,7 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, id string
 	if err != nil || !s.Assignment.Assigned() {
 		return err
 	}
-	return layers.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	return layers.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		s, err := layers.Store.Server(ctx, id)
 		if err != nil {
 			return nil, err
@@ -28,7 +28,7 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, id string
 			left = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
 		}
 		was := t.Records().Layer(fleet.ScopeServer, s.ID)
-		return &patches.Checked{Doing: "free server " + s.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "free server " + s.Name, Write: func(e *store.Edit) error {
 			if err := writeServerLayer(ctx, e, actor, was, fleet.Contents{}, true); err != nil {
 				return err
 			}

@@ -23,7 +23,7 @@ type ModerniseOptions struct {
 
 // ModerniseResult is the result of Modernise.
 type ModerniseResult struct {
-	patches.Rewriting
+	patches.RewriteResult
 	SaveResult
 }
 
@@ -35,8 +35,8 @@ type SaveResult struct {
 }
 
 // Modernise rewrites a patch of a layer in place. See patches.Layers.PrepareRewrite.
-func (m *Manager) Modernise(ctx context.Context, actor string, ref patches.LayerRef, patch string, opts ModerniseOptions, save patches.Save) (out ModerniseResult, err error) {
-	out.Rewriting, err = m.Rewrite(ctx, ref, patch, opts.TalosVersion, opts.All, save)
+func (m *Manager) Modernise(ctx context.Context, actor string, ref patches.LayerRef, patch string, opts ModerniseOptions, save patches.SaveOptions) (out ModerniseResult, err error) {
+	out.RewriteResult, err = m.PrepareRewrite(ctx, ref, patch, opts.TalosVersion, opts.All, save)
 	if err != nil || opts.DryRun || out.Prepared == nil {
 		return out, err
 	}
@@ -58,14 +58,14 @@ type RecipeOptions struct {
 
 // RecipeResult is the result of ApplyRecipe.
 type RecipeResult struct {
-	patches.RecipeUsed
+	patches.RecipeResult
 	SaveResult
 }
 
 // ApplyRecipe adds a recipe's patches to a layer. See patches.Layers.PrepareRecipe.
-func (m *Manager) ApplyRecipe(ctx context.Context, actor string, ref patches.LayerRef, use RecipeOptions, save patches.Save) (out RecipeResult, err error) {
+func (m *Manager) ApplyRecipe(ctx context.Context, actor string, ref patches.LayerRef, use RecipeOptions, save patches.SaveOptions) (out RecipeResult, err error) {
 	opts := patches.RecipeUse{Recipe: use.Recipe, Parameters: use.Parameters, TalosVersion: use.TalosVersion, As: use.As}
-	out.RecipeUsed, err = m.UseRecipe(ctx, ref, opts, save)
+	out.RecipeResult, err = m.PrepareRecipe(ctx, ref, opts, save)
 	if err != nil || use.DryRun {
 		return out, err
 	}
@@ -74,8 +74,8 @@ func (m *Manager) ApplyRecipe(ctx context.Context, actor string, ref patches.Lay
 }
 
 // saveLayerAndSchematic adds the edit's extensions and kernel arguments to the schematic, then saves the layer.
-func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *patches.Prepared, save patches.Save, schematic string) (out SaveResult, err error) {
-	if schematic != "" && (len(p.Parts.Extensions) > 0 || len(p.Parts.KernelArgs) > 0) {
+func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *patches.PreparedEdit, save patches.SaveOptions, schematic string) (out SaveResult, err error) {
+	if schematic != "" && (len(p.SchematicParts.Extensions) > 0 || len(p.SchematicParts.KernelArgs) > 0) {
 		if err := m.CheckPrepared(ctx, p, save); err != nil {
 			return out, err
 		}
@@ -83,7 +83,7 @@ func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *pa
 		if err != nil {
 			return out, err
 		}
-		s, err := m.UpdateSchematic(ctx, actor, was.ID, SchematicEdit{YAML: &was.YAML, Parts: &p.Parts, BaseID: m.factoryID(was.YAML)})
+		s, err := m.UpdateSchematic(ctx, actor, was.ID, SchematicEdit{YAML: &was.YAML, Parts: &p.SchematicParts, BaseID: m.factoryID(was.YAML)})
 		if err != nil {
 			return out, err
 		}

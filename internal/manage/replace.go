@@ -58,14 +58,14 @@ func PlanReplacement(ctx context.Context, layers *patches.Layers, want ReplaceRe
 	}
 	return h, layers.Try(ctx, func(t *patches.Trial) error {
 		h.inheritLayer(t.Records(), oldServer, replacement, want)
-		_, err := t.Assign(ctx, patches.ServerChange{Was: replacement, Is: to, Own: &h.Contents})
+		_, err := t.CheckAssignment(ctx, patches.ServerChange{Before: replacement, After: to, Contents: &h.Contents})
 		return err
 	})
 }
 
 // AssignReplacement assigns a server as PlanReplacement decided. A node that already has this assignment is left unchanged.
 func AssignReplacement(ctx context.Context, layers *patches.Layers, actor, id string, h Replacement) error {
-	return layers.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	return layers.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		s, err := layers.Store.Server(ctx, id)
 		if err != nil {
 			return nil, err
@@ -74,14 +74,14 @@ func AssignReplacement(ctx context.Context, layers *patches.Layers, actor, id st
 			return nil, fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
 				WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("see what it is: %s", fleet.Command("server show", s.Name))
 		}
-		done := &patches.Checked{Doing: "assign server " + s.Name, Write: func(*store.Edit) error { return nil }}
+		done := &patches.PendingWrite{Action: "assign server " + s.Name, Write: func(*store.Edit) error { return nil }}
 		if s.IsNode() { // it was assigned so, and runs since
 			return done, nil
 		}
 
 		to := s
 		to.Assignment = h.Assignment
-		own, err := t.Assign(ctx, patches.ServerChange{Was: s, Is: to, Own: &h.Contents})
+		own, err := t.CheckAssignment(ctx, patches.ServerChange{Before: s, After: to, Contents: &h.Contents})
 		if err != nil {
 			return nil, err
 		}

@@ -25,7 +25,7 @@ func TestAServerReplacesAnother(t *testing.T) {
 		{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"${zone}7\"}}"},
 		{Name: "address", Text: "machine: {sysctls: {kernel.domainname: \"" + was.IPv4 + "\"}}"},
 	}}
-	ok(l.SetLayer(ctx, "test", serverLayer("worker-1"), own, patches.Save{}))(t)
+	ok(l.SetLayer(ctx, "test", serverLayer("worker-1"), own, patches.SaveOptions{}))(t)
 	l.SetServerState(t, "worker-1", fleet.Ready)
 
 	h := ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-1"}))(t)
@@ -50,7 +50,7 @@ func TestAServerReplacesAnother(t *testing.T) {
 	own.Patches = []fleet.Patch{{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"9\"}}"}}
 	cluster, role, hostname := "prod", fleet.Worker, "w9"
 	ok(l.Assign(ctx, "test", "spare-2", client.AssignmentChange{Cluster: &cluster, Role: new(string(role)), Hostname: &hostname}))(t)
-	ok(l.SetLayer(ctx, "test", serverLayer("spare-2"), own, patches.Save{}))(t)
+	ok(l.SetLayer(ctx, "test", serverLayer("spare-2"), own, patches.SaveOptions{}))(t)
 	h = ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-2", KeepAddress: true}))(t)
 	if h.Assignment.Hostname != "w9" || h.Assignment.PrivateIP != ip || !strings.Contains(h.Contents.PatchText("swap"), "9") {
 		t.Errorf("one that was assigned becomes %+v with %+v", h.Assignment, h.Contents)

@@ -16,12 +16,12 @@ func TestASchematicKeepsWhatItHasWhenARecipeAddsToIt(t *testing.T) {
 	ctx := t.Context()
 	l.AddCluster(t, "prod")
 	ok(l.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "gpu", Parts: &fleet.Customization{Extensions: []string{"zfs"}, KernelArgs: []string{"quiet"}}}))(t)
-	used := ok(l.ApplyRecipe(ctx, "test", clusterLayer("prod"), manage.RecipeOptions{Recipe: "nvidia-open", Schematic: "gpu"}, patches.Save{}))(t)
+	used := ok(l.ApplyRecipe(ctx, "test", clusterLayer("prod"), manage.RecipeOptions{Recipe: "nvidia-open", Schematic: "gpu"}, patches.SaveOptions{}))(t)
 	if used.Schematic == nil || used.Schematic.Name != "gpu" {
 		t.Fatalf("added to %v", used.Schematic)
 	}
 	got := ok(imagefactory.ParseSchematic(ok(l.Store.Schematic(ctx, "gpu"))(t).YAML))(t)
-	if want := append([]string{"siderolabs/zfs"}, used.Parts.Extensions...); !slices.Equal(got.Extensions, want) || !slices.Equal(got.KernelArgs, []string{"quiet"}) {
+	if want := append([]string{"siderolabs/zfs"}, used.SchematicParts.Extensions...); !slices.Equal(got.Extensions, want) || !slices.Equal(got.KernelArgs, []string{"quiet"}) {
 		t.Errorf("it has %v and %v, want %v", got.Extensions, got.KernelArgs, want)
 	}
 }

@@ -66,7 +66,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 		}
 	}
 
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		was, err := t.Records().FindSchematic(s.ID)
 		if err != nil {
 			return nil, err
@@ -75,7 +75,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 			return nil, err
 		}
 		s.Name = cmp.Or(edit.Name, was.Name)
-		return &patches.Checked{Doing: "change schematic " + was.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "change schematic " + was.Name, Write: func(e *store.Edit) error {
 			if err := e.UpdateSchematic(ctx, s); err != nil {
 				return err
 			}

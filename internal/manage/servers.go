@@ -29,7 +29,7 @@ func (m *Manager) RenameServer(ctx context.Context, actor, ref, name string) (fl
 		}
 	}
 
-	if err := m.CheckServer(ctx, s, renamed, "renaming server "+s.Name); err != nil {
+	if err := m.CheckServerChange(ctx, s, renamed, "renaming server "+s.Name); err != nil {
 		return s, err
 	}
 	if err := driver.Rename(ctx, s.ProviderID, name); err != nil {

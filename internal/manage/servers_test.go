@@ -155,7 +155,7 @@ func TestAServerIsRenamedAtItsProviderUnlessANodeHasTheName(t *testing.T) {
 	assertRefused(t, "two nodes of one name", err, fleet.Conflict, `"two"`, "another name")
 	ok(l.SetLayer(t.Context(), "test", serverLayer("uno"), fleet.Contents{Patches: []fleet.Patch{{
 		Name: "size", Text: "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: ${server_name}\nprovisioning: {maxSize: 10GB, minSize: 10GB, diskSelector: {match: system_disk}}\n",
-	}}}, patches.Save{}))(t)
+	}}}, patches.SaveOptions{}))(t)
 	_, err = l.RenameServer(t.Context(), "test", "uno", strings.Repeat("long", 10))
 	assertRefused(t, "a name that its patches cannot take", err, fleet.Invalid, `patch "size"`, "")
 
@@ -186,7 +186,7 @@ func TestAnAssignmentMayBeADraft(t *testing.T) {
 	}
 
 	// A draft does not block changes to the cluster's patches.
-	ok(l.AddPatch(ctx, "test", clusterLayer("prod"), fleet.Patch{Name: "a", Text: sysctlPatch("vm.a", "1")}, -1, patches.Save{}))(t)
+	ok(l.AddPatch(ctx, "test", clusterLayer("prod"), fleet.Patch{Name: "a", Text: sysctlPatch("vm.a", "1")}, -1, patches.SaveOptions{}))(t)
 	s = ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr("")}))(t)
 	if s.Assignment.Draft {
 		t.Error("an assignment that works is a draft still")

@@ -48,7 +48,7 @@ func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string
 // SettledConfig returns a node's machine config if its running and boot configs are equivalent. Otherwise a change is staged for
 // the reboot or is on trial, and it fails because the intended config is unknown.
 func SettledConfig(address string, running, bootConfig []byte) ([]byte, error) {
-	if same, err := patches.Same(running, bootConfig); err != nil || !same {
+	if same, err := patches.Equivalent(running, bootConfig); err != nil || !same {
 		return nil, fleet.Errorf(fleet.Refused, "the node at %s boots with another machine config than it runs: one waits for the reboot, or is tried", address).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: talosctl -n %s reboot", address)
 	}

@@ -55,7 +55,7 @@ func (m *Manager) AdoptCluster(ctx context.Context, actor string, n AdoptRequest
 	if err != nil {
 		return AdoptResult{}, err
 	}
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.Checked, error) {
+	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		if err := w.derivePatches(ctx, t); err != nil {
 			return nil, err
 		}
@@ -63,7 +63,7 @@ func (m *Manager) AdoptCluster(ctx context.Context, actor string, n AdoptRequest
 			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", w.Cluster.Name, strings.Join(w.Skipped, "\n")).
 				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", w.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes"))
 		}
-		return &patches.Checked{Doing: "take over cluster " + w.Cluster.Name, Write: func(e *store.Edit) error {
+		return &patches.PendingWrite{Action: "take over cluster " + w.Cluster.Name, Write: func(e *store.Edit) error {
 			if err := w.write(ctx, e, actor); err != nil || !n.DryRun {
 				return err
 			}

@@ -48,7 +48,7 @@ func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, 
 	}
 	if talos != c.TalosVersion || runs.ConfigForm != c.ConfigForm {
 		for _, of := range []patches.LayerRef{{Scope: fleet.ScopeCluster, Owner: c.ID}, {Scope: fleet.ScopeRole, Owner: c.ID, Role: fleet.ControlPlane}} {
-			if _, err := m.EditLayer(ctx, actor, of, patches.Save{Why: "the nodes run Talos " + talos}, removeImportedPatches); err != nil {
+			if _, err := m.EditLayer(ctx, actor, of, patches.SaveOptions{Reason: "the nodes run Talos " + talos}, removeImportedPatches); err != nil {
 				return taken, err
 			}
 		}
@@ -155,7 +155,7 @@ func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeo
 	for i, n := range nodes {
 		servers[i], running[i] = n.Server, n.Config
 	}
-	wanted, err := m.Wanted(ctx, patches.Change{}, servers, running)
+	wanted, err := m.RenderForNodes(ctx, patches.Change{}, servers, running)
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, found [][]takeov
 			case s.Scope == fleet.ScopeCluster && shared(s, ""):
 				l = layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}, title: "cluster " + c.Name}
 			case s.Scope != fleet.ScopeServer && completeRoles[role] && shared(s, role):
-				l = layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}, title: patches.RoleLayer(role, c.Name)}
+				l = layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}, title: patches.RoleLayerTitle(role, c.Name)}
 			}
 			at := slices.IndexFunc(layers, func(o layerSettings) bool { return o.ref == l.ref })
 			if at < 0 {
@@ -224,7 +224,7 @@ func (m *Manager) saveImportedSettings(ctx context.Context, actor string, l laye
 	if err != nil || len(taken) == 0 {
 		return err
 	}
-	_, err = m.EditLayer(ctx, actor, l.ref, patches.Save{Why: "taken over from nodes that run", NextInstall: true}, func(c *fleet.Contents) error {
+	_, err = m.EditLayer(ctx, actor, l.ref, patches.SaveOptions{Reason: "taken over from nodes that run", NextInstall: true}, func(c *fleet.Contents) error {
 		for _, p := range taken {
 			p.Name = c.UniquePatchName(p.Name)
 			c.Patches = append(slices.Clone(c.Patches), p)

@@ -69,13 +69,13 @@ func skipReason(s takeover.Setting, refused []refusedSetting) string {
 
 // render returns the wanted and the running configs of the nodes that a layer affects. A zero layer selects all nodes.
 func (w *adoption) render(ctx context.Context, t *patches.Trial, layer patches.LayerRef) (wanted, running [][]byte, err error) {
-	a := patches.Arrival{Cluster: w.Cluster, Schematics: w.schematics, Layers: w.layers}
+	a := patches.ClusterImport{Cluster: w.Cluster, Schematics: w.schematics, Layers: w.layers}
 	for i, n := range w.nodes {
 		if s := w.Servers[i]; layer.Scope != fleet.ScopeServer || layer.Owner == s.ID {
 			a.Nodes, running = append(a.Nodes, s), append(running, n.Config)
 		}
 	}
-	wanted, err = t.Arrive(ctx, a, running)
+	wanted, err = t.RenderImport(ctx, a, running)
 	return wanted, running, err
 }
 
@@ -135,7 +135,7 @@ func (w *adoption) groupByLayer(found [][]takeover.Setting, widest fleet.Scope) 
 			case fleet.ScopeCluster:
 				l = layerSettings{ref: patches.LayerRef{Scope: scope, Owner: c.ID}, title: "cluster " + c.Name}
 			case fleet.ScopeRole:
-				l = layerSettings{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, title: patches.RoleLayer(role, c.Name)}
+				l = layerSettings{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, title: patches.RoleLayerTitle(role, c.Name)}
 			}
 			for _, setting := range found[i] {
 				if setting.SkipReason == "" && w.widestScope(found, &setting, role, widest, workers) == scope {

@@ -141,7 +141,7 @@ func TestNoControlPlaneStartsAnEtcdOfItsOwn(t *testing.T) {
 	ok(l.Assign(t.Context(), "ada", "cp-2", client.AssignmentChange{Cluster: &taken.Cluster.Name, Role: new(string(role))}))(t)
 	for _, patch := range []string{"", "machine: {type: init}"} {
 		if patch != "" {
-			ok(l.AddPatch(t.Context(), "ada", managetest.ClusterLayer("home"), fleet.Patch{Name: "taken-over", Text: patch, Role: role}, -1, patches.Save{}))(t)
+			ok(l.AddPatch(t.Context(), "ada", managetest.ClusterLayer("home"), fleet.Patch{Name: "taken-over", Text: patch, Role: role}, -1, patches.SaveOptions{}))(t)
 		}
 		if made := l.MachineConfigYAML(t, "cp-2"); !strings.Contains(made, "type: controlplane") || strings.Contains(made, "type: init") {
 			t.Errorf("with the patch %q it is\n%s", patch, made)
@@ -271,7 +271,7 @@ func assertNoDrift(t *testing.T, l *managetest.Lab, nodes []manage.FoundNode) {
 	if err != nil || len(p.Unchanged) != len(nodes) {
 		t.Errorf("a plan changes nodes: %+v, %v", p, err)
 		for _, g := range p.Groups {
-			t.Errorf("%s\n%+v", diff.Format(g.Diff, nil), g.Verdict)
+			t.Errorf("%s\n%+v", diff.Format(g.Diff, nil), g.Prediction)
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // RecordConfigDrift records in how many fields the node's running config differs from the settings, and which changes wait for
 // its next boot. It does nothing during a trial.
-func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made patches.Made) error {
+func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made patches.ServerConfig) error {
 	if _, trying, err := o.ActiveTrial(ctx, s.ID); err != nil || trying {
 		return err
 	}
@@ -19,14 +19,14 @@ func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made pat
 	if err != nil {
 		return err
 	}
-	fields, err := o.Renderer.Differs(made, n.running)
+	fields, err := o.Renderer.CountDifferences(made, n.running)
 	if err != nil {
 		return err
 	}
 	if err := o.Store.SetDiffers(ctx, s.ID, fields, made.Hash()); err != nil {
 		return err
 	}
-	volumes, err := patches.VolumesOf(n.running, n.persistent)
+	volumes, err := patches.StableVolumeSettings(n.running, n.persistent)
 	if err == nil {
 		err = o.Store.SetVolumes(ctx, s.ID, volumes)
 	}
@@ -70,7 +70,7 @@ func (n *nodeConfigs) read(ctx context.Context, node *talos.Node) (err error) {
 // pendingReboot returns the changes that wait for the node's next boot. Changes that are in the running config but not yet in
 // effect are known only to the operation that applied them, so they are taken from recorded.
 func (n nodeConfigs) pendingReboot(recorded fleet.PendingReboot, now time.Time) (fleet.PendingReboot, error) {
-	later, err := patches.Between(n.running, n.persistent)
+	later, err := patches.ChangedFields(n.running, n.persistent)
 	switch same := recorded.BootID == n.bootID; {
 	case err != nil:
 		return recorded, err
@@ -110,7 +110,7 @@ func (o *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	if same, err := patches.Same(n.running, n.persistent); err != nil || !same {
+	if same, err := patches.Equivalent(n.running, n.persistent); err != nil || !same {
 		refused := fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", s.Hostname())
 		const wait = "a trial ends by itself after a minute. If it does not, reboot the node: "
 		if !s.IsNode() { // it is about to be adopted

@@ -24,21 +24,21 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 		plan := func() patches.Plan {
 			t.Helper()
 			p, err := l.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: l.Ops.RunningConfig})
-			if err != nil || len(p.Silent) > 0 || len(p.Broken) > 0 {
+			if err != nil || len(p.Unreachable) > 0 || len(p.Broken) > 0 {
 				t.Fatalf("plan %+v, %v", p, err)
 			}
 			return p
 		}
 		if p := plan(); len(p.Groups) != 0 || len(p.Unchanged) != 1 {
-			t.Errorf("it runs something else than it was given: %s", diff.Format(p.Groups[0].Diff, p.Groups[0].Verdict))
+			t.Errorf("it runs something else than it was given: %s", diff.Format(p.Groups[0].Diff, p.Groups[0].Prediction))
 		}
 		cluster := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
 		patch := fleet.Patch{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"1\"}}"}
-		if _, err := l.Manager.AddPatch(t.Context(), "test", cluster, patch, -1, patches.Save{}); err != nil {
+		if _, err := l.Manager.AddPatch(t.Context(), "test", cluster, patch, -1, patches.SaveOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		p := plan()
-		if len(p.Groups) != 1 || p.Groups[0].From != patches.FromRunning || !p.Groups[0].Servers[0].Node || p.Groups[0].Verdict.Reboots {
+		if len(p.Groups) != 1 || p.Groups[0].From != patches.FromRunning || !p.Groups[0].Servers[0].IsNode || p.Groups[0].Prediction.Reboots {
 			t.Fatalf("plan %+v", p)
 		}
 		if text := diff.Format(p.Groups[0].Diff, nil); strings.Count(text, "\n") != 3 || !strings.Contains(text, "vm.swappiness") || !strings.Contains(text, `set by cluster prod, patch "swap"`) {
@@ -51,7 +51,7 @@ func TestAPlanReadsWhatANodeRuns(t *testing.T) {
 		}
 		l.Sim.Close() // all nodes become unreachable
 		p, err = l.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: l.Ops.RunningConfig})
-		if err != nil || len(p.Silent) != 1 || len(p.Silent[0].Servers) != 1 {
+		if err != nil || len(p.Unreachable) != 1 || len(p.Unreachable[0].Servers) != 1 {
 			t.Errorf("plan without the node: %+v, %v", p, err)
 		}
 	})

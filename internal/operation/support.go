@@ -22,7 +22,7 @@ const supportBundleTimeout = 5 * time.Minute
 func (o *Runner) WriteSupportBundle(ctx context.Context, actor string, servers []fleet.Server, to io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, supportBundleTimeout)
 	defer cancel()
-	hide, err := o.Renderer.Hider(ctx)
+	hide, err := o.Renderer.RedactFunc(ctx)
 	if err != nil {
 		return err
 	}

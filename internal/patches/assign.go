@@ -6,92 +6,93 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ServerChange is a server as it is and as it would be: assigned otherwise, and with another patch of its own.
+// ServerChange is a proposed change of a server's assignment and of its own patch.
 type ServerChange struct {
-	Was, Is fleet.Server
-	Patch   *string // the one that is named "own"; "" removes it, nil leaves it
+	Before, After fleet.Server
+	Patch         *string // text of the patch named "own"; "" removes it, nil keeps it
 	// Modernise rewrites the patch for the Talos version of the cluster.
 	Modernise bool
-	Own       *fleet.Contents // all of its own layer, in place of what it has; nil leaves that
+	Contents  *fleet.Contents // replaces the server's whole layer; nil keeps it
 }
 
-// Assign tries a server as it would be assigned, and gives what its own layer would hold. A draft may be broken.
-func (t *Trial) Assign(ctx context.Context, c ServerChange) (own fleet.Contents, err error) {
-	t.what, t.alone = "assigning server "+c.Was.Name, true
-	of, own, err := t.assign(ctx, c)
+// CheckAssignment checks a server with its new assignment, and returns the new contents of its layer. A draft assignment may be broken.
+func (t *Trial) CheckAssignment(ctx context.Context, c ServerChange) (own fleet.Contents, err error) {
+	t.subject, t.singleServer = "assigning server "+c.Before.Name, true
+	layer, own, err := t.stageAssignment(ctx, c)
 	if err != nil {
 		return own, err
 	}
-	if err := checkContents(&of, &own); err != nil {
-		return own, t.hideAll(err)
+	if err := validateContents(&layer, &own); err != nil {
+		return own, t.redactErrorAll(err)
 	}
-	if c.Is.Assignment.Draft {
+	if c.After.Assignment.Draft {
 		return own, nil
 	}
 	return own, t.Check(ctx)
 }
 
-// assign puts a server as it would be into a trial, and the patch that comes with it.
-func (t *Trial) assign(ctx context.Context, c ServerChange) (of target, own fleet.Contents, err error) {
-	of, own = t.before.serverTarget(c.Was), t.after.contents(fleet.ScopeServer, c.Was.ID).Clone()
-	t.setServer(c.Was, c.Is)
-	if c.Own != nil {
-		of.cluster, of.role, own = t.before.Clusters[c.Is.Assignment.ClusterID], c.Is.Assignment.Role, c.Own.Clone()
-		t.setLayer(of, own)
-		return of, own, nil
+// stageAssignment adds the changed server and its patch to the trial.
+func (t *Trial) stageAssignment(ctx context.Context, c ServerChange) (layer resolvedLayer, own fleet.Contents, err error) {
+	layer, own = t.before.serverLayer(c.Before), t.after.contents(fleet.ScopeServer, c.Before.ID).Clone()
+	t.stageServer(c.Before, c.After)
+	if c.Contents != nil {
+		layer.cluster, layer.role, own = t.before.Clusters[c.After.Assignment.ClusterID], c.After.Assignment.Role, c.Contents.Clone()
+		t.stageLayer(layer, own)
+		return layer, own, nil
 	}
 	if c.Patch == nil {
-		return of, own, nil
+		return layer, own, nil
 	}
 
 	was := own.Clone()
 	own.SetPatchText(fleet.PatchOwn, *c.Patch)
-	t.before.unhide(&own, was)
-	of.cluster, of.role = t.before.Clusters[c.Is.Assignment.ClusterID], c.Is.Assignment.Role
+	t.before.restoreSecrets(&own, was)
+	layer.cluster, layer.role = t.before.Clusters[c.After.Assignment.ClusterID], c.After.Assignment.Role
 	if c.Modernise {
-		if err := t.by.rewriteNew(ctx, t.before, &of, was, &own); err != nil {
-			return of, own, err
+		if err := t.owner.moderniseNewPatches(ctx, t.before, &layer, was, &own); err != nil {
+			return layer, own, err
 		}
 	}
-	t.setLayer(of, own)
-	return of, own, nil
+	t.stageLayer(layer, own)
+	return layer, own, nil
 }
 
-// CheckServer refuses what would break the machine config of an assigned server, as another name or address of it may. what says in
-// errors what is done.
-func (ls *Layers) CheckServer(ctx context.Context, was, is fleet.Server, what string) error {
-	if !was.Assignment.Assigned() || was.Assignment.Draft {
+// CheckServerChange rejects a change, such as a new name or address, that would break an assigned server's machine config.
+// action describes the change in errors.
+func (ls *Layers) CheckServerChange(ctx context.Context, before, after fleet.Server, action string) error {
+	if !before.Assignment.Assigned() || before.Assignment.Draft {
 		return nil
 	}
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	t := ls.try(now, what)
-	t.alone = true
-	t.setServer(was, is)
+	t := ls.newTrial(snap, action)
+	t.singleServer = true
+	t.stageServer(before, after)
 	return t.Check(ctx)
 }
 
-// WayToAssign says with which field of the request a refused assignment would work; the refusal itself if there is none.
-func (ls *Layers) WayToAssign(ctx context.Context, refusal error, c ServerChange) error {
+// SuggestAssignOption adds to refusal the request option with which the assignment would succeed. If there is none, it returns
+// refusal unchanged.
+func (ls *Layers) SuggestAssignOption(ctx context.Context, refusal error, c ServerChange) error {
 	if c.Patch == nil {
 		return refusal
 	}
-	return ls.wayOn(ctx, refusal, Save{Draft: c.Is.Assignment.Draft, Modernise: c.Modernise, NextInstall: true}, ls.tryAssigned(ctx, c))
+	return ls.suggestOption(ctx, refusal, SaveOptions{Draft: c.After.Assignment.Draft, Modernise: c.Modernise, NextInstall: true}, ls.assignDryRun(ctx, c))
 }
 
-// tryAssigned says whether a server would be assigned with its patch in today's form.
-func (ls *Layers) tryAssigned(ctx context.Context, c ServerChange) func(how Save) error {
-	return func(how Save) error {
-		now, _, err := ls.Renderer.now(ctx)
+// assignDryRun returns a function that tests whether the assignment succeeds with a modernised patch.
+func (ls *Layers) assignDryRun(ctx context.Context, c ServerChange) func(opts SaveOptions) error {
+	return func(opts SaveOptions) error {
+		snap, _, err := ls.Renderer.currentSnapshot(ctx)
 		if err != nil {
 			return err
 		}
-		c.Modernise = how.Modernise
-		own, err := ls.try(now, "").Assign(ctx, c)
+		c.Modernise = opts.Modernise
+		own, err := ls.newTrial(snap, "").CheckAssignment(ctx, c)
 		if i := own.PatchIndex(fleet.PatchOwn); err == nil && i >= 0 && own.Patches[i].Text == *c.Patch {
-			return errNothingOld
+			return errNothingToModernise
 		}
 		return err
 	}

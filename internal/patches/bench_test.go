@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// planGoal is how long a plan for an unchanged fleet of 1,000 servers may take, on two cores.
+// planGoal is the time limit for planning an unchanged fleet of 1,000 servers on two cores.
 const planGoal = 2 * time.Second
 
 const (
@@ -59,9 +59,9 @@ addresses:
 `
 )
 
-// thousand is a cluster of 1,000 servers: patches for all with variables, network documents of each server's own
-// values, and every tenth with a patch of its own.
-func thousand(b *testing.B) (*store.Store, *imagefactory.Client) {
+// newLargeCluster creates a cluster of 1,000 servers with shared patches that use variables, and per-server network values.
+// Every tenth server has its own patch.
+func newLargeCluster(b *testing.B) (*store.Store, *imagefactory.Client) {
 	b.Helper()
 	ctx := b.Context()
 	good := func(err error) {
@@ -89,7 +89,7 @@ func thousand(b *testing.B) (*store.Store, *imagefactory.Client) {
 	good(err)
 	bundle, err := secrets()
 	good(err)
-	m := manager(st, factory)
+	m := newColdManager(st, factory)
 	c, err := m.CreateCluster(ctx, "bench", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", Secrets: string(bundle), VSwitch: lan[0].ID, PrivateNetwork: "10.0.0.0/16"})
 	good(err)
 	good(st.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
@@ -118,22 +118,22 @@ func thousand(b *testing.B) (*store.Store, *imagefactory.Client) {
 
 	_, err = m.SetLayer(ctx, "bench", onCluster("prod"), fleet.Contents{
 		Patches: []fleet.Patch{{Name: "mirror", Text: registryPatch}, {Name: "common", Text: commonPatch}}, Variables: map[string]string{"mirror": "harbor.example.com"},
-	}, patches.Save{})
+	}, patches.SaveOptions{})
 	good(err)
-	_, err = m.SetLayer(ctx, "bench", onRole("prod", fleet.Worker), fleet.Contents{Patches: []fleet.Patch{{Name: "network", Text: vlanPatch, Provider: fleet.HetznerRobot}}}, patches.Save{})
+	_, err = m.SetLayer(ctx, "bench", onRole("prod", fleet.Worker), fleet.Contents{Patches: []fleet.Patch{{Name: "network", Text: vlanPatch, Provider: fleet.HetznerRobot}}}, patches.SaveOptions{})
 	good(err)
 	return st, factory
 }
 
-// manager is a new program on a database: it has rendered nothing yet.
-func manager(st *store.Store, factory *imagefactory.Client) *manage.Manager {
-	return &manage.Manager{Layers: patches.New(patches.NewRenderer(st, factory, patches.RenderedBytes)), Factory: factory, Log: slog.New(slog.DiscardHandler), Now: time.Now}
+// newColdManager returns a manager with empty caches.
+func newColdManager(st *store.Store, factory *imagefactory.Client) *manage.Manager {
+	return &manage.Manager{Layers: patches.New(patches.NewRenderer(st, factory, patches.DefaultCacheBytes)), Factory: factory, Log: slog.New(slog.DiscardHandler), Now: time.Now}
 }
 
-// BenchmarkPlan plans for 1,000 servers: all unchanged, by a program that was just started, and again; a sysctl more
-// for all of them; a label that each of them is warned of; and the save of the sysctl, which checks them all.
+// BenchmarkPlan plans for 1,000 servers: unchanged with a cold and a warm cache, with one more sysctl, and with a label that
+// warns on each. It also saves the sysctl, which checks all servers.
 func BenchmarkPlan(b *testing.B) {
-	st, factory := thousand(b)
+	st, factory := newLargeCluster(b)
 	plan := func(b *testing.B, m *manage.Manager, c patches.Change, unchanged, groups int) {
 		b.Helper()
 		p, err := m.Plan(b.Context(), c, patches.PlanOptions{})
@@ -142,10 +142,10 @@ func BenchmarkPlan(b *testing.B) {
 		}
 	}
 	more := layerChange(onRole("prod", fleet.Worker), fleet.Patch{Name: "network", Text: vlanPatch, Provider: fleet.HetznerRobot}, fleet.Patch{Name: "more", Text: sysctl("vm.swappiness", "1")})
-	last := manager(st, factory)
+	last := newColdManager(st, factory)
 	b.Run("1000-unchanged-cold", func(b *testing.B) {
 		for b.Loop() {
-			last = manager(st, factory)
+			last = newColdManager(st, factory)
 			plan(b, last, patches.Change{}, 1000, 0)
 		}
 		b.ReportMetric((b.Elapsed() / time.Duration(b.N)).Seconds(), "s/plan")
@@ -158,20 +158,20 @@ func BenchmarkPlan(b *testing.B) {
 	})
 	b.Run("1000-changed", func(b *testing.B) {
 		for b.Loop() {
-			plan(b, manager(st, factory), more, 0, 1)
+			plan(b, newColdManager(st, factory), more, 0, 1)
 		}
 	})
 	b.Run("1000-warned", func(b *testing.B) {
 		label := fleet.Patch{Name: "label", Text: "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {node-role.kubernetes.io/db: ''}\n"}
 		for b.Loop() {
-			plan(b, manager(st, factory), layerChange(onRole("prod", fleet.Worker), more.Layers[0].Contents.Patches[0], label), 0, 1)
+			plan(b, newColdManager(st, factory), layerChange(onRole("prod", fleet.Worker), more.Layers[0].Contents.Patches[0], label), 0, 1)
 		}
 	})
 	b.Run("1000-checked-at-save", func(b *testing.B) {
 		for i := 0; b.Loop(); i++ {
 			contents := more.Layers[0].Contents.Clone()
 			contents.Patches[1].Text = sysctl("vm.swappiness", fmt.Sprint(i))
-			if _, err := manager(st, factory).SetLayer(b.Context(), "bench", onRole("prod", fleet.Worker), contents, patches.Save{}); err != nil {
+			if _, err := newColdManager(st, factory).SetLayer(b.Context(), "bench", onRole("prod", fleet.Worker), contents, patches.SaveOptions{}); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -6,11 +6,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// BrokenConfigs groups the servers whose machine configs cannot be made from the records as they are now: saves that
-// would do that are refused, but what a machine says of itself may change under them, and so may this program. All of
-// them are made, those that nothing changed for out of what is kept.
+// BrokenConfigs returns the servers whose machine configs currently fail to render, grouped by reason. Saves cannot cause this,
+// but a change in a server's facts or in this program can. It renders all configs; unchanged ones come from the cache.
 func (ls *Layers) BrokenConfigs(ctx context.Context) ([]BrokenGroup, error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -18,8 +17,8 @@ func (ls *Layers) BrokenConfigs(ctx context.Context) ([]BrokenGroup, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := ls.try(now, "nothing")
-	t.add(all, every)
-	broken, _, err := t.judgeAll(ctx)
+	t := ls.newTrial(snap, "nothing")
+	t.addServers(all, anyServer)
+	broken, _, err := t.checkAllServers(ctx)
 	return broken, err
 }

@@ -8,43 +8,44 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// SaveConfig keeps a new config (no ID) or changes one that still is of c.Revision. It is refused if it would break a
-// server that uses it, or could work for none.
+// SaveConfig creates a config (if c.ID is empty) or updates it, provided it is still at c.Revision. It rejects a config that
+// would break a server that uses it, or that could work on no server.
 func (ls *Layers) SaveConfig(ctx context.Context, actor string, c fleet.Config) (fleet.Config, error) {
-	return ls.SaveConfigAs(ctx, actor, c, Save{Base: c.Revision})
+	return ls.SaveConfigWithOptions(ctx, actor, c, SaveOptions{Base: c.Revision})
 }
 
-// SaveConfigAs is SaveConfig with a reason, or as a draft: a new config is empty then until the draft is published.
-func (ls *Layers) SaveConfigAs(ctx context.Context, actor string, c fleet.Config, how Save) (saved fleet.Config, err error) {
+// SaveConfigWithOptions is like SaveConfig with a reason, or as a draft. A new config saved as a draft is empty until the draft
+// is published.
+func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fleet.Config, opts SaveOptions) (saved fleet.Config, err error) {
 	verb := "config.update"
 	if c.ID == "" {
 		verb, c.ID = "config.create", fleet.NewID()
 	}
-	save := func(now *snapshot, how Save) (*Checked, error) {
-		old, known := now.Configs[c.ID]
+	save := func(snap *snapshot, opts SaveOptions) (*PendingWrite, error) {
+		old, known := snap.Configs[c.ID]
 		if !known && verb == "config.update" {
 			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
-		how.Base = wholeBase(how.Base, old.Layer())
+		opts.Base = expandBaseRevision(opts.Base, old.Layer())
 		c := c
-		c.Revision = how.Base
-		now.unhide(&c.Contents, old.Contents)
-		if how.Modernise {
-			of, contents := configTarget(c), c.Contents.Clone()
-			if err := ls.rewriteNew(ctx, now, &of, old.Contents, &contents); err != nil {
+		c.Revision = opts.Base
+		snap.restoreSecrets(&c.Contents, old.Contents)
+		if opts.Modernise {
+			layer, contents := configLayer(c), c.Contents.Clone()
+			if err := ls.moderniseNewPatches(ctx, snap, &layer, old.Contents, &contents); err != nil {
 				return nil, err
 			}
 			c.Contents = contents
 		}
-		t, err := ls.tryConfig(ctx, now, c, old, how)
+		t, err := ls.checkConfig(ctx, snap, c, old, opts)
 		if err != nil {
 			return nil, err
 		}
-		edit := store.LayerEdit{Verb: store.VerbSave, Actor: actor, Why: t.HideText(how.Why)}
-		if how.Draft {
+		edit := store.LayerEdit{Verb: store.VerbSave, Actor: actor, Why: t.RedactLine(opts.Reason)}
+		if opts.Draft {
 			edit.Verb = store.VerbDraft
 		}
-		return &Checked{Doing: "save config " + c.Name, Write: func(e *store.Edit) (err error) {
+		return &PendingWrite{Action: "save config " + c.Name, Write: func(e *store.Edit) (err error) {
 			write := e.UpdateConfig
 			if !known {
 				write = e.CreateConfig
@@ -52,45 +53,45 @@ func (ls *Layers) SaveConfigAs(ctx context.Context, actor string, c fleet.Config
 			if saved, err = write(ctx, c, edit); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, verb, "config", c.ID, describeConfig(saved, old, c, edit))
+			return e.Audit(ctx, actor, verb, "config", c.ID, describeConfigSave(saved, old, c, edit))
 		}}, nil
 	}
-	err = ls.save(ctx, func(now *snapshot) (*Checked, error) { return save(now, how) })
+	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) { return save(snap, opts) })
 
-	return saved, ls.wayOn(ctx, err, how, func(how Save) error {
-		now, _, err := ls.Renderer.now(ctx)
+	return saved, ls.suggestOption(ctx, err, opts, func(opts SaveOptions) error {
+		snap, _, err := ls.Renderer.currentSnapshot(ctx)
 		if err == nil {
-			_, err = save(now, how)
+			_, err = save(snap, opts)
 		}
 		return err
 	})
 }
 
-// tryConfig checks a config that is to be saved.
-func (ls *Layers) tryConfig(ctx context.Context, now *snapshot, c, old fleet.Config, how Save) (*Trial, error) {
+// checkConfig checks a config before it is saved, and returns the trial.
+func (ls *Layers) checkConfig(ctx context.Context, snap *snapshot, c, old fleet.Config, opts SaveOptions) (*Trial, error) {
 	if err := fleet.CheckName("config", c.Name); err != nil {
 		return nil, err
 	}
-	t, of := ls.try(now, "config "+c.Name), configTarget(c)
+	t, layer := ls.newTrial(snap, "config "+c.Name), configLayer(c)
 	if old.ID != "" {
-		of = configTarget(old)
+		layer = configLayer(old)
 	}
-	t.nextInstall = how.NextInstall
-	t.setLayer(of, c.Contents)
-	if err := t.touch(ctx); err != nil {
+	t.nextInstall = opts.NextInstall
+	t.stageLayer(layer, c.Contents)
+	if err := t.addAffectedServers(ctx); err != nil {
 		return t, err
 	}
-	if err := checkContents(&of, &c.Contents); err != nil {
-		return t, t.hideAll(err)
+	if err := validateContents(&layer, &c.Contents); err != nil {
+		return t, t.redactErrorAll(err)
 	}
-	if how.Draft {
-		return t, mayRedraft(&of, old.Layer(), how.Base)
+	if opts.Draft {
+		return t, checkDraftNotStale(&layer, old.Layer(), opts.Base)
 	}
 	return t, t.Check(ctx)
 }
 
-func describeConfig(saved, old, c fleet.Config, edit store.LayerEdit) string {
-	what := changesOf(old.Contents, c.Contents)
+func describeConfigSave(saved, old, c fleet.Config, edit store.LayerEdit) string {
+	what := summarizeChanges(old.Contents, c.Contents)
 	if old.ID == "" {
 		what = ""
 	}
@@ -100,39 +101,39 @@ func describeConfig(saved, old, c fleet.Config, edit store.LayerEdit) string {
 	return describeSave(saved.Name, edit, saved.Layer(), what)
 }
 
-// DeleteConfig forgets a config that nobody uses. Its revisions are kept.
+// DeleteConfig deletes an unused config. Its revisions are kept.
 func (ls *Layers) DeleteConfig(ctx context.Context, actor, ref string) error {
-	return ls.save(ctx, func(now *snapshot) (*Checked, error) {
-		of, err := ls.find(ctx, now, LayerRef{Scope: fleet.ScopeConfig, Owner: ref})
+	return ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) {
+		layer, err := ls.resolveLayer(ctx, snap, LayerRef{Scope: fleet.ScopeConfig, Owner: ref})
 		if err != nil {
 			return nil, err
 		}
-		users, err := ls.usersOf(ctx, now, of)
+		users, err := ls.serversUsing(ctx, snap, layer)
 		if err != nil {
 			return nil, err
 		}
 		if len(users) > 0 {
-			return nil, fleet.Errorf(fleet.Refused, "config %s is used by %d servers, %s among them", of.name, len(users), users[0].Name).
+			return nil, fleet.Errorf(fleet.Refused, "config %s is used by %d servers, %s among them", layer.name, len(users), users[0].Name).
 				WithHint("give them another one first: %s", fleet.Command("server assign", users[0].Name, "--config", fleet.NamePlaceholder))
 		}
-		return &Checked{Doing: "delete config " + of.name, Write: func(e *store.Edit) error {
-			if err := e.RemoveConfig(ctx, of.id); err != nil {
+		return &PendingWrite{Action: "delete config " + layer.name, Write: func(e *store.Edit) error {
+			if err := e.RemoveConfig(ctx, layer.id); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, "config.delete", "config", of.id, "deleted "+of.name)
+			return e.Audit(ctx, actor, "config.delete", "config", layer.id, "deleted "+layer.name)
 		}}, nil
 	})
 }
 
-// usersOf lists the servers that a layer is a part of, drafts of assignments too.
-func (ls *Layers) usersOf(ctx context.Context, now *snapshot, of target) ([]fleet.Server, error) {
-	all, err := ls.Store.Servers(ctx, store.ServerFilter{ClusterID: of.cluster.ID, IncludeMissing: true, WithoutFacts: true})
+// serversUsing returns the servers that use a layer, including draft assignments.
+func (ls *Layers) serversUsing(ctx context.Context, snap *snapshot, layer resolvedLayer) ([]fleet.Server, error) {
+	all, err := ls.Store.Servers(ctx, store.ServerFilter{ClusterID: layer.cluster.ID, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return nil, err
 	}
 	var users []fleet.Server
 	for _, s := range all {
-		if c, ok := now.cluster(s.Assignment.ClusterID); ok && of.holds(&s, &c) {
+		if c, ok := snap.cluster(s.Assignment.ClusterID); ok && layer.appliesTo(&s, &c) {
 			users = append(users, s)
 		}
 	}

@@ -12,13 +12,13 @@ import (
 func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.RentServers(t, "worker-1", "spare-1") // spare-1 belongs to no cluster, and is nobody's concern
-	_, err := l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all("machine:\n  nonsense: 1\n")})
+	l.RentServers(t, "worker-1", "spare-1") // spare-1 is in no cluster and must not be affected
+	_, err := l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: patchForAll("machine:\n  nonsense: 1\n")})
 	refused(t, "a patch that Talos does not know", err, fleet.Invalid, "nonsense", itself)
 	_, err = l.SaveConfig(t.Context(), "test", fleet.Config{Name: "Base"})
 	refused(t, "no DNS label", err, fleet.Invalid, "DNS label", "63")
 
-	c := ok(l.SaveConfig(t.Context(), "ada", fleet.Config{Name: "base", Contents: all("machine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n")}))(t)
+	c := ok(l.SaveConfig(t.Context(), "ada", fleet.Config{Name: "base", Contents: patchForAll("machine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n")}))(t)
 	if got := l.LastEvent(t, "config.create"); !strings.HasPrefix(got, "ada: base, revision ") {
 		t.Error(got)
 	}
@@ -32,8 +32,7 @@ func TestAConfigThatWouldBreakAServerIsRefused(t *testing.T) {
 	must(t, l.DeleteConfig(t.Context(), "test", "base"))
 }
 
-// all is a patch for all servers.
-func all(text string) (c fleet.Contents) {
+func patchForAll(text string) (c fleet.Contents) {
 	c.SetPatchText(fleet.PatchAll, text)
 	return c
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// changesOf says in a line what a save changes of a layer, for the audit log: names, never values.
-func changesOf(old, c fleet.Contents) string {
+// summarizeChanges describes the changes to a layer in one line for the audit log. It includes names but never values.
+func summarizeChanges(old, c fleet.Contents) string {
 	var all []string
 	for _, p := range c.Patches {
 		i := old.PatchIndex(p.Name)
@@ -17,7 +17,7 @@ func changesOf(old, c fleet.Contents) string {
 			all = append(all, "patch "+p.Name+" added")
 			continue
 		}
-		if what := patchChange(old.Patches[i], p); what != "" {
+		if what := summarizePatchChange(old.Patches[i], p); what != "" {
 			all = append(all, "patch "+p.Name+" "+what)
 		}
 	}
@@ -28,7 +28,7 @@ func changesOf(old, c fleet.Contents) string {
 		}
 	}
 
-	if moved(old, c) {
+	if isReordered(old, c) {
 		all = append(all, "patches moved")
 	}
 	names := maps.Clone(old.Variables)
@@ -70,7 +70,7 @@ func onOff(on bool) string {
 	return "off"
 }
 
-func patchChange(old, p fleet.Patch) string {
+func summarizePatchChange(old, p fleet.Patch) string {
 	var all []string
 	if old.Text != p.Text {
 		all = append(all, "changed")
@@ -84,10 +84,10 @@ func patchChange(old, p fleet.Patch) string {
 	return strings.Join(all, " and ")
 }
 
-// moved says whether the patches that both have stand in another order.
-func moved(old, c fleet.Contents) bool {
-	names := func(of, other fleet.Contents) (all []string) {
-		for _, p := range of.Patches {
+// isReordered reports whether the patches in both old and c are in a different order.
+func isReordered(old, c fleet.Contents) bool {
+	names := func(layer, other fleet.Contents) (all []string) {
+		for _, p := range layer.Patches {
 			if other.PatchIndex(p.Name) >= 0 {
 				all = append(all, p.Name)
 			}

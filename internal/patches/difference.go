@@ -8,77 +8,78 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Difference is between the machine config that a node runs and the one that the records make for it.
-type Difference struct {
-	Wanted  []byte // what the node is to be given; holds secrets
-	Whole   []byte // Wanted, and its disks as the records say: for a node whose disks are made anew
-	Diff    *diff.Diff
-	Verdict *diff.Prediction // what the node does with it
+// NodeDiff compares the machine config that a node runs with the config that the records produce for it.
+type NodeDiff struct {
+	Wanted               []byte // the config to send to the node; contains secrets
+	WantedWithEncryption []byte // Wanted plus the recorded disk settings, for a node whose volumes are recreated
+	Diff                 *diff.Diff
+	Prediction           *diff.Prediction // how the node applies Diff
 
-	// Deadly is what the records say of the encryption of its disks, and the node would not survive: Wanted has that as it is. "": nothing.
-	Deadly string
+	// FatalReason describes recorded disk encryption settings that the node would not survive, or is empty. Wanted leaves those
+	// settings unchanged.
+	FatalReason string
 
-	hidden *diff.Redactor
-	judge  func(context.Context, *fleet.Observed) (Verdict, error)
+	redactor *diff.Redactor
+	check    func(context.Context, *fleet.Observed) (CheckResult, error)
 }
 
-// Difference compares what a node runs with what the records make now, or would make with these changes. version is that of the node's
-// Talos.
-func (ls *Layers) Difference(ctx context.Context, s fleet.Server, running []byte, version string, with ...LayerChange) (Difference, error) {
-	now, _, err := ls.Renderer.now(ctx)
+// DiffNode compares a node's running config with the config from the records, after applying any changes. talosVersion is the
+// version that the node runs.
+func (ls *Layers) DiffNode(ctx context.Context, s fleet.Server, running []byte, talosVersion string, changes ...LayerChange) (NodeDiff, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
-		return Difference{}, err
+		return NodeDiff{}, err
 	}
-	if len(with) > 0 {
-		t, err := ls.tryChange(ctx, now, Change{Layers: with})
+	if len(changes) > 0 {
+		t, err := ls.trialForChange(ctx, snap, Change{Layers: changes})
 		if err != nil {
-			return Difference{}, err
+			return NodeDiff{}, err
 		}
-		now = t.after
+		snap = t.after
 	}
-	made, err := now.compose(s)
+	made, err := snap.collectInput(s)
 	if err == nil {
 		made.YAML, err = ls.Renderer.render(ctx, made.Input)
 	}
 	if err != nil {
-		return Difference{}, err
+		return NodeDiff{}, err
 	}
 
-	d := Difference{hidden: now.redactorFor(&made, s)}
-	d.judge = func(ctx context.Context, seen *fleet.Observed) (Verdict, error) {
+	d := NodeDiff{redactor: snap.redactorFor(&made, s)}
+	d.check = func(ctx context.Context, seen *fleet.Observed) (CheckResult, error) {
 		s.Observed = seen
-		return now.verdict(ctx, ls.Renderer, s)
+		return snap.checkRedacted(ctx, ls.Renderer, s)
 	}
-	if d.Whole, err = diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"]); err != nil {
-		return d, d.Hide(err)
+	if d.WantedWithEncryption, err = diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"]); err != nil {
+		return d, d.RedactError(err)
 	}
-	if d.Wanted, d.Deadly, err = diff.WithoutFatalChanges(running, d.Whole); err != nil {
-		return d, d.Hide(err)
+	if d.Wanted, d.FatalReason, err = diff.WithoutFatalChanges(running, d.WantedWithEncryption); err != nil {
+		return d, d.RedactError(err)
 	}
-	if d.Diff, err = diff.Compare(running, d.Wanted, ls.Renderer.fingerprints); err != nil {
-		return d, d.Hide(err)
+	if d.Diff, err = diff.Compare(running, d.Wanted, ls.Renderer.fingerprintKey); err != nil {
+		return d, d.RedactError(err)
 	}
-	redact.Diff(d.hidden, d.Diff)
-	d.Verdict, err = diff.Predict(d.Diff, version)
+	redact.Diff(d.redactor, d.Diff)
+	d.Prediction, err = diff.Predict(d.Diff, talosVersion)
 	return d, err
 }
 
-// Judge says what speaks against the config that the records make, on a node that has just been seen.
-func (d *Difference) Judge(ctx context.Context, seen fleet.Observed) (Verdict, error) {
-	return d.judge(ctx, &seen)
+// CheckObserved checks the config from the records against a fresh observation of the node.
+func (d *NodeDiff) CheckObserved(ctx context.Context, seen fleet.Observed) (CheckResult, error) {
+	return d.check(ctx, &seen)
 }
 
-// Hide takes the secrets of the records out of what a node says of its config.
-func (d *Difference) Hide(err error) error { return d.hidden.Error(err) }
+// RedactError removes the records' secrets from an error, such as a node's response to a config.
+func (d *NodeDiff) RedactError(err error) error { return d.redactor.Error(err) }
 
-// Is says whether a config means the same as the one that the node is to be given.
-func (d *Difference) Is(config []byte) (bool, error) {
-	same, err := Same(config, d.Wanted)
-	return same, d.Hide(err)
+// MatchesWanted reports whether config is equivalent to d.Wanted.
+func (d *NodeDiff) MatchesWanted(config []byte) (bool, error) {
+	same, err := Equivalent(config, d.Wanted)
+	return same, d.RedactError(err)
 }
 
-// Differs counts the fields in which the config that a node runs differs from the one that it would be given.
-func (r *Renderer) Differs(made Made, running []byte) (fields int, err error) {
+// CountDifferences returns the number of fields in which a node's running config differs from the config it would get.
+func (r *Renderer) CountDifferences(made ServerConfig, running []byte) (fields int, err error) {
 	wanted, err := diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"])
 	if err == nil {
 		wanted, _, err = diff.WithoutFatalChanges(running, wanted)
@@ -96,21 +97,21 @@ func (r *Renderer) Differs(made Made, running []byte) (fields int, err error) {
 	return fields, nil
 }
 
-// Differing says what differs between two configs of a node, without secrets.
-func (ls *Layers) Differing(ctx context.Context, s fleet.Server, a, b []byte) (*diff.Diff, error) {
-	now, _, err := ls.Renderer.now(ctx)
+// DiffConfigs returns the redacted differences between two configs of a node.
+func (ls *Layers) DiffConfigs(ctx context.Context, s fleet.Server, a, b []byte) (*diff.Diff, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	d, err := diff.Compare(a, b, ls.Renderer.fingerprints)
+	d, err := diff.Compare(a, b, ls.Renderer.fingerprintKey)
 	if err == nil {
-		redact.Diff(ls.try(now, "").redactor(now.Clusters[s.Assignment.ClusterID]), d)
+		redact.Diff(ls.newTrial(snap, "").redactor(snap.Clusters[s.Assignment.ClusterID]), d)
 	}
 	return d, err
 }
 
-// Between names what differs between two configs of a node.
-func Between(a, b []byte) ([]string, error) {
+// ChangedFields returns the names of the fields that differ between two configs.
+func ChangedFields(a, b []byte) ([]string, error) {
 	d, err := diff.Compare(a, b, nil)
 	if err != nil {
 		return nil, err
@@ -118,8 +119,8 @@ func Between(a, b []byte) ([]string, error) {
 	return d.ChangeNames(), nil
 }
 
-// Same says whether two configs mean the same.
-func Same(a, b []byte) (bool, error) {
+// Equivalent reports whether two configs mean the same.
+func Equivalent(a, b []byte) (bool, error) {
 	d, err := diff.Compare(a, b, nil)
 	return err == nil && d.Empty(), err
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Edit is a change of the contents of a layer. It may run more than once.
+// Edit modifies the contents of a layer. It may run more than once.
 type Edit = func(*fleet.Contents) error
 
-// Adding adds a patch, before the one at a place (0 is the first), or at the end (-1).
-func Adding(p fleet.Patch, place int) Edit {
+// AddPatchEdit inserts a patch at a 0-based index, or appends it if index is -1.
+func AddPatchEdit(p fleet.Patch, index int) Edit {
 	return func(c *fleet.Contents) error {
 		if c.PatchIndex(p.Name) >= 0 {
 			return fleet.Errorf(fleet.Conflict, "there is a patch %q already", p.Name).WithHint("choose another name, or change that one")
 		}
-		at := place
+		at := index
 		if at < 0 || at > len(c.Patches) {
 			at = len(c.Patches)
 		}
@@ -25,27 +25,25 @@ func Adding(p fleet.Patch, place int) Edit {
 	}
 }
 
-// Changing changes a patch; it may change its name too.
-func Changing(ref LayerRef, name string, change func(*fleet.Patch)) Edit {
-	return onPatch(ref, name, func(c *fleet.Contents, i int) { change(&c.Patches[i]) })
+// UpdatePatchEdit modifies a patch, which may include renaming it.
+func UpdatePatchEdit(ref LayerRef, name string, change func(*fleet.Patch)) Edit {
+	return editPatch(ref, name, func(c *fleet.Contents, i int) { change(&c.Patches[i]) })
 }
 
-// Removing removes a patch.
-func Removing(ref LayerRef, name string) Edit {
-	return onPatch(ref, name, func(c *fleet.Contents, i int) { c.Patches = slices.Delete(c.Patches, i, i+1) })
+func RemovePatchEdit(ref LayerRef, name string) Edit {
+	return editPatch(ref, name, func(c *fleet.Contents, i int) { c.Patches = slices.Delete(c.Patches, i, i+1) })
 }
 
-// Moving moves a patch to a place in the order; 0 is the first, which is applied first. A place beyond the end is the last.
-func Moving(ref LayerRef, name string, place int) Edit {
-	return onPatch(ref, name, func(c *fleet.Contents, i int) {
+// MovePatchEdit moves a patch to a 0-based index in the order of application. An index past the end moves it last.
+func MovePatchEdit(ref LayerRef, name string, index int) Edit {
+	return editPatch(ref, name, func(c *fleet.Contents, i int) {
 		p := c.Patches[i]
 		c.Patches = slices.Delete(c.Patches, i, i+1)
-		c.Patches = slices.Insert(c.Patches, max(0, min(place, len(c.Patches))), p)
+		c.Patches = slices.Insert(c.Patches, max(0, min(index, len(c.Patches))), p)
 	})
 }
 
-// Setting sets an own variable.
-func Setting(name, value string) Edit {
+func SetVariableEdit(name, value string) Edit {
 	return func(c *fleet.Contents) error {
 		if c.Variables == nil {
 			c.Variables = map[string]string{}
@@ -55,8 +53,7 @@ func Setting(name, value string) Edit {
 	}
 }
 
-// Unsetting takes an own variable away.
-func Unsetting(ref LayerRef, name string) Edit {
+func UnsetVariableEdit(ref LayerRef, name string) Edit {
 	return func(c *fleet.Contents) error {
 		if _, ok := c.Variables[name]; !ok {
 			return fleet.Errorf(fleet.NotFound, "%s %s has no variable %q", ref.Scope, ref.Owner, name).WithHint("its patches may use one of another scope")
@@ -66,18 +63,18 @@ func Unsetting(ref LayerRef, name string) Edit {
 	}
 }
 
-func onPatch(ref LayerRef, name string, edit func(c *fleet.Contents, i int)) Edit {
+func editPatch(ref LayerRef, name string, edit func(c *fleet.Contents, i int)) Edit {
 	return func(c *fleet.Contents) error {
 		i := c.PatchIndex(name)
 		if i < 0 {
-			return noPatch(ref, name, c)
+			return patchNotFoundError(ref, name, c)
 		}
 		edit(c, i)
 		return nil
 	}
 }
 
-func noPatch(ref LayerRef, name string, c *fleet.Contents) error {
+func patchNotFoundError(ref LayerRef, name string, c *fleet.Contents) error {
 	e := fleet.Errorf(fleet.NotFound, "%s %s has no patch %q", ref.Scope, ref.Owner, name)
 	if len(c.Patches) == 0 {
 		return e.WithHint("it has none")
@@ -86,17 +83,17 @@ func noPatch(ref LayerRef, name string, c *fleet.Contents) error {
 	for i, p := range c.Patches {
 		names[i] = p.Name
 	}
-	return e.WithHint("it has %s", fleet.JoinTruncated(names, namesShown))
+	return e.WithHint("it has %s", fleet.JoinTruncated(names, maxNamesShown))
 }
 
-// Edited is what a layer would hold after a change: of what is in effect, or of its draft if it has one. Nothing is
-// written. It holds secrets.
-func (ls *Layers) Edited(ctx context.Context, ref LayerRef, draft bool, edit Edit) (c fleet.Contents, err error) {
-	now, of, err := ls.locate(ctx, ref)
+// PreviewEdit returns a layer's contents after an edit, without saving them. If draft is set and a draft exists, it edits the
+// draft. The result contains secrets.
+func (ls *Layers) PreviewEdit(ctx context.Context, ref LayerRef, draft bool, edit Edit) (c fleet.Contents, err error) {
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return c, err
 	}
-	base, err := ls.editable(ctx, now, of, Save{Draft: draft})
+	base, err := ls.editBase(ctx, snap, layer, SaveOptions{Draft: draft})
 	if err != nil {
 		return c, err
 	}
@@ -104,16 +101,16 @@ func (ls *Layers) Edited(ctx context.Context, ref LayerRef, draft bool, edit Edi
 	if err := edit(&c); err != nil {
 		return c, err
 	}
-	now.unhide(&c, base, now.Layer(of.scope, of.owner).Contents)
+	snap.restoreSecrets(&c, base, snap.Layer(layer.scope, layer.owner).Contents)
 	return c, nil
 }
 
-// CheckLayer refuses contents that a save would refuse. Nothing is written.
+// CheckLayer returns the error that saving c would return, without saving it.
 func (ls *Layers) CheckLayer(ctx context.Context, ref LayerRef, c fleet.Contents) error {
-	return ls.CheckSave(ctx, ref, c, Save{})
+	return ls.CheckSave(ctx, ref, c, SaveOptions{})
 }
 
-// CheckSave is CheckLayer for what is to be saved in some way.
-func (ls *Layers) CheckSave(ctx context.Context, ref LayerRef, c fleet.Contents, how Save) error {
-	return ls.wayOn(ctx, ls.wouldSave(ctx, ref, c, how), how, ls.tryLayer(ctx, ref, c))
+// CheckSave is like CheckLayer with save options.
+func (ls *Layers) CheckSave(ctx context.Context, ref LayerRef, c fleet.Contents, opts SaveOptions) error {
+	return ls.suggestOption(ctx, ls.dryRunSave(ctx, ref, c, opts), opts, ls.layerDryRun(ctx, ref, c))
 }

@@ -11,53 +11,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// A change is looked at without being written: what the layer would hold, whether a save would be refused, and the config of
-// a server with who set each line.
-func TestAChangeOfALayerIsLookedAtWithoutBeingWritten(t *testing.T) {
+// The preview covers the new contents, whether a save would be rejected, and a server's config with the origin of each line.
+func TestALayerChangeIsPreviewedWithoutBeingWritten(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	ref := onCluster("prod")
-	l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
-	c := ok(l.Edited(t.Context(), ref, false, patches.Adding(fleet.Patch{Name: "b", Text: sysctl("vm.b", "2")}, 0)))(t)
+	l.setPatches(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
+	c := ok(l.PreviewEdit(t.Context(), ref, false, patches.AddPatchEdit(fleet.Patch{Name: "b", Text: sysctl("vm.b", "2")}, 0)))(t)
 	must(t, l.CheckLayer(t.Context(), ref, c))
 	p := ok(l.Preview(t.Context(), patches.Change{Layers: []patches.LayerChange{{LayerRef: ref, Contents: c}}}, "worker-1"))(t)
 	at := slices.IndexFunc(strings.Split(p.YAML, "\n"), func(line string) bool { return strings.Contains(line, "vm.b:") })
-	if at < 0 || p.Lines[at] != `cluster prod, patch "b"` {
-		t.Errorf("line %d, by %v:\n%s", at, p.Lines, p.YAML)
+	if at < 0 || p.LineOrigins[at] != `cluster prod, patch "b"` {
+		t.Errorf("line %d, by %v:\n%s", at, p.LineOrigins, p.YAML)
 	}
 	if strings.Contains(l.MachineConfigYAML(t, "worker-1"), "vm.b") {
 		t.Error("it was written")
 	}
 	c.Patches[0].Text = "machine:\n  sysctls: [1]\n"
 	refused(t, "a list for a map", l.CheckLayer(t.Context(), ref, c), fleet.Invalid, `patch "b": line 2`, "draft")
-	_, err := l.Edited(t.Context(), ref, false, patches.Removing(ref, "gone"))
+	_, err := l.PreviewEdit(t.Context(), ref, false, patches.RemovePatchEdit(ref, "gone"))
 	refused(t, "a patch that is not there", err, fleet.NotFound, "no patch", "it has a")
 }
 
-// Variables of a server are told with who sets them; what stands in a field for secrets is not.
+// Values that are used in secret fields stay hidden.
 func TestVariablesOfAServerAreToldWithTheirLayer(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	for layer, value := range map[patches.LayerRef]string{onCluster("prod"): "of-cluster", onServer("worker-1"): "of-server"} {
-		ok(l.SetVariable(t.Context(), "test", layer, "registry", value, patches.Save{}))(t)
+		ok(l.SetVariable(t.Context(), "test", layer, "registry", value, patches.SaveOptions{}))(t)
 	}
-	ok(l.SetVariable(t.Context(), "test", onCluster("prod"), "pass", "hidden-one", patches.Save{}))(t)
-	ok(l.AddPatch(t.Context(), "test", onCluster("prod"), fleet.Patch{Name: "env", Text: "machine:\n  env:\n    PASSWORD: ${pass}\n"}, -1, patches.Save{}))(t)
+	ok(l.SetVariable(t.Context(), "test", onCluster("prod"), "pass", "hidden-one", patches.SaveOptions{}))(t)
+	ok(l.AddPatch(t.Context(), "test", onCluster("prod"), fleet.Patch{Name: "env", Text: "machine:\n  env:\n    PASSWORD: ${pass}\n"}, -1, patches.SaveOptions{}))(t)
 	got := map[string]patches.VariableValue{}
 	for _, v := range ok(l.Variables(t.Context(), "worker-1"))(t) {
 		got[v.Name] = v
 	}
-	if v := got["registry"]; v.Value != "of-server" || v.By != "server worker-1" {
+	if v := got["registry"]; v.Value != "of-server" || v.SetBy != "server worker-1" {
 		t.Errorf("the later layer wins: %+v", v)
 	}
-	if v := got["pass"]; v.Value != diff.Secret || v.By != "cluster prod" {
+	if v := got["pass"]; v.Value != diff.Secret || v.SetBy != "cluster prod" {
 		t.Errorf("a secret: %+v", v)
 	}
-	if v := got["server_name"]; v.Value != "worker-1" || v.By != "" || v.Means == "" {
+	if v := got["server_name"]; v.Value != "worker-1" || v.SetBy != "" || v.Description == "" {
 		t.Errorf("a built-in one: %+v", v)
 	}
 }
@@ -67,12 +66,12 @@ func TestLayersAreListedWithWhoUsesThem(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1", "worker-2")
 	l.AddCluster(t, "prod", "control-plane-1", "worker-1", "worker-2")
-	config := ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: all(sysctl("vm.a", "1"))}))(t)
+	config := ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "base", Contents: patchForAll(sysctl("vm.a", "1"))}))(t)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: &config.Name}))(t)
-	ok(l.AddPatch(t.Context(), "test", onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "1")}, -1, patches.Save{Draft: true}))(t)
+	ok(l.AddPatch(t.Context(), "test", onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "1")}, -1, patches.SaveOptions{Draft: true}))(t)
 	var got []string
-	for _, s := range ok(l.LayerList(t.Context()))(t) {
-		line := s.What + ":" + strings.Repeat(" server", s.Servers) + " " + strings.Join(s.Patches, ",")
+	for _, s := range ok(l.ListLayers(t.Context()))(t) {
+		line := s.Title + ":" + strings.Repeat(" server", s.Servers) + " " + strings.Join(s.Patches, ",")
 		if s.Draft != "" {
 			line += "draft"
 		}
@@ -87,7 +86,7 @@ func TestLayersAreListedWithWhoUsesThem(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
-	users, versions, err := l.Users(t.Context(), onConfig("base"))
+	users, versions, err := l.ServersUsing(t.Context(), onConfig("base"))
 	if err != nil || len(users) != 1 || users[0].Name != "worker-1" || !slices.Equal(versions, ok(l.TalosVersions(t.Context(), onConfig("base")))(t)) {
 		t.Errorf("used by %v, for %v, %v", users, versions, err)
 	}

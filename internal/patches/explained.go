@@ -12,41 +12,41 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Explained is the machine config of a server for people: without secrets, and with who set each line.
-type Explained struct {
-	Config                          fleet.Config    // zero: none; without its contents
-	Schematic                       fleet.Schematic // zero: the plain one
+// Explanation is a server's machine config for display: without secrets, and with the origin of each line.
+type Explanation struct {
+	Config                          fleet.Config    // without its contents; zero if none
+	Schematic                       fleet.Schematic // zero for the default schematic
 	TalosVersion, KubernetesVersion string
 	InstallImage                    string
 	Lines                           []ExplainedLine
-	Patches                         []ExplainedPatch // in the order they are applied
-	Removed                         []string         // what patches took away, with who did
-	Warnings                        []error          // what speaks against it
-	Variables                       []ShownVariable  // by name
+	Patches                         []ExplainedPatch // in order of application
+	Removed                         []string         // values that patches removed, each with the patch's name
+	Warnings                        []error
+	Variables                       []ExplainedVariable // by name
 }
 
-// ExplainedLine is a line of a machine config. By is the patch that set it, by its Name; one of our own, as
-// "talos-manager: hostname"; or "" for what Talos generates.
+// ExplainedLine is a line of a machine config. By is the Name of the patch that set it, a built-in patch such as "talos-manager:
+// hostname", or "" if Talos generated it.
 type ExplainedLine struct{ Text, By string }
 
-// ExplainedPatch is a patch that a machine config is made of.
+// ExplainedPatch is a patch that applies to a machine config.
 type ExplainedPatch struct {
-	Name  string // config base, patch "all"
+	Name  string // such as: config base, patch "all"
 	Layer LayerRef
 	Patch string
-	Idle  bool // it changed nothing
+	NoOp  bool // the patch changed nothing
 }
 
-// ShownVariable is what a name in patches stands for. From is the layer that sets it, "" for a built-in one.
-type ShownVariable struct{ Name, Value, Means, From string }
+// ExplainedVariable is a variable with its redacted value. From is the layer that sets it, or "" if it is built in.
+type ExplainedVariable struct{ Name, Value, Description, From string }
 
-// Explain makes the machine config of an assigned server from the records as they are now, and says who set what of it.
-func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explained, err error) {
-	now, _, err := ls.Renderer.now(ctx)
+// Explain renders an assigned server's machine config from the current records, with the origin of each line.
+func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explanation, err error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return out, err
 	}
-	made, err := now.compose(s)
+	made, err := snap.collectInput(s)
 	if err != nil {
 		return out, err
 	}
@@ -60,62 +60,62 @@ func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explained, e
 		return out, err
 	}
 
-	for i, line := range linesOf(string(redact.Config(e.YAML, text))) {
+	for i, line := range splitLines(string(redact.Config(e.YAML, text))) {
 		out.Lines = append(out.Lines, ExplainedLine{line, by[i]})
 	}
 	out.Config, out.Schematic = made.Config, made.Schematic
 	out.Config.Contents = fleet.Contents{}
 	out.TalosVersion, out.KubernetesVersion, out.InstallImage = made.Input.TalosVersion, made.Input.KubernetesVersion, made.Input.InstallImage
-	layers := now.layersOf(&made, s)
+	layers := snap.layersOf(&made, s)
 	for _, l := range layers {
 		out.Patches = append(out.Patches, explainedPatches(l, s, e.NoOpPatches)...)
 	}
 
-	r := now.redactorFor(&made, s)
+	r := snap.redactorFor(&made, s)
 	for _, o := range e.Removed {
 		out.Removed = append(out.Removed, r.String(o.SetBy+": "+o.Kind+" "+o.Path))
 	}
-	out.Warnings = now.allWarnings(ctx, ls.Renderer, &s, e, r)
-	out.Variables = now.shownVariables(made.Input.Variables, layers, r)
+	out.Warnings = snap.allWarnings(ctx, ls.Renderer, &s, e, r)
+	out.Variables = snap.explainVariables(made.Input.Variables, layers, r)
 	return out, nil
 }
 
-// allWarnings lists what speaks against the config of a server, and what Talos calls deprecated in it.
-func (n *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server, e machineconfig.Explanation, hidden *diff.Redactor) (all []error) {
-	o := n.judge(ctx, r, s)
-	for _, err := range o.objections() {
-		all = append(all, hidden.Error(err))
+// allWarnings returns the problems of a server's config, plus Talos' deprecation warnings.
+func (n *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server, e machineconfig.Explanation, redactor *diff.Redactor) (all []error) {
+	o := n.renderAndCheck(ctx, r, s)
+	for _, err := range o.allWarnings() {
+		all = append(all, redactor.Error(err))
 	}
 	for _, text := range e.Warnings {
-		all = append(all, errors.New(hidden.String(text)))
+		all = append(all, errors.New(redactor.String(text)))
 	}
 	return all
 }
 
-func explainedPatches(l named, s fleet.Server, idle []string) (all []ExplainedPatch) {
+func explainedPatches(l layerContents, s fleet.Server, noOps []string) (all []ExplainedPatch) {
 	for _, p := range l.contents.Patches {
 		if p.AppliesTo(&s) {
-			name := patchName(l.ref, p.Name)
-			all = append(all, ExplainedPatch{Name: name, Layer: l.ref, Patch: p.Name, Idle: slices.Contains(idle, name)})
+			name := patchTitle(l.ref, p.Name)
+			all = append(all, ExplainedPatch{Name: name, Layer: l.ref, Patch: p.Name, NoOp: slices.Contains(noOps, name)})
 		}
 	}
 	return all
 }
 
-// shownVariables lists what the patches of a server may use.
-func (n *snapshot) shownVariables(values machineconfig.Variables, layers []named, hidden *diff.Redactor) (all []ShownVariable) {
+// explainVariables lists the variables available to a server's patches.
+func (n *snapshot) explainVariables(values machineconfig.Variables, layers []layerContents, redactor *diff.Redactor) (all []ExplainedVariable) {
 	means := map[string]string{}
 	for _, v := range machineconfig.BuiltInVariables() {
 		means[v.Name] = v.Description
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		v := ShownVariable{Name: name, Value: hidden.String(values[name]), Means: means[name]}
+		v := ExplainedVariable{Name: name, Value: redactor.String(values[name]), Description: means[name]}
 		for _, l := range layers { // the last one wins
 			if _, sets := l.contents.Variables[name]; sets {
 				v.From = l.ref.String()
 			}
 		}
-		if n.secrets.Has(name) {
+		if n.secretVariables.Has(name) {
 			v.Value = diff.Secret
 		}
 		all = append(all, v)

@@ -16,7 +16,7 @@ func TestAnExplainedConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 	c := l.AddCluster(t, "prod", "worker-1")
 	save := func(ref patches.LayerRef, contents fleet.Contents) {
 		t.Helper()
-		ok(l.SetLayer(t.Context(), "ada", ref, contents, patches.Save{}))(t)
+		ok(l.SetLayer(t.Context(), "ada", ref, contents, patches.SaveOptions{}))(t)
 	}
 	save(onCluster("prod"), fleet.Contents{
 		Patches: []fleet.Patch{
@@ -59,14 +59,14 @@ func TestAnExplainedConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 	var names []string
 	for _, p := range e.Patches {
 		names = append(names, string(p.Layer.Scope)+"/"+p.Layer.Owner+" "+p.Patch)
-		if p.Idle != (p.Patch == "again") {
-			t.Errorf("patch %s idle: %v", p.Name, p.Idle)
+		if p.NoOp != (p.Patch == "again") {
+			t.Errorf("patch %s idle: %v", p.Name, p.NoOp)
 		}
 	}
 	if want := []string{"cluster/prod base", "cluster/prod registry", "server/worker-1 own", "server/worker-1 again"}; !slices.Equal(names, want) {
 		t.Errorf("patches %v, want %v", names, want)
 	}
-	found := map[string]patches.ShownVariable{}
+	found := map[string]patches.ExplainedVariable{}
 	for _, v := range e.Variables {
 		found[v.Name] = v
 	}
@@ -76,7 +76,7 @@ func TestAnExplainedConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 	if v := found["pull"]; v.Value == "hunter2hunter2" || v.From != "cluster prod" {
 		t.Errorf("a secret variable %+v", v)
 	}
-	if v := found["cluster_name"]; v.Value != c.Name || v.From != "" || v.Means == "" {
+	if v := found["cluster_name"]; v.Value != c.Name || v.From != "" || v.Description == "" {
 		t.Errorf("a built-in variable %+v", v)
 	}
 	if e.TalosVersion != c.TalosVersion || e.InstallImage == "" {

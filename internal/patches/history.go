@@ -9,52 +9,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Names of revisions, beside the beginning of their hash.
+// Symbolic revision names, accepted in place of a hash prefix.
 const (
-	RevisionCurrent = "current" // what is in effect
+	RevisionCurrent = "current" // the published contents
 	RevisionDraft   = "draft"
 )
 
-// Revisions lists who saved what of a layer, newest first.
+// Revisions returns the saves of a layer, newest first.
 func (ls *Layers) Revisions(ctx context.Context, ref LayerRef) ([]store.LayerRevision, error) {
-	_, of, err := ls.locate(ctx, ref)
+	_, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	return ls.Store.LayerRevisions(ctx, of.scope, of.owner)
+	return ls.Store.LayerRevisions(ctx, layer.scope, layer.owner)
 }
 
-func (ls *Layers) locate(ctx context.Context, ref LayerRef) (*snapshot, target, error) {
-	now, _, err := ls.Renderer.now(ctx)
+func (ls *Layers) loadLayer(ctx context.Context, ref LayerRef) (*snapshot, resolvedLayer, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
-		return nil, target{}, err
+		return nil, resolvedLayer{}, err
 	}
-	of, err := ls.find(ctx, now, ref)
-	return now, of, err
+	layer, err := ls.resolveLayer(ctx, snap, ref)
+	return snap, layer, err
 }
 
-// Revision reads the contents of a revision of a layer, by its hash, the beginning of it, RevisionCurrent or
-// RevisionDraft. It returns the whole hash too, "" for a layer that nobody ever saved.
+// Revision returns the contents and full hash of a layer's revision. revision is a hash, a hash prefix, RevisionCurrent or
+// RevisionDraft. The hash is "" for a layer that was never saved.
 func (ls *Layers) Revision(ctx context.Context, ref LayerRef, revision string) (fleet.Contents, string, error) {
-	now, of, err := ls.locate(ctx, ref)
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return fleet.Contents{}, "", err
 	}
-	return ls.revision(ctx, now, of, revision)
+	return ls.loadRevision(ctx, snap, layer, revision)
 }
 
-func (ls *Layers) revision(ctx context.Context, now *snapshot, of target, revision string) (c fleet.Contents, hash string, err error) {
-	l := now.Layer(of.scope, of.owner)
+func (ls *Layers) loadRevision(ctx context.Context, snap *snapshot, layer resolvedLayer, revision string) (c fleet.Contents, hash string, err error) {
+	l := snap.Layer(layer.scope, layer.owner)
 	switch revision {
 	case RevisionCurrent, "":
 		return l.Clone(), l.Revision, nil
 	case RevisionDraft:
 		if l.Draft == "" {
-			return c, "", noDraft(of)
+			return c, "", noDraftError(layer)
 		}
 		hash = l.Draft
 	default:
-		if hash, err = ls.wholeHash(ctx, of, revision); err != nil {
+		if hash, err = ls.resolveHashPrefix(ctx, layer, revision); err != nil {
 			return c, "", err
 		}
 	}
@@ -62,13 +62,12 @@ func (ls *Layers) revision(ctx context.Context, now *snapshot, of target, revisi
 	return c, hash, err
 }
 
-func noDraft(of target) error {
-	return fleet.Errorf(fleet.NotFound, "%s has no draft", of.what).WithHint("everything is published")
+func noDraftError(layer resolvedLayer) error {
+	return fleet.Errorf(fleet.NotFound, "%s has no draft", layer.title).WithHint("everything is published")
 }
 
-// wholeHash finds the revision of a layer that begins so.
-func (ls *Layers) wholeHash(ctx context.Context, of target, prefix string) (hash string, err error) {
-	all, err := ls.Store.LayerRevisions(ctx, of.scope, of.owner)
+func (ls *Layers) resolveHashPrefix(ctx context.Context, layer resolvedLayer, prefix string) (hash string, err error) {
+	all, err := ls.Store.LayerRevisions(ctx, layer.scope, layer.owner)
 	if err != nil {
 		return "", err
 	}
@@ -77,93 +76,93 @@ func (ls *Layers) wholeHash(ctx context.Context, of target, prefix string) (hash
 			continue
 		}
 		if hash != "" {
-			return "", fleet.Errorf(fleet.Invalid, "%s: several revisions begin with %q", of.what, prefix).WithHint("write more of it")
+			return "", fleet.Errorf(fleet.Invalid, "%s: several revisions begin with %q", layer.title, prefix).WithHint("write more of it")
 		}
 		hash = r.Revision
 	}
 	if hash == "" {
-		return "", fleet.Errorf(fleet.NotFound, "%s has no revision %q", of.what, prefix).WithHint("its list of revisions names them; the beginning of one is enough")
+		return "", fleet.Errorf(fleet.NotFound, "%s has no revision %q", layer.title, prefix).WithHint("its list of revisions names them; the beginning of one is enough")
 	}
 	return hash, nil
 }
 
-// Revert makes old contents effective again, as a new save: it is checked like any.
-func (ls *Layers) Revert(ctx context.Context, actor string, ref LayerRef, revision string, how Save) (saved fleet.Layer, err error) {
-	err = ls.save(ctx, func(now *snapshot) (*Checked, error) {
-		of, err := ls.find(ctx, now, ref)
+// Revert restores an old revision as a new save, with the usual checks.
+func (ls *Layers) Revert(ctx context.Context, actor string, ref LayerRef, revision string, opts SaveOptions) (saved fleet.Layer, err error) {
+	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) {
+		layer, err := ls.resolveLayer(ctx, snap, ref)
 		if err != nil {
 			return nil, err
 		}
-		c, _, err := ls.revision(ctx, now, of, revision)
+		c, _, err := ls.loadRevision(ctx, snap, layer, revision)
 		if err != nil {
 			return nil, err
 		}
-		old := now.Layer(of.scope, of.owner)
-		change := store.LayerEdit{Contents: c, Verb: store.VerbRevert, Base: how.Base, Why: how.Why}
-		if how.Draft {
+		old := snap.Layer(layer.scope, layer.owner)
+		change := store.LayerEdit{Contents: c, Verb: store.VerbRevert, Base: opts.Base, Why: opts.Reason}
+		if opts.Draft {
 			change.Verb = store.VerbDraft
 		}
-		return ls.layerEdit(ctx, now, actor, of, old, layerChange{change, how.NextInstall}, changesOf(old.Contents, c), &saved)
+		return ls.prepareLayerWrite(ctx, snap, actor, layer, old, layerWrite{change, opts.NextInstall}, summarizeChanges(old.Contents, c), &saved)
 	})
 	return saved, err
 }
 
-// Publish makes a draft effective. It is checked as any save; and it is refused if what it was made on was changed
-// since, because that change would be lost. how.Base may name the draft.
-func (ls *Layers) Publish(ctx context.Context, actor string, ref LayerRef, how Save) (saved fleet.Layer, err error) {
-	err = ls.save(ctx, func(now *snapshot) (*Checked, error) {
-		of, old, c, err := ls.draft(ctx, now, ref, how.Base)
+// Publish puts a draft into effect, with the usual checks. It fails if the layer has changed since the draft was made, because
+// that change would be lost. opts.Base may name the draft.
+func (ls *Layers) Publish(ctx context.Context, actor string, ref LayerRef, opts SaveOptions) (saved fleet.Layer, err error) {
+	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) {
+		layer, old, c, err := ls.loadDraft(ctx, snap, ref, opts.Base)
 		if err != nil {
 			return nil, err
 		}
 		if old.DraftBase != old.Revision {
-			return nil, mayRedraft(&of, old, "")
+			return nil, checkDraftNotStale(&layer, old, "")
 		}
-		change := store.LayerEdit{Contents: c, Verb: store.VerbPublish, Base: store.BaseOf(old), Why: how.Why}
-		return ls.layerEdit(ctx, now, actor, of, old, layerChange{change, how.NextInstall}, changesOf(old.Contents, c), &saved)
+		change := store.LayerEdit{Contents: c, Verb: store.VerbPublish, Base: store.BaseOf(old), Why: opts.Reason}
+		return ls.prepareLayerWrite(ctx, snap, actor, layer, old, layerWrite{change, opts.NextInstall}, summarizeChanges(old.Contents, c), &saved)
 	})
 	return saved, err
 }
 
-// Discard throws a draft away; it stays in the history. how.Base may name the draft.
-func (ls *Layers) Discard(ctx context.Context, actor string, ref LayerRef, how Save) (saved fleet.Layer, err error) {
-	err = ls.save(ctx, func(now *snapshot) (*Checked, error) {
-		of, old, _, err := ls.draft(ctx, now, ref, how.Base)
+// Discard drops a draft, which stays in the history. opts.Base may name the draft.
+func (ls *Layers) Discard(ctx context.Context, actor string, ref LayerRef, opts SaveOptions) (saved fleet.Layer, err error) {
+	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) {
+		layer, old, _, err := ls.loadDraft(ctx, snap, ref, opts.Base)
 		if err != nil {
 			return nil, err
 		}
-		t := ls.try(now, of.what)
-		t.layers = append(t.layers, of)
-		if err := t.touch(ctx); err != nil {
+		t := ls.newTrial(snap, layer.title)
+		t.layers = append(t.layers, layer)
+		if err := t.addAffectedServers(ctx); err != nil {
 			return nil, err
 		}
-		c := store.LayerEdit{Scope: of.scope, OwnerID: of.owner, Verb: store.VerbDiscard, Actor: actor, Base: store.BaseOf(old), Why: t.HideText(how.Why)}
-		return &Checked{Doing: "discard the draft of " + of.what, Write: func(e *store.Edit) (err error) {
+		c := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Verb: store.VerbDiscard, Actor: actor, Base: store.BaseOf(old), Why: t.RedactLine(opts.Reason)}
+		return &PendingWrite{Action: "discard the draft of " + layer.title, Write: func(e *store.Edit) (err error) {
 			if saved, err = e.Layer(ctx, c); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, of.subject+".patches."+c.Verb, of.subject, of.id, describeSave(of.what, c, saved, ""))
+			return e.Audit(ctx, actor, layer.eventSubject+".patches."+c.Verb, layer.eventSubject, layer.id, describeSave(layer.title, c, saved, ""))
 		}}, nil
 	})
 	return saved, err
 }
 
-// Draft is a layer that has one.
+// Draft identifies a layer that has a draft.
 type Draft struct {
 	LayerRef
-	What     string // "config base"
+	Title    string // such as "config base"
 	Revision string
-	Stale    bool // what it was made on was changed since: it has to be saved again before it is published
+	Stale    bool // the layer changed since; save the draft again before publishing
 }
 
-// Drafts lists the drafts of all layers, by what they are of.
+// Drafts returns the drafts of all layers, sorted by title.
 func (ls *Layers) Drafts(ctx context.Context) ([]Draft, error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	all := []Draft{}
-	for _, l := range now.Layers("") {
+	for _, l := range snap.Layers("") {
 		if l.Draft == "" {
 			continue
 		}
@@ -172,26 +171,26 @@ func (ls *Layers) Drafts(ctx context.Context) ([]Draft, error) {
 			owner, role, _ := strings.Cut(l.OwnerID, "/")
 			ref.Owner, ref.Role = owner, fleet.Role(role)
 		}
-		of, err := ls.find(ctx, now, ref)
+		layer, err := ls.resolveLayer(ctx, snap, ref)
 		if fleet.KindOf(err) == fleet.NotFound {
-			continue // it was removed this moment
+			continue // the owner was just removed
 		}
 		if err != nil {
 			return nil, err
 		}
-		ref.Owner = of.name
+		ref.Owner = layer.name
 		if l.Scope == fleet.ScopeServer {
-			ref.Owner = of.id // names of servers need not be unique
+			ref.Owner = layer.id // server names need not be unique
 		}
-		all = append(all, Draft{LayerRef: ref, What: of.what, Revision: l.Draft, Stale: l.DraftBase != l.Revision})
+		all = append(all, Draft{LayerRef: ref, Title: layer.title, Revision: l.Draft, Stale: l.DraftBase != l.Revision})
 	}
-	slices.SortFunc(all, func(a, b Draft) int { return fleet.CompareNames(a.What, b.What) })
+	slices.SortFunc(all, func(a, b Draft) int { return fleet.CompareNames(a.Title, b.Title) })
 
 	return all, nil
 }
 
-// wholeBase is the revision that a base names by its beginning, as revisions are shown.
-func wholeBase(base string, l fleet.Layer) string {
+// expandBaseRevision expands an abbreviated hash of the layer's published or draft revision.
+func expandBaseRevision(base string, l fleet.Layer) string {
 	const shortest = 8
 	for _, revision := range []string{l.Revision, l.Draft} {
 		if len(base) >= shortest && strings.HasPrefix(revision, base) {
@@ -201,28 +200,28 @@ func wholeBase(base string, l fleet.Layer) string {
 	return base
 }
 
-// mayRedraft refuses to save a draft once more that was made on what is not in effect any more: published, it would take
-// back what others changed since. To allow it, base the save on the published revision.
-func mayRedraft(of *target, l fleet.Layer, base string) error {
+// checkDraftNotStale rejects saving over a draft whose base is no longer published, because publishing it would undo later
+// changes. To allow it, base the save on the published revision.
+func checkDraftNotStale(layer *resolvedLayer, l fleet.Layer, base string) error {
 	if l.Draft == "" || l.DraftBase == l.Revision || base == store.BaseOf(l) {
 		return nil
 	}
-	return fleet.Errorf(fleet.Conflict, "%s was changed since its draft was made", of.what).
+	return fleet.Errorf(fleet.Conflict, "%s was changed since its draft was made", layer.title).
 		WithHint("compare %s with %s. Save the draft with base %.12s once it has that change too, or discard it", RevisionDraft, RevisionCurrent, l.Revision)
 }
 
-// draft finds a layer that has a draft.
-func (ls *Layers) draft(ctx context.Context, now *snapshot, ref LayerRef, base string) (of target, l fleet.Layer, c fleet.Contents, err error) {
-	if of, err = ls.find(ctx, now, ref); err != nil {
-		return of, l, c, err
+// loadDraft returns a layer with the contents of its draft. It fails if there is no draft, or base names another revision.
+func (ls *Layers) loadDraft(ctx context.Context, snap *snapshot, ref LayerRef, base string) (layer resolvedLayer, l fleet.Layer, c fleet.Contents, err error) {
+	if layer, err = ls.resolveLayer(ctx, snap, ref); err != nil {
+		return layer, l, c, err
 	}
-	l = now.Layer(of.scope, of.owner)
+	l = snap.Layer(layer.scope, layer.owner)
 	if l.Draft == "" {
-		return of, l, c, noDraft(of)
+		return layer, l, c, noDraftError(layer)
 	}
-	if base = wholeBase(base, l); base != "" && base != l.Draft && base != store.BaseOf(l) {
-		return of, l, c, fleet.Errorf(fleet.Conflict, "the draft of %s was changed by somebody else meanwhile", of.what).WithHint("look at it again")
+	if base = expandBaseRevision(base, l); base != "" && base != l.Draft && base != store.BaseOf(l) {
+		return layer, l, c, fleet.Errorf(fleet.Conflict, "the draft of %s was changed by somebody else meanwhile", layer.title).WithHint("look at it again")
 	}
 	c, err = ls.Store.Contents(ctx, l.Draft)
-	return of, l, c, err
+	return layer, l, c, err
 }

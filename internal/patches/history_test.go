@@ -25,7 +25,7 @@ func TestEachLineHasTheSaveThatBroughtIt(t *testing.T) {
 	ctx, ref := t.Context(), onCluster("prod")
 	save := func(actor, why string, draft bool, all ...fleet.Patch) {
 		t.Helper()
-		ok(l.SetLayer(ctx, actor, ref, fleet.Contents{Patches: all}, patches.Save{Why: why, Draft: draft}))(t)
+		ok(l.SetLayer(ctx, actor, ref, fleet.Contents{Patches: all}, patches.SaveOptions{Reason: why, Draft: draft}))(t)
 	}
 	save("ada", "begin", false, fleet.Patch{Name: "a", Text: threeLines})
 	save("bob", "more", false, fleet.Patch{Name: "a", Text: fourLines})
@@ -57,9 +57,9 @@ func TestOldContentsComeBackAsANewRevision(t *testing.T) {
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	ctx, ref := t.Context(), onCluster("prod")
-	first := l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "first")})
-	l.set(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "second")})
-	back := ok(l.Revert(ctx, "ada", ref, first.Revision[:8], patches.Save{Why: "it was better"}))(t)
+	first := l.setPatches(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "first")})
+	l.setPatches(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "second")})
+	back := ok(l.Revert(ctx, "ada", ref, first.Revision[:8], patches.SaveOptions{Reason: "it was better"}))(t)
 	if back.Revision != first.Revision || !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "first") {
 		t.Errorf("reverted to %s", back.Revision)
 	}
@@ -67,23 +67,23 @@ func TestOldContentsComeBackAsANewRevision(t *testing.T) {
 	if len(all) != 3 || all[0].Verb != "revert" || all[0].Actor != "ada" || all[0].Why != "it was better" || all[0].Revision != all[2].Revision {
 		t.Errorf("history %+v", all)
 	}
-	_, err := l.Revert(ctx, "ada", ref, "0000", patches.Save{})
+	_, err := l.Revert(ctx, "ada", ref, "0000", patches.SaveOptions{})
 	refused(t, "no such revision", err, fleet.NotFound, `no revision "0000"`, itself)
 
-	// What once worked may not any more: it is checked like any save.
-	ok(l.SetVariable(ctx, "test", ref, "pool", "blue", patches.Save{}))(t)
-	old := ok(l.UpdatePatch(ctx, "test", ref, "a", func(p *fleet.Patch) { p.Text = sysctl("vm.a", "${pool}") }, patches.Save{}))(t)
-	l.set(t, ref)
-	l.set(t, onServer("worker-1"), fleet.Patch{Name: "own", Text: sysctl("vm.own", "1")})
-	ok(l.Revert(ctx, "test", ref, old.Revision, patches.Save{}))(t)
-	l.set(t, ref)
-	_, err = l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "pool", Text: sysctl("vm.p", "${pool}")}, -1, patches.Save{})
+	// Old contents may no longer work, so a revert is checked like any save.
+	ok(l.SetVariable(ctx, "test", ref, "pool", "blue", patches.SaveOptions{}))(t)
+	old := ok(l.UpdatePatch(ctx, "test", ref, "a", func(p *fleet.Patch) { p.Text = sysctl("vm.a", "${pool}") }, patches.SaveOptions{}))(t)
+	l.setPatches(t, ref)
+	l.setPatches(t, onServer("worker-1"), fleet.Patch{Name: "own", Text: sysctl("vm.own", "1")})
+	ok(l.Revert(ctx, "test", ref, old.Revision, patches.SaveOptions{}))(t)
+	l.setPatches(t, ref)
+	_, err = l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "pool", Text: sysctl("vm.p", "${pool}")}, -1, patches.SaveOptions{})
 	refused(t, "the variable is gone", err, fleet.Invalid, "pool", "")
-	ok(l.Revert(ctx, "test", ref, old.Revision, patches.Save{}))(t)
-	ok(l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "pool", Text: sysctl("vm.p", "${pool}")}, -1, patches.Save{}))(t)
-	_, err = l.Revert(ctx, "test", ref, first.Revision, patches.Save{})
+	ok(l.Revert(ctx, "test", ref, old.Revision, patches.SaveOptions{}))(t)
+	ok(l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "pool", Text: sysctl("vm.p", "${pool}")}, -1, patches.SaveOptions{}))(t)
+	_, err = l.Revert(ctx, "test", ref, first.Revision, patches.SaveOptions{})
 	refused(t, "a revision without the variable that a server needs now", err, fleet.Invalid, "cluster prod would break server worker-1", "draft")
-	ok(l.Revert(ctx, "test", ref, first.Revision, patches.Save{Draft: true}))(t)
+	ok(l.Revert(ctx, "test", ref, first.Revision, patches.SaveOptions{Draft: true}))(t)
 }
 
 func TestRevisionsAreCompared(t *testing.T) {
@@ -98,13 +98,13 @@ func TestRevisionsAreCompared(t *testing.T) {
 			{Name: "auth", Text: auth + password + "\n"}, {Name: "a", Text: fourLines}, {Name: "gone", Text: threeLines}, {Name: "limited", Text: threeLines},
 		},
 		Variables: map[string]string{"pool": "blue", "db_password": password},
-	}, patches.Save{}))(t)
+	}, patches.SaveOptions{}))(t)
 	two := ok(l.SetLayer(ctx, "test", ref, fleet.Contents{
 		Patches: []fleet.Patch{
 			{Name: "new", Text: threeLines}, {Name: "a", Text: changed}, {Name: "auth", Text: auth + password + "-2\n"}, {Name: "limited", Text: threeLines, Role: fleet.Worker, Off: true},
 		},
 		Variables: map[string]string{"pool": "green", "db_password": password + "-2"},
-	}, patches.Save{}))(t)
+	}, patches.SaveOptions{}))(t)
 	d := ok(l.DiffRevisions(ctx, ref, one.Revision[:10], patches.RevisionCurrent))(t)
 	if d.From != one.Revision || d.To != two.Revision {
 		t.Errorf("from %s to %s", d.From, d.To)
@@ -141,7 +141,7 @@ func TestRevisionsAreCompared(t *testing.T) {
 	}
 	_, err := l.DiffRevisions(ctx, ref, "current", "draft")
 	refused(t, "there is no draft", err, fleet.NotFound, "no draft", itself)
-	reordered := ok(l.MovePatch(ctx, "test", ref, "a", 0, patches.Save{}))(t)
+	reordered := ok(l.MovePatch(ctx, "test", ref, "a", 0, patches.SaveOptions{}))(t)
 	d = ok(l.DiffRevisions(ctx, ref, two.Revision, reordered.Revision))(t)
 	if len(d.Patches) != 2 || d.Patches[0].Op != diff.Moved || d.Patches[0].From != "2. all" || d.Patches[0].To != "1. all" {
 		t.Errorf("moved: %+v", d.Patches)

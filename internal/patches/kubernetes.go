@@ -10,9 +10,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// WithKubernetes makes the machine config that a server would have if its cluster ran another Kubernetes. Nothing is written.
-func (r *Renderer) WithKubernetes(ctx context.Context, s fleet.Server, version string) ([]byte, error) {
-	made, err := r.Compose(ctx, s)
+// RenderWithKubernetes renders the machine config that a server would have with another Kubernetes version. It saves nothing.
+func (r *Renderer) RenderWithKubernetes(ctx context.Context, s fleet.Server, version string) ([]byte, error) {
+	made, err := r.CollectInput(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -20,73 +20,73 @@ func (r *Renderer) WithKubernetes(ctx context.Context, s fleet.Server, version s
 	return r.render(ctx, made.Input)
 }
 
-// CheckKubernetes refuses an upgrade to a Kubernetes that would not start with the flags, feature gates and admission plugins of some
-// servers. It names each of them.
-func (ls *Layers) CheckKubernetes(ctx context.Context, c fleet.Cluster, servers []fleet.Server, version string) error {
-	now, _, err := ls.Renderer.now(ctx)
+// CheckKubernetesUpgrade rejects an upgrade to a Kubernetes version that would not start with the flags, feature gates or
+// admission plugins of some servers. The error names each of them.
+func (ls *Layers) CheckKubernetesUpgrade(ctx context.Context, c fleet.Cluster, servers []fleet.Server, version string) error {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	found := make([]obstacles, len(servers))
-	each(len(servers), func(i int) { found[i] = now.obstaclesTo(ctx, ls.Renderer, servers[i], version) })
-	refusal, err := describeObstacles(found)
+	found := make([]upgradeBlockers, len(servers))
+	parallelFor(len(servers), func(i int) { found[i] = snap.findBlockers(ctx, ls.Renderer, servers[i], version) })
+	refusal, err := describeBlockers(found)
 	if refusal == nil {
 		return err
 	}
-	return ls.try(now, "").hide(c, fleet.Errorf(fleet.Refused, "cluster %s cannot run Kubernetes %s with its patches: %w", c.Name, version, refusal).
+	return ls.newTrial(snap, "").redactError(c, fleet.Errorf(fleet.Refused, "cluster %s cannot run Kubernetes %s with its patches: %w", c.Name, version, refusal).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithLocations(refusal.Locations...).
 		WithHint("%s; when all patches are corrected, apply them before the upgrade", refusal.Hint))
 }
 
-// checkWantedKubernetes refuses a change that adds an obstacle to the Kubernetes that a cluster is to get, or that asks for a Kubernetes with
-// obstacles. Obstacles that were there before do not count, so that patches can be corrected one by one.
+// checkWantedKubernetes rejects a change that adds a blocker for the cluster's target Kubernetes version, or that selects a
+// target with blockers. Existing blockers do not count, so that patches can be fixed one at a time.
 func (t *Trial) checkWantedKubernetes(ctx context.Context) error {
-	found := make([]obstacles, len(t.servers))
-	each(len(t.servers), func(i int) {
+	found := make([]upgradeBlockers, len(t.servers))
+	parallelFor(len(t.servers), func(i int) {
 		s := t.servers[i]
-		if found[i] = t.after.obstaclesToWanted(ctx, t.by.Renderer, *s.is); len(found[i].places) == 0 {
+		if found[i] = t.after.findBlockersForWanted(ctx, t.owner.Renderer, *s.after); len(found[i].places) == 0 {
 			return
 		}
-		before := t.before.obstaclesToWanted(ctx, t.by.Renderer, *s.was)
+		before := t.before.findBlockersForWanted(ctx, t.owner.Renderer, *s.before)
 		found[i].err = before.err
 		found[i].places = slices.DeleteFunc(found[i].places, func(p fleet.PatchLocation) bool {
 			return slices.ContainsFunc(before.places, func(old fleet.PatchLocation) bool { return old.Reason == p.Reason })
 		})
 	})
-	refusal, err := describeObstacles(found)
+	refusal, err := describeBlockers(found)
 	if refusal == nil {
 		return err
 	}
 
-	version := found[slices.IndexFunc(found, func(o obstacles) bool { return len(o.places) > 0 })].version
-	err = t.hideAll(fleet.Errorf(fleet.Invalid, "%s would stop the upgrade to Kubernetes %s: %w", t.what, version, refusal).
+	version := found[slices.IndexFunc(found, func(o upgradeBlockers) bool { return len(o.places) > 0 })].version
+	err = t.redactErrorAll(fleet.Errorf(fleet.Invalid, "%s would stop the upgrade to Kubernetes %s: %w", t.subject, version, refusal).
 		WithLocations(refusal.Locations...).WithHint("%s", refusal.Hint))
-	if t.final {
+	if t.noDraft {
 		return err
 	}
-	return orDraft(err)
+	return withDraftHint(err)
 }
 
-// obstacles are the lines of a server's patches that its Kubernetes takes and a later one does not.
-type obstacles struct {
+// upgradeBlockers lists the lines in a server's patches that its Kubernetes version accepts and a later version does not.
+type upgradeBlockers struct {
 	server, version string
 	places          []fleet.PatchLocation
 	hint            string // for the first place
-	err             error  // they could not be looked for
+	err             error  // the check itself failed
 }
 
-func (n *snapshot) obstaclesToWanted(ctx context.Context, r *Renderer, s fleet.Server) obstacles {
+func (n *snapshot) findBlockersForWanted(ctx context.Context, r *Renderer, s fleet.Server) upgradeBlockers {
 	c, _ := n.cluster(s.Assignment.ClusterID)
-	return n.obstaclesTo(ctx, r, s, c.NextKubernetes())
+	return n.findBlockers(ctx, r, s, c.NextKubernetes())
 }
 
-// obstaclesTo finds none for a server whose config cannot be made anyway: other checks report that.
-func (n *snapshot) obstaclesTo(ctx context.Context, r *Renderer, s fleet.Server, version string) obstacles {
-	found := obstacles{server: s.Name, version: version}
+// findBlockers returns no blockers for a server whose config does not render anyway; other checks report that.
+func (n *snapshot) findBlockers(ctx context.Context, r *Renderer, s fleet.Server, version string) upgradeBlockers {
+	found := upgradeBlockers{server: s.Name, version: version}
 	if c, ok := n.cluster(s.Assignment.ClusterID); !ok || !machineconfig.IsNewerMinor(version, c.KubernetesVersion) {
 		return found
 	}
-	made, err := n.compose(s)
+	made, err := n.collectInput(s)
 	if err != nil || !made.Input.MayHaveKubeArgs() {
 		return found
 	}
@@ -102,8 +102,8 @@ func (n *snapshot) obstaclesTo(ctx context.Context, r *Renderer, s fleet.Server,
 	return found
 }
 
-// describeObstacles names each obstacle once, with the servers that have it. The refusal is nil if there is none.
-func describeObstacles(found []obstacles) (refusal *fleet.Error, err error) {
+// describeBlockers lists each blocker once, with the affected servers. refusal is nil if there are none.
+func describeBlockers(found []upgradeBlockers) (refusal *fleet.Error, err error) {
 	var places []fleet.PatchLocation
 	servers, hint := map[fleet.PatchLocation][]string{}, ""
 	for _, o := range found {
@@ -124,7 +124,7 @@ func describeObstacles(found []obstacles) (refusal *fleet.Error, err error) {
 	var text []string
 	for _, p := range places {
 		slices.SortFunc(servers[p], fleet.CompareNames)
-		text = append(text, fleet.JoinTruncated(servers[p], namesShown)+": "+p.String()+": "+p.Message())
+		text = append(text, fleet.JoinTruncated(servers[p], maxNamesShown)+": "+p.String()+": "+p.Message())
 	}
 	return fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", hint).WithLocations(places...), nil
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// beforeUpgrade makes the cluster "prod", which runs Kubernetes 1.36 on a Talos that also takes 1.37.
-func beforeUpgrade(t *testing.T) (*lab, fleet.Cluster, []fleet.Server) {
+// newUpgradableCluster creates the cluster "prod", which runs Kubernetes 1.36 on a Talos that also supports 1.37.
+func newUpgradableCluster(t *testing.T) (*lab, fleet.Cluster, []fleet.Server) {
 	t.Helper()
 	l, ctx := newLab(t), t.Context()
 	l.RentServers(t, "control-plane-1", "worker-1", "worker-2")
@@ -26,19 +26,19 @@ func beforeUpgrade(t *testing.T) (*lab, fleet.Cluster, []fleet.Server) {
 	return l, c, servers
 }
 
-func extraArgs(name, kind, args string) fleet.Patch {
+func extraArgsPatch(name, kind, args string) fleet.Patch {
 	return fleet.Patch{Name: name, Text: "apiVersion: v1alpha1\nkind: " + kind + "\nextraArgs: {" + args + "}\n"}
 }
 
 func TestAnUpgradeOfKubernetesNamesEachObstacleWithItsServers(t *testing.T) {
 	t.Parallel()
-	l, c, servers := beforeUpgrade(t)
-	l.set(t, onCluster("prod"), extraArgs("cadvisor", "KubeletConfig", "containerd: a, boot-id-file: b, machine-id-file: c"))
-	l.set(t, onRole("prod", fleet.ControlPlane), extraArgs("api", "KubeAPIServerConfig", "feature-gates: AnyVolumeDataSource=true, enable-admission-plugins: JobValidation"))
-	l.set(t, onServer("worker-2"), extraArgs("own", "KubeletConfig", "container-hints: d"))
+	l, c, servers := newUpgradableCluster(t)
+	l.setPatches(t, onCluster("prod"), extraArgsPatch("cadvisor", "KubeletConfig", "containerd: a, boot-id-file: b, machine-id-file: c"))
+	l.setPatches(t, onRole("prod", fleet.ControlPlane), extraArgsPatch("api", "KubeAPIServerConfig", "feature-gates: AnyVolumeDataSource=true, enable-admission-plugins: JobValidation"))
+	l.setPatches(t, onServer("worker-2"), extraArgsPatch("own", "KubeletConfig", "container-hints: d"))
 
-	must(t, l.CheckKubernetes(t.Context(), c, servers, "v1.36.4"))
-	err := l.CheckKubernetes(t.Context(), c, servers, "v1.37.0")
+	must(t, l.CheckKubernetesUpgrade(t.Context(), c, servers, "v1.36.4"))
+	err := l.CheckKubernetesUpgrade(t.Context(), c, servers, "v1.37.0")
 	if fleet.KindOf(err) != fleet.Refused || len(fleet.LocationsOf(err)) != 6 {
 		t.Fatalf("got %v, want a refusal with six places", err)
 	}
@@ -54,17 +54,17 @@ func TestAnUpgradeOfKubernetesNamesEachObstacleWithItsServers(t *testing.T) {
 
 func TestAPatchIsJudgedForTheKubernetesThatRunsAndTheWantedOne(t *testing.T) {
 	t.Parallel()
-	l, c, _ := beforeUpgrade(t)
+	l, c, _ := newUpgradableCluster(t)
 	ctx := t.Context()
 	save := func(args string) error {
-		_, err := l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{extraArgs("args", "KubeletConfig", args)}}, patches.Save{})
+		_, err := l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{extraArgsPatch("args", "KubeletConfig", args)}}, patches.SaveOptions{})
 		return err
 	}
 	must(t, save("containerd: a, boot-id-file: b"))
 	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{KubernetesVersion: ptr("v1.37.0")})
 	refused(t, "the version lacks the flags", err, fleet.Invalid, "would stop the upgrade to Kubernetes v1.37.0", "leave it out")
 
-	// Earlier releases let a cluster want it.
+	// Earlier releases allowed this target version.
 	must(t, l.Store.SetKubernetes(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.KubernetesUpgrade{}))
 	must(t, save("containerd: a"))
 	refused(t, "another removed flag", save("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: Kubernetes v1.37 has removed it", "as a draft")

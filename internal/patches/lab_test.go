@@ -25,7 +25,6 @@ var (
 	onServer  = managetest.ServerLayer
 )
 
-// lab has layers of patches in it.
 type lab struct{ *managetest.Lab }
 
 func newLab(t *testing.T) *lab {
@@ -33,7 +32,7 @@ func newLab(t *testing.T) *lab {
 	return &lab{managetest.New(t)}
 }
 
-// ok is for calls that have to work.
+// ok fails the test if err is not nil, and otherwise returns v.
 func ok[T any](v T, err error) func(*testing.T) T { return managetest.OK(v, err) }
 
 func ptr[T any](v T) *T { return &v }
@@ -46,13 +45,13 @@ func onRole(name string, role fleet.Role) patches.LayerRef {
 	return patches.LayerRef{Scope: fleet.ScopeRole, Owner: name, Role: role}
 }
 
-func (l *lab) set(t *testing.T, ref patches.LayerRef, all ...fleet.Patch) fleet.Layer {
+func (l *lab) setPatches(t *testing.T, ref patches.LayerRef, all ...fleet.Patch) fleet.Layer {
 	t.Helper()
-	return ok(l.SetLayer(t.Context(), "test", ref, fleet.Contents{Patches: all}, patches.Save{}))(t)
+	return ok(l.SetLayer(t.Context(), "test", ref, fleet.Contents{Patches: all}, patches.SaveOptions{}))(t)
 }
 
-// older makes the cluster "old" on an older Talos, with a config of its own, and puts servers into it.
-func (l *lab) older(t *testing.T, servers ...string) {
+// createOldCluster creates the cluster "old" on an older Talos with its own config, and assigns servers to it.
+func (l *lab) createOldCluster(t *testing.T, servers ...string) {
 	t.Helper()
 	ctx := t.Context()
 	ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base"}))(t)

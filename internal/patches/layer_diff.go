@@ -11,53 +11,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// LayerDiff is what two revisions of a layer differ in, without secrets.
+// LayerDiff holds the differences between two revisions of a layer, without secrets.
 type LayerDiff struct {
-	From, To string // whole hashes; "" where nothing was ever saved
+	From, To string // full hashes; empty if never saved
 	Patches  []PatchDiff
-	// Fields are what else differs: variables as "variable NAME", and of configs the installer image, Kubernetes version
-	// and KubeSpan.
+	// Fields holds the other differences: variables (as "variable NAME") and, for configs, the installer image, Kubernetes
+	// version and KubeSpan.
 	Fields []FieldDiff
 }
 
-// Empty says that the revisions are the same.
+// Empty reports whether the revisions are equal.
 func (d *LayerDiff) Empty() bool { return len(d.Patches) == 0 && len(d.Fields) == 0 }
 
-// PatchDiff is a patch that differs. Of one that only moved, or is limited otherwise, there are no lines.
+// PatchDiff is a patch that differs. It has no Lines if only its position or filters changed.
 type PatchDiff struct {
 	Name  string
 	Op    diff.Op
-	From  string // where it stood and for what it was: "1. all", "2. worker, arm64, off"; "" if it was not there
+	From  string // position and filters, such as "2. worker, arm64, off"; empty if absent
 	To    string
-	Lines []DiffLine // whole text; unchanged lines too
+	Lines []DiffLine // the whole text, including unchanged lines
 }
 
-// DiffLine is a line that both texts have, or only one.
 type DiffLine struct {
-	Op   diff.Op // Added, Removed, or "" for both
+	Op   diff.Op // Added, Removed, or "" if unchanged
 	Text string
 }
 
-// FieldDiff is a value that differs; "" is none.
+// FieldDiff is a value that differs. An empty string means unset.
 type FieldDiff struct{ Name, Old, New string }
 
-// DiffRevisions says what two revisions of a layer differ in. They are named as for Revision.
+// DiffRevisions compares two revisions of a layer. It accepts the same names as Revision.
 func (ls *Layers) DiffRevisions(ctx context.Context, ref LayerRef, from, to string) (d LayerDiff, err error) {
-	now, of, err := ls.locate(ctx, ref)
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return d, err
 	}
-	a, fromHash, err := ls.revision(ctx, now, of, from)
+	a, fromHash, err := ls.loadRevision(ctx, snap, layer, from)
 	if err != nil {
 		return d, err
 	}
 
-	b, toHash, err := ls.revision(ctx, now, of, to)
+	b, toHash, err := ls.loadRevision(ctx, snap, layer, to)
 	if err != nil {
 		return d, err
 	}
-	hidden := now.layerRedactor(of, a, b)
-	d = LayerDiff{From: fromHash, To: toHash, Patches: diffPatches(hidden, a, b)}
+	redactor := snap.layerRedactor(layer, a, b)
+	d = LayerDiff{From: fromHash, To: toHash, Patches: diffPatches(redactor, a, b)}
 	names := maps.Clone(a.Variables)
 	if names == nil {
 		names = map[string]string{}
@@ -65,34 +64,34 @@ func (ls *Layers) DiffRevisions(ctx context.Context, ref LayerRef, from, to stri
 
 	maps.Copy(names, b.Variables)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		d.field(hidden, "variable "+name, a.Variables[name], b.Variables[name])
+		d.addField(redactor, "variable "+name, a.Variables[name], b.Variables[name])
 	}
-	d.field(hidden, "installer image", a.InstallImage, b.InstallImage)
-	d.field(hidden, "Kubernetes version", a.KubernetesVersion, b.KubernetesVersion)
-	d.field(hidden, "KubeSpan", onOff(a.KubeSpan), onOff(b.KubeSpan))
+	d.addField(redactor, "installer image", a.InstallImage, b.InstallImage)
+	d.addField(redactor, "Kubernetes version", a.KubernetesVersion, b.KubernetesVersion)
+	d.addField(redactor, "KubeSpan", onOff(a.KubeSpan), onOff(b.KubeSpan))
 	return d, nil
 }
 
-func (d *LayerDiff) field(hidden *diff.Redactor, name, a, b string) {
+func (d *LayerDiff) addField(redactor *diff.Redactor, name, a, b string) {
 	if a != b {
-		d.Fields = append(d.Fields, FieldDiff{name, hidden.String(a), hidden.String(b)})
+		d.Fields = append(d.Fields, FieldDiff{name, redactor.String(a), redactor.String(b)})
 	}
 }
 
-func diffPatches(hidden *diff.Redactor, a, b fleet.Contents) []PatchDiff {
+func diffPatches(redactor *diff.Redactor, a, b fleet.Contents) []PatchDiff {
 	var out []PatchDiff
-	reordered := moved(a, b)
+	reordered := isReordered(a, b)
 	for i, p := range b.Patches {
 		j := a.PatchIndex(p.Name)
 		if j < 0 {
-			out = append(out, PatchDiff{Name: p.Name, Op: diff.Added, To: standing(i, p), Lines: diffLines(hidden, "", p.Text)})
+			out = append(out, PatchDiff{Name: p.Name, Op: diff.Added, To: describePosition(i, p), Lines: diffLines(redactor, "", p.Text)})
 			continue
 		}
-		d := PatchDiff{Name: p.Name, Op: diff.Changed, From: standing(j, a.Patches[j]), To: standing(i, p)}
+		d := PatchDiff{Name: p.Name, Op: diff.Changed, From: describePosition(j, a.Patches[j]), To: describePosition(i, p)}
 		switch old := a.Patches[j]; {
 		case old.Text != p.Text:
-			d.Lines = diffLines(hidden, old.Text, p.Text)
-		case standing(0, old) != standing(0, p):
+			d.Lines = diffLines(redactor, old.Text, p.Text)
+		case describePosition(0, old) != describePosition(0, p):
 		case reordered && i != j:
 			d.Op = diff.Moved
 		default:
@@ -103,14 +102,14 @@ func diffPatches(hidden *diff.Redactor, a, b fleet.Contents) []PatchDiff {
 
 	for j, p := range a.Patches {
 		if b.PatchIndex(p.Name) < 0 {
-			out = append(out, PatchDiff{Name: p.Name, Op: diff.Removed, From: standing(j, p), Lines: diffLines(hidden, p.Text, "")})
+			out = append(out, PatchDiff{Name: p.Name, Op: diff.Removed, From: describePosition(j, p), Lines: diffLines(redactor, p.Text, "")})
 		}
 	}
 	return out
 }
 
-// standing says where a patch stands, and for what it is.
-func standing(i int, p fleet.Patch) string {
+// describePosition formats a patch's position and filters, such as "2. worker, arm64, off".
+func describePosition(i int, p fleet.Patch) string {
 	var limits []string
 	for _, l := range []string{string(p.Role), string(p.Architecture), string(p.Provider)} {
 		if l != "" {
@@ -126,10 +125,10 @@ func standing(i int, p fleet.Patch) string {
 	return strconv.Itoa(i+1) + ". " + strings.Join(limits, ", ")
 }
 
-func diffLines(hidden *diff.Redactor, a, b string) []DiffLine {
+func diffLines(redactor *diff.Redactor, a, b string) []DiffLine {
 	var out []DiffLine
-	from, to := hideLines(hidden, a), hideLines(hidden, b)
-	for _, s := range steps(linesOf(a), linesOf(b)) {
+	from, to := redactLines(redactor, a), redactLines(redactor, b)
+	for _, s := range alignLines(splitLines(a), splitLines(b)) {
 		switch {
 		case s.b < 0:
 			out = append(out, DiffLine{diff.Removed, from[s.a]})
@@ -142,11 +141,11 @@ func diffLines(hidden *diff.Redactor, a, b string) []DiffLine {
 	return out
 }
 
-// layerRedactor knows the secrets of contents of a layer, and those of the clusters it may be used in.
-func (n *snapshot) layerRedactor(of target, all ...fleet.Contents) *diff.Redactor {
-	k := n.known()
+// layerRedactor returns a redactor for the given contents and for the clusters that may use the layer.
+func (n *snapshot) layerRedactor(layer resolvedLayer, all ...fleet.Contents) *diff.Redactor {
+	k := n.newSecretSet()
 	for id, c := range n.Clusters {
-		if of.cluster.ID == "" || of.cluster.ID == id {
+		if layer.cluster.ID == "" || layer.cluster.ID == id {
 			k.Bundle(c.Secrets, c.AcceptedSecrets)
 		}
 	}
@@ -156,5 +155,7 @@ func (n *snapshot) layerRedactor(of target, all ...fleet.Contents) *diff.Redacto
 	return k.Redactor()
 }
 
-// hideLines takes secrets out of a text and leaves every line in its place.
-func hideLines(hidden *diff.Redactor, text string) []string { return hidden.Lines(linesOf(text)) }
+// redactLines splits text into lines and redacts them, preserving line numbers.
+func redactLines(redactor *diff.Redactor, text string) []string {
+	return redactor.Lines(splitLines(text))
+}

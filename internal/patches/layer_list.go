@@ -11,24 +11,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// LayerSummary is a layer in a list: how much it holds, and how many servers it is a part of.
+// LayerSummary is a list entry for a layer, with its size and the number of servers that use it.
 type LayerSummary struct {
-	LayerRef               // the owner by id
-	Name          string   // of the cluster, config or server
-	What          string   // "role worker of prod"
-	Patches       []string // names, in the order they are applied
-	Off           int      // of them
-	Variables     int
-	Servers       int
-	SavedAt       time.Time // zero: never
-	Draft         string    // its revision, "" for none
-	DraftIsBehind bool      // what the draft was made on was changed since
+	LayerRef              // Owner is an ID
+	Name         string   // of the cluster, config or server
+	Title        string   // such as "role worker of prod"
+	Patches      []string // names, in order of application
+	Off          int      // number of disabled patches
+	Variables    int
+	Servers      int
+	SavedAt      time.Time // zero if never saved
+	Draft        string    // the draft's revision; empty if none
+	DraftIsStale bool      // the layer changed after the draft was made
 }
 
-// LayerList lists the layers of all configs and clusters, those of roles after their cluster's, and those of servers that
-// hold something or have a draft: by scope, then by name.
-func (ls *Layers) LayerList(ctx context.Context) ([]LayerSummary, error) {
-	now, _, err := ls.Renderer.now(ctx)
+// ListLayers returns the layers of all configs, clusters and roles, and the server layers that have contents or a draft. They
+// are sorted by scope and name, with each role after its cluster.
+func (ls *Layers) ListLayers(ctx context.Context) ([]LayerSummary, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -37,16 +37,16 @@ func (ls *Layers) LayerList(ctx context.Context) ([]LayerSummary, error) {
 		return nil, err
 	}
 
-	use := now.useOf(servers)
+	use := snap.countServersByLayer(servers)
 	var all []LayerSummary
-	for _, of := range now.targets(servers) {
-		l := now.Layer(of.scope, of.owner)
-		if of.scope == fleet.ScopeServer && l.Empty() && l.Draft == "" {
+	for _, layer := range snap.allLayers(servers) {
+		l := snap.Layer(layer.scope, layer.owner)
+		if layer.scope == fleet.ScopeServer && l.Empty() && l.Draft == "" {
 			continue
 		}
 		s := LayerSummary{
-			LayerRef: LayerRef{Scope: of.scope, Owner: of.id, Role: of.role}, Name: of.name, What: of.what,
-			Variables: len(l.Variables), Servers: use[of.key()], SavedAt: l.SavedAt, Draft: l.Draft, DraftIsBehind: l.DraftBase != l.Revision,
+			LayerRef: LayerRef{Scope: layer.scope, Owner: layer.id, Role: layer.role}, Name: layer.name, Title: layer.title,
+			Variables: len(l.Variables), Servers: use[layer.key()], SavedAt: l.SavedAt, Draft: l.Draft, DraftIsStale: l.DraftBase != l.Revision,
 		}
 		for _, p := range l.Patches {
 			s.Patches = append(s.Patches, p.Name)
@@ -58,21 +58,20 @@ func (ls *Layers) LayerList(ctx context.Context) ([]LayerSummary, error) {
 	}
 
 	order := []fleet.Scope{fleet.ScopeConfig, fleet.ScopeCluster, fleet.ScopeServer}
-	place := func(s LayerSummary) int {
+	index := func(s LayerSummary) int {
 		if s.Scope == fleet.ScopeRole {
 			return slices.Index(order, fleet.ScopeCluster)
 		}
 		return slices.Index(order, s.Scope)
 	}
 	slices.SortStableFunc(all, func(a, b LayerSummary) int {
-		return cmp.Or(cmp.Compare(place(a), place(b)), fleet.CompareNames(a.Name, b.Name), strings.Compare(a.Owner, b.Owner), strings.Compare(string(a.Role), string(b.Role)))
+		return cmp.Or(cmp.Compare(index(a), index(b)), fleet.CompareNames(a.Name, b.Name), strings.Compare(a.Owner, b.Owner), strings.Compare(string(a.Role), string(b.Role)))
 	})
 
 	return all, nil
 }
 
-// useOf counts the servers that each layer is a part of.
-func (n *snapshot) useOf(servers []fleet.Server) map[layerKey]int {
+func (n *snapshot) countServersByLayer(servers []fleet.Server) map[layerKey]int {
 	use := map[layerKey]int{}
 	for _, s := range servers {
 		c, assigned := n.Clusters[s.Assignment.ClusterID]
@@ -89,22 +88,22 @@ func (n *snapshot) useOf(servers []fleet.Server) map[layerKey]int {
 	return use
 }
 
-// targets are all layers that can be.
-func (n *snapshot) targets(servers []fleet.Server) []target {
-	var all []target
+// allLayers returns every possible layer, including empty ones.
+func (n *snapshot) allLayers(servers []fleet.Server) []resolvedLayer {
+	var all []resolvedLayer
 	for _, c := range n.Configs {
-		all = append(all, configTarget(c))
+		all = append(all, configLayer(c))
 	}
 	for _, c := range n.Clusters {
-		of := target{scope: fleet.ScopeCluster, owner: c.ID, id: c.ID, name: c.Name, what: "cluster " + c.Name, cluster: c}
-		all = append(all, of)
+		layer := resolvedLayer{scope: fleet.ScopeCluster, owner: c.ID, id: c.ID, name: c.Name, title: "cluster " + c.Name, cluster: c}
+		all = append(all, layer)
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			of.scope, of.owner, of.role, of.what = fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role), role, RoleLayer(role, c.Name)
-			all = append(all, of)
+			layer.scope, layer.owner, layer.role, layer.title = fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role), role, RoleLayerTitle(role, c.Name)
+			all = append(all, layer)
 		}
 	}
 	for _, s := range servers {
-		all = append(all, target{scope: fleet.ScopeServer, owner: s.ID, id: s.ID, name: s.Name, what: "server " + s.Name})
+		all = append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, id: s.ID, name: s.Name, title: "server " + s.Name})
 	}
 	return all
 }

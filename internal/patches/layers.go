@@ -13,54 +13,53 @@ import (
 // LayerRef names a layer of patches.
 type LayerRef = fleet.LayerRef
 
-// Save is how a change is saved.
-type Save struct {
-	Why string // for those who read the history; may be empty
-	// Base is the revision that the change was made on, or store.NeverSaved: fleet.Conflict when it is not the current one any
-	// more. Empty: whichever is.
+// SaveOptions control how a change is saved.
+type SaveOptions struct {
+	Reason string // recorded in the history; may be empty
+	// Base is the revision that the change was made on, or store.NeverSaved. If it is no longer current, the save fails with
+	// fleet.Conflict. An empty Base skips this check.
 	Base string
-	// Draft keeps the change beside what is in effect: it is not in any machine config until it is published, and may
-	// be broken.
+	// Draft saves the change without putting it into effect. A draft affects no machine config until it is published, and may be broken.
 	Draft bool
-	// NextInstall says that nodes which run keep the config they have: what they would not survive is for their next install.
+	// NextInstall means that running nodes keep their config, so changes that they would not survive are allowed. These apply at
+	// the next install.
 	NextInstall bool
-	// Modernise rewrites the patches that the change brings for the Talos version they are used with.
+	// Modernise rewrites new and changed patches for the Talos version they are used with.
 	Modernise bool
 }
 
-// target is a layer that was found.
-type target struct {
-	scope   fleet.Scope
-	owner   string // OwnerID of the layer
-	what    string // "config base", for people
-	name    string // of the cluster, config or server
-	subject string // of events: "cluster", "config" or "server"
-	id      string // of the cluster, config or server
-	role    fleet.Role
-	cluster fleet.Cluster // that its servers are in; zero: any, or none
-	server  fleet.Server
+// resolvedLayer is a LayerRef with its owner looked up.
+type resolvedLayer struct {
+	scope        fleet.Scope
+	owner        string // OwnerID of the layer
+	title        string // for display, such as "config base"
+	name         string // of the cluster, config or server
+	eventSubject string // "cluster", "config" or "server"
+	id           string // of the cluster, config or server
+	role         fleet.Role
+	cluster      fleet.Cluster // the cluster of its servers; zero for any or none
+	server       fleet.Server
 }
 
-func (of *target) key() layerKey { return layerKey{of.scope, of.owner} }
+func (layer *resolvedLayer) key() layerKey { return layerKey{layer.scope, layer.owner} }
 
-// holds says whether a layer is a part of the config of a server of this cluster.
-func (of *target) holds(s *fleet.Server, c *fleet.Cluster) bool {
-	switch of.scope {
+// appliesTo reports whether the layer is part of the config of server s in cluster c.
+func (layer *resolvedLayer) appliesTo(s *fleet.Server, c *fleet.Cluster) bool {
+	switch layer.scope {
 	case fleet.ScopeCluster:
-		return s.Assignment.ClusterID == of.id
+		return s.Assignment.ClusterID == layer.id
 	case fleet.ScopeRole:
-		return s.Assignment.ClusterID == of.id && s.Assignment.Role == of.role
+		return s.Assignment.ClusterID == layer.id && s.Assignment.Role == layer.role
 	case fleet.ScopeConfig:
-		return s.Assignment.ConfigID == of.id || s.Assignment.ConfigID == "" && c.ConfigID == of.id
+		return s.Assignment.ConfigID == layer.id || s.Assignment.ConfigID == "" && c.ConfigID == layer.id
 	}
-	return s.ID == of.id
+	return s.ID == layer.id
 }
 
-// find looks up what a reference names.
-func (ls *Layers) find(ctx context.Context, n *snapshot, ref LayerRef) (target, error) {
+func (ls *Layers) resolveLayer(ctx context.Context, n *snapshot, ref LayerRef) (resolvedLayer, error) {
 	if ref.Scope == fleet.ScopeServer {
 		s, err := ls.Store.Server(ctx, ref.Owner)
-		return n.serverTarget(s), err
+		return n.serverLayer(s), err
 	}
 
 	if ref.Scope == fleet.ScopeConfig {
@@ -68,125 +67,125 @@ func (ls *Layers) find(ctx context.Context, n *snapshot, ref LayerRef) (target, 
 		if err == nil && c.ID == "" {
 			err = fleet.Errorf(fleet.Invalid, "no config is named").WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
-		return configTarget(c), err
+		return configLayer(c), err
 	}
 
 	c, err := n.FindCluster(ref.Owner)
-	of := target{scope: ref.Scope, owner: c.ID, id: c.ID, name: c.Name, what: "cluster " + c.Name, subject: "cluster", cluster: c}
+	layer := resolvedLayer{scope: ref.Scope, owner: c.ID, id: c.ID, name: c.Name, title: "cluster " + c.Name, eventSubject: "cluster", cluster: c}
 	switch {
 	case err != nil || ref.Scope == fleet.ScopeCluster:
-		return of, err
+		return layer, err
 	case ref.Scope != fleet.ScopeRole:
-		return of, fleet.Errorf(fleet.Invalid, "unknown scope %q", ref.Scope).
+		return layer, fleet.Errorf(fleet.Invalid, "unknown scope %q", ref.Scope).
 			WithHint("use %s, %s, %s or %s", fleet.ScopeCluster, fleet.ScopeRole, fleet.ScopeConfig, fleet.ScopeServer)
 	case ref.Role != fleet.ControlPlane && ref.Role != fleet.Worker:
-		return of, fleet.Errorf(fleet.Invalid, "unknown role %q", ref.Role).WithHint("use %s or %s", fleet.ControlPlane, fleet.Worker)
+		return layer, fleet.Errorf(fleet.Invalid, "unknown role %q", ref.Role).WithHint("use %s or %s", fleet.ControlPlane, fleet.Worker)
 	}
-	of.role, of.owner, of.what = ref.Role, fleet.RoleOwnerID(c.ID, ref.Role), RoleLayer(ref.Role, c.Name)
+	layer.role, layer.owner, layer.title = ref.Role, fleet.RoleOwnerID(c.ID, ref.Role), RoleLayerTitle(ref.Role, c.Name)
 
-	return of, nil
+	return layer, nil
 }
 
-func (n *snapshot) serverTarget(s fleet.Server) target {
-	return target{
-		scope: fleet.ScopeServer, owner: s.ID, id: s.ID, name: s.Name, what: "server " + s.Name, subject: "server",
+func (n *snapshot) serverLayer(s fleet.Server) resolvedLayer {
+	return resolvedLayer{
+		scope: fleet.ScopeServer, owner: s.ID, id: s.ID, name: s.Name, title: "server " + s.Name, eventSubject: "server",
 		server: s, role: s.Assignment.Role, cluster: n.Clusters[s.Assignment.ClusterID],
 	}
 }
 
-func configTarget(c fleet.Config) target {
-	return target{scope: fleet.ScopeConfig, owner: c.ID, id: c.ID, name: c.Name, what: "config " + c.Name, subject: "config"}
+func configLayer(c fleet.Config) resolvedLayer {
+	return resolvedLayer{scope: fleet.ScopeConfig, owner: c.ID, id: c.ID, name: c.Name, title: "config " + c.Name, eventSubject: "config"}
 }
 
-// RoleLayer is what people call the layer of a role.
-func RoleLayer(role fleet.Role, cluster string) string {
+// RoleLayerTitle returns the display name of a role's layer.
+func RoleLayerTitle(role fleet.Role, cluster string) string {
 	return "role " + string(role) + " of " + cluster
 }
 
-// Layer reads a layer: what is in effect, and its draft.
+// Layer returns a layer's published state and the contents of its draft.
 func (ls *Layers) Layer(ctx context.Context, ref LayerRef) (l fleet.Layer, draft fleet.Contents, err error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return l, draft, err
 	}
-	of, err := ls.find(ctx, now, ref)
+	layer, err := ls.resolveLayer(ctx, snap, ref)
 	if err != nil {
 		return l, draft, err
 	}
-	l = now.Layer(of.scope, of.owner)
-	draft, _ = now.ContentsOf(l.Draft)
+	l = snap.Layer(layer.scope, layer.owner)
+	draft, _ = snap.ContentsOf(l.Draft)
 	l.Contents = l.Clone()
 	return l, draft.Clone(), nil
 }
 
-// SetLayer gives a layer new contents. It is refused if that would break a server, unless it is kept as a draft.
-func (ls *Layers) SetLayer(ctx context.Context, actor string, ref LayerRef, c fleet.Contents, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, func(l *fleet.Contents) error {
+// SetLayer replaces a layer's contents. It rejects contents that would break a server, unless they are saved as a draft.
+func (ls *Layers) SetLayer(ctx context.Context, actor string, ref LayerRef, c fleet.Contents, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, func(l *fleet.Contents) error {
 		*l = c
 		return nil
 	})
 }
 
-// EditLayer changes the contents of a layer: a draft's, if one is saved as a draft again. edit may run more than once.
-func (ls *Layers) EditLayer(ctx context.Context, actor string, ref LayerRef, how Save, edit Edit) (saved fleet.Layer, err error) {
-	if how.Modernise {
-		edit = ls.InTodaysForm(ctx, ref, edit)
+// EditLayer modifies a layer's contents. When saving as a draft, it starts from the existing draft. edit may run more than once.
+func (ls *Layers) EditLayer(ctx context.Context, actor string, ref LayerRef, opts SaveOptions, edit Edit) (saved fleet.Layer, err error) {
+	if opts.Modernise {
+		edit = ls.WithModernise(ctx, ref, edit)
 	}
 	var wanted *fleet.Contents
-	err = ls.save(ctx, func(now *snapshot) (*Checked, error) {
-		of, err := ls.find(ctx, now, ref)
+	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) {
+		layer, err := ls.resolveLayer(ctx, snap, ref)
 		if err != nil {
 			return nil, err
 		}
-		old := now.Layer(of.scope, of.owner)
+		old := snap.Layer(layer.scope, layer.owner)
 		base := old.Contents
-		if how.Draft && old.Draft != "" {
-			base, _ = now.ContentsOf(old.Draft)
+		if opts.Draft && old.Draft != "" {
+			base, _ = snap.ContentsOf(old.Draft)
 		}
 		c := base.Clone()
 		if err := edit(&c); err != nil {
 			return nil, err
 		}
-		now.unhide(&c, base, old.Contents)
+		snap.restoreSecrets(&c, base, old.Contents)
 		wanted = &c
-		change := store.LayerEdit{Contents: c, Verb: store.VerbSave, Base: how.Base, Why: how.Why}
-		if how.Draft {
+		change := store.LayerEdit{Contents: c, Verb: store.VerbSave, Base: opts.Base, Why: opts.Reason}
+		if opts.Draft {
 			change.Verb = store.VerbDraft
 		}
-		return ls.layerEdit(ctx, now, actor, of, old, layerChange{change, how.NextInstall}, changesOf(base, c), &saved)
+		return ls.prepareLayerWrite(ctx, snap, actor, layer, old, layerWrite{change, opts.NextInstall}, summarizeChanges(base, c), &saved)
 	})
 
 	if wanted != nil {
-		err = ls.wayOn(ctx, err, how, ls.tryLayer(ctx, ref, *wanted))
+		err = ls.suggestOption(ctx, err, opts, ls.layerDryRun(ctx, ref, *wanted))
 	}
 	return saved, err
 }
 
-// layerChange is a change of a layer as it is written, and for whom it is.
-type layerChange struct {
+// layerWrite is a store.LayerEdit with the NextInstall option.
+type layerWrite struct {
 	store.LayerEdit
 	nextInstall bool
 }
 
-// layerEdit checks a change of a layer, and says how to write it.
-func (ls *Layers) layerEdit(ctx context.Context, now *snapshot, actor string, of target, old fleet.Layer, c layerChange, what string, saved *fleet.Layer) (*Checked, error) {
-	c.Scope, c.OwnerID, c.Actor, c.Base = of.scope, of.owner, actor, wholeBase(c.Base, old)
+// prepareLayerWrite checks a change of a layer, and returns the write to perform.
+func (ls *Layers) prepareLayerWrite(ctx context.Context, snap *snapshot, actor string, layer resolvedLayer, old fleet.Layer, c layerWrite, summary string, saved *fleet.Layer) (*PendingWrite, error) {
+	c.Scope, c.OwnerID, c.Actor, c.Base = layer.scope, layer.owner, actor, expandBaseRevision(c.Base, old)
 	if c.Verb == store.VerbDraft {
-		if err := mayRedraft(&of, old, c.Base); err != nil {
+		if err := checkDraftNotStale(&layer, old, c.Base); err != nil {
 			return nil, err
 		}
 	}
 
-	t := ls.try(now, of.what)
+	t := ls.newTrial(snap, layer.title)
 	t.nextInstall = c.nextInstall
-	t.setLayer(of, c.Contents)
-	if err := t.touch(ctx); err != nil {
+	t.stageLayer(layer, c.Contents)
+	if err := t.addAffectedServers(ctx); err != nil {
 		return nil, err
 	}
 
-	c.Why = t.HideText(c.Why)
-	if err := checkContents(&of, &c.Contents); err != nil {
-		return nil, t.hideAll(err)
+	c.Why = t.RedactLine(c.Why)
+	if err := validateContents(&layer, &c.Contents); err != nil {
+		return nil, t.redactErrorAll(err)
 	}
 	if c.Verb != store.VerbDraft {
 		if err := t.Check(ctx); err != nil {
@@ -194,20 +193,20 @@ func (ls *Layers) layerEdit(ctx context.Context, now *snapshot, actor string, of
 		}
 	}
 
-	return &Checked{Doing: "save the patches of " + of.what, Write: func(e *store.Edit) (err error) {
-		if *saved, err = e.Layer(ctx, c.LayerEdit); err != nil || sameLayer(*saved, old) {
+	return &PendingWrite{Action: "save the patches of " + layer.title, Write: func(e *store.Edit) (err error) {
+		if *saved, err = e.Layer(ctx, c.LayerEdit); err != nil || sameRevisions(*saved, old) {
 			return err
 		}
-		return e.Audit(ctx, actor, of.subject+".patches."+c.Verb, of.subject, of.id, describeSave(of.what, c.LayerEdit, *saved, what))
+		return e.Audit(ctx, actor, layer.eventSubject+".patches."+c.Verb, layer.eventSubject, layer.id, describeSave(layer.title, c.LayerEdit, *saved, summary))
 	}}, nil
 }
 
-func sameLayer(a, b fleet.Layer) bool {
+func sameRevisions(a, b fleet.Layer) bool {
 	return a.Revision == b.Revision && a.Draft == b.Draft && a.DraftBase == b.DraftBase
 }
 
-// describeSave is the text of an event.
-func describeSave(name string, c store.LayerEdit, l fleet.Layer, what string) string {
+// describeSave returns the text of a save's audit event.
+func describeSave(name string, c store.LayerEdit, l fleet.Layer, summary string) string {
 	revision := l.Revision
 	if c.Verb == store.VerbDraft {
 		revision = l.Draft
@@ -219,8 +218,8 @@ func describeSave(name string, c store.LayerEdit, l fleet.Layer, what string) st
 	if c.Verb != store.VerbDiscard {
 		text += fmt.Sprintf(", revision %.12s", revision)
 	}
-	if what != "" {
-		text += ": " + what
+	if summary != "" {
+		text += ": " + summary
 	}
 	if c.Why != "" {
 		text += " (" + c.Why + ")"
@@ -228,52 +227,48 @@ func describeSave(name string, c store.LayerEdit, l fleet.Layer, what string) st
 	return text
 }
 
-// checkContents checks what needs no rendering.
-func checkContents(of *target, c *fleet.Contents) error {
-	if err := c.Validate(of.what, of.scope); err != nil {
+// validateContents runs the checks that need no rendering.
+func validateContents(layer *resolvedLayer, c *fleet.Contents) error {
+	if err := c.Validate(layer.title, layer.scope); err != nil {
 		return err
 	}
-	if err := redact.CheckShown(of.ref(), c); err != nil {
+	if err := redact.CheckShown(layer.ref(), c); err != nil {
 		return err
 	}
 	if err := machineconfig.CheckVariables(c.Variables); err != nil {
-		return fleet.Errorf(fleet.Invalid, "%s: %w", of.what, err)
+		return fleet.Errorf(fleet.Invalid, "%s: %w", layer.title, err)
 	}
 	return nil
 }
 
-// AddPatch adds a patch to a layer, before the one at a place (0 is the first), or at the end (-1).
-func (ls *Layers) AddPatch(ctx context.Context, actor string, ref LayerRef, p fleet.Patch, place int, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Adding(p, place))
+// AddPatch inserts a patch into a layer at a 0-based index, or appends it if index is -1.
+func (ls *Layers) AddPatch(ctx context.Context, actor string, ref LayerRef, p fleet.Patch, index int, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, AddPatchEdit(p, index))
 }
 
-// UpdatePatch changes a patch of a layer; it may change its name too.
-func (ls *Layers) UpdatePatch(ctx context.Context, actor string, ref LayerRef, name string, change func(*fleet.Patch), how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Changing(ref, name, change))
+// UpdatePatch modifies a patch of a layer, which may include renaming it.
+func (ls *Layers) UpdatePatch(ctx context.Context, actor string, ref LayerRef, name string, change func(*fleet.Patch), opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, UpdatePatchEdit(ref, name, change))
 }
 
-// RemovePatch removes a patch of a layer.
-func (ls *Layers) RemovePatch(ctx context.Context, actor string, ref LayerRef, name string, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Removing(ref, name))
+func (ls *Layers) RemovePatch(ctx context.Context, actor string, ref LayerRef, name string, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, RemovePatchEdit(ref, name))
 }
 
-// MovePatch moves a patch of a layer to a place in its order; 0 is the first, which is applied first. A place beyond
-// the end is the last.
-func (ls *Layers) MovePatch(ctx context.Context, actor string, ref LayerRef, name string, place int, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Moving(ref, name, place))
+// MovePatch moves a patch to a 0-based index in the order of application. An index past the end moves it last.
+func (ls *Layers) MovePatch(ctx context.Context, actor string, ref LayerRef, name string, index int, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, MovePatchEdit(ref, name, index))
 }
 
-// SwitchPatch switches a patch of a layer on or off.
-func (ls *Layers) SwitchPatch(ctx context.Context, actor string, ref LayerRef, name string, on bool, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Changing(ref, name, func(p *fleet.Patch) { p.Off = !on }))
+func (ls *Layers) SetPatchEnabled(ctx context.Context, actor string, ref LayerRef, name string, on bool, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, UpdatePatchEdit(ref, name, func(p *fleet.Patch) { p.Off = !on }))
 }
 
-// SetVariable sets an own variable of a layer: of its scopes, later ones win.
-func (ls *Layers) SetVariable(ctx context.Context, actor string, ref LayerRef, name, value string, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Setting(name, value))
+// SetVariable sets a user-defined variable in a layer. Later scopes override earlier scopes.
+func (ls *Layers) SetVariable(ctx context.Context, actor string, ref LayerRef, name, value string, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, SetVariableEdit(name, value))
 }
 
-// UnsetVariable takes an own variable away from a layer.
-func (ls *Layers) UnsetVariable(ctx context.Context, actor string, ref LayerRef, name string, how Save) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, how, Unsetting(ref, name))
+func (ls *Layers) UnsetVariable(ctx context.Context, actor string, ref LayerRef, name string, opts SaveOptions) (fleet.Layer, error) {
+	return ls.EditLayer(ctx, actor, ref, opts, UnsetVariableEdit(ref, name))
 }

@@ -11,174 +11,171 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// UpgradeLint is what another Talos version would make of the patches that are in effect for the servers of a cluster.
-// It holds no secrets.
+// UpgradeLint is the result of linting a cluster's published patches for another Talos version. It contains no secrets.
 type UpgradeLint struct {
 	Cluster  fleet.Cluster
 	From, To string // Talos versions
-	Form     string // that machine configs keep, if it is an earlier one than To
+	Form     string // the form that the configs keep, if older than To
 	Patches  []PatchLint
-	// Broken are the servers whose configs could not be made for that version as the patches are now.
+	// Broken lists the servers whose configs would not render for that version with the current patches.
 	Broken []BrokenGroup
-	// Warnings are what speaks against the configs of the others.
+	// Warnings applies to the configs of the other servers.
 	Warnings []BrokenGroup
 }
 
-// PatchLint is a patch that the version would refuse something of, or ignore.
+// PatchLint is a patch with settings that the version would reject or ignore.
 type PatchLint struct {
 	Layer    LayerRef // by name
 	Patch    string
-	Servers  []string // that it is in effect for, by name
+	Servers  []string // names of the servers that get the patch
 	Findings []PatchFinding
-	// Modernise says what a rewriting would come to. "" says that there is nothing to rewrite; Problem, why it cannot.
+	// Modernise is the verdict of rewriting the patch, or "" if there is nothing to rewrite. Problem explains a failure.
 	Modernise modernise.Verdict
 	Problem   string
 }
 
-// PatchFinding is one thing wrong with a patch.
 type PatchFinding struct {
 	schema.Finding
-	Before bool // so it is for the present version too
+	Preexisting bool // the current version has this finding too
 }
 
-// effective is a patch that servers of a cluster get.
-type effective struct {
-	layer   target
-	patch   fleet.Patch
-	servers []string
-	sample  machineconfig.Variables // of one of them
+// effectivePatch is a patch with the servers that get it.
+type effectivePatch struct {
+	layer           resolvedLayer
+	patch           fleet.Patch
+	servers         []string
+	sampleVariables machineconfig.Variables // from one of these servers
 }
 
-// LintUpgrade says what a Talos version would refuse or ignore of the patches that are in effect for the servers of a
-// cluster: before an upgrade, what has to be done first. A version that is not later is looked at by itself.
+// LintUpgrade reports what a Talos version would reject or ignore in the published patches of a cluster's servers, so that it
+// can be fixed before an upgrade. A version that is not newer is checked on its own.
 func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string) (l UpgradeLint, err error) {
 	if err := CheckLintable(talosVersion); err != nil {
 		return l, err
 	}
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return l, err
 	}
 
-	if l.Cluster, err = now.FindCluster(cluster); err != nil {
+	if l.Cluster, err = snap.FindCluster(cluster); err != nil {
 		return l, err
 	}
 	l.From, l.To = l.Cluster.TalosVersion, talosVersion
-	t := ls.try(now, "Talos "+talosVersion)
+	t := ls.newTrial(snap, "Talos "+talosVersion)
 	upgraded := l.Cluster
 	upgraded.TalosVersion, upgraded.WantedTalos = talosVersion, ""
 	if !l.Cluster.BootstrappedAt.IsZero() {
-		upgraded.ConfigForm = l.Cluster.ConfigFormVersion() // which an upgrade keeps
+		upgraded.ConfigForm = l.Cluster.ConfigFormVersion() // an upgrade keeps the form
 	}
 	if machineconfig.IsNewerMinor(l.To, upgraded.ConfigFormVersion()) {
 		l.Form = upgraded.ConfigFormVersion()
 	}
-	t.setCluster(upgraded)
+	t.stageCluster(upgraded)
 
-	if err := t.touch(ctx); err != nil {
+	if err := t.addAffectedServers(ctx); err != nil {
 		return l, err
 	}
 	for i := range t.servers {
-		is := *t.servers[i].is
-		is.TalosVersion = "" // but the cluster's
-		t.servers[i].is = &is
+		is := *t.servers[i].after
+		is.TalosVersion = "" // use the cluster's version
+		t.servers[i].after = &is
 	}
-	hidden := t.redactor(upgraded)
-	for _, e := range t.effective() {
-		if p := e.lint(&l, hidden); len(p.Findings) > 0 || p.Modernise != "" {
+	redactor := t.redactor(upgraded)
+	for _, e := range t.effectivePatches() {
+		if p := e.lint(&l, redactor); len(p.Findings) > 0 || p.Modernise != "" {
 			l.Patches = append(l.Patches, p)
 		}
 	}
-	l.Broken, l.Warnings, err = t.judgeAll(ctx)
+	l.Broken, l.Warnings, err = t.checkAllServers(ctx)
 
 	return l, err
 }
 
-// effective lists the patches that the servers of a trial get, in the order of application.
-func (t *Trial) effective() []*effective {
-	var all []*effective
-	at := map[string]*effective{}
+// effectivePatches returns the patches that the trial's servers get, in order of application.
+func (t *Trial) effectivePatches() []*effectivePatch {
+	var all []*effectivePatch
+	at := map[string]*effectivePatch{}
 	for _, s := range t.servers {
-		made, err := t.before.compose(*s.is)
+		made, err := t.before.collectInput(*s.after)
 		if err != nil {
-			continue // said among what breaks
+			continue // reported with the broken servers
 		}
-		for _, of := range t.before.targetsOf(&made, *s.is) {
-			for _, p := range t.after.contents(of.scope, of.owner).Patches {
-				if !p.AppliesTo(s.is) {
+		for _, layer := range t.before.resolvedLayersOf(&made, *s.after) {
+			for _, p := range t.after.contents(layer.scope, layer.owner).Patches {
+				if !p.AppliesTo(s.after) {
 					continue
 				}
-				key := string(of.scope) + " " + of.owner + " " + p.Name
+				key := string(layer.scope) + " " + layer.owner + " " + p.Name
 				if at[key] == nil {
-					at[key] = &effective{layer: of, patch: p, sample: made.Input.Variables}
+					at[key] = &effectivePatch{layer: layer, patch: p, sampleVariables: made.Input.Variables}
 					all = append(all, at[key])
 				}
-				at[key].servers = append(at[key].servers, s.is.Name)
+				at[key].servers = append(at[key].servers, s.after.Name)
 			}
 		}
 	}
 
 	order := fleet.Scopes()
-	slices.SortStableFunc(all, func(a, b *effective) int {
+	slices.SortStableFunc(all, func(a, b *effectivePatch) int {
 		return slices.Index(order, a.layer.scope) - slices.Index(order, b.layer.scope)
 	})
 	return all
 }
 
-// targetsOf are the layers of a server, in the order of application.
-func (n *snapshot) targetsOf(made *Made, s fleet.Server) []target {
+// resolvedLayersOf returns a server's layers in order of application.
+func (n *snapshot) resolvedLayersOf(made *ServerConfig, s fleet.Server) []resolvedLayer {
 	c, role := made.Cluster, s.Assignment.Role
-	all := []target{
+	all := []resolvedLayer{
 		{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name},
 		{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role},
 	}
 	if made.Config.ID != "" {
-		all = append(all, target{scope: fleet.ScopeConfig, owner: made.Config.ID, name: made.Config.Name})
+		all = append(all, resolvedLayer{scope: fleet.ScopeConfig, owner: made.Config.ID, name: made.Config.Name})
 	}
-	return append(all, target{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: role})
+	return append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: role})
 }
 
-// ref names a layer for people.
-func (of *target) ref() LayerRef {
-	ref := LayerRef{Scope: of.scope, Owner: of.name}
-	if of.scope == fleet.ScopeRole {
-		ref.Role = of.role
+// ref returns a reference for display, with the owner's name instead of its ID.
+func (layer *resolvedLayer) ref() LayerRef {
+	ref := LayerRef{Scope: layer.scope, Owner: layer.name}
+	if layer.scope == fleet.ScopeRole {
+		ref.Role = layer.role
 	}
 	return ref
 }
 
-// lint looks at one patch.
-func (e *effective) lint(l *UpgradeLint, hidden *diff.Redactor) PatchLint {
+func (e *effectivePatch) lint(l *UpgradeLint, redactor *diff.Redactor) PatchLint {
 	p := PatchLint{Layer: e.layer.ref(), Patch: e.patch.Name, Servers: e.servers}
 	slices.SortFunc(p.Servers, fleet.CompareNames)
 	text := []byte(e.patch.Text)
 	fresh := schema.LintUpgrade(text, l.From, l.To)
 	for _, f := range lintInForm(text, l.To, l.Form) {
-		p.Findings = append(p.Findings, PatchFinding{hideFinding(hidden, f), !slices.Contains(fresh, f)})
+		p.Findings = append(p.Findings, PatchFinding{redactFinding(redactor, f), !slices.Contains(fresh, f)})
 	}
-	if l.Form != "" { // an upgrade changes only what the version refuses in any form
+	if l.Form != "" { // an upgrade rewrites only what the version rejects in every form
 		if _, changes, err := modernise.RewriteForUpgrade(e.patch.Text, l.To); err == nil && len(changes) > 0 {
 			p.Modernise = modernise.Differs
 		}
 		return p
 	}
 
-	o := modernise.Options{Role: patchRole(&e.layer, e.patch), Variables: filled(e.sample)}
+	o := modernise.Options{Role: patchRole(&e.layer, e.patch), Variables: nonEmptyVariables(e.sampleVariables)}
 	needs, err := modernise.NeedsRewrite(e.patch.Text, l.To, o)
 	if err == nil && needs {
 		var made *modernise.Result
 		if made, err = modernise.Rewrite(e.patch.Text, l.To, o); err == nil {
-			p.Modernise, p.Problem = made.Proof.Verdict, hidden.String(made.Proof.Problem)
+			p.Modernise, p.Problem = made.Proof.Verdict, redactor.String(made.Proof.Problem)
 		}
 	}
 	if err != nil {
-		p.Problem = hidden.String(err.Error())
+		p.Problem = redactor.String(err.Error())
 	}
 	return p
 }
 
-// lintInForm lists what a version finds in a patch for configs that keep the form of an earlier one, "" if they do not: what is old for the version
-// is right in them.
+// lintInForm lints a patch for a version whose configs keep an earlier form; form is "" if they do not. Warnings about conflicts
+// and deprecations then come from the form, not the version.
 func lintInForm(text []byte, version, form string) []schema.Finding {
 	if form == "" {
 		return schema.Lint(text, version)
@@ -196,16 +193,15 @@ func lintInForm(text []byte, version, form string) []schema.Finding {
 	return found
 }
 
-// patchRole is the role of the nodes that get a patch of a layer; "" for both.
-func patchRole(of *target, p fleet.Patch) fleet.Role {
+// patchRole returns the role of the nodes that get a patch, or "" for both roles.
+func patchRole(layer *resolvedLayer, p fleet.Patch) fleet.Role {
 	if p.Role != "" {
 		return p.Role
 	}
-	return of.role
+	return layer.role
 }
 
-// filled are the variables that have a value.
-func filled(all machineconfig.Variables) map[string]string {
+func nonEmptyVariables(all machineconfig.Variables) map[string]string {
 	out := map[string]string{}
 	for name, value := range all {
 		if value != "" {
@@ -215,7 +211,7 @@ func filled(all machineconfig.Variables) map[string]string {
 	return out
 }
 
-func hideFinding(hidden *diff.Redactor, f schema.Finding) schema.Finding {
-	f.Name, f.Path, f.Message, f.Hint = hidden.String(f.Name), hidden.String(f.Path), hidden.String(f.Message), hidden.String(f.Hint)
+func redactFinding(redactor *diff.Redactor, f schema.Finding) schema.Finding {
+	f.Name, f.Path, f.Message, f.Hint = redactor.String(f.Name), redactor.String(f.Path), redactor.String(f.Message), redactor.String(f.Hint)
 	return f
 }

@@ -13,114 +13,115 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Rewriting is what becomes of a patch that is rewritten. It holds no secrets.
-type Rewriting struct {
+// RewriteResult describes the rewrite of a patch. It contains no secrets.
+type RewriteResult struct {
 	TalosVersion string
-	Result       modernise.Result // its texts have their secrets taken out
-	Patches      []string         // what the patch is then: its name, and that of the part for control planes; none: nothing is left
+	Result       modernise.Result // with redacted texts
+	Patches      []string         // names of the resulting patch and its control plane part; empty if nothing remains
 	Plan         Plan
-	// Schematics are those of the servers that get the patch, by name; "" is the plain one. Only where something leaves
-	// the patch for a schematic.
+	// Schematics names the schematics of the servers that get the patch; "" is the default schematic. It is set only if part of
+	// the patch moves to a schematic.
 	Schematics []string
-	Prepared   *Prepared // what to save; nil: there is nothing to rewrite
+	Prepared   *PreparedEdit // the change to save; nil if there is nothing to rewrite
 }
 
-// Rewrite says what becomes of a patch of a layer that is rewritten in place for a Talos version, "" for that of the clusters the layer is
-// used in; with all, also what that version still takes but calls deprecated. A result that is not proven to mean the same can only be
-// saved as a draft; and like any save, one that would break a server: what is written for a later version than a cluster has is kept
-// as a draft until the upgrade.
-func (ls *Layers) Rewrite(ctx context.Context, ref LayerRef, patch, version string, all bool, save Save) (out Rewriting, err error) {
-	now, of, err := ls.locate(ctx, ref)
+// PrepareRewrite rewrites a patch of a layer for a Talos version, without saving it. An empty version means the version of the
+// clusters that use the layer.
+//
+// A result that is not proven equivalent can only be saved as a draft. The same goes for a result that would break a server, so
+// a patch for a newer version than a cluster's stays a draft until the upgrade.
+func (ls *Layers) PrepareRewrite(ctx context.Context, ref LayerRef, patch, version string, includeDeprecated bool, save SaveOptions) (out RewriteResult, err error) {
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return out, err
 	}
-	base, err := ls.editable(ctx, now, of, save)
+	base, err := ls.editBase(ctx, snap, layer, save)
 	if err != nil {
 		return out, err
 	}
 
 	i := base.PatchIndex(patch)
 	if i < 0 {
-		return out, noPatch(ref, patch, &base)
+		return out, patchNotFoundError(ref, patch, &base)
 	}
-	if out.TalosVersion, err = ls.versionOf(ctx, now, of, version); err != nil {
+	if out.TalosVersion, err = ls.targetVersion(ctx, snap, layer, version); err != nil {
 		return out, err
 	}
 
-	servers, err := ls.usersOf(ctx, now, of)
+	servers, err := ls.serversUsing(ctx, snap, layer)
 	if err != nil {
 		return out, err
 	}
-	made, err := rewrite(now, &of, base.Patches[i], servers, out.TalosVersion, all)
+	made, err := modernisePatch(snap, &layer, base.Patches[i], servers, out.TalosVersion, includeDeprecated)
 	if err != nil {
-		return out, now.layerRedactor(of, base).Error(fmt.Errorf("%s, patch %q: %w", of.what, patch, err))
+		return out, snap.layerRedactor(layer, base).Error(fmt.Errorf("%s, patch %q: %w", layer.title, patch, err))
 	}
 
 	c := base.Clone()
-	out.Patches = replaced(&c, i, of.scope, made)
+	out.Patches = replaceWithRewritten(&c, i, layer.scope, made)
 	out.Result = *made
-	hideRewriting(now.layerRedactor(of, base, c), &out.Result)
+	redactResultAndTexts(snap.layerRedactor(layer, base, c), &out.Result)
 	parts := fleet.Customization{Extensions: made.Schematic.Extensions, KernelArgs: made.Schematic.KernelArguments}
 	if parts.Extensions != nil || parts.KernelArgs != nil {
-		out.Schematics = now.schematicsOf(servers, base.Patches[i])
+		out.Schematics = snap.schematicNames(servers, base.Patches[i])
 	}
 
 	if made.Changed {
-		out.Prepared = &Prepared{Parts: parts, ref: ref, base: base, contents: c, refusal: mayReplace(of.what, patch, out.TalosVersion, &out.Result, save.Draft)}
+		out.Prepared = &PreparedEdit{SchematicParts: parts, ref: ref, base: base, contents: c, refusal: checkProof(layer.title, patch, out.TalosVersion, &out.Result, save.Draft)}
 	}
 	out.Plan, err = ls.Plan(ctx, Change{Layers: []LayerChange{{ref, c}}, NextInstall: save.NextInstall}, PlanOptions{})
 	return out, err
 }
 
-// rewrite rewrites a patch; the proof uses the variables of one of its servers.
-func rewrite(now *snapshot, of *target, p fleet.Patch, servers []fleet.Server, version string, all bool) (*modernise.Result, error) {
-	o := modernise.Options{Role: patchRole(of, p), All: all}
+// modernisePatch rewrites a patch. The proof uses the variables of one of its servers.
+func modernisePatch(snap *snapshot, layer *resolvedLayer, p fleet.Patch, servers []fleet.Server, version string, includeDeprecated bool) (*modernise.Result, error) {
+	o := modernise.Options{Role: patchRole(layer, p), All: includeDeprecated}
 	for i := range servers {
 		s := &servers[i]
-		if made, err := now.compose(*s); err == nil && p.AppliesTo(s) {
-			o.Variables = filled(made.Input.Variables)
+		if made, err := snap.collectInput(*s); err == nil && p.AppliesTo(s) {
+			o.Variables = nonEmptyVariables(made.Input.Variables)
 			break
 		}
 	}
 	return modernise.Rewrite(p.Text, version, o)
 }
 
-// editable are the contents that a change begins with: the draft's, if it is kept as a draft again.
-func (ls *Layers) editable(ctx context.Context, now *snapshot, of target, how Save) (fleet.Contents, error) {
-	l := now.Layer(of.scope, of.owner)
-	if how.Draft && l.Draft != "" {
+// editBase returns the contents that an edit starts from: the draft if the edit is saved as a draft, and otherwise the published contents.
+func (ls *Layers) editBase(ctx context.Context, snap *snapshot, layer resolvedLayer, opts SaveOptions) (fleet.Contents, error) {
+	l := snap.Layer(layer.scope, layer.owner)
+	if opts.Draft && l.Draft != "" {
 		return ls.Store.Contents(ctx, l.Draft)
 	}
 	return l.Clone(), nil
 }
 
-// versionOf is the Talos version that a layer is written for: the one asked for, or that of the clusters it is used in.
-func (ls *Layers) versionOf(ctx context.Context, now *snapshot, of target, version string) (string, error) {
+// targetVersion returns version if it is set, and otherwise the config form of the clusters that use the layer.
+func (ls *Layers) targetVersion(ctx context.Context, snap *snapshot, layer resolvedLayer, version string) (string, error) {
 	if version != "" {
 		return version, nil
 	}
-	if of.cluster.ID != "" {
-		return of.cluster.ConfigFormVersion(), nil
+	if layer.cluster.ID != "" {
+		return layer.cluster.ConfigFormVersion(), nil
 	}
-	users, err := ls.usersOf(ctx, now, of)
+	users, err := ls.serversUsing(ctx, snap, layer)
 	if err != nil {
 		return "", err
 	}
-	clusters := map[string]string{} // version by name
+	clusters := map[string]string{} // version by cluster name
 	for _, s := range users {
-		c, _ := now.cluster(s.Assignment.ClusterID)
+		c, _ := snap.cluster(s.Assignment.ClusterID)
 		clusters[c.Name] = c.ConfigFormVersion()
 	}
-	for _, c := range now.Clusters {
-		if of.scope == fleet.ScopeConfig && c.ConfigID == of.id {
+	for _, c := range snap.Clusters {
+		if layer.scope == fleet.ScopeConfig && c.ConfigID == layer.id {
 			clusters[c.Name] = c.ConfigFormVersion()
 		}
 	}
-	return oneVersion(of.what, clusters, ls.Renderer.NewestTalos(ctx))
+	return commonVersion(layer.title, clusters, ls.Renderer.NewestTalos(ctx))
 }
 
-// oneVersion is the version of all clusters; that of none is the newest.
-func oneVersion(what string, clusters map[string]string, newest string) (string, error) {
+// commonVersion returns the version that all clusters share, or newest if there are no clusters.
+func commonVersion(what string, clusters map[string]string, newest string) (string, error) {
 	var versions, list []string
 	for name, version := range clusters {
 		list = append(list, name+" has "+version)
@@ -139,15 +140,16 @@ func oneVersion(what string, clusters map[string]string, newest string) (string,
 		WithHint("say for which Talos version to write; the oldest of them is taken by all as far as it goes")
 }
 
-// replaced puts a rewritten patch in the place of the old one. What only control planes take is a patch of its own.
-func replaced(c *fleet.Contents, i int, scope fleet.Scope, made *modernise.Result) (names []string) {
+// replaceWithRewritten replaces patch i with its rewritten form, and returns the new patches' names. The part for control planes
+// becomes a separate patch.
+func replaceWithRewritten(c *fleet.Contents, i int, scope fleet.Scope, made *modernise.Result) (names []string) {
 	if !made.Changed {
 		return []string{c.Patches[i].Name}
 	}
 	old := c.Patches[i]
 	c.Patches = slices.Delete(c.Patches, i, i+1)
 	add := func(name, text string, role fleet.Role) {
-		if blank(text) {
+		if isBlank(text) {
 			return
 		}
 		p := old
@@ -168,9 +170,9 @@ func replaced(c *fleet.Contents, i int, scope fleet.Scope, made *modernise.Resul
 	return names
 }
 
-// blank says that a text holds nothing but comments.
-func blank(text string) bool {
-	for _, line := range linesOf(text) {
+// isBlank reports whether text contains only comments.
+func isBlank(text string) bool {
+	for _, line := range splitLines(text) {
 		if line = strings.TrimSpace(line); line != "" && line != "---" && !strings.HasPrefix(line, "#") {
 			return false
 		}
@@ -178,8 +180,8 @@ func blank(text string) bool {
 	return true
 }
 
-// mayReplace refuses what is not proven to mean the same.
-func mayReplace(what, patch, version string, r *modernise.Result, draft bool) error {
+// checkProof rejects a rewrite that is not proven equivalent. A draft only needs to be accepted by Talos.
+func checkProof(what, patch, version string, r *modernise.Result, draft bool) error {
 	name := fmt.Sprintf("%s, patch %q", what, patch)
 	switch {
 	case r.Proof.Verdict == modernise.Refused:
@@ -187,20 +189,20 @@ func mayReplace(what, patch, version string, r *modernise.Result, draft bool) er
 	case draft:
 		return nil
 	case r.Proof.Verdict == modernise.Unproven:
-		return orDraft(fleet.Errorf(fleet.Refused, "%s: the result cannot be proven to mean the same: %s", name, r.Proof.Problem).WithHint("correct the patch first"))
+		return withDraftHint(fleet.Errorf(fleet.Refused, "%s: the result cannot be proven to mean the same: %s", name, r.Proof.Problem).WithHint("correct the patch first"))
 	case r.Proof.Verdict == modernise.Differs:
 		first := r.Proof.Differences[0]
-		return orDraft(fleet.Errorf(fleet.Refused, "%s: the result would mean something else in %d places: for a %s, %s: %s -> %s",
+		return withDraftHint(fleet.Errorf(fleet.Refused, "%s: the result would mean something else in %d places: for a %s, %s: %s -> %s",
 			name, len(r.Proof.Differences), first.Role, first.Path, cmp.Or(first.Old, "none"), cmp.Or(first.New, "none")).WithHint("look at it without saving"))
 	}
 	return nil
 }
 
-// schematicsOf names the schematics of the servers that get a patch; "" is the plain one.
-func (n *snapshot) schematicsOf(servers []fleet.Server, p fleet.Patch) (names []string) {
+// schematicNames returns the schematics of the servers that get a patch; "" is the default schematic.
+func (n *snapshot) schematicNames(servers []fleet.Server, p fleet.Patch) (names []string) {
 	for i := range servers {
 		s := &servers[i]
-		made, err := n.compose(*s)
+		made, err := n.collectInput(*s)
 		if err != nil || !p.AppliesTo(s) || slices.Contains(names, made.Schematic.Name) {
 			continue
 		}
@@ -210,26 +212,25 @@ func (n *snapshot) schematicsOf(servers []fleet.Server, p fleet.Patch) (names []
 	return names
 }
 
-// wouldSave checks what saving will check.
-func (ls *Layers) wouldSave(ctx context.Context, ref LayerRef, c fleet.Contents, save Save) error {
-	now, of, err := ls.locate(ctx, ref)
+// dryRunSave runs the checks of a save without writing.
+func (ls *Layers) dryRunSave(ctx context.Context, ref LayerRef, c fleet.Contents, save SaveOptions) error {
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil || save.Draft {
 		return err
 	}
-	t := ls.try(now, of.what)
+	t := ls.newTrial(snap, layer.title)
 	t.nextInstall = save.NextInstall
-	t.setLayer(of, c)
-	if err := t.touch(ctx); err != nil {
+	t.stageLayer(layer, c)
+	if err := t.addAffectedServers(ctx); err != nil {
 		return err
 	}
-	if err := checkContents(&of, &c); err != nil {
-		return t.hideAll(err)
+	if err := validateContents(&layer, &c); err != nil {
+		return t.redactErrorAll(err)
 	}
 	return t.Check(ctx)
 }
 
-// hideRewriting takes secrets out of a rewriting, its texts too.
-func hideRewriting(hidden *diff.Redactor, r *modernise.Result) {
-	hideResult(hidden, r)
-	r.Text, r.ControlPlane = redact.Text(hidden, r.Text), redact.Text(hidden, r.ControlPlane)
+func redactResultAndTexts(redactor *diff.Redactor, r *modernise.Result) {
+	redactResult(redactor, r)
+	r.Text, r.ControlPlane = redact.Text(redactor, r.Text), redact.Text(redactor, r.ControlPlane)
 }

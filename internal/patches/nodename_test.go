@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Earlier releases saved patches that rename a node. No node gets one any more, but it stands in nobody's way, and can be removed.
+// Earlier releases saved patches that rename a node. Such a patch no longer reaches a node, but it blocks nothing and can be removed.
 func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	t.Parallel()
 	l, ctx := newLab(t), t.Context()
@@ -33,9 +33,9 @@ func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	if layer, _, err := l.Layer(ctx, onServer("worker-1")); err != nil || layer.PatchText("name") != stored.PatchText("name") {
 		t.Errorf("its layer: %+v, %v", layer, err)
 	}
-	ok(l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "swap", Text: sysctl("vm.swappiness", "1")}, -1, patches.Save{}))(t)
+	ok(l.AddPatch(ctx, "test", onServer("worker-1"), fleet.Patch{Name: "swap", Text: sysctl("vm.swappiness", "1")}, -1, patches.SaveOptions{}))(t)
 
-	ok(l.RemovePatch(ctx, "test", onServer("worker-1"), "name", patches.Save{}))(t)
+	ok(l.RemovePatch(ctx, "test", onServer("worker-1"), "name", patches.SaveOptions{}))(t)
 	if !strings.Contains(l.MachineConfigYAML(t, "worker-1"), "hostname: worker-1") {
 		t.Error("it does not have its name back")
 	}

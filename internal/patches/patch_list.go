@@ -11,49 +11,49 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// ListedPatch is a patch that is in effect for a layer, without its text.
+// ListedPatch is a published patch of a layer, without its text.
 type ListedPatch struct {
 	Layer  LayerRef // by name
 	Patch  string
-	Role   fleet.Role // that it is for; "" for all servers of the layer
+	Role   fleet.Role // empty for all servers of the layer
 	Off    bool
-	Recipe string // that it was made with; "" for none
+	Recipe string // the recipe that generated it, if any
 }
 
-// OldPatch is a patch of which a Talos version has a newer form, for all or a part.
-type OldPatch struct {
+// LegacyPatch is a patch for which a Talos version has a newer form, wholly or in part.
+type LegacyPatch struct {
 	ListedPatch
-	TalosVersion string // that was asked for; else the oldest of the clusters that the layer is used in, or the newest of all
-	Deprecated   bool   // the version takes it as it is, and calls it deprecated
-	Problem      string // why it cannot be said; then it may have none
+	TalosVersion string // as requested; else the oldest among the layer's clusters, or the newest known
+	Deprecated   bool   // the version still accepts the patch, but deprecates it
+	Problem      string // set if the check failed; a newer form may not exist
 }
 
-// Patches lists the patches that are in effect for clusters, roles and configs, in the order of their application.
-// Those of single servers, of which there may be thousands, are left out.
-func (ls *Layers) Patches(ctx context.Context) ([]ListedPatch, error) {
-	now, _, err := ls.Renderer.now(ctx)
+// ListPatches returns the published patches of clusters, roles and configs, in order of application. It omits the patches of
+// single servers, which may number thousands.
+func (ls *Layers) ListPatches(ctx context.Context) ([]ListedPatch, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var all []ListedPatch
-	now.eachLayer(nil, func(of target, c fleet.Contents) {
+	snap.forEachLayer(nil, func(layer resolvedLayer, c fleet.Contents) {
 		for _, p := range c.Patches {
-			all = append(all, listed(&of, p))
+			all = append(all, newListedPatch(&layer, p))
 		}
 	})
 	return all, nil
 }
 
-// OldPatches lists the patches that can be modernised for a Talos version, "" for that which each is used with; those
-// of single servers only if they are asked for.
-func (ls *Layers) OldPatches(ctx context.Context, version string, alone bool) ([]OldPatch, error) {
+// ListLegacyPatches returns the patches that can be modernised for a Talos version. An empty version means the version that each
+// patch is used with.
+func (ls *Layers) ListLegacyPatches(ctx context.Context, version string, includeServers bool) ([]LegacyPatch, error) {
 	if version != "" {
 		if err := CheckLintable(version); err != nil {
 			return nil, err
 		}
 	}
 
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -62,17 +62,17 @@ func (ls *Layers) OldPatches(ctx context.Context, version string, alone bool) ([
 		return nil, err
 	}
 
-	versions := now.oldestVersions(servers)
-	if !alone {
+	versions := snap.oldestVersions(servers)
+	if !includeServers {
 		servers = nil
 	}
-	var all []OldPatch
-	now.eachLayer(servers, func(of target, c fleet.Contents) {
+	var all []LegacyPatch
+	snap.forEachLayer(servers, func(layer resolvedLayer, c fleet.Contents) {
 		for _, p := range c.Patches {
-			old := OldPatch{ListedPatch: listed(&of, p), TalosVersion: cmp.Or(version, versions[of.key()], machineconfig.NewestTalos())}
-			needs, err := old.look(p.Text, patchRole(&of, p))
+			old := LegacyPatch{ListedPatch: newListedPatch(&layer, p), TalosVersion: cmp.Or(version, versions[layer.key()], machineconfig.NewestTalos())}
+			needs, err := old.checkNewerForm(p.Text, patchRole(&layer, p))
 			if err != nil {
-				old.Problem = now.layerRedactor(of, c).String(err.Error())
+				old.Problem = snap.layerRedactor(layer, c).String(err.Error())
 			}
 			if needs || err != nil {
 				all = append(all, old)
@@ -83,8 +83,8 @@ func (ls *Layers) OldPatches(ctx context.Context, version string, alone bool) ([
 	return all, nil
 }
 
-// look says whether there is a newer form of the text.
-func (p *OldPatch) look(text string, role fleet.Role) (bool, error) {
+// checkNewerForm reports whether text has a newer form, and sets p.Deprecated.
+func (p *LegacyPatch) checkNewerForm(text string, role fleet.Role) (bool, error) {
 	needs, err := modernise.NeedsRewrite(text, p.TalosVersion, modernise.Options{Role: role})
 	if needs || err != nil {
 		return needs, err
@@ -93,36 +93,35 @@ func (p *OldPatch) look(text string, role fleet.Role) (bool, error) {
 	return p.Deprecated, err
 }
 
-func listed(of *target, p fleet.Patch) ListedPatch {
-	return ListedPatch{Layer: of.ref(), Patch: p.Name, Role: p.Role, Off: p.Off, Recipe: recipeOf(p.Text)}
+func newListedPatch(layer *resolvedLayer, p fleet.Patch) ListedPatch {
+	return ListedPatch{Layer: layer.ref(), Patch: p.Name, Role: p.Role, Off: p.Off, Recipe: recipeName(p.Text)}
 }
 
-// eachLayer goes through the layers of clusters, roles, configs and these servers, in the order of application and by
-// name.
-func (n *snapshot) eachLayer(servers []fleet.Server, f func(target, fleet.Contents)) {
-	var all []target
+// forEachLayer visits the layers of clusters, roles, configs and the given servers, by scope in order of application and then by name.
+func (n *snapshot) forEachLayer(servers []fleet.Server, f func(resolvedLayer, fleet.Contents)) {
+	var all []resolvedLayer
 	for _, c := range n.Clusters {
-		all = append(all, target{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name, cluster: c})
+		all = append(all, resolvedLayer{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name, cluster: c})
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-			all = append(all, target{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role, cluster: c})
+			all = append(all, resolvedLayer{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role, cluster: c})
 		}
 	}
 	for _, c := range n.Configs {
-		all = append(all, configTarget(c))
+		all = append(all, configLayer(c))
 	}
 	for _, s := range servers {
-		all = append(all, target{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: s.Assignment.Role, cluster: n.Clusters[s.Assignment.ClusterID]})
+		all = append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: s.Assignment.Role, cluster: n.Clusters[s.Assignment.ClusterID]})
 	}
 	order := fleet.Scopes()
-	slices.SortFunc(all, func(a, b target) int {
+	slices.SortFunc(all, func(a, b resolvedLayer) int {
 		return cmp.Or(slices.Index(order, a.scope)-slices.Index(order, b.scope), cmp.Compare(a.name, b.name), cmp.Compare(a.role, b.role))
 	})
-	for _, of := range all {
-		f(of, n.contents(of.scope, of.owner))
+	for _, layer := range all {
+		f(layer, n.contents(layer.scope, layer.owner))
 	}
 }
 
-// oldestVersions says of the layers that are in use which is the oldest Talos version they are used with.
+// oldestVersions returns the oldest Talos version with which each layer is used.
 func (n *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
 	oldest := map[layerKey]string{}
 	add := func(scope fleet.Scope, owner, version string) {
@@ -146,11 +145,11 @@ func (n *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
 	return oldest
 }
 
-// LayerVersion is the Talos version that a layer is written for: that of the clusters it is used in, or the newest.
+// LayerVersion returns the Talos version that a layer is written for: the config form of its clusters, or else the newest version.
 func (ls *Layers) LayerVersion(ctx context.Context, ref LayerRef) (string, error) {
-	now, of, err := ls.locate(ctx, ref)
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return "", err
 	}
-	return ls.versionOf(ctx, now, of, "")
+	return ls.targetVersion(ctx, snap, layer, "")
 }

@@ -15,15 +15,15 @@ func TestPatchesAreListedWithTheirRecipesAndWhatIsOldAmongThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1")
-	l.older(t, "control-plane-1", "worker-1")
+	l.createOldCluster(t, "control-plane-1", "worker-1")
 	ctx := t.Context()
-	l.set(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: arguments}, fleet.Patch{Name: "fine", Text: sysctl("vm.a", "1"), Off: true})
-	l.set(t, onServer("worker-1"), fleet.Patch{Name: "own", Text: arguments})
+	l.setPatches(t, onConfig("base"), fleet.Patch{Name: "kernel", Text: kernelArgsPatch}, fleet.Patch{Name: "fine", Text: sysctl("vm.a", "1"), Off: true})
+	l.setPatches(t, onServer("worker-1"), fleet.Patch{Name: "own", Text: kernelArgsPatch})
 	use := manage.RecipeOptions{Recipe: "sysctls", Parameters: recipe.Params{"sysctls": "vm.b=2"}}
-	ok(l.ApplyRecipe(ctx, "test", onRole("old", fleet.Worker), use, patches.Save{}))(t)
+	ok(l.ApplyRecipe(ctx, "test", onRole("old", fleet.Worker), use, patches.SaveOptions{}))(t)
 
 	var got []string
-	for _, p := range ok(l.Patches(ctx))(t) {
+	for _, p := range ok(l.ListPatches(ctx))(t) {
 		what := string(p.Layer.Scope) + "/" + p.Layer.Owner + "/" + string(p.Layer.Role) + " " + p.Patch + " " + p.Recipe
 		if p.Off {
 			what += "off"
@@ -34,7 +34,7 @@ func TestPatchesAreListedWithTheirRecipesAndWhatIsOldAmongThem(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	old := func(version string, alone bool) (names []string) {
-		for _, p := range ok(l.OldPatches(ctx, version, alone))(t) {
+		for _, p := range ok(l.ListLegacyPatches(ctx, version, alone))(t) {
 			if p.TalosVersion != cmp.Or(version, "v1.11.6") || p.Problem != "" {
 				t.Errorf("%+v", p)
 			}
@@ -55,7 +55,7 @@ func TestPatchesAreListedWithTheirRecipesAndWhatIsOldAmongThem(t *testing.T) {
 	if got := old("v1.14.1", true); len(got) != 4 || got[3] != "server own" {
 		t.Errorf("with those of servers, old are %q", got)
 	}
-	_, err := l.OldPatches(ctx, "1.x", false)
+	_, err := l.ListLegacyPatches(ctx, "1.x", false)
 	refused(t, "no such version", err, fleet.Invalid, "1.x", "")
 	if v := ok(l.LayerVersion(ctx, onConfig("base")))(t); v != "v1.11.6" {
 		t.Errorf("the config is written for %s", v)

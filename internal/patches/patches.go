@@ -1,9 +1,9 @@
-// Package patches is what machine configs are made of: layers of patches and variables, with their history. Its Renderer makes the machine
-// configs from the records, for everybody who needs one. Its Layers show, plan and save changes.
+// Package patches manages the inputs of machine configs: layers of patches and variables, with their history. Renderer renders
+// machine configs from the records for the whole program. Layers shows, plans and saves changes.
 //
-// A change is tried on every server that it affects before it is written, in one transaction with its event; one that would break a
-// server is refused, or kept as a draft. It decides nothing about other records: package manage does, and has what it changes tried here.
-// It talks to no machine by itself, and nothing that it says about patches holds a secret.
+// Each change is tried on every affected server, and then written in one transaction with its event. A change that would break a
+// server is rejected or saved as a draft. Package manage decides about other records and tries its changes here. This package
+// contacts no server itself, and its reports about patches contain no secrets.
 package patches
 
 import (
@@ -14,30 +14,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Layers are all layers of patches, and how they are changed.
+// Layers reads and changes the layers of patches.
 type Layers struct {
 	Store *store.Store
-	// Renderer is the only one of the program: everything that makes machine configs uses it.
+	// Renderer is the program's only renderer, so that all users share its cache.
 	Renderer *Renderer
 
-	saving  sync.Mutex // one change after the other: see save
-	pretend pretend
+	saveMu    sync.Mutex // serializes changes; see save
+	throwaway throwawaySecrets
 }
 
-// New makes the layers of the records that a renderer reads.
 func New(r *Renderer) *Layers { return &Layers{Store: r.Store, Renderer: r} }
 
-// pretend keeps the secrets that configs are tried with.
-type pretend struct {
+// throwawaySecrets lazily generates the secrets for trying configs without a cluster.
+type throwawaySecrets struct {
 	mu      sync.Mutex
 	secrets []byte
 }
 
-func (p *pretend) get(version string) (secrets []byte, err error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.secrets == nil {
-		p.secrets, err = machineconfig.QuickSecrets(version, time.Now())
+func (s *throwawaySecrets) get(version string) (secrets []byte, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.secrets == nil {
+		s.secrets, err = machineconfig.QuickSecrets(version, time.Now())
 	}
-	return p.secrets, err
+	return s.secrets, err
 }

@@ -14,59 +14,57 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Change is what somebody may want to change: all of it at once. Nothing is written.
+// Change is a set of proposed changes that are tried together, without being saved.
 type Change struct {
 	Layers  []LayerChange // new contents of layers
-	Publish []LayerRef    // drafts
+	Publish []LayerRef    // drafts to publish
 	Servers []ServerChange
-	Cluster *fleet.Cluster // a record as it would be
-	// NextInstall and Modernise are those of Save.
+	Cluster *fleet.Cluster // the proposed cluster record
+	// NextInstall and Modernise work as in SaveOptions.
 	NextInstall, Modernise bool
 }
 
-// LayerChange gives a layer new contents.
+// LayerChange replaces the contents of a layer.
 type LayerChange struct {
 	LayerRef
 	Contents fleet.Contents
 }
 
-// Running reads the machine config that a node runs now, from the node. An error means that it cannot be asked.
-type Running func(ctx context.Context, s fleet.Server) ([]byte, error)
+// RunningConfigFunc fetches the machine config that a node is running. An error means that the node is unreachable.
+type RunningConfigFunc func(ctx context.Context, s fleet.Server) ([]byte, error)
 
-// PlanOptions say what a plan looks at.
 type PlanOptions struct {
-	// Servers are those to look at, by name or id; none: all that the change touches, and with no change, all that
-	// belong to a cluster.
+	// Servers limits the plan to these servers, by name or ID. The default is all servers that the change affects, or, without a
+	// change, all assigned servers.
 	Servers []string
-	// Running compares with what nodes run instead of what the records gave them so far; nil: the records.
-	Running Running
+	// Running, if set, makes the plan compare with the nodes' running configs instead of the current records.
+	Running RunningConfigFunc
 }
 
-// From is what a plan compares with.
-type From string
+// Baseline is the config that a plan compares with.
+type Baseline string
 
-// What a plan compares with.
 const (
-	FromRecords From = "records" // what the records give the server now
-	FromRunning From = "running" // what the node runs
-	FromNothing From = "nothing" // the server has no config so far
+	FromRecords Baseline = "records" // the config from the current records
+	FromRunning Baseline = "running" // the config that the node runs
+	FromNothing Baseline = "nothing" // the server has no config yet
 )
 
-// Plan is what a change does to machine configs. It holds no secrets.
+// Plan describes the effect of a change on machine configs. It contains no secrets.
 type Plan struct {
-	Groups    []PlanGroup   // servers whose configs change; those with the same change together, the most servers first
-	Unchanged []PlanServer  // by name
-	Broken    []BrokenGroup // their configs could not be made: a save would be refused
-	Silent    []BrokenGroup // nodes that could not be asked what they run, and why: compared with the records instead
-	Warnings  []BrokenGroup // what speaks against the configs, though a save is not refused for it
-	Refusal   error         // why a save of this change would be refused; nil if it would not
+	Groups      []PlanGroup   // changed servers, grouped by identical change, largest group first
+	Unchanged   []PlanServer  // by name
+	Broken      []BrokenGroup // configs that fail to render; a save would be rejected
+	Unreachable []BrokenGroup // nodes that did not answer, and were compared with the records instead
+	Warnings    []BrokenGroup // problems that do not block a save
+	Refusal     error         // why a save would be rejected; otherwise nil
 }
 
-// Reboots counts the nodes that an apply would reboot: Talos takes their change only with a reboot, or it takes effect only after one.
-func (p Plan) Reboots() (n int) {
+// RebootCount returns the number of nodes that an apply would reboot, because Talos requires it or the change needs it to take effect.
+func (p Plan) RebootCount() (n int) {
 	for _, g := range p.Groups {
 		for _, s := range g.Servers {
-			if s.Node && g.Verdict != nil && g.Verdict.NeedsReboot() {
+			if s.IsNode && g.Prediction != nil && g.Prediction.NeedsReboot() {
 				n++
 			}
 		}
@@ -74,35 +72,34 @@ func (p Plan) Reboots() (n int) {
 	return n
 }
 
-// PlanServer is a server of a plan.
 type PlanServer struct {
-	ID   string `json:"ID"`
-	Name string `json:"Name"`
-	Node bool   `json:"Node"` // it runs as a node now
-	Note string `json:"Note"` // what follows from its assignment, ""
+	ID     string `json:"ID"`
+	Name   string `json:"Name"`
+	IsNode bool   `json:"Node"` // the server is currently a running node
+	Note   string `json:"Note"` // a consequence of its new assignment, if any
 }
 
-// PlanGroup are servers whose configs change in the same way.
+// PlanGroup is a group of servers whose configs change in the same way.
 type PlanGroup struct {
-	Servers []PlanServer     `json:"Servers"`
-	From    From             `json:"From"`
-	Diff    *diff.Diff       `json:"Diff"`
-	Verdict *diff.Prediction `json:"Verdict"` // what a node does when the change is applied; nil where there was nothing before
+	Servers    []PlanServer     `json:"Servers"`
+	From       Baseline         `json:"From"`
+	Diff       *diff.Diff       `json:"Diff"`
+	Prediction *diff.Prediction `json:"Verdict"` // how a node applies the change; nil if there was no config before
 }
 
-// Plan says what a change would do to the machine configs of servers.
+// Plan computes the effect of a change on the servers' machine configs, without saving it.
 func (ls *Layers) Plan(ctx context.Context, c Change, o PlanOptions) (Plan, error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return Plan{}, err
 	}
-	t, err := ls.tryChange(ctx, now, c)
+	t, err := ls.trialForChange(ctx, snap, c)
 	if err != nil {
 		return Plan{}, err
 	}
 
 	var refusal error
-	if !c.nothing() {
+	if !c.isEmpty() {
 		refusal = t.Check(ctx)
 	}
 	if refusal != nil && fleet.KindOf(refusal) != fleet.Invalid {
@@ -110,13 +107,13 @@ func (ls *Layers) Plan(ctx context.Context, c Change, o PlanOptions) (Plan, erro
 	}
 
 	if len(c.Layers) == 1 {
-		refusal = ls.wayOn(ctx, refusal, Save{NextInstall: c.NextInstall, Modernise: c.Modernise}, ls.tryLayer(ctx, c.Layers[0].LayerRef, c.Layers[0].Contents))
+		refusal = ls.suggestOption(ctx, refusal, SaveOptions{NextInstall: c.NextInstall, Modernise: c.Modernise}, ls.layerDryRun(ctx, c.Layers[0].LayerRef, c.Layers[0].Contents))
 	}
 	if len(c.Servers) == 1 {
-		refusal = ls.WayToAssign(ctx, refusal, c.Servers[0])
+		refusal = ls.SuggestAssignOption(ctx, refusal, c.Servers[0])
 	}
 
-	if err := t.choose(ctx, c, o); err != nil {
+	if err := t.selectServers(ctx, c, o); err != nil {
 		return Plan{}, err
 	}
 	all := t.compareAll(ctx, o.Running)
@@ -124,155 +121,154 @@ func (ls *Layers) Plan(ctx context.Context, c Change, o PlanOptions) (Plan, erro
 		return Plan{}, err
 	}
 
-	p, err := assemble(t, all)
-	p.Refusal, p.Warnings = refusal, append(p.Warnings, t.unusedWarnings(ctx)...)
+	p, err := buildPlan(t, all)
+	p.Refusal, p.Warnings = refusal, append(p.Warnings, t.exampleWarnings(ctx)...)
 	return p, err
 }
 
-func (c *Change) nothing() bool {
+func (c *Change) isEmpty() bool {
 	return len(c.Layers) == 0 && len(c.Publish) == 0 && len(c.Servers) == 0 && c.Cluster == nil
 }
 
-// tryChange puts everything that is to change into a trial.
-func (ls *Layers) tryChange(ctx context.Context, now *snapshot, c Change) (*Trial, error) {
-	t := ls.try(now, "this change")
+// trialForChange returns a trial with all parts of c staged.
+func (ls *Layers) trialForChange(ctx context.Context, snap *snapshot, c Change) (*Trial, error) {
+	t := ls.newTrial(snap, "this change")
 	t.nextInstall = c.NextInstall
 	for _, l := range c.Layers {
-		of, err := ls.find(ctx, now, l.LayerRef)
+		layer, err := ls.resolveLayer(ctx, snap, l.LayerRef)
 		if err != nil {
 			return nil, err
 		}
-		old := now.Layer(of.scope, of.owner)
-		draft, _ := now.ContentsOf(old.Draft)
-		now.unhide(&l.Contents, old.Contents, draft)
+		old := snap.Layer(layer.scope, layer.owner)
+		draft, _ := snap.ContentsOf(old.Draft)
+		snap.restoreSecrets(&l.Contents, old.Contents, draft)
 		if c.Modernise {
 			l.Contents = l.Contents.Clone()
-			if err := ls.rewriteNew(ctx, now, &of, old.Contents, &l.Contents); err != nil {
+			if err := ls.moderniseNewPatches(ctx, snap, &layer, old.Contents, &l.Contents); err != nil {
 				return nil, err
 			}
 		}
-		t.setLayer(of, l.Contents)
-		if err := checkContents(&of, &l.Contents); err != nil {
-			return nil, t.hideAll(err)
+		t.stageLayer(layer, l.Contents)
+		if err := validateContents(&layer, &l.Contents); err != nil {
+			return nil, t.redactErrorAll(err)
 		}
 	}
 
 	for _, ref := range c.Publish {
-		of, _, contents, err := ls.draft(ctx, now, ref, "")
+		layer, _, contents, err := ls.loadDraft(ctx, snap, ref, "")
 		if err != nil {
 			return nil, err
 		}
-		t.setLayer(of, contents)
+		t.stageLayer(layer, contents)
 	}
 
 	if c.Cluster != nil {
-		if err := t.changeCluster(ctx, *c.Cluster); err != nil {
+		if err := t.stageClusterChange(ctx, *c.Cluster); err != nil {
 			return nil, err
 		}
 	}
 
 	for _, s := range c.Servers {
-		if !s.Is.Assignment.Assigned() {
-			continue // it has no config any more
+		if !s.After.Assignment.Assigned() {
+			continue // it no longer has a config
 		}
-		if _, _, err := t.assign(ctx, s); err != nil {
+		if _, _, err := t.stageAssignment(ctx, s); err != nil {
 			return nil, err
 		}
 	}
-	return t, t.touch(ctx)
+	return t, t.addAffectedServers(ctx)
 }
 
-// choose limits a trial to the servers that were asked for.
-func (t *Trial) choose(ctx context.Context, c Change, o PlanOptions) error {
-	if len(o.Servers) == 0 && !c.nothing() {
+// selectServers sets the trial's servers according to o.Servers.
+func (t *Trial) selectServers(ctx context.Context, c Change, o PlanOptions) error {
+	if len(o.Servers) == 0 && !c.isEmpty() {
 		return nil
 	}
-	touched := map[string]tried{}
+	touched := map[string]trialServer{}
 	for _, s := range t.servers {
-		touched[s.was.ID] = s
+		touched[s.before.ID] = s
 	}
 
-	t.servers, t.at = nil, map[string]int{}
+	t.servers, t.indexByID = nil, map[string]int{}
 	if len(o.Servers) == 0 {
-		all, err := t.by.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true})
-		t.add(all, every)
+		all, err := t.owner.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true})
+		t.addServers(all, anyServer)
 		return err
 	}
 
 	for _, ref := range o.Servers {
-		s, err := t.by.Store.Server(ctx, ref)
+		s, err := t.owner.Store.Server(ctx, ref)
 		if err != nil {
 			return err
 		}
 		if _, ok := touched[s.ID]; !ok {
-			touched[s.ID] = tried{&s, &s}
+			touched[s.ID] = trialServer{&s, &s}
 		}
-		t.set(touched[s.ID])
+		t.putServer(touched[s.ID])
 	}
 
 	return nil
 }
 
-// compared is what a plan says of one server.
-type compared struct {
-	server  PlanServer
-	from    From
-	diff    *diff.Diff
-	verdict *diff.Prediction
-	silent  error // why the node could not be asked
-	broken  error
-	against []error
+// serverComparison is a plan's result for one server.
+type serverComparison struct {
+	server      PlanServer
+	from        Baseline
+	diff        *diff.Diff
+	prediction  *diff.Prediction
+	unreachable error // why the node could not be queried
+	broken      error
+	warnings    []error
 }
 
-// compareAll makes the configs as they are and as they would be, and compares them, on all cores.
-func (t *Trial) compareAll(ctx context.Context, running Running) []compared {
-	out := make([]compared, len(t.servers))
-	asked := t.ask(ctx, running)
-	each(len(t.servers), func(i int) {
+// compareAll renders and compares the old and new config of every server, on all cores.
+func (t *Trial) compareAll(ctx context.Context, running RunningConfigFunc) []serverComparison {
+	out := make([]serverComparison, len(t.servers))
+	asked := t.fetchRunning(ctx, running)
+	parallelFor(len(t.servers), func(i int) {
 		if ctx.Err() != nil {
 			return
 		}
 		s := t.servers[i]
-		out[i] = t.compare(ctx, s, asked[s.was.ID])
-		out[i].server = PlanServer{ID: s.was.ID, Name: s.was.Name, Node: s.was.IsNode()}
-		if s.is.Assignment != s.was.Assignment {
-			out[i].server.Note = s.is.NodeNameWarning()
+		out[i] = t.compareServer(ctx, s, asked[s.before.ID])
+		out[i].server = PlanServer{ID: s.before.ID, Name: s.before.Name, IsNode: s.before.IsNode()}
+		if s.after.Assignment != s.before.Assignment {
+			out[i].server.Note = s.after.NodeNameWarning()
 		}
 	})
 	return out
 }
 
-// answer is what a node said that it runs.
-type answer struct {
+// runningConfig is the result of fetching a node's config.
+type runningConfig struct {
 	config []byte
 	err    error
 }
 
-// askedAtOnce is how many nodes are asked at the same time.
-const askedAtOnce = 32
+const maxConcurrentQueries = 32
 
-// ask asks the nodes what they run, some at once: they answer when they like.
-func (t *Trial) ask(ctx context.Context, running Running) map[string]answer {
-	all := map[string]answer{}
+// fetchRunning fetches the nodes' running configs concurrently, because nodes may be slow to answer.
+func (t *Trial) fetchRunning(ctx context.Context, running RunningConfigFunc) map[string]runningConfig {
+	all := map[string]runningConfig{}
 	if running == nil {
 		return all
 	}
 
 	var mu sync.Mutex
 	var wait sync.WaitGroup
-	free := make(chan struct{}, askedAtOnce)
+	free := make(chan struct{}, maxConcurrentQueries)
 	for _, s := range t.servers {
-		if !s.was.IsNode() {
+		if !s.before.IsNode() {
 			continue
 		}
 		free <- struct{}{}
 		wait.Go(func() {
 			defer func() { <-free }()
-			var a answer
-			a.config, a.err = running(ctx, *s.was)
+			var a runningConfig
+			a.config, a.err = running(ctx, *s.before)
 			mu.Lock()
 			defer mu.Unlock()
-			all[s.was.ID] = a
+			all[s.before.ID] = a
 		})
 	}
 	wait.Wait()
@@ -280,23 +276,23 @@ func (t *Trial) ask(ctx context.Context, running Running) map[string]answer {
 	return all
 }
 
-func (t *Trial) compare(ctx context.Context, s tried, node answer) (c compared) {
-	after := t.after.judge(ctx, t.by.Renderer, s.is)
+func (t *Trial) compareServer(ctx context.Context, s trialServer, node runningConfig) (c serverComparison) {
+	after := t.after.renderAndCheck(ctx, t.owner.Renderer, s.after)
 	if after.err != nil {
-		return compared{broken: after.err}
+		return serverComparison{broken: after.err}
 	}
-	if err := t.newRefusal(ctx, s, after.refusals); err != nil {
-		return compared{broken: err}
+	if err := t.introducedRefusal(ctx, s, after.refusals); err != nil {
+		return serverComparison{broken: err}
 	}
 
-	before, from := t.compareWith(ctx, s, node)
-	c.from, c.silent, c.against = from, node.err, after.objections()
+	before, from := t.baselineFor(ctx, s, node)
+	c.from, c.unreachable, c.warnings = from, node.err, after.allWarnings()
 	if from == FromRunning {
 		if after.YAML, c.broken = diff.PreserveInstall(before, after.YAML, after.Input.Variables["hostname"]); c.broken != nil {
 			return c
 		}
 	}
-	if c.diff, c.broken = diff.Compare(before, after.YAML, t.by.Renderer.fingerprints); c.broken != nil {
+	if c.diff, c.broken = diff.Compare(before, after.YAML, t.owner.Renderer.fingerprintKey); c.broken != nil {
 		return c
 	}
 
@@ -305,38 +301,38 @@ func (t *Trial) compare(ctx context.Context, s tried, node answer) (c compared) 
 		return c
 	}
 	if from == FromRunning && !c.diff.Empty() {
-		made, err := t.by.Renderer.Cache.Explain(after.Input)
+		made, err := t.owner.Renderer.Cache.Explain(after.Input)
 		if err != nil {
-			return compared{broken: err}
+			return serverComparison{broken: err}
 		}
-		sayWho(c.diff, made)
+		annotateOrigins(c.diff, made)
 	}
 	if from == FromRecords {
-		if c.diff.Fatal, c.broken = t.fatal(ctx, s, before, after.YAML); c.broken != nil {
+		if c.diff.Fatal, c.broken = t.volumeLossReason(ctx, s, before, after.YAML); c.broken != nil {
 			return c
 		}
 	} else if !staysNode(s) {
-		c.diff.Fatal = "" // it has nothing yet, or will have nothing left
+		c.diff.Fatal = "" // it has no data yet, or will be wiped anyway
 	}
 
 	if c.diff.Fatal != "" && from == FromRecords && !t.nextInstall {
-		return compared{broken: deadly(*s.was, c.diff.Fatal)} // as a save would
+		return serverComparison{broken: fatalChangeError(*s.before, c.diff.Fatal)} // a save would fail the same way
 	}
-	c.verdict, c.broken = diff.Predict(c.diff, after.Input.TalosVersion)
+	c.prediction, c.broken = diff.Predict(c.diff, after.Input.TalosVersion)
 	return c
 }
 
-// compareWith is what a plan compares with: nothing where the records give nothing that works.
-func (t *Trial) compareWith(ctx context.Context, s tried, node answer) ([]byte, From) {
+// baselineFor returns the config to compare with. It is FromNothing if the current records yield no valid config.
+func (t *Trial) baselineFor(ctx context.Context, s trialServer, node runningConfig) ([]byte, Baseline) {
 	if node.err == nil && node.config != nil {
 		return node.config, FromRunning
 	}
-	if !s.was.Assignment.Assigned() || s.was.Assignment.Draft {
+	if !s.before.Assignment.Assigned() || s.before.Assignment.Draft {
 		return nil, FromNothing
 	}
-	made, err := t.before.compose(*s.was)
+	made, err := t.before.collectInput(*s.before)
 	if err == nil {
-		made.YAML, err = t.by.Renderer.render(ctx, made.Input)
+		made.YAML, err = t.owner.Renderer.render(ctx, made.Input)
 	}
 	if err != nil {
 		return nil, FromNothing
@@ -344,24 +340,24 @@ func (t *Trial) compareWith(ctx context.Context, s tried, node answer) ([]byte, 
 	return made.YAML, FromRecords
 }
 
-// assemble puts servers with the same change together.
-func assemble(t *Trial, all []compared) (p Plan, err error) {
+// buildPlan groups servers with identical changes.
+func buildPlan(t *Trial, all []serverComparison) (p Plan, err error) {
 	groups := map[string]int{}
-	var broken, silent, warned findings
+	var broken, silent, warned serverErrors
 	for i, c := range all {
-		if c.silent != nil {
-			silent.add(t.servers[i], c.silent)
+		if c.unreachable != nil {
+			silent.add(t.servers[i], c.unreachable)
 		}
-		warned.add(t.servers[i], c.against...)
+		warned.add(t.servers[i], c.warnings...)
 		switch {
 		case c.broken != nil:
 			broken.add(t.servers[i], c.broken)
 			continue
-		case c.diff.Empty() && (c.verdict == nil || len(c.verdict.Outcomes) == 0):
+		case c.diff.Empty() && (c.prediction == nil || len(c.prediction.Outcomes) == 0):
 			p.Unchanged = append(p.Unchanged, c.server)
 			continue
 		}
-		g := PlanGroup{From: c.from, Diff: c.diff, Verdict: c.verdict}
+		g := PlanGroup{From: c.from, Diff: c.diff, Prediction: c.prediction}
 		key, err := json.Marshal(g)
 		if err != nil {
 			return p, err
@@ -374,7 +370,7 @@ func assemble(t *Trial, all []compared) (p Plan, err error) {
 		p.Groups[k].Servers = append(p.Groups[k].Servers, c.server)
 	}
 
-	p.Broken, p.Silent, p.Warnings = broken.group(t), silent.group(t), warned.group(t)
+	p.Broken, p.Unreachable, p.Warnings = broken.grouped(t), silent.grouped(t), warned.grouped(t)
 	byName := func(a, b PlanServer) int {
 		return cmp.Or(fleet.CompareNames(a.Name, b.Name), strings.Compare(a.ID, b.ID))
 	}
@@ -389,13 +385,13 @@ func assemble(t *Trial, all []compared) (p Plan, err error) {
 	return p, nil
 }
 
-// DiffServers says what the machine configs of two servers differ in.
+// DiffServers compares the machine configs of two servers.
 func (ls *Layers) DiffServers(ctx context.Context, a, b string) (*diff.Diff, error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	t := ls.try(now, "")
+	t := ls.newTrial(snap, "")
 	var texts [2][]byte
 	var clusters [2]fleet.Cluster
 	for i, ref := range []string{a, b} {
@@ -403,18 +399,18 @@ func (ls *Layers) DiffServers(ctx context.Context, a, b string) (*diff.Diff, err
 		if err != nil {
 			return nil, err
 		}
-		t.setServer(s, s)
-		made, err := now.compose(s)
+		t.stageServer(s, s)
+		made, err := snap.collectInput(s)
 		if err == nil {
 			made.YAML, err = ls.Renderer.render(ctx, made.Input)
 		}
 		if err != nil {
-			return nil, t.hideAll(err)
+			return nil, t.redactErrorAll(err)
 		}
 		texts[i], clusters[i] = made.YAML, made.Cluster
 	}
 
-	d, err := diff.Compare(texts[0], texts[1], ls.Renderer.fingerprints)
+	d, err := diff.Compare(texts[0], texts[1], ls.Renderer.fingerprintKey)
 	if err == nil {
 		redact.Diff(t.redactor(clusters[0]), d)
 		redact.Diff(t.redactor(clusters[1]), d)

@@ -20,8 +20,7 @@ func layerChange(ref patches.LayerRef, all ...fleet.Patch) patches.Change {
 	return patches.Change{Layers: []patches.LayerChange{{LayerRef: ref, Contents: fleet.Contents{Patches: all}}}}
 }
 
-// groups says in words what a plan changes.
-func groups(p patches.Plan) (all []string) {
+func describeGroups(p patches.Plan) (all []string) {
 	for _, g := range p.Groups {
 		var names, changes []string
 		for _, s := range g.Servers {
@@ -33,8 +32,8 @@ func groups(p patches.Plan) (all []string) {
 			}
 		}
 		effect := "nothing"
-		if g.Verdict != nil {
-			effect = string(g.Verdict.Effect)
+		if g.Prediction != nil {
+			effect = string(g.Prediction.Effect)
 		}
 		all = append(all, fmt.Sprintf("%s from %s: %s, %s", strings.Join(names, " "), g.From, strings.Join(changes, " "), effect))
 	}
@@ -47,11 +46,11 @@ func TestAPlanSaysWhatAChangeDoesToWhichServers(t *testing.T) {
 	l.RentServers(t, "control-plane-1", "worker-1", "worker-2", "worker-3", "spare")
 	l.AddCluster(t, "prod", "control-plane-1", "worker-1", "worker-2", "worker-3")
 	ctx := t.Context()
-	l.set(t, onServer("worker-3"), fleet.Patch{Name: "own", Text: sysctl("vm.a", "own")})
-	l.set(t, onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "2")})
+	l.setPatches(t, onServer("worker-3"), fleet.Patch{Name: "own", Text: sysctl("vm.a", "own")})
+	l.setPatches(t, onServer("worker-2"), fleet.Patch{Name: "own", Text: sysctl("vm.b", "2")})
 
 	p := ok(l.Plan(ctx, layerChange(onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1"), Role: fleet.Worker}), patches.PlanOptions{}))(t)
-	got := strings.Join(groups(p), "\n")
+	got := strings.Join(describeGroups(p), "\n")
 	if len(p.Groups) != 1 || !strings.HasPrefix(got, `worker-1 worker-2 from records: `) || !strings.Contains(got, "vm.a") || !strings.HasSuffix(got, ", immediate") {
 		t.Errorf("plan:\n%s", got)
 	}
@@ -68,21 +67,21 @@ func TestAPlanSaysWhatAChangeDoesToWhichServers(t *testing.T) {
 	}
 	p = ok(l.Plan(ctx, patches.Change{Cluster: ok(l.PreviewClusterChange(ctx, "prod", client.ClusterChange{KubernetesVersion: ptr("v1.36.0")}))(t)}, patches.PlanOptions{}))(t)
 	if len(p.Groups) != 2 || len(p.Groups[0].Servers) != 3 || len(p.Groups[1].Servers) != 1 {
-		t.Errorf("a version: %s", groups(p))
+		t.Errorf("a version: %s", describeGroups(p))
 	}
 	assigned := ok(l.PreviewAssign(ctx, "spare", client.AssignmentChange{Cluster: ptr("prod"), Patch: ptr(sysctl("vm.x", "1"))}))(t)
 	p = ok(l.Plan(ctx, patches.Change{Servers: []patches.ServerChange{assigned}}, patches.PlanOptions{}))(t)
-	if len(p.Groups) != 1 || p.Groups[0].From != patches.FromNothing || p.Groups[0].Verdict != nil || !strings.Contains(groups(p)[0], "vm.x") {
-		t.Errorf("a new server: %s", groups(p))
+	if len(p.Groups) != 1 || p.Groups[0].From != patches.FromNothing || p.Groups[0].Prediction != nil || !strings.Contains(describeGroups(p)[0], "vm.x") {
+		t.Errorf("a new server: %s", describeGroups(p))
 	}
 	p = ok(l.Plan(ctx, patches.Change{}, patches.PlanOptions{}))(t)
 	if len(p.Unchanged) != 4 || len(p.Groups) != 0 {
 		t.Errorf("nothing changes: %+v", p)
 	}
-	ok(l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{{Name: "d", Text: sysctl("vm.d", "1")}}}, patches.Save{Draft: true}))(t)
+	ok(l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{{Name: "d", Text: sysctl("vm.d", "1")}}}, patches.SaveOptions{Draft: true}))(t)
 	p = ok(l.Plan(ctx, patches.Change{Publish: []patches.LayerRef{onCluster("prod")}}, patches.PlanOptions{Servers: []string{"worker-1"}}))(t)
-	if len(p.Groups) != 1 || len(p.Groups[0].Servers) != 1 || !strings.Contains(groups(p)[0], "vm.d") {
-		t.Errorf("a draft, for one server: %s", groups(p))
+	if len(p.Groups) != 1 || len(p.Groups[0].Servers) != 1 || !strings.Contains(describeGroups(p)[0], "vm.d") {
+		t.Errorf("a draft, for one server: %s", describeGroups(p))
 	}
 	d := ok(l.DiffServers(ctx, "worker-1", "worker-2"))(t)
 	if text := fmt.Sprint(d.Documents); !strings.Contains(text, "vm.b") || !strings.Contains(text, "worker-2") || strings.Contains(text, "token") {
@@ -103,7 +102,7 @@ func TestAPlanComparesWithWhatNodesRun(t *testing.T) {
 	runs := []byte(l.MachineConfigYAML(t, "worker-1"))
 	l.SetServerState(t, "worker-1", fleet.Ready)
 	l.SetServerState(t, "worker-2", fleet.Ready)
-	l.set(t, onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
+	l.setPatches(t, onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")})
 	asked := make(chan string, 9)
 	p := ok(l.Plan(ctx, patches.Change{}, patches.PlanOptions{Running: func(_ context.Context, s fleet.Server) ([]byte, error) {
 		asked <- s.Name
@@ -116,17 +115,17 @@ func TestAPlanComparesWithWhatNodesRun(t *testing.T) {
 	if len(asked) != 2 {
 		t.Errorf("%d servers were asked; worker-3 is no node", len(asked))
 	}
-	if len(p.Groups) != 1 || p.Groups[0].From != patches.FromRunning || p.Groups[0].Servers[0].Name != "worker-1" || !p.Groups[0].Servers[0].Node || !strings.Contains(groups(p)[0], "vm.a") {
-		t.Errorf("groups %s", groups(p))
+	if len(p.Groups) != 1 || p.Groups[0].From != patches.FromRunning || p.Groups[0].Servers[0].Name != "worker-1" || !p.Groups[0].Servers[0].IsNode || !strings.Contains(describeGroups(p)[0], "vm.a") {
+		t.Errorf("groups %s", describeGroups(p))
 	}
 
-	if len(p.Silent) != 1 || p.Silent[0].Servers[0] != "worker-2" || !strings.Contains(p.Silent[0].Reason, "does not answer") || len(p.Unchanged) != 2 {
-		t.Errorf("silent %+v, unchanged %+v", p.Silent, p.Unchanged)
+	if len(p.Unreachable) != 1 || p.Unreachable[0].Servers[0] != "worker-2" || !strings.Contains(p.Unreachable[0].Reason, "does not answer") || len(p.Unchanged) != 2 {
+		t.Errorf("silent %+v, unchanged %+v", p.Unreachable, p.Unchanged)
 	}
 }
 
-// secretsOf lists every secret of a bundle: each text of it that is long enough to be one.
-func secretsOf(t *testing.T, bundle []byte) (all []string) {
+// bundleSecrets returns every string in a bundle that is long enough to be a secret.
+func bundleSecrets(t *testing.T, bundle []byte) (all []string) {
 	t.Helper()
 	var n yaml.Node
 	must(t, yaml.Unmarshal(bundle, &n))
@@ -137,7 +136,7 @@ func secretsOf(t *testing.T, bundle []byte) (all []string) {
 		}
 		for i, c := range n.Content {
 			if n.Kind == yaml.MappingNode && i%2 == 0 {
-				continue // a key
+				continue // a map key
 			}
 			if n.Kind == yaml.MappingNode {
 				name = n.Content[i-1].Value
@@ -153,7 +152,7 @@ func secretsOf(t *testing.T, bundle []byte) (all []string) {
 	return all
 }
 
-func TestNoSecretOfTheBundleIsSaid(t *testing.T) {
+func TestNoOutputContainsABundleSecret(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1")
@@ -163,51 +162,51 @@ func TestNoSecretOfTheBundleIsSaid(t *testing.T) {
 	keep := func(what string, v any, err error) {
 		if err != nil {
 			v = []any{err.Error(), fleet.HintOf(err)}
-			if b, yes := errors.AsType[*patches.Breaks](err); yes {
+			if b, yes := errors.AsType[*patches.BrokenServersError](err); yes {
 				v = []any{v, b.Error(), b}
 			}
 		}
 		text := ok(json.Marshal(v))(t)
 		said = append(said, what+": "+string(text))
 	}
-	all := secretsOf(t, c.Secrets)
+	all := bundleSecrets(t, c.Secrets)
 	for i, secret := range all {
 		quoted := string(ok(json.Marshal(secret))(t))
 		for j, text := range []string{
-			"machine: {sysctls: {vm.secret: " + quoted + "}}\n",          // where none belongs, but well
-			"machine: {sysctls: {vm.secret: [" + quoted + "]}}\n",        // of a wrong type
-			"machine: {" + quoted + ": 1}\n",                             // as a key that nobody knows
-			"machine: {install: {wipe: " + quoted + "}}\n",               // of another wrong type
+			"machine: {sysctls: {vm.secret: " + quoted + "}}\n",          // valid, but in a non-secret field
+			"machine: {sysctls: {vm.secret: [" + quoted + "]}}\n",        // wrong type
+			"machine: {" + quoted + ": 1}\n",                             // unknown key
+			"machine: {install: {wipe: " + quoted + "}}\n",               // another wrong type
 			"[{op: replace, path: /nowhere/x, value: " + quoted + "}]\n", // a JSON patch without a target
 			"machine: [" + quoted + "\n",                                 // not YAML
-			"machine: {sysctls: {vm.secret: ${" + strings.Repeat("x", 3) + "}}} # " + strings.ReplaceAll(secret, "\n", " ") + "\n", // a comment of a patch with an unknown variable
-			"cluster: {token: " + quoted + "}\n", // where it belongs
+			"machine: {sysctls: {vm.secret: ${" + strings.Repeat("x", 3) + "}}} # " + strings.ReplaceAll(secret, "\n", " ") + "\n", // in a comment of a patch with an unknown variable
+			"cluster: {token: " + quoted + "}\n", // in its proper field
 		} {
 			if i > 2 && j > 1 && j != i%8 {
-				continue // each kind of mistake with some secrets, each secret with some mistakes
+				continue // sample the combinations of mistakes and secrets
 			}
 			patch := fleet.Patch{Name: "p", Text: text}
 			ref := onCluster("prod")
 			p, err := l.Plan(ctx, layerChange(ref, patch), patches.PlanOptions{})
 			keep("plan", p, err)
-			_, err = l.SetLayer(ctx, "test", ref, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.Save{Why: "because of " + secret})
+			_, err = l.SetLayer(ctx, "test", ref, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.SaveOptions{Reason: "because of " + secret})
 			keep("save", nil, err)
-			_, err = l.SetLayer(ctx, "test", ref, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.Save{Draft: true, Why: "draft of " + secret})
+			_, err = l.SetLayer(ctx, "test", ref, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.SaveOptions{Draft: true, Reason: "draft of " + secret})
 			keep("draft", nil, err)
 			d, err := l.DiffRevisions(ctx, ref, "current", "draft")
 			keep("difference", d, err)
-			_, err = l.Publish(ctx, "test", ref, patches.Save{Why: secret})
+			_, err = l.Publish(ctx, "test", ref, patches.SaveOptions{Reason: secret})
 			keep("publish", nil, err)
 			_, err = l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text})
 			keep("assign", nil, err)
-			_, err = l.SaveConfigAs(ctx, "test", fleet.Config{Name: fmt.Sprintf("c-%d-%d", i, j), Contents: fleet.Contents{Patches: []fleet.Patch{patch}}}, patches.Save{Why: secret})
+			_, err = l.SaveConfigWithOptions(ctx, "test", fleet.Config{Name: fmt.Sprintf("c-%d-%d", i, j), Contents: fleet.Contents{Patches: []fleet.Patch{patch}}}, patches.SaveOptions{Reason: secret})
 			keep("config", nil, err)
 			b, err := l.Blame(ctx, ref)
 			keep("blame", b, err)
-			ok(l.SetLayer(ctx, "test", ref, fleet.Contents{}, patches.Save{}))(t)
-			ok(l.SetLayer(ctx, "test", onServer("worker-1"), fleet.Contents{}, patches.Save{}))(t)
+			ok(l.SetLayer(ctx, "test", ref, fleet.Contents{}, patches.SaveOptions{}))(t)
+			ok(l.SetLayer(ctx, "test", onServer("worker-1"), fleet.Contents{}, patches.SaveOptions{}))(t)
 		}
-		_, err := l.SetVariable(ctx, "test", onCluster("prod"), "pool", secret, patches.Save{Why: secret})
+		_, err := l.SetVariable(ctx, "test", onCluster("prod"), "pool", secret, patches.SaveOptions{Reason: secret})
 		keep("variable", nil, err)
 		p, err := l.Plan(ctx, layerChange(onRole("prod", fleet.Worker), fleet.Patch{Name: "p", Text: "machine: {sysctls: {vm.pool: \"${pool}\"}, install: {wipe: \"${pool}\"}}"}), patches.PlanOptions{})
 		keep("plan with a variable", p, err)

@@ -6,32 +6,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Prepared are new contents of a layer that were worked out from what it holds, and are not saved yet.
-type Prepared struct {
-	// Parts are what belongs to the contents and no patch can say. They go into a schematic first: an image with more in it than a
-	// config asks for does no harm, one that lacks something may.
-	Parts fleet.Customization
+// PreparedEdit holds new contents for a layer that were derived from its current contents and are not saved yet.
+type PreparedEdit struct {
+	// SchematicParts holds the parts that no patch can express. Add them to a schematic before saving: an image with extra parts
+	// is harmless, but a missing part may not be.
+	SchematicParts fleet.Customization
 
 	ref            LayerRef
 	base, contents fleet.Contents
-	refusal        error // why they must not be saved
+	refusal        error // why the edit must not be saved
 }
 
-// CheckPrepared refuses what SavePrepared would refuse.
-func (ls *Layers) CheckPrepared(ctx context.Context, p *Prepared, save Save) error {
+// CheckPrepared returns the error that SavePrepared would return, without saving.
+func (ls *Layers) CheckPrepared(ctx context.Context, p *PreparedEdit, save SaveOptions) error {
 	if p.refusal != nil {
 		return p.refusal
 	}
-	return ls.wouldSave(ctx, p.ref, p.contents, save)
+	return ls.dryRunSave(ctx, p.ref, p.contents, save)
 }
 
-// SavePrepared saves the contents, unless the layer was changed since they were worked out.
-func (ls *Layers) SavePrepared(ctx context.Context, actor string, p *Prepared, save Save) (fleet.Layer, error) {
+// SavePrepared saves the contents, unless the layer has changed since they were prepared.
+func (ls *Layers) SavePrepared(ctx context.Context, actor string, p *PreparedEdit, save SaveOptions) (fleet.Layer, error) {
 	if p.refusal != nil {
 		return fleet.Layer{}, p.refusal
 	}
 	return ls.EditLayer(ctx, actor, p.ref, save, func(is *fleet.Contents) error {
-		if changesOf(p.base, *is) != "" {
+		if summarizeChanges(p.base, *is) != "" {
 			return fleet.Errorf(fleet.Conflict, "%s %s was changed by somebody else meanwhile", p.ref.Scope, p.ref.Owner).WithHint("try again")
 		}
 		*is = p.contents

@@ -11,25 +11,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Preview is the machine config that a server would get, and where each line of it comes from. It holds no secrets.
+// Preview is the machine config that a server would get, with the origin of each line. It contains no secrets.
 type Preview struct {
 	Server       fleet.Server
 	Cluster      fleet.Cluster
 	TalosVersion string
 	YAML         string
-	Lines        []string // who set line i+1: the name of a patch, of one of our own, or "" for what Talos generates
-	Idle         []string // patches that change nothing
+	LineOrigins  []string // element i names the patch that set line i+1; "" if Talos generated it
+	NoOpPatches  []string
 	Removed      []machineconfig.Origin
-	Warnings     []error // what speaks against it
+	Warnings     []error
 }
 
-// Preview makes the machine config that a server would get after a change, which is written nowhere.
+// Preview renders the machine config that a server would get after a change, without saving the change.
 func (ls *Layers) Preview(ctx context.Context, c Change, server string) (p Preview, err error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return p, err
 	}
-	t, err := ls.tryChange(ctx, now, c)
+	t, err := ls.trialForChange(ctx, snap, c)
 	if err != nil {
 		return p, err
 	}
@@ -37,38 +37,38 @@ func (ls *Layers) Preview(ctx context.Context, c Change, server string) (p Previ
 	if p.Server, err = ls.Store.Server(ctx, server); err != nil {
 		return p, err
 	}
-	t.setServer(p.Server, p.Server)
-	made, err := t.after.compose(p.Server)
+	t.stageServer(p.Server, p.Server)
+	made, err := t.after.collectInput(p.Server)
 	if err != nil {
-		return p, t.hideAll(err)
+		return p, t.redactErrorAll(err)
 	}
 
 	e, err := machineconfig.Explain(made.Input)
 	if err != nil {
-		return p, t.hideAll(err)
+		return p, t.redactErrorAll(err)
 	}
 	text, lines, err := e.Redacted()
 	if err != nil {
 		return p, err
 	}
 
-	hidden := t.redactor(made.Cluster)
-	p.Cluster, p.TalosVersion, p.Lines, p.Idle, p.Removed = made.Cluster, made.Input.TalosVersion, lines, e.NoOpPatches, e.Removed
-	p.YAML = redact.Text(hidden, string(redact.Config(e.YAML, text)))
-	p.Warnings = t.after.allWarnings(ctx, ls.Renderer, &p.Server, e, hidden)
+	redactor := t.redactor(made.Cluster)
+	p.Cluster, p.TalosVersion, p.LineOrigins, p.NoOpPatches, p.Removed = made.Cluster, made.Input.TalosVersion, lines, e.NoOpPatches, e.Removed
+	p.YAML = redact.Text(redactor, string(redact.Config(e.YAML, text)))
+	p.Warnings = t.after.allWarnings(ctx, ls.Renderer, &p.Server, e, redactor)
 	return p, nil
 }
 
-// VariableValue is a variable as a server has it.
+// VariableValue is a variable with its value for one server.
 type VariableValue struct {
-	Name, Value string // the value of a secret is diff.Secret; "" is none
-	Means       string // of a built-in one
-	By          string // the layer that sets it, as "config base"; "" for a built-in one
+	Name, Value string // Value is diff.Secret for a secret, and empty if unset
+	Description string // for built-in variables only
+	SetBy       string // the layer, such as "config base"; empty if built in
 }
 
-// Variables lists the variables of an assigned server: the built-in ones, then the own ones of its layers by name.
+// Variables returns the variables of an assigned server: first the built-in variables, then those of its layers by name.
 func (ls *Layers) Variables(ctx context.Context, server string) ([]VariableValue, error) {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -77,64 +77,64 @@ func (ls *Layers) Variables(ctx context.Context, server string) ([]VariableValue
 		return nil, err
 	}
 
-	made, err := now.compose(s)
+	made, err := snap.collectInput(s)
 	if err != nil {
-		return nil, ls.try(now, "").hideAll(err)
+		return nil, ls.newTrial(snap, "").redactErrorAll(err)
 	}
 	shown := fleet.Contents{Variables: maps.Clone(map[string]string(made.Input.Variables))}
-	now.hide(&shown)
+	snap.redactContents(&shown)
 	var all []VariableValue
 	for _, v := range machineconfig.BuiltInVariables() {
-		all = append(all, VariableValue{Name: v.Name, Value: shown.Variables[v.Name], Means: v.Description})
+		all = append(all, VariableValue{Name: v.Name, Value: shown.Variables[v.Name], Description: v.Description})
 	}
 
 	by := map[string]string{}
-	for _, l := range now.layersOf(&made, s) {
+	for _, l := range snap.layersOf(&made, s) {
 		for name := range l.contents.Variables {
 			by[name] = l.ref.String()
 		}
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(by)) {
-		all = append(all, VariableValue{Name: name, Value: shown.Variables[name], By: by[name]})
+		all = append(all, VariableValue{Name: name, Value: shown.Variables[name], SetBy: by[name]})
 	}
 	return all, nil
 }
 
-// Users lists the servers that a layer is a part of, by name; those that are only meant to be, too. With them come the
-// versions of TalosVersions.
-func (ls *Layers) Users(ctx context.Context, ref LayerRef) (users []fleet.Server, versions []string, err error) {
-	now, of, err := ls.locate(ctx, ref)
+// ServersUsing returns the servers that use a layer, including draft assignments, sorted by name. It also returns the result of
+// TalosVersions.
+func (ls *Layers) ServersUsing(ctx context.Context, ref LayerRef) (users []fleet.Server, versions []string, err error) {
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return nil, nil, err
 	}
-	users, err = ls.usersOf(ctx, now, of)
-	return users, now.versionsOf(of, users), err
+	users, err = ls.serversUsing(ctx, snap, layer)
+	return users, snap.formVersions(layer, users), err
 }
 
-// TalosVersions are those in whose form the clusters have their configs that a layer is used in, the oldest first; the newest that this program knows
-// where it is used in none.
+// TalosVersions returns the config forms of the clusters that use a layer, oldest first. For an unused layer, it returns the
+// newest version that this program knows.
 func (ls *Layers) TalosVersions(ctx context.Context, ref LayerRef) ([]string, error) {
-	now, of, err := ls.locate(ctx, ref)
+	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	users, err := ls.usersOf(ctx, now, of)
-	return now.versionsOf(of, users), err
+	users, err := ls.serversUsing(ctx, snap, layer)
+	return snap.formVersions(layer, users), err
 }
 
-// versionsOf are the Talos versions in whose form a layer is written: those of the clusters that it is used in.
-func (n *snapshot) versionsOf(of target, users []fleet.Server) []string {
+// formVersions implements TalosVersions.
+func (n *snapshot) formVersions(layer resolvedLayer, users []fleet.Server) []string {
 	used := map[string]bool{}
-	if of.cluster.ID != "" {
-		used[of.cluster.ConfigFormVersion()] = true
+	if layer.cluster.ID != "" {
+		used[layer.cluster.ConfigFormVersion()] = true
 	}
 	for _, s := range users {
 		used[n.Clusters[s.Assignment.ClusterID].ConfigFormVersion()] = true
 	}
 
 	for _, c := range n.Clusters {
-		if of.scope == fleet.ScopeConfig && c.ConfigID == of.id {
+		if layer.scope == fleet.ScopeConfig && c.ConfigID == layer.id {
 			used[c.ConfigFormVersion()] = true
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// A recipe that is used again changes the text of its patch. For whom the patch is, and whether it is on, somebody may have set since.
+// The user may have changed the patch's filters or disabled it since the first use.
 func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -19,8 +19,8 @@ func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 	ctx, ref := t.Context(), onCluster("prod")
 	use := func(name string, with recipe.Params) (fleet.Patch, []string) {
 		t.Helper()
-		used := ok(l.UseRecipe(ctx, ref, patches.RecipeUse{Recipe: name, Parameters: with}, patches.Save{}))(t)
-		saved := ok(l.SavePrepared(ctx, "test", used.Prepared, patches.Save{}))(t)
+		used := ok(l.PrepareRecipe(ctx, ref, patches.RecipeUse{Recipe: name, Parameters: with}, patches.SaveOptions{}))(t)
+		saved := ok(l.SavePrepared(ctx, "test", used.Prepared, patches.SaveOptions{}))(t)
 		return saved.Patches[saved.PatchIndex(name)], used.Notes
 	}
 	sysctls := func(value string) recipe.Params {
@@ -29,7 +29,7 @@ func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 
 	p, _ := use("sysctls", sysctls("262144"))
 	p.Role, p.Architecture, p.Provider, p.Off = fleet.Worker, fleet.AMD64, fleet.HetznerRobot, true
-	ok(l.UpdatePatch(ctx, "test", ref, "sysctls", func(was *fleet.Patch) { *was = p }, patches.Save{}))(t)
+	ok(l.UpdatePatch(ctx, "test", ref, "sysctls", func(was *fleet.Patch) { *was = p }, patches.SaveOptions{}))(t)
 	again, notes := use("sysctls", sysctls("524288"))
 	if !strings.Contains(again.Text, "524288") {
 		t.Errorf("the text stays: %s", again.Text)
@@ -41,7 +41,7 @@ func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 		t.Errorf("nobody hears that it is off: %q", notes)
 	}
 
-	// What the recipe itself limits, it can have for all again.
+	// A role filter that the recipe set itself can be lifted again.
 	labels := map[string]any{"example.com/rack": "a"}
 	if p, _ := use("node-labels", recipe.Params{"labels": labels, "control_planes": true}); p.Role != fleet.ControlPlane {
 		t.Errorf("for control planes: %+v", p)

@@ -17,54 +17,54 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Renderer makes machine configs from the records. There is one for the whole program, so that all share what it
-// keeps: the records but the servers, for as long as the store says that nothing changed, and what was rendered, by the
-// hash of every input. Neither is ever stale.
+// Renderer renders machine configs from the records. The program has only one, so that all users share its caches. It caches all
+// records except servers until the store's version changes, and rendered configs by the hash of their input. Neither cache is
+// ever stale.
 type Renderer struct {
 	Store   *store.Store
 	Factory *imagefactory.Client
 	Cache   *machineconfig.Cache
-	// Observe asks a node for what its configs are judged by, and records it; nil: the records are believed.
+	// Observe queries a node for the facts that configs are checked against, and records them. If it is nil, the records are trusted.
 	Observe func(ctx context.Context, s fleet.Server) (fleet.Observed, error)
 
-	// fingerprints is what makes fingerprints of secrets in plans: one sees that two are the same, and no more.
-	fingerprints []byte
+	// fingerprintKey is the key for the fingerprints of secrets in plans, which reveal only whether two secrets are equal.
+	fingerprintKey []byte
 
-	mu   sync.Mutex
-	last *snapshot
+	mu     sync.Mutex
+	cached *snapshot
 }
 
-// RenderedBytes is how much of rendered configs a program keeps: those of some ten thousand machines.
-const RenderedBytes = 256 << 20
+// DefaultCacheBytes is enough for the rendered configs of about ten thousand servers.
+const DefaultCacheBytes = 256 << 20
 
-// NewRenderer makes a renderer that keeps so many bytes of rendered configs at most.
-func NewRenderer(st *store.Store, factory *imagefactory.Client, bytes int64) *Renderer {
+// NewRenderer returns a renderer that caches at most cacheBytes of rendered configs.
+func NewRenderer(st *store.Store, factory *imagefactory.Client, cacheBytes int64) *Renderer {
 	key := make([]byte, 32)
-	_, _ = rand.Read(key) // it never fails
-	return &Renderer{Store: st, Factory: factory, Cache: machineconfig.NewCache(bytes), fingerprints: key}
+	_, _ = rand.Read(key) // never fails
+	return &Renderer{Store: st, Factory: factory, Cache: machineconfig.NewCache(cacheBytes), fingerprintKey: key}
 }
 
-// Made is a machine config with what it was made from.
-type Made struct {
+// ServerConfig is a server's machine config with its inputs.
+type ServerConfig struct {
 	Cluster   fleet.Cluster
-	Config    fleet.Config    // zero: none
-	Schematic fleet.Schematic // zero: the plain one
+	Config    fleet.Config    // zero if none
+	Schematic fleet.Schematic // zero for the default schematic
 	Input     machineconfig.Input
-	YAML      []byte // holds secrets; shared: do not change it
+	YAML      []byte // contains secrets; shared, so do not modify
 }
 
-// Compose gathers what the machine config of an assigned server is made of by the records as they are now, without making it.
-func (r *Renderer) Compose(ctx context.Context, s fleet.Server) (Made, error) {
-	now, _, err := r.now(ctx)
+// CollectInput gathers the inputs of an assigned server's machine config from the current records, without rendering it.
+func (r *Renderer) CollectInput(ctx context.Context, s fleet.Server) (ServerConfig, error) {
+	snap, _, err := r.currentSnapshot(ctx)
 	if err != nil {
-		return Made{}, err
+		return ServerConfig{}, err
 	}
-	return now.compose(s)
+	return snap.collectInput(s)
 }
 
-// MachineConfig makes the machine config of an assigned server from the records as they are now.
-func (r *Renderer) MachineConfig(ctx context.Context, s fleet.Server) (Made, error) {
-	made, err := r.Compose(ctx, s)
+// MachineConfig renders an assigned server's machine config from the current records.
+func (r *Renderer) MachineConfig(ctx context.Context, s fleet.Server) (ServerConfig, error) {
+	made, err := r.CollectInput(ctx, s)
 	if err != nil {
 		return made, err
 	}
@@ -72,10 +72,10 @@ func (r *Renderer) MachineConfig(ctx context.Context, s fleet.Server) (Made, err
 	return made, err
 }
 
-// MachineConfigUnchecked is MachineConfig that accepts what a node would not work with. Earlier releases saved such patches, and a backup
-// must not fail on one.
-func (r *Renderer) MachineConfigUnchecked(ctx context.Context, s fleet.Server) (Made, error) {
-	made, err := r.Compose(ctx, s)
+// MachineConfigUnchecked is like MachineConfig, but accepts configs that would not work on a node. Earlier releases saved such
+// patches, and a backup must not fail on them.
+func (r *Renderer) MachineConfigUnchecked(ctx context.Context, s fleet.Server) (ServerConfig, error) {
+	made, err := r.CollectInput(ctx, s)
 	if err != nil {
 		return made, err
 	}
@@ -84,17 +84,17 @@ func (r *Renderer) MachineConfigUnchecked(ctx context.Context, s fleet.Server) (
 	return made, err
 }
 
-// Records are those of now, but for the servers.
+// Records returns the current records, except servers.
 func (r *Renderer) Records(ctx context.Context) (*store.Records, error) {
-	now, _, err := r.now(ctx)
+	snap, _, err := r.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return now.Records, nil
+	return snap.Records, nil
 }
 
-// NewestTalos is the newest version that both this program and the image factory know. While the factory does not answer, it is
-// ours.
+// NewestTalos returns the newest version that both this program and the image factory know. If the factory is unreachable, it
+// returns this program's newest.
 func (r *Renderer) NewestTalos(ctx context.Context) string {
 	version, err := r.Factory.LatestRelease(ctx, machineconfig.NewestTalos())
 	if err != nil {
@@ -107,53 +107,53 @@ func (r *Renderer) render(ctx context.Context, in machineconfig.Input) ([]byte, 
 	return r.Cache.RenderContext(ctx, in)
 }
 
-// render is that of the renderer, for a trial on these records.
+// render is like Renderer.render, but respects n.quick.
 func (n *snapshot) render(ctx context.Context, r *Renderer, in machineconfig.Input) ([]byte, error) {
-	if n.inHurry {
+	if n.quick {
 		return r.Cache.RenderQuick(in)
 	}
 	return r.render(ctx, in)
 }
 
-// now gives the records as they are now. The version is one at which they were so, for store.Edit: what is read of
-// servers afterwards is of that version or a later one.
-func (r *Renderer) now(ctx context.Context) (*snapshot, store.Version, error) {
+// currentSnapshot returns the current records, and their version for store.Edit. Servers read afterwards are at that version or
+// a later one.
+func (r *Renderer) currentSnapshot(ctx context.Context) (*snapshot, store.Version, error) {
 	version, err := r.Store.Version(ctx)
 	if err != nil {
 		return nil, version, err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.last == nil || r.last.Version.Records != version.Records {
+	if r.cached == nil || r.cached.Version.Records != version.Records {
 		var old *store.Records
-		if r.last != nil {
-			old = r.last.Records
+		if r.cached != nil {
+			old = r.cached.Records
 		}
 		all, err := r.Store.Records(ctx, old)
 		if err != nil {
 			return nil, version, err
 		}
-		r.last = r.snapshot(all)
+		r.cached = r.newSnapshot(all)
 	}
-	version.Records = r.last.Version.Records
-	return r.last, version, nil
+	version.Records = r.cached.Version.Records
+	return r.cached, version, nil
 }
 
-// snapshot is the records at one moment, and changes to try that are written nowhere yet.
+// snapshot holds the records at one moment, plus the unsaved changes of a trial.
 type snapshot struct {
 	*store.Records
-	factory *imagefactory.Client
-	images  map[string]image // what an installer is called, by schematic id; "" is the plain one
-	secrets *redact.Names    // variables whose values are secrets
-	bundles func() *diff.Redactor
+	factory         *imagefactory.Client
+	images          map[string]factorySchematic // factory IDs by our schematic ID; "" is the default schematic
+	secretVariables *redact.Names
+	clusterRedactor func() *diff.Redactor
 
-	inHurry bool // others wait: machineconfig.ErrUnexplained instead of a search for what is to blame
+	quick bool // a lock is held: return machineconfig.ErrNotDiagnosed instead of searching
 
-	// Of a trial:
+	// The remaining fields are set only in a trial.
 	changes  map[layerKey]fleet.Contents
 	clusters map[string]fleet.Cluster
-	vlan     int               // instead of the vSwitch's
-	defaults map[string]string // own variables that any layer overrides
+	vlan     int               // overrides the vSwitch's VLAN
+	defaults map[string]string // fallback variables, which any layer overrides
 }
 
 type layerKey struct {
@@ -161,27 +161,27 @@ type layerKey struct {
 	owner string
 }
 
-type image struct {
-	schematic string // id at the factory
-	err       error
+type factorySchematic struct {
+	id  string // the image factory's ID
+	err error
 }
 
-func (r *Renderer) snapshot(all *store.Records) *snapshot {
-	n := &snapshot{Records: all, factory: r.Factory, images: map[string]image{}}
-	n.images[""] = n.imageOf("")
+func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
+	n := &snapshot{Records: all, factory: r.Factory, images: map[string]factorySchematic{}}
+	n.images[""] = n.resolveSchematic("")
 	for id, s := range all.Schematics {
-		n.images[id] = n.imageOf(s.YAML)
+		n.images[id] = n.resolveSchematic(s.YAML)
 	}
-	n.secrets, n.bundles = redact.FindNames(n.allContents), sync.OnceValue(n.bundleRedactor)
+	n.secretVariables, n.clusterRedactor = redact.FindNames(n.allContents), sync.OnceValue(n.newClusterRedactor)
 	return n
 }
 
-func (n *snapshot) imageOf(yaml string) (i image) {
-	i.schematic, i.err = n.factory.SchematicID(yaml)
+func (n *snapshot) resolveSchematic(yaml string) (i factorySchematic) {
+	i.id, i.err = n.factory.SchematicID(yaml)
 	return i
 }
 
-// cluster finds a cluster, as it would be.
+// cluster returns a cluster, including staged changes.
 func (n *snapshot) cluster(id string) (fleet.Cluster, bool) {
 	if c, ok := n.clusters[id]; ok {
 		return c, true
@@ -190,7 +190,7 @@ func (n *snapshot) cluster(id string) (fleet.Cluster, bool) {
 	return c, ok
 }
 
-// contents are what a layer adds, as it would be.
+// contents returns a layer's contents, including staged changes.
 func (n *snapshot) contents(scope fleet.Scope, owner string) fleet.Contents {
 	if c, ok := n.changes[layerKey{scope, owner}]; ok {
 		return c
@@ -198,7 +198,7 @@ func (n *snapshot) contents(scope fleet.Scope, owner string) fleet.Contents {
 	return n.Layer(scope, owner).Contents
 }
 
-// allContents are those of all layers, as they would be, and of their drafts.
+// allContents returns the contents of all layers and drafts, including staged changes.
 func (n *snapshot) allContents() (all []fleet.Contents) {
 	for _, l := range n.Layers("") {
 		if draft, ok := n.ContentsOf(l.Draft); ok {
@@ -214,20 +214,20 @@ func (n *snapshot) allContents() (all []fleet.Contents) {
 	return all
 }
 
-// compose gathers everything a server's config is made from.
-func (n *snapshot) compose(s fleet.Server) (made Made, err error) {
+// collectInput gathers all inputs of a server's config.
+func (n *snapshot) collectInput(s fleet.Server) (made ServerConfig, err error) {
 	if !s.Assignment.Assigned() {
 		return made, fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
 			WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	}
 	var ok bool
 	if made.Cluster, ok = n.cluster(s.Assignment.ClusterID); !ok {
-		return made, gone(s, "cluster", s.Assignment.ClusterID)
+		return made, removedRecordError(s, "cluster", s.Assignment.ClusterID)
 	}
 
 	if id := cmp.Or(s.Assignment.ConfigID, made.Cluster.ConfigID); id != "" {
 		if made.Config, ok = n.Configs[id]; !ok {
-			return made, gone(s, "config", id)
+			return made, removedRecordError(s, "config", id)
 		}
 		made.Config.Contents = n.contents(fleet.ScopeConfig, id)
 	}
@@ -235,7 +235,7 @@ func (n *snapshot) compose(s fleet.Server) (made Made, err error) {
 	id := cmp.Or(s.Assignment.SchematicID, made.Cluster.SchematicID)
 	if id != "" {
 		if made.Schematic, ok = n.Schematics[id]; !ok {
-			return made, gone(s, "schematic", id)
+			return made, removedRecordError(s, "schematic", id)
 		}
 	}
 
@@ -243,36 +243,36 @@ func (n *snapshot) compose(s fleet.Server) (made Made, err error) {
 	if image.err != nil {
 		return made, image.err
 	}
-	if err := n.fill(&made, s); err != nil {
+	if err := n.fillInput(&made, s); err != nil {
 		return made, err
 	}
 
-	made.Input.FixedName = true // not in fill: a made-up server has no name to keep
+	made.Input.FixedName = true // not in fillInput: an example server has no name to preserve
 
-	// Upgrades use the schematic without our kernel argument: META and the argument are for the first boot only.
+	// Upgrades use the schematic without our kernel argument, because META and the argument only serve the first boot.
 	if made.Input.InstallImage == "" {
-		made.Input.InstallImage = n.factory.InstallerImage(image.schematic, made.Input.TalosVersion, "metal")
+		made.Input.InstallImage = n.factory.InstallerImage(image.id, made.Input.TalosVersion, "metal")
 	}
 	return made, nil
 }
 
-func gone(s fleet.Server, what, id string) error {
+func removedRecordError(s fleet.Server, what, id string) error {
 	return fleet.Errorf(fleet.Conflict, "server %s: somebody just removed its %s %s", s.Name, what, id).WithHint("try again")
 }
 
-// fill writes the input: what the records say, then the layers' patches in the order of their scopes.
-func (n *snapshot) fill(made *Made, s fleet.Server) error {
+// fillInput sets made.Input from the records, with the layers' patches in scope order.
+func (n *snapshot) fillInput(made *ServerConfig, s fleet.Server) error {
 	c := made.Cluster
 	in := machineconfig.Input{
 		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, AcceptedCAs: c.AcceptedSecrets,
-		TalosVersion: talosOf(c, &s), Form: formOf(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
+		TalosVersion: talosVersionFor(c, &s), Form: configFormFor(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
 		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
 		InstallImage: made.Config.InstallImage, KubeSpan: made.Config.KubeSpan,
 		PatchSources: map[string]fleet.PatchLocation{},
 	}
 
-	// What a running cluster runs wins: a node of another version could not join it, or would break it.
+	// A running cluster's version wins. A node with another version could not join it, or would break it.
 	if v := made.Config.KubernetesVersion; v != "" && c.BootstrappedAt.IsZero() {
 		in.KubernetesVersion = machineconfig.ReleaseTag(v)
 	}
@@ -280,7 +280,7 @@ func (n *snapshot) fill(made *Made, s fleet.Server) error {
 	for _, l := range n.layersOf(made, s) {
 		for _, p := range l.contents.Patches {
 			if p.AppliesTo(&s) {
-				name := patchName(l.ref, p.Name)
+				name := patchTitle(l.ref, p.Name)
 				in.Patches, in.PatchSources[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.PatchLocation{Layer: l.ref, Patch: p.Name}
 			}
 		}
@@ -301,9 +301,9 @@ func (n *snapshot) fill(made *Made, s fleet.Server) error {
 	return err
 }
 
-// talosOf is the Talos that the machine config of a server is for: what its node runs, else what an install puts there. Of a Talos
-// that is newer than this program nothing is known: such a node gets what the cluster's others get.
-func talosOf(c fleet.Cluster, s *fleet.Server) string {
+// talosVersionFor returns the Talos version that a server's config targets: the version its node runs, or else the version an
+// install would use. A node that is newer than this program gets the cluster's version.
+func talosVersionFor(c fleet.Cluster, s *fleet.Server) string {
 	switch {
 	case !s.IsNode():
 		return c.NextTalos()
@@ -313,33 +313,31 @@ func talosOf(c fleet.Cluster, s *fleet.Server) string {
 	return s.TalosVersion
 }
 
-// formOf is the Talos version in whose form the machine config of a server is written. A node may have a later one than its cluster, until the
-// cluster has it, too.
-func formOf(c fleet.Cluster, s *fleet.Server) string {
+// configFormFor returns the form of a server's machine config. A node may have a newer form than its cluster until the cluster catches up.
+func configFormFor(c fleet.Cluster, s *fleet.Server) string {
 	if s.IsNode() && machineconfig.IsNewerMinor(s.ConfigForm, c.ConfigFormVersion()) {
 		return s.ConfigForm
 	}
 	return c.ConfigFormVersion()
 }
 
-// patchName is what errors, plans and blame call a patch.
-func patchName(layer LayerRef, name string) string { return fmt.Sprintf("%s, patch %q", layer, name) }
+// patchTitle returns the name of a patch in errors, plans and blame.
+func patchTitle(layer LayerRef, name string) string { return fmt.Sprintf("%s, patch %q", layer, name) }
 
-// named is a layer with its contents.
-type named struct {
-	ref      LayerRef // its owner by name
+type layerContents struct {
+	ref      LayerRef // Owner is a name
 	contents fleet.Contents
 }
 
-// layersOf lists what a server's config is made of, in the order of application.
-func (n *snapshot) layersOf(made *Made, s fleet.Server) []named {
+// layersOf returns a server's layers with their contents, in order of application.
+func (n *snapshot) layersOf(made *ServerConfig, s fleet.Server) []layerContents {
 	c, role := made.Cluster, s.Assignment.Role
-	all := []named{
+	all := []layerContents{
 		{LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, n.contents(fleet.ScopeCluster, c.ID)},
 		{LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role))},
 	}
 	if made.Config.ID != "" {
-		all = append(all, named{LayerRef{Scope: fleet.ScopeConfig, Owner: made.Config.Name}, made.Config.Contents})
+		all = append(all, layerContents{LayerRef{Scope: fleet.ScopeConfig, Owner: made.Config.Name}, made.Config.Contents})
 	}
-	return append(all, named{LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, n.contents(fleet.ScopeServer, s.ID)})
+	return append(all, layerContents{LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, n.contents(fleet.ScopeServer, s.ID)})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// Wherever a patch has a secret, whatever form the patch has, what is said about the layer does not hold it.
+// No output about a layer contains a secret, wherever it is in the patch and whatever the patch's format.
 func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -22,7 +22,7 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 		why       string
 		text      string
 		variables map[string]string
-		kept      string // what is no secret
+		kept      string // text that is not secret
 	}{
 		{"a field of a merge patch", "machine:\n  registries:\n    config:\n      r.io: {auth: {username: u, password: open-sesame}} # for ci\n", nil, "# for ci"},
 		{"an operation on the field itself", `[{"op": "add", "path": "/machine/registries/config/r.io/auth/password", "value": "open-sesame"}]`, nil, "r.io"},
@@ -41,7 +41,7 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 		{"a variable that is a part of a password", "machine:\n  registries:\n    config:\n      r.io: {auth: {username: u, password: 'team-${pw}'}}\n", map[string]string{"pw": "open-sesame"}, "username: u"},
 		{"such a variable of an operation", `[{"op": "add", "path": "/machine/registries/config/r.io/auth/password", "value": "${opener}"}]`, map[string]string{"opener": "open-sesame"}, "${opener}"},
 	} {
-		ok(l.SetLayer(ctx, "test", layer, fleet.Contents{Patches: []fleet.Patch{{Name: "p", Text: c.text}}, Variables: c.variables}, patches.Save{Draft: strings.Contains(c.why, "draft") || strings.Contains(c.why, "operation"), Why: "not open-sesame"}))(t)
+		ok(l.SetLayer(ctx, "test", layer, fleet.Contents{Patches: []fleet.Patch{{Name: "p", Text: c.text}}, Variables: c.variables}, patches.SaveOptions{Draft: strings.Contains(c.why, "draft") || strings.Contains(c.why, "operation"), Reason: "not open-sesame"}))(t)
 		contents, draft, err := l.Layer(ctx, layer)
 		must(t, err)
 		shown := contents.Contents
@@ -49,54 +49,53 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 			shown = draft
 		}
 		whole := shown.Clone()
-		hid := ok(l.Hide(ctx, &shown))(t)
+		hid := ok(l.Redact(ctx, &shown))(t)
 		text := fmt.Sprint(shown)
 		if !hid[0] || strings.Contains(text, "sesame") || !strings.Contains(text, c.kept) || strings.Count(shown.Patches[0].Text, "\n") != strings.Count(whole.Patches[0].Text, "\n") {
 			t.Errorf("%s: shown as %s", c.why, text)
 		}
-		// Handed back as it was shown it stays as it is; changed, it is refused.
+		// A patch that comes back as displayed keeps its secrets; an edited one is rejected.
 		back := shown.Clone()
 		back.Patches = append(back.Patches, fleet.Patch{Name: "another", Text: sysctl("vm.z", "1")})
-		saved := ok(l.SetLayer(ctx, "test", layer, back, patches.Save{Draft: true, Base: contents.Draft}))(t)
+		saved := ok(l.SetLayer(ctx, "test", layer, back, patches.SaveOptions{Draft: true, Base: contents.Draft}))(t)
 		_, draft, _ = l.Layer(ctx, layer)
 		if draft.PatchText("p") != c.text || draft.PatchIndex("another") != 1 || fmt.Sprint(draft.Variables) != fmt.Sprint(whole.Variables) {
 			t.Errorf("%s: handed back it is %+v", c.why, draft)
 		}
 		if strings.Contains(shown.Patches[0].Text, "[secret]") {
 			back.Patches[0].Text += "\n# mine\n"
-			_, err = l.SetLayer(ctx, "test", layer, back, patches.Save{Draft: true, Base: saved.Draft})
+			_, err = l.SetLayer(ctx, "test", layer, back, patches.SaveOptions{Draft: true, Base: saved.Draft})
 			refused(t, c.why+", changed as shown", err, fleet.Invalid, "taken out", "secret itself")
 		}
 		contents.Draft = saved.Draft
-		d := ok(l.DiffRevisions(ctx, layer, first(t, l, layer), patches.RevisionCurrent))(t)
+		d := ok(l.DiffRevisions(ctx, layer, oldestRevision(t, l, layer), patches.RevisionCurrent))(t)
 		b := ok(l.Blame(ctx, layer))(t)
 		p, err := l.Plan(ctx, patches.Change{Layers: []patches.LayerChange{{LayerRef: layer}}}, patches.PlanOptions{})
 		must(t, err)
 		revisions := ok(l.Revisions(ctx, layer))(t)
-		if said := fmt.Sprint(d, b, groups(p), revisions, l.LastEvent(t, "cluster.patches."+revisions[0].Verb)); strings.Contains(said, "sesame") {
+		if said := fmt.Sprint(d, b, describeGroups(p), revisions, l.LastEvent(t, "cluster.patches."+revisions[0].Verb)); strings.Contains(said, "sesame") {
 			t.Errorf("%s: said %s", c.why, said)
 		}
 		if contents.Draft != "" {
-			ok(l.Discard(ctx, "test", layer, patches.Save{}))(t)
+			ok(l.Discard(ctx, "test", layer, patches.SaveOptions{}))(t)
 		}
 	}
 
-	// Contents without a secret are shown as they are.
+	// Contents without secrets are shown unchanged.
 	plain := fleet.Contents{Patches: []fleet.Patch{{Name: "p", Text: "machine: {sysctls: {a: '${zone}'}}\n\n# end"}}, Variables: map[string]string{"zone": "fsn1"}}
 	shown := plain.Clone()
-	if hid := ok(l.Hide(ctx, &shown))(t); hid[0] || fmt.Sprint(shown) != fmt.Sprint(plain) {
+	if hid := ok(l.Redact(ctx, &shown))(t); hid[0] || fmt.Sprint(shown) != fmt.Sprint(plain) {
 		t.Errorf("shown as %+v", shown)
 	}
 }
 
-// first is the oldest revision of a layer.
-func first(t *testing.T, l *lab, layer patches.LayerRef) string {
+func oldestRevision(t *testing.T, l *lab, layer patches.LayerRef) string {
 	t.Helper()
 	all := ok(l.Revisions(t.Context(), layer))(t)
 	return all[len(all)-1].Revision
 }
 
-// The page of a server sends its whole form, the patch as it was shown.
+// The server page submits its whole form, including the redacted patch.
 func TestAnAssignmentKeepsTheSecretsOfAPatchAsShown(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -108,7 +107,7 @@ func TestAnAssignmentKeepsTheSecretsOfAPatchAsShown(t *testing.T) {
 	layer, _, err := l.Layer(ctx, onServer("worker-1"))
 	must(t, err)
 	shown := layer.Clone()
-	ok(l.Hide(ctx, &shown))(t)
+	ok(l.Redact(ctx, &shown))(t)
 	text := shown.PatchText(fleet.PatchOwn)
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text, Hostname: ptr("db-1")}))(t)
 	if layer, _, _ = l.Layer(ctx, onServer("worker-1")); layer.PatchText(fleet.PatchOwn) != own || !strings.Contains(text, "[secret] # mine") {

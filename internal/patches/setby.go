@@ -11,31 +11,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// OnlyOnNode is what is said of a setting that a node runs and nobody here has set.
+// OnlyOnNode is the origin of a setting that a node runs but no patch sets.
 const OnlyOnNode = "only on the node"
 
-// sayWho notes who set what each change leads to, where a config is compared with what a node runs.
-func sayWho(d *diff.Diff, e machineconfig.Explanation) {
+// annotateOrigins records the origin of each change in a diff against a node's running config.
+func annotateOrigins(d *diff.Diff, e machineconfig.Explanation) {
 	for i := range d.Documents {
 		doc := &d.Documents[i]
 		for j := range doc.Changes {
 			c := &doc.Changes[j]
-			set, taken := whoIn(e.Values, doc, c.Path), whoIn(e.Removed, doc, c.Path)
+			set, taken := originsAt(e.Values, doc, c.Path), originsAt(e.Removed, doc, c.Path)
 			switch {
 			case c.Op == diff.Removed && len(taken) > 0:
-				c.By = "taken away by " + fleet.JoinTruncated(taken, namesShown)
+				c.By = "taken away by " + fleet.JoinTruncated(taken, maxNamesShown)
 			case c.Op == diff.Removed || len(set) == 0:
 				c.By = OnlyOnNode
 			default:
-				c.By = "set by " + fleet.JoinTruncated(set, namesShown)
+				c.By = "set by " + fleet.JoinTruncated(set, maxNamesShown)
 			}
 		}
 	}
 }
 
-// SetBy names the patches that set, or take away, what differs between the config that a node runs and its settings.
-func (ls *Layers) SetBy(ctx context.Context, s fleet.Server, d *diff.Diff) (names []string, err error) {
-	made, err := ls.Renderer.Compose(ctx, s)
+// PatchesBehindDiff returns the patches that set or remove the values in which a node's running config differs from its records.
+func (ls *Layers) PatchesBehindDiff(ctx context.Context, s fleet.Server, d *diff.Diff) (names []string, err error) {
+	made, err := ls.Renderer.CollectInput(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -46,24 +46,24 @@ func (ls *Layers) SetBy(ctx context.Context, s fleet.Server, d *diff.Diff) (name
 	origins := slices.DeleteFunc(slices.Concat(e.Values, e.Removed), func(o machineconfig.Origin) bool { return o.SetBy == "" })
 	for _, doc := range d.Documents {
 		for _, c := range doc.Changes {
-			names = append(names, whoIn(origins, &doc, c.Path)...)
+			names = append(names, originsAt(origins, &doc, c.Path)...)
 		}
 		if len(doc.Changes) == 0 {
-			names = append(names, whoIn(origins, &doc, "name")...)
+			names = append(names, originsAt(origins, &doc, "name")...)
 		}
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
 }
 
-// whoIn lists who set or took away what is at a path, or below it.
-func whoIn(all []machineconfig.Origin, doc *diff.Document, path string) (names []string) {
-	path = anyElement(path)
+// originsAt returns the patches that set or removed the values at or under a path.
+func originsAt(all []machineconfig.Origin, doc *diff.Document, path string) (names []string) {
+	path = wildcardListElements(path)
 	for _, o := range all {
 		if o.Kind != doc.Kind || o.Name != doc.Name {
 			continue
 		}
-		rest, within := strings.CutPrefix(anyElement(o.Path), path)
+		rest, within := strings.CutPrefix(wildcardListElements(o.Path), path)
 		if !within || rest != "" && rest[0] != '.' && rest[0] != '[' {
 			continue
 		}
@@ -78,8 +78,9 @@ func whoIn(all []machineconfig.Origin, doc *diff.Document, path string) (names [
 	return names
 }
 
-// anyElement is a path for whichever element of a list: some name them, others count them. Keys in quotes stay.
-func anyElement(path string) string {
+// wildcardListElements replaces each list element in a path with [], because some paths use names and others indexes. Quoted
+// keys are kept.
+func wildcardListElements(path string) string {
 	var out strings.Builder
 	for path != "" {
 		if quoted, err := strconv.QuotedPrefix(strings.TrimPrefix(path, "[")); path[0] == '[' && err == nil {

@@ -10,29 +10,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Hide takes the secrets out of contents of layers, for people who only look: texts keep their lines and comments.
-// It says of which something was taken. A patch or variable that is saved as it was shown stays as it is: see unhide.
-func (ls *Layers) Hide(ctx context.Context, all ...*fleet.Contents) ([]bool, error) {
-	now, _, err := ls.Renderer.now(ctx)
+// Redact removes secrets from layer contents in place, preserving lines and comments. It reports for each whether anything was
+// removed. Saving a redacted patch or variable unchanged keeps its secrets; see restoreSecrets.
+func (ls *Layers) Redact(ctx context.Context, all ...*fleet.Contents) ([]bool, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return now.hide(all...), nil
+	return snap.redactContents(all...), nil
 }
 
-func (n *snapshot) hide(all ...*fleet.Contents) []bool { return n.known().Hide(n.bundles, all...) }
+func (n *snapshot) redactContents(all ...*fleet.Contents) []bool {
+	return n.newSecretSet().Hide(n.clusterRedactor, all...)
+}
 
-// unhide gives patches and variables that somebody hands back as they were shown, their secrets again. What was changed
-// is left for redact.CheckShown to refuse: nobody can tell which secret belongs where in it. New texts are read as people bring them.
-func (n *snapshot) unhide(c *fleet.Contents, was ...fleet.Contents) {
-	readPatches(c, was...)
+// restoreSecrets restores the secrets of patches and variables that come back exactly as they were displayed. It leaves edited
+// texts for redact.CheckNoPlaceholders to reject, because the secrets cannot be placed in them. It also unwraps new patch texts.
+func (n *snapshot) restoreSecrets(c *fleet.Contents, previous ...fleet.Contents) {
+	unwrapNewPatches(c, previous...)
 	if redact.CheckShown(fleet.LayerRef{}, c) == nil {
 		return
 	}
 	*c = c.Clone()
-	for _, old := range was {
+	for _, old := range previous {
 		shown := old.Clone()
-		n.hide(&shown)
+		n.redactContents(&shown)
 		for i := range c.Patches {
 			p := &c.Patches[i]
 			if j := shown.PatchIndex(p.Name); j >= 0 && shown.Patches[j].Text == p.Text {
@@ -47,11 +49,11 @@ func (n *snapshot) unhide(c *fleet.Contents, was ...fleet.Contents) {
 	}
 }
 
-// readPatches takes new patches out of what editors and other tools have around them.
-func readPatches(c *fleet.Contents, was ...fleet.Contents) {
+// unwrapNewPatches extracts new patches from the wrappers that editors and other tools add.
+func unwrapNewPatches(c *fleet.Contents, previous ...fleet.Contents) {
 	copied := false
 	for i, p := range c.Patches {
-		if slices.ContainsFunc(was, func(old fleet.Contents) bool { return old.PatchText(p.Name) == p.Text }) {
+		if slices.ContainsFunc(previous, func(old fleet.Contents) bool { return old.PatchText(p.Name) == p.Text }) {
 			continue
 		}
 		text := string(incoming.ExtractConfig([]byte(p.Text)))
@@ -65,31 +67,31 @@ func readPatches(c *fleet.Contents, was ...fleet.Contents) {
 	}
 }
 
-// Show takes the secrets out of contents of a layer, as Hide does, or leaves them for somebody who asked for them. Then
-// it is noted in the events, before they are handed out, if there are any.
-func (ls *Layers) Show(ctx context.Context, actor string, ref LayerRef, secrets bool, all ...*fleet.Contents) ([]bool, error) {
-	if !secrets {
-		return ls.Hide(ctx, all...)
+// RedactOrAudit redacts contents like Redact, unless showSecrets is set. In that case it records an event first, if the contents
+// have any secrets.
+func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef, showSecrets bool, all ...*fleet.Contents) ([]bool, error) {
+	if !showSecrets {
+		return ls.Redact(ctx, all...)
 	}
 	shown := make([]*fleet.Contents, len(all))
 	for i, c := range all {
 		copied := c.Clone()
 		shown[i] = &copied
 	}
-	held, err := ls.Hide(ctx, shown...)
+	held, err := ls.Redact(ctx, shown...)
 	if err != nil || !slices.Contains(held, true) {
 		return held, err
 	}
-	_, of, err := ls.locate(ctx, ref)
+	_, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	return make([]bool, len(all)), ls.Store.Audit(ctx, actor, of.subject+".patches.secrets", of.subject, of.id, "patches of "+of.what+" shown with secrets")
+	return make([]bool, len(all)), ls.Store.Audit(ctx, actor, layer.eventSubject+".patches.secrets", layer.eventSubject, layer.id, "patches of "+layer.title+" shown with secrets")
 }
 
-// bundleRedactor knows the secrets of all clusters.
-func (n *snapshot) bundleRedactor() *diff.Redactor {
-	k := n.known()
+// newClusterRedactor returns a redactor for the secrets bundles of all clusters.
+func (n *snapshot) newClusterRedactor() *diff.Redactor {
+	k := n.newSecretSet()
 	for _, c := range n.Clusters {
 		k.Bundle(c.Secrets, c.AcceptedSecrets)
 	}

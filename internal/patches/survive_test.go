@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// A node that runs would never boot again with other encryption: plan and save refuse it alike, and say how to have it from the
-// next install on. For servers that are no nodes it is a patch like any.
+// A running node would never boot again with different encryption. Plan and save both reject the change, and suggest saving it
+// for the next install. For servers that are not nodes, it is an ordinary patch.
 func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -28,22 +28,22 @@ func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 	made := plan(false)
 	refused(t, "plan", made.Refusal, fleet.Invalid, "would break server worker-1: the node runs: STATE is on its disk without encryption", "--next-install")
 	if len(made.Broken) != 1 || len(made.Groups) != 1 || made.Groups[0].Servers[0].Name != "control-plane-1" {
-		t.Errorf("plan: %+v, broken %+v", groups(made), made.Broken)
+		t.Errorf("plan: %+v, broken %+v", describeGroups(made), made.Broken)
 	}
-	_, err := l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.Save{})
+	_, err := l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.SaveOptions{})
 	refused(t, "save", err, fleet.Invalid, "never come back", "--next-install")
 
 	if made := plan(true); made.Refusal != nil || len(made.Broken) != 0 {
 		t.Errorf("for the next install: %v, %+v", made.Refusal, made.Broken)
 	}
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.Save{NextInstall: true}))(t)
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, -1, patches.Save{}))(t)
-	_, err = l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.Save{})
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.SaveOptions{NextInstall: true}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, -1, patches.SaveOptions{}))(t)
+	_, err = l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{})
 	refused(t, "taken away", err, fleet.Invalid, "nothing would say how to open it", "--next-install")
 }
 
-// What counts is how the node has its disks, not what was saved for its next install: that can be taken back until a disk is made so, and not later,
-// whatever else is saved meanwhile.
+// The node's actual disks count, not the settings saved for its next install. Those can be reverted until a disk is created with
+// them, whatever else is saved in between.
 func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -51,49 +51,49 @@ func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 	l.AddCluster(t, "prod", "worker-1")
 	l.SetServerState(t, "worker-1", fleet.Ready)
 	ctx, s := t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)
-	seen := func() { // its volumes are as the records say now
+	seen := func() { // its volumes now match the records
 		runs := ok(l.Renderer.MachineConfig(ctx, s))(t).YAML
-		must(t, l.Store.SetVolumes(ctx, s.ID, ok(patches.VolumesOf(runs, runs))(t)))
+		must(t, l.Store.SetVolumes(ctx, s.ID, ok(patches.StableVolumeSettings(runs, runs))(t)))
 	}
 	seen()
 
 	more := fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}
 	disks := fleet.Patch{Name: "disks", Text: "apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n"}
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.Save{NextInstall: true}))(t)
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), more, -1, patches.Save{}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.SaveOptions{NextInstall: true}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), more, -1, patches.SaveOptions{}))(t)
 	without := layerChange(onCluster("prod"), more)
 	if made := ok(l.Plan(ctx, without, patches.PlanOptions{}))(t); made.Refusal != nil || len(made.Broken) > 0 {
 		t.Errorf("plan: %v, %+v", made.Refusal, made.Broken)
 	}
-	ok(l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.Save{}))(t)
+	ok(l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{}))(t)
 
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.Save{NextInstall: true}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.SaveOptions{NextInstall: true}))(t)
 	seen()
 	if made := ok(l.Plan(ctx, without, patches.PlanOptions{}))(t); made.Refusal == nil || len(made.Broken) != 1 {
 		t.Errorf("plan for an encrypted disk: %v, %+v", made.Refusal, made.Broken)
 	}
-	_, err := l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.Save{})
+	_, err := l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{})
 	refused(t, "the disk is encrypted now", err, fleet.Invalid, "EPHEMERAL is encrypted on its disk", "--next-install")
 
-	ok(l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.Save{NextInstall: true}))(t)
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.Save{}))(t) // as the disk is
+	ok(l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{NextInstall: true}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.SaveOptions{}))(t) // matches the disk
 }
 
-// A volume with data of people is refused in the same way, with a way on that works for it.
+// A volume with user data is rejected the same way, with a hint that suits it.
 func TestEncryptionOfAVolumeWithDataIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
 	l.AddCluster(t, "prod", "worker-1")
 	const data = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: '!system_disk'}, minSize: 10GiB}\n"
-	l.set(t, onCluster("prod"), fleet.Patch{Name: "data", Text: data})
+	l.setPatches(t, onCluster("prod"), fleet.Patch{Name: "data", Text: data})
 	l.SetServerState(t, "worker-1", fleet.Ready)
 
 	encrypt := func(p *fleet.Patch) { p.Text += "encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n" }
-	_, err := l.UpdatePatch(t.Context(), "test", onCluster("prod"), "data", encrypt, patches.Save{})
+	_, err := l.UpdatePatch(t.Context(), "test", onCluster("prod"), "data", encrypt, patches.SaveOptions{})
 	refused(t, "save", err, fleet.Invalid, "delete it on the node with talosctl wipe disk", "--next-install")
-	ok(l.RemovePatch(t.Context(), "test", onCluster("prod"), "data", patches.Save{}))(t)
+	ok(l.RemovePatch(t.Context(), "test", onCluster("prod"), "data", patches.SaveOptions{}))(t)
 	p := fleet.Patch{Name: "data", Text: data}
 	encrypt(&p)
-	ok(l.AddPatch(t.Context(), "test", onCluster("prod"), p, -1, patches.Save{}))(t)
+	ok(l.AddPatch(t.Context(), "test", onCluster("prod"), p, -1, patches.SaveOptions{}))(t)
 }

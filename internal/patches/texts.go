@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// CheckLintable refuses what is no Talos version, or one whose documents and fields this program does not know.
+// CheckLintable rejects a version that is invalid or that package schema does not cover.
 func CheckLintable(version string) error {
 	minor := strings.TrimPrefix(strings.TrimSpace(version), "v")
 	if parts := strings.Split(minor, "."); len(parts) == 3 {
@@ -28,10 +28,10 @@ func CheckLintable(version string) error {
 	return nil
 }
 
-// Lint looks at a text by itself: a patch or a machine config. With from, only what an upgrade from that version would
-// find is listed. An empty kubernetes is the version that Talos brings.
-func Lint(text, talosVersion, kubernetes, from string) ([]schema.Finding, error) {
-	for _, v := range []string{talosVersion, cmp.Or(from, talosVersion)} {
+// Lint checks a standalone patch or machine config. If fromVersion is set, it returns only the findings that an upgrade from
+// that version adds. An empty kubernetes means the default of talosVersion.
+func Lint(text, talosVersion, kubernetes, fromVersion string) ([]schema.Finding, error) {
+	for _, v := range []string{talosVersion, cmp.Or(fromVersion, talosVersion)} {
 		if err := CheckLintable(v); err != nil {
 			return nil, err
 		}
@@ -43,14 +43,14 @@ func Lint(text, talosVersion, kubernetes, from string) ([]schema.Finding, error)
 	}
 	text = string(incoming.ExtractConfig([]byte(text)))
 	found := machineconfig.LintWithKubernetes([]byte(text), talosVersion, kubernetes)
-	if from != "" {
-		found = machineconfig.LintUpgrade([]byte(text), from, talosVersion, kubernetes)
+	if fromVersion != "" {
+		found = machineconfig.LintUpgrade([]byte(text), fromVersion, talosVersion, kubernetes)
 	}
-	return hideFindings(text, found), nil
+	return redactFindings(text, found), nil
 }
 
-// LintText is Lint without what only shows in a whole config: for who tries the save besides.
-func LintText(text, talosVersion string) ([]schema.Finding, error) {
+// LintSchemaOnly is like Lint without the checks that need a rendered config. It is for callers that also try the save.
+func LintSchemaOnly(text, talosVersion string) ([]schema.Finding, error) {
 	if err := CheckLintable(talosVersion); err != nil {
 		return nil, err
 	}
@@ -58,29 +58,29 @@ func LintText(text, talosVersion string) ([]schema.Finding, error) {
 	if is := machineconfig.LintFileType([]byte(text)); is != nil {
 		return is, nil
 	}
-	return hideFindings(text, schema.Lint([]byte(text), talosVersion)), nil
+	return redactFindings(text, schema.Lint([]byte(text), talosVersion)), nil
 }
 
-func hideFindings(text string, found []schema.Finding) []schema.Finding {
-	hidden := textRedactor(text)
+func redactFindings(text string, found []schema.Finding) []schema.Finding {
+	redactor := textRedactor(text)
 	for i := range found {
-		found[i] = hideFinding(hidden, found[i])
+		found[i] = redactFinding(redactor, found[i])
 	}
 	return found
 }
 
-// Modern rewrites a text by itself. What it says about it holds no secret; the texts do, as the one given.
-func Modern(text, talosVersion string, o modernise.Options) (*modernise.Result, error) {
+// ModerniseText rewrites a standalone patch. The changes, notes and proof are redacted, but the texts keep their secrets.
+func ModerniseText(text, talosVersion string, o modernise.Options) (*modernise.Result, error) {
 	text = string(incoming.ExtractConfig([]byte(text)))
 	if err := incoming.CheckConfigFileType([]byte(text)); err != nil {
 		return nil, err
 	}
-	hidden := textRedactor(text)
+	redactor := textRedactor(text)
 	made, err := modernise.Rewrite(text, talosVersion, o)
 	if err != nil {
-		return nil, hidden.Error(err)
+		return nil, redactor.Error(err)
 	}
-	hideResult(hidden, made)
+	redactResult(redactor, made)
 	return made, nil
 }
 
@@ -90,21 +90,21 @@ func textRedactor(text string) *diff.Redactor {
 	return k.Redactor()
 }
 
-// hideResult takes secrets out of all that is said about a rewriting. Its texts are left as they are.
-func hideResult(hidden *diff.Redactor, r *modernise.Result) {
+// redactResult redacts the changes, notes and proof of a rewrite, but not its texts.
+func redactResult(redactor *diff.Redactor, r *modernise.Result) {
 	for i := range r.Changes {
 		c := &r.Changes[i]
-		c.Path, c.Why = hidden.String(c.Path), hidden.String(c.Why)
+		c.Path, c.Why = redactor.String(c.Path), redactor.String(c.Why)
 		for j := range c.To {
-			c.To[j] = hidden.String(c.To[j])
+			c.To[j] = redactor.String(c.To[j])
 		}
 	}
 	for i := range r.Notes {
-		r.Notes[i].Path, r.Notes[i].Text = hidden.String(r.Notes[i].Path), hidden.String(r.Notes[i].Text)
+		r.Notes[i].Path, r.Notes[i].Text = redactor.String(r.Notes[i].Path), redactor.String(r.Notes[i].Text)
 	}
 	for i := range r.Proof.Differences {
 		d := &r.Proof.Differences[i]
-		d.Path, d.Old, d.New, d.Reason = hidden.String(d.Path), hidden.String(d.Old), hidden.String(d.New), hidden.String(d.Reason)
+		d.Path, d.Old, d.New, d.Reason = redactor.String(d.Path), redactor.String(d.Old), redactor.String(d.New), redactor.String(d.Reason)
 	}
-	r.Proof.Problem = hidden.String(r.Proof.Problem)
+	r.Proof.Problem = redactor.String(r.Proof.Problem)
 }

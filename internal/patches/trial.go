@@ -18,108 +18,103 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Trial is a change of records that is written nowhere yet, and the servers whose machine configs it may change. What it would break
-// is found out before it is written: see Layers.Write.
+// Trial is an unsaved change of the records, with the servers whose machine configs it may affect. It finds what the change
+// would break before it is written; see Layers.Write.
 type Trial struct {
-	by      *Layers
-	what    string // is changed, for errors: "config base"
-	before  *snapshot
-	after   *snapshot
-	servers []tried
-	at      map[string]int // where each stands in servers, by id
-	layers  []target       // layers among what is changed
-	alone   bool           // errors name the one server by themselves
-	final   bool           // it cannot be kept as a draft
+	owner        *Layers
+	subject      string // the thing being changed, for errors: "config base"
+	before       *snapshot
+	after        *snapshot
+	servers      []trialServer
+	indexByID    map[string]int  // index into servers
+	layers       []resolvedLayer // the changed layers
+	singleServer bool            // errors already name the only server
+	noDraft      bool            // the change cannot be saved as a draft
 
-	reformed []reformedLayer // the layers of a cluster that gets a new form
+	migrated []migratedLayer // layers of a cluster that moves to a new form
 
-	nextInstall bool // nodes that run keep the config they have
+	nextInstall bool // running nodes keep their config
 
-	mu     sync.Mutex
-	hiders map[string]*diff.Redactor // by cluster
-	known  map[string][]byte         // how nodes have their volumes, by server; see volumes
+	mu          sync.Mutex
+	redactors   map[string]*diff.Redactor // by cluster ID
+	volumeCache map[string][]byte         // by server ID; see observedVolumes
 }
 
-// tried is a server as it is and as it would be: the same one where nothing of itself changes.
-type tried struct{ was, is *fleet.Server }
+// trialServer is a server before and after the change. Both point to the same value if the server itself does not change.
+type trialServer struct{ before, after *fleet.Server }
 
-// try begins a trial on the records as they are.
-func (ls *Layers) try(now *snapshot, what string) *Trial {
-	after := *now
+func (ls *Layers) newTrial(snap *snapshot, subject string) *Trial {
+	after := *snap
 	after.changes, after.clusters = map[layerKey]fleet.Contents{}, map[string]fleet.Cluster{}
-	after.secrets = redact.FindNames(after.allContents)
-	return &Trial{by: ls, what: what, before: now, after: &after, at: map[string]int{}}
+	after.secretVariables = redact.FindNames(after.allContents)
+	return &Trial{owner: ls, subject: subject, before: snap, after: &after, indexByID: map[string]int{}}
 }
 
-// setLayer is a change of a layer.
-func (t *Trial) setLayer(of target, c fleet.Contents) {
-	t.after.changes[of.key()] = c
-	t.layers = append(t.layers, of)
+func (t *Trial) stageLayer(layer resolvedLayer, c fleet.Contents) {
+	t.after.changes[layer.key()] = c
+	t.layers = append(t.layers, layer)
 }
 
-// setCluster is a change of a cluster's record.
-func (t *Trial) setCluster(c fleet.Cluster) { t.after.clusters[c.ID] = c }
+func (t *Trial) stageCluster(c fleet.Cluster) { t.after.clusters[c.ID] = c }
 
-// setServer changes the assignment of a server.
-func (t *Trial) setServer(was, is fleet.Server) { t.set(tried{&was, &is}) }
+func (t *Trial) stageServer(before, after fleet.Server) { t.putServer(trialServer{&before, &after}) }
 
-func (t *Trial) set(s tried) {
-	if i, known := t.at[s.was.ID]; known {
-		t.servers[i].is = s.is
+func (t *Trial) putServer(s trialServer) {
+	if i, known := t.indexByID[s.before.ID]; known {
+		t.servers[i].after = s.after
 		return
 	}
-	t.at[s.was.ID], t.servers = len(t.servers), append(t.servers, s)
+	t.indexByID[s.before.ID], t.servers = len(t.servers), append(t.servers, s)
 }
 
-// add has the servers that are chosen tried as they are: those that are in a cluster, and not only in a draft.
-func (t *Trial) add(servers []fleet.Server, chosen func(s *fleet.Server) bool) {
+// addServers adds the included servers unchanged. It skips unassigned servers and draft assignments.
+func (t *Trial) addServers(servers []fleet.Server, include func(s *fleet.Server) bool) {
 	for i := range servers {
 		s := &servers[i]
-		if _, known := t.at[s.ID]; !known && s.Assignment.Assigned() && !s.Assignment.Draft && chosen(s) {
-			t.set(tried{s, s})
+		if _, known := t.indexByID[s.ID]; !known && s.Assignment.Assigned() && !s.Assignment.Draft && include(s) {
+			t.putServer(trialServer{s, s})
 		}
 	}
 }
 
-func every(*fleet.Server) bool { return true }
+func anyServer(*fleet.Server) bool { return true }
 
-// wouldBe are the servers as they would be.
-func (t *Trial) wouldBe() []*fleet.Server {
+func (t *Trial) serversAfter() []*fleet.Server {
 	all := make([]*fleet.Server, len(t.servers))
 	for i, s := range t.servers {
-		all[i] = s.is
+		all[i] = s.after
 	}
 	return all
 }
 
-// touch adds the assigned servers whose configs the changed layers and clusters are part of.
-func (t *Trial) touch(ctx context.Context) error {
-	servers, err := t.candidates(ctx)
-	t.add(servers, t.touches)
+// addAffectedServers adds the assigned servers that use a changed layer or cluster.
+func (t *Trial) addAffectedServers(ctx context.Context) error {
+	servers, err := t.loadCandidates(ctx)
+	t.addServers(servers, t.affects)
 	return err
 }
 
-// candidates reads the servers that a trial may touch, and few others.
-func (t *Trial) candidates(ctx context.Context) ([]fleet.Server, error) {
+// loadCandidates reads the servers that the trial may affect, and few others.
+func (t *Trial) loadCandidates(ctx context.Context) ([]fleet.Server, error) {
 	filter, clusters := store.ServerFilter{IncludeMissing: true}, map[string]bool{}
 	for id := range t.after.clusters {
 		clusters[id] = true
 	}
 	var alone []fleet.Server
-	for _, of := range t.layers {
-		switch of.scope {
+	for _, layer := range t.layers {
+		switch layer.scope {
 		case fleet.ScopeConfig:
-			return t.by.Store.Servers(ctx, filter)
+			return t.owner.Store.Servers(ctx, filter)
 		case fleet.ScopeServer:
-			alone = append(alone, of.server)
+			alone = append(alone, layer.server)
 		default:
-			clusters[of.cluster.ID] = true
+			clusters[layer.cluster.ID] = true
 		}
 	}
 
 	for id := range clusters {
 		filter.ClusterID = id
-		all, err := t.by.Store.Servers(ctx, filter)
+		all, err := t.owner.Store.Servers(ctx, filter)
 		if err != nil {
 			return nil, err
 		}
@@ -128,18 +123,18 @@ func (t *Trial) candidates(ctx context.Context) ([]fleet.Server, error) {
 	return alone, nil
 }
 
-func (t *Trial) touches(s *fleet.Server) bool {
+func (t *Trial) affects(s *fleet.Server) bool {
 	c, _ := t.after.cluster(s.Assignment.ClusterID)
 	if _, changed := t.after.clusters[c.ID]; changed {
 		return true
 	}
-	return slices.ContainsFunc(t.layers, func(of target) bool { return of.holds(s, &c) })
+	return slices.ContainsFunc(t.layers, func(layer resolvedLayer) bool { return layer.appliesTo(s, &c) })
 }
 
-// renderedAtOnce is how many configs renderAll holds at a time.
-const renderedAtOnce = 256
+// renderBatchSize limits the configs that renderAll holds in memory.
+const renderBatchSize = 256
 
-func pointers(servers []fleet.Server) []*fleet.Server {
+func serverPointers(servers []fleet.Server) []*fleet.Server {
 	all := make([]*fleet.Server, len(servers))
 	for i := range servers {
 		all[i] = &servers[i]
@@ -147,15 +142,15 @@ func pointers(servers []fleet.Server) []*fleet.Server {
 	return all
 }
 
-// renderAll makes and judges the configs of many servers, on all cores, and gives them one after the other.
-func (r *Renderer) renderAll(ctx context.Context, n *snapshot, servers []*fleet.Server) iter.Seq2[int, outcome] {
-	return func(yield func(int, outcome) bool) {
+// renderAll renders and checks the configs of many servers on all cores, and yields them in order.
+func (r *Renderer) renderAll(ctx context.Context, n *snapshot, servers []*fleet.Server) iter.Seq2[int, renderOutcome] {
+	return func(yield func(int, renderOutcome) bool) {
 		first := 0
-		for some := range slices.Chunk(servers, renderedAtOnce) {
-			out := make([]outcome, len(some))
-			each(len(some), func(i int) {
+		for some := range slices.Chunk(servers, renderBatchSize) {
+			out := make([]renderOutcome, len(some))
+			parallelFor(len(some), func(i int) {
 				if out[i].err = ctx.Err(); out[i].err == nil {
-					out[i] = n.judge(ctx, r, some[i])
+					out[i] = n.renderAndCheck(ctx, r, some[i])
 				}
 			})
 			for i, o := range out {
@@ -168,8 +163,8 @@ func (r *Renderer) renderAll(ctx context.Context, n *snapshot, servers []*fleet.
 	}
 }
 
-// each runs f for 0 to n-1 on all cores.
-func each(n int, f func(i int)) {
+// parallelFor calls f for 0 to n-1 on all cores.
+func parallelFor(n int, f func(i int)) {
 	var next atomic.Int64
 	var wait sync.WaitGroup
 	for range min(n, runtime.GOMAXPROCS(0)) {
@@ -182,17 +177,17 @@ func each(n int, f func(i int)) {
 	wait.Wait()
 }
 
-// Check renders every server that a trial touches, and says which it would break: nil if none. A server that is
-// broken already, and not more so by this change, does not count.
+// Check renders every affected server, and returns an error if the change would break any. It ignores servers that are already
+// broken, unless the change is the cause of a new failure.
 func (t *Trial) Check(ctx context.Context) error {
-	var broken findings
-	var refused []tried
-	for i, o := range t.by.Renderer.renderAll(ctx, t.after, t.wouldBe()) {
+	var broken serverErrors
+	var refused []trialServer
+	for i, o := range t.owner.Renderer.renderAll(ctx, t.after, t.serversAfter()) {
 		s := t.servers[i]
 		if o.err == nil {
-			if err := t.survives(ctx, s, o.YAML); err != nil {
+			if err := t.checkSurvivable(ctx, s, o.YAML); err != nil {
 				broken.add(s, err)
-			} else if t.newRefusal(ctx, s, o.refusals) != nil {
+			} else if t.introducedRefusal(ctx, s, o.refusals) != nil {
 				refused = append(refused, s)
 			}
 			continue
@@ -200,7 +195,7 @@ func (t *Trial) Check(ctx context.Context) error {
 		if fleet.KindOf(o.err) != fleet.Invalid {
 			return o.err
 		}
-		before, err := t.brokenBefore(ctx, s, o.err)
+		before, err := t.wasAlreadyBroken(ctx, s, o.err)
 		if err != nil {
 			return err
 		}
@@ -209,99 +204,99 @@ func (t *Trial) Check(ctx context.Context) error {
 		}
 	}
 
-	if len(refused) > 0 && t.after.inHurry {
-		return machineconfig.ErrNotDiagnosed // nodes are not asked while others wait
+	if len(refused) > 0 && t.after.quick {
+		return machineconfig.ErrNotDiagnosed // do not query nodes while holding the lock
 	}
-	t.observeAgain(ctx, refused)
+	t.refreshObserved(ctx, refused)
 	for _, s := range refused {
-		if err := t.newRefusal(ctx, s, t.after.judge(ctx, t.by.Renderer, s.is).refusals); err != nil {
+		if err := t.introducedRefusal(ctx, s, t.after.renderAndCheck(ctx, t.owner.Renderer, s.after).refusals); err != nil {
 			broken.add(s, err)
 		}
 	}
 	if len(broken.servers) > 0 {
-		return breaks(t, broken.servers, broken.errs)
+		return newBrokenServersError(t, broken.servers, broken.errs)
 	}
 	if err := t.checkWantedKubernetes(ctx); err != nil {
 		return err
 	}
-	return t.checkUnused(ctx)
+	return t.checkUnusedPatches(ctx)
 }
 
-// brokenBefore says that a server was broken already, and that nothing which changes is to blame now.
-func (t *Trial) brokenBefore(ctx context.Context, s tried, now error) (bool, error) {
-	if !s.was.Assignment.Assigned() || s.was.Assignment.Draft {
+// wasAlreadyBroken reports whether a server was broken before, and nothing in the change causes newErr.
+func (t *Trial) wasAlreadyBroken(ctx context.Context, s trialServer, newErr error) (bool, error) {
+	if !s.before.Assignment.Assigned() || s.before.Assignment.Draft {
 		return false, nil
 	}
-	made, err := t.before.compose(*s.was)
+	made, err := t.before.collectInput(*s.before)
 	if err == nil {
-		_, err = t.before.render(ctx, t.by.Renderer, made.Input)
+		_, err = t.before.render(ctx, t.owner.Renderer, made.Input)
 	}
 	switch {
 	case err == nil:
 		return false, nil
 	case errors.Is(err, machineconfig.ErrNotDiagnosed), ctx.Err() != nil:
 		return false, err
-	case err.Error() == now.Error():
+	case err.Error() == newErr.Error():
 		return true, nil
 	case len(t.layers) == 0:
 		return false, nil
 	}
-	return !slices.ContainsFunc(fleet.LocationsOf(now), func(p fleet.PatchLocation) bool {
-		return slices.ContainsFunc(t.layers, func(of target) bool { return of.ref() == p.Layer })
+	return !slices.ContainsFunc(fleet.LocationsOf(newErr), func(p fleet.PatchLocation) bool {
+		return slices.ContainsFunc(t.layers, func(layer resolvedLayer) bool { return layer.ref() == p.Layer })
 	}), nil
 }
 
-// checkUnused tries the patches that no server uses on servers that are made up for them, so that a mistake shows
-// when it is made.
-func (t *Trial) checkUnused(ctx context.Context) error {
-	for _, of := range t.layers {
-		if err := t.checkExamples(ctx, of); err != nil {
+// checkUnusedPatches tries patches that no server uses on example servers, so that mistakes show up when they are made.
+func (t *Trial) checkUnusedPatches(ctx context.Context) error {
+	for _, layer := range t.layers {
+		if err := t.checkExamples(ctx, layer); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (t *Trial) checkExamples(ctx context.Context, of target) error {
-	contents := t.after.contents(of.scope, of.owner)
-	for _, cluster := range t.clustersOf(&of) {
-		of.cluster = cluster
-		for _, s := range t.examples(of, contents) {
-			c, err := t.by.renderExample(ctx, *t.after, of, s)
+func (t *Trial) checkExamples(ctx context.Context, layer resolvedLayer) error {
+	contents := t.after.contents(layer.scope, layer.owner)
+	for _, cluster := range t.clustersToCheck(&layer) {
+		layer.cluster = cluster
+		for _, s := range t.exampleServers(layer, contents) {
+			c, err := t.owner.renderExample(ctx, *t.after, layer, s)
 			if err == nil {
 				continue
 			}
-			_, was := t.by.renderExample(ctx, *t.before, of, s)
+			_, was := t.owner.renderExample(ctx, *t.before, layer, s)
 			if unexplained := errors.Join(err, was); errors.Is(unexplained, machineconfig.ErrNotDiagnosed) || ctx.Err() != nil {
 				return unexplained
 			}
 			if was != nil && was.Error() == err.Error() {
-				continue // not by this change
+				continue // not caused by this change
 			}
-			return orDraft(t.hide(c, fleet.Errorf(fleet.KindOf(err), "%s: %w", of.what, t.explainKept(err))))
+			return withDraftHint(t.redactError(c, fleet.Errorf(fleet.KindOf(err), "%s: %w", layer.title, t.explainUnmigrated(err))))
 		}
 	}
 	return nil
 }
 
-// clustersOf lists the clusters that a layer is judged for: its own; of a config one of each Talos version, form and Kubernetes that it is used
-// with. The zero cluster, which is of the newest Talos, stands for none.
-func (t *Trial) clustersOf(of *target) []fleet.Cluster {
-	if of.scope != fleet.ScopeConfig {
-		c, _ := t.after.cluster(of.cluster.ID) // it may change, too
+// clustersToCheck returns the clusters to check a layer against: its own, or for a config, one for each combination of Talos
+// version, form and Kubernetes version in use. For an unused config it returns the zero cluster, which stands for the newest
+// Talos.
+func (t *Trial) clustersToCheck(layer *resolvedLayer) []fleet.Cluster {
+	if layer.scope != fleet.ScopeConfig {
+		c, _ := t.after.cluster(layer.cluster.ID) // the cluster may be changing too
 		return []fleet.Cluster{c}
 	}
 	used := map[string]fleet.Cluster{}
 	add := func(c fleet.Cluster) { used[c.NextTalos()+" "+c.ConfigFormVersion()+" "+c.KubernetesVersion] = c }
 	for _, id := range slices.Sorted(maps.Keys(t.after.Clusters)) {
-		if c, _ := t.after.cluster(id); c.ConfigID == of.id {
+		if c, _ := t.after.cluster(id); c.ConfigID == layer.id {
 			add(c)
 		}
 	}
 
 	for i := range t.servers {
-		s := t.servers[i].is
-		if c, ok := t.after.cluster(s.Assignment.ClusterID); ok && of.holds(s, &c) {
+		s := t.servers[i].after
+		if c, ok := t.after.cluster(s.Assignment.ClusterID); ok && layer.appliesTo(s, &c) {
 			add(c)
 		}
 	}
@@ -316,21 +311,21 @@ func (t *Trial) clustersOf(of *target) []fleet.Cluster {
 	return all
 }
 
-func (ls *Layers) renderExample(ctx context.Context, n snapshot, of target, s fleet.Server) (fleet.Cluster, error) {
-	made, err := ls.example(n, of, s)
+func (ls *Layers) renderExample(ctx context.Context, n snapshot, layer resolvedLayer, s fleet.Server) (fleet.Cluster, error) {
+	made, err := ls.exampleInput(n, layer, s)
 	if err == nil {
 		_, err = n.render(ctx, ls.Renderer, made.Input)
 	}
 	return made.Cluster, err
 }
 
-// examples makes up servers for what no server uses: for a layer without any, one of each role, and one for each
-// patch with limits that no server meets.
-func (t *Trial) examples(of target, c fleet.Contents) []fleet.Server {
+// exampleServers returns example servers for whatever no real server covers: one per role if the layer is unused, and one for
+// each patch whose filters match no server.
+func (t *Trial) exampleServers(layer resolvedLayer, c fleet.Contents) []fleet.Server {
 	var used []*fleet.Server
 	for i := range t.servers {
-		s := t.servers[i].is
-		if cluster, ok := t.after.cluster(s.Assignment.ClusterID); ok && of.holds(s, &cluster) {
+		s := t.servers[i].after
+		if cluster, ok := t.after.cluster(s.Assignment.ClusterID); ok && layer.appliesTo(s, &cluster) {
 			used = append(used, s)
 		}
 	}
@@ -338,26 +333,26 @@ func (t *Trial) examples(of target, c fleet.Contents) []fleet.Server {
 	var out []fleet.Server
 	if len(used) == 0 {
 		roles := []fleet.Role{fleet.ControlPlane, fleet.Worker}
-		if of.role != "" {
-			roles = []fleet.Role{of.role}
+		if layer.role != "" {
+			roles = []fleet.Role{layer.role}
 		}
 		for _, role := range roles {
-			s := of.example(fleet.Patch{Role: role})
+			s := layer.exampleServer(fleet.Patch{Role: role})
 			out, used = append(out, s), append(used, &s)
 		}
 	}
 
 	for _, p := range c.Patches {
 		if !p.Off && !slices.ContainsFunc(used, func(s *fleet.Server) bool { return p.AppliesTo(s) }) {
-			s := of.example(p)
+			s := layer.exampleServer(p)
 			out, used = append(out, s), append(used, &s)
 		}
 	}
 	return out
 }
 
-// example makes up a server that a patch is for.
-func (of *target) example(p fleet.Patch) fleet.Server {
+// exampleServer returns a fictitious server that matches a patch's filters.
+func (layer *resolvedLayer) exampleServer(p fleet.Patch) fleet.Server {
 	s := fleet.Server{
 		ID: "example", Name: "example", Provider: cmp.Or(p.Provider, fleet.HetznerRobot), ProviderID: "1", Product: "AX41-NVMe", Location: "FSN1-DC8",
 		Architecture: cmp.Or(p.Architecture, fleet.AMD64), IPv4: "203.0.113.1", IPv6: "2001:db8::1", IPv6Net: "2001:db8::/64",
@@ -366,20 +361,20 @@ func (of *target) example(p fleet.Patch) fleet.Server {
 			NICs: []fleet.NIC{{Name: "eth0", MAC: "02:00:00:00:00:01", Up: true, Addresses: []string{"203.0.113.1/26"}}},
 		},
 		Assignment: fleet.Assignment{
-			ClusterID: of.cluster.ID, Role: cmp.Or(p.Role, of.role, fleet.ControlPlane), PrivateIP: "10.0.0.1", InstallDisk: "eui.0000000000000000",
+			ClusterID: layer.cluster.ID, Role: cmp.Or(p.Role, layer.role, fleet.ControlPlane), PrivateIP: "10.0.0.1", InstallDisk: "eui.0000000000000000",
 		},
 	}
-	if of.scope == fleet.ScopeServer {
+	if layer.scope == fleet.ScopeServer {
 		a := s.Assignment
-		s = of.server
+		s = layer.server
 		s.Assignment = a
 	}
 	return s
 }
 
-// example composes the config of a made up server: in the layer's cluster, or in one that is made up too.
-func (ls *Layers) example(n snapshot, of target, s fleet.Server) (made Made, err error) {
-	if made.Cluster = of.cluster; made.Cluster.ID == "" {
+// exampleInput collects the inputs for an example server, in the layer's cluster or in an example cluster.
+func (ls *Layers) exampleInput(n snapshot, layer resolvedLayer, s fleet.Server) (made ServerConfig, err error) {
+	if made.Cluster = layer.cluster; made.Cluster.ID == "" {
 		version := machineconfig.NewestTalos()
 		made.Cluster = fleet.Cluster{
 			ID: "example", Name: "example", Endpoint: "https://203.0.113.1:6443", TalosVersion: version, KubernetesVersion: machineconfig.DefaultKubernetes(),
@@ -391,32 +386,31 @@ func (ls *Layers) example(n snapshot, of target, s fleet.Server) (made Made, err
 	}
 
 	n.vlan = 4000
-	n.defaults = n.anyVariables()
-	if of.scope == fleet.ScopeConfig {
-		made.Config = fleet.Config{ID: of.owner, Name: of.name, Contents: n.contents(of.scope, of.owner)}
+	n.defaults = n.allLayerVariables()
+	if layer.scope == fleet.ScopeConfig {
+		made.Config = fleet.Config{ID: layer.owner, Name: layer.name, Contents: n.contents(layer.scope, layer.owner)}
 	}
 
 	if made.Config.ID == "" && made.Cluster.ConfigID != "" {
 		made.Config = n.Configs[made.Cluster.ConfigID]
 	}
-	err = n.fill(&made, s)
+	err = n.fillInput(&made, s)
 	if made.Input.InstallImage == "" {
-		made.Input.InstallImage = n.factory.InstallerImage(n.images[""].schematic, made.Input.TalosVersion, "metal")
+		made.Input.InstallImage = n.factory.InstallerImage(n.images[""].id, made.Input.TalosVersion, "metal")
 	}
 	return made, err
 }
 
-// exampleSecrets are those of a cluster that there is, for the second it takes to make some. What is rendered with them
-// is thrown away.
+// exampleSecrets reuses the secrets of an existing cluster, because generating secrets is slow. Configs rendered with them are discarded.
 func (ls *Layers) exampleSecrets(n *snapshot, version string) ([]byte, error) {
 	for _, id := range slices.Sorted(maps.Keys(n.Clusters)) {
 		return n.Clusters[id].Secrets, nil
 	}
-	return ls.pretend.get(version)
+	return ls.throwaway.get(version)
 }
 
-// anyVariables collects own variables of all layers: whichever server will use a config may have them.
-func (n *snapshot) anyVariables() map[string]string {
+// allLayerVariables merges the user-defined variables of all layers, because a future user of a config may have any of them.
+func (n *snapshot) allLayerVariables() map[string]string {
 	all := map[string]string{}
 	for _, l := range n.Layers("") {
 		for name, value := range l.Variables {

@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// To find the one of 10,000 labels that is to blame takes seconds: others save meanwhile, and it ends when nobody waits for it.
+// Finding the faulty label among 10,000 takes seconds. Other saves proceed meanwhile, and cancellation ends the search.
 func TestOthersSaveWhileARefusalIsExplained(t *testing.T) {
 	l := newLab(t)
 	var labels strings.Builder
@@ -37,20 +37,21 @@ func TestOthersSaveWhileARefusalIsExplained(t *testing.T) {
 	}
 }
 
-// A config is judged for the Talos of the clusters that use it, whether they have servers or not; without any, for the newest.
+// A config is checked for the Talos versions of the clusters that use it, even if they have no servers. An unused config is
+// checked for the newest version.
 func TestAConfigIsJudgedForTheClustersThatUseIt(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	ctx, old := t.Context(), fleet.Patch{Name: "kubelet", Text: "machine: {kubelet: {extraArgs: {max-pods: '200'}}}\n"}
 	c := ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base"}))(t)
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: "base"}
-	_, err := l.AddPatch(ctx, "test", ref, old, -1, patches.Save{})
+	_, err := l.AddPatch(ctx, "test", ref, old, -1, patches.SaveOptions{})
 	refused(t, "used by nobody", err, fleet.Invalid, "kubelet config is already set", "another form")
 	if way := fleet.SuggestedFieldOf(err); way != patches.WayModernise {
 		t.Errorf("the way on is %q", way)
 	}
 	ok(l.CreateCluster(ctx, "test", client.NewCluster{Name: "old", Endpoint: "https://203.0.113.9:6443", Secrets: string(ok(secrets())(t)), TalosVersion: "v1.13.9", Config: c.Name}))(t)
-	ok(l.AddPatch(ctx, "test", ref, old, -1, patches.Save{}))(t)
-	_, err = l.AddPatch(ctx, "test", ref, fleet.Patch{Name: "new", Text: "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}\n"}, -1, patches.Save{})
+	ok(l.AddPatch(ctx, "test", ref, old, -1, patches.SaveOptions{}))(t)
+	_, err = l.AddPatch(ctx, "test", ref, fleet.Patch{Name: "new", Text: "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}\n"}, -1, patches.SaveOptions{})
 	refused(t, "newer than the cluster", err, fleet.Invalid, "known since Talos v1.14", "another form")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// In the middle of an upgrade each node has a config for what it runs, and a new one gets what is wanted. All have the form that the
-// cluster had before.
+// During an upgrade, each node's config targets the version it runs, and a new node gets the target version. All keep the
+// cluster's previous form.
 func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -39,9 +39,9 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 		}
 	}
 
-	// What is saved now has to be right for all of them, and is written in the form that they have.
+	// A patch saved now must suit all nodes, and use their form.
 	document := fleet.Patch{Name: "oom", Text: "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {v: \"3\"}\n"}
-	_, err := l.SetLayer(ctx, "test", onRole("prod", fleet.Worker), fleet.Contents{Patches: []fleet.Patch{document}}, patches.Save{})
+	_, err := l.SetLayer(ctx, "test", onRole("prod", fleet.Worker), fleet.Contents{Patches: []fleet.Patch{document}}, patches.SaveOptions{})
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "KubeletConfig") {
 		t.Errorf("a document that half of the nodes do not know is saved: %v", err)
 	}
@@ -52,7 +52,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 		t.Errorf("patches are written for %s", version)
 	}
 
-	// Once all nodes are upgraded, a person gives the cluster the new form.
+	// Once all nodes are upgraded, the user moves the cluster to the new form.
 	upgraded := before
 	upgraded.TalosVersion, upgraded.WantedTalos, upgraded.ConfigForm = "v1.14.1", "", "v1.13.9"
 	ok(0, l.Store.ChangeCluster(ctx, before, upgraded))(t)

@@ -7,25 +7,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// Wanted makes the machine configs that the records would have for nodes after a change, which is written nowhere. What means nothing to
-// them is as in what they run now. They hold secrets.
-func (ls *Layers) Wanted(ctx context.Context, c Change, nodes []fleet.Server, running [][]byte) ([][]byte, error) {
-	now, _, err := ls.Renderer.now(ctx)
+// RenderForNodes renders the machine configs of nodes after a change, without saving it. Each keeps the install settings of the
+// node's running config. The results contain secrets.
+func (ls *Layers) RenderForNodes(ctx context.Context, c Change, nodes []fleet.Server, running [][]byte) ([][]byte, error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	t, err := ls.tryChange(ctx, now, c)
+	t, err := ls.trialForChange(ctx, snap, c)
 	if err != nil {
 		return nil, err
 	}
 
 	wanted := make([][]byte, len(nodes))
-	for i, made := range ls.Renderer.renderAll(ctx, t.after, pointers(nodes)) {
+	for i, made := range ls.Renderer.renderAll(ctx, t.after, serverPointers(nodes)) {
 		if err = made.err; err == nil {
 			wanted[i], err = diff.PreserveInstall(running[i], made.YAML, made.Input.Variables["hostname"])
 		}
 		if err != nil {
-			return nil, t.hideAll(err)
+			return nil, t.redactErrorAll(err)
 		}
 	}
 	return wanted, nil

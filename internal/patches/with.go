@@ -8,40 +8,40 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// With makes the machine config of a server as it would be after a change. Nothing is written.
-func (ls *Layers) With(ctx context.Context, s fleet.Server, c Change) (made Made, err error) {
-	now, _, err := ls.Renderer.now(ctx)
+// RenderWithChange renders a server's machine config after a change, without saving it.
+func (ls *Layers) RenderWithChange(ctx context.Context, s fleet.Server, c Change) (made ServerConfig, err error) {
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return made, err
 	}
-	t, err := ls.tryChange(ctx, now, c)
+	t, err := ls.trialForChange(ctx, snap, c)
 	if err != nil {
 		return made, err
 	}
-	if made, err = t.after.compose(s); err == nil {
+	if made, err = t.after.collectInput(s); err == nil {
 		made.YAML, err = t.after.render(ctx, ls.Renderer, made.Input)
 	}
-	return made, t.hideAll(err)
+	return made, t.redactErrorAll(err)
 }
 
-// Shown is a machine config for people who only look: without its secrets.
-func Shown(made Made) ([]byte, error) {
+// RedactedYAML returns a machine config without its secrets, for display.
+func RedactedYAML(made ServerConfig) ([]byte, error) {
 	shown, err := machineconfig.Redact(made.YAML)
 	return redact.Config(made.YAML, shown), err
 }
 
-// Putting has a patch say this text, and adds it at the end if there is none of its name.
-func Putting(name, text string) Edit {
+// PutPatchEdit sets the text of a patch and enables it. It appends the patch if it does not exist.
+func PutPatchEdit(name, text string) Edit {
 	return func(c *fleet.Contents) error {
 		if i := c.PatchIndex(name); i >= 0 {
 			c.Patches[i].Text, c.Patches[i].Off = text, false
 			return nil
 		}
-		return Adding(fleet.Patch{Name: name, Text: text}, -1)(c)
+		return AddPatchEdit(fleet.Patch{Name: name, Text: text}, -1)(c)
 	}
 }
 
-// Restore gives a config that somebody has changed as Shown has it its secrets again.
-func Restore(edited, shown, config []byte) ([]byte, error) {
+// RestoreSecrets puts the secrets of config back into an edited copy of shown, its RedactedYAML.
+func RestoreSecrets(edited, shown, config []byte) ([]byte, error) {
 	return redact.Restore(edited, shown, config)
 }

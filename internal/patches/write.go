@@ -9,66 +9,67 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Checked is a change that was checked: how to write it.
-type Checked struct {
-	Doing string // for errors: "change cluster prod"
-	Write func(*store.Edit) error
+// PendingWrite is a change that has passed its checks and is ready to write.
+type PendingWrite struct {
+	Action string // for errors: "change cluster prod"
+	Write  func(*store.Edit) error
 }
 
-// Write checks and writes a change of records that machine configs are made of, in one transaction. check may run more than once: on
-// the records as they are then.
-func (ls *Layers) Write(ctx context.Context, check func(t *Trial) (*Checked, error)) error {
-	return ls.save(ctx, func(now *snapshot) (*Checked, error) { return check(ls.try(now, "this change")) })
+// Write checks a change of the records that machine configs depend on, and writes it in one transaction. check may run more than
+// once, each time on the current records.
+func (ls *Layers) Write(ctx context.Context, check func(t *Trial) (*PendingWrite, error)) error {
+	return ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) { return check(ls.newTrial(snap, "this change")) })
 }
 
-// Try checks a change of the records as they are now. Nothing is written.
+// Try runs check on a trial of the current records, and writes nothing.
 func (ls *Layers) Try(ctx context.Context, check func(t *Trial) error) error {
-	now, _, err := ls.Renderer.now(ctx)
+	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	return check(ls.try(now, "this change"))
+	return check(ls.newTrial(snap, "this change"))
 }
 
-// save checks and writes a change in one transaction, on the records as they were when it was checked: if they were
-// changed meanwhile, it is checked again. In one program, changes come one after the other; but while it is searched for what is to
-// blame for a refusal, the others go on. What was found is kept, so that the next round knows it.
-func (ls *Layers) save(ctx context.Context, check func(now *snapshot) (*Checked, error)) error {
+// save checks a change and writes it in one transaction. If the records changed in between, it checks again. Within one process,
+// changes are serialized, but the search for the cause of a rejection runs outside the lock. Its result is cached for the next
+// round.
+func (ls *Layers) save(ctx context.Context, check func(snap *snapshot) (*PendingWrite, error)) error {
 	const rounds = 8
 	for range rounds {
-		now, err := ls.saveInHurry(ctx, check)
+		snap, err := ls.saveUnderLock(ctx, check)
 		if !errors.Is(err, machineconfig.ErrNotDiagnosed) {
 			return err
 		}
-		if _, err := check(now); err != nil {
+		if _, err := check(snap); err != nil {
 			return err
 		}
 	}
 	return store.ErrStale
 }
 
-// saveInHurry saves unless that needs a search: then machineconfig.ErrUnexplained, and on which records.
-func (ls *Layers) saveInHurry(ctx context.Context, check func(now *snapshot) (*Checked, error)) (*snapshot, error) {
-	ls.saving.Lock()
-	defer ls.saving.Unlock()
+// saveUnderLock saves the change unless that needs a search. In that case it returns machineconfig.ErrNotDiagnosed and the
+// snapshot it used.
+func (ls *Layers) saveUnderLock(ctx context.Context, check func(snap *snapshot) (*PendingWrite, error)) (*snapshot, error) {
+	ls.saveMu.Lock()
+	defer ls.saveMu.Unlock()
 	const attempts = 8
-	err := ctx.Err() // the caller may be gone
+	err := ctx.Err() // the caller may have canceled
 	if err != nil {
 		return nil, err
 	}
 
 	for range attempts {
-		now, version, e := ls.Renderer.now(ctx)
+		snap, version, e := ls.Renderer.currentSnapshot(ctx)
 		if e != nil {
 			return nil, e
 		}
-		quick := *now
-		quick.inHurry = true
+		quick := *snap
+		quick.quick = true
 		change, e := check(&quick)
 		if e != nil {
-			return now, e
+			return snap, e
 		}
-		if err = ls.Store.Edit(ctx, change.Doing, &version, change.Write); !errors.Is(err, store.ErrStale) {
+		if err = ls.Store.Edit(ctx, change.Action, &version, change.Write); !errors.Is(err, store.ErrStale) {
 			return nil, err
 		}
 	}
@@ -76,16 +77,16 @@ func (ls *Layers) saveInHurry(ctx context.Context, check func(now *snapshot) (*C
 	return nil, err
 }
 
-// Records are what was there before the change.
+// Records returns the records before the change.
 func (t *Trial) Records() *store.Records { return t.before.Records }
 
-// SetCluster changes the record of a cluster. what says so in errors: "this change of cluster prod". It gives the servers whose machine
-// configs are made of it.
-func (t *Trial) SetCluster(ctx context.Context, c fleet.Cluster, what string) ([]*fleet.Server, error) {
-	t.what, t.final = what, true
-	err := t.changeCluster(ctx, c)
+// SetCluster stages a new cluster record, and returns the affected servers. subject describes the change in errors, such as
+// "this change of cluster prod".
+func (t *Trial) SetCluster(ctx context.Context, c fleet.Cluster, subject string) ([]*fleet.Server, error) {
+	t.subject, t.noDraft = subject, true
+	err := t.stageClusterChange(ctx, c)
 	if err == nil {
-		err = t.touch(ctx)
+		err = t.addAffectedServers(ctx)
 	}
-	return t.wouldBe(), err
+	return t.serversAfter(), err
 }

@@ -61,7 +61,7 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 }
 
 // compareDue says whether a node is to be asked now, and notes that it is. The next time is not the same for all.
-func (r *Reconciler) compareDue(s fleet.Server, made patches.Made) bool {
+func (r *Reconciler) compareDue(s fleet.Server, made patches.ServerConfig) bool {
 	with, now := made.Hash(), r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()

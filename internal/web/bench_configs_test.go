@@ -49,7 +49,7 @@ func fiveThousandConfigs(b *testing.B) (l *lab, f fabric) {
 	for i, s := range f.servers {
 		must(b, l.store.SetFacts(ctx, s.ID, someFacts(i)))
 	}
-	_, err = m.SetLayer(ctx, "admin", f.layer(), fleet.Contents{Patches: []fleet.Patch{{Name: "sysctls", Text: sysctls}, {Name: "mirror", Text: mirror}, {Name: "rack", Text: "machine:\n  nodeLabels:\n    rack: ${hostname}\n"}}}, patches.Save{})
+	_, err = m.SetLayer(ctx, "admin", f.layer(), fleet.Contents{Patches: []fleet.Patch{{Name: "sysctls", Text: sysctls}, {Name: "mirror", Text: mirror}, {Name: "rack", Text: "machine:\n  nodeLabels:\n    rack: ${hostname}\n"}}}, patches.SaveOptions{})
 	must(b, err)
 	return l, f
 }

@@ -61,9 +61,9 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 	}
 	ref := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "big"}
 	contents := fleet.Contents{Patches: []fleet.Patch{{Name: "old", Text: "machine:\n  time:\n    servers: [pool.ntp.org]\n"}}}
-	_, err = l.app.Manager.SetLayer(ctx, "test", ref, contents, patches.Save{})
+	_, err = l.app.Manager.SetLayer(ctx, "test", ref, contents, patches.SaveOptions{})
 	must(t, err)
-	_, err = l.app.Manager.SetLayer(ctx, "test", ref, fleet.Contents{}, patches.Save{Draft: true})
+	_, err = l.app.Manager.SetLayer(ctx, "test", ref, fleet.Contents{}, patches.SaveOptions{Draft: true})
 	must(t, err)
 
 	for _, g := range []fleet.Gate{{Name: "nodes"}, {Name: "shop", URL: "https://127.0.0.9/health/of/a/rather/long/address/that/nobody/asks"}, {Name: "database", Kind: "apps/v1/StatefulSet", Namespace: "db", Object: "postgres", Expression: "object.status.readyReplicas == object.spec.replicas"}} {

@@ -85,7 +85,7 @@ func TestTheEditorIsToldWhatWouldBeRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "mtu", Text: "machine: {network: {interfaces: [{interface: eth0, dhcp: true, mtu: 1400}]}}\n"}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "mtu", Text: "machine: {network: {interfaces: [{interface: eth0, dhcp: true, mtu: 1400}]}}\n"}, patches.SaveOptions{})
 	at := "/configs/" + f.config.ID
 	check := func(text string) editorAnswers {
 		return ask[editorAnswers](t, l, at+"/check", url.Values{"do": {"add"}, "name": {"new"}, "text": {text}})

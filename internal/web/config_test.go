@@ -86,10 +86,10 @@ func TestARefusalLeadsToTheLineOfAnotherPatch(t *testing.T) {
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
 	m := l.app.Manager
-	_, err := m.SetVariable(t.Context(), "admin", f.layer(), "mtu", "1400", patches.Save{})
+	_, err := m.SetVariable(t.Context(), "admin", f.layer(), "mtu", "1400", patches.SaveOptions{})
 	must(t, err)
 	cluster := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "fabric"}
-	_, err = m.AddPatch(t.Context(), "admin", cluster, fleet.Patch{Name: "lan", Text: "# the network\nmachine:\n  network:\n    interfaces:\n      - interface: eth0\n        mtu: ${mtu}\n        dhcp: true\n"}, -1, patches.Save{})
+	_, err = m.AddPatch(t.Context(), "admin", cluster, fleet.Patch{Name: "lan", Text: "# the network\nmachine:\n  network:\n    interfaces:\n      - interface: eth0\n        mtu: ${mtu}\n        dhcp: true\n"}, -1, patches.SaveOptions{})
 	must(t, err)
 	at := "/configs/" + f.config.ID
 	form := url.Values{"do": {"variable"}, "form": {"variable"}, "name": {"mtu"}, "value": {"plenty"}}
@@ -112,7 +112,7 @@ func TestARefusalLeadsToTheLineOfAnotherPatch(t *testing.T) {
 	}
 
 	// The editor says the same as one types: here a patch of the config that is fine by itself.
-	_, err = m.UpdatePatch(t.Context(), "admin", cluster, "lan", func(p *fleet.Patch) { p.Text = strings.ReplaceAll(p.Text, "${mtu}", "1500") }, patches.Save{})
+	_, err = m.UpdatePatch(t.Context(), "admin", cluster, "lan", func(p *fleet.Patch) { p.Text = strings.ReplaceAll(p.Text, "${mtu}", "1500") }, patches.SaveOptions{})
 	must(t, err)
 	p = l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", url.Values{"name": {"lan"}, "text": {"machine:\n  network: [\n"}}, http.StatusUnprocessableEntity)
 	if here := p.all(hasClass("here")); len(here) != 1 {
@@ -130,7 +130,7 @@ func TestAPlanIsComparedWithWhatNodesRun(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.SaveOptions{})
 	at := "/configs/" + f.config.ID
 	change := url.Values{"text": {strings.ReplaceAll(sysctls, "262144", "300000")}}
 	plan := l.submit(t, l.get(t, at+"/edit?patch=sysctls", http.StatusOK), at+"/plan", change, http.StatusOK)
@@ -156,7 +156,7 @@ func TestSecretsOfPatchesStayHiddenUnlessAskedFor(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "mirror", Text: mirror}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "mirror", Text: mirror}, patches.SaveOptions{})
 	at := "/configs/" + f.config.ID
 	p := l.get(t, at+"/edit?patch=mirror", http.StatusOK)
 	p.has(t, "[secret]", "REGION: ${location}")
@@ -186,8 +186,8 @@ func TestPatchesAreMovedSwitchedAndRemoved(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "one", Text: "machine: {sysctls: {a.b: \"1\"}}\n"}, patches.Save{})
-	l.patch(t, f, fleet.Patch{Name: "two", Text: "machine: {sysctls: {a.b: \"2\"}}\n"}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "one", Text: "machine: {sysctls: {a.b: \"1\"}}\n"}, patches.SaveOptions{})
+	l.patch(t, f, fleet.Patch{Name: "two", Text: "machine: {sysctls: {a.b: \"2\"}}\n"}, patches.SaveOptions{})
 	at := "/configs/" + f.config.ID
 	for _, step := range []struct {
 		do, patch, value, says string
@@ -230,10 +230,10 @@ func TestAnEditOfWhatWasChangedMeanwhileIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.SaveOptions{})
 	at := "/configs/" + f.config.ID
 	plan := l.submit(t, l.get(t, at+"/edit?patch=sysctls", http.StatusOK), at+"/plan", url.Values{"text": {strings.ReplaceAll(sysctls, "262144", "300000")}}, http.StatusOK)
-	l.patch(t, f, fleet.Patch{Name: "other", Text: "machine: {sysctls: {a.b: \"1\"}}\n"}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "other", Text: "machine: {sysctls: {a.b: \"1\"}}\n"}, patches.SaveOptions{})
 	p := l.submit(t, plan, at+"/save", nil, http.StatusConflict)
 	p.has(t, "changed by somebody else meanwhile")
 	if !strings.Contains(textOf(p.byID("patch-text")), "300000") {

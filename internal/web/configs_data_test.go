@@ -62,7 +62,7 @@ func (f fabric) layer() patches.LayerRef {
 }
 
 // patch adds a patch to the config.
-func (l *lab) patch(t testing.TB, f fabric, p fleet.Patch, how patches.Save) {
+func (l *lab) patch(t testing.TB, f fabric, p fleet.Patch, how patches.SaveOptions) {
 	t.Helper()
 	_, err := l.app.Manager.AddPatch(t.Context(), "admin", f.layer(), p, -1, how)
 	must(t, err)
@@ -72,13 +72,13 @@ func (l *lab) patch(t testing.TB, f fabric, p fleet.Patch, how patches.Save) {
 func (l *lab) configsData(t testing.TB) []string {
 	t.Helper()
 	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.Save{Why: "elasticsearch wants it"})
-	l.patch(t, f, fleet.Patch{Name: "mirror", Text: mirror, Role: fleet.Worker}, patches.Save{})
-	l.patch(t, f, fleet.Patch{Name: "of-a-very-long-name-that-somebody-gave-it-in-a-hurry-at-night", Text: "machine: {sysctls: {a.b: c}}\n", Architecture: fleet.ARM64, Off: true}, patches.Save{})
+	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.SaveOptions{Reason: "elasticsearch wants it"})
+	l.patch(t, f, fleet.Patch{Name: "mirror", Text: mirror, Role: fleet.Worker}, patches.SaveOptions{})
+	l.patch(t, f, fleet.Patch{Name: "of-a-very-long-name-that-somebody-gave-it-in-a-hurry-at-night", Text: "machine: {sysctls: {a.b: c}}\n", Architecture: fleet.ARM64, Off: true}, patches.SaveOptions{})
 	m := l.app.Manager
-	_, err := m.SetVariable(t.Context(), "admin", f.layer(), "registry", "registry.example.com", patches.Save{})
+	_, err := m.SetVariable(t.Context(), "admin", f.layer(), "registry", "registry.example.com", patches.SaveOptions{})
 	must(t, err)
-	_, err = m.UpdatePatch(t.Context(), "admin", f.layer(), "sysctls", func(p *fleet.Patch) { p.Text += "    net.core.somaxconn: \"4096\"\n" }, patches.Save{Draft: true})
+	_, err = m.UpdatePatch(t.Context(), "admin", f.layer(), "sysctls", func(p *fleet.Patch) { p.Text += "    net.core.somaxconn: \"4096\"\n" }, patches.SaveOptions{Draft: true})
 	must(t, err)
 	_, err = m.SaveConfig(t.Context(), "admin", fleet.Config{Name: "nobody-uses-it"})
 	must(t, err)

@@ -22,7 +22,7 @@ func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	must(t, err)
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: "base"}
 	const old = "# tuned for search\nmachine:\n  sysctls:\n    vm.max_map_count: \"262144\"\n"
-	_, err = l.app.Manager.SetLayer(ctx, "admin", ref, fleet.Contents{Patches: []fleet.Patch{{Name: "search", Text: old}}}, patches.Save{})
+	_, err = l.app.Manager.SetLayer(ctx, "admin", ref, fleet.Contents{Patches: []fleet.Patch{{Name: "search", Text: old}}}, patches.SaveOptions{})
 	must(t, err)
 
 	p := l.get(t, "/modernise", http.StatusOK)

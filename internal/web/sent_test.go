@@ -84,10 +84,10 @@ func TestGoingBackDoesNotHideWhatOthersSaved(t *testing.T) {
 	must(t, err)
 	ref, at := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: c.ID}, "/configs/"+c.ID
 	swap := func(n string) string { return "machine:\n  sysctls:\n    vm.swappiness: \"" + n + "\"\n" }
-	_, err = l.app.Manager.EditLayer(t.Context(), "admin", ref, patches.Save{}, patches.Adding(fleet.Patch{Name: "swap", Text: swap("1")}, -1))
+	_, err = l.app.Manager.EditLayer(t.Context(), "admin", ref, patches.SaveOptions{}, patches.AddPatchEdit(fleet.Patch{Name: "swap", Text: swap("1")}, -1))
 	must(t, err)
 	l.submit(t, l.get(t, at+"/edit?patch=swap", http.StatusOK), at+"/plan", one("text", swap("2")), http.StatusOK)
-	_, err = l.app.Manager.EditLayer(t.Context(), "ada", ref, patches.Save{}, patches.Changing(ref, "swap", func(p *fleet.Patch) { p.Text = swap("3") }))
+	_, err = l.app.Manager.EditLayer(t.Context(), "ada", ref, patches.SaveOptions{}, patches.UpdatePatchEdit(ref, "swap", func(p *fleet.Patch) { p.Text = swap("3") }))
 	must(t, err)
 	plan := l.submit(t, l.get(t, at+"/edit?patch=swap", http.StatusOK), at+"/plan", nil, http.StatusOK)
 	l.submit(t, plan, at+"/save", nil, http.StatusConflict)

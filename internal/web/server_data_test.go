@@ -104,7 +104,7 @@ func (l *lab) ofItsOwn(t testing.TB, account string, names ...string) fleet.Acco
 // patched gives a cluster and a server patches and variables.
 func (l *lab) patched(t testing.TB, cluster, server string) {
 	t.Helper()
-	save := func(ref patches.LayerRef, c fleet.Contents, how patches.Save) {
+	save := func(ref patches.LayerRef, c fleet.Contents, how patches.SaveOptions) {
 		t.Helper()
 		_, err := l.app.Manager.SetLayer(t.Context(), "ada", ref, c, how)
 		must(t, err)
@@ -112,7 +112,7 @@ func (l *lab) patched(t testing.TB, cluster, server string) {
 	save(patches.LayerRef{Scope: fleet.ScopeCluster, Owner: cluster}, fleet.Contents{
 		Patches:   []fleet.Patch{{Name: "sysctls", Text: "machine:\n  sysctls:\n    vm.max_map_count: \"${maps}\"\n"}},
 		Variables: map[string]string{"maps": "65530"},
-	}, patches.Save{Why: "elasticsearch wants it"})
+	}, patches.SaveOptions{Reason: "elasticsearch wants it"})
 	own := patches.LayerRef{Scope: fleet.ScopeServer, Owner: server}
 	save(own, fleet.Contents{
 		Patches: []fleet.Patch{
@@ -120,8 +120,8 @@ func (l *lab) patched(t testing.TB, cluster, server string) {
 			{Name: "registry", Text: "machine:\n  registries:\n    config:\n      r.example.com:\n        auth:\n          username: me\n          password: hunter2hunter2\n"},
 		},
 		Variables: map[string]string{"maps": "262144"},
-	}, patches.Save{Why: "it is the loader"})
-	save(own, fleet.Contents{Patches: []fleet.Patch{{Name: "own", Text: "machine:\n  sysctls:\n    net.core.somaxconn: \"8192\"\n"}}}, patches.Save{Draft: true})
+	}, patches.SaveOptions{Reason: "it is the loader"})
+	save(own, fleet.Contents{Patches: []fleet.Patch{{Name: "own", Text: "machine:\n  sysctls:\n    net.core.somaxconn: \"8192\"\n"}}}, patches.SaveOptions{Draft: true})
 }
 
 // serverData makes records for what the pages of a server show, besides those of populate, and gives the addresses of the

@@ -172,7 +172,7 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 func (h *unmanagedCluster) wantNoDiff(t *testing.T) {
 	t.Helper()
 	p, err := h.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: h.Ops.RunningConfig})
-	if err != nil || len(p.Unchanged) != len(h.machines) || len(p.Silent)+len(p.Broken) > 0 {
+	if err != nil || len(p.Unchanged) != len(h.machines) || len(p.Unreachable)+len(p.Broken) > 0 {
 		t.Errorf("a plan changes nodes: %+v, %v", p, err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // chooseBootFiles decides what the machine boots Talos from: an image or a kernel.
-func (o *Operations) chooseBootFiles(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.Made, options Options, state *installState) error {
+func (o *Operations) chooseBootFiles(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.ServerConfig, options Options, state *installState) error {
 	choose := o.chooseImage
 	if bootMethod(options, *state) == fleet.BootKexec {
 		choose = o.chooseKernel
@@ -55,7 +55,7 @@ func (o *Operations) withArchitectureCheck(next func(context.Context, *workflow.
 }
 
 // chooseImage decides which image is written and where the machine downloads it, and checks that it exists before the machine is touched.
-func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.Made, state *installState) error {
+func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.ServerConfig, state *installState) error {
 	options, err := installOptions(run)
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (o *Operations) waitIfImageSlow(ctx context.Context, image string, err erro
 // prepareFactoryImage registers the server's schematic, extended by our /config URL, and returns its image URL. The plain
 // schematic is registered too, because the installer image for upgrades uses it. If the factory is down and the image may be
 // cached, the URL is computed locally.
-func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, made patches.Made, delivery fleet.Delivery, mayBeCached bool) (string, error) {
+func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, made patches.ServerConfig, delivery fleet.Delivery, mayBeCached bool) (string, error) {
 	create := func(yaml string) (string, error) {
 		id, err := o.Factory.CreateSchematic(ctx, yaml)
 		if err != nil && mayBeCached && fleet.KindOf(err) == fleet.Unavailable {

@@ -47,7 +47,7 @@ func (o *Operations) checkPlannedVersion(ctx context.Context, run *workflow.Run,
 }
 
 // checkTalosVersion checks the version of the files that the install has chosen.
-func (state *installState) checkTalosVersion(s fleet.Server, made patches.Made, maintenance bool) error {
+func (state *installState) checkTalosVersion(s fleet.Server, made patches.ServerConfig, maintenance bool) error {
 	if maintenance || state.Image == "" {
 		return checkInstallerVersion(s, made)
 	}
@@ -75,7 +75,7 @@ func imageEnvVar(s fleet.Server) string {
 	return "TALOS_" + strings.ToUpper(string(s.Architecture)) + "_IMAGE_URL"
 }
 
-func checkInstallerVersion(s fleet.Server, made patches.Made) error {
+func checkInstallerVersion(s fleet.Server, made patches.ServerConfig) error {
 	name, _, _ := strings.Cut(made.Config.InstallImage, "@")
 	tag := machineconfig.NormalizeVersion(name[strings.LastIndex(name, ":")+1:])
 	wanted := machineconfig.NormalizeVersion(made.Input.TalosVersion)

@@ -88,7 +88,7 @@ func (o *Operations) checkServerAndConfig(ctx context.Context, s fleet.Server) e
 	if err := o.checkInstallable(s); err != nil {
 		return err
 	}
-	v, err := o.Renderer.Judge(ctx, s)
+	v, err := o.Renderer.CheckConfig(ctx, s)
 	return cmp.Or(err, v.Refusal)
 }
 

@@ -127,7 +127,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 }
 
 // chooseKernel is like chooseImage for kexec. It uses the unchanged schematic, because the config URL goes on the kernel command line.
-func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.Made, state *installState) error {
+func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.ServerConfig, state *installState) error {
 	id, err := o.Factory.CreateSchematic(ctx, made.Schematic.YAML)
 	if err != nil {
 		return err

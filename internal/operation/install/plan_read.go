@@ -58,10 +58,10 @@ func (o *Operations) loadForecastInput(ctx context.Context, refs []string, optio
 
 // installWarnings lists what would go wrong after a successful install.
 func (o *Operations) installWarnings(ctx context.Context, s fleet.Server) (all []Problem) {
-	for _, w := range o.Renderer.Waits(ctx, s) {
+	for _, w := range o.Renderer.FindStalledServices(ctx, s) {
 		all = append(all, Problem{Text: w.Text, Hint: w.Hint})
 	}
-	v, _ := o.Renderer.Judge(ctx, s) // a config that cannot be rendered is reported as a problem
+	v, _ := o.Renderer.CheckConfig(ctx, s) // a config that cannot be rendered is reported as a problem
 	for _, w := range v.Warnings {
 		all = append(all, problemFrom(w))
 	}

@@ -55,7 +55,7 @@ func (o *Operations) predictImage(ctx context.Context, s fleet.Server, options O
 }
 
 // imageSectorSize returns the disk sector size, in bytes, for which the factory builds the server's image.
-func imageSectorSize(made patches.Made) (int, error) {
+func imageSectorSize(made patches.ServerConfig) (int, error) {
 	what, err := imagefactory.ParseSchematic(made.Schematic.YAML)
 	return cmp.Or(int(what.SectorSize), 512), err
 }

@@ -170,7 +170,7 @@ func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options O
 }
 
 // imageSchematicID computes the schematic ID that prepareFactoryImage would use, without contacting the factory.
-func (o *Operations) imageSchematicID(made patches.Made, delivery fleet.Delivery) (string, error) {
+func (o *Operations) imageSchematicID(made patches.ServerConfig, delivery fleet.Delivery) (string, error) {
 	if delivery == fleet.Push {
 		return o.Factory.SchematicID(made.Schematic.YAML)
 	}

@@ -64,7 +64,7 @@ func (o *Operations) chooseInstaller(ctx context.Context, run *workflow.Run, s f
 }
 
 // checkUpgradable refuses an installed Talos that cannot join the cluster, or cannot reach the wanted version in one upgrade.
-func checkUpgradable(s fleet.Server, made patches.Made, installed string) error {
+func checkUpgradable(s fleet.Server, made patches.ServerConfig, installed string) error {
 	wanted, why := made.Input.TalosVersion, ""
 	switch {
 	case installed == "": // only Talos before 1.10 hides its version in maintenance mode

@@ -30,7 +30,7 @@ func encryptByNodeID(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 	t.Helper()
 	const text = "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}, ephemeral: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}}}\n"
 	ref := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}
-	if _, err := l.Manager.AddPatch(t.Context(), "test", ref, fleet.Patch{Name: "disk-encryption", Text: text}, -1, patches.Save{}); err != nil {
+	if _, err := l.Manager.AddPatch(t.Context(), "test", ref, fleet.Patch{Name: "disk-encryption", Text: text}, -1, patches.SaveOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -100,8 +100,8 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	if plan.Deadly != "" {
-		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.Deadly, fleet.Command("server encrypt", req.Server.Name))
+	if plan.FatalReason != "" {
+		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Name))
 	}
 	if plan.isNoop() {
 		run.Log(ctx, "%s", plan.noopMessage(req))
@@ -119,7 +119,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	return run.Set(ctx, applyKey, applyState{Reboots: plan.reboots, Summary: plan.summary(), Services: plan.Verdict.Services, Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready})
+	return run.Set(ctx, applyKey, applyState{Reboots: plan.reboots, Summary: plan.summary(), Services: plan.Prediction.Services, Components: state.Components, WasUnhealthy: req.Server.State != fleet.Ready})
 }
 
 // sendConfig sends the node the config rendered from the current records.
@@ -167,8 +167,8 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 		return o.waitIfUnavailable(req, err)
 	}
 
-	state.SentAt, state.Summary, state.Services, state.AfterReboot = o.Now(), plan.summary(), plan.Verdict.Services, plan.deferredSettings()
-	state.MayDisrupt = plan.mode == talos.AtOnce && plan.Verdict.MayDisruptNow()
+	state.SentAt, state.Summary, state.Services, state.AfterReboot = o.Now(), plan.summary(), plan.Prediction.Services, plan.deferredSettings()
+	state.MayDisrupt = plan.mode == talos.AtOnce && plan.Prediction.MayDisruptNow()
 	if state.Reboots || plan.mode == talos.AtOnce {
 		state.Components = union(state.Components, plan.components)
 	}
@@ -187,7 +187,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	if err := o.applyPlannedConfig(ctx, req, plan); err != nil {
-		return o.waitIfUnavailable(req, plan.Hide(err))
+		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
 	return o.logApplied(ctx, run, req, state, plan.leavesRebootPending())
 }

@@ -33,8 +33,8 @@ func (o *Operations) previewApply(ctx context.Context, _ any, req operation.Requ
 		return change, err
 	}
 	change.Nothing, change.Away, change.What = plan.isNoop() || plan.runsWanted && plan.bootsWanted, plan.reboots, plan.summary()
-	if plan.Deadly != "" {
-		change.What += " Left as it is: " + plan.Deadly + "."
+	if plan.FatalReason != "" {
+		change.What += " Left as it is: " + plan.FatalReason + "."
 	}
 	change.What += warningsText(plan.warnings)
 	if plan.reboots {

@@ -40,7 +40,7 @@ func (plan *applyPlan) changesNetwork() bool {
 // needsNetworkTrial reports whether the node must try the config before keeping it. Talos before 1.10 does not report the config
 // that it boots with.
 func (plan *applyPlan) needsNetworkTrial() bool {
-	return plan.changesNetwork() && plan.mode == talos.AtOnce && !machineconfig.IsNewerMinor("v1.10.0", plan.Verdict.TalosVersion)
+	return plan.changesNetwork() && plan.mode == talos.AtOnce && !machineconfig.IsNewerMinor("v1.10.0", plan.Prediction.TalosVersion)
 }
 
 // networkNote describes how a network change is safeguarded, or returns "" if the network does not change.
@@ -64,7 +64,7 @@ func (plan *applyPlan) networkNote() string {
 
 func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, req operation.Request, plan applyPlan) error {
 	network := plan.Diff.NetworkChanges()
-	by, err := o.layers.SetBy(ctx, req.Server, network)
+	by, err := o.layers.PatchesBehindDiff(ctx, req.Server, network)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	bounded, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
 	if err := node.Settle(bounded); err != nil {
-		return o.waitIfUnavailable(req, plan.Hide(err))
+		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
 	before, err := node.MachineConfig(bounded)
 	if err != nil {
@@ -98,7 +98,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 			return err
 		}
 	case fleet.KindOf(err) != fleet.Unavailable: // if unavailable, the address change may have cut off the reply
-		return o.clearNetworkTrial(ctx, run, req, plan.Hide(err))
+		return o.clearNetworkTrial(ctx, run, req, plan.RedactError(err))
 	}
 	return o.waitForConfigEffect(req, configEffectDelay)
 }
@@ -154,7 +154,7 @@ func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run,
 		return o.clearNetworkTrial(ctx, run, req, workflow.Wait(req.Server.Name+" to try the config again", o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)))
 	}
 
-	same, err := patches.Same(runs, boots)
+	same, err := patches.Equivalent(runs, boots)
 	if err == nil && !same { // the config was staged before the trial; the next boot would cut the node off for good
 		err = talos.Look(ctx, func(ctx context.Context) error { return node.Give(ctx, runs, talos.AtOnce) })
 	}
@@ -201,7 +201,7 @@ func (o *Operations) waitForUserNetworkTrial(ctx context.Context, req operation.
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	if same, err := patches.Same(runs, boots); err != nil || !same {
+	if same, err := patches.Equivalent(runs, boots); err != nil || !same {
 		return err
 	}
 	return o.ClearTrial(ctx, req.Server.ID) // the node has reverted it

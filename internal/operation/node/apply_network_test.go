@@ -13,7 +13,7 @@ func TestTalosBefore110GetsNoTrial(t *testing.T) {
 	for version, want := range map[string]string{"v1.9.6": "cannot be given on trial before Talos v1.10", "v1.10.0": "it is given on trial"} {
 		l := applyPlan{mode: talos.AtOnce}
 		l.Diff = &diff.Diff{Documents: []diff.Document{{Kind: "NetworkRuleConfig"}}}
-		l.Verdict = &diff.Prediction{TalosVersion: version}
+		l.Prediction = &diff.Prediction{TalosVersion: version}
 		if got := l.networkNote(); !strings.Contains(got, want) {
 			t.Errorf("%s: %s", version, got)
 		}

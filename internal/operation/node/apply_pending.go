@@ -15,7 +15,7 @@ func (plan *applyPlan) deferredSettings() []string {
 	if plan.mode != talos.AtOnce || !plan.leavesRebootPending() {
 		return nil
 	}
-	return plan.Verdict.ChangesAfterReboot()
+	return plan.Prediction.ChangesAfterReboot()
 }
 
 // recordPendingReboot records the deferred settings, because the node itself does not show them.

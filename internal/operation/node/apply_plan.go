@@ -18,7 +18,7 @@ const configCheckTimeout = 15 * time.Second
 
 // applyPlan is the difference between a node's running config and the rendered one, and what an apply does about it.
 type applyPlan struct {
-	patches.Difference
+	patches.NodeDiff
 	configState
 	mode       talos.Taking // "" if the node already has the config
 	reboots    bool         // after its pods have moved
@@ -58,19 +58,19 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	if err != nil {
 		return plan, err
 	}
-	if plan.Difference, err = o.layers.Difference(ctx, req.Server, running, version.Tag, with...); err != nil {
+	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, version.Tag, with...); err != nil {
 		return plan, err
 	}
 	if plan.runsWanted = plan.Diff.Empty(); !plan.runsWanted {
 		if plan.components, err = changedComponents(running, plan.Wanted); err != nil {
-			return plan, plan.Hide(err)
+			return plan, plan.RedactError(err)
 		}
 	}
-	if plan.bootsWanted, err = plan.Is(persistent); err != nil {
+	if plan.bootsWanted, err = plan.MatchesWanted(persistent); err != nil {
 		return plan, err
 	}
-	if plan.settled, err = patches.Same(running, persistent); err != nil {
-		return plan, plan.Hide(err)
+	if plan.settled, err = patches.Equivalent(running, persistent); err != nil {
+		return plan, plan.RedactError(err)
 	}
 	_, trying, err := o.ActiveTrial(ctx, req.Server.ID) // a trial may have begun since the configs were read
 	if err != nil {
@@ -78,11 +78,11 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	}
 	if plan.settled && !plan.runsWanted && !trying { // a dry run would end a trial
 		if plan.onlyWithReboot, err = node.Rehearse(ctx, plan.Wanted); err != nil {
-			return plan, wrapConfigRejection(req.Server, plan.Hide(err))
+			return plan, wrapConfigRejection(req.Server, plan.RedactError(err))
 		}
 	}
-	plan.onlyWithReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Verdict.Reboots)
-	plan.needsReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Verdict.NeedsReboot())
+	plan.onlyWithReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Prediction.Reboots)
+	plan.needsReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Prediction.NeedsReboot())
 
 	options := req.Options.(verb.ApplyOptions)
 	if plan.mode, plan.reboots, err = plan.chooseMode(req.Server, options.Mode); err != nil || plan.isNoop() {
@@ -146,15 +146,15 @@ func (plan *applyPlan) leavesRebootPending() bool {
 func (plan *applyPlan) summary() string {
 	switch {
 	case plan.mode == talos.NextBoot && !plan.reboots:
-		return fmt.Sprintf("%s: not in effect before the next reboot.", formatChangeCount(len(plan.Verdict.Outcomes)))
+		return fmt.Sprintf("%s: not in effect before the next reboot.", formatChangeCount(len(plan.Prediction.Outcomes)))
 	case plan.runsWanted && plan.reboots:
 		return "The node had this config already."
 	case plan.runsWanted:
 		return "The node runs this config already, and keeps it when it boots."
 	case len(plan.warnings) > 0: // Talos accepts it, but may not act on it
-		return strings.Replace(plan.Verdict.DescribeTiming(plan.reboots), "In effect:", "Taken by Talos:", 1)
+		return strings.Replace(plan.Prediction.DescribeTiming(plan.reboots), "In effect:", "Taken by Talos:", 1)
 	}
-	return plan.Verdict.DescribeTiming(plan.reboots)
+	return plan.Prediction.DescribeTiming(plan.reboots)
 }
 
 func formatChangeCount(n int) string {
@@ -225,8 +225,8 @@ func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (
 		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", req.Server.Name, fleet.FormatDuration(talos.TrialTime))
 	}
 	q.Text = q.Title + " " + plan.summary()
-	if plan.Deadly != "" {
-		q.Text += " Left as it is on the node: " + plan.Deadly + "."
+	if plan.FatalReason != "" {
+		q.Text += " Left as it is on the node: " + plan.FatalReason + "."
 	}
 	q.Text += warningsText(plan.warnings)
 	if note := plan.networkNote(); note != "" {

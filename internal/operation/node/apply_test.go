@@ -235,7 +235,7 @@ func wantPendingReboot(t *testing.T, l *operationtest.Lab, name, setting string)
 // wantOutdatedNodes checks how many nodes do not run the saved settings, according to the records.
 func wantOutdatedNodes(t *testing.T, l *operationtest.Lab, want int) {
 	t.Helper()
-	nodes, err := l.Manager.NotOn(t.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"})
+	nodes, err := l.Manager.OutdatedNodes(t.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"})
 	if err != nil || len(nodes) != want {
 		t.Errorf("%d nodes do not run what is saved, not %d: %v", len(nodes), want, err)
 	}

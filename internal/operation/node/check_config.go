@@ -13,9 +13,9 @@ import (
 func (plan *applyPlan) checkOnNode(ctx context.Context, node *talos.Node, running []byte, version string) error {
 	seen, err := operation.ObserveNode(ctx, node, running, version)
 	if err != nil {
-		return plan.Hide(err)
+		return plan.RedactError(err)
 	}
-	v, err := plan.Judge(ctx, seen)
+	v, err := plan.CheckObserved(ctx, seen)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (o *Operations) bootWarning(ctx context.Context, s fleet.Server) string {
 	if s.DriftedFields > 0 && !s.PendingReboot.Staged {
 		return ""
 	}
-	v, err := o.Renderer.Judge(ctx, s)
+	v, err := o.Renderer.CheckConfig(ctx, s)
 	if fleet.KindOf(err) != fleet.Invalid {
 		err = v.Refusal
 	}

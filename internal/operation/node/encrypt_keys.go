@@ -42,14 +42,14 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	next, drops, err := diff.NextKeyStep(plan.running, plan.Whole, plan.opened)
+	next, drops, err := diff.NextKeyStep(plan.running, plan.WantedWithEncryption, plan.opened)
 	if err != nil {
-		return plan.Hide(err)
+		return plan.RedactError(err)
 	}
-	same, err := patches.Same(plan.running, next)
+	same, err := patches.Equivalent(plan.running, next)
 	switch {
 	case err != nil:
-		return plan.Hide(err)
+		return plan.RedactError(err)
 	case same && plan.keyChanges() > 0:
 		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", req.Server.Hostname(), plan.keyErrors()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
@@ -60,7 +60,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 		run.Log(ctx, "it reboots, so that the keys of its config are on its disks")
 	default:
 		if err := o.sendKeys(ctx, run, req, &progress, next); err != nil {
-			return o.waitIfUnavailable(req, plan.Hide(err))
+			return o.waitIfUnavailable(req, plan.RedactError(err))
 		}
 		run.Log(ctx, "it has other keys, and reboots with them (%d of %d)", progress.KeyChangesSent, max(progress.KeyChangesSent, progress.KeyChanges))
 	}

@@ -21,7 +21,7 @@ const (
 
 // encryptPlan describes a node's disk encryption and the changes needed to match its settings.
 type encryptPlan struct {
-	patches.Difference
+	patches.NodeDiff
 	running          []byte // the config that it runs and boots with, secrets included
 	volumes          []talos.Volume
 	opened           map[string]diff.VolumeStatus
@@ -49,7 +49,7 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 	if err != nil {
 		return plan, err
 	}
-	if same, err := patches.Same(running, persistent); err != nil || !same {
+	if same, err := patches.Equivalent(running, persistent); err != nil || !same {
 		return plan, fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", req.Server.Hostname()).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Name))
 	}
@@ -64,15 +64,15 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 		return plan, err
 	}
 
-	if plan.Difference, err = o.layers.Difference(ctx, req.Server, running, b.Tag); err != nil {
+	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, b.Tag); err != nil {
 		return plan, err
 	}
 	plan.opened = map[string]diff.VolumeStatus{}
 	for _, v := range plan.volumes {
 		plan.opened[v.Name] = diff.VolumeStatus{Reported: v.Told, Encrypted: v.Encrypted, Slot: v.Slot, KeysInSync: len(v.Failed) == 0}
 	}
-	plan.changes, err = diff.PlanEncryption(plan.running, plan.Whole, plan.opened)
-	return plan, plan.Hide(err)
+	plan.changes, err = diff.PlanEncryption(plan.running, plan.WantedWithEncryption, plan.opened)
+	return plan, plan.RedactError(err)
 }
 
 // configSourceOf returns where a Talos without a machine config fetches one.
@@ -120,7 +120,7 @@ func (plan *encryptPlan) keyErrors() string {
 	var all []string
 	for _, v := range plan.volumes {
 		for _, why := range v.Failed {
-			all = append(all, v.Name+": "+plan.Hide(fmt.Errorf("%s", why)).Error())
+			all = append(all, v.Name+": "+plan.RedactError(fmt.Errorf("%s", why)).Error())
 		}
 	}
 	return strings.Join(all, "; ")
@@ -210,11 +210,11 @@ func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 	}
-	rest, err := diff.WithEncryptionOf(plan.running, plan.Whole)
+	rest, err := diff.WithEncryptionOf(plan.running, plan.WantedWithEncryption)
 	if err != nil {
-		return plan.Hide(err)
+		return plan.RedactError(err)
 	}
-	if same, err := patches.Same(rest, plan.Whole); err != nil || !same {
+	if same, err := patches.Equivalent(rest, plan.WantedWithEncryption); err != nil || !same {
 		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Name))
 	}

@@ -111,15 +111,15 @@ func (o *Operations) stageEncryption(ctx context.Context, req operation.Request,
 	if running, err = node.MachineConfig(ctx); err != nil {
 		return nil, err
 	}
-	to, err := o.layers.Difference(ctx, req.Server, running, version.Tag)
+	to, err := o.layers.DiffNode(ctx, req.Server, running, version.Tag)
 	if err != nil {
 		return nil, err
 	}
-	next, err := diff.WithEncryptionOf(running, to.Whole)
+	next, err := diff.WithEncryptionOf(running, to.WantedWithEncryption)
 	if err == nil {
 		err = node.Give(ctx, next, talos.NextBoot)
 	}
-	return running, to.Hide(err)
+	return running, to.RedactError(err)
 }
 
 // includesEtcdVolume reports whether one of the named volumes holds the etcd data.

@@ -94,7 +94,7 @@ func removePatch(t *testing.T, l *operationtest.Lab, patch string) error {
 	if err := l.Reconciler.CompareConfigs(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	_, err := l.Manager.RemovePatch(t.Context(), "test", patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}, patch, patches.Save{})
+	_, err := l.Manager.RemovePatch(t.Context(), "test", patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}, patch, patches.SaveOptions{})
 	return err
 }
 

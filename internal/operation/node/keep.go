@@ -66,7 +66,7 @@ func (o *Operations) saveTrialPatch(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return fmt.Errorf("read the patch that %s tries: %w", req.Server.Name, err)
 	}
-	if _, err := o.layers.EditLayer(ctx, run.Operation().Actor, t.Layer, patches.Save{Why: "tried on " + req.Server.Name}, patches.Putting(t.Name, t.Text)); err != nil {
+	if _, err := o.layers.EditLayer(ctx, run.Operation().Actor, t.Layer, patches.SaveOptions{Reason: "tried on " + req.Server.Name}, patches.PutPatchEdit(t.Name, t.Text)); err != nil {
 		return err
 	}
 	run.Log(ctx, "patch %s of %s is saved", trial.Patch, trial.Layer)

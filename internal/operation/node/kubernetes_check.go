@@ -77,7 +77,7 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 	if err != nil {
 		return err
 	}
-	if err := o.layers.CheckKubernetes(ctx, req.Cluster, servers, u.To); err != nil {
+	if err := o.layers.CheckKubernetesUpgrade(ctx, req.Cluster, servers, u.To); err != nil {
 		return err
 	}
 	for _, s := range servers {
@@ -100,7 +100,7 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 
 // checkNoPinnedImages refuses settings that would keep a Kubernetes component at another version.
 func (o *Operations) checkNoPinnedImages(ctx context.Context, s fleet.Server, version string) error {
-	config, err := o.Renderer.WithKubernetes(ctx, s, version)
+	config, err := o.Renderer.RenderWithKubernetes(ctx, s, version)
 	if err != nil {
 		return fleet.Errorf(fleet.Refused, "%s cannot run Kubernetes %s with its settings: %w", s.Name, version, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("%s", fleet.AdviceOf(err))

@@ -99,7 +99,7 @@ func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Re
 	if err != nil {
 		return err
 	}
-	if err := o.layers.CheckKubernetes(ctx, req.Cluster, servers, to); err != nil { // check now, not after Talos or some minors are upgraded
+	if err := o.layers.CheckKubernetesUpgrade(ctx, req.Cluster, servers, to); err != nil { // check now, not after Talos or some minors are upgraded
 		return err
 	}
 	if req.Options.(verb.UpgradeClusterOptions).Talos != "" { // checked again after the Talos upgrade

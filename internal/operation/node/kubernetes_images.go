@@ -73,7 +73,7 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 
 // pullImagesOn has one node pull the images that its machine config will name.
 func (o *Operations) pullImagesOn(ctx context.Context, node *talos.Node, s fleet.Server, version string) error {
-	config, err := o.Renderer.WithKubernetes(ctx, s, version)
+	config, err := o.Renderer.RenderWithKubernetes(ctx, s, version)
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	if err != nil || len(planes) == 0 {
 		return err
 	}
-	config, err := o.Renderer.WithKubernetes(ctx, planes[0], u.To)
+	config, err := o.Renderer.RenderWithKubernetes(ctx, planes[0], u.To)
 	if err != nil {
 		return err
 	}

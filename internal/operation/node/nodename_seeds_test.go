@@ -86,7 +86,7 @@ func (a *renameScenario) saveNamePatch(t *testing.T, server string) {
 	}
 	layer, name := layers[a.Rand.IntN(len(layers))], []string{"db-3", "worker-1", "${hostname}"}[a.Rand.IntN(3)]
 	patch := fleet.Patch{Name: "name", Text: fmt.Sprintf(namingPatches[a.Rand.IntN(len(namingPatches))], name)}
-	_, err := a.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.Save{NextInstall: a.Rand.IntN(2) == 0})
+	_, err := a.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.SaveOptions{NextInstall: a.Rand.IntN(2) == 0})
 	a.RecordEvent("save %q in %s: %v", patch.Text, layer, err)
 	if err != nil && !strings.Contains(err.Error(), "knows the node by another name") {
 		a.RecordViolation("refused for another reason: %v", err)

@@ -57,7 +57,7 @@ func setWorkerConfig(t *testing.T, a *operationtest.SmallLab, kubernetes string,
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := a.Ops.Renderer.WithKubernetes(t.Context(), s, kubernetes)
+	text, err := a.Ops.Renderer.RenderWithKubernetes(t.Context(), s, kubernetes)
 	if err != nil {
 		t.Fatal(err)
 	}

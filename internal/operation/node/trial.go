@@ -46,7 +46,7 @@ func (o *Operations) trialLayerChanges(ctx context.Context, req operation.Reques
 	if err != nil || t.Text == "" {
 		return nil, err
 	}
-	contents, err := o.layers.Edited(ctx, t.Layer, false, patches.Putting(t.Name, t.Text))
+	contents, err := o.layers.PreviewEdit(ctx, t.Layer, false, patches.PutPatchEdit(t.Name, t.Text))
 	return []patches.LayerChange{{LayerRef: t.Layer, Contents: contents}}, err
 }
 
@@ -56,7 +56,7 @@ func (o *Operations) checkTrialPatchSavable(ctx context.Context, req operation.R
 	if err != nil || len(change) == 0 {
 		return err
 	}
-	return o.layers.CheckSave(ctx, change[0].LayerRef, change[0].Contents, patches.Save{})
+	return o.layers.CheckSave(ctx, change[0].LayerRef, change[0].Contents, patches.SaveOptions{})
 }
 
 // recordTrialStart records a trial before the node starts it. From then on no other config may be dry-run on the node.
@@ -106,7 +106,7 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	same, err := patches.Same(running, before)
+	same, err := patches.Equivalent(running, before)
 	if err != nil {
 		return err
 	}

@@ -23,9 +23,9 @@ func (o *Operations) previewModernisedPatches(ctx context.Context, req operation
 	if err != nil || u.UpToDate {
 		return nil, err
 	}
-	patches, err := o.layers.Renew(ctx, req.Server, u.To)
+	patches, err := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
 	for _, p := range patches {
-		all = append(all, operation.TextChange{Name: fmt.Sprintf("%s, patch %s", p.Layer, p.Patch), Was: p.Was, Is: p.Is})
+		all = append(all, operation.TextChange{Name: fmt.Sprintf("%s, patch %s", p.Layer, p.Patch), Was: p.Old, Is: p.New})
 	}
 	return all, err
 }
@@ -40,11 +40,11 @@ func (o *Operations) saveModernisedPatches(ctx context.Context, run *workflow.Ru
 	if err != nil {
 		return err
 	}
-	all, err := o.layers.Renew(ctx, req.Server, u.To)
+	all, err := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
 	if err != nil {
 		return err
 	}
-	if err := o.layers.SaveRenewed(ctx, run.Operation().Actor, all, "for Talos "+u.To); err != nil {
+	if err := o.layers.SaveUpgradeFixes(ctx, run.Operation().Actor, all, "for Talos "+u.To); err != nil {
 		return err
 	}
 	for _, name := range u.PatchesToModernise { // includes the ones saved before a crash
@@ -98,7 +98,7 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 		return err
 	}
 	if err := o.applyPlannedConfig(ctx, req, plan); err != nil {
-		return o.waitIfUnavailable(req, plan.Hide(err))
+		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
 	run.Log(ctx, "the node boots with the machine config of the settings from now on")
 	return workflow.Wait(req.Server.Name+" to have its machine config", o.Paced(servicePollInterval)).Within(o.Paced(nodeBusyTimeout))

@@ -32,7 +32,7 @@ func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
 		layer := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
-		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardeningPatch}, -1, patches.Save{}); err != nil {
+		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardeningPatch}, -1, patches.SaveOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		applyConfig(t, l, "test", "worker-1", `{"yes": true, "pods": "leave"}`)

@@ -185,7 +185,7 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *
 	}
 	s := req.Server
 	s.TalosVersion = u.To
-	made, err := o.Renderer.Compose(ctx, s)
+	made, err := o.Renderer.CollectInput(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -283,13 +283,13 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 
 	modernise := req.Options.(verb.UpgradeOptions).Modernise
 	s.TalosVersion = u.To
-	v, err := o.Renderer.Judge(ctx, s)
+	v, err := o.Renderer.CheckConfig(ctx, s)
 	if v.Refusal != nil && (s.DriftedFields == 0 || s.PendingReboot.Staged) { // otherwise it boots with another config
 		return configRefusedError(v.Refusal)
 	}
 	u.warnings = v.Warnings
 	if err != nil {
-		all, renewErr := o.layers.Renew(ctx, req.Server, u.To)
+		all, renewErr := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
 		refused := fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config of %s: %w", u.To, s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused})
 		switch {
 		case renewErr != nil && modernise:

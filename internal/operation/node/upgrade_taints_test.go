@@ -61,7 +61,7 @@ func TestAWorkerWhoseTalosIsRefusedIsUpgradedByItsInstall(t *testing.T) {
 		l.AddFormerNode(t, 1, "worker-1", "v1.14.0")
 		ref := patches.LayerRef{Scope: fleet.ScopeServer, Owner: "worker-1"}
 		role := fleet.Patch{Name: "role", Text: "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {node-role.kubernetes.io/db: ''}\n"}
-		if _, err := l.Manager.AddPatch(t.Context(), "test", ref, role, -1, patches.Save{}); err != nil {
+		if _, err := l.Manager.AddPatch(t.Context(), "test", ref, role, -1, patches.SaveOptions{}); err != nil {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, l.StartInstall(t, "worker-1").ID)

@@ -158,13 +158,13 @@ func checkRollback(t *testing.T, l *operationtest.Lab) {
 	operationtest.WantError(t, "the only control plane", err, "has no quorum", "server rollback control-plane-1 --lose-quorum")
 	own := patches.LayerRef{Scope: fleet.ScopeServer, Owner: "worker-1"}
 	added := fleet.Patch{Name: "new", Text: "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {vm.swappiness: \"1\"}\n"}
-	if _, err := l.Manager.AddPatch(t.Context(), "test", own, added, -1, patches.Save{}); err != nil {
+	if _, err := l.Manager.AddPatch(t.Context(), "test", own, added, -1, patches.SaveOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	applyConfig(t, l, "test", "worker-1", `{"yes": true}`)
 	_, err = l.Ops.Start(t.Context(), "test", verb.Rollback.Kind, "worker-1", []byte(`{"pods": "leave"}`))
 	operationtest.WantError(t, "a setting that the Talos before does not know", err, "SysctlConfig is known since Talos v1.14", "server apply worker-1")
-	if _, err := l.Manager.RemovePatch(t.Context(), "test", own, "new", patches.Save{}); err != nil {
+	if _, err := l.Manager.RemovePatch(t.Context(), "test", own, "new", patches.SaveOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	applyConfig(t, l, "test", "worker-1", `{"yes": true}`)

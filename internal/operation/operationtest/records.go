@@ -43,7 +43,7 @@ func (l *Lab) SetState(t testing.TB, name string, state fleet.State) {
 // SetPatch adds or replaces a patch of the cluster "prod".
 func (l *Lab) SetPatch(t *testing.T, name, text string) {
 	t.Helper()
-	ref, save := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}, patches.Save{NextInstall: true}
+	ref, save := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}, patches.SaveOptions{NextInstall: true}
 	if _, err := l.Manager.RemovePatch(t.Context(), "test", ref, name, save); err != nil && fleet.KindOf(err) != fleet.NotFound {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func (l *Lab) SetPatch(t *testing.T, name, text string) {
 func (l *Lab) ConfigDiff(t *testing.T) (text string) {
 	t.Helper()
 	p, err := l.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: l.Ops.RunningConfig})
-	if err != nil || len(p.Silent) > 0 || len(p.Broken) > 0 {
+	if err != nil || len(p.Unreachable) > 0 || len(p.Broken) > 0 {
 		t.Fatalf("plan %+v, %v", p, err)
 	}
 	for _, g := range p.Groups {

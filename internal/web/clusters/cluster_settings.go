@@ -80,7 +80,7 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 	if d.Tried, err = s.TriedDescribed(r, verb.Cluster); err != nil {
 		return page.View{}, page.RefusedForm{Load: s.ClusterSettings, Why: err}
 	}
-	if d.Late, err = s.Manager.NotOn(ctx, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}); err != nil {
+	if d.Late, err = s.Manager.OutdatedNodes(ctx, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}); err != nil {
 		return page.View{}, err
 	}
 	if d.Snapshots, err = s.Store.EtcdSnapshots(ctx, c.ID); err != nil {

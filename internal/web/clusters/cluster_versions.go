@@ -151,7 +151,7 @@ func (s *Site) draftsOf(ctx context.Context, b clusterBase) ([]draftRow, error) 
 }
 
 func draftOf(l patches.Draft) draftRow {
-	row := draftRow{What: l.What, Why: "It has no effect until you publish it", Href: page.LayerPage(l.LayerRef, "", nil)}
+	row := draftRow{What: l.Title, Why: "It has no effect until you publish it", Href: page.LayerPage(l.LayerRef, "", nil)}
 	if l.Stale {
 		row.Why = "Its base changed: save it again before you publish it"
 	}

@@ -888,7 +888,7 @@ func patchLint(p patches.PatchLint, upgrade bool) templ.Component {
 						return templ_7745c5c3_Err
 					}
 				}
-				if f.Before && upgrade {
+				if f.Preexisting && upgrade {
 					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 66, "<p class=\"hint\">The present version does the same.</p>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err

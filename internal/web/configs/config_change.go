@@ -31,10 +31,10 @@ type configChange struct {
 func (s *Site) changeFrom(r *http.Request) (configChange, error) {
 	c := configChange{ref: layerRef(r), do: r.PostFormValue("do"), patch: r.PostFormValue("patch"), draft: r.PostFormValue("of") == "draft", form: r.PostForm}
 	var err error
-	if c.shown, err = s.Manager.Edited(r.Context(), c.ref, c.draft, func(*fleet.Contents) error { return nil }); err != nil {
+	if c.shown, err = s.Manager.PreviewEdit(r.Context(), c.ref, c.draft, func(*fleet.Contents) error { return nil }); err != nil {
 		return c, err
 	}
-	_, err = s.Manager.Hide(r.Context(), &c.shown)
+	_, err = s.Manager.Redact(r.Context(), &c.shown)
 	return c, err
 }
 
@@ -74,23 +74,23 @@ func (c configChange) edit() (patches.Edit, error) {
 	case "add":
 		p := fleet.Patch{}
 		c.fill(&p)
-		return patches.Adding(p, -1), nil
+		return patches.AddPatchEdit(p, -1), nil
 	case "patch":
-		return patches.Changing(c.ref, c.patch, c.fill), nil
+		return patches.UpdatePatchEdit(c.ref, c.patch, c.fill), nil
 	case "move":
 		place, err := strconv.Atoi(c.value("value"))
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "patch %s: %q is no place", c.patch, c.value("value"))
 		}
-		return patches.Moving(c.ref, c.patch, place), nil
+		return patches.MovePatchEdit(c.ref, c.patch, place), nil
 	case "switch":
-		return patches.Changing(c.ref, c.patch, func(p *fleet.Patch) { p.Off = c.value("value") == "off" }), nil
+		return patches.UpdatePatchEdit(c.ref, c.patch, func(p *fleet.Patch) { p.Off = c.value("value") == "off" }), nil
 	case "remove":
-		return patches.Removing(c.ref, c.patch), nil
+		return patches.RemovePatchEdit(c.ref, c.patch), nil
 	case "variable":
 		return c.setVariable(), nil
 	case "unset":
-		return patches.Unsetting(c.ref, c.value("name")), nil
+		return patches.UnsetVariableEdit(c.ref, c.value("name")), nil
 	case "settings":
 		settings, err := field.ReadForm[client.ConfigContents](c.form)
 		return func(to *fleet.Contents) error {
@@ -119,7 +119,7 @@ func (c configChange) setVariable() patches.Edit {
 	if was, there := c.shown.Variables[name]; there && was == value {
 		return func(*fleet.Contents) error { return nil }
 	}
-	return patches.Setting(name, value)
+	return patches.SetVariableEdit(name, value)
 }
 
 // contents are those of the layer after the change.
@@ -137,14 +137,14 @@ func (s *Site) contentsAfter(ctx context.Context, c configChange) (fleet.Content
 		return fleet.Contents{}, err
 	}
 	if c.how().Modernise {
-		edit = s.Manager.InTodaysForm(ctx, c.ref, edit)
+		edit = s.Manager.WithModernise(ctx, c.ref, edit)
 	}
-	return s.Manager.Edited(ctx, c.ref, c.draft, edit)
+	return s.Manager.PreviewEdit(ctx, c.ref, c.draft, edit)
 }
 
 // how the form wants it saved.
-func (c configChange) how() patches.Save {
-	return patches.Save{Why: c.value("why"), Base: c.value("base"), Modernise: c.value(patches.WayModernise) == "true", NextInstall: c.value(patches.WayNextInstall) == "true"}
+func (c configChange) how() patches.SaveOptions {
+	return patches.SaveOptions{Reason: c.value("why"), Base: c.value("base"), Modernise: c.value(patches.WayModernise) == "true", NextInstall: c.value(patches.WayNextInstall) == "true"}
 }
 
 // write saves the change, or keeps it as a draft.
@@ -240,7 +240,7 @@ func (s *Site) saved(w http.ResponseWriter, r *http.Request, draft bool) error {
 // DiscardConfig throws the draft away.
 func (s *Site) DiscardConfig(w http.ResponseWriter, r *http.Request) error {
 	ref := layerRef(r)
-	how := patches.Save{Why: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base")}
+	how := patches.SaveOptions{Reason: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base")}
 	if _, err := s.Manager.Discard(r.Context(), access.Actor(r.Context()), ref, how); err != nil {
 		return s.Again(w, r, s.ConfigPatches, err)
 	}
@@ -257,7 +257,7 @@ func (s *Site) RebaseConfig(w http.ResponseWriter, r *http.Request) error {
 	if l.Draft != r.PostFormValue("base") {
 		return s.Again(w, r, s.ConfigPatches, fleet.Errorf(fleet.Conflict, "the draft was changed by somebody else meanwhile").WithHint("look at it again"))
 	}
-	how := patches.Save{Draft: true, Base: l.Revision, Why: "made on what is in effect now"}
+	how := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "made on what is in effect now"}
 	if _, err := s.Manager.EditLayer(ctx, access.Actor(ctx), ref, how, func(*fleet.Contents) error { return nil }); err != nil {
 		return s.Again(w, r, s.ConfigPatches, err)
 	}

@@ -59,7 +59,7 @@ func (s *Site) editedPatch(ctx context.Context, d *configEditData, name string) 
 		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.what(), name).WithHint("it may have been renamed or removed; its page lists those that there are")
 	}
 	d.Patch = c.Patches[i]
-	whole, err := s.Manager.Edited(ctx, d.Ref, d.OfDraft, func(*fleet.Contents) error { return nil })
+	whole, err := s.Manager.PreviewEdit(ctx, d.Ref, d.OfDraft, func(*fleet.Contents) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -100,11 +100,11 @@ func patchCommands(d configEditData) []page.Command {
 func (s *Site) ShowSecrets(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	ref := layerRef(r)
-	c, err := s.Manager.Edited(ctx, ref, r.PostFormValue("of") == "draft", func(*fleet.Contents) error { return nil })
+	c, err := s.Manager.PreviewEdit(ctx, ref, r.PostFormValue("of") == "draft", func(*fleet.Contents) error { return nil })
 	if err != nil {
 		return err
 	}
-	if _, err := s.Manager.Show(ctx, access.Actor(ctx), ref, true, &c); err != nil {
+	if _, err := s.Manager.RedactOrAudit(ctx, access.Actor(ctx), ref, true, &c); err != nil {
 		return err
 	}
 	return s.Answer(w, r, editAddress(configHead{Ref: ref}, r.PostFormValue("patch"), r.PostFormValue("of") == "draft"), page.SentForm{Form: r.PostForm, Secrets: true})

@@ -144,7 +144,7 @@ func (s *Site) CompleteConfig(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) completeVariable(r *http.Request, word string) ([]completion, error) {
 	var all []patches.VariableValue
 	for _, v := range machineconfig.BuiltInVariables() {
-		all = append(all, patches.VariableValue{Name: v.Name, Means: v.Description})
+		all = append(all, patches.VariableValue{Name: v.Name, Description: v.Description})
 	}
 	h, err := s.layer(r.Context(), layerRef(r), "/edit")
 	if err != nil {
@@ -159,14 +159,14 @@ func (s *Site) completeVariable(r *http.Request, word string) ([]completion, err
 
 	for name, value := range h.Layer.Variables {
 		if !slices.ContainsFunc(all, func(v patches.VariableValue) bool { return v.Name == name }) {
-			all = append(all, patches.VariableValue{Name: name, Value: value, By: h.what()})
+			all = append(all, patches.VariableValue{Name: name, Value: value, SetBy: h.what()})
 		}
 	}
 
 	out := []completion{}
 	for _, v := range all {
 		if strings.HasPrefix("${"+v.Name, word) {
-			out = append(out, completion{Label: "${" + v.Name + "}", Insert: "${" + v.Name + "}", Detail: cmp.Or(v.Value, v.Means, v.By), Kind: "variable"})
+			out = append(out, completion{Label: "${" + v.Name + "}", Insert: "${" + v.Name + "}", Detail: cmp.Or(v.Value, v.Description, v.SetBy), Kind: "variable"})
 		}
 	}
 	return out, nil
@@ -246,7 +246,7 @@ func (s *Site) findings(ctx context.Context, c configChange) ([]problem, error) 
 	}
 	var out []problem
 	for _, version := range versions {
-		found, err := patches.LintText(c.text("text"), version)
+		found, err := patches.LintSchemaOnly(c.text("text"), version)
 		if err != nil {
 			continue // of a version whose fields are not known, the validator says what it can
 		}
@@ -279,7 +279,7 @@ func (s *Site) refusals(ctx context.Context, c configChange) ([]problem, error) 
 		warnings, err := s.Manager.Warnings(ctx, c.ref, &contents)
 		return problemsOf(warnings, schema.Warning, edited), err
 	}
-	if broken, several := errors.AsType[*patches.Breaks](err); several {
+	if broken, several := errors.AsType[*patches.BrokenServersError](err); several {
 		return problemsOf(broken.Groups, schema.Error, edited), nil
 	}
 	return []problem{problemOf(err.Error(), fleet.HintOf(err), "", fleet.LocationsOf(err), edited)}, nil

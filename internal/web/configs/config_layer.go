@@ -44,7 +44,7 @@ func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h c
 	if h.Layer, h.Draft, err = s.Manager.Layer(ctx, ref); err != nil {
 		return h, err
 	}
-	hidden, err := s.Manager.Hide(ctx, &h.Layer.Contents, &h.Draft)
+	hidden, err := s.Manager.Redact(ctx, &h.Layer.Contents, &h.Draft)
 	if err != nil {
 		return h, err
 	}
@@ -53,13 +53,13 @@ func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h c
 	if err := s.nameLayer(ctx, &h); err != nil {
 		return h, err
 	}
-	users, versions, err := s.Manager.Users(ctx, ref)
+	users, versions, err := s.Manager.ServersUsing(ctx, ref)
 	if err != nil {
 		return h, err
 	}
 
 	if tab == "" || tab == "/variables" || tab == "/settings" {
-		if h.Late, err = s.Manager.NotOn(ctx, ref); err != nil {
+		if h.Late, err = s.Manager.OutdatedNodes(ctx, ref); err != nil {
 			return h, err
 		}
 		if h.Warnings, err = s.Manager.Warnings(ctx, ref, nil); err != nil {

@@ -38,7 +38,7 @@ type configRow struct {
 
 // ConfigList is the page of all configs.
 func (s *Site) ConfigList(r *http.Request) (page.View, error) {
-	all, err := s.Manager.LayerList(r.Context())
+	all, err := s.Manager.ListLayers(r.Context())
 	if err != nil {
 		return page.View{}, err
 	}
@@ -80,7 +80,7 @@ func (s *Site) ConfigList(r *http.Request) (page.View, error) {
 func configRowOf(l patches.LayerSummary) configRow {
 	row := configRow{
 		Href: page.LayerPage(l.LayerRef, "", nil), Name: l.Name, Kind: layerKind(l.LayerRef), Patches: l.Patches, Off: l.Off, Variables: l.Variables,
-		Servers: l.Servers, SavedAt: l.SavedAt, Draft: l.Draft, Behind: l.DraftIsBehind,
+		Servers: l.Servers, SavedAt: l.SavedAt, Draft: l.Draft, Behind: l.DraftIsStale,
 	}
 	return row
 }

@@ -71,7 +71,7 @@ func (s *Site) ConfigPlan(r *http.Request) (page.View, error) {
 
 	if c.do == "add" || c.do == "patch" {
 		name := c.value("name")
-		alone, err := s.Manager.Edited(ctx, c.ref, false, patches.Putting(name, contents.PatchText(name)))
+		alone, err := s.Manager.PreviewEdit(ctx, c.ref, false, patches.PutPatchEdit(name, contents.PatchText(name)))
 		d.Tryable = err == nil && !c.draft && reflect.DeepEqual(alone, contents)
 	}
 
@@ -138,7 +138,7 @@ func (s *Site) patchesBeside(ctx context.Context, c configChange, contents fleet
 		}
 		before = l.Contents
 	}
-	if _, err := s.Manager.Hide(ctx, &before, &after); err != nil {
+	if _, err := s.Manager.Redact(ctx, &before, &after); err != nil {
 		return nil, err
 	}
 	return changedPatches(before, after, c.patch, c.value("name")), nil
@@ -148,7 +148,7 @@ func (s *Site) patchesBeside(ctx context.Context, c configChange, contents fleet
 const askingTakes = 30 * time.Second
 
 // runningUntil asks nodes what they run, as long as there is time.
-func (s *Site) runningUntil(end time.Time) patches.Running {
+func (s *Site) runningUntil(end time.Time) patches.RunningConfigFunc {
 	return func(ctx context.Context, v fleet.Server) ([]byte, error) {
 		if time.Now().After(end) {
 			return nil, fleet.Errorf(fleet.Unavailable, "after %s there was no time left to ask it", page.Span(askingTakes)).WithHint("talos-manager plan SERVER --running asks fewer of them")
@@ -161,7 +161,7 @@ func (s *Site) runningUntil(end time.Time) patches.Running {
 func (d configPlanData) nodes() (n int) {
 	count := func(all []patches.PlanServer) {
 		for _, v := range all {
-			if v.Node {
+			if v.IsNode {
 				n++
 			}
 		}
@@ -176,7 +176,7 @@ func (d configPlanData) nodes() (n int) {
 // answered says how many nodes told what they run.
 func (d configPlanData) answered() string {
 	silent := 0
-	for _, g := range d.Running.Silent {
+	for _, g := range d.Running.Unreachable {
 		silent += len(g.Servers)
 	}
 	if silent == 0 {
@@ -194,7 +194,7 @@ func (d configPlanData) changing() (n int) {
 }
 
 // rebooting counts the nodes that reboot when the change is applied to them.
-func (d configPlanData) rebooting() int { return d.Plan.Reboots() }
+func (d configPlanData) rebooting() int { return d.Plan.RebootCount() }
 
 // shown is the plan as the page shows it: what could not be made before is not for this change to answer.
 func (d configPlanData) shown() patches.Plan {
@@ -256,8 +256,8 @@ func (h configHead) lines(p *patches.Preview) []records.ConfigLine {
 	var out []records.ConfigLine
 	for i, text := range strings.Split(strings.TrimSuffix(p.YAML, "\n"), "\n") {
 		by := ""
-		if i < len(p.Lines) {
-			by = p.Lines[i]
+		if i < len(p.LineOrigins) {
+			by = p.LineOrigins[i]
 		}
 		l := records.ConfigLine{Number: i + 1, Text: text, By: cmp.Or(by, "Talos"), Own: strings.HasPrefix(by, h.what()+", patch ")}
 		if patch := h.layerPatch(by); patch != "" {
@@ -271,7 +271,7 @@ func (h configHead) lines(p *patches.Preview) []records.ConfigLine {
 // unused are patches of this layer that change nothing on a server.
 func (h configHead) unused(p *patches.Preview) []string {
 	var out []string
-	for _, by := range p.Idle {
+	for _, by := range p.NoOpPatches {
 		if name, of := strings.CutPrefix(by, h.what()+`, patch "`); of {
 			out = append(out, strings.TrimSuffix(name, `"`))
 		}

@@ -52,7 +52,7 @@ func (s *Site) ConfigVariables(r *http.Request) (page.View, error) {
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "variables", Columns: []string{"name", "value", "set by"}}
 		for _, value := range d.Values {
-			out.Rows = append(out.Rows, []string{value.Name, value.Value, value.By})
+			out.Rows = append(out.Rows, []string{value.Name, value.Value, value.SetBy})
 		}
 		return out, nil
 	}

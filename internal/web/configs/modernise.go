@@ -169,7 +169,7 @@ func (s *Site) moderniseData(r *http.Request) (d moderniseData, err error) {
 }
 
 func (s *Site) oldPatches(ctx context.Context, d moderniseData) ([]oldPatch, error) {
-	all, err := s.Manager.OldPatches(ctx, d.Version, d.Alone)
+	all, err := s.Manager.ListLegacyPatches(ctx, d.Version, d.Alone)
 	var out []oldPatch
 	for _, p := range all {
 		out = append(out, oldPatch{Layer: p.Layer.Name(), In: records.SayLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Off: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
@@ -204,12 +204,12 @@ func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, err
 	if err != nil {
 		return nil, err
 	}
-	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.Save{})
+	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.SaveOptions{})
 	if err != nil {
 		return nil, err
 	}
 	shown := l.Clone()
-	if _, err := s.Manager.Hide(ctx, &shown); err != nil {
+	if _, err := s.Manager.Redact(ctx, &shown); err != nil {
 		return nil, err
 	}
 	out := rewritten(shown.PatchText(d.Patch), made.TalosVersion, &made.Result)
@@ -239,7 +239,7 @@ func (s *Site) ModernisePasted(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) moderniseText(r *http.Request, d moderniseData) (page.View, error) {
 	text := strings.ReplaceAll(r.PostFormValue("text"), "\r\n", "\n")
 	version := cmp.Or(r.PostFormValue("version"), machineconfig.NewestTalos())
-	made, err := patches.Modern(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), All: r.PostFormValue("all") == "true"})
+	made, err := patches.ModerniseText(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), All: r.PostFormValue("all") == "true"})
 	if err == nil && strings.TrimSpace(text) == "" {
 		err = fleet.Errorf(fleet.Invalid, "there is no text to rewrite").WithHint("paste a patch, or choose one of the list")
 	}
@@ -258,7 +258,7 @@ func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	how := manage.ModerniseOptions{TalosVersion: value("version"), All: value("all") == "true", Schematic: value("schematic")}
-	save := patches.Save{Why: value("why"), Base: value("base"), Draft: value("draft") == "true"}
+	save := patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
 	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, value("patch"), how, save)
 	if err != nil {
 		return s.Again(w, r, s.Modernise, err)

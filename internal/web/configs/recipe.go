@@ -78,7 +78,7 @@ func (s *Site) Recipes(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	patches, err := s.Manager.Patches(ctx)
+	patches, err := s.Manager.ListPatches(ctx)
 	if err != nil {
 		return page.View{}, err
 	}

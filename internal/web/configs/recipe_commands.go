@@ -31,7 +31,7 @@ func recipeCommand(name string, a asked) string {
 		}
 	}
 
-	for _, f := range [][2]string{{"--talos-version", a.use.TalosVersion}, {"--as", a.use.As}, {"--schematic", a.use.Schematic}, {"--why", a.save.Why}} {
+	for _, f := range [][2]string{{"--talos-version", a.use.TalosVersion}, {"--as", a.use.As}, {"--schematic", a.use.Schematic}, {"--why", a.save.Reason}} {
 		if f[1] != "" {
 			words = append(words, f[0], page.ShellWord(f[1]))
 		}
@@ -63,7 +63,7 @@ func recipeCall(v recipe.Recipe, a asked) string {
 		body["layer"] = layer
 	}
 
-	for name, value := range map[string]string{"talosVersion": a.use.TalosVersion, "as": a.use.As, "schematic": a.use.Schematic, "why": a.save.Why} {
+	for name, value := range map[string]string{"talosVersion": a.use.TalosVersion, "as": a.use.As, "schematic": a.use.Schematic, "why": a.save.Reason} {
 		if value != "" {
 			body[name] = value
 		}

@@ -56,7 +56,7 @@ func (p *recipePreview) refuses() bool { return p.Plan != nil && len(p.Plan.Brok
 type asked struct {
 	use   manage.RecipeOptions
 	layer *patches.LayerRef // nil: none
-	save  patches.Save
+	save  patches.SaveOptions
 }
 
 // Recipe is the page of one recipe.
@@ -125,7 +125,7 @@ func (s *Site) askedOf(r *http.Request, v recipe.Recipe) (a asked, err error) {
 	a.use = manage.RecipeOptions{
 		Recipe: v.Name, Parameters: recipeParams(v, r.PostForm), TalosVersion: value("version"), As: value("as"), Schematic: value("schematic"),
 	}
-	a.save = patches.Save{Why: value("why"), Base: value("base"), Draft: value("draft") == "true"}
+	a.save = patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
 	layer := value("layer")
 	if layer == ofServer {
 		layer += value("server")
@@ -231,7 +231,7 @@ func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p r
 	}
 	use := a.use
 	use.DryRun = true
-	used, err := s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *a.layer, use, patches.Save{Draft: a.save.Draft})
+	used, err := s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *a.layer, use, patches.SaveOptions{Draft: a.save.Draft})
 
 	if a.use.Schematic != "" {
 		to, err := s.Store.Schematic(ctx, a.use.Schematic)
@@ -242,7 +242,7 @@ func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p r
 	}
 
 	p.Layer, p.Base, p.Version, p.Plan = records.SayLayer(*a.layer), store.BaseOf(l), used.TalosVersion, &used.Plan
-	p.Patches, p.Removed, p.Notes, p.Parts, p.Schematics = used.Patches, used.Removed, used.Notes, used.Parts, used.Schematics
+	p.Patches, p.Removed, p.Notes, p.Parts, p.Schematics = used.Patches, used.Removed, used.Notes, used.SchematicParts, used.Schematics
 	return p, err
 }
 

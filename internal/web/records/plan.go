@@ -22,7 +22,7 @@ const (
 type planGroup struct {
 	Servers []patches.PlanServer
 	Status  page.Status
-	From    patches.From
+	From    patches.Baseline
 	Lines   []DiffLine
 }
 
@@ -83,9 +83,9 @@ type DiffLine struct{ Class, Text string }
 
 // planLines are the lines of what changes, without the summary at their end.
 func planLines(g patches.PlanGroup) []DiffLine {
-	text := strings.TrimRight(diff.Format(g.Diff, g.Verdict), "\n")
-	if g.Verdict != nil {
-		text = strings.TrimSuffix(strings.TrimSuffix(text, g.Verdict.Summary()), "\n")
+	text := strings.TrimRight(diff.Format(g.Diff, g.Prediction), "\n")
+	if g.Prediction != nil {
+		text = strings.TrimSuffix(strings.TrimSuffix(text, g.Prediction.Summary()), "\n")
 	}
 	var out []DiffLine
 	for line := range strings.SplitSeq(text, "\n") {
@@ -114,14 +114,14 @@ func diffClass(line string) string {
 // planStatus says what a node does with a change.
 func planStatus(g patches.PlanGroup) page.Status {
 	switch {
-	case g.Verdict == nil:
+	case g.Prediction == nil:
 		return page.Status{Tone: page.Ok, Word: "First config", Detail: "there is none that works so far"}
-	case g.Verdict.Refused != "", g.Verdict.Fatal != "":
-		return page.Status{Tone: page.Broken, Word: "Refused", Detail: g.Verdict.Summary()}
-	case g.Verdict.NeedsReboot():
-		return page.Status{Tone: page.Attention, Word: "Reboots", Detail: g.Verdict.Summary()}
+	case g.Prediction.Refused != "", g.Prediction.Fatal != "":
+		return page.Status{Tone: page.Broken, Word: "Refused", Detail: g.Prediction.Summary()}
+	case g.Prediction.NeedsReboot():
+		return page.Status{Tone: page.Attention, Word: "Reboots", Detail: g.Prediction.Summary()}
 	}
-	return page.Status{Tone: page.Ok, Word: "Without a reboot", Detail: g.Verdict.Summary()}
+	return page.Status{Tone: page.Ok, Word: "Without a reboot", Detail: g.Prediction.Summary()}
 }
 
 func namesOfPlan(all []patches.PlanServer) []string {

@@ -168,7 +168,7 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 		return d, err
 	}
 
-	if _, err := s.Manager.Hide(ctx, &own.Contents); err != nil {
+	if _, err := s.Manager.Redact(ctx, &own.Contents); err != nil {
 		return d, err
 	}
 	d.Patch = own.PatchText(fleet.PatchOwn)

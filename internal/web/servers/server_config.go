@@ -22,7 +22,7 @@ import (
 type serverConfigData struct {
 	serverTop
 	By      string // only the lines of this patch; "" for all
-	Made    patches.Explained
+	Made    patches.Explanation
 	Problem page.Notice // why it cannot be made; zero if it can
 	Sources []configSource
 	Own     fleet.Layer // of the server itself, without secrets
@@ -66,7 +66,7 @@ func (s *Site) ServerConfig(r *http.Request) (page.View, error) {
 		if err := s.explainConfig(ctx, &d); err != nil {
 			return page.View{}, err
 		}
-		if d.Late, err = s.Manager.NotOn(ctx, ownLayerOf(top.Server.ID)); err != nil {
+		if d.Late, err = s.Manager.OutdatedNodes(ctx, ownLayerOf(top.Server.ID)); err != nil {
 			return page.View{}, err
 		}
 	}
@@ -108,7 +108,7 @@ func (s *Site) explainConfig(ctx context.Context, d *serverConfigData) (err erro
 }
 
 // sourcesOf lists who set lines: Talos and this program first, then the patches in the order they are applied.
-func sourcesOf(e patches.Explained, server string) []configSource {
+func sourcesOf(e patches.Explanation, server string) []configSource {
 	lines, first := map[string]int{}, []string{}
 	for _, l := range e.Lines {
 		if lines[l.By]++; lines[l.By] == 1 {
@@ -117,7 +117,7 @@ func sourcesOf(e patches.Explained, server string) []configSource {
 	}
 	patches := []configSource{}
 	for _, p := range e.Patches {
-		patches = append(patches, configSource{Name: p.Name, Where: patchAddress(p, server), Lines: lines[p.Name], Idle: p.Idle})
+		patches = append(patches, configSource{Name: p.Name, Where: patchAddress(p, server), Lines: lines[p.Name], Idle: p.NoOp})
 		first = slices.DeleteFunc(first, func(name string) bool { return name == p.Name })
 	}
 	slices.Sort(first) // "" comes first
@@ -161,7 +161,7 @@ func (s *Site) ownLayer(ctx context.Context, d *serverConfigData) (err error) {
 	if d.Own, d.Draft, err = s.Manager.Layer(ctx, ref); err != nil {
 		return err
 	}
-	if _, err = s.Manager.Hide(ctx, &d.Own.Contents, &d.Draft); err != nil {
+	if _, err = s.Manager.Redact(ctx, &d.Own.Contents, &d.Draft); err != nil {
 		return err
 	}
 	d.Blame, err = s.Manager.Blame(ctx, ref)
@@ -213,8 +213,8 @@ func (d serverConfigData) base(ctx context.Context) string {
 	return store.BaseOf(d.Own)
 }
 
-func saveOf(r *http.Request) patches.Save {
-	return patches.Save{Why: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base"), Draft: r.PostFormValue("draft") == "true"}
+func saveOf(r *http.Request) patches.SaveOptions {
+	return patches.SaveOptions{Reason: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base"), Draft: r.PostFormValue("draft") == "true"}
 }
 
 // editOwn changes the server's own layer, and says what was done.

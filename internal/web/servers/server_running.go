@@ -38,13 +38,13 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 	}
 
 	out := &runningConfig{Plan: p}
-	for _, silent := range p.Silent {
+	for _, silent := range p.Unreachable {
 		out.Silent = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + silent.Reason, Hint: silent.Hint, Ways: silent.Ways}
 	}
 	if silent != nil || !v.IsNode() {
 		return out, nil
 	}
-	d, err := s.Manager.Differing(ctx, v, runs, boots)
+	d, err := s.Manager.DiffConfigs(ctx, v, runs, boots)
 	if err != nil {
 		return nil, err
 	}

@@ -8,21 +8,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// Arrival is a cluster that runs already, with its layers and its nodes. The records have none of it yet.
-type Arrival struct {
+// ClusterImport is a running cluster, with its layers and nodes, that is not in the records yet.
+type ClusterImport struct {
 	Cluster    fleet.Cluster
 	Schematics []fleet.Schematic
 	Layers     []fleet.Layer
 	Nodes      []fleet.Server
 }
 
-// Arrive makes the machine configs that nodes would be given if all of an arrival were in the records: in the order of the nodes, as far as
-// they mean something to a node that runs this already. They hold secrets.
-func (t *Trial) Arrive(ctx context.Context, a Arrival, running [][]byte) ([][]byte, error) {
+// RenderImport renders the machine configs that the nodes would get if a were in the records, in the order of a.Nodes. Each
+// keeps the install settings of the node's running config. The results contain secrets.
+func (t *Trial) RenderImport(ctx context.Context, a ClusterImport, running [][]byte) ([][]byte, error) {
 	records, after := *t.before.Records, *t.before
 	records.Schematics, after.images = maps.Clone(records.Schematics), maps.Clone(after.images)
 	for _, s := range a.Schematics {
-		records.Schematics[s.ID], after.images[s.ID] = s, after.imageOf(s.YAML)
+		records.Schematics[s.ID], after.images[s.ID] = s, after.resolveSchematic(s.YAML)
 	}
 	after.Records = &records
 	after.clusters, after.changes = map[string]fleet.Cluster{a.Cluster.ID: a.Cluster}, map[layerKey]fleet.Contents{}
@@ -31,22 +31,22 @@ func (t *Trial) Arrive(ctx context.Context, a Arrival, running [][]byte) ([][]by
 	}
 
 	wanted := make([][]byte, len(a.Nodes))
-	for i, made := range t.by.Renderer.renderAll(ctx, &after, pointers(a.Nodes)) {
+	for i, made := range t.owner.Renderer.renderAll(ctx, &after, serverPointers(a.Nodes)) {
 		err := made.err
 		if err == nil {
 			wanted[i], err = diff.PreserveInstall(running[i], made.YAML, made.Input.Variables["hostname"])
 		}
 		if err != nil {
-			return nil, a.hide(&after, err)
+			return nil, a.redactError(&after, err)
 		}
 	}
 	return wanted, nil
 }
 
-func (a *Arrival) hide(n *snapshot, err error) error {
-	secrets := n.known()
-	secrets.Bundle(a.Cluster.Secrets, a.Cluster.AcceptedSecrets)
-	for _, l := range a.Layers {
+func (i *ClusterImport) redactError(n *snapshot, err error) error {
+	secrets := n.newSecretSet()
+	secrets.Bundle(i.Cluster.Secrets, i.Cluster.AcceptedSecrets)
+	for _, l := range i.Layers {
 		secrets.Contents(l.Contents)
 	}
 	return secrets.Redactor().Error(err)

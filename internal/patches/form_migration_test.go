@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// runningOn makes clusters of a node each, which all run a Talos version.
-func (l *lab) runningOn(t *testing.T, talos string, names ...string) {
+// createRunningClusters creates one-node clusters that run a Talos version.
+func (l *lab) createRunningClusters(t *testing.T, talos string, names ...string) {
 	t.Helper()
 	l.RentServers(t, names...)
 	for _, name := range names {
@@ -26,8 +26,8 @@ func (l *lab) runningOn(t *testing.T, talos string, names ...string) {
 	}
 }
 
-// upgraded notes that all nodes of a cluster run another Talos; the machine configs keep their form.
-func (l *lab) upgraded(t *testing.T, cluster, talos string) {
+// recordUpgrade records that all nodes of a cluster run another Talos version. The configs keep their form.
+func (l *lab) recordUpgrade(t *testing.T, cluster, talos string) {
 	t.Helper()
 	was := ok(l.Store.Cluster(t.Context(), cluster))(t)
 	is := was
@@ -36,31 +36,31 @@ func (l *lab) upgraded(t *testing.T, cluster, talos string) {
 	must(t, l.Store.SetVersions(t.Context(), ok(l.Store.Server(t.Context(), cluster))(t).ID, talos, "v1.36.1"))
 }
 
-// An upgrade leaves patches as they are. The new form of machine configs, which comes later, rewrites those that it refuses.
+// An upgrade leaves patches unchanged. The later change of form rewrites the patches that the new form rejects.
 func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.runningOn(t, "v1.13.9", "prod")
+	l.createRunningClusters(t, "v1.13.9", "prod")
 	ctx := t.Context()
 	const old, document = "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n", "apiVersion: v1alpha1\nkind: KubeletConfig\nextraArgs: {v: \"3\"}\n"
-	l.set(t, onCluster("prod"), fleet.Patch{Name: "kubelet", Text: old}, fleet.Patch{Name: "other", Text: sysctl("vm.a", "1")},
+	l.setPatches(t, onCluster("prod"), fleet.Patch{Name: "kubelet", Text: old}, fleet.Patch{Name: "other", Text: sysctl("vm.a", "1")},
 		fleet.Patch{Name: "of-workers", Text: old, Role: fleet.Worker})
 	workers := onRole("prod", fleet.Worker)
-	l.set(t, workers, fleet.Patch{Name: "kubelet", Text: old})
+	l.setPatches(t, workers, fleet.Patch{Name: "kubelet", Text: old})
 	for _, when := range []string{"before the upgrade", "after it"} {
 		if found := ok(l.LintUpgrade(ctx, "prod", "v1.14.1"))(t); len(found.Patches)+len(found.Broken) > 0 || found.Form != "v1.13.9" {
 			t.Errorf("%s: %+v", when, found)
 		}
-		l.upgraded(t, "prod", "v1.14.1")
+		l.recordUpgrade(t, "prod", "v1.14.1")
 	}
 
-	_, err := l.UpdatePatch(ctx, "test", onCluster("prod"), "kubelet", func(p *fleet.Patch) { p.Text = document }, patches.Save{})
+	_, err := l.UpdatePatch(ctx, "test", onCluster("prod"), "kubelet", func(p *fleet.Patch) { p.Text = document }, patches.SaveOptions{})
 	refused(t, "a patch in the form that is still to come", err, fleet.Invalid, "KubeletConfig", "have the form of Talos v1.13")
 	refused(t, "the same", err, fleet.Invalid, "", "cluster update CLUSTER --config-form")
 
 	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
 	if p := ok(l.Plan(ctx, patches.Change{Cluster: ok(l.PreviewClusterChange(ctx, "prod", form))(t)}, patches.PlanOptions{}))(t); p.Refusal != nil || len(p.Groups) != 1 {
-		t.Errorf("plan: %v, %+v", p.Refusal, groups(p))
+		t.Errorf("plan: %v, %+v", p.Refusal, describeGroups(p))
 	}
 	ok(l.UpdateCluster(ctx, "ada", "prod", form))(t)
 	layer, _, err := l.Layer(ctx, onCluster("prod"))
@@ -82,14 +82,14 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 func TestAPatchHasOneFormForAllItsClusters(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.runningOn(t, "v1.13.9", "prod", "stage")
+	l.createRunningClusters(t, "v1.13.9", "prod", "stage")
 	ctx := t.Context()
 	ok(l.SaveConfig(ctx, "test", fleet.Config{Name: "base"}))(t)
 	for _, name := range []string{"prod", "stage"} {
 		ok(l.UpdateCluster(ctx, "test", name, client.ClusterChange{Config: ptr("base")}))(t)
 	}
-	l.set(t, onConfig("base"), fleet.Patch{Name: "kubelet", Text: "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n"})
-	l.upgraded(t, "prod", "v1.14.1")
+	l.setPatches(t, onConfig("base"), fleet.Patch{Name: "kubelet", Text: "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n"})
+	l.recordUpgrade(t, "prod", "v1.14.1")
 	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{ConfigForm: ptr("v1.14.1")})
 	refused(t, "another cluster needs the old form", err, fleet.Refused, `config base, patch "kubelet": cluster stage needs it in the form of Talos v1.13.9`, "config of their own")
 }
@@ -97,14 +97,14 @@ func TestAPatchHasOneFormForAllItsClusters(t *testing.T) {
 func TestTheNewFormSaysWhyAPatchIsNotRewritten(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.runningOn(t, "v1.13.9", "prod")
+	l.createRunningClusters(t, "v1.13.9", "prod")
 	ctx, layer := t.Context(), onRole("prod", fleet.ControlPlane)
 	const kubelet = "machine: {kubelet: {extraArgs: {v: \"3\"}}}\n"
-	l.set(t, layer, fleet.Patch{Name: "mine", Text: kubelet + "cluster: {discovery: {registries: {kubernetes: {disabled: false}}}}\n"})
-	l.upgraded(t, "prod", "v1.14.1")
+	l.setPatches(t, layer, fleet.Patch{Name: "mine", Text: kubelet + "cluster: {discovery: {registries: {kubernetes: {disabled: false}}}}\n"})
+	l.recordUpgrade(t, "prod", "v1.14.1")
 	form := client.ClusterChange{ConfigForm: ptr("v1.14.1")}
 	draft := func(text string) {
-		ok(l.UpdatePatch(ctx, "test", layer, "mine", func(p *fleet.Patch) { p.Text = text }, patches.Save{Draft: true}))(t)
+		ok(l.UpdatePatch(ctx, "test", layer, "mine", func(p *fleet.Patch) { p.Text = text }, patches.SaveOptions{Draft: true}))(t)
 	}
 
 	_, err := l.UpdateCluster(ctx, "test", "prod", form)

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// The records may be older than an address that a node got, so the node is asked before a change is refused for it.
+// The records may lack an address that the node has since received.
 func TestANodeIsAskedBeforeASubnetIsRefused(t *testing.T) {
 	t.Parallel()
 	l, ctx := newLab(t), t.Context()
@@ -27,20 +27,20 @@ func TestANodeIsAskedBeforeASubnetIsRefused(t *testing.T) {
 
 	for why, seen := range map[string]*fleet.Observed{"it does not answer": nil, "it has another address": {Addresses: []string{"10.1.0.2"}}} {
 		has = seen
-		_, err := l.AddPatch(ctx, "test", onCluster("prod"), subnet, -1, patches.Save{})
+		_, err := l.AddPatch(ctx, "test", onCluster("prod"), subnet, -1, patches.SaveOptions{})
 		refused(t, why, err, fleet.Invalid, `patch "subnet": line 3`, "vswitch-vlan")
 	}
 
 	has = &fleet.Observed{Addresses: []string{"10.0.0.2"}}
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), subnet, -1, patches.Save{}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), subnet, -1, patches.SaveOptions{}))(t)
 	if warnings := ok(l.Warnings(ctx, onCluster("prod"), nil))(t); len(warnings) > 0 {
 		t.Errorf("with the address: %+v", warnings)
 	}
 
-	// A fault that is there already does not keep other changes from being saved.
+	// An existing fault does not block other changes.
 	has = &fleet.Observed{}
 	must(t, l.Store.SetNodeFacts(ctx, ok(l.Store.Server(ctx, "worker-1"))(t).ID, *has))
-	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, 0, patches.Save{}))(t)
+	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, 0, patches.SaveOptions{}))(t)
 	if warnings := ok(l.Warnings(ctx, onCluster("prod"), nil))(t); len(warnings) != 1 || !strings.Contains(warnings[0].Reason, "an apply or install is refused") {
 		t.Errorf("without the address: %+v", warnings)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
-// What waits for ever on a server is said before the install, and is gone when one does what is said.
-func TestExtensionsThatWaitForEverAreSaid(t *testing.T) {
+// A service that would wait forever is reported before the install, and following the hint clears the report.
+func TestStalledExtensionServicesAreReported(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
@@ -21,7 +21,7 @@ func TestExtensionsThatWaitForEverAreSaid(t *testing.T) {
 		ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: &name}))(t)
 	}
 	waits := func() (texts []string) {
-		for _, w := range l.Renderer.Waits(t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)) {
+		for _, w := range l.Renderer.FindStalledServices(t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)) {
 			texts = append(texts, w.Text+"; "+w.Hint)
 		}
 		return texts
@@ -34,13 +34,13 @@ func TestExtensionsThatWaitForEverAreSaid(t *testing.T) {
 	if found := waits(); len(found) != 1 || !strings.Contains(found[0], "only virtual machines have") {
 		t.Errorf("a guest agent on a dedicated server: %v", found)
 	}
-	l.set(t, onServer("worker-1"))
+	l.setPatches(t, onServer("worker-1"))
 	schematic("driven", "siderolabs/zfs, siderolabs/nvidia-container-toolkit-lts")
 
 	if found := waits(); len(found) != 2 || !strings.Contains(found[0], "modules: [{name: zfs}]") || !strings.Contains(found[1], "module nvidia of the kernel") {
 		t.Errorf("modules that nothing loads: %q", found)
 	}
-	l.set(t, onServer("worker-1"), fleet.Patch{Name: "modules", Text: "machine: {kernel: {modules: [{name: zfs}, {name: nvidia}]}}"})
+	l.setPatches(t, onServer("worker-1"), fleet.Patch{Name: "modules", Text: "machine: {kernel: {modules: [{name: zfs}, {name: nvidia}]}}"})
 	if found := waits(); len(found) != 0 {
 		t.Errorf("with them: %v", found)
 	}
@@ -49,7 +49,7 @@ func TestExtensionsThatWaitForEverAreSaid(t *testing.T) {
 	if found := waits(); len(found) != 1 || !strings.Contains(found[0], "kind: ExtensionServiceConfig, name: tailscale") {
 		t.Errorf("a service without its configuration: %v", found)
 	}
-	l.set(t, onServer("worker-1"), fleet.Patch{Name: "tail", Text: "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_AUTHKEY=x]\n"})
+	l.setPatches(t, onServer("worker-1"), fleet.Patch{Name: "tail", Text: "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_AUTHKEY=x]\n"})
 
 	if found := waits(); len(found) != 0 {
 		t.Errorf("with it: %v", found)

@@ -12,28 +12,28 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// A service of an extension that waits for something that never comes keeps Talos from ending its boot, and after 70 minutes Talos
-// reboots, as long as https://github.com/siderolabs/talos/issues/14373 is open. What they wait for stands in `depends` of their services in
-// siderolabs/extensions.
+// An extension service that waits for something that never comes stops Talos from finishing its boot, and Talos reboots after 70
+// minutes (https://github.com/siderolabs/talos/issues/14373, while it is open). The `depends` section of each service in
+// siderolabs/extensions lists what it waits for.
 
-// configured are the extensions whose service waits for an ExtensionServiceConfig of its name.
-var configured = []string{"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
+// extensionsNeedingConfig lists the extensions whose service waits for an ExtensionServiceConfig of the same name.
+var extensionsNeedingConfig = []string{"bird2", "cloudflared", "lldpd", "nebula", "netbird", "newt", "nut-client", "tailscale", "zerotier"}
 
-// driven are the extensions whose service waits for a module of the kernel, which nothing loads by itself.
-var driven = map[string]string{
+// extensionModules maps extensions to the kernel module that their service waits for. Nothing loads it automatically.
+var extensionModules = map[string]string{
 	"zfs":                      "zfs",
 	"nvidia-container-toolkit": "nvidia", "nvidia-container-toolkit-lts": "nvidia", "nvidia-container-toolkit-production": "nvidia",
 	"nvidia-fabricmanager": "nvidia", "nvidia-fabricmanager-lts": "nvidia", "nvidia-fabricmanager-production": "nvidia",
 }
 
-// Waiting is a service that would wait for ever, and what to do about it.
-type Waiting struct{ Text, Hint string }
+// StalledService describes an extension service that would wait forever, and how to fix that.
+type StalledService struct{ Text, Hint string }
 
-// Waits says which services of extensions would wait for ever on an assigned server, and what to do.
-func (r *Renderer) Waits(ctx context.Context, s fleet.Server) (all []Waiting) {
+// FindStalledServices returns the extension services that would wait forever on an assigned server.
+func (r *Renderer) FindStalledServices(ctx context.Context, s fleet.Server) (all []StalledService) {
 	made, err := r.MachineConfig(ctx, s)
 	if err != nil || made.Schematic.YAML == "" {
-		return nil // an install says why itself
+		return nil // the install reports this error itself
 	}
 	c, err := imagefactory.ParseSchematic(made.Schematic.YAML)
 	if err != nil || len(c.Extensions) == 0 {
@@ -44,18 +44,18 @@ func (r *Renderer) Waits(ctx context.Context, s fleet.Server) (all []Waiting) {
 	for _, extension := range c.Extensions {
 		name := path.Base(extension)
 		never := func(what, hint string, args ...any) {
-			all = append(all, Waiting{
+			all = append(all, StalledService{
 				Text: fmt.Sprintf("the service of extension %s waits for %s: Talos never ends its boot, and reboots after 70 minutes", extension, what),
 				Hint: fmt.Sprintf(hint, args...),
 			})
 		}
-		if device := deviceOf(name, s); device != "" {
+		if device := missingVirtualDevice(name, s); device != "" {
 			never(device, "leave it out of the schematic of this server: talos-manager server assign %s --schematic NAME", s.Name)
 		}
-		if slices.Contains(configured, name) && !slices.Contains(has.Services, name) {
+		if slices.Contains(extensionsNeedingConfig, name) && !slices.Contains(has.Services, name) {
 			never("its configuration", "add a patch with apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: %s, and its environment or configFiles", name)
 		}
-		if module := driven[name]; module != "" && !slices.Contains(has.Modules, module) {
+		if module := extensionModules[name]; module != "" && !slices.Contains(has.Modules, module) {
 			never("module "+module+" of the kernel, which nothing loads",
 				"have it loaded: talos-manager patch add server/%s %s 'machine: {kernel: {modules: [{name: %s}]}}'", s.Name, module, module)
 		}
@@ -64,9 +64,9 @@ func (r *Renderer) Waits(ctx context.Context, s fleet.Server) (all []Waiting) {
 	return all
 }
 
-// deviceOf is a device of virtual machines that an extension's service waits for, if the server has none. Servers that were added
-// by hand may be virtual machines: they say so once they were looked at.
-func deviceOf(extension string, s fleet.Server) string {
+// missingVirtualDevice describes the virtual machine device that an extension waits for, or returns "" if the server may have
+// it. A manually added server may be a virtual machine; its facts show that once it has been inspected.
+func missingVirtualDevice(extension string, s fleet.Server) string {
 	switch extension {
 	case "qemu-guest-agent":
 		virtual := s.Provider == fleet.HetznerCloud || s.Provider == fleet.Manual && (s.Facts.At.IsZero() || strings.Contains(s.Facts.Manufacturer, "QEMU"))

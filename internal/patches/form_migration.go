@@ -1,0 +1,207 @@
+package patches
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// An upgraded cluster keeps the form of its machine configs. When it moves to a newer form, some patches must change at the same
+// moment, because each form rejects what the other requires.
+
+// stageClusterChange stages a new cluster record. If it has a newer form, the cluster's patches are migrated too.
+func (t *Trial) stageClusterChange(ctx context.Context, c fleet.Cluster) error {
+	t.stageCluster(c)
+	was := t.before.Clusters[c.ID]
+	if was.TalosVersion != c.TalosVersion || !machineconfig.IsNewerMinor(c.ConfigFormVersion(), was.ConfigFormVersion()) {
+		return nil
+	}
+	layers, err := t.clusterLayers(ctx, c)
+	for _, layer := range layers {
+		if err := t.migrateLayer(ctx, layer, c); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+// clusterLayers returns all layers that a cluster's servers use.
+func (t *Trial) clusterLayers(ctx context.Context, c fleet.Cluster) (all []resolvedLayer, err error) {
+	servers, err := t.owner.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
+	if err != nil {
+		return nil, err
+	}
+	refs := []LayerRef{
+		{Scope: fleet.ScopeCluster, Owner: c.ID},
+		{Scope: fleet.ScopeRole, Owner: c.ID, Role: fleet.ControlPlane},
+		{Scope: fleet.ScopeRole, Owner: c.ID, Role: fleet.Worker},
+		{Scope: fleet.ScopeConfig, Owner: c.ConfigID},
+	}
+	for _, s := range servers {
+		refs = append(refs, LayerRef{Scope: fleet.ScopeConfig, Owner: s.Assignment.ConfigID}, LayerRef{Scope: fleet.ScopeServer, Owner: s.ID})
+	}
+	for i, ref := range refs {
+		if ref.Owner == "" || slices.Contains(refs[:i], ref) {
+			continue
+		}
+		layer, err := t.owner.resolveLayer(ctx, t.before, ref)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, layer)
+	}
+	return all, nil
+}
+
+// migrateLayer rewrites the patches of a layer that the cluster's new form rejects. A patch stays unchanged if no rewrite is
+// proven equivalent. Users can save its new form only as a draft, so a draft that changes such a patch is published together
+// with the form.
+func (t *Trial) migrateLayer(ctx context.Context, of resolvedLayer, c fleet.Cluster) error {
+	servers, err := t.owner.serversUsing(ctx, t.before, of)
+	if err != nil {
+		return err
+	}
+	layer := t.before.Layer(of.scope, of.owner)
+	r := t.rewriteLayer(of, layer.Contents, servers, c.ConfigFormVersion())
+
+	if len(r.unmigrated) > 0 && layer.Draft != "" && layer.DraftBase == layer.Revision {
+		draft, err := t.owner.Store.Contents(ctx, layer.Draft)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(r.unmigrated, func(k unmigratedPatch) bool { return draft.PatchText(k.patch.Name) != k.patch.Text }); i >= 0 {
+			drafted := r.unmigrated[i].patch
+			r = t.rewriteLayer(of, draft, servers, c.ConfigFormVersion())
+			r.changed, r.verb = append(r.changed, drafted), store.VerbPublish
+		}
+	}
+
+	if len(r.changed) > 0 {
+		if err := t.checkOldFormNotNeeded(of, r.changed[0], servers, c); err != nil {
+			return err
+		}
+		t.stageLayer(of, r.contents)
+	}
+	t.migrated = append(t.migrated, r)
+	return nil
+}
+
+// migratedLayer is a layer converted to a cluster's new form.
+type migratedLayer struct {
+	layer      resolvedLayer
+	form       string
+	contents   fleet.Contents
+	verb       string        // the store verb for saving it
+	changed    []fleet.Patch // the rewritten patches in their old form
+	unmigrated []unmigratedPatch
+}
+
+// unmigratedPatch is a patch that stays unchanged, with its unproven rewrite.
+type unmigratedPatch struct {
+	patch  fleet.Patch
+	result *modernise.Result
+}
+
+func (t *Trial) rewriteLayer(layer resolvedLayer, contents fleet.Contents, servers []fleet.Server, form string) migratedLayer {
+	r := migratedLayer{layer: layer, form: form, contents: contents.Clone(), verb: store.VerbSave}
+	for i := 0; i < len(r.contents.Patches); i++ {
+		p := r.contents.Patches[i]
+		made, err := modernisePatch(t.before, &layer, p, servers, form, false)
+		switch {
+		case p.Off || err != nil:
+		case !isSafeRewrite(made):
+			redactResult(t.before.layerRedactor(layer, contents), made)
+			r.unmigrated = append(r.unmigrated, unmigratedPatch{p, made})
+		case made.Changed:
+			r.changed = append(r.changed, p)
+			i += len(replaceWithRewritten(&r.contents, i, layer.scope, made)) - 1
+		}
+	}
+	return r
+}
+
+// explainUnmigrated replaces an error about a patch that kept its old form with the reason why it was not migrated. The original
+// error lists every legacy field, although most could be rewritten.
+func (t *Trial) explainUnmigrated(err error) error {
+	for _, r := range t.migrated {
+		for _, k := range r.unmigrated {
+			if slices.ContainsFunc(fleet.LocationsOf(err), func(p fleet.PatchLocation) bool { return p.Layer == r.layer.ref() && p.Patch == k.patch.Name }) {
+				return cmp.Or(k.toError(r.layer.ref(), r.form), err)
+			}
+		}
+	}
+	return err
+}
+
+// toError explains why the patch was not rewritten and how to proceed. It returns nil if the rewrite gives no reason.
+func (p unmigratedPatch) toError(layer LayerRef, form string) error {
+	var places []fleet.PatchLocation
+	var reasons []string
+	add := func(line int, path, why string) {
+		p := fleet.PatchLocation{Layer: layer, Patch: p.patch.Name, Line: line, Path: path, Reason: why}
+		places, reasons = append(places, p), append(reasons, p.String()+": "+p.Message())
+	}
+	for _, n := range p.result.Notes {
+		if n.Kind != modernise.Hint {
+			add(n.Line, n.Path, n.Text)
+		}
+	}
+	if differences := p.result.Proof.Differences; len(places) == 0 && len(differences) > 0 {
+		d := differences[0]
+		add(0, d.Path, strings.TrimSpace(fmt.Sprintf("its new form has another effect: %s -> %s %s", cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"), d.Reason)))
+	}
+	if len(places) == 0 {
+		return nil
+	}
+
+	err := fleet.Errorf(fleet.Invalid, "%s", strings.Join(reasons, "; ")).WithLocations(places...)
+	if !p.result.Changed || p.result.Proof.Verdict == modernise.Refused {
+		return err.WithHint("write the patch in the new form and save it as a draft: talos-manager patch update %s %s @FILE --draft; "+
+			"then change the form again, which publishes the draft", layer.Name(), p.patch.Name)
+	}
+	return err.WithHint("the rest can be rewritten. Read the result and save it as a draft: talos-manager patch modernise %s %s --talos-version %s --draft; "+
+		"then change the form again, which publishes the draft", layer.Name(), p.patch.Name, form)
+}
+
+// isSafeRewrite reports whether a rewritten patch can replace the old one without review.
+func isSafeRewrite(made *modernise.Result) bool {
+	return (made.Proof.Verdict == modernise.Equal || made.Proof.Verdict == modernise.EqualOlder) && len(made.Schematic.Extensions)+len(made.Schematic.KernelArguments) == 0
+}
+
+// checkOldFormNotNeeded rejects migrating a patch that another cluster still needs in the old form.
+func (t *Trial) checkOldFormNotNeeded(layer resolvedLayer, p fleet.Patch, servers []fleet.Server, c fleet.Cluster) error {
+	for _, s := range servers {
+		if other, _ := t.before.cluster(s.Assignment.ClusterID); other.ID != c.ID && machineconfig.IsNewerMinor(c.ConfigFormVersion(), other.ConfigFormVersion()) {
+			return fleet.Errorf(fleet.Refused, "%s, patch %q: cluster %s needs it in the form of Talos %s, and %s in that of %s", layer.title, p.Name, other.Name, other.ConfigFormVersion(), c.Name, c.ConfigFormVersion()).
+				WithHint("give the servers of one of them a config of their own first")
+		}
+	}
+	return nil
+}
+
+// WriteMigratedLayers saves the patches that were rewritten for a cluster's new form.
+func (t *Trial) WriteMigratedLayers(ctx context.Context, e *store.Edit, actor, reason string) error {
+	for _, r := range t.migrated {
+		if len(r.changed) == 0 {
+			continue
+		}
+		layer := r.layer
+		was, c := t.before.contents(layer.scope, layer.owner), t.after.contents(layer.scope, layer.owner)
+		edit := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Contents: c, Verb: r.verb, Actor: actor, Why: reason}
+		saved, err := e.Layer(ctx, edit)
+		if err != nil {
+			return err
+		}
+		if err := e.Audit(ctx, actor, layer.eventSubject+".patches."+edit.Verb, layer.eventSubject, layer.id, describeSave(layer.title, edit, saved, summarizeChanges(was, c))); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,43 @@
+package patches
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+)
+
+// Hash returns the hex SHA-256 of the config's text.
+func (c ServerConfig) Hash() string {
+	sum := sha256.Sum256(c.YAML)
+	return hex.EncodeToString(sum[:])
+}
+
+// OutdatedNodes returns the nodes that use a layer and do not run their current config yet, sorted by name. It relies on the
+// records and queries no node.
+func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) ([]fleet.Server, error) {
+	snap, layer, err := ls.loadLayer(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	all, err := ls.Store.Servers(ctx, store.ServerFilter{ClusterID: layer.cluster.ID, IncludeMissing: true, States: []fleet.State{fleet.Configured, fleet.Ready, fleet.Unhealthy}})
+	if err != nil {
+		return nil, err
+	}
+
+	var nodes, late []fleet.Server
+	for _, s := range all {
+		if c, ok := snap.cluster(s.Assignment.ClusterID); ok && !s.Assignment.Draft && layer.appliesTo(&s, &c) {
+			nodes = append(nodes, s)
+		}
+	}
+	for i, made := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
+		s := nodes[i]
+		if s.DriftedFields > 0 || s.ConfigHash != "" && made.err == nil && made.Hash() != s.ConfigHash {
+			late = append(late, s)
+		}
+	}
+	return late, ctx.Err()
+}

@@ -1,0 +1,90 @@
+package patches
+
+import (
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
+	"github.com/talos-manager/talos-manager/internal/redact"
+)
+
+// Texts, errors and events that leave this package contain no cluster secrets, and no values from the secret fields of the
+// patches involved.
+
+// redactError removes secrets from an error about a server in cluster c.
+func (t *Trial) redactError(c fleet.Cluster, err error) error { return t.redactor(c).Error(err) }
+
+// redactErrorAll removes the secrets of all affected clusters from an error.
+func (t *Trial) redactErrorAll(err error) error {
+	for _, c := range t.affectedClusters() {
+		err = t.redactError(c, err)
+	}
+	return err
+}
+
+// RedactLine removes the secrets of all affected clusters from text, and joins it into one line.
+func (t *Trial) RedactLine(text string) string {
+	if text == "" {
+		return ""
+	}
+	for _, c := range t.affectedClusters() {
+		text = t.redactor(c).String(text)
+	}
+	return strings.Join(strings.Fields(text), " ")
+}
+
+func (t *Trial) affectedClusters() []fleet.Cluster {
+	all, seen := []fleet.Cluster{{}}, map[string]bool{"": true}
+	add := func(id string) {
+		if c, ok := t.after.cluster(id); ok && !seen[id] {
+			all, seen[id] = append(all, c), true
+		}
+	}
+	for _, s := range t.servers {
+		add(s.before.Assignment.ClusterID)
+		add(s.after.Assignment.ClusterID)
+	}
+	for _, layer := range t.layers {
+		add(layer.cluster.ID)
+	}
+	return all
+}
+
+// newSecretSet returns an empty set that knows which variables hold secrets.
+func (n *snapshot) newSecretSet() *redact.Secrets { return redact.With(n.secretVariables) }
+
+// addClusterSecrets adds the secrets of a cluster's bundle and of the layers that its servers share.
+func (n *snapshot) addClusterSecrets(k *redact.Secrets, c fleet.Cluster) {
+	k.Bundle(c.Secrets, c.AcceptedSecrets)
+	if c.ID == "" {
+		return
+	}
+	k.Contents(n.contents(fleet.ScopeCluster, c.ID))
+	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
+		k.Contents(n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role)))
+	}
+	if c.ConfigID != "" {
+		k.Contents(n.contents(fleet.ScopeConfig, c.ConfigID))
+	}
+}
+
+// redactor returns a redactor for a cluster, its layers, and the layers that the trial changes.
+func (t *Trial) redactor(c fleet.Cluster) *diff.Redactor {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r, ok := t.redactors[c.ID]; ok {
+		return r
+	}
+	k := t.after.newSecretSet()
+	t.after.addClusterSecrets(k, c)
+	for _, layer := range t.layers {
+		k.Contents(t.before.contents(layer.scope, layer.owner))
+		k.Contents(t.after.contents(layer.scope, layer.owner))
+	}
+	r := k.Redactor()
+	if t.redactors == nil {
+		t.redactors = map[string]*diff.Redactor{}
+	}
+	t.redactors[c.ID] = r
+	return r
+}

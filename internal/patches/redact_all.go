@@ -1,0 +1,24 @@
+package patches
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/redact"
+)
+
+// RedactFunc returns a function that removes the secrets of all clusters and patches from text that leaves the manager.
+func (r *Renderer) RedactFunc(ctx context.Context) (func(text []byte) []byte, error) {
+	snap, _, err := r.currentSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	k := snap.newSecretSet()
+	for _, c := range snap.Clusters {
+		k.Bundle(c.Secrets, c.AcceptedSecrets)
+	}
+	for _, c := range snap.allContents() {
+		k.Contents(c)
+	}
+	redactor := k.Redactor()
+	return func(text []byte) []byte { return []byte(redact.Text(redactor, string(text))) }, nil
+}

@@ -1,0 +1,144 @@
+package patches
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig/modernise"
+)
+
+// Patches from older guides are rejected if Talos needs another form. A save can rewrite them (SaveOptions.Modernise), and the
+// error suggests that if it would work (fleet.Error.SuggestedField).
+
+// Request options that an error can suggest, because the request would succeed with them.
+const (
+	WayModernise   = "modernise"
+	WayNextInstall = "nextInstall"
+)
+
+// WithModernise wraps edit so that new and changed patches are rewritten for the Talos version they are used with.
+func (ls *Layers) WithModernise(ctx context.Context, ref LayerRef, edit Edit) Edit {
+	return func(c *fleet.Contents) error {
+		base := c.Clone()
+		if err := edit(c); err != nil {
+			return err
+		}
+		snap, layer, err := ls.loadLayer(ctx, ref)
+		if err != nil {
+			return err
+		}
+		return ls.moderniseNewPatches(ctx, snap, &layer, base, c)
+	}
+}
+
+// moderniseNewPatches rewrites the patches that differ from base. Parts that belong in the schematic remain as comments.
+func (ls *Layers) moderniseNewPatches(ctx context.Context, snap *snapshot, layer *resolvedLayer, base fleet.Contents, c *fleet.Contents) error {
+	_, err := ls.tryModerniseNewPatches(ctx, snap, layer, base, c)
+	return err
+}
+
+func (ls *Layers) tryModerniseNewPatches(ctx context.Context, snap *snapshot, layer *resolvedLayer, base fleet.Contents, c *fleet.Contents) (changed bool, err error) {
+	version, err := ls.targetVersion(ctx, snap, *layer, "")
+	if err != nil {
+		return false, err
+	}
+	servers, err := ls.serversUsing(ctx, snap, *layer)
+	if err != nil {
+		return false, err
+	}
+
+	unwrapNewPatches(c, base)
+	for i := 0; i < len(c.Patches); i++ {
+		p := c.Patches[i]
+		if at := base.PatchIndex(p.Name); at >= 0 && base.Patches[at].Text == p.Text {
+			continue
+		}
+		made, err := modernisePatch(snap, layer, p, servers, version, false)
+		if err != nil || !made.Changed {
+			continue // a later check rejects invalid patches
+		}
+		if err := checkProof(layer.title, p.Name, version, made, false); err != nil {
+			return false, err
+		}
+		changed = true
+		if prependSchematicComments(made); isBlank(made.Text) && made.ControlPlane == "" && strings.Contains(made.Text, modernise.SchematicCommentPrefix) {
+			c.Patches[i].Text = made.Text // the whole patch belongs in the schematic
+			continue
+		}
+		i += len(replaceWithRewritten(c, i, layer.scope, made)) - 1
+	}
+
+	return changed, nil
+}
+
+func prependSchematicComments(made *modernise.Result) {
+	var lines strings.Builder
+	for _, a := range made.Schematic.KernelArguments {
+		lines.WriteString(modernise.SchematicCommentPrefix + "kernel argument " + a + "\n")
+	}
+	for _, e := range made.Schematic.Extensions {
+		lines.WriteString(modernise.SchematicCommentPrefix + "extension " + e + "\n")
+	}
+	if isBlank(made.Text) && made.ControlPlane != "" {
+		made.ControlPlane = lines.String() + made.ControlPlane
+		return
+	}
+	made.Text = lines.String() + made.Text
+}
+
+// suggestOption adds to refusal the request option with which the save would succeed. If there is none, it returns refusal unchanged.
+func (ls *Layers) suggestOption(ctx context.Context, refusal error, opts SaveOptions, try func(opts SaveOptions) error) error {
+	if refusal == nil || fleet.KindOf(refusal) != fleet.Invalid || opts.Draft || ctx.Err() != nil {
+		return refusal
+	}
+	if next := opts; !opts.NextInstall && isRunningNodeError(refusal) {
+		if next.NextInstall = true; try(next) == nil {
+			return SuggestNextInstall(refusal)
+		}
+	}
+	if opts.Modernise {
+		return refusal
+	}
+	if opts.Modernise = true; try(opts) != nil {
+		return refusal
+	}
+	return fleet.Errorf(fleet.Invalid, "%w", refusal).
+		WithHint("the Talos that it is used with wants another form of it, which means the same").WithSuggestedField(WayModernise)
+}
+
+// SuggestNextInstall adds the NextInstall option to a refusal that is caused by running nodes.
+func SuggestNextInstall(refusal error) error {
+	if refusal == nil || !isRunningNodeError(refusal) {
+		return refusal
+	}
+	return fleet.Errorf(fleet.KindOf(refusal), "%w", refusal).WithHint("%s", fleet.AdviceOf(refusal)).WithSuggestedField(WayNextInstall)
+}
+
+func isRunningNodeError(refusal error) bool {
+	b, _ := errors.AsType[*BrokenServersError](refusal)
+	return errors.Is(refusal, errNodeRunning) || b != nil && slices.ContainsFunc(b.Groups, func(g BrokenGroup) bool { return g.harmsRunningNodes })
+}
+
+var errNothingToModernise = errors.New("no patch has a newer form")
+
+// layerDryRun returns a function that tests whether c can be saved with the given options.
+func (ls *Layers) layerDryRun(ctx context.Context, ref LayerRef, c fleet.Contents) func(opts SaveOptions) error {
+	return func(opts SaveOptions) error {
+		snap, layer, err := ls.loadLayer(ctx, ref)
+		if err != nil {
+			return err
+		}
+		c := c.Clone()
+		if opts.Modernise {
+			some, err := ls.tryModerniseNewPatches(ctx, snap, &layer, snap.Layer(layer.scope, layer.owner).Contents, &c)
+			if err != nil || !some {
+				return cmp.Or(err, errNothingToModernise)
+			}
+		}
+		return ls.dryRunSave(ctx, ref, c, opts)
+	}
+}
