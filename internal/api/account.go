@@ -89,7 +89,7 @@ func (a *api) listBudgets(ctx context.Context, in *ByRef) (*body[client.List[cli
 	all, err := a.Manager.Budgets(ctx, v.ID)
 	return respond(toList(all, func(b manage.Budget) client.Budget {
 		return client.Budget{
-			Account: client.Ref{ID: v.ID, Name: v.Name}, Group: b.Group, What: b.What, Calls: b.Limit.Calls, WindowSeconds: int(b.Limit.Window.Seconds()),
+			Account: client.Ref{ID: v.ID, Name: v.Name}, Group: b.Group, What: b.Description, Calls: b.Limit.Calls, WindowSeconds: int(b.Limit.Window.Seconds()),
 			Left: b.Remaining(), Evenly: b.Limit.Refill, BackAt: b.RefilledAt,
 		}
 	}), err)

@@ -117,7 +117,7 @@ func (b storeBudget) Take(ctx context.Context, group string, l provider.Limit) (
 	return b.store.TakeCall(ctx, b.account, group, l.Calls, l.Window, l.Refill, time.Now())
 }
 
-// Exhaust implements provider.Budget.
-func (b storeBudget) Exhaust(ctx context.Context, group string, until time.Time) error {
+// MarkExhausted implements provider.Budget.
+func (b storeBudget) MarkExhausted(ctx context.Context, group string, until time.Time) error {
 	return b.store.ExhaustCalls(ctx, b.account, group, until)
 }

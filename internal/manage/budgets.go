@@ -9,7 +9,7 @@ import (
 
 // Budget is an account's use of the rate limit for one group of provider endpoints.
 type Budget struct {
-	provider.Metered
+	provider.CallGroup
 	Used       int
 	RefilledAt time.Time // when all calls are available again; zero if none is used
 }
@@ -23,17 +23,17 @@ func (m *Manager) Budgets(ctx context.Context, accountID string) ([]Budget, erro
 	if err != nil {
 		return nil, err
 	}
-	metered, ok := driver.(provider.Meter)
+	metered, ok := driver.(provider.CallGroupLister)
 	if !ok {
 		return nil, nil
 	}
 	var all []Budget
-	for _, g := range metered.Meters() {
+	for _, g := range metered.CallGroups() {
 		state, err := m.Store.Budget(ctx, accountID, g.Group)
 		if err != nil {
 			return nil, err
 		}
-		b := Budget{Metered: g}
+		b := Budget{CallGroup: g}
 		b.Used, b.RefilledAt = state.Used(g.Limit.Calls, g.Limit.Window, g.Limit.Refill, m.Now())
 		all = append(all, b)
 	}

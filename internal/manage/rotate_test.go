@@ -71,7 +71,7 @@ func TestBudgetsTellWhatIsLeftAndWhenItIsBack(t *testing.T) {
 			if b.Remaining() != 47 || b.RefilledAt.Sub(records).Round(time.Minute) != time.Hour {
 				t.Errorf("%+v: %d left", b, b.Remaining())
 			}
-		} else if b.Used != 0 || !b.RefilledAt.IsZero() || b.Limit.Calls == 0 || b.What == "" {
+		} else if b.Used != 0 || !b.RefilledAt.IsZero() || b.Limit.Calls == 0 || b.Description == "" {
 			t.Errorf("unused: %+v", b)
 		}
 	}

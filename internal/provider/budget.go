@@ -14,20 +14,19 @@ import (
 type Limit struct {
 	Calls  int           // per window
 	Window time.Duration // 1 h at Robot
-	// Refill: calls come back evenly over the window (Cloud) instead of all at its end (Robot).
+	// Refill is set if calls are restored evenly over the window (Cloud) instead of all at its end (Robot).
 	Refill bool
 }
 
-// Budget counts the calls of one account, shared by all replicas. Implemented by package store; MemoryBudget
-// is for tests and tools.
+// Budget counts the API calls of one account across all replicas. Package store implements it; MemoryBudget is for tests and tools.
 type Budget interface {
-	// Take takes one call of the group, or says when one will be there again: a zero time means taken.
+	// Take takes one call from the group and returns the zero time. If none is left, it returns when the next is available.
 	Take(ctx context.Context, group string, limit Limit) (next time.Time, err error)
-	// Exhaust notes that the provider itself refused until then, whatever we counted.
-	Exhaust(ctx context.Context, group string, until time.Time) error
+	// MarkExhausted records that the provider rejects calls until the given time, regardless of our count.
+	MarkExhausted(ctx context.Context, group string, until time.Time) error
 }
 
-// TakeOne takes one call from the budget, or returns a *BudgetError that says when it comes back.
+// TakeOne takes one call from the budget, or returns a *BudgetError with the time of the next one.
 func TakeOne(ctx context.Context, b Budget, group string, limit Limit) error {
 	next, err := b.Take(ctx, group, limit)
 	if err != nil {
@@ -39,13 +38,12 @@ func TakeOne(ctx context.Context, b Budget, group string, limit Limit) error {
 	return &BudgetError{Group: group, Until: next}
 }
 
-// BudgetError is returned instead of making a call that would be refused. Its kind is fleet.Exhausted.
+// BudgetError is returned instead of making a call that the provider would reject. Its kind is fleet.Exhausted.
 type BudgetError struct {
 	Group string
 	Until time.Time
 }
 
-// Error names the group and the time it goes on.
 func (e *BudgetError) Error() string {
 	return "the budget for " + e.Group + " is used up until " + e.Until.Format("15:04:05")
 }
@@ -56,10 +54,10 @@ func (e *BudgetError) Unwrap() error {
 		WithHint("wait: it continues by itself at %s", e.Until.Format("15:04:05"))
 }
 
-// RetryAt is when the call can be made: callers that retry need not know what a budget is.
+// RetryAt returns when the call can be made, so that callers can retry without knowing about budgets.
 func (e *BudgetError) RetryAt() time.Time { return e.Until }
 
-// ExhaustedUntil says when a call that failed for its budget can be made, zero if err is something else.
+// ExhaustedUntil returns the retry time of a BudgetError in err's chain, or the zero time.
 func ExhaustedUntil(err error) time.Time {
 	if b, ok := errors.AsType[*BudgetError](err); ok {
 		return b.Until
@@ -67,17 +65,17 @@ func ExhaustedUntil(err error) time.Time {
 	return time.Time{}
 }
 
-// MemoryBudget is a Budget within one process. The zero value is ready.
+// MemoryBudget is a Budget within one process. The zero value is ready to use.
 type MemoryBudget struct {
 	mu     sync.Mutex
-	groups map[string]*count
+	groups map[string]*groupUsage
 }
 
-// count is what was taken from one group. A refilling group gets calls back one by one: used shrinks with time.
-type count struct {
+// groupUsage counts the calls taken from one group. In a refilling group, used shrinks over time.
+type groupUsage struct {
 	since time.Time // start of the window, or of the last refill
 	used  float64
-	until time.Time // the provider refused until then
+	until time.Time // the provider rejects calls until then
 }
 
 // Take implements Budget.
@@ -88,16 +86,16 @@ func (b *MemoryBudget) Take(_ context.Context, group string, limit Limit) (time.
 	if now.Before(c.until) {
 		return c.until, nil
 	}
-	c.forget(now, limit)
+	c.refill(now, limit)
 	if c.used+1 > float64(limit.Calls) {
-		return c.next(limit), nil
+		return c.nextAvailable(limit), nil
 	}
 	c.used++
 	return time.Time{}, nil
 }
 
-// Exhaust implements Budget.
-func (b *MemoryBudget) Exhaust(_ context.Context, group string, until time.Time) error {
+// MarkExhausted implements Budget.
+func (b *MemoryBudget) MarkExhausted(_ context.Context, group string, until time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c := b.group(group); until.After(c.until) {
@@ -106,40 +104,40 @@ func (b *MemoryBudget) Exhaust(_ context.Context, group string, until time.Time)
 	return nil
 }
 
-// Used says how many calls of the group were counted when one was last taken; for tests.
+// Used returns the group's call count as of the last Take. It is for tests.
 func (b *MemoryBudget) Used(group string) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return int(math.Ceil(b.group(group).used))
 }
 
-func (b *MemoryBudget) group(name string) *count {
+func (b *MemoryBudget) group(name string) *groupUsage {
 	if b.groups == nil {
-		b.groups = map[string]*count{}
+		b.groups = map[string]*groupUsage{}
 	}
 	if b.groups[name] == nil {
-		b.groups[name] = &count{}
+		b.groups[name] = &groupUsage{}
 	}
 	return b.groups[name]
 }
 
-// forget takes off what is out of the window by now.
-func (c *count) forget(now time.Time, limit Limit) {
-	switch past := now.Sub(c.since); {
+// refill restores the calls that have left the window by now.
+func (u *groupUsage) refill(now time.Time, limit Limit) {
+	switch past := now.Sub(u.since); {
 	case past >= limit.Window:
-		c.since, c.used = now, 0
+		u.since, u.used = now, 0
 	case limit.Refill:
-		c.used = max(0, c.used-past.Seconds()*float64(limit.Calls)/limit.Window.Seconds())
-		c.since = now
+		u.used = max(0, u.used-past.Seconds()*float64(limit.Calls)/limit.Window.Seconds())
+		u.since = now
 	}
 }
 
-// next is when one more call can be taken.
-func (c *count) next(limit Limit) time.Time {
+// nextAvailable returns when one more call can be taken.
+func (u *groupUsage) nextAvailable(limit Limit) time.Time {
 	if !limit.Refill {
-		return c.since.Add(limit.Window)
+		return u.since.Add(limit.Window)
 	}
-	missing := c.used + 1 - float64(limit.Calls)
+	missing := u.used + 1 - float64(limit.Calls)
 	wait := time.Duration(missing * float64(limit.Window) / float64(limit.Calls))
-	return c.since.Add(max(wait, time.Millisecond))
+	return u.since.Add(max(wait, time.Millisecond))
 }

@@ -1,15 +1,15 @@
 package provider
 
-// Cost is what the rescue boot of one server takes from the budget of a group of endpoints if all goes well, in calls:
-// for arming, for ordering the restart, and for reaching the rescue system.
-type Cost struct {
-	Group                string
-	Limit                Limit
-	Arm, Restart, Arrive int
-	Scarce               bool // it is what limits how many servers can be installed in an hour
+// RescueCost is the number of calls to one group of endpoints that booting one server into the rescue system takes, if nothing
+// fails: to arm it, to order the restart, and to reach it.
+type RescueCost struct {
+	Group               string
+	Limit               Limit
+	Arm, Restart, Reach int
+	Scarce              bool // this group limits the installs per hour
 }
 
-// Costly is a driver whose calls are counted; what others cost is nothing.
-type Costly interface {
-	RescueCosts() []Cost
+// CostEstimator is implemented by drivers whose calls are rate limited. Other drivers cost nothing.
+type CostEstimator interface {
+	RescueCosts() []RescueCost
 }

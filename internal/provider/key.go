@@ -7,13 +7,12 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// KeyName is the name under which our public key is uploaded where it is missing (the name of the reference
-// application).
+// KeyName is the name under which our public key is uploaded. The reference application uses the same name.
 const KeyName = "talos-manager"
 
-// SpareKeyName is the name to take when somebody else's key has the name already: an install must not fail for
-// a name. It ends in the start of the key's fingerprint, so that it is the same every time.
-func SpareKeyName(name string, key ssh.PublicKey) string {
+// FallbackKeyName returns the name to use if another key already has name, so that an install does not fail over a name. Its
+// suffix is the start of the key's fingerprint, so it is stable.
+func FallbackKeyName(name string, key ssh.PublicKey) string {
 	sum := md5.Sum(key.Marshal()) //nolint:gosec // see above
 	return name + "-" + hex.EncodeToString(sum[:4])
 }

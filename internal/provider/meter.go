@@ -1,15 +1,15 @@
 package provider
 
-// Metered is a group of endpoints whose calls are counted together.
-type Metered struct {
-	Group string // as in budgets: "robot POST /reset"
-	What  string // is done by such calls, for people
-	Limit Limit
-	Power bool // they tell whether servers are on, among others
+// CallGroup is a group of endpoints that share a rate limit.
+type CallGroup struct {
+	Group       string // as in Budget: "robot POST /reset"
+	Description string // what these calls do, for display
+	Limit       Limit
+	ReadsPower  bool // power states are read through this group
 }
 
-// Meter is a driver that counts its calls.
-type Meter interface {
-	// Meters lists its groups, the scarcest first.
-	Meters() []Metered
+// CallGroupLister is implemented by drivers that count their calls.
+type CallGroupLister interface {
+	// CallGroups lists the driver's groups, scarcest first.
+	CallGroups() []CallGroup
 }

@@ -2,20 +2,20 @@ package provider
 
 import "github.com/talos-manager/talos-manager/internal/fleet"
 
-// Reset is a way to make a server boot.
+// Reset is a way to restart a server or switch its power.
 type Reset string
 
-// The resets, mildest first. "A technician presses the button" (man) is none: no program orders one.
+// The resets, mildest first. Robot's manual reset by a technician ("man") is left out, because no program should order it.
 const (
 	PowerOn    Reset = "power on"    // starts a server that is off; the only one offered then
-	SoftReset  Reset = "soft reset"  // asks the running system to reboot: Ctrl-Alt-Del, ACPI. It may ignore that
-	HardReset  Reset = "hard reset"  // the reset button: nothing is asked
-	PowerCycle Reset = "power cycle" // the power is cut, and put on again
-	PowerOff   Reset = "power off"   // the power is cut. It makes no server boot, so that Resets does not list it
+	SoftReset  Reset = "soft reset"  // Ctrl-Alt-Del or ACPI; the running system may ignore it
+	HardReset  Reset = "hard reset"  // the reset button
+	PowerCycle Reset = "power cycle" // cuts and restores the power
+	PowerOff   Reset = "power off"   // cuts the power; boots nothing, so AvailableResets omits it
 )
 
-// ErrNoPower says that no program can restart the server: somebody at the machine must.
-var ErrNoPower = &fleet.Error{
+// ErrNoPowerControl means that no API can restart the server. A person must do it.
+var ErrNoPowerControl = &fleet.Error{
 	Kind: fleet.Invalid, Text: "no program can restart this server",
 	Hint: "restart it by hand, at the machine or with its remote console",
 }

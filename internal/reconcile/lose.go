@@ -111,12 +111,12 @@ func (r *Reconciler) power(ctx context.Context, s fleet.Server) (fleet.Power, er
 
 // spare refuses to use more than half of the calls that tell whether an account's servers are on: who switches one needs them, too.
 func (r *Reconciler) spare(ctx context.Context, driver provider.Driver, accountID string) error {
-	meter, counts := driver.(provider.Meter)
+	meter, counts := driver.(provider.CallGroupLister)
 	if !counts {
 		return nil
 	}
-	for _, g := range meter.Meters() {
-		if !g.Power {
+	for _, g := range meter.CallGroups() {
+		if !g.ReadsPower {
 			continue
 		}
 		budget, err := r.Store.Budget(ctx, accountID, g.Group)

@@ -42,9 +42,9 @@ func (h hanging) Power(ctx context.Context, _ string) (fleet.Power, error) {
 }
 
 // fewCalls is what tells whether servers are on.
-var fewCalls = provider.Metered{Group: "few", Limit: provider.Limit{Calls: 2, Window: 24 * time.Hour}, Power: true}
+var fewCalls = provider.CallGroup{Group: "few", Limit: provider.Limit{Calls: 2, Window: 24 * time.Hour}, ReadsPower: true}
 
-func (h hanging) Meters() []provider.Metered { return []provider.Metered{fewCalls} }
+func (h hanging) CallGroups() []provider.CallGroup { return []provider.CallGroup{fewCalls} }
 
 // A dead node is not Ready whatever its provider does. Other clusters wait for the end of the look.
 func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {

@@ -46,7 +46,7 @@ func (r *Reconciler) addSkipped(ctx context.Context, accountID string, driver pr
 
 // keepVSwitches fills in the vSwitches and members that a listing could not read, from our records.
 func (r *Reconciler) keepVSwitches(ctx context.Context, accountID string, l *provider.Listing) error {
-	if !l.NoVSwitches && len(l.UnreadVSwitches) == 0 {
+	if !l.VSwitchesUnknown && len(l.UnreadVSwitches) == 0 {
 		return nil
 	}
 	vswitches, err := r.Store.VSwitches(ctx, accountID)
@@ -54,12 +54,12 @@ func (r *Reconciler) keepVSwitches(ctx context.Context, accountID string, l *pro
 		return err
 	}
 	vswitches = slices.DeleteFunc(vswitches, func(v fleet.VSwitch) bool { return !v.MissingAt.IsZero() })
-	if l.NoVSwitches {
+	if l.VSwitchesUnknown {
 		l.VSwitches = vswitches
 	}
 	unread := map[string]string{} // provider ids by our ids
 	for _, v := range vswitches {
-		if l.NoVSwitches || slices.Contains(l.UnreadVSwitches, v.ProviderID) {
+		if l.VSwitchesUnknown || slices.Contains(l.UnreadVSwitches, v.ProviderID) {
 			unread[v.ID] = v.ProviderID
 		}
 	}

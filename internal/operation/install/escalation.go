@@ -155,7 +155,7 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 		return esc.describeNext(due), nil
 	}
 
-	offered, err := driver.Resets(ctx, s.ProviderID)
+	offered, err := driver.AvailableResets(ctx, s.ProviderID)
 	if err != nil {
 		return o.postponeReset(ctx, run, s, esc, err)
 	}

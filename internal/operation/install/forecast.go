@@ -29,7 +29,7 @@ type forecastInput struct {
 // accountCosts is an account and the calls that one rescue boot takes from its budgets.
 type accountCosts struct {
 	name  string
-	costs []provider.Cost
+	costs []provider.RescueCost
 }
 
 // installJob is one install in a forecast.
@@ -39,7 +39,7 @@ type installJob struct {
 	accountID      string
 	clusterID      string
 	provider       fleet.Provider
-	costs          []provider.Cost
+	costs          []provider.RescueCost
 	alreadyRunning bool // it uses budgets but is not listed in the plan
 	startPhase     int  // an index into Phases
 	manualBoot     bool // a person must boot its rescue system
@@ -256,7 +256,7 @@ func (sim *simulation) endPhase(inst *simInstall, now time.Time) {
 func (inst *simInstall) budgetCalls(phase int) []budgetKey {
 	var all []budgetKey
 	for _, c := range inst.costs {
-		n := map[int]int{0: c.Arm, rescueIndex: c.Restart, writeIndex: c.Arrive}[phase]
+		n := map[int]int{0: c.Arm, rescueIndex: c.Restart, writeIndex: c.Reach}[phase]
 		all = append(all, slices.Repeat([]budgetKey{{inst.accountID, c.Group}}, n)...)
 	}
 	return all

@@ -105,7 +105,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 		return "", "", err
 	}
 
-	costly, ok := driver.(provider.Costly)
+	costly, ok := driver.(provider.CostEstimator)
 	if !ok {
 		return fleet.BootImage, "its restarts are not counted", nil
 	}

@@ -191,7 +191,7 @@ func (o *Operations) loadAccountCosts(ctx context.Context, in *forecastInput, id
 		return p, err
 	}
 
-	if costly, is := driver.(provider.Costly); is {
+	if costly, is := driver.(provider.CostEstimator); is {
 		p.costs = costly.RescueCosts()
 	}
 	for _, c := range p.costs {

@@ -46,8 +46,8 @@ type lowBudgetDriver struct {
 	limit provider.Limit
 }
 
-// RescueCosts implements provider.Costly.
-func (d lowBudgetDriver) RescueCosts() []provider.Cost {
+// RescueCosts implements provider.CostEstimator.
+func (d lowBudgetDriver) RescueCosts() []provider.RescueCost {
 	all := d.Driver.RescueCosts()
 	for i := range all {
 		if all[i].Scarce {
@@ -71,8 +71,8 @@ func (b accountBudget) Take(ctx context.Context, group string, l provider.Limit)
 	return b.d.Store.TakeCall(ctx, b.account, group, l.Calls, l.Window, l.Refill, time.Now())
 }
 
-// Exhaust implements provider.Budget.
-func (b accountBudget) Exhaust(ctx context.Context, group string, until time.Time) error {
+// MarkExhausted implements provider.Budget.
+func (b accountBudget) MarkExhausted(ctx context.Context, group string, until time.Time) error {
 	return b.d.Store.ExhaustCalls(ctx, b.account, group, until)
 }
 
@@ -200,8 +200,8 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 			}
 			l.WaitSuccess(t, op.ID)
 			reply := map[string]int{}
-			for _, cost := range d.(provider.Costly).RescueCosts() {
-				reply[cost.Group] = cost.Arm + cost.Restart + cost.Arrive
+			for _, cost := range d.(provider.CostEstimator).RescueCosts() {
+				reply[cost.Group] = cost.Arm + cost.Restart + cost.Reach
 				if off := b.calls[cost.Group] - reply[cost.Group]; off > c.most || off < -c.most || cost.Scarce && !c.cloud && off != 0 {
 					t.Errorf("%s: %d calls, said were %d", cost.Group, b.calls[cost.Group], reply[cost.Group])
 				}

@@ -227,7 +227,7 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 	if err := o.waitUntilSafeToReset(ctx, run, s); err != nil {
 		return err
 	}
-	offered, err := driver.Resets(ctx, s.ProviderID)
+	offered, err := driver.AvailableResets(ctx, s.ProviderID)
 	if err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}

@@ -120,7 +120,7 @@ func TestARescueBootThatIsCancelledBeforeItsRestartIsDisarmed(t *testing.T) {
 		b := &provider.MemoryBudget{}
 		l.Budget = b
 		l.CreateCluster(t, []string{"worker-1"}, nil)
-		if err := b.Exhaust(t.Context(), "robot POST /reset", time.Now().Add(time.Hour)); err != nil {
+		if err := b.MarkExhausted(t.Context(), "robot POST /reset", time.Now().Add(time.Hour)); err != nil {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})

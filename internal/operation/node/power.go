@@ -102,7 +102,7 @@ func (o *Operations) requestPowerState(ctx context.Context, run *workflow.Run, s
 	}
 	kind := provider.PowerOff
 	if state != "off" {
-		offered, err := driver.Resets(ctx, s.ProviderID)
+		offered, err := driver.AvailableResets(ctx, s.ProviderID)
 		if err != nil {
 			return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 		}

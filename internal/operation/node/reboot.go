@@ -119,7 +119,7 @@ func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.
 	if err != nil {
 		return err
 	}
-	offered, err := driver.Resets(ctx, s.ProviderID)
+	offered, err := driver.AvailableResets(ctx, s.ProviderID)
 	if err != nil {
 		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	}

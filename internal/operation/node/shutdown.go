@@ -60,7 +60,7 @@ func (o *Operations) shutdownQuestion(ctx context.Context, req operation.Request
 func (o *Operations) describePowerOn(ctx context.Context, s fleet.Server) string {
 	can, power := false, fleet.PowerUnknown
 	if driver, err := o.Drivers.Driver(ctx, s.AccountID); err == nil && s.Provider != fleet.Manual {
-		offered, err := driver.Resets(ctx, s.ProviderID)
+		offered, err := driver.AvailableResets(ctx, s.ProviderID)
 		can = err == nil && operation.ChooseForcedReset(offered) != ""
 		power, _ = driver.Power(ctx, s.ProviderID)
 	}

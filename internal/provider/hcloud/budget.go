@@ -61,7 +61,7 @@ func (m *meter) RoundTrip(r *http.Request) (*http.Response, error) {
 			until = reset
 		}
 	}
-	if err := m.budget.Exhaust(r.Context(), budgetGroup, until); err != nil {
+	if err := m.budget.MarkExhausted(r.Context(), budgetGroup, until); err != nil {
 		return nil, err
 	}
 	return nil, &provider.BudgetError{Group: budgetGroup, Until: until}

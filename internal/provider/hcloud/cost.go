@@ -2,9 +2,9 @@ package hcloud
 
 import "github.com/talos-manager/talos-manager/internal/provider"
 
-var _ provider.Costly = (*Driver)(nil)
+var _ provider.CostEstimator = (*Driver)(nil)
 
 // RescueCosts implements provider.Costly. How often an action is looked at depends on how long it takes.
-func (d *Driver) RescueCosts() []provider.Cost {
-	return []provider.Cost{{Group: budgetGroup, Limit: budgetLimit(), Arm: 7, Restart: 4, Arrive: 1, Scarce: true}}
+func (d *Driver) RescueCosts() []provider.RescueCost {
+	return []provider.RescueCost{{Group: budgetGroup, Limit: budgetLimit(), Arm: 7, Restart: 4, Reach: 1, Scarce: true}}
 }

@@ -76,7 +76,7 @@ func (d *Driver) Check(ctx context.Context) error {
 func translate(s *hcloud.Server) provider.Server {
 	p := provider.Server{
 		ProviderID: strconv.FormatInt(s.ID, 10), Name: s.Name, Architecture: fleet.AMD64,
-		Status: string(s.Status), Power: power(s.Status), Locked: s.Locked, Rescue: s.RescueEnabled, CreatedAt: s.Created,
+		Status: string(s.Status), Power: power(s.Status), Locked: s.Locked, RescueArmed: s.RescueEnabled, CreatedAt: s.Created,
 	}
 	if s.ServerType != nil {
 		p.Product = s.ServerType.Name
@@ -155,7 +155,7 @@ func (d *Driver) EnsureKey(ctx context.Context, name string, key ssh.PublicKey) 
 }
 
 func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) (*hcloud.SSHKey, error) {
-	for _, name := range []string{name, provider.SpareKeyName(name, key)} {
+	for _, name := range []string{name, provider.FallbackKeyName(name, key)} {
 		have, err := d.findKey(ctx, key)
 		if have != nil || err != nil {
 			return have, err

@@ -220,7 +220,7 @@ func TestAServerThatHetznerWorksOnIsNotReset(t *testing.T) {
 		kind   fleet.Kind
 	}{{"migrating", fleet.Conflict}, {"rebuilding", fleet.Conflict}, {"initializing", fleet.Conflict}, {"deleting", fleet.NotFound}} {
 		s.cloud.Hold(s.machines[0], c.status, time.Hour)
-		if _, err := d.Resets(t.Context(), "4711"); fleet.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.status) && c.status != "deleting" || fleet.HintOf(err) == "" {
+		if _, err := d.AvailableResets(t.Context(), "4711"); fleet.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.status) && c.status != "deleting" || fleet.HintOf(err) == "" {
 			t.Errorf("%s: %v, hint %q", c.status, err, fleet.HintOf(err))
 		}
 		if err := d.Reset(t.Context(), "4711", provider.HardReset); fleet.KindOf(err) != c.kind {

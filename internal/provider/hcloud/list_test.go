@@ -53,7 +53,7 @@ func TestPagesThatMoveLoseNoServer(t *testing.T) {
 
 func TestAListingWaitsForCallsThatComeBackSoon(t *testing.T) {
 	s, budget := open(t, 1, hetzner.CloudOptions{}), &provider.MemoryBudget{}
-	if err := budget.Exhaust(t.Context(), budgetGroup, time.Now().Add(100*time.Millisecond)); err != nil {
+	if err := budget.MarkExhausted(t.Context(), budgetGroup, time.Now().Add(100*time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
 	l, err := New(Options{Token: s.token, BaseURL: "http://cloud.sim/v1", HTTP: s.http, Budget: budget, PollEvery: 50 * time.Millisecond}).List(t.Context())

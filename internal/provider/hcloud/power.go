@@ -46,7 +46,7 @@ func resets(s *hcloud.Server) ([]provider.Reset, error) {
 }
 
 // Resets implements provider.Driver. A hard reset cuts the power there.
-func (d *Driver) Resets(ctx context.Context, id string) ([]provider.Reset, error) {
+func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Reset, error) {
 	s, err := d.server(ctx, id)
 	if err != nil {
 		return nil, err

@@ -87,7 +87,7 @@ func (Driver) Power(ctx context.Context, id string) (fleet.Power, error) {
 }
 
 // Resets implements provider.Driver: none.
-func (Driver) Resets(ctx context.Context, id string) ([]provider.Reset, error) {
+func (Driver) AvailableResets(ctx context.Context, id string) ([]provider.Reset, error) {
 	return nil, known(ctx, id)
 }
 
@@ -98,7 +98,7 @@ func noPower(ctx context.Context, id string) error {
 	if err := known(ctx, id); err != nil {
 		return err
 	}
-	return provider.ErrNoPower
+	return provider.ErrNoPowerControl
 }
 
 func known(ctx context.Context, id string) error {

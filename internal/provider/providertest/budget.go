@@ -117,7 +117,7 @@ func take(t *testing.T, b provider.Budget, group string, limit provider.Limit, n
 
 func exhaust(t *testing.T, b provider.Budget, group string, until time.Time) {
 	t.Helper()
-	if err := b.Exhaust(t.Context(), group, until); err != nil {
+	if err := b.MarkExhausted(t.Context(), group, until); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -151,7 +151,8 @@ func rateLimited(t *testing.T, p Provider) {
 type closed struct{ until time.Time }
 
 func (c closed) Take(context.Context, string, provider.Limit) (time.Time, error) { return c.until, nil }
-func (closed) Exhaust(context.Context, string, time.Time) error                  { return nil }
+
+func (closed) MarkExhausted(context.Context, string, time.Time) error { return nil }
 
 func budgetUsedUp(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
@@ -172,7 +173,7 @@ func readServer(t *testing.T, p Provider) {
 	d := a.Driver(nil)
 	s, err := d.Server(t.Context(), a.Servers[0])
 	must(t, err)
-	if s.ProviderID != a.Servers[0] || s.Power != fleet.PowerOn || s.Rescue || s.IPv4 == "" {
+	if s.ProviderID != a.Servers[0] || s.Power != fleet.PowerOn || s.RescueArmed || s.IPv4 == "" {
 		t.Errorf("got %+v", s)
 	}
 	a.PowerOff(a.Servers[0])
@@ -257,14 +258,14 @@ func armAndReset(t *testing.T, p Provider) {
 	arm(t, d, id, key) // the account has no key yet
 	s, err := d.Server(t.Context(), id)
 	must(t, err)
-	if !s.Rescue || !armed(t, d, id) || a.Rescue(id).Running {
-		t.Fatalf("armed %t, rescue runs %t, want only armed", s.Rescue, a.Rescue(id).Running)
+	if !s.RescueArmed || !armed(t, d, id) || a.Rescue(id).Running {
+		t.Fatalf("armed %t, rescue runs %t, want only armed", s.RescueArmed, a.Rescue(id).Running)
 	}
 	must(t, d.Reset(t.Context(), id, provider.HardReset))
 	awaitRescue(t, a, id, key)
 	s, err = d.Server(t.Context(), id)
 	must(t, err)
-	if s.Rescue || armed(t, d, id) {
+	if s.RescueArmed || armed(t, d, id) {
 		t.Error("still armed after the boot")
 	}
 	if a.Rescue(a.Servers[1]).Running {
@@ -320,7 +321,7 @@ func armBusyForever(t *testing.T, p Provider) {
 func eachReset(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d, id := a.Driver(nil), a.Servers[0]
-	offered, err := d.Resets(t.Context(), id)
+	offered, err := d.AvailableResets(t.Context(), id)
 	must(t, err)
 	order := []provider.Reset{provider.SoftReset, provider.HardReset, provider.PowerCycle}
 	if len(offered) == 0 || !slices.IsSortedFunc(offered, func(a, b provider.Reset) int { return slices.Index(order, a) - slices.Index(order, b) }) {
@@ -337,7 +338,7 @@ func eachReset(t *testing.T, p Provider) {
 	}
 	wantKind(t, d.Reset(t.Context(), id, "no such reset"), fleet.Invalid, fleet.Conflict)
 	wantKind(t, d.Reset(t.Context(), "99999999", offered[0]), fleet.NotFound)
-	_, err = d.Resets(t.Context(), "99999999")
+	_, err = d.AvailableResets(t.Context(), "99999999")
 	wantKind(t, err, fleet.NotFound)
 }
 
@@ -345,7 +346,7 @@ func resetOff(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d, id := a.Driver(nil), a.Servers[0]
 	a.PowerOff(id)
-	offered, err := d.Resets(t.Context(), id)
+	offered, err := d.AvailableResets(t.Context(), id)
 	must(t, err)
 	if !slices.Equal(offered, []provider.Reset{provider.PowerOn}) {
 		t.Fatalf("offered are %v", offered)

@@ -50,7 +50,7 @@ func Powerless(t *testing.T, d provider.Driver, id string, strangers ...string) 
 				wantKind(t, err, fleet.Invalid)
 				wantKind(t, d.Reset(t.Context(), stranger, provider.HardReset), fleet.Invalid)
 				wantKind(t, d.Rename(t.Context(), stranger, "x"), fleet.Invalid)
-				_, err = d.Resets(t.Context(), stranger)
+				_, err = d.AvailableResets(t.Context(), stranger)
 				wantKind(t, err, fleet.Invalid)
 			}
 		}},
@@ -70,7 +70,7 @@ func Powerless(t *testing.T, d provider.Driver, id string, strangers ...string) 
 }
 
 func orderNothing(t *testing.T, d provider.Driver, id string) {
-	resets, err := d.Resets(t.Context(), id)
+	resets, err := d.AvailableResets(t.Context(), id)
 	must(t, err)
 	if len(resets) != 0 {
 		t.Errorf("it offers %v", resets)
@@ -81,7 +81,7 @@ func orderNothing(t *testing.T, d provider.Driver, id string) {
 	must(t, d.DisarmRescue(t.Context(), id, NewKey(t)))
 	_, armed := d.ArmRescue(t.Context(), id, NewKey(t))
 	for doing, err := range map[string]error{"arm": armed, "reset": d.Reset(t.Context(), id, provider.HardReset)} {
-		if !errors.Is(err, provider.ErrNoPower) || fleet.HintOf(err) == "" {
+		if !errors.Is(err, provider.ErrNoPowerControl) || fleet.HintOf(err) == "" {
 			t.Errorf("%s: got %v", doing, err)
 		}
 	}

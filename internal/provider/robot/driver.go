@@ -99,7 +99,7 @@ func (d *Driver) Server(ctx context.Context, id string) (provider.Server, error)
 		if err != nil && !hasCode(err, "BOOT_NOT_AVAILABLE") {
 			return provider.Server{}, fmt.Errorf("read boot settings of server %s: %w", id, err)
 		}
-		p.Rescue = r.Active
+		p.RescueArmed = r.Active
 	}
 	return p, nil
 }
@@ -131,7 +131,7 @@ func (d *Driver) EnsureKey(ctx context.Context, name string, key ssh.PublicKey) 
 	if have, err := d.api.HasKey(ctx, ssh.FingerprintLegacyMD5(key)); err != nil || have {
 		return during(err, "look for our SSH key")
 	}
-	return during(d.api.CreateKey(ctx, provider.SpareKeyName(name, key), data), "upload our SSH key")
+	return during(d.api.CreateKey(ctx, provider.FallbackKeyName(name, key), data), "upload our SSH key")
 }
 
 // number reads a server number. Anything else is no server of Robot's.

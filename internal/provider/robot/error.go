@@ -229,7 +229,7 @@ func (c *Client) noteLimit(ctx context.Context, group string, err error) error {
 		interval = time.Hour
 	}
 	until := time.Now().Add(interval)
-	if err := c.budget.Exhaust(ctx, group, until); err != nil {
+	if err := c.budget.MarkExhausted(ctx, group, until); err != nil {
 		return err
 	}
 	return &provider.BudgetError{Group: group, Until: until}

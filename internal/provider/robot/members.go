@@ -37,7 +37,7 @@ func (m *memberTurns) markRead(id int64) {
 func (d *Driver) addVSwitches(ctx context.Context, l *provider.Listing) error {
 	all, err := d.api.VSwitches(ctx)
 	if kind := fleet.KindOf(err); kind == fleet.Forbidden || kind == fleet.Exhausted {
-		l.NoVSwitches = true
+		l.VSwitchesUnknown = true
 		return nil
 	}
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 )
 
 // Meters implements provider.Meter: the groups of endpoints that this driver calls.
-func (d *Driver) Meters() []provider.Metered {
-	var all []provider.Metered
+func (d *Driver) CallGroups() []provider.CallGroup {
+	var all []provider.CallGroup
 	power, _ := budgetOf(http.MethodGet, "/reset/1")
 	for _, g := range []struct{ method, path, what string }{
 		{http.MethodPost, "/wol/1", "Wake-on-LAN"},
@@ -23,7 +23,7 @@ func (d *Driver) Meters() []provider.Metered {
 		{http.MethodGet, "/ip/1", "Questions about IP addresses"},
 	} {
 		group, limit := budgetOf(g.method, g.path)
-		all = append(all, provider.Metered{Group: group, What: g.what, Limit: limit, Power: group == power})
+		all = append(all, provider.CallGroup{Group: group, Description: g.what, Limit: limit, ReadsPower: group == power})
 	}
 	return all
 }

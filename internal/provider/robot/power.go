@@ -55,8 +55,8 @@ func (r Reset) resets() []provider.Reset {
 	return all
 }
 
-// Resets implements provider.Driver.
-func (d *Driver) Resets(ctx context.Context, id string) ([]provider.Reset, error) {
+// AvailableResets implements provider.Driver.
+func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Reset, error) {
 	n, err := number(id)
 	if err != nil {
 		return nil, err
@@ -133,7 +133,7 @@ func (d *Driver) button(ctx context.Context, n int64, kind string) (pressed bool
 	if err := d.api.Reset(ctx, n, kind); err != nil {
 		return false, err
 	}
-	return true, d.api.budget.Exhaust(ctx, group, time.Now().Add(settled*d.api.every))
+	return true, d.api.budget.MarkExhausted(ctx, group, time.Now().Add(settled*d.api.every))
 }
 
 // powerCycle goes on where an earlier call stopped: a server that is off is started. It returns Conflict while there is time to switch it

@@ -121,7 +121,7 @@ func TestListWithoutTheRightToVSwitches(t *testing.T) {
 	d := s.driver()
 	for range 3 {
 		l, err := d.List(t.Context())
-		if err != nil || len(l.Servers) != 1 || !l.NoVSwitches || !l.Servers[0].Locked || l.Servers[0].IPv6Net != "2001:db8::/64" {
+		if err != nil || len(l.Servers) != 1 || !l.VSwitchesUnknown || !l.Servers[0].Locked || l.Servers[0].IPv6Net != "2001:db8::/64" {
 			t.Fatalf("got %+v, %v", l, err)
 		}
 	}
@@ -347,7 +347,7 @@ func TestAResetPressesItsButton(t *testing.T) {
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			s := &script{answers: map[string]string{"GET /reset/321": `200 {"reset":{` + c.options + `}}`, "POST /reset/321": `200 {"reset":{}}`}}
-			if offered, err := s.driver().Resets(t.Context(), "321"); err != nil || !slices.Equal(offered, c.offered) {
+			if offered, err := s.driver().AvailableResets(t.Context(), "321"); err != nil || !slices.Equal(offered, c.offered) {
 				t.Errorf("offered are %v, %v, want %v", offered, err, c.offered)
 			}
 			err := s.driver().Reset(t.Context(), "321", c.order)
@@ -528,7 +528,7 @@ func TestBothFamiliesOfBoardsSayTheirResets(t *testing.T) {
 		"321": {provider.HardReset, provider.PowerCycle},
 		"322": {provider.SoftReset, provider.HardReset},
 	} {
-		if got, err := New(s.options()).Resets(t.Context(), id); err != nil || !slices.Equal(got, want) {
+		if got, err := New(s.options()).AvailableResets(t.Context(), id); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s offers %v, %v; want %v", id, got, err, want)
 		}
 	}

@@ -309,7 +309,7 @@ func (s *Site) budgetNeeds(ctx context.Context, accounts []fleet.Account) ([]nee
 			if b.Remaining() > 0 {
 				continue
 			}
-			detail := fmt.Sprintf("%s: all %d are used", b.What, b.Limit.Calls)
+			detail := fmt.Sprintf("%s: all %d are used", b.Description, b.Limit.Calls)
 			if !b.RefilledAt.IsZero() {
 				detail += "; all are back at " + page.Day(b.RefilledAt) + " UTC"
 			}

@@ -105,7 +105,7 @@ func (s *Site) accountRow(ctx context.Context, a fleet.Account) (row accountRow,
 	budgets, err := s.Manager.Budgets(ctx, a.ID)
 	for _, b := range budgets {
 		row.Budgets = append(row.Budgets, budgetRow{
-			What: b.What, Group: b.Group, Calls: b.Limit.Calls, Left: b.Remaining(), Back: b.RefilledAt, Evenly: b.Limit.Refill,
+			What: b.Description, Group: b.Group, Calls: b.Limit.Calls, Left: b.Remaining(), Back: b.RefilledAt, Evenly: b.Limit.Refill,
 			Status: budgetStatus(b.Remaining(), b.Limit.Calls),
 		})
 	}
