@@ -97,7 +97,7 @@ func (d *driverCache) newDriver(a fleet.Account, b provider.Budget) (provider.Dr
 	pause := time.Duration(float64(time.Second) / d.pace)
 	switch a.Provider {
 	case fleet.HetznerCloud:
-		return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: d.settings.CloudURL, HTTP: d.http, Budget: b, PollEvery: pause}), nil
+		return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: d.settings.CloudURL, HTTP: d.http, Budget: b, PollInterval: pause}), nil
 	case fleet.HetznerRobot:
 		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: d.settings.RobotURL, HTTP: d.http, Budget: b, Logins: d.logins, Members: true, RetryEvery: 2 * pause}), nil
 	case fleet.Manual:

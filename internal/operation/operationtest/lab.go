@@ -216,7 +216,7 @@ func (l *Lab) New(a fleet.Account) (provider.Driver, error) {
 	if a.Provider == fleet.HetznerRobot {
 		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: l.Sim.RobotURL(), HTTP: l.HTTP, Budget: l.Budget, Logins: l.Logins, Members: true, RetryEvery: 2 * l.WorldSecond()}), nil
 	}
-	return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: l.Sim.CloudURL(), HTTP: l.HTTP, Budget: l.Budget, PollEvery: l.WorldSecond()}), nil
+	return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: l.Sim.CloudURL(), HTTP: l.HTTP, Budget: l.Budget, PollInterval: l.WorldSecond()}), nil
 }
 
 // WorldSecond returns how long a second of the simulated world takes on the test's clock.

@@ -8,25 +8,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// A project has 3,600 calls an hour, of which one comes back each second.
+// A project has 3,600 calls an hour, and one is restored each second.
 const budgetGroup = "hcloud API"
 
 func budgetLimit() provider.Limit {
 	return provider.Limit{Calls: 3600, Window: time.Hour, Refill: true}
 }
 
-// afterRefusal is how long nobody calls after a 429: RateLimit-Reset says when all calls are back, which may be
-// an hour away; a minute brings sixty.
-const afterRefusal = time.Minute
+// rateLimitPause is the longest pause after a 429. RateLimit-Reset tells when all calls are restored, which may be an hour away,
+// but a minute already restores sixty.
+const rateLimitPause = time.Minute
 
-// meter takes every HTTP call from the budget, below hcloud-go, so that polls of actions count too.
-type meter struct {
+// budgetTransport charges every HTTP call to the budget. It sits below hcloud-go, so that polling of actions counts too.
+type budgetTransport struct {
 	next   http.RoundTripper
 	budget provider.Budget
 }
 
-// metered is a copy of the client with a meter.
-func metered(client *http.Client, budget provider.Budget) *http.Client {
+// withBudget returns a copy of client that uses a budgetTransport.
+func withBudget(client *http.Client, budget provider.Budget) *http.Client {
 	c := &http.Client{Timeout: time.Minute}
 	if client != nil {
 		*c = *client
@@ -38,30 +38,30 @@ func metered(client *http.Client, budget provider.Budget) *http.Client {
 	if next == nil {
 		next = http.DefaultTransport
 	}
-	c.Transport = &meter{next, budget}
+	c.Transport = &budgetTransport{next, budget}
 	return c
 }
 
 // RoundTrip implements http.RoundTripper.
-func (m *meter) RoundTrip(r *http.Request) (*http.Response, error) {
-	if err := provider.TakeOne(r.Context(), m.budget, budgetGroup, budgetLimit()); err != nil {
+func (t *budgetTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := provider.TakeOne(r.Context(), t.budget, budgetGroup, budgetLimit()); err != nil {
 		if r.Body != nil {
 			r.Body.Close()
 		}
 		return nil, err
 	}
-	resp, err := m.next.RoundTrip(r)
+	resp, err := t.next.RoundTrip(r)
 	if err != nil || resp.StatusCode != http.StatusTooManyRequests {
 		return resp, err
 	}
 	resp.Body.Close()
-	until := time.Now().Add(afterRefusal)
+	until := time.Now().Add(rateLimitPause)
 	if unix, err := strconv.ParseInt(resp.Header.Get("RateLimit-Reset"), 10, 64); err == nil {
 		if reset := time.Unix(unix, 0); reset.After(time.Now()) && reset.Before(until) {
 			until = reset
 		}
 	}
-	if err := m.budget.MarkExhausted(r.Context(), budgetGroup, until); err != nil {
+	if err := t.budget.MarkExhausted(r.Context(), budgetGroup, until); err != nil {
 		return nil, err
 	}
 	return nil, &provider.BudgetError{Group: budgetGroup, Until: until}

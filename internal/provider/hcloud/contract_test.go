@@ -24,11 +24,11 @@ import (
 
 func TestContract(t *testing.T) {
 	providertest.Driver(t, providertest.Provider{Open: func(t *testing.T, n int) providertest.Account {
-		return open(t, n, hetzner.CloudOptions{}).account()
+		return newSim(t, n, hetzner.CloudOptions{}).account()
 	}})
 }
 
-// sim is a Cloud project in a pretend data centre where a boot takes 40 ms.
+// sim is a Cloud project in a simulated data centre where a boot takes 40 ms.
 type sim struct {
 	t        *testing.T
 	world    *world.World
@@ -39,22 +39,22 @@ type sim struct {
 	token    string
 }
 
-func open(t *testing.T, n int, o hetzner.CloudOptions) *sim {
+func newSim(t *testing.T, n int, o hetzner.CloudOptions) *sim {
 	t.Helper()
 	w := world.New(world.Options{Speed: 100})
 	t.Cleanup(w.Close)
-	w.BootDisk = func(*world.Machine) world.System { return idle{} }
-	w.BootRescue = func(_ *world.Machine, r world.Rescue) world.System { return idle{&r} }
+	w.BootDisk = func(*world.Machine) world.System { return idleSystem{} }
+	w.BootRescue = func(_ *world.Machine, r world.Rescue) world.System { return idleSystem{&r} }
 	s := &sim{t: t, world: w, token: hetzner.Token("test")}
 	for i := range n {
-		s.machines = append(s.machines, w.AddMachine(spec(i, s.token)))
+		s.machines = append(s.machines, w.AddMachine(machineSpec(i, s.token)))
 	}
 
 	for _, m := range s.machines {
 		m.PowerOn()
 	}
 
-	// A machine that is still starting would take a rescue activation with it.
+	// A machine that is still starting would use up a rescue activation.
 	err := wait.Until(t.Context(), "the machines to run", time.Millisecond, func(context.Context) (bool, error) {
 		return !slices.ContainsFunc(s.machines, func(m *world.Machine) bool { return m.System() == nil }), nil
 	})
@@ -72,11 +72,11 @@ func open(t *testing.T, n int, o hetzner.CloudOptions) *sim {
 	srv := &http.Server{Handler: s.cloud}
 	w.Go(func(context.Context) { srv.Serve(l) })
 	t.Cleanup(func() { srv.Close() })
-	s.http = &http.Client{Transport: counter{&s.requests, &http.Transport{DialContext: w.Net.DialContext}}}
+	s.http = &http.Client{Transport: countingTransport{&s.requests, &http.Transport{DialContext: w.Net.DialContext}}}
 	return s
 }
 
-func spec(i int, token string) world.Spec {
+func machineSpec(i int, token string) world.Spec {
 	s := world.Spec{
 		Kind: world.Cloud, Number: int64(4711 + i), Name: "node-" + strconv.Itoa(i+1), Product: "cx23",
 		Location: "fsn1", Project: token, OldSystem: true, BootTime: 4 * time.Second,
@@ -92,27 +92,26 @@ func spec(i int, token string) world.Spec {
 	return s
 }
 
-// idle is a system that does nothing, in rescue or not.
-type idle struct{ rescue *world.Rescue }
+// idleSystem is an installed or rescue system that does nothing.
+type idleSystem struct{ rescue *world.Rescue }
 
-func (idle) Run(ctx context.Context) world.Halt {
+func (idleSystem) Run(ctx context.Context) world.Halt {
 	<-ctx.Done()
 	return world.PowerOff
 }
 
-// counter counts the calls that are made.
-type counter struct {
+type countingTransport struct {
 	n    *atomic.Int64
 	next http.RoundTripper
 }
 
-func (c counter) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.n.Add(1)
 	return c.next.RoundTrip(r)
 }
 
 func (s *sim) options() Options {
-	return Options{Token: s.token, BaseURL: "http://cloud.sim:80/v1", HTTP: s.http, PollEvery: 10 * time.Millisecond}
+	return Options{Token: s.token, BaseURL: "http://cloud.sim:80/v1", HTTP: s.http, PollInterval: 10 * time.Millisecond}
 }
 
 func (s *sim) account() providertest.Account {
@@ -144,7 +143,7 @@ func (s *sim) account() providertest.Account {
 			}
 		},
 		PowerOff: func(id string) { s.machine(id).PowerCut() },
-		Rescue:   func(id string) providertest.Rescue { return running(s.machine(id)) },
+		Rescue:   func(id string) providertest.Rescue { return rescueStatus(s.machine(id)) },
 	}
 	for _, m := range s.machines {
 		a.Servers = append(a.Servers, strconv.FormatInt(m.Number, 10))
@@ -173,12 +172,12 @@ func (s *sim) fail(f providertest.Fault, times int) {
 	}[f])
 }
 
-// secondPageFails answers for a load balancer that lost its backend.
+// secondPageFails answers page 2 like a load balancer that lost its backend.
 type secondPageFails struct{ next http.RoundTripper }
 
 func (s secondPageFails) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Query().Get("page") == "2" {
-		return answer(r, http.StatusBadGateway, "text/html", "<html>502"), nil
+		return newResponse(r, http.StatusBadGateway, "text/html", "<html>502"), nil
 	}
 	return s.next.RoundTrip(r)
 }
@@ -193,9 +192,8 @@ func (s *sim) machine(id string) *world.Machine {
 	return nil
 }
 
-// running tells of the rescue system on a machine.
-func running(m *world.Machine) providertest.Rescue {
-	system, _ := m.System().(idle)
+func rescueStatus(m *world.Machine) providertest.Rescue {
+	system, _ := m.System().(idleSystem)
 	if system.rescue == nil {
 		return providertest.Rescue{}
 	}

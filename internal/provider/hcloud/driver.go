@@ -1,7 +1,6 @@
-// Package hcloud rents cloud servers: the provider.Driver of a Hetzner Cloud project, over the official
-// hcloud-go. It adds what that leaves to its users: a budget for every HTTP call (polls of actions included), an
-// account of each error in words, tries while a server is locked, and listings that are complete or an error. It
-// refuses to wait for machines: it waits for the API's actions, and of those only for some seconds.
+// Package hcloud is the provider.Driver for a Hetzner Cloud project, built on the official hcloud-go. It adds a budget for every
+// HTTP call (including polls of actions), readable errors, retries while a server is locked, and listings that are either
+// complete or an error. It never waits for machines, and waits for the API's actions only for some seconds.
 //
 // Protocol facts without another source are from https://docs.hetzner.cloud/reference/cloud.
 package hcloud
@@ -24,30 +23,30 @@ import (
 // DefaultURL is Hetzner's endpoint.
 const DefaultURL = hcloud.Endpoint
 
-// Options say whose project it is and how it is reached.
+// Options configures a Driver.
 type Options struct {
 	Token   string
 	BaseURL string          // "": DefaultURL
-	HTTP    *http.Client    // nil: a plain one; its Transport carries the dialer
-	Budget  provider.Budget // nil: one of its own
-	// PollEvery is how long to wait before an action or a lock is looked at again, growing; 0 is 1 s.
-	PollEvery time.Duration
+	HTTP    *http.Client    // nil: a default client; set its Transport for a custom dialer
+	Budget  provider.Budget // nil: a private MemoryBudget
+	// PollInterval is the initial delay between polls of an action or a lock. The default is 1 s.
+	PollInterval time.Duration
 }
 
-// Driver is a Cloud project as a provider.Driver.
+// Driver is the provider.Driver for one Cloud project.
 type Driver struct {
-	api   *hcloud.Client
-	token string
-	every time.Duration
+	api          *hcloud.Client
+	token        string
+	pollInterval time.Duration
 }
 
 var _ provider.Driver = (*Driver)(nil)
 
-// New makes a driver; it does not connect.
+// New returns a driver without connecting.
 func New(o Options) *Driver {
-	d := &Driver{token: strings.TrimSpace(o.Token), every: o.PollEvery}
-	if d.every <= 0 {
-		d.every = time.Second
+	d := &Driver{token: strings.TrimSpace(o.Token), pollInterval: o.PollInterval}
+	if d.pollInterval <= 0 {
+		d.pollInterval = time.Second
 	}
 	if o.BaseURL == "" {
 		o.BaseURL = DefaultURL
@@ -56,11 +55,10 @@ func New(o Options) *Driver {
 		hcloud.WithApplication("talos-manager", ""),
 		hcloud.WithToken(d.token),
 		hcloud.WithEndpoint(o.BaseURL),
-		hcloud.WithHTTPClient(metered(o.HTTP, o.Budget)),
+		hcloud.WithHTTPClient(withBudget(o.HTTP, o.Budget)),
 		hcloud.WithPollOpts(hcloud.PollOpts{BackoffFunc: hcloud.ExponentialBackoffWithOpts(
-			hcloud.ExponentialBackoffOpts{Base: d.every, Multiplier: 1.5, Cap: 5 * d.every})}),
-		// hcloud-go would retry for a minute, 429 included, while an operation shows no sign of life: our
-		// caller retries, and says so.
+			hcloud.ExponentialBackoffOpts{Base: d.pollInterval, Multiplier: 1.5, Cap: 5 * d.pollInterval})}),
+		// hcloud-go would silently retry for a minute, even after a 429. Our caller retries instead, and reports that it does.
 		hcloud.WithRetryOpts(hcloud.RetryOpts{MaxRetries: 0}),
 	)
 	return d
@@ -69,14 +67,14 @@ func New(o Options) *Driver {
 // Check implements provider.Driver.
 func (d *Driver) Check(ctx context.Context) error {
 	_, _, err := d.api.Server.List(ctx, hcloud.ServerListOpts{ListOpts: hcloud.ListOpts{PerPage: 1}})
-	return d.explain(ctx, err, "check the token")
+	return d.wrapError(ctx, err, "check the token")
 }
 
-// translate says what the API says of a server. IPv4, location and the rest may be absent.
-func translate(s *hcloud.Server) provider.Server {
+// convertServer converts the API's server. Its IPv4 address, location and other fields may be absent.
+func convertServer(s *hcloud.Server) provider.Server {
 	p := provider.Server{
 		ProviderID: strconv.FormatInt(s.ID, 10), Name: s.Name, Architecture: fleet.AMD64,
-		Status: string(s.Status), Power: power(s.Status), Locked: s.Locked, RescueArmed: s.RescueEnabled, CreatedAt: s.Created,
+		Status: string(s.Status), Power: powerFromStatus(s.Status), Locked: s.Locked, RescueArmed: s.RescueEnabled, CreatedAt: s.Created,
 	}
 	if s.ServerType != nil {
 		p.Product = s.ServerType.Name
@@ -101,15 +99,15 @@ func translate(s *hcloud.Server) provider.Server {
 	return p
 }
 
-// server reads one server by our form of its id.
-func (d *Driver) server(ctx context.Context, id string) (*hcloud.Server, error) {
+// getServer fetches a server by its decimal ID.
+func (d *Driver) getServer(ctx context.Context, id string) (*hcloud.Server, error) {
 	n, err := strconv.ParseInt(id, 10, 64)
 	if err != nil || n <= 0 {
 		return nil, fleet.Errorf(fleet.Invalid, "%q is not the id of a Cloud server", id)
 	}
 	s, _, err := d.api.Server.GetByID(ctx, n)
 	if err != nil {
-		return nil, d.explain(ctx, err, "read server %s", id)
+		return nil, d.wrapError(ctx, err, "read server %s", id)
 	}
 	if s == nil {
 		return nil, fleet.Errorf(fleet.NotFound, "hcloud: the project has no server %s", id).
@@ -123,22 +121,22 @@ func (d *Driver) server(ctx context.Context, id string) (*hcloud.Server, error) 
 
 // Server implements provider.Driver.
 func (d *Driver) Server(ctx context.Context, id string) (provider.Server, error) {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return provider.Server{}, err
 	}
-	return translate(s), nil
+	return convertServer(s), nil
 }
 
 // Rename implements provider.Driver.
 func (d *Driver) Rename(ctx context.Context, id, name string) error {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil || s.Name == name {
 		return err
 	}
-	return d.settle(ctx, func() error {
+	return d.retryWhileLocked(ctx, func() error {
 		_, _, err := d.api.Server.Update(ctx, s, hcloud.ServerUpdateOpts{Name: name})
-		return d.explain(ctx, err, "rename server %s to %q", id, name)
+		return d.wrapError(ctx, err, "rename server %s to %q", id, name)
 	})
 }
 
@@ -166,20 +164,20 @@ func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) 
 		if err == nil {
 			return made, nil
 		}
-		// Either somebody uploaded the same key in between, or the name is another key's: look again.
+		// Either the same key was uploaded concurrently, or another key has the name. Check again.
 		if !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) {
-			return nil, d.explain(ctx, err, "upload our SSH key")
+			return nil, d.wrapError(ctx, err, "upload our SSH key")
 		}
 	}
 	return d.findKey(ctx, key)
 }
 
-// findKey gives the project's key with our key's fingerprint, nil if it has none.
+// findKey returns the project's key with the same fingerprint, or nil.
 func (d *Driver) findKey(ctx context.Context, key ssh.PublicKey) (*hcloud.SSHKey, error) {
 	fingerprint := ssh.FingerprintLegacyMD5(key)
 	keys, err := d.api.SSHKey.AllWithOpts(ctx, hcloud.SSHKeyListOpts{Fingerprint: fingerprint})
 	if err != nil {
-		return nil, d.explain(ctx, err, "look for our SSH key")
+		return nil, d.wrapError(ctx, err, "look for our SSH key")
 	}
 	i := slices.IndexFunc(keys, func(k *hcloud.SSHKey) bool { return k.Fingerprint == fingerprint })
 	if i < 0 {
@@ -194,19 +192,19 @@ func (d *Driver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (r
 	if err != nil {
 		return "", err
 	}
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return "", err
 	}
 
-	if s.RescueEnabled { // perhaps with other keys than ours
+	if s.RescueEnabled { // possibly with other keys than ours
 		if err := d.disarm(ctx, s); err != nil {
 			return "", err
 		}
 		replaced = "an earlier activation of the rescue system, whose keys the API does not tell"
 	}
 
-	_, err = d.act(ctx, "arm rescue of server "+id, func() (*hcloud.Action, error) {
+	_, err = d.runAction(ctx, "arm rescue of server "+id, func() (*hcloud.Action, error) {
 		r, _, err := d.api.Server.EnableRescue(ctx, s,
 			hcloud.ServerEnableRescueOpts{Type: hcloud.ServerRescueTypeLinux64, SSHKeys: []*hcloud.SSHKey{ours}})
 		return r.Action, err
@@ -215,16 +213,16 @@ func (d *Driver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (r
 }
 
 func (d *Driver) disarm(ctx context.Context, s *hcloud.Server) error {
-	_, err := d.act(ctx, "disarm rescue of server "+strconv.FormatInt(s.ID, 10), func() (*hcloud.Action, error) {
+	_, err := d.runAction(ctx, "disarm rescue of server "+strconv.FormatInt(s.ID, 10), func() (*hcloud.Action, error) {
 		a, _, err := d.api.Server.DisableRescue(ctx, s)
 		return a, err
 	})
 	return err
 }
 
-// DisarmRescue implements provider.Driver. The API does not tell for which keys a server is armed.
+// DisarmRescue implements provider.Driver. The API does not reveal which keys a server is armed with.
 func (d *Driver) DisarmRescue(ctx context.Context, id string, _ ssh.PublicKey) error {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil || !s.RescueEnabled {
 		return err
 	}
@@ -233,7 +231,7 @@ func (d *Driver) DisarmRescue(ctx context.Context, id string, _ ssh.PublicKey) e
 
 // RescueArmed implements provider.Driver.
 func (d *Driver) RescueArmed(ctx context.Context, id string) (bool, error) {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return false, err
 	}
@@ -245,22 +243,22 @@ func (d *Driver) RescueHostKeys(context.Context, string, time.Time) ([]string, e
 	return nil, provider.ErrNoHostKeys
 }
 
-// act orders an action and waits for its end, for some seconds. Accepted says that the order was taken, whatever
-// became of it.
-func (d *Driver) act(ctx context.Context, doing string, order func() (*hcloud.Action, error)) (accepted bool, err error) {
+// runAction orders an action and waits some seconds for it to finish. accepted reports whether the API took the order,
+// regardless of the outcome.
+func (d *Driver) runAction(ctx context.Context, description string, order func() (*hcloud.Action, error)) (accepted bool, err error) {
 	var action *hcloud.Action
-	err = d.settle(ctx, func() (err error) {
+	err = d.retryWhileLocked(ctx, func() (err error) {
 		action, err = order()
-		return d.explain(ctx, err, "%s", doing)
+		return d.wrapError(ctx, err, "%s", description)
 	})
 	if err != nil {
 		return false, err
 	}
-	patience, cancel := context.WithTimeout(ctx, 30*d.every)
+	waitCtx, cancel := context.WithTimeout(ctx, 30*d.pollInterval)
 	defer cancel()
-	err = d.api.Action.WaitFor(patience, action)
-	if patience.Err() != nil && ctx.Err() == nil {
-		return true, fleet.Errorf(fleet.Conflict, "hcloud: %s: action %d still runs", doing, action.ID).WithHint("look again")
+	err = d.api.Action.WaitFor(waitCtx, action)
+	if waitCtx.Err() != nil && ctx.Err() == nil {
+		return true, fleet.Errorf(fleet.Conflict, "hcloud: %s: action %d still runs", description, action.ID).WithHint("look again")
 	}
-	return true, d.explain(ctx, err, "%s", doing)
+	return true, d.wrapError(ctx, err, "%s", description)
 }

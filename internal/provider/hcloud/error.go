@@ -14,18 +14,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// tries while a server is locked by its previous action, or was changed at the same moment. hcloud-go does not
-// retry the former. After that the caller looks again.
-const lockTries = 4
+// maxLockAttempts limits attempts while a server is locked by its previous action, which hcloud-go does not retry, or is changed
+// concurrently. After that, the caller polls again.
+const maxLockAttempts = 4
 
-// settle calls until the server is no longer locked, for some seconds.
-func (d *Driver) settle(ctx context.Context, call func() error) error {
+// retryWhileLocked repeats call for some seconds while the server is locked.
+func (d *Driver) retryWhileLocked(ctx context.Context, call func() error) error {
 	var last error
 	tries := 0
-	err := wait.Until(ctx, "the server to be unlocked", d.every, func(context.Context) (bool, error) {
+	err := wait.Until(ctx, "the server to be unlocked", d.pollInterval, func(context.Context) (bool, error) {
 		last = call()
 		tries++
-		return !busy(last) || tries == lockTries, nil
+		return !isBusy(last) || tries == maxLockAttempts, nil
 	})
 	if err != nil {
 		return err
@@ -33,34 +33,34 @@ func (d *Driver) settle(ctx context.Context, call func() error) error {
 	return last
 }
 
-func busy(err error) bool {
+func isBusy(err error) bool {
 	return hcloud.IsError(err, hcloud.ErrorCodeLocked, hcloud.ErrorCodeConflict)
 }
 
-// explain turns an error of hcloud-go into one for people. Nil stays nil.
-func (d *Driver) explain(ctx context.Context, err error, format string, args ...any) error {
+// wrapError turns an hcloud-go error into a user-facing one. It returns nil for nil.
+func (d *Driver) wrapError(ctx context.Context, err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	doing := "hcloud: " + fmt.Sprintf(format, args...)
+	description := "hcloud: " + fmt.Sprintf(format, args...)
 	if b, ok := errors.AsType[*provider.BudgetError](err); ok {
-		return fmt.Errorf("%s: %w", doing, b)
+		return fmt.Errorf("%s: %w", description, b)
 	}
 	if ctx.Err() != nil {
-		return fmt.Errorf("%s: %w", doing, context.Cause(ctx))
+		return fmt.Errorf("%s: %w", description, context.Cause(ctx))
 	}
-	kind, hint := d.meaning(err)
-	e := &fleet.Error{Kind: kind, Text: doing, Hint: hint, Err: err}
+	kind, hint := d.classifyError(err)
+	e := &fleet.Error{Kind: kind, Text: description, Hint: hint, Err: err}
 	if kind == fleet.Unauthorized || kind == fleet.Forbidden {
 		e.Cause.Code = fleet.CodeCredentials
 	}
 	return e
 }
 
-// meaning finds what kind of error it is, and what a person does about it.
-func (d *Driver) meaning(err error) (fleet.Kind, string) {
+// classifyError returns the kind of err and a hint for the user.
+func (d *Driver) classifyError(err error) (fleet.Kind, string) {
 	if e, ok := errors.AsType[hcloud.Error](err); ok {
-		return meaningOf(e.Code, statusOf(e))
+		return classifyCode(e.Code, httpStatus(e))
 	}
 	if e, ok := errors.AsType[hcloud.ActionError](err); ok {
 		if e.Code == string(hcloud.ErrorCodeLocked) || e.Code == string(hcloud.ErrorCodeConflict) {
@@ -77,7 +77,7 @@ func (d *Driver) meaning(err error) (fleet.Kind, string) {
 	return fleet.Unavailable, "check that this machine reaches " + DefaultURL + ", and https://status.hetzner.com"
 }
 
-func statusOf(e hcloud.Error) int {
+func httpStatus(e hcloud.Error) int {
 	if r := e.Response(); r != nil && r.Response != nil {
 		return r.StatusCode
 	}
@@ -89,8 +89,8 @@ const (
 	outageHint = "the Cloud API seems to be out of order: https://status.hetzner.com"
 )
 
-// meaningOf is the table of codes.
-func meaningOf(code hcloud.ErrorCode, status int) (fleet.Kind, string) {
+// classifyCode maps an API error code, or else the HTTP status, to a kind and a hint.
+func classifyCode(code hcloud.ErrorCode, status int) (fleet.Kind, string) {
 	switch code {
 	case hcloud.ErrorCodeUnauthorized:
 		return fleet.Unauthorized, tokenHint

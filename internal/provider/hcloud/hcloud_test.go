@@ -16,25 +16,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 )
 
-// always answers every call the same.
-type always func(*http.Request) *http.Response
+type roundTripFunc func(*http.Request) *http.Response
 
-func (a always) RoundTrip(r *http.Request) (*http.Response, error) { return a(r), nil }
+func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r), nil }
 
-func answer(r *http.Request, status int, contentType, body string) *http.Response {
+func newResponse(r *http.Request, status int, contentType, body string) *http.Response {
 	return &http.Response{
 		StatusCode: status, Header: http.Header{"Content-Type": {contentType}},
 		Body: io.NopCloser(strings.NewReader(body)), Request: r,
 	}
 }
 
-func scripted(status int, contentType, body string) *Driver {
-	return New(Options{Token: "x", PollEvery: time.Millisecond, HTTP: &http.Client{Transport: always(func(r *http.Request) *http.Response {
-		return answer(r, status, contentType, body)
+func driverWithFixedResponse(status int, contentType, body string) *Driver {
+	return New(Options{Token: "x", PollInterval: time.Millisecond, HTTP: &http.Client{Transport: roundTripFunc(func(r *http.Request) *http.Response {
+		return newResponse(r, status, contentType, body)
 	})}})
 }
 
-func apiError(code string) string {
+func apiErrorBody(code string) string {
 	return `{"error":{"code":"` + code + `","message":"it says","details":null}}`
 }
 
@@ -47,19 +46,19 @@ func TestErrorsAreOfTheirKind(t *testing.T) {
 		body   string
 		kind   fleet.Kind
 	}{
-		{"deleted token", 401, j, apiError("unauthorized"), fleet.Unauthorized},
-		{"a token that may only read", 401, j, apiError("token_readonly"), fleet.Forbidden},
-		{"over the quota is no rate limit", 403, j, apiError("resource_limit_exceeded"), fleet.Invalid},
-		{"maintenance", 403, j, apiError("maintenance"), fleet.Unavailable},
-		{"locked", 423, j, apiError("locked"), fleet.Conflict},
-		{"changed meanwhile", 409, j, apiError("conflict"), fleet.Conflict},
-		{"protected", 423, j, apiError("protected"), fleet.Invalid},
-		{"name taken", 409, j, apiError("uniqueness_error"), fleet.Conflict},
+		{"deleted token", 401, j, apiErrorBody("unauthorized"), fleet.Unauthorized},
+		{"a token that may only read", 401, j, apiErrorBody("token_readonly"), fleet.Forbidden},
+		{"over the quota is no rate limit", 403, j, apiErrorBody("resource_limit_exceeded"), fleet.Invalid},
+		{"maintenance", 403, j, apiErrorBody("maintenance"), fleet.Unavailable},
+		{"locked", 423, j, apiErrorBody("locked"), fleet.Conflict},
+		{"changed meanwhile", 409, j, apiErrorBody("conflict"), fleet.Conflict},
+		{"protected", 423, j, apiErrorBody("protected"), fleet.Invalid},
+		{"name taken", 409, j, apiErrorBody("uniqueness_error"), fleet.Conflict},
 		{"wrong field", 422, j, `{"error":{"code":"invalid_input","message":"x","details":{"fields":[]}}}`, fleet.Invalid},
-		{"removed call", 410, j, apiError("deprecated_api_endpoint"), fleet.Internal},
-		{"a code nobody knows yet, theirs", 500, j, apiError("new_error"), fleet.Unavailable},
-		{"a code nobody knows yet, ours", 422, j, apiError("new_error"), fleet.Invalid},
-		{"rate limit", 429, j, apiError("rate_limit_exceeded"), fleet.Exhausted},
+		{"removed call", 410, j, apiErrorBody("deprecated_api_endpoint"), fleet.Internal},
+		{"a code nobody knows yet, theirs", 500, j, apiErrorBody("new_error"), fleet.Unavailable},
+		{"a code nobody knows yet, ours", 422, j, apiErrorBody("new_error"), fleet.Invalid},
+		{"rate limit", 429, j, apiErrorBody("rate_limit_exceeded"), fleet.Exhausted},
 		{"rate limit without a body", 429, "", "", fleet.Exhausted},
 		{"a proxy", 502, "text/html", "<html>", fleet.Unavailable},
 		{"a page instead of the API", 200, "text/html", "<html>", fleet.Unavailable},
@@ -68,7 +67,7 @@ func TestErrorsAreOfTheirKind(t *testing.T) {
 		{"no server", 200, j, `{}`, fleet.Unavailable},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			_, err := scripted(c.status, c.ctype, c.body).Server(t.Context(), "4711")
+			_, err := driverWithFixedResponse(c.status, c.ctype, c.body).Server(t.Context(), "4711")
 			if fleet.KindOf(err) != c.kind || !strings.Contains(err.Error(), "hcloud: read server 4711") {
 				t.Errorf("got %q (%s), want %s", err, fleet.KindOf(err), c.kind)
 			}
@@ -86,7 +85,7 @@ func TestAListingThatDoesNotAddUpIsAnError(t *testing.T) {
 		{"pages in a circle", `{"servers":[],"meta":{"pagination":{"page":1,"per_page":50,"next_page":1,"total_entries":0}}}`},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			l, err := scripted(200, "application/json", c.body).List(t.Context())
+			l, err := driverWithFixedResponse(200, "application/json", c.body).List(t.Context())
 			if fleet.KindOf(err) != fleet.Unavailable || len(l.Servers) != 0 {
 				t.Errorf("got %v, %d servers", err, len(l.Servers))
 			}
@@ -95,7 +94,7 @@ func TestAListingThatDoesNotAddUpIsAnError(t *testing.T) {
 }
 
 func TestAPartialPageIsAnError(t *testing.T) {
-	s := open(t, 60, hetzner.CloudOptions{})
+	s := newSim(t, 60, hetzner.CloudOptions{})
 	s.cloud.Inject(hetzner.Fault{Path: "/servers", Times: -1, Body: hetzner.PartialPage})
 	if l, err := New(s.options()).List(t.Context()); fleet.KindOf(err) != fleet.Unavailable || len(l.Servers) != 0 {
 		t.Errorf("got %v, %d servers", err, len(l.Servers))
@@ -103,7 +102,7 @@ func TestAPartialPageIsAnError(t *testing.T) {
 }
 
 func TestAServerOfBareNecessities(t *testing.T) {
-	d := scripted(200, "application/json", `{"server":{"id":4711,"name":"a","status":"off","created":null,
+	d := driverWithFixedResponse(200, "application/json", `{"server":{"id":4711,"name":"a","status":"off","created":null,
 		"public_net":{"ipv4":null,"ipv6":null},"server_type":{"name":"cax11","architecture":"arm"},"location":{"name":"hel1"}}}`)
 	got, err := d.Server(t.Context(), "4711")
 	want := provider.Server{
@@ -116,7 +115,7 @@ func TestAServerOfBareNecessities(t *testing.T) {
 }
 
 func TestAReadOnlyTokenIsSaid(t *testing.T) {
-	s := open(t, 1, hetzner.CloudOptions{})
+	s := newSim(t, 1, hetzner.CloudOptions{})
 	o := s.options()
 	o.Token = hetzner.Token("read-only") + "\n" // as pasted
 	d := New(o)
@@ -136,14 +135,14 @@ func TestATokenThatCannotBeSent(t *testing.T) {
 }
 
 func TestRenameToATakenNameIsAConflict(t *testing.T) {
-	s := open(t, 2, hetzner.CloudOptions{})
+	s := newSim(t, 2, hetzner.CloudOptions{})
 	if err := New(s.options()).Rename(t.Context(), "4711", "node-2"); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestEveryPollIsTakenFromTheBudget(t *testing.T) {
-	s, budget := open(t, 1, hetzner.CloudOptions{}), &provider.MemoryBudget{}
+	s, budget := newSim(t, 1, hetzner.CloudOptions{}), &provider.MemoryBudget{}
 	o := s.options()
 	o.Budget = budget
 	if _, err := New(o).ArmRescue(t.Context(), "4711", providertest.NewKey(t)); err != nil {
@@ -156,7 +155,7 @@ func TestEveryPollIsTakenFromTheBudget(t *testing.T) {
 }
 
 func TestAFailedActionIsSaid(t *testing.T) {
-	s := open(t, 1, hetzner.CloudOptions{})
+	s := newSim(t, 1, hetzner.CloudOptions{})
 	d, key := New(s.options()), providertest.NewKey(t)
 	for _, c := range []struct {
 		why, code string
@@ -174,7 +173,7 @@ func TestAFailedActionIsSaid(t *testing.T) {
 }
 
 func TestAnAcceptedResetIsNotGivenUp(t *testing.T) {
-	s := open(t, 1, hetzner.CloudOptions{})
+	s := newSim(t, 1, hetzner.CloudOptions{})
 	s.cloud.Inject(hetzner.Fault{Path: "/actions", Times: -1, Status: 503, Code: "unavailable"})
 	if err := New(s.options()).Reset(t.Context(), "4711", provider.HardReset); err != nil {
 		t.Errorf("the poll failed, not the reset: %v", err)
@@ -185,7 +184,7 @@ func TestAnActionThatTakesLongIsAConflict(t *testing.T) {
 	running := `{"server":{"id":4711,"status":"running"},"ssh_keys":[{"id":1,"fingerprint":"FP"}],
 		"actions":[{"id":7,"status":"running"}],"action":{"id":7,"status":"running"},"meta":{"pagination":{"page":1}}}`
 	key := providertest.NewKey(t)
-	d := scripted(201, "application/json", strings.Replace(running, "FP", ssh.FingerprintLegacyMD5(key), 1))
+	d := driverWithFixedResponse(201, "application/json", strings.Replace(running, "FP", ssh.FingerprintLegacyMD5(key), 1))
 	if _, err := d.ArmRescue(t.Context(), "4711", key); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("got %v", err)
 	}
@@ -201,16 +200,16 @@ func TestNoVSwitches(t *testing.T) {
 }
 
 func TestRefusalEndsWithinAMinute(t *testing.T) {
-	d := scripted(429, "application/json", apiError("rate_limit_exceeded"))
+	d := driverWithFixedResponse(429, "application/json", apiErrorBody("rate_limit_exceeded"))
 	b, ok := errors.AsType[*provider.BudgetError](d.Check(t.Context()))
 	if !ok || time.Until(b.Until) > time.Minute || time.Until(b.Until) < 50*time.Second {
 		t.Errorf("got %+v", b)
 	}
 }
 
-// A reset would end what Hetzner does with the server in the middle.
+// A reset would interrupt Hetzner's work on the server.
 func TestAServerThatHetznerWorksOnIsNotReset(t *testing.T) {
-	s := open(t, 1, hetzner.CloudOptions{})
+	s := newSim(t, 1, hetzner.CloudOptions{})
 	d := New(s.options())
 	if _, err := d.Server(t.Context(), "4711"); err != nil {
 		t.Fatal(err)
@@ -227,7 +226,7 @@ func TestAServerThatHetznerWorksOnIsNotReset(t *testing.T) {
 			t.Errorf("reset while %s: %v", c.status, err)
 		}
 	}
-	s.cloud.Hold(s.machines[0], "", time.Hour) // it runs, and is locked
+	s.cloud.Hold(s.machines[0], "", time.Hour) // running, but locked
 	if err := d.Reset(t.Context(), "4711", provider.HardReset); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("locked: %v", err)
 	}

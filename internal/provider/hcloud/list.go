@@ -13,12 +13,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// pageSize is the largest that the API has.
+// pageSize is the API's maximum.
 const pageSize = 50
 
-// List implements provider.Driver. Pages go by number, so a deletion moves the servers behind it towards the first page, and the total
-// does not show that if a server is created meanwhile. List therefore goes to the last page and reads backwards: a server that moves is
-// then read twice, not skipped.
+// List implements provider.Driver. Pages are numbered, so a deletion shifts later servers toward the first page, and the total
+// hides that if a server is created meanwhile. List therefore reads from the last page backwards: a server that shifts is read
+// twice instead of skipped.
 func (d *Driver) List(ctx context.Context) (provider.Listing, error) {
 	found := map[int64]provider.Server{}
 	last := 1
@@ -45,24 +45,24 @@ func (d *Driver) List(ctx context.Context) (provider.Listing, error) {
 	return l, nil
 }
 
-// pageTries is how often a page is asked for while the budget is used up.
-const pageTries = 10
+// maxPageAttempts limits the attempts to read a page while the budget is used up.
+const maxPageAttempts = 10
 
-// readPage adds the servers of a page to found. It waits for a call that comes back within seconds: otherwise busy operations would
-// let no listing of many pages end.
+// readPage adds the servers of a page to found. It waits if the budget refills within seconds; otherwise busy operations would
+// keep a listing of many pages from ever finishing.
 func (d *Driver) readPage(ctx context.Context, page int, found map[int64]provider.Server) (*hcloud.Pagination, error) {
 	var servers []*hcloud.Server
 	var resp *hcloud.Response
 	tries := 0
-	err := wait.Until(ctx, "a call of the Cloud API", d.every, func(ctx context.Context) (done bool, err error) {
+	err := wait.Until(ctx, "a call of the Cloud API", d.pollInterval, func(ctx context.Context) (done bool, err error) {
 		servers, resp, err = d.api.Server.List(ctx, hcloud.ServerListOpts{
 			ListOpts: hcloud.ListOpts{Page: page, PerPage: pageSize}, Sort: []string{"id:asc"},
 		})
 		tries++
-		if back := provider.ExhaustedUntil(err); !back.IsZero() && time.Until(back) < pageTries*d.every && tries < pageTries {
+		if back := provider.ExhaustedUntil(err); !back.IsZero() && time.Until(back) < maxPageAttempts*d.pollInterval && tries < maxPageAttempts {
 			return false, nil
 		}
-		return true, d.explain(ctx, err, "list servers, page %d", page)
+		return true, d.wrapError(ctx, err, "list servers, page %d", page)
 	})
 	if err != nil {
 		return nil, err
@@ -72,33 +72,33 @@ func (d *Driver) readPage(ctx context.Context, page int, found map[int64]provide
 		return nil, err
 	}
 	for _, s := range servers {
-		found[s.ID] = translate(s)
+		found[s.ID] = convertServer(s)
 	}
 	return resp.Meta.Pagination, nil
 }
 
-// checkPage refuses a page that contradicts its own figures, since a server that it lacks would be taken for gone.
+// checkPage rejects a page that contradicts its pagination data, because a server missing from it would be marked as gone.
 func checkPage(page int, servers []*hcloud.Server, p *hcloud.Pagination) error {
 	switch {
 	case p == nil:
-		return incomplete("page %d does not say whether it is the last", page)
+		return incompleteListError("page %d does not say whether it is the last", page)
 	case p.NextPage != 0 && p.NextPage <= page:
-		return incomplete("page %d is followed by page %d", page, p.NextPage)
+		return incompleteListError("page %d is followed by page %d", page, p.NextPage)
 	case p.NextPage != 0 && len(servers) < p.PerPage, p.NextPage == 0 && (page-1)*p.PerPage+len(servers) < p.TotalEntries:
-		return incomplete("page %d has only %d of %d servers", page, len(servers), p.TotalEntries)
+		return incompleteListError("page %d has only %d of %d servers", page, len(servers), p.TotalEntries)
 	}
 
 	seen := map[int64]bool{}
 	for _, s := range servers {
 		if s.ID == 0 || seen[s.ID] {
-			return incomplete("server %d twice or without id", s.ID)
+			return incompleteListError("server %d twice or without id", s.ID)
 		}
 		seen[s.ID] = true
 	}
 	return nil
 }
 
-func incomplete(format string, args ...any) error {
+func incompleteListError(format string, args ...any) error {
 	return fleet.Errorf(fleet.Unavailable, "hcloud: list servers: incomplete: "+format, args...).
 		WithHint("try again: servers may have come or gone while it was read")
 }

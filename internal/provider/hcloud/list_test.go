@@ -22,14 +22,14 @@ func TestPagesThatMoveLoseNoServer(t *testing.T) {
 		{"pages appear", 0, 30},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			s := open(t, n, hetzner.CloudOptions{})
+			s := newSim(t, n, hetzner.CloudOptions{})
 			moves := 0
 			s.cloud.Inject(hetzner.Fault{Path: "/servers", Times: 3, Then: func() {
 				for i := range c.deleted {
 					s.world.RemoveMachine(s.machines[moves*c.deleted+i])
 				}
 				for i := range c.added {
-					s.world.AddMachine(spec(n+moves*c.added+i, s.token))
+					s.world.AddMachine(machineSpec(n+moves*c.added+i, s.token))
 				}
 				moves++
 			}})
@@ -52,11 +52,11 @@ func TestPagesThatMoveLoseNoServer(t *testing.T) {
 }
 
 func TestAListingWaitsForCallsThatComeBackSoon(t *testing.T) {
-	s, budget := open(t, 1, hetzner.CloudOptions{}), &provider.MemoryBudget{}
+	s, budget := newSim(t, 1, hetzner.CloudOptions{}), &provider.MemoryBudget{}
 	if err := budget.MarkExhausted(t.Context(), budgetGroup, time.Now().Add(100*time.Millisecond)); err != nil {
 		t.Fatal(err)
 	}
-	l, err := New(Options{Token: s.token, BaseURL: "http://cloud.sim/v1", HTTP: s.http, Budget: budget, PollEvery: 50 * time.Millisecond}).List(t.Context())
+	l, err := New(Options{Token: s.token, BaseURL: "http://cloud.sim/v1", HTTP: s.http, Budget: budget, PollInterval: 50 * time.Millisecond}).List(t.Context())
 	if err != nil || len(l.Servers) != 1 {
 		t.Errorf("got %+v, %v", l, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-func power(status hcloud.ServerStatus) fleet.Power {
+func powerFromStatus(status hcloud.ServerStatus) fleet.Power {
 	switch status {
 	case hcloud.ServerStatusRunning, hcloud.ServerStatusStarting:
 		return fleet.PowerOn
@@ -23,15 +23,15 @@ func power(status hcloud.ServerStatus) fleet.Power {
 
 // Power implements provider.Driver.
 func (d *Driver) Power(ctx context.Context, id string) (fleet.Power, error) {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return fleet.PowerUnknown, err
 	}
-	return power(s.Status), nil
+	return powerFromStatus(s.Status), nil
 }
 
-// resets are what does no harm to a server in its status.
-func resets(s *hcloud.Server) ([]provider.Reset, error) {
+// safeResets returns the resets that do no harm to a server in its current status.
+func safeResets(s *hcloud.Server) ([]provider.Reset, error) {
 	switch s.Status {
 	case hcloud.ServerStatusOff:
 		return []provider.Reset{provider.PowerOn}, nil
@@ -45,23 +45,23 @@ func resets(s *hcloud.Server) ([]provider.Reset, error) {
 	return []provider.Reset{provider.SoftReset, provider.HardReset}, nil
 }
 
-// Resets implements provider.Driver. A hard reset cuts the power there.
+// AvailableResets implements provider.Driver. In the Cloud, a hard reset cuts the power.
 func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Reset, error) {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return resets(s)
+	return safeResets(s)
 }
 
-// Reset implements provider.Driver. Once the API has accepted the order, it is not given up for an impatient caller: a
-// second reset would boot the server out of the rescue system that the first one began.
+// Reset implements provider.Driver. Once the API has accepted the order, it succeeds even if the wait times out: a second reset
+// would boot the server out of the rescue system that the first one started.
 func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) error {
-	s, err := d.server(ctx, id)
+	s, err := d.getServer(ctx, id)
 	if err != nil {
 		return err
 	}
-	offered, err := resets(s)
+	offered, err := safeResets(s)
 	if err != nil {
 		return err
 	}
@@ -73,14 +73,14 @@ func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) erro
 		offered = append(offered, kind)
 	}
 
-	doing := string(kind) + " of server " + id
+	description := string(kind) + " of server " + id
 	if !slices.Contains(offered, kind) {
-		return fleet.Errorf(fleet.Conflict, "hcloud: %s: it is %s", doing, s.Status).WithHint("look again")
+		return fleet.Errorf(fleet.Conflict, "hcloud: %s: it is %s", description, s.Status).WithHint("look again")
 	}
 	button := map[provider.Reset]func(context.Context, *hcloud.Server) (*hcloud.Action, *hcloud.Response, error){
 		provider.PowerOn: d.api.Server.Poweron, provider.SoftReset: d.api.Server.Reboot, provider.HardReset: d.api.Server.Reset, provider.PowerOff: d.api.Server.Poweroff,
 	}[kind]
-	accepted, err := d.act(ctx, doing, func() (*hcloud.Action, error) {
+	accepted, err := d.runAction(ctx, description, func() (*hcloud.Action, error) {
 		a, _, err := button(ctx, s)
 		return a, err
 	})
