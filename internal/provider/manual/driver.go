@@ -1,6 +1,5 @@
-// Package manual is the provider.Driver of servers that nobody rents out to us by an API: an operator added them by
-// address. They are reached, that is all: nobody can be asked for them, and only a person starts their rescue system
-// or presses their buttons. It connects to nothing and remembers nothing.
+// Package manual is the provider.Driver for servers that an operator added by address. No API describes them, and only a person
+// can start their rescue system or reset them. The driver makes no connections and keeps no state.
 package manual
 
 import (
@@ -15,22 +14,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Driver is an account of such servers. The zero value is ready.
+// Driver is the driver for manually added servers. The zero value is ready to use.
 type Driver struct{}
 
 var _ provider.Driver = Driver{}
 
-// Check implements provider.Driver: there are no credentials that could be wrong.
+// Check implements provider.Driver. There are no credentials to check.
 func (Driver) Check(ctx context.Context) error { return ctx.Err() }
 
-// List implements provider.Driver. No listing of these servers exists; who syncs must not take it for one.
+// List implements provider.Driver. The listing is always empty, so a sync must not treat it as complete.
 func (Driver) List(ctx context.Context) (provider.Listing, error) {
 	return provider.Listing{}, ctx.Err()
 }
 
-// Server implements provider.Driver: it says what the address alone tells.
+// Server implements provider.Driver. It returns only what follows from the address.
 func (d Driver) Server(ctx context.Context, id string) (provider.Server, error) {
-	at, err := parse(ctx, id)
+	at, err := parseID(ctx, id)
 	if err != nil {
 		return provider.Server{}, err
 	}
@@ -44,12 +43,12 @@ func (d Driver) Server(ctx context.Context, id string) (provider.Server, error) 
 }
 
 // Rename implements provider.Driver: the name is in our records only.
-func (Driver) Rename(ctx context.Context, id, _ string) error { return known(ctx, id) }
+func (Driver) Rename(ctx context.Context, id, _ string) error { return checkID(ctx, id) }
 
 // SetVSwitch implements provider.Driver.
 func (Driver) SetVSwitch(ctx context.Context, ids []string, _ string) ([]string, error) {
 	for _, id := range ids {
-		if err := known(ctx, id); err != nil {
+		if err := checkID(ctx, id); err != nil {
 			return nil, err
 		}
 	}
@@ -57,57 +56,61 @@ func (Driver) SetVSwitch(ctx context.Context, ids []string, _ string) ([]string,
 		WithHint("vSwitches connect dedicated servers of one Robot account")
 }
 
-// EnsureKey implements provider.Driver: there is no place to keep keys.
+// EnsureKey implements provider.Driver. It does nothing.
 func (Driver) EnsureKey(ctx context.Context, _ string, _ ssh.PublicKey) error { return ctx.Err() }
 
 // ArmRescue implements provider.Driver.
 func (Driver) ArmRescue(ctx context.Context, id string, _ ssh.PublicKey) (string, error) {
-	return "", noPower(ctx, id)
+	return "", noPowerControlError(ctx, id)
 }
 
 // DisarmRescue implements provider.Driver: nothing can be armed.
 func (Driver) DisarmRescue(ctx context.Context, id string, _ ssh.PublicKey) error {
-	return known(ctx, id)
+	return checkID(ctx, id)
 }
 
 // RescueArmed implements provider.Driver: nothing can be armed.
-func (Driver) RescueArmed(ctx context.Context, id string) (bool, error) { return false, known(ctx, id) }
+func (Driver) RescueArmed(ctx context.Context, id string) (bool, error) {
+	return false, checkID(ctx, id)
+}
 
-// RescueHostKeys implements provider.Driver. What the operator gave is in the server's record.
+// RescueHostKeys implements provider.Driver. Keys that the operator gave are in the server's record instead.
 func (Driver) RescueHostKeys(ctx context.Context, id string, _ time.Time) ([]string, error) {
-	if err := known(ctx, id); err != nil {
+	if err := checkID(ctx, id); err != nil {
 		return nil, err
 	}
 	return nil, provider.ErrNoHostKeys
 }
 
-// Power implements provider.Driver: nobody says.
+// Power implements provider.Driver. The state is always unknown.
 func (Driver) Power(ctx context.Context, id string) (fleet.Power, error) {
-	return fleet.PowerUnknown, known(ctx, id)
+	return fleet.PowerUnknown, checkID(ctx, id)
 }
 
-// Resets implements provider.Driver: none.
+// AvailableResets implements provider.Driver. There are none.
 func (Driver) AvailableResets(ctx context.Context, id string) ([]provider.Reset, error) {
-	return nil, known(ctx, id)
+	return nil, checkID(ctx, id)
 }
 
 // Reset implements provider.Driver.
-func (Driver) Reset(ctx context.Context, id string, _ provider.Reset) error { return noPower(ctx, id) }
+func (Driver) Reset(ctx context.Context, id string, _ provider.Reset) error {
+	return noPowerControlError(ctx, id)
+}
 
-func noPower(ctx context.Context, id string) error {
-	if err := known(ctx, id); err != nil {
+func noPowerControlError(ctx context.Context, id string) error {
+	if err := checkID(ctx, id); err != nil {
 		return err
 	}
 	return provider.ErrNoPowerControl
 }
 
-func known(ctx context.Context, id string) error {
-	_, err := parse(ctx, id)
+func checkID(ctx context.Context, id string) error {
+	_, err := parseID(ctx, id)
 	return err
 }
 
-// parse reads an id: the address and port of SSH.
-func parse(ctx context.Context, id string) (netip.AddrPort, error) {
+// parseID parses a server ID, which is its SSH address and port.
+func parseID(ctx context.Context, id string) (netip.AddrPort, error) {
 	if err := ctx.Err(); err != nil {
 		return netip.AddrPort{}, err
 	}
