@@ -8,5 +8,5 @@ import (
 )
 
 func TestMemoryBudget(t *testing.T) {
-	providertest.Budget(t, func(*testing.T) provider.Budget { return &provider.MemoryBudget{} })
+	providertest.TestBudget(t, func(*testing.T) provider.Budget { return &provider.MemoryBudget{} })
 }

@@ -23,7 +23,7 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	providertest.Driver(t, providertest.Provider{Open: func(t *testing.T, n int) providertest.Account {
+	providertest.TestDriver(t, providertest.Provider{Open: func(t *testing.T, n int) providertest.Account {
 		return newSim(t, n, hetzner.CloudOptions{}).account()
 	}})
 }
@@ -128,14 +128,14 @@ func (s *sim) account() providertest.Account {
 		},
 		Fail:     s.fail,
 		Requests: func() int { return int(s.requests.Load()) },
-		Keys: func() int {
+		KeyCount: func() int {
 			keys, err := New(s.options()).api.SSHKey.All(s.t.Context())
 			if err != nil {
 				s.t.Fatal(err)
 			}
 			return len(keys)
 		},
-		TakeName: func(name string, key ssh.PublicKey) {
+		AddKey: func(name string, key ssh.PublicKey) {
 			data := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 			_, _, err := New(s.options()).api.SSHKey.Create(s.t.Context(), api.SSHKeyCreateOpts{Name: name, PublicKey: data})
 			if err != nil {
@@ -153,7 +153,7 @@ func (s *sim) account() providertest.Account {
 }
 
 func (s *sim) fail(f providertest.Fault, times int) {
-	if f == providertest.SecondAnswer {
+	if f == providertest.SecondListCall {
 		s.http.Transport = secondPageFails{s.http.Transport}
 		return
 	}

@@ -1,6 +1,6 @@
-// Package providertest is the contract of package provider as tests: Driver runs it against a driver and a
-// simulated provider, Budget against an implementation of provider.Budget. It knows no protocol; the tests of
-// each driver tell it how to make an account and how to make the provider fail.
+// Package providertest tests the contract of package provider. TestDriver runs it against a driver and a simulated provider, and
+// TestBudget against an implementation of provider.Budget. It knows no protocol: each driver's tests supply an account and a way
+// to make the provider fail.
 package providertest
 
 import (
@@ -17,54 +17,53 @@ import (
 // Fault is a way in which the provider fails.
 type Fault int
 
-// The faults.
 const (
-	Outage       Fault = iota // every call: 503
-	Broken                    // every call: 500
-	Malformed                 // every answer is not JSON
-	Truncated                 // every answer breaks off
-	Dropped                   // every connection breaks
-	SecondAnswer              // what List asks for second fails
-	Busy                      // arming rescue is refused for a reason that passes
-	RateLimited               // the next call is refused for the rate limit
-	Hanging                   // every answer takes minutes
+	Outage         Fault = iota // every call: 503
+	Broken                      // every call: 500
+	Malformed                   // responses are not JSON
+	Truncated                   // responses are cut off
+	Dropped                     // every connection breaks
+	SecondListCall              // the second request of List fails
+	Busy                        // arming rescue is rejected for a temporary reason
+	RateLimited                 // the next call hits the rate limit
+	Hanging                     // responses take minutes
 )
 
-// Account is one account at a simulated provider, with machines that are switched on and run something. The
-// second server, if there is one, has no IPv4; the third is an arm64 one.
+// Account is one account at a simulated provider, whose machines are on and running a system. The second server, if any, has no
+// IPv4 address; the third is arm64.
 type Account struct {
 	Servers []string // provider ids
-	// Driver makes a driver with the right credentials and short waits; a nil budget is one of its own.
+	// Driver returns a driver with valid credentials and short delays. A nil budget means a private one.
 	Driver func(provider.Budget) provider.Driver
-	// WrongLogin makes one with wrong credentials.
+	// WrongLogin returns a driver with invalid credentials.
 	WrongLogin func() provider.Driver
-	// Fail makes so many calls fail, -1 all.
+	// Fail makes the next times calls fail; -1 means all.
 	Fail func(f Fault, times int)
 	// Requests counts the calls that reached the provider.
 	Requests func() int
-	// Keys counts the SSH keys of the account, TakeName gives a name to somebody else's key.
-	Keys     func() int
-	TakeName func(name string, key ssh.PublicKey)
+	// KeyCount counts the account's SSH keys. AddKey stores another user's key under name.
+	KeyCount func() int
+	AddKey   func(name string, key ssh.PublicKey)
 	// PowerOff cuts a server's power.
 	PowerOff func(id string)
-	// Rescue tells of the rescue system that runs on a server; Running is false if none does.
+	// Rescue describes the rescue system on a server. Running is false if there is none.
 	Rescue func(id string) Rescue
 }
 
-// Rescue is a rescue system that runs.
+// Rescue is the state of a server's rescue system.
 type Rescue struct {
 	Running  bool
-	Keys     []ssh.PublicKey // may log in
+	Keys     []ssh.PublicKey // authorized keys
 	HostKeys []string        // SHA256:…
 }
 
-// Provider is what a driver is tried on.
+// Provider is the simulated provider that a driver is tested against.
 type Provider struct {
 	Open     func(t *testing.T, servers int) Account
 	HostKeys bool // the rescue system's host keys are published
 }
 
-// NewKey makes a key pair and gives its public half.
+// NewKey generates a key pair and returns the public key.
 func NewKey(t *testing.T) ssh.PublicKey {
 	t.Helper()
 	public, _, err := ed25519.GenerateKey(rand.Reader)
@@ -78,7 +77,7 @@ func NewKey(t *testing.T) ssh.PublicKey {
 	return key
 }
 
-// eventually polls until it is true, for ten seconds.
+// eventually polls check for up to ten seconds, and fails the test if it stays false.
 func eventually(t *testing.T, what string, check func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)

@@ -14,45 +14,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Driver proves the contract of provider.Driver.
-func Driver(t *testing.T, p Provider) {
+// TestDriver tests the contract of provider.Driver.
+func TestDriver(t *testing.T, p Provider) {
 	for _, c := range []struct {
 		promise string
 		test    func(*testing.T, Provider)
 	}{
-		{"good credentials pass the check", checkGood},
-		{"wrong credentials are named, with what to do", checkWrong},
-		{"an account without servers lists none", listNone},
-		{"a listing of 120 servers is complete", listMany},
-		{"a listing that fails half way gives nothing", listHalf},
-		{"outages are unavailable, never an empty listing", outages},
-		{"a refusal for the rate limit stops every driver of the account", rateLimited},
-		{"a used up budget makes no call", budgetUsedUp},
-		{"a server is read afresh", readServer},
-		{"what is no server is said so", noServer},
-		{"rename", rename},
-		{"our key is uploaded once", keyOnce},
-		{"our key is uploaded though its name is taken", keyNameTaken},
-		{"arm and reset boot the rescue system with our key", armAndReset},
-		{"arm replaces the activation of somebody else", armReplaces},
-		{"what is disarmed does not come", disarm},
-		{"arm outlives a refusal that passes", armBusy},
-		{"arm gives up on a refusal that stays", armBusyForever},
-		{"the resets of a server are named, mildest first, and each of them boots it", eachReset},
-		{"a server that is off is offered power alone", resetOff},
-		{"a server is switched off, once", switchedOff},
-		{"host keys are those of the boot that was asked for", hostKeys},
-		{"an ended context ends a call", ended},
+		{"good credentials pass the check", testValidCredentials},
+		{"wrong credentials are named, with what to do", testInvalidCredentials},
+		{"an account without servers lists none", testListEmpty},
+		{"a listing of 120 servers is complete", testListMany},
+		{"a listing that fails half way gives nothing", testListFailsHalfway},
+		{"outages are unavailable, never an empty listing", testOutages},
+		{"a refusal for the rate limit stops every driver of the account", testRateLimited},
+		{"a used up budget makes no call", testBudgetUsedUp},
+		{"a server is read afresh", testReadServer},
+		{"what is no server is said so", testUnknownServer},
+		{"rename", testRename},
+		{"our key is uploaded once", testKeyUploadedOnce},
+		{"our key is uploaded though its name is taken", testKeyNameTaken},
+		{"arm and reset boot the rescue system with our key", testArmAndReset},
+		{"arm replaces the activation of somebody else", testArmReplacesActivation},
+		{"what is disarmed does not come", testDisarm},
+		{"arm outlives a refusal that passes", testArmRetriesWhileBusy},
+		{"arm gives up on a refusal that stays", testArmGivesUp},
+		{"the resets of a server are named, mildest first, and each of them boots it", testEachReset},
+		{"a server that is off is offered power alone", testResetWhileOff},
+		{"a server is switched off, once", testPowerOff},
+		{"host keys are those of the boot that was asked for", testHostKeys},
+		{"an ended context ends a call", testCancelledContext},
 	} {
 		t.Run(c.promise, func(t *testing.T) { c.test(t, p) })
 	}
 }
 
-func checkGood(t *testing.T, p Provider) {
+func testValidCredentials(t *testing.T, p Provider) {
 	must(t, p.Open(t, 0).Driver(nil).Check(t.Context()))
 }
 
-func checkWrong(t *testing.T, p Provider) {
+func testInvalidCredentials(t *testing.T, p Provider) {
 	d := p.Open(t, 1).WrongLogin()
 	wantKind(t, d.Check(t.Context()), fleet.Unauthorized)
 	l, err := d.List(t.Context())
@@ -65,7 +65,7 @@ func checkWrong(t *testing.T, p Provider) {
 	}
 }
 
-func listNone(t *testing.T, p Provider) {
+func testListEmpty(t *testing.T, p Provider) {
 	l, err := p.Open(t, 0).Driver(nil).List(t.Context())
 	must(t, err)
 	if len(l.Servers) != 0 {
@@ -73,7 +73,7 @@ func listNone(t *testing.T, p Provider) {
 	}
 }
 
-func listMany(t *testing.T, p Provider) {
+func testListMany(t *testing.T, p Provider) {
 	a := p.Open(t, 120)
 	l, err := a.Driver(nil).List(t.Context())
 	must(t, err)
@@ -94,16 +94,16 @@ func listMany(t *testing.T, p Provider) {
 	}
 }
 
-func listHalf(t *testing.T, p Provider) {
+func testListFailsHalfway(t *testing.T, p Provider) {
 	a := p.Open(t, 60)
-	a.Fail(SecondAnswer, -1)
+	a.Fail(SecondListCall, -1)
 	l, err := a.Driver(nil).List(t.Context())
 	if err == nil || len(l.Servers) != 0 {
 		t.Fatalf("listed %d servers, error %v", len(l.Servers), err)
 	}
 }
 
-func outages(t *testing.T, p Provider) {
+func testOutages(t *testing.T, p Provider) {
 	for _, c := range []struct {
 		why   string
 		fault Fault
@@ -131,7 +131,7 @@ func outages(t *testing.T, p Provider) {
 	}
 }
 
-func rateLimited(t *testing.T, p Provider) {
+func testRateLimited(t *testing.T, p Provider) {
 	a, budget := p.Open(t, 1), &provider.MemoryBudget{}
 	a.Fail(RateLimited, 1)
 	_, err := a.Driver(budget).List(t.Context())
@@ -147,16 +147,18 @@ func rateLimited(t *testing.T, p Provider) {
 	}
 }
 
-// closed is a budget with nothing in it.
-type closed struct{ until time.Time }
+// emptyBudget never has a call left.
+type emptyBudget struct{ until time.Time }
 
-func (c closed) Take(context.Context, string, provider.Limit) (time.Time, error) { return c.until, nil }
+func (b emptyBudget) Take(context.Context, string, provider.Limit) (time.Time, error) {
+	return b.until, nil
+}
 
-func (closed) MarkExhausted(context.Context, string, time.Time) error { return nil }
+func (emptyBudget) MarkExhausted(context.Context, string, time.Time) error { return nil }
 
-func budgetUsedUp(t *testing.T, p Provider) {
+func testBudgetUsedUp(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
-	d, until := a.Driver(closed{time.Now().Add(time.Minute)}), time.Now().Add(time.Minute)
+	d, until := a.Driver(emptyBudget{time.Now().Add(time.Minute)}), time.Now().Add(time.Minute)
 	_, err := d.ArmRescue(t.Context(), a.Servers[0], NewKey(t))
 	wantKind(t, err, fleet.Exhausted)
 	if got := provider.ExhaustedUntil(err); got.Sub(until).Abs() > time.Second {
@@ -168,7 +170,7 @@ func budgetUsedUp(t *testing.T, p Provider) {
 	}
 }
 
-func readServer(t *testing.T, p Provider) {
+func testReadServer(t *testing.T, p Provider) {
 	a := p.Open(t, 2)
 	d := a.Driver(nil)
 	s, err := d.Server(t.Context(), a.Servers[0])
@@ -184,7 +186,7 @@ func readServer(t *testing.T, p Provider) {
 	}
 }
 
-func noServer(t *testing.T, p Provider) {
+func testUnknownServer(t *testing.T, p Provider) {
 	d := p.Open(t, 1).Driver(nil)
 	for _, c := range []struct {
 		why, id string
@@ -206,7 +208,7 @@ func noServer(t *testing.T, p Provider) {
 	}
 }
 
-func rename(t *testing.T, p Provider) {
+func testRename(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d := a.Driver(nil)
 	must(t, d.Rename(t.Context(), a.Servers[0], "control-plane-1"))
@@ -217,13 +219,13 @@ func rename(t *testing.T, p Provider) {
 	}
 }
 
-func keyOnce(t *testing.T, p Provider) {
+func testKeyUploadedOnce(t *testing.T, p Provider) {
 	a, key := p.Open(t, 0), NewKey(t)
 	d := a.Driver(nil)
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
-	if a.Keys() != 1 {
-		t.Errorf("the account has %d keys", a.Keys())
+	if a.KeyCount() != 1 {
+		t.Errorf("the account has %d keys", a.KeyCount())
 	}
 	var all sync.WaitGroup
 	other := NewKey(t)
@@ -235,81 +237,81 @@ func keyOnce(t *testing.T, p Provider) {
 		})
 	}
 	all.Wait()
-	if a.Keys() != 2 {
-		t.Errorf("the account has %d keys", a.Keys())
+	if a.KeyCount() != 2 {
+		t.Errorf("the account has %d keys", a.KeyCount())
 	}
 }
 
-func keyNameTaken(t *testing.T, p Provider) {
+func testKeyNameTaken(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
-	a.TakeName(provider.KeyName, NewKey(t))
+	a.AddKey(provider.KeyName, NewKey(t))
 	d := a.Driver(nil)
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
-	if a.Keys() != 2 {
-		t.Errorf("the account has %d keys", a.Keys())
+	if a.KeyCount() != 2 {
+		t.Errorf("the account has %d keys", a.KeyCount())
 	}
-	arm(t, d, a.Servers[0], key)
+	mustArm(t, d, a.Servers[0], key)
 }
 
-func armAndReset(t *testing.T, p Provider) {
+func testArmAndReset(t *testing.T, p Provider) {
 	a, key := p.Open(t, 2), NewKey(t)
 	d, id := a.Driver(nil), a.Servers[0]
-	arm(t, d, id, key) // the account has no key yet
+	mustArm(t, d, id, key) // the account has no key yet
 	s, err := d.Server(t.Context(), id)
 	must(t, err)
-	if !s.RescueArmed || !armed(t, d, id) || a.Rescue(id).Running {
+	if !s.RescueArmed || !isArmed(t, d, id) || a.Rescue(id).Running {
 		t.Fatalf("armed %t, rescue runs %t, want only armed", s.RescueArmed, a.Rescue(id).Running)
 	}
 	must(t, d.Reset(t.Context(), id, provider.HardReset))
-	awaitRescue(t, a, id, key)
+	waitForRescue(t, a, id, key)
 	s, err = d.Server(t.Context(), id)
 	must(t, err)
-	if s.RescueArmed || armed(t, d, id) {
+	if s.RescueArmed || isArmed(t, d, id) {
 		t.Error("still armed after the boot")
 	}
 	if a.Rescue(a.Servers[1]).Running {
 		t.Error("another server is in rescue")
 	}
-	arm(t, d, id, key) // again, from within rescue
+	mustArm(t, d, id, key) // again, from within rescue
 }
 
-func armReplaces(t *testing.T, p Provider) {
+func testArmReplacesActivation(t *testing.T, p Provider) {
 	a, ours := p.Open(t, 1), NewKey(t)
 	d, id := a.Driver(nil), a.Servers[0]
-	if replaced := arm(t, d, id, NewKey(t)); replaced != "" {
+	if replaced := mustArm(t, d, id, NewKey(t)); replaced != "" {
 		t.Errorf("nothing was armed, and it says that it replaced %s", replaced)
 	}
 	must(t, d.EnsureKey(t.Context(), "ours", ours))
-	if replaced := arm(t, d, id, ours); replaced == "" {
+	if replaced := mustArm(t, d, id, ours); replaced == "" {
 		t.Error("it does not say that it replaced somebody else's")
 	}
 	must(t, d.Reset(t.Context(), id, provider.HardReset))
-	awaitRescue(t, a, id, ours)
+	waitForRescue(t, a, id, ours)
 }
 
-func disarm(t *testing.T, p Provider) {
+func testDisarm(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d, id := a.Driver(nil), a.Servers[0]
-	arm(t, d, id, key)
-	for range 2 { // the second time there is nothing
+	mustArm(t, d, id, key)
+	for range 2 { // nothing is armed the second time
 		must(t, d.DisarmRescue(t.Context(), id, key))
-		if armed(t, d, id) {
+		if isArmed(t, d, id) {
 			t.Error("it is armed still")
 		}
 	}
 	wantKind(t, d.DisarmRescue(t.Context(), "99999999", key), fleet.NotFound)
 }
 
-func armBusy(t *testing.T, p Provider) {
+func testArmRetriesWhileBusy(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d := a.Driver(nil)
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
 	a.Fail(Busy, 2)
-	arm(t, d, a.Servers[0], key)
+	mustArm(t, d, a.Servers[0], key)
 }
 
-func armBusyForever(t *testing.T, p Provider) {
+func testArmGivesUp(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d := a.Driver(nil)
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
@@ -318,7 +320,7 @@ func armBusyForever(t *testing.T, p Provider) {
 	wantKind(t, err, fleet.Conflict, fleet.Unavailable)
 }
 
-func eachReset(t *testing.T, p Provider) {
+func testEachReset(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d, id := a.Driver(nil), a.Servers[0]
 	offered, err := d.AvailableResets(t.Context(), id)
@@ -328,13 +330,13 @@ func eachReset(t *testing.T, p Provider) {
 		t.Fatalf("offered are %v", offered)
 	}
 	for _, kind := range offered {
-		if kind == provider.SoftReset { // what runs here may ignore it: the order must be taken
+		if kind == provider.SoftReset { // the system may ignore it, so only check that it is accepted
 			must(t, d.Reset(t.Context(), id, kind))
 			continue
 		}
-		arm(t, d, id, key)
+		mustArm(t, d, id, key)
 		must(t, d.Reset(t.Context(), id, kind))
-		awaitRescue(t, a, id, key)
+		waitForRescue(t, a, id, key)
 	}
 	wantKind(t, d.Reset(t.Context(), id, "no such reset"), fleet.Invalid, fleet.Conflict)
 	wantKind(t, d.Reset(t.Context(), "99999999", offered[0]), fleet.NotFound)
@@ -342,7 +344,7 @@ func eachReset(t *testing.T, p Provider) {
 	wantKind(t, err, fleet.NotFound)
 }
 
-func resetOff(t *testing.T, p Provider) {
+func testResetWhileOff(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d, id := a.Driver(nil), a.Servers[0]
 	a.PowerOff(id)
@@ -359,10 +361,10 @@ func resetOff(t *testing.T, p Provider) {
 	})
 }
 
-func switchedOff(t *testing.T, p Provider) {
+func testPowerOff(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d, id := a.Driver(nil), a.Servers[0]
-	for range 2 { // one that is off stays so
+	for range 2 { // a server that is off stays off
 		must(t, d.Reset(t.Context(), id, provider.PowerOff))
 		eventually(t, "no power", func() bool {
 			power, err := d.Power(t.Context(), id)
@@ -372,7 +374,7 @@ func switchedOff(t *testing.T, p Provider) {
 	}
 }
 
-func hostKeys(t *testing.T, p Provider) {
+func testHostKeys(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d, id := a.Driver(nil), a.Servers[0]
 	if !p.HostKeys {
@@ -390,10 +392,10 @@ func hostKeys(t *testing.T, p Provider) {
 	}
 	start := time.Now()
 	none("never rescued", start)
-	arm(t, d, id, key)
+	mustArm(t, d, id, key)
 	none("armed only", start)
 	must(t, d.Reset(t.Context(), id, provider.HardReset))
-	awaitRescue(t, a, id, key)
+	waitForRescue(t, a, id, key)
 	keys, err := d.RescueHostKeys(t.Context(), id, start)
 	must(t, err)
 	if want := a.Rescue(id).HostKeys; len(keys) == 0 || !slices.Equal(slices.Sorted(slices.Values(keys)), slices.Sorted(slices.Values(want))) {
@@ -401,11 +403,11 @@ func hostKeys(t *testing.T, p Provider) {
 	}
 
 	none("keys of an earlier boot", time.Now().Add(time.Minute))
-	arm(t, d, id, key)
+	mustArm(t, d, id, key)
 	none("armed again", start)
 }
 
-func ended(t *testing.T, p Provider) {
+func testCancelledContext(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d := a.Driver(nil)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -423,8 +425,8 @@ func ended(t *testing.T, p Provider) {
 	}
 }
 
-// awaitRescue waits until the rescue system runs and lets this key in, and only it.
-func awaitRescue(t *testing.T, a Account, id string, key ssh.PublicKey) {
+// waitForRescue waits until the rescue system runs, and checks that it admits only key.
+func waitForRescue(t *testing.T, a Account, id string, key ssh.PublicKey) {
 	t.Helper()
 	eventually(t, "the rescue system", func() bool { return a.Rescue(id).Running })
 	keys := a.Rescue(id).Keys
@@ -433,15 +435,15 @@ func awaitRescue(t *testing.T, a Account, id string, key ssh.PublicKey) {
 	}
 }
 
-// arm arms the rescue system, and gives what it replaced.
-func arm(t *testing.T, d provider.Driver, id string, key ssh.PublicKey) string {
+// mustArm arms the rescue system and returns what it replaced.
+func mustArm(t *testing.T, d provider.Driver, id string, key ssh.PublicKey) string {
 	t.Helper()
 	replaced, err := d.ArmRescue(t.Context(), id, key)
 	must(t, err)
 	return replaced
 }
 
-func armed(t *testing.T, d provider.Driver, id string) bool {
+func isArmed(t *testing.T, d provider.Driver, id string) bool {
 	t.Helper()
 	yes, err := d.RescueArmed(t.Context(), id)
 	must(t, err)

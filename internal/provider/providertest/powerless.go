@@ -10,9 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Powerless proves the contract of a driver whose servers only a person can start: id is a server's, and what is in
-// strangers is no id at all.
-func Powerless(t *testing.T, d provider.Driver, id string, strangers ...string) {
+// TestDriverWithoutPowerControl tests the contract of a driver whose servers only a person can start. id must be a valid server ID.
+func TestDriverWithoutPowerControl(t *testing.T, d provider.Driver, id string, invalidIDs ...string) {
 	for _, c := range []struct {
 		promise string
 		test    func(*testing.T)
@@ -32,7 +31,7 @@ func Powerless(t *testing.T, d provider.Driver, id string, strangers ...string) 
 				t.Errorf("power is %s", power)
 			}
 		}},
-		{"nothing can be ordered", func(t *testing.T) { orderNothing(t, d, id) }},
+		{"nothing can be ordered", func(t *testing.T) { testNothingCanBeOrdered(t, d, id) }},
 		{"no host keys are published", func(t *testing.T) {
 			if _, err := d.RescueHostKeys(t.Context(), id, time.Now()); !errors.Is(err, provider.ErrNoHostKeys) {
 				t.Errorf("got %v", err)
@@ -45,12 +44,12 @@ func Powerless(t *testing.T, d provider.Driver, id string, strangers ...string) 
 			wantKind(t, err, fleet.Invalid)
 		}},
 		{"what is no server is said so", func(t *testing.T) {
-			for _, stranger := range strangers {
-				_, err := d.Server(t.Context(), stranger)
+			for _, invalidID := range invalidIDs {
+				_, err := d.Server(t.Context(), invalidID)
 				wantKind(t, err, fleet.Invalid)
-				wantKind(t, d.Reset(t.Context(), stranger, provider.HardReset), fleet.Invalid)
-				wantKind(t, d.Rename(t.Context(), stranger, "x"), fleet.Invalid)
-				_, err = d.AvailableResets(t.Context(), stranger)
+				wantKind(t, d.Reset(t.Context(), invalidID, provider.HardReset), fleet.Invalid)
+				wantKind(t, d.Rename(t.Context(), invalidID, "x"), fleet.Invalid)
+				_, err = d.AvailableResets(t.Context(), invalidID)
 				wantKind(t, err, fleet.Invalid)
 			}
 		}},
@@ -69,7 +68,7 @@ func Powerless(t *testing.T, d provider.Driver, id string, strangers ...string) 
 	}
 }
 
-func orderNothing(t *testing.T, d provider.Driver, id string) {
+func testNothingCanBeOrdered(t *testing.T, d provider.Driver, id string) {
 	resets, err := d.AvailableResets(t.Context(), id)
 	must(t, err)
 	if len(resets) != 0 {

@@ -23,7 +23,7 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	providertest.Driver(t, providertest.Provider{HostKeys: true, Open: func(t *testing.T, n int) providertest.Account {
+	providertest.TestDriver(t, providertest.Provider{HostKeys: true, Open: func(t *testing.T, n int) providertest.Account {
 		return open(t, n, hetzner.RobotOptions{}).account()
 	}})
 }
@@ -137,14 +137,14 @@ func (s *sim) account() providertest.Account {
 		},
 		Fail:     s.fail,
 		Requests: func() int { return int(s.requests.Load()) },
-		Keys: func() int {
+		KeyCount: func() int {
 			keys, err := list[keyAnswer](s.t.Context(), NewClient(s.options()), "/key", "NOT_FOUND")
 			if err != nil {
 				s.t.Fatal(err)
 			}
 			return len(keys)
 		},
-		TakeName: func(name string, key ssh.PublicKey) {
+		AddKey: func(name string, key ssh.PublicKey) {
 			data := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 			if err := NewClient(s.options()).CreateKey(s.t.Context(), name, data); err != nil {
 				s.t.Fatal(err)
@@ -165,12 +165,12 @@ func (s *sim) account() providertest.Account {
 
 func (s *sim) fail(f providertest.Fault, times int) {
 	s.robot.Inject(map[providertest.Fault]hetzner.Fault{
-		providertest.Outage:       {Times: times, Status: 503},
-		providertest.Broken:       {Times: times, Status: 500, Code: "INTERNAL_ERROR", Message: "Internal error"},
-		providertest.Malformed:    {Times: times, Body: hetzner.Malformed},
-		providertest.Truncated:    {Times: times, Body: hetzner.Truncated},
-		providertest.Dropped:      {Times: times, Body: hetzner.Dropped},
-		providertest.SecondAnswer: {Times: times, Path: "/vswitch", Status: 503},
+		providertest.Outage:         {Times: times, Status: 503},
+		providertest.Broken:         {Times: times, Status: 500, Code: "INTERNAL_ERROR", Message: "Internal error"},
+		providertest.Malformed:      {Times: times, Body: hetzner.Malformed},
+		providertest.Truncated:      {Times: times, Body: hetzner.Truncated},
+		providertest.Dropped:        {Times: times, Body: hetzner.Dropped},
+		providertest.SecondListCall: {Times: times, Path: "/vswitch", Status: 503},
 		providertest.Busy: {
 			Times: times, Method: "POST", Path: "/boot/*/rescue", Status: 500,
 			Code: "BOOT_ACTIVATION_FAILED", Message: "Activation failed due to an internal error",
