@@ -125,7 +125,7 @@ func (a *App) openDatabase(ctx context.Context) error {
 // buildComponents creates the components in dependency order.
 func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	client := &http.Client{Timeout: 60 * time.Second, Transport: newTransport(o.Dial)}
-	d := &driverCache{store: a.Store, settings: a.Settings, http: client, pace: a.Settings.Pace, logins: &robot.Logins{}, byAccount: map[string]cachedDriver{}}
+	d := &driverCache{store: a.Store, settings: a.Settings, http: client, pace: a.Settings.Pace, logins: &robot.LoginTracker{}, byAccount: map[string]cachedDriver{}}
 	factory, err := imagefactory.New(a.Settings.FactoryURL, client)
 	if err != nil {
 		return err

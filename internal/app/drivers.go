@@ -20,7 +20,7 @@ type driverCache struct {
 	settings Settings
 	http     *http.Client
 	pace     float64
-	logins   *robot.Logins
+	logins   *robot.LoginTracker
 
 	mu        sync.Mutex
 	byAccount map[string]cachedDriver
@@ -99,7 +99,7 @@ func (d *driverCache) newDriver(a fleet.Account, b provider.Budget) (provider.Dr
 	case fleet.HetznerCloud:
 		return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: d.settings.CloudURL, HTTP: d.http, Budget: b, PollInterval: pause}), nil
 	case fleet.HetznerRobot:
-		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: d.settings.RobotURL, HTTP: d.http, Budget: b, Logins: d.logins, Members: true, RetryEvery: 2 * pause}), nil
+		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: d.settings.RobotURL, HTTP: d.http, Budget: b, Logins: d.logins, ListVSwitchMembers: true, RetryInterval: 2 * pause}), nil
 	case fleet.Manual:
 		return manual.Driver{}, nil
 	}

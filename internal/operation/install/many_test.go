@@ -20,7 +20,7 @@ import (
 func newRealTimeLab(t *testing.T) *operationtest.Lab {
 	t.Helper()
 	l := operationtest.NewWith(t, 1, rescuehost.Options{}).WithExactPolling()
-	l.Budget, l.Logins = &provider.MemoryBudget{}, &robot.Logins{}
+	l.Budget, l.Logins = &provider.MemoryBudget{}, &robot.LoginTracker{}
 	return l
 }
 

@@ -35,7 +35,7 @@ func (d lowBudgetDrivers) Driver(ctx context.Context, accountID string) (provide
 		return d.New(a)
 	}
 	return lowBudgetDriver{robot.New(robot.Options{
-		User: a.User, Password: a.Password, BaseURL: d.Sim.RobotURL(), HTTP: d.HTTP, Members: true, RetryEvery: d.WorldSecond(),
+		User: a.User, Password: a.Password, BaseURL: d.Sim.RobotURL(), HTTP: d.HTTP, ListVSwitchMembers: true, RetryInterval: d.WorldSecond(),
 		Budget: accountBudget{d, accountID},
 	}), d.limit}, nil
 }

@@ -76,7 +76,7 @@ type Lab struct {
 	Speed        float64
 	ClockOffset  atomic.Int64                          // nanoseconds by which the manager's clock is ahead
 	Budget       provider.Budget                       // shared by all accounts; nil gives each driver its own
-	Logins       *robot.Logins                         // shared by all accounts; nil gives each driver its own
+	Logins       *robot.LoginTracker                   // shared by all accounts; nil gives each driver its own
 	Unreachable  atomic.Value                          // an IP address that the manager cannot dial, although the machine is up
 	FailDial     atomic.Value                          // a func(addr string) bool that makes single dials fail
 	WrapDriver   func(provider.Driver) provider.Driver // may be nil
@@ -214,7 +214,7 @@ func (l *Lab) New(a fleet.Account) (provider.Driver, error) {
 		return manual.Driver{}, nil
 	}
 	if a.Provider == fleet.HetznerRobot {
-		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: l.Sim.RobotURL(), HTTP: l.HTTP, Budget: l.Budget, Logins: l.Logins, Members: true, RetryEvery: 2 * l.WorldSecond()}), nil
+		return robot.New(robot.Options{User: a.User, Password: a.Password, BaseURL: l.Sim.RobotURL(), HTTP: l.HTTP, Budget: l.Budget, Logins: l.Logins, ListVSwitchMembers: true, RetryInterval: 2 * l.WorldSecond()}), nil
 	}
 	return hcloud.New(hcloud.Options{Token: a.Token, BaseURL: l.Sim.CloudURL(), HTTP: l.HTTP, Budget: l.Budget, PollInterval: l.WorldSecond()}), nil
 }

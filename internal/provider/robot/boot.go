@@ -8,8 +8,8 @@ import (
 	_ "time/tzdata" // Robot's times are of Europe/Berlin, which a small container does not know
 )
 
-// Rescue is a rescue boot: what could be (inactive), what is armed (active), or what was (GET …/last). Robot
-// sends os and arch as lists of what is on offer while inactive and as scalars while active.
+// Rescue is a rescue boot configuration: on offer (inactive), armed (active), or past (GET …/last). Robot sends os and arch as
+// lists of options while it is inactive, and as scalars while it is active.
 type Rescue struct {
 	Active bool `json:"active"`
 	OS     any  `json:"os"`
@@ -19,11 +19,11 @@ type Rescue struct {
 			Fingerprint string `json:"fingerprint"`
 		} `json:"key"`
 	} `json:"authorized_key"`
-	HostKeys []HostKey `json:"host_key"` // empty until the rescue system has booted, and then only in …/last
+	HostKeys []HostKey `json:"host_key"` // only in …/last, once the rescue system has booted
 	BootTime *string   `json:"boot_time"`
 }
 
-// HostKey of a rescue system: the SHA-256 of the key, unpadded base64, without a prefix.
+// HostKey is an SSH host key of a rescue system. Its fingerprint is SHA-256 in unpadded base64, without a prefix.
 type HostKey struct {
 	Key struct {
 		Fingerprint string `json:"fingerprint"`
@@ -31,59 +31,59 @@ type HostKey struct {
 	} `json:"key"`
 }
 
-// Booted is when this rescue system booted, zero if it has not. Robot gives the wall clock of Berlin without an
-// offset, so one hour a year is ambiguous: then it is the later one that is not after now.
-func (r Rescue) Booted(now time.Time) (time.Time, error) {
+// BootedAt returns when this rescue system booted, or zero if it has not. Robot sends Berlin time without an offset, so one hour
+// a year is ambiguous; the result is then the later time that is not after now.
+func (r Rescue) BootedAt(now time.Time) (time.Time, error) {
 	if r.BootTime == nil || *r.BootTime == "" {
 		return time.Time{}, nil
 	}
-	return berlin(*r.BootTime, now)
+	return parseBerlinTime(*r.BootTime, now)
 }
 
-type rescueAnswer struct {
+type rescueResponse struct {
 	Rescue Rescue `json:"rescue"`
 }
 
-// Rescue reads what is armed.
+// Rescue fetches the server's current rescue configuration.
 func (c *Client) Rescue(ctx context.Context, number int64) (Rescue, error) {
-	return c.rescue(ctx, at("/boot", number, "rescue"))
+	return c.getRescue(ctx, resourcePath("/boot", number, "rescue"))
 }
 
-// LastRescue reads the last activation: after its boot, this is where the host keys are.
+// LastRescue fetches the last activation, which has the host keys once it has booted.
 func (c *Client) LastRescue(ctx context.Context, number int64) (Rescue, error) {
-	return c.rescue(ctx, at("/boot", number, "rescue", "last"))
+	return c.getRescue(ctx, resourcePath("/boot", number, "rescue", "last"))
 }
 
-func (c *Client) rescue(ctx context.Context, path string) (Rescue, error) {
-	var a rescueAnswer
+func (c *Client) getRescue(ctx context.Context, path string) (Rescue, error) {
+	var a rescueResponse
 	err := c.get(ctx, path, &a)
 	return a.Rescue, err
 }
 
-// ActivateRescue arms the next boot, for 60 minutes. Keys are MD5 fingerprints of keys the account has.
+// ActivateRescue arms the next boot, for 60 minutes. keys are the MD5 fingerprints of keys that the account has.
 func (c *Client) ActivateRescue(ctx context.Context, number int64, keys ...string) error {
 	form := url.Values{"os": {"linux"}, "authorized_key[]": keys}
-	return c.post(ctx, at("/boot", number, "rescue"), form, &rescueAnswer{})
+	return c.post(ctx, resourcePath("/boot", number, "rescue"), form, &rescueResponse{})
 }
 
 // Deactivate disarms a boot configuration: rescue, linux, vnc, windows, plesk or cpanel.
 func (c *Client) Deactivate(ctx context.Context, number int64, configuration string) error {
-	return c.delete(ctx, at("/boot", number, configuration), nil)
+	return c.delete(ctx, resourcePath("/boot", number, configuration), nil)
 }
 
-// ActiveBoot names the boot configuration that is armed, "" if none is. At most one can be.
+// ActiveBoot returns the name of the armed boot configuration, or "". At most one can be armed.
 func (c *Client) ActiveBoot(ctx context.Context, number int64) (string, error) {
 	var a struct {
 		Boot map[string]json.RawMessage `json:"boot"`
 	}
-	if err := c.get(ctx, at("/boot", number), &a); err != nil {
+	if err := c.get(ctx, resourcePath("/boot", number), &a); err != nil {
 		return "", err
 	}
 	for name, raw := range a.Boot {
 		var state struct {
 			Active bool `json:"active"`
 		}
-		// A configuration that the server lacks is null or another shape: it is not active.
+		// A configuration that the server lacks is null or has another shape. It counts as inactive.
 		if json.Unmarshal(raw, &state) == nil && state.Active {
 			return name, nil
 		}
@@ -91,8 +91,7 @@ func (c *Client) ActiveBoot(ctx context.Context, number int64) (string, error) {
 	return "", nil
 }
 
-// berlin reads one of Robot's times.
-func berlin(text string, now time.Time) (time.Time, error) {
+func parseBerlinTime(text string, now time.Time) (time.Time, error) {
 	zone, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
 		return time.Time{}, err

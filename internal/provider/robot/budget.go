@@ -8,9 +8,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// budgetOf tells which group of endpoints Robot counts a call in, and what it allows an hour. Where the
-// documentation leaves open whether reading and changing share one counter, they do here.
-func budgetOf(method, path string) (string, provider.Limit) {
+// rateLimitFor returns the group that Robot counts a call in, and its hourly limit. Where the documentation does not say whether
+// reads and writes share a counter, we assume that they do.
+func rateLimitFor(method, path string) (string, provider.Limit) {
 	resource := resourceOf(path)
 	group, calls := "/"+resource, 500
 	switch read := method == http.MethodGet; {
@@ -30,12 +30,12 @@ func budgetOf(method, path string) (string, provider.Limit) {
 	return "robot " + group, provider.Limit{Calls: calls, Window: time.Hour}
 }
 
-// takeMemberCall limits listings to about half of the 500 calls of /vswitch. Moves need the others.
+// takeMemberCall limits listings to about half of the 500 calls of /vswitch. Moves need the rest.
 func (d *Driver) takeMemberCall(ctx context.Context) error {
 	return provider.TakeOne(ctx, d.api.budget, "robot /vswitch in listings", provider.Limit{Calls: 240, Window: time.Hour, Refill: true})
 }
 
-// takeServerCall limits calls about single servers to 180 of the 200 calls of /server. Listings need the others.
+// takeServerCall limits calls about single servers to 180 of the 200 calls of /server. Listings need the rest.
 func (d *Driver) takeServerCall(ctx context.Context) error {
 	return provider.TakeOne(ctx, d.api.budget, "robot /server/NUMBER", provider.Limit{Calls: 180, Window: time.Hour})
 }

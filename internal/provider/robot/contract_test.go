@@ -24,11 +24,11 @@ import (
 
 func TestContract(t *testing.T) {
 	providertest.TestDriver(t, providertest.Provider{HostKeys: true, Open: func(t *testing.T, n int) providertest.Account {
-		return open(t, n, hetzner.RobotOptions{}).account()
+		return newSim(t, n, hetzner.RobotOptions{}).account()
 	}})
 }
 
-// sim is a Robot account in a pretend data centre where a boot takes 40 ms.
+// sim is a Robot account in a simulated data centre where a boot takes 40 ms.
 type sim struct {
 	t        *testing.T
 	world    *world.World
@@ -38,7 +38,7 @@ type sim struct {
 	requests atomic.Int64
 }
 
-// powerLag is how late Robot tells of the power, in the world.
+// powerLag is how late Robot reports a power change, in simulated time.
 const powerLag = 2 * time.Second
 
 const (
@@ -47,22 +47,22 @@ const (
 	address  = "http://robot.sim:80"
 )
 
-func open(t *testing.T, n int, o hetzner.RobotOptions) *sim {
+func newSim(t *testing.T, n int, o hetzner.RobotOptions) *sim {
 	t.Helper()
 	w := world.New(world.Options{Speed: 100})
 	t.Cleanup(w.Close)
-	w.BootDisk = func(*world.Machine) world.System { return idle{} }
-	w.BootRescue = func(_ *world.Machine, r world.Rescue) world.System { return idle{&r} }
+	w.BootDisk = func(*world.Machine) world.System { return idleSystem{} }
+	w.BootRescue = func(_ *world.Machine, r world.Rescue) world.System { return idleSystem{&r} }
 	s := &sim{t: t, world: w}
 	for i := range n {
-		s.machines = append(s.machines, w.AddMachine(spec(i)))
+		s.machines = append(s.machines, w.AddMachine(machineSpec(i)))
 	}
 
 	for _, m := range s.machines {
 		m.PowerOn()
 	}
 
-	// A machine that is still starting would take a rescue activation with it.
+	// A machine that is still starting would use up a rescue activation.
 	err := wait.Until(t.Context(), "the machines to run", time.Millisecond, func(context.Context) (bool, error) {
 		return !slices.ContainsFunc(s.machines, func(m *world.Machine) bool { return m.System() == nil }), nil
 	})
@@ -80,11 +80,11 @@ func open(t *testing.T, n int, o hetzner.RobotOptions) *sim {
 	srv := &http.Server{Handler: s.robot}
 	w.Go(func(context.Context) { srv.Serve(l) })
 	t.Cleanup(func() { srv.Close() })
-	s.http = &http.Client{Transport: counter{&s.requests, &http.Transport{DialContext: w.Net.DialContext}}}
+	s.http = &http.Client{Transport: countingTransport{&s.requests, &http.Transport{DialContext: w.Net.DialContext}}}
 	return s
 }
 
-func spec(i int) world.Spec {
+func machineSpec(i int) world.Spec {
 	s := world.Spec{
 		Kind: world.Dedicated, Number: int64(321 + i), Name: "node-" + strconv.Itoa(i+1), Product: "AX41-NVMe",
 		Location: "FSN1-DC8", Project: user, OldSystem: true, BootTime: 4 * time.Second,
@@ -100,27 +100,26 @@ func spec(i int) world.Spec {
 	return s
 }
 
-// idle is a system that does nothing, in rescue or not.
-type idle struct{ rescue *world.Rescue }
+// idleSystem is an installed or rescue system that does nothing.
+type idleSystem struct{ rescue *world.Rescue }
 
-func (idle) Run(ctx context.Context) world.Halt {
+func (idleSystem) Run(ctx context.Context) world.Halt {
 	<-ctx.Done()
 	return world.PowerOff
 }
 
-// counter counts the calls that are made.
-type counter struct {
+type countingTransport struct {
 	n    *atomic.Int64
 	next http.RoundTripper
 }
 
-func (c counter) RoundTrip(r *http.Request) (*http.Response, error) {
+func (c countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	c.n.Add(1)
 	return c.next.RoundTrip(r)
 }
 
 func (s *sim) options() Options {
-	return Options{User: user, Password: password, BaseURL: address, HTTP: s.http, RetryEvery: 10 * time.Millisecond}
+	return Options{User: user, Password: password, BaseURL: address, HTTP: s.http, RetryInterval: 10 * time.Millisecond}
 }
 
 func (s *sim) account() providertest.Account {
@@ -138,7 +137,7 @@ func (s *sim) account() providertest.Account {
 		Fail:     s.fail,
 		Requests: func() int { return int(s.requests.Load()) },
 		KeyCount: func() int {
-			keys, err := list[keyAnswer](s.t.Context(), NewClient(s.options()), "/key", "NOT_FOUND")
+			keys, err := getList[keyResponse](s.t.Context(), NewClient(s.options()), "/key", "NOT_FOUND")
 			if err != nil {
 				s.t.Fatal(err)
 			}
@@ -154,7 +153,7 @@ func (s *sim) account() providertest.Account {
 			s.machine(id).PowerCut()
 			time.Sleep(s.world.Real(2 * powerLag))
 		},
-		Rescue: func(id string) providertest.Rescue { return running(s.machine(id)) },
+		Rescue: func(id string) providertest.Rescue { return rescueStatus(s.machine(id)) },
 	}
 	for _, m := range s.machines {
 		a.Servers = append(a.Servers, strconv.FormatInt(m.Number, 10))
@@ -190,9 +189,8 @@ func (s *sim) machine(id string) *world.Machine {
 	return nil
 }
 
-// running tells of the rescue system on a machine.
-func running(m *world.Machine) providertest.Rescue {
-	system, _ := m.System().(idle)
+func rescueStatus(m *world.Machine) providertest.Rescue {
+	system, _ := m.System().(idleSystem)
 	if system.rescue == nil {
 		return providertest.Rescue{}
 	}

@@ -8,19 +8,19 @@ import (
 
 var _ provider.CostEstimator = (*Driver)(nil)
 
-// RescueCosts implements provider.Costly: 50 resets an hour are what installs wait for.
+// RescueCosts implements provider.CostEstimator. Installs are limited by the 50 resets an hour.
 func (d *Driver) RescueCosts() []provider.RescueCost {
 	cost := func(method, path string) provider.RescueCost {
-		group, limit := budgetOf(method, path)
+		group, limit := rateLimitFor(method, path)
 		return provider.RescueCost{Group: group, Limit: limit}
 	}
 	reset := cost(http.MethodPost, "/reset/1")
 	reset.Restart, reset.Scarce = 1, true
-	look := cost(http.MethodGet, "/reset/1")
-	look.Restart = 2
+	resetOptions := cost(http.MethodGet, "/reset/1")
+	resetOptions.Restart = 2
 	boot := cost(http.MethodGet, "/boot/1/rescue")
 	boot.Arm, boot.Reach = 2, 1
 	key := cost(http.MethodGet, "/key")
 	key.Arm = 1
-	return []provider.RescueCost{reset, look, boot, key}
+	return []provider.RescueCost{reset, resetOptions, boot, key}
 }

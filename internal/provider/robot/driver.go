@@ -12,24 +12,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Driver is a Robot account as a provider.Driver.
+// Driver is the provider.Driver for one Robot account.
 type Driver struct {
-	api     *Client
-	members bool
-	turns   memberTurns
+	api         *Client
+	listMembers bool
+	memberReads memberReadTimes
 }
 
 var _ provider.Driver = (*Driver)(nil)
 
-// New makes a driver; it does not connect.
+// New returns a driver without connecting.
 func New(o Options) *Driver {
-	return &Driver{api: NewClient(o), members: o.Members}
+	return &Driver{api: NewClient(o), listMembers: o.ListVSwitchMembers}
 }
 
 // Check implements provider.Driver.
 func (d *Driver) Check(ctx context.Context) error { return d.api.Check(ctx) }
 
-// List implements provider.Driver. Without the right to vSwitches, or without calls for them, it lists none and says so.
+// List implements provider.Driver. Without permission or budget for vSwitches, it lists none and sets VSwitchesUnknown.
 func (d *Driver) List(ctx context.Context) (provider.Listing, error) {
 	servers, err := d.api.Servers(ctx)
 	if err != nil {
@@ -37,7 +37,7 @@ func (d *Driver) List(ctx context.Context) (provider.Listing, error) {
 	}
 	l := provider.Listing{Servers: make([]provider.Server, len(servers))}
 	for i, s := range servers {
-		l.Servers[i] = s.server()
+		l.Servers[i] = s.toProvider()
 	}
 
 	if err := d.addVSwitches(ctx, &l); err != nil {
@@ -46,8 +46,7 @@ func (d *Driver) List(ctx context.Context) (provider.Listing, error) {
 	return l, nil
 }
 
-// server translates what a listing says.
-func (s Server) server() provider.Server {
+func (s Server) toProvider() provider.Server {
 	p := provider.Server{
 		ProviderID: strconv.FormatInt(s.Number, 10), Name: s.Name, Product: s.Product, Location: s.DC,
 		Architecture: fleet.AMD64, Status: s.Status, Power: fleet.PowerUnknown,
@@ -60,13 +59,13 @@ func (s Server) server() provider.Server {
 		p.IPv4 = *s.IPv4
 	}
 	if s.IPv6Net != nil && *s.IPv6Net != "" {
-		p.IPv6Net = fmt.Sprintf("%s/%d", *s.IPv6Net, s.mask(*s.IPv6Net))
+		p.IPv6Net = fmt.Sprintf("%s/%d", *s.IPv6Net, s.prefixLength(*s.IPv6Net))
 	}
 	return p
 }
 
-// mask is the prefix length of one of the server's networks; Robot hands out /64.
-func (s Server) mask(network string) int {
+// prefixLength returns the prefix length of one of the server's networks. It defaults to 64, which Robot hands out.
+func (s Server) prefixLength(network string) int {
 	for _, n := range s.Subnets {
 		if n.IP == network {
 			return int(n.Mask)
@@ -75,9 +74,9 @@ func (s Server) mask(network string) int {
 	return 64
 }
 
-// Server implements provider.Driver. Power and rescue are calls of their own, with larger budgets.
+// Server implements provider.Driver. Power and rescue state take separate calls, which have larger budgets.
 func (d *Driver) Server(ctx context.Context, id string) (provider.Server, error) {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return provider.Server{}, err
 	}
@@ -88,7 +87,7 @@ func (d *Driver) Server(ctx context.Context, id string) (provider.Server, error)
 	if err != nil {
 		return provider.Server{}, fmt.Errorf("read server %s: %w", id, err)
 	}
-	p := s.server()
+	p := s.toProvider()
 	if s.Reset {
 		if p.Power, err = d.Power(ctx, id); err != nil {
 			return provider.Server{}, err
@@ -106,36 +105,35 @@ func (d *Driver) Server(ctx context.Context, id string) (provider.Server, error)
 
 // Rename implements provider.Driver.
 func (d *Driver) Rename(ctx context.Context, id, name string) error {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return err
 	}
 	if err = d.takeServerCall(ctx); err == nil {
 		err = d.api.Rename(ctx, n, name)
 	}
-	return during(err, "rename server %s to %q", id, name)
+	return wrapf(err, "rename server %s to %q", id, name)
 }
 
 // EnsureKey implements provider.Driver.
 func (d *Driver) EnsureKey(ctx context.Context, name string, key ssh.PublicKey) error {
 	have, err := d.api.HasKey(ctx, ssh.FingerprintLegacyMD5(key))
 	if err != nil || have {
-		return during(err, "look for our SSH key")
+		return wrapf(err, "look for our SSH key")
 	}
 	data := strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 	err = d.api.CreateKey(ctx, name, data)
 	if !hasCode(err, "KEY_ALREADY_EXISTS") {
-		return during(err, "upload our SSH key")
+		return wrapf(err, "upload our SSH key")
 	}
-	// Either somebody uploaded the same key in between, or the name is another key's.
+	// Either the same key was uploaded concurrently, or another key has the name.
 	if have, err := d.api.HasKey(ctx, ssh.FingerprintLegacyMD5(key)); err != nil || have {
-		return during(err, "look for our SSH key")
+		return wrapf(err, "look for our SSH key")
 	}
-	return during(d.api.CreateKey(ctx, provider.FallbackKeyName(name, key), data), "upload our SSH key")
+	return wrapf(d.api.CreateKey(ctx, provider.FallbackKeyName(name, key), data), "upload our SSH key")
 }
 
-// number reads a server number. Anything else is no server of Robot's.
-func number(id string) (int64, error) {
+func parseServerNumber(id string) (int64, error) {
 	n, err := strconv.ParseInt(id, 10, 64)
 	if err != nil || n <= 0 {
 		return 0, fleet.Errorf(fleet.Invalid, "%q is not a Robot server number", id)
@@ -143,8 +141,8 @@ func number(id string) (int64, error) {
 	return n, nil
 }
 
-// during says what was being done, to whom; nil stays nil.
-func during(err error, format string, args ...any) error {
+// wrapf prefixes err with the attempted action. It returns nil for nil.
+func wrapf(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
 	}

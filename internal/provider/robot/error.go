@@ -14,20 +14,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// APIError is what Robot answers instead of a result. Code decides, never the status: the two were seen to differ
-// between versions of the documentation.
+// APIError is an error response from Robot. Decide by Code, never by Status: statuses have differed between versions of the documentation.
 type APIError struct {
 	Status  int
-	Code    string // SERVER_NOT_FOUND; "" if the answer was not Robot's
+	Code    string // SERVER_NOT_FOUND; "" if the response was not Robot's
 	Message string
 	Missing []string // with INVALID_INPUT: parameters
 	Invalid []string
 	Path    string
-	// Interval is the length of the window of a used up limit, in seconds, 0 if not said.
+	// Interval is the window of an exceeded rate limit, in seconds, or 0 if not given.
 	Interval int
 }
 
-// Error is Robot's own words.
 func (e *APIError) Error() string {
 	if e.Code == "" {
 		return strings.TrimSpace(fmt.Sprintf("%d %s", e.Status, http.StatusText(e.Status)))
@@ -45,43 +43,43 @@ func (e *APIError) Error() string {
 	return text
 }
 
-// hasCode says whether err is Robot's answer with one of the codes.
+// hasCode reports whether err is an APIError with one of the codes.
 func hasCode(err error, codes ...string) bool {
 	e, ok := errors.AsType[*APIError](err)
 	return ok && slices.Contains(codes, e.Code)
 }
 
-// words is a list of names that Robot may also send as null, a single string or something else.
-type words []string
+// lenientStrings is a list that Robot may also send as null, a single string or something else.
+type lenientStrings []string
 
-func (w *words) UnmarshalJSON(data []byte) error {
+func (s *lenientStrings) UnmarshalJSON(data []byte) error {
 	var one string
 	if json.Unmarshal(data, &one) == nil && one != "" {
-		*w = words{one}
+		*s = lenientStrings{one}
 		return nil
 	}
 	var many []any
 	if json.Unmarshal(data, &many) == nil {
 		for _, v := range many {
-			*w = append(*w, fmt.Sprint(v))
+			*s = append(*s, fmt.Sprint(v))
 		}
 	}
 	return nil
 }
 
-// refusal finds the error in an answer, nil if there is none. An error object counts whatever the status.
-func refusal(r request, a answer) error {
+// responseError returns the error in a response, or nil. An error object counts regardless of the status.
+func responseError(r request, a response) error {
 	var body struct {
 		Error struct {
-			Code     string `json:"code"`
-			Message  string `json:"message"`
-			Missing  words  `json:"missing"`
-			Invalid  words  `json:"invalid"`
-			Interval int    `json:"interval"`
+			Code     string         `json:"code"`
+			Message  string         `json:"message"`
+			Missing  lenientStrings `json:"missing"`
+			Invalid  lenientStrings `json:"invalid"`
+			Interval int            `json:"interval"`
 		} `json:"error"`
 	}
-	said := json.Unmarshal(a.body, &body) == nil && body.Error.Code != ""
-	if a.ok() && !said {
+	hasErrorObject := json.Unmarshal(a.body, &body) == nil && body.Error.Code != ""
+	if a.ok() && !hasErrorObject {
 		return nil
 	}
 
@@ -89,25 +87,25 @@ func refusal(r request, a answer) error {
 		Status: a.status, Code: body.Error.Code, Message: body.Error.Message, Path: r.path,
 		Missing: body.Error.Missing, Invalid: body.Error.Invalid, Interval: body.Error.Interval,
 	}
-	if !said {
-		return wordless(r, e)
+	if !hasErrorObject {
+		return plainHTTPError(r, e)
 	}
 
-	kind, hint := meaning(e)
+	kind, hint := classifyError(e)
 	if e.Code == "RESET_MANUAL_ACTIVE" {
 		return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: fmt.Errorf("a technician is at work on the server: %w", e)}
 	}
 	return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: e}
 }
 
-// wordless explains an error answer without Robot's error object: the web server or something before it speaks.
-func wordless(r request, e *APIError) error {
+// plainHTTPError explains an error response without Robot's error object. It comes from the web server or a proxy in front of it.
+func plainHTTPError(r request, e *APIError) error {
 	kind, hint := fleet.Unavailable, "Robot seems to be out of order: https://status.hetzner.com"
 	switch e.Status {
 	case http.StatusUnauthorized:
 		kind, hint = fleet.Unauthorized, ""
 	case http.StatusForbidden:
-		return &shutError{until: time.Now().Add(blockFor), err: e}
+		return &blockedError{until: time.Now().Add(blockDuration), err: e}
 	case http.StatusServiceUnavailable:
 		hint = "Robot is in maintenance: https://status.hetzner.com"
 	case http.StatusNotFound, http.StatusMovedPermanently, http.StatusFound:
@@ -116,44 +114,43 @@ func wordless(r request, e *APIError) error {
 	return &fleet.Error{Kind: kind, Text: r.String(), Hint: hint, Err: e}
 }
 
-// shutError says that Robot's web server lets nobody in from this address, whatever the login: it does not know of rights, which
-// Robot itself refuses with its error object. It passes by itself.
-type shutError struct {
+// blockedError means that Robot's web server rejects every request from this address, whatever the login. It is not about
+// permissions, which Robot rejects with its own error object. The block ends by itself.
+type blockedError struct {
 	until time.Time
 	err   error
 }
 
-// Error says what is known.
-func (e *shutError) Error() string {
+func (e *blockedError) Error() string {
 	return "robot blocks this address, after failed logins or too many calls: " + e.err.Error()
 }
 
-// Unwrap makes it an outage.
-func (e *shutError) Unwrap() []error {
+// Unwrap makes fleet.KindOf see an Unavailable error.
+func (e *blockedError) Unwrap() []error {
 	return []error{fleet.Errorf(fleet.Unavailable, "robot blocks this address").
 		WithHint("wait: it continues by itself at %s; `%s` tries now", e.until.Format("15:04:05"), fleet.Command("account check", "")), e.err}
 }
 
-// RetryAt is when the next call is of use.
-func (e *shutError) RetryAt() time.Time { return e.until }
+// RetryAt returns when the block should be over.
+func (e *blockedError) RetryAt() time.Time { return e.until }
 
-// WaitsFor is what passes until then.
-func (e *shutError) WaitsFor() string { return letIn }
+// WaitsFor describes the wait for display.
+func (e *blockedError) WaitsFor() string { return waitForUnblock }
 
-const letIn = "Robot to let this address in again"
+const waitForUnblock = "Robot to let this address in again"
 
-// passing is an error that may be over at a time.
-type passing struct {
+// temporaryError is an error that is worth retrying at a known time.
+type temporaryError struct {
 	error
 	until time.Time
 }
 
-func (p passing) Unwrap() error      { return p.error }
-func (p passing) RetryAt() time.Time { return p.until }
-func (p passing) WaitsFor() string   { return letIn }
+func (e temporaryError) Unwrap() error      { return e.error }
+func (e temporaryError) RetryAt() time.Time { return e.until }
+func (e temporaryError) WaitsFor() string   { return waitForUnblock }
 
-// meaning is the table of codes: what kind of error each is, and what a person does about it.
-func meaning(e *APIError) (fleet.Kind, string) {
+// classifyError maps an API error to a kind and a hint for the user.
+func classifyError(e *APIError) (fleet.Kind, string) {
 	switch e.Code {
 	case "UNAUTHORIZED":
 		return fleet.Unauthorized, ""
@@ -195,8 +192,8 @@ func meaning(e *APIError) (fleet.Kind, string) {
 	return fleet.Invalid, ""
 }
 
-// unreachable explains that no answer came. A change may have happened all the same.
-func unreachable(ctx context.Context, r request, err error) error {
+// transportError explains that no response arrived. A write may have taken effect anyway.
+func transportError(ctx context.Context, r request, err error) error {
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
@@ -209,17 +206,16 @@ func unreachable(ctx context.Context, r request, err error) error {
 	}
 }
 
-// garbled explains an answer that is not what the call promises.
-func garbled(path string, why error) error {
+func malformedResponseError(path string, cause error) error {
 	return &fleet.Error{
-		Kind: fleet.Unavailable, Text: "robot: the answer to " + path + " makes no sense", Err: why,
+		Kind: fleet.Unavailable, Text: "robot: the answer to " + path + " makes no sense", Err: cause,
 		Hint: "Robot seems to be out of order, or the base URL is not its own: try again later",
 	}
 }
 
-// noteLimit turns the refusal of a used up limit into a BudgetError and tells the budget. Robot says how long
-// the window is, not when this one ends: its full length is waited, so that no second call is refused.
-func (c *Client) noteLimit(ctx context.Context, group string, err error) error {
+// handleRateLimit turns RATE_LIMIT_EXCEEDED into a BudgetError and marks the budget exhausted. Robot reports the window's length
+// but not its end, so we wait a full window to avoid a second rejection.
+func (c *Client) handleRateLimit(ctx context.Context, group string, err error) error {
 	e, ok := errors.AsType[*APIError](err)
 	if !ok || e.Code != "RATE_LIMIT_EXCEEDED" {
 		return err

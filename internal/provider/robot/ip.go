@@ -5,7 +5,7 @@ import (
 	"net/url"
 )
 
-// IP is a single IPv4 address with what a static configuration needs.
+// IP is a single IPv4 address with the values that a static configuration needs.
 type IP struct {
 	IP      string      `json:"ip"`
 	Gateway string      `json:"gateway"`
@@ -13,7 +13,7 @@ type IP struct {
 	Locked  bool        `json:"locked"`
 }
 
-// IP reads an address. Only a single one comes with gateway and mask. Locked: Hetzner has cut it off.
+// IP fetches one address; listings lack the gateway and mask. Locked means that Hetzner has cut the address off.
 func (c *Client) IP(ctx context.Context, address string) (IP, error) {
 	var a struct {
 		IP IP `json:"ip"`

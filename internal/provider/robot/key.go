@@ -12,22 +12,22 @@ type Key struct {
 	Fingerprint string `json:"fingerprint"`
 }
 
-type keyAnswer struct {
+type keyResponse struct {
 	Key Key `json:"key"`
 }
 
-// Check proves the login. An account without keys answers 404, which proves it too.
+// Check verifies the login. An account without keys answers 404, which also proves that it works.
 func (c *Client) Check(ctx context.Context) error {
-	err := c.do(ctx, request{method: http.MethodGet, path: "/key", into: &[]keyAnswer{}, probe: true})
+	err := c.do(ctx, request{method: http.MethodGet, path: "/key", into: &[]keyResponse{}, probe: true})
 	if hasCode(err, "NOT_FOUND") {
 		return nil
 	}
 	return err
 }
 
-// HasKey says whether the account has the key.
+// HasKey reports whether the account has a key with this MD5 fingerprint.
 func (c *Client) HasKey(ctx context.Context, fingerprint string) (bool, error) {
-	err := c.get(ctx, "/key/"+fingerprint, &keyAnswer{})
+	err := c.get(ctx, "/key/"+fingerprint, &keyResponse{})
 	if hasCode(err, "NOT_FOUND") {
 		return false, nil
 	}
@@ -36,5 +36,5 @@ func (c *Client) HasKey(ctx context.Context, fingerprint string) (bool, error) {
 
 // CreateKey uploads a key in the format of authorized_keys.
 func (c *Client) CreateKey(ctx context.Context, name, data string) error {
-	return c.post(ctx, "/key", url.Values{"name": {name}, "data": {data}}, &keyAnswer{})
+	return c.post(ctx, "/key", url.Values{"name": {name}, "data": {data}}, &keyResponse{})
 }

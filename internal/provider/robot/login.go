@@ -13,127 +13,126 @@ import (
 
 // Robot blocks a source address for ten minutes after three failed logins.
 const (
-	blockAfter = 3
-	blockFor   = 10 * time.Minute
+	maxFailedLogins = 3
+	blockDuration   = 10 * time.Minute
 )
 
-// Logins remembers what became of each login (a user and password at one address), so that none is refused
-// twice. The zero value is ready. All accounts of a process should share one: they share the source address.
-type Logins struct {
+// LoginTracker remembers the outcome of each login (a user and password at one URL), so that none is rejected twice. The zero
+// value is ready to use. All accounts of a process should share one, because they share the source address.
+type LoginTracker struct {
 	mu       sync.Mutex
 	known    map[[sha256.Size]byte]*login
-	failures []time.Time // refusals within the last blockFor
-	shut     *shutError  // what the address was answered last; nil: it is let in
+	failures []time.Time   // rejections within the last blockDuration
+	block    *blockedError // the last block of our address; nil if there is none
 }
 
-// login is one user and password. Until it has worked once its calls go one by one, then two at a time: fewer
-// than block the address, should the password be changed while they run.
+// login is the state of one user and password. Its calls run one at a time until one has succeeded, and then two at a time. That
+// is too few to get the address blocked if the password changes while they run.
 type login struct {
 	user  string
-	queue queue
+	queue callQueue
 
 	// Guarded by Logins.mu.
-	proven  bool
-	refused time.Time       // zero: not refused
-	blocked bool            // it worked before and others failed: not it is wrong, the address seems blocked
-	denied  map[string]bool // resources that a good login may not use; each refusal may count as a failed login
+	proven     bool
+	rejectedAt time.Time       // zero: not rejected
+	blocked    bool            // it worked before and other logins failed, so the address seems blocked
+	denied     map[string]bool // resources without permission; each rejection may count as a failed login
 }
 
-// visit is one call under a login.
-type visit struct {
-	all      *Logins
+// loginCall is one admitted call under a login.
+type loginCall struct {
+	tracker  *LoginTracker
 	login    *login
 	weight   int
 	resource string
 }
 
-// enter lets a call through, or says why not without asking Robot.
-func (l *Logins) enter(ctx context.Context, c *Client, r request) (*visit, error) {
-	g := l.login(c)
+// admit waits until the call may run, or rejects it without contacting Robot.
+func (l *LoginTracker) admit(ctx context.Context, c *Client, r request) (*loginCall, error) {
+	g := l.loginFor(c)
 	resource := resourceOf(r.path)
-	ctx, ends, cancel := inTime(ctx, c.answers(r))
+	ctx, deadline, cancel := withQueueDeadline(ctx, c.expectedLatency(r))
 	defer cancel()
 	for {
-		weight := l.weight(g)
-		err := g.queue.enter(ctx, weight, ends)
+		weight := l.callWeight(g)
+		err := g.queue.acquire(ctx, weight, deadline)
 		if errors.Is(err, errTooLate) {
-			if g.queue.idle() { // nobody is to be waited for
+			if g.queue.isIdle() { // no other call is to blame
 				return nil, fleet.Errorf(fleet.Unavailable, "%s was not sent: what came before left no time for its answer", r).WithHint("try again")
 			}
-			return nil, &crowdedError{r, g.queue.later(c.every)}
+			return nil, &queueFullError{r, g.queue.estimateDrainTime(c.retryInterval)}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: wait for earlier calls: %w", r, err)
 		}
-		err = l.check(g, resource, r.probe)
-		if err == nil && l.weight(g) <= weight {
-			return &visit{l, g, weight, resource}, nil
+		err = l.checkNotRejected(g, resource, r.probe)
+		if err == nil && l.callWeight(g) <= weight {
+			return &loginCall{l, g, weight, resource}, nil
 		}
-		g.queue.leave(weight)
+		g.queue.release(weight)
 		if err != nil {
 			return nil, err
 		}
 	}
 }
 
-func (l *Logins) login(c *Client) *login {
-	key := sha256.Sum256([]byte(c.base + "\x00" + c.user + "\x00" + c.password))
+func (l *LoginTracker) loginFor(c *Client) *login {
+	key := sha256.Sum256([]byte(c.baseURL + "\x00" + c.user + "\x00" + c.password))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.known == nil {
 		l.known = map[[sha256.Size]byte]*login{}
 	}
 	if l.known[key] == nil {
-		l.known[key] = &login{user: c.user, queue: queue{free: blockAfter - 1}, denied: map[string]bool{}}
+		l.known[key] = &login{user: c.user, queue: callQueue{free: maxFailedLogins - 1}, denied: map[string]bool{}}
 	}
 	return l.known[key]
 }
 
-func (l *Logins) weight(g *login) int {
+func (l *LoginTracker) callWeight(g *login) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if g.proven {
 		return 1
 	}
-	return blockAfter - 1
+	return maxFailedLogins - 1
 }
 
-// check refuses what Robot refused before. A probe may try again once a block would be over, so that a login
-// which was only refused because its address was blocked finds its way back.
-func (l *Logins) check(g *login, resource string, probe bool) error {
+// checkNotRejected fails for a login, resource or address that Robot has rejected before. A probe may retry once a block would
+// have ended, so that a login that was rejected only because of the block can recover.
+func (l *LoginTracker) checkNotRejected(g *login, resource string, probe bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if probe {
 		clear(g.denied)
-	} else if l.shut != nil && time.Now().Before(l.shut.until) {
-		return l.shut
+	} else if l.block != nil && time.Now().Before(l.block.until) {
+		return l.block
 	}
 	if g.denied[resource] {
-		return denied(g.user, resource)
+		return permissionError(g.user, resource)
 	}
-	if g.refused.IsZero() || ((probe || g.blocked) && time.Since(g.refused) >= blockFor) {
+	if g.rejectedAt.IsZero() || ((probe || g.blocked) && time.Since(g.rejectedAt) >= blockDuration) {
 		return nil
 	}
-	return g.refusal("was refused at " + g.refused.Format("15:04:05") + " and is not tried again")
+	return g.rejectionError("was refused at " + g.rejectedAt.Format("15:04:05") + " and is not tried again")
 }
 
-func (v *visit) leave() { v.login.queue.leave(v.weight) }
+func (c *loginCall) release() { c.login.queue.release(c.weight) }
 
-// proved notes that the login works.
-func (v *visit) proved() {
-	v.all.mu.Lock()
-	defer v.all.mu.Unlock()
-	v.login.proven, v.login.blocked, v.login.refused = true, false, time.Time{}
-	v.all.shut = nil
+func (c *loginCall) recordSuccess() {
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	c.login.proven, c.login.blocked, c.login.rejectedAt = true, false, time.Time{}
+	c.tracker.block = nil
 }
 
-// saw looks at Robot's error answer and remembers a refused login. A good login is also answered UNAUTHORIZED by
-// resources it has no right to (/order, /vswitch): that is no failure of the login.
-func (v *visit) saw(err error) error {
-	if shut, ok := errors.AsType[*shutError](err); ok {
-		v.all.mu.Lock()
-		defer v.all.mu.Unlock()
-		v.all.shut = shut
+// recordError inspects Robot's error and remembers a rejected login. A valid login also gets UNAUTHORIZED from resources that it
+// has no permission for (/order, /vswitch); that is not a login failure.
+func (c *loginCall) recordError(err error) error {
+	if shut, ok := errors.AsType[*blockedError](err); ok {
+		c.tracker.mu.Lock()
+		defer c.tracker.mu.Unlock()
+		c.tracker.block = shut
 		return err
 	}
 
@@ -143,69 +142,69 @@ func (v *visit) saw(err error) error {
 	}
 	if e.Status != 401 && e.Code != "UNAUTHORIZED" {
 		if fleet.KindOf(err) != fleet.Forbidden && fleet.KindOf(err) != fleet.Unavailable {
-			v.proved() // 401 comes before everything else
+			c.recordSuccess() // Robot checks the login before anything else
 		}
 		return err
 	}
 
-	v.all.mu.Lock()
-	defer v.all.mu.Unlock()
-	if v.login.proven && v.resource == "vswitch" {
-		v.login.denied[v.resource] = true
-		return denied(v.login.user, v.resource)
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	if c.login.proven && c.resource == "vswitch" {
+		c.login.denied[c.resource] = true
+		return permissionError(c.login.user, c.resource)
 	}
 
 	now := time.Now()
-	earlier := v.all.recent(now)
-	v.all.failures = append(earlier, now)
-	v.login.blocked = v.login.proven && len(earlier) >= blockAfter
-	v.login.refused, v.login.proven = now, false
-	return v.login.refusal("was refused")
+	earlier := c.tracker.recentFailures(now)
+	c.tracker.failures = append(earlier, now)
+	c.login.blocked = c.login.proven && len(earlier) >= maxFailedLogins
+	c.login.rejectedAt, c.login.proven = now, false
+	return c.login.rejectionError("was refused")
 }
 
-// suspect adds to an error that follows failed logins what may be behind it: what a blocked address gets is not
-// documented.
-func (v *visit) suspect(err error) error {
+// annotatePossibleBlock adds to an error after failed logins that the address may be blocked. Robot does not document what a
+// blocked address receives.
+func (c *loginCall) annotatePossibleBlock(err error) error {
 	kind := fleet.KindOf(err)
 	if kind != fleet.Unavailable && kind != fleet.Forbidden {
 		return err
 	}
-	v.all.mu.Lock()
-	defer v.all.mu.Unlock()
-	recent := v.all.recent(time.Now())
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	recent := c.tracker.recentFailures(time.Now())
 	if len(recent) == 0 {
 		return err
 	}
-	over := recent[len(recent)-1].Add(blockFor)
+	over := recent[len(recent)-1].Add(blockDuration)
 	suspected := fleet.Errorf(kind, "robot may have blocked this address after %d failed logins: %w", len(recent), err).
 		WithHint("wait until %s, then `%s`", over.Format("15:04:05"), fleet.Command("account check", ""))
-	if _, known := errors.AsType[*shutError](err); known || len(recent) < blockAfter {
+	if _, known := errors.AsType[*blockedError](err); known || len(recent) < maxFailedLogins {
 		return suspected
 	}
-	look := time.Now().Add(time.Minute) // it may be something else, and over sooner
-	if over.Before(look) {
-		look = over
+	retryAt := time.Now().Add(time.Minute) // the cause may be something else that ends sooner
+	if over.Before(retryAt) {
+		retryAt = over
 	}
-	return passing{suspected, look}
+	return temporaryError{suspected, retryAt}
 }
 
-// recent lists the refusals that still count. The caller holds the lock.
-func (l *Logins) recent(now time.Time) []time.Time {
+// recentFailures returns the failed logins that still count toward a block. The caller holds the lock.
+func (l *LoginTracker) recentFailures(now time.Time) []time.Time {
 	var last []time.Time
 	for _, at := range l.failures {
-		if now.Sub(at) < blockFor {
+		if now.Sub(at) < blockDuration {
 			last = append(last, at)
 		}
 	}
 	return last
 }
 
-// refusal is the error of a refused login. The caller holds the lock.
-func (g *login) refusal(what string) error {
-	until := g.refused.Add(blockFor)
+// rejectionError returns the error for a rejected login. The caller holds the lock.
+func (g *login) rejectionError(what string) error {
+	until := g.rejectedAt.Add(blockDuration)
 	over := until.Format("15:04:05")
 	if g.blocked {
-		return passing{fleet.Errorf(fleet.Unavailable, "robot: the login of webservice user %s %s, though it worked before", g.user, what).
+		return temporaryError{fleet.Errorf(fleet.Unavailable, "robot: the login of webservice user %s %s, though it worked before", g.user, what).
 			WithHint("Robot seems to have blocked this address for ten minutes, after failed logins of other accounts. It continues after %s", over), until}
 	}
 	return fleet.Errorf(fleet.Unauthorized, "robot: the login of webservice user %s %s", g.user, what).
@@ -215,7 +214,7 @@ func (g *login) refusal(what string) error {
 			"right, `%s` tries them after %s", fleet.Command("account check", ""), over)
 }
 
-func denied(user, resource string) error {
+func permissionError(user, resource string) error {
 	return fleet.Errorf(fleet.Forbidden, "robot: webservice user %s may not use /%s", user, resource).
 		WithCause(fleet.Cause{Code: fleet.CodeCredentials}).
 		WithHint("give the user this right at https://robot.hetzner.com/preferences/index, then `%s`", fleet.Command("account check", ""))

@@ -11,20 +11,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// memberTurns remembers when the members of each vSwitch were read, so that listings read them in turns.
-type memberTurns struct {
+// memberReadTimes remembers when the members of each vSwitch were read, so that listings rotate through them.
+type memberReadTimes struct {
 	mu     sync.Mutex
 	readAt map[int64]time.Time
 }
 
-// oldestFirst sorts a copy of the vSwitches by the time of their last reading.
-func (m *memberTurns) oldestFirst(all []VSwitch) []VSwitch {
+// oldestFirst returns the vSwitches sorted by when their members were last read.
+func (m *memberReadTimes) oldestFirst(all []VSwitch) []VSwitch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.SortedStableFunc(slices.Values(all), func(a, b VSwitch) int { return m.readAt[a.ID].Compare(m.readAt[b.ID]) })
 }
 
-func (m *memberTurns) markRead(id int64) {
+func (m *memberReadTimes) markRead(id int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.readAt == nil {
@@ -66,13 +66,13 @@ func (d *Driver) addVSwitches(ctx context.Context, l *provider.Listing) error {
 	return nil
 }
 
-// readMembers returns the members by vSwitch, at one call each. The result lacks the vSwitches for which no call was left.
+// readMembers returns the members by vSwitch, at one call each. It omits the vSwitches for which no call was left.
 func (d *Driver) readMembers(ctx context.Context, all []VSwitch) (map[int64][]VSwitchMember, error) {
 	members := map[int64][]VSwitchMember{}
-	if !d.members {
+	if !d.listMembers {
 		return members, nil
 	}
-	for _, v := range d.turns.oldestFirst(all) {
+	for _, v := range d.memberReads.oldestFirst(all) {
 		var whole VSwitch
 		err := d.takeMemberCall(ctx)
 		if err == nil {
@@ -82,11 +82,11 @@ func (d *Driver) readMembers(ctx context.Context, all []VSwitch) (map[int64][]VS
 		if kind == fleet.Exhausted || kind == fleet.Forbidden {
 			break
 		}
-		if err != nil && kind != fleet.NotFound { // a vSwitch that has ended meanwhile has no members
+		if err != nil && kind != fleet.NotFound { // a vSwitch that was deleted meanwhile has no members
 			return nil, err
 		}
 		members[v.ID] = whole.Members
-		d.turns.markRead(v.ID)
+		d.memberReads.markRead(v.ID)
 	}
 	return members, nil
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// Meters implements provider.Meter: the groups of endpoints that this driver calls.
+// CallGroups implements provider.CallGroupLister.
 func (d *Driver) CallGroups() []provider.CallGroup {
 	var all []provider.CallGroup
-	power, _ := budgetOf(http.MethodGet, "/reset/1")
+	power, _ := rateLimitFor(http.MethodGet, "/reset/1")
 	for _, g := range []struct{ method, path, what string }{
 		{http.MethodPost, "/wol/1", "Wake-on-LAN"},
 		{http.MethodPost, "/reset/1", "Restarts"},
@@ -22,7 +22,7 @@ func (d *Driver) CallGroups() []provider.CallGroup {
 		{http.MethodGet, "/key", "Questions about SSH keys"},
 		{http.MethodGet, "/ip/1", "Questions about IP addresses"},
 	} {
-		group, limit := budgetOf(g.method, g.path)
+		group, limit := rateLimitFor(g.method, g.path)
 		all = append(all, provider.CallGroup{Group: group, Description: g.what, Limit: limit, ReadsPower: group == power})
 	}
 	return all

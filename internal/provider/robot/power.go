@@ -10,9 +10,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// Power implements provider.Driver. Servers without a power button do not tell.
+// Power implements provider.Driver. Servers without a power button do not report their state.
 func (d *Driver) Power(ctx context.Context, id string) (fleet.Power, error) {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return fleet.PowerUnknown, err
 	}
@@ -26,7 +26,7 @@ func (d *Driver) Power(ctx context.Context, id string) (fleet.Power, error) {
 	return r.power(), nil
 }
 
-func (r Reset) power() fleet.Power {
+func (r ResetOptions) power() fleet.Power {
 	switch r.Status {
 	case "running":
 		return fleet.PowerOn
@@ -36,9 +36,9 @@ func (r Reset) power() fleet.Power {
 	return fleet.PowerUnknown
 }
 
-// resets are what a program may order now, mildest first. It never calls a technician. The power button is no soft
-// reset: it shuts the server down, and nobody starts it again.
-func (r Reset) resets() []provider.Reset {
+// availableResets returns the resets that a program may order now, mildest first; never a technician. The power button is not a
+// soft reset, because it shuts the server down without starting it again.
+func (r ResetOptions) availableResets() []provider.Reset {
 	var all []provider.Reset
 	if r.power() == fleet.PowerOff && r.Offers(ResetPower) {
 		return []provider.Reset{provider.PowerOn}
@@ -57,7 +57,7 @@ func (r Reset) resets() []provider.Reset {
 
 // AvailableResets implements provider.Driver.
 func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Reset, error) {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return nil, err
 	}
@@ -65,27 +65,27 @@ func (d *Driver) AvailableResets(ctx context.Context, id string) ([]provider.Res
 	if hasCode(err, "RESET_NOT_AVAILABLE") {
 		return nil, nil
 	}
-	return r.resets(), during(err, "read what resets server %s has", id)
+	return r.availableResets(), wrapf(err, "read what resets server %s has", id)
 }
 
 // Reset implements provider.Driver.
 func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) error {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return err
 	}
-	return during(d.press(ctx, n, kind), "%s of server %s", kind, id)
+	return wrapf(d.orderReset(ctx, n, kind), "%s of server %s", kind, id)
 }
 
-// press orders a reset. Of a hard one, a server that does not tell whether it is on may know nothing, because it is
-// off: a wake-up follows, which does nothing when it is on. That not every board wakes is no error.
-func (d *Driver) press(ctx context.Context, n int64, kind provider.Reset) error {
+// orderReset orders a reset. A server that does not report its power state may be off and ignore a hard reset, so wake-on-LAN
+// follows, which is harmless if it is on. Not every board wakes, and that is not an error.
+func (d *Driver) orderReset(ctx context.Context, n int64, kind provider.Reset) error {
 	switch kind {
 	case provider.PowerOn:
-		if pressed, err := d.button(ctx, n, ResetPower); pressed || err != nil {
+		if pressed, err := d.pressPowerButton(ctx, n, ResetPower); pressed || err != nil {
 			return err
 		}
-		return underWay("it was switched on a moment ago")
+		return inProgressError("it was switched on a moment ago")
 	case provider.SoftReset:
 		return d.api.Reset(ctx, n, ResetSoftware)
 	case provider.HardReset:
@@ -97,7 +97,7 @@ func (d *Driver) press(ctx context.Context, n int64, kind provider.Reset) error 
 		if err != nil || r.power() == fleet.PowerOff {
 			return err
 		}
-		_, err = d.button(ctx, n, ResetPowerLong)
+		_, err = d.pressPowerButton(ctx, n, ResetPowerLong)
 		return err
 	}
 	return fleet.Errorf(fleet.Invalid, "robot has no %q", kind)
@@ -118,13 +118,13 @@ func (d *Driver) resetOrWake(ctx context.Context, n int64) error {
 	return nil
 }
 
-// settled is after how many looks Hetzner's word on a server's power is from after the last press of a button: it lags behind.
-// With a look each 2 s that is a minute.
-const settled = 30
+// powerLagPolls is the number of retry intervals by which Hetzner's reported power state may lag behind a button press. At 2 s
+// each, that is a minute.
+const powerLagPolls = 30
 
-// button presses a button that switches a server on or off, unless that was done a moment ago: by Hetzner's word it may still
-// be as before, and a second press would undo the first. All replicas know of it by the account's budget.
-func (d *Driver) button(ctx context.Context, n int64, kind string) (pressed bool, err error) {
+// pressPowerButton presses the power button, unless it was pressed a moment ago: Hetzner may still report the old state, and a
+// second press would undo the first. Replicas share this record through the account's budget.
+func (d *Driver) pressPowerButton(ctx context.Context, n int64, kind string) (pressed bool, err error) {
 	group := fmt.Sprintf("robot %s of %d", kind, n)
 	lags, err := d.api.budget.Take(ctx, group, provider.Limit{Calls: 1000, Window: time.Hour})
 	if err != nil || !lags.IsZero() {
@@ -133,27 +133,27 @@ func (d *Driver) button(ctx context.Context, n int64, kind string) (pressed bool
 	if err := d.api.Reset(ctx, n, kind); err != nil {
 		return false, err
 	}
-	return true, d.api.budget.MarkExhausted(ctx, group, time.Now().Add(settled*d.api.every))
+	return true, d.api.budget.MarkExhausted(ctx, group, time.Now().Add(powerLagPolls*d.api.retryInterval))
 }
 
-// powerCycle goes on where an earlier call stopped: a server that is off is started. It returns Conflict while there is time to switch it
-// on, rather than have its caller wonder what was ordered.
+// powerCycle switches a server off and on. It resumes an earlier call: a server that is off is just started. If too little time
+// is left to switch it on, it returns Conflict early, so that the caller knows what was ordered.
 func (d *Driver) powerCycle(ctx context.Context, n int64) error {
 	r, err := d.api.ResetOptions(ctx, n)
 	if err != nil {
 		return err
 	}
 	if r.power() == fleet.PowerOff {
-		return d.press(ctx, n, provider.PowerOn)
+		return d.orderReset(ctx, n, provider.PowerOn)
 	}
-	if _, err := d.button(ctx, n, ResetPowerLong); err != nil {
+	if _, err := d.pressPowerButton(ctx, n, ResetPowerLong); err != nil {
 		return err
 	}
-	last := time.Now().Add(10 * d.api.every)
-	if ends, limited := ctx.Deadline(); limited && ends.Before(last.Add(d.api.every*7/2)) { // a look, and the answer to the next press
-		last = ends.Add(-d.api.every * 7 / 2)
+	last := time.Now().Add(10 * d.api.retryInterval)
+	if deadline, limited := ctx.Deadline(); limited && deadline.Before(last.Add(d.api.retryInterval*7/2)) { // one poll, plus the response to the next press
+		last = deadline.Add(-d.api.retryInterval * 7 / 2)
 	}
-	err = wait.Until(ctx, "the server to be off", d.api.every, func(ctx context.Context) (bool, error) {
+	err = wait.Until(ctx, "the server to be off", d.api.retryInterval, func(ctx context.Context) (bool, error) {
 		r, err := d.api.ResetOptions(ctx, n)
 		if err == nil && r.power() != fleet.PowerOff && time.Now().After(last) {
 			err = fleet.Errorf(fleet.Conflict, "it is being switched off").WithHint("try again in some seconds")
@@ -163,5 +163,5 @@ func (d *Driver) powerCycle(ctx context.Context, n int64) error {
 	if err != nil {
 		return err
 	}
-	return d.press(ctx, n, provider.PowerOn)
+	return d.orderReset(ctx, n, provider.PowerOn)
 }

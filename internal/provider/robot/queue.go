@@ -10,131 +10,130 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// queue lets so many calls through at a time. First is whose caller can wait least: of many steps that begin together, each gets
-// all its calls answered in turn, where in order of arrival all of them would run out of time before their last one.
-type queue struct {
-	mu      sync.Mutex
-	free    int
-	waiting []*waiter
-	crowded time.Time // when a call was last waiting
+// callQueue limits concurrent calls, and serves the caller with the earliest deadline first. When many steps start together,
+// each then completes all its calls in turn. In arrival order, all of them would time out before their last call.
+type callQueue struct {
+	mu            sync.Mutex
+	free          int
+	waiting       []*waiter
+	lastContended time.Time // when a call was last waiting
 }
 
-// waiter is a call before its turn.
+// waiter is a queued call.
 type waiter struct {
-	weight int
-	ends   time.Time     // when its caller gives up
-	turn   chan struct{} // closed once it has its turn
+	weight   int
+	deadline time.Time
+	admitted chan struct{} // closed when it may run
 }
 
-// enter waits for a turn, or for the end of ctx.
-func (q *queue) enter(ctx context.Context, weight int, ends time.Time) error {
+// acquire waits until the call may run or ctx ends.
+func (q *callQueue) acquire(ctx context.Context, weight int, deadline time.Time) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	w := q.line(weight, ends)
+	w := q.enqueue(weight, deadline)
 	select {
-	case <-w.turn:
+	case <-w.admitted:
 		return nil
 	case <-ctx.Done():
-		q.quit(w)
+		q.abandon(w)
 		return context.Cause(ctx)
 	}
 }
 
-// line puts a call where it belongs: behind those whose callers give up earlier.
-func (q *queue) line(weight int, ends time.Time) *waiter {
+// enqueue inserts a call in order of deadline.
+func (q *callQueue) enqueue(weight int, deadline time.Time) *waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	w := &waiter{weight: weight, ends: ends, turn: make(chan struct{})}
-	at := slices.IndexFunc(q.waiting, func(o *waiter) bool { return o.ends.After(ends) })
+	w := &waiter{weight: weight, deadline: deadline, admitted: make(chan struct{})}
+	at := slices.IndexFunc(q.waiting, func(o *waiter) bool { return o.deadline.After(deadline) })
 	if at < 0 {
 		at = len(q.waiting)
 	}
 	q.waiting = slices.Insert(q.waiting, at, w)
-	if q.next(); len(q.waiting) > 0 {
-		q.crowded = time.Now()
+	if q.admitWaiting(); len(q.waiting) > 0 {
+		q.lastContended = time.Now()
 	}
 	return w
 }
 
-// quit takes a call out of the line, or gives back the turn that it got in this moment.
-func (q *queue) quit(w *waiter) {
+// abandon removes a call from the queue, or releases its slots if it has just been admitted.
+func (q *callQueue) abandon(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.crowded = time.Now()
+	q.lastContended = time.Now()
 	if at := slices.Index(q.waiting, w); at >= 0 {
 		q.waiting = slices.Delete(q.waiting, at, at+1)
 	} else {
 		q.free += w.weight
 	}
-	q.next()
+	q.admitWaiting()
 }
 
-func (q *queue) leave(weight int) {
+func (q *callQueue) release(weight int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(q.waiting) > 0 {
-		q.crowded = time.Now()
+		q.lastContended = time.Now()
 	}
 	q.free += weight
-	q.next()
+	q.admitWaiting()
 }
 
-// idle says that no call has had to wait for longer than a step takes: then none took the time of another.
-func (q *queue) idle() bool {
+// isIdle reports whether no call has had to wait for longer than a step lasts, so that no call can have used up another's time.
+func (q *callQueue) isIdle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return len(q.waiting) == 0 && time.Since(q.crowded) > 20*time.Second
+	return len(q.waiting) == 0 && time.Since(q.lastContended) > 20*time.Second
 }
 
-// next gives turns to the first of the line. The caller holds the lock.
-func (q *queue) next() {
+// admitWaiting admits calls from the front of the queue while slots are free. The caller holds the lock.
+func (q *callQueue) admitWaiting() {
 	for len(q.waiting) > 0 && q.waiting[0].weight <= q.free {
 		q.free -= q.waiting[0].weight
-		close(q.waiting[0].turn)
+		close(q.waiting[0].admitted)
 		q.waiting = q.waiting[1:]
 	}
 }
 
-// longestQueue is how long a call is put off at most.
-const longestQueue = time.Minute
+const maxQueueDelay = time.Minute
 
-// later is when those who wait now will have had their turns, more or less: two resets at a time take 4 s.
-func (q *queue) later(every time.Duration) time.Time {
+// estimateDrainTime returns roughly when the calls that are waiting now will have run. Two resets at a time take 4 s.
+func (q *callQueue) estimateDrainTime(perCall time.Duration) time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return time.Now().Add(min(time.Duration(1+len(q.waiting))*every, longestQueue))
+	return time.Now().Add(min(time.Duration(1+len(q.waiting))*perCall, maxQueueDelay))
 }
 
 var errTooLate = errors.New("no time is left for an answer")
 
-// inTime is a context that ends with errTooLate while its caller can still wait so long for an answer, and when that gives up.
-func inTime(ctx context.Context, answer time.Duration) (waiting context.Context, ends time.Time, cancel context.CancelFunc) {
-	ends, limited := ctx.Deadline()
+// withQueueDeadline returns a context that ends with errTooLate at latency before ctx's deadline. It also returns that deadline.
+func withQueueDeadline(ctx context.Context, latency time.Duration) (waiting context.Context, deadline time.Time, cancel context.CancelFunc) {
+	deadline, limited := ctx.Deadline()
 	if !limited {
 		return ctx, time.Now().Add(callTimeout), func() {}
 	}
-	waiting, cancel = context.WithDeadlineCause(ctx, ends.Add(-answer), errTooLate)
-	return waiting, ends, cancel
+	waiting, cancel = context.WithDeadlineCause(ctx, deadline.Add(-latency), errTooLate)
+	return waiting, deadline, cancel
 }
 
-// crowdedError is returned instead of making a call whose answer its caller would not see: nobody would know what became of a change.
-type crowdedError struct {
+// queueFullError is returned instead of making a call whose response would arrive after the caller's deadline. The outcome of
+// such a write would be unknown.
+type queueFullError struct {
 	call  request
 	until time.Time
 }
 
-// Error says why it was not made.
-func (e *crowdedError) Error() string { return e.call.String() + " waits for its turn" }
+func (e *queueFullError) Error() string { return e.call.String() + " waits for its turn" }
 
-// Unwrap makes it an order that was not given.
-func (e *crowdedError) Unwrap() error {
+// Unwrap makes fleet.KindOf see an Exhausted error: the call was not made.
+func (e *queueFullError) Unwrap() error {
 	return fleet.Errorf(fleet.Exhausted, "it waits for its turn at Robot").
 		WithHint("wait: it continues by itself at %s", e.until.Format(time.TimeOnly))
 }
 
-// RetryAt is when it is worth another try.
-func (e *crowdedError) RetryAt() time.Time { return e.until }
+// RetryAt returns when the queue should have drained.
+func (e *queueFullError) RetryAt() time.Time { return e.until }
 
-// WaitsFor is what passes until then.
-func (e *crowdedError) WaitsFor() string { return "earlier calls to Robot" }
+// WaitsFor describes the wait for display.
+func (e *queueFullError) WaitsFor() string { return "earlier calls to Robot" }

@@ -16,16 +16,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// slow answers as Robot does: a reset takes 3.5 s, whatever else 200 ms.
-type slow struct {
-	mu     sync.Mutex
-	asked  map[string]int
-	cutOff atomic.Int64 // calls whose callers did not wait for the answer
+// slowRobot has Robot's latency: 3.5 s for a reset, 200 ms for anything else.
+type slowRobot struct {
+	mu       sync.Mutex
+	requests map[string]int
+	cutOff   atomic.Int64 // calls whose callers did not wait for the answer
 }
 
-func (s *slow) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s *slowRobot) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.mu.Lock()
-	s.asked[r.Method]++
+	s.requests[r.Method]++
 	s.mu.Unlock()
 	takes := 200 * time.Millisecond
 	if r.Method == http.MethodPost {
@@ -38,17 +38,17 @@ func (s *slow) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, context.Cause(r.Context())
 	}
 	answers := map[string]string{"GET " + r.URL.Path: `200 {"reset":{"type":["hw"],"operating_status":"running"}}`, "POST " + r.URL.Path: `200 {"reset":{}}`}
-	return (&script{answers: answers}).RoundTrip(r)
+	return (&scriptedRobot{responses: answers}).RoundTrip(r)
 }
 
-// switched is a board that is off some time after its long press, and on after a short one.
-type switched struct {
+// laggingBoard reports off some time after a long press, and on after a short one.
+type laggingBoard struct {
 	lag     time.Duration
-	off     time.Time // when it shows; zero: it is on
+	off     time.Time // when it starts to report off; zero: it is on
 	presses []string
 }
 
-func (b *switched) RoundTrip(r *http.Request) (*http.Response, error) {
+func (b *laggingBoard) RoundTrip(r *http.Request) (*http.Response, error) {
 	status := "running"
 	if !b.off.IsZero() && time.Now().After(b.off) {
 		status = "shut off"
@@ -62,15 +62,16 @@ func (b *switched) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 	}
 	answer := `200 {"reset":{"type":["power","power_long"],"operating_status":"` + status + `"}}`
-	return (&script{answers: map[string]string{r.Method + " " + r.URL.Path: answer}}).RoundTrip(r)
+	return (&scriptedRobot{responses: map[string]string{r.Method + " " + r.URL.Path: answer}}).RoundTrip(r)
 }
 
-// A step has 11 s, and a server takes longer to be off by Hetzner's word. The cycle goes on in the next step, not when the server is missed.
+// A step has 11 s, and Hetzner takes longer to report a server as off. The power cycle must resume in the next step, not only
+// once the server is overdue.
 func TestAPowerCycleGoesOnInTheNextStep(t *testing.T) {
 	for _, lag := range []time.Duration{0, 3 * time.Second, 15 * time.Second} {
 		t.Run(lag.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				b := &switched{lag: lag}
+				b := &laggingBoard{lag: lag}
 				d := New(Options{User: user, Password: password, HTTP: &http.Client{Transport: b}})
 				for {
 					ctx, cancel := context.WithTimeout(t.Context(), 11*time.Second)
@@ -92,12 +93,12 @@ func TestAPowerCycleGoesOnInTheNextStep(t *testing.T) {
 	}
 }
 
-// Steps of many operations ask for a reset at the same moment, and have 11 s each. All get theirs, none has an order cut off, and
-// those that come again leave enough of the 500 calls an hour.
+// Steps of many operations request a reset at once, with 11 s each. All resets succeed, no order is cut off, and the retries
+// leave enough of the 500 calls an hour.
 func TestManyResetsQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const servers = 50
-		s := &slow{asked: map[string]int{}}
+		s := &slowRobot{requests: map[string]int{}}
 		d := New(Options{User: user, Password: password, HTTP: &http.Client{Transport: s}})
 		var all sync.WaitGroup
 		for range servers {
@@ -119,8 +120,8 @@ func TestManyResetsQueue(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if s.cutOff.Load() != 0 || s.asked[http.MethodPost] != servers || s.asked[http.MethodGet] > 200 {
-			t.Errorf("%d calls were cut off; asked were %v", s.cutOff.Load(), s.asked)
+		if s.cutOff.Load() != 0 || s.requests[http.MethodPost] != servers || s.requests[http.MethodGet] > 200 {
+			t.Errorf("%d calls were cut off; asked were %v", s.cutOff.Load(), s.requests)
 		}
 	})
 }

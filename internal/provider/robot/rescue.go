@@ -12,15 +12,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// ArmRescue implements provider.Driver. An activation that stands is taken away first: it may be another's, with
-// other keys, and a server was seen not to come back from an activation that was only confirmed.
+// ArmRescue implements provider.Driver. It first removes an existing activation: that may have other keys, and a server was once
+// seen not to come back after an activation was merely confirmed.
 func (d *Driver) ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (string, error) {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return "", err
 	}
 	replaced, err := d.armRescue(ctx, n, key)
-	return replaced, during(err, "arm rescue of server %s", id)
+	return replaced, wrapf(err, "arm rescue of server %s", id)
 }
 
 func (d *Driver) armRescue(ctx context.Context, n int64, key ssh.PublicKey) (replaced string, err error) {
@@ -34,7 +34,7 @@ func (d *Driver) armRescue(ctx context.Context, n int64, key ssh.PublicKey) (rep
 		if err := d.api.Deactivate(ctx, n, "rescue"); err != nil {
 			return "", err
 		}
-		replaced = armed.foreign(fingerprint)
+		replaced = armed.describeIfNotOurs(fingerprint)
 	}
 
 	err = d.activate(ctx, n, fingerprint)
@@ -44,7 +44,7 @@ func (d *Driver) armRescue(ctx context.Context, n int64, key ssh.PublicKey) (rep
 			return replaced, err
 		}
 		return replaced, d.activate(ctx, n, fingerprint)
-	case hasCode(err, "BOOT_ALREADY_ENABLED", "BOOT_BLOCKED"): // another boot configuration, or somebody was faster
+	case hasCode(err, "BOOT_ALREADY_ENABLED", "BOOT_BLOCKED"): // another boot configuration, or a concurrent activation
 		other, err := d.deactivateAny(ctx, n)
 		if err != nil {
 			return replaced, err
@@ -55,8 +55,8 @@ func (d *Driver) armRescue(ctx context.Context, n int64, key ssh.PublicKey) (rep
 	return replaced, err
 }
 
-// foreign names an activation that is not for this key alone.
-func (r Rescue) foreign(fingerprint string) string {
+// describeIfNotOurs describes the activation, or returns "" if it is for this key alone.
+func (r Rescue) describeIfNotOurs(fingerprint string) string {
 	var keys []string
 	for _, k := range r.Keys {
 		keys = append(keys, strings.TrimSpace(k.Key.Name+" "+k.Key.Fingerprint))
@@ -70,10 +70,10 @@ func (r Rescue) foreign(fingerprint string) string {
 	return fmt.Sprintf("the system %v, for the SSH key %s", r.OS, strings.Join(keys, ", "))
 }
 
-// activate tries three times: BOOT_ACTIVATION_FAILED passes.
+// activate tries up to three times, because BOOT_ACTIVATION_FAILED is temporary.
 func (d *Driver) activate(ctx context.Context, n int64, fingerprint string) error {
 	tries := 0
-	return wait.Until(ctx, "Robot to activate rescue", d.api.every, func(ctx context.Context) (bool, error) {
+	return wait.Until(ctx, "Robot to activate rescue", d.api.retryInterval, func(ctx context.Context) (bool, error) {
 		err := d.api.ActivateRescue(ctx, n, fingerprint)
 		if tries++; hasCode(err, "BOOT_ACTIVATION_FAILED") && tries < 3 {
 			return false, nil
@@ -88,39 +88,39 @@ func (d *Driver) deactivateAny(ctx context.Context, n int64) (replaced string, e
 		return "", err
 	}
 	if active == "" {
-		active = "rescue" // Robot said that something is armed; this is what we want to replace
+		active = "rescue" // Robot said that something is armed, so assume that it is this
 	}
 	return "the boot configuration " + active + ", which somebody else armed", d.api.Deactivate(ctx, n, active)
 }
 
 // DisarmRescue implements provider.Driver.
 func (d *Driver) DisarmRescue(ctx context.Context, id string, key ssh.PublicKey) error {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return err
 	}
 	armed, err := d.api.Rescue(ctx, n)
-	if err == nil && armed.Active && armed.foreign(ssh.FingerprintLegacyMD5(key)) == "" {
+	if err == nil && armed.Active && armed.describeIfNotOurs(ssh.FingerprintLegacyMD5(key)) == "" {
 		err = d.api.Deactivate(ctx, n, "rescue")
 	}
-	return during(err, "disarm rescue of server %s", id)
+	return wrapf(err, "disarm rescue of server %s", id)
 }
 
-// RescueArmed implements provider.Driver. Robot notes that a boot took the activation some 80 s after a reset, when the
-// server asks its network what to boot; on some boards that is after five minutes.
+// RescueArmed implements provider.Driver. Robot marks the activation as used when the server boots from the network: about 80 s
+// after a reset, or five minutes on some boards.
 func (d *Driver) RescueArmed(ctx context.Context, id string) (bool, error) {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return false, err
 	}
 	r, err := d.api.Rescue(ctx, n)
-	return r.Active, during(err, "read boot settings of server %s", id)
+	return r.Active, wrapf(err, "read boot settings of server %s", id)
 }
 
-// RescueHostKeys implements provider.Driver. The keys appear some 80 s after the reset, a few seconds before the
-// rescue system answers. They are to the second, and by Robot's clock: ours may go wrong by more than a boot takes.
+// RescueHostKeys implements provider.Driver. The keys appear about 80 s after the reset, a few seconds before the rescue system
+// answers. The boot time is in whole seconds by Robot's clock, and ours may be off by more than a boot takes.
 func (d *Driver) RescueHostKeys(ctx context.Context, id string, since time.Time) ([]string, error) {
-	n, err := number(id)
+	n, err := parseServerNumber(id)
 	if err != nil {
 		return nil, err
 	}
@@ -132,12 +132,12 @@ func (d *Driver) RescueHostKeys(ctx context.Context, id string, since time.Time)
 	if err != nil {
 		return nil, fmt.Errorf("read rescue host keys of server %s: %w", id, err)
 	}
-	booted, err := last.Booted(time.Now())
+	booted, err := last.BootedAt(time.Now())
 	if err != nil {
-		return nil, garbled(at("/boot", n, "rescue", "last"), err)
+		return nil, malformedResponseError(resourcePath("/boot", n, "rescue", "last"), err)
 	}
 
-	if booted.Add(time.Duration(d.api.ahead.Load())).Before(since.Truncate(time.Second)) {
+	if booted.Add(time.Duration(d.api.clockOffset.Load())).Before(since.Truncate(time.Second)) {
 		return nil, nil
 	}
 	var keys []string

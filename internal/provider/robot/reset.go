@@ -6,40 +6,39 @@ import (
 	"slices"
 )
 
-// The types of reset that a program may use. "man" calls a technician and has no name here.
+// The reset types that a program may use. "man" calls a technician and is left out on purpose.
 const (
 	ResetSoftware  = "sw"         // Ctrl-Alt-Del; an operating system may ignore it
 	ResetHardware  = "hw"         // the reset button; does nothing on a server that is off
-	ResetPower     = "power"      // the power button: ACPI shutdown when on, on when off
+	ResetPower     = "power"      // the power button: ACPI shutdown if on, power on if off
 	ResetPowerLong = "power_long" // forced off, and stays off
 )
 
-// Reset is what can be done to a server's power, and its state: "running", "shut off" or "not supported".
-type Reset struct {
-	Types  words  `json:"type"`
-	Status string `json:"operating_status"`
+// ResetOptions lists a server's reset types and its power state: "running", "shut off" or "not supported".
+type ResetOptions struct {
+	Types  lenientStrings `json:"type"`
+	Status string         `json:"operating_status"`
 }
 
-// Offers says whether a type of reset is to be had.
-func (r Reset) Offers(kind string) bool { return slices.Contains(r.Types, kind) }
+// Offers reports whether the server supports a reset type.
+func (r ResetOptions) Offers(kind string) bool { return slices.Contains(r.Types, kind) }
 
-type resetAnswer struct {
-	Reset Reset `json:"reset"`
+type resetResponse struct {
+	Reset ResetOptions `json:"reset"`
 }
 
-// ResetOptions reads what can be done, and whether the server is on.
-func (c *Client) ResetOptions(ctx context.Context, number int64) (Reset, error) {
-	var a resetAnswer
-	err := c.get(ctx, at("/reset", number), &a)
+func (c *Client) ResetOptions(ctx context.Context, number int64) (ResetOptions, error) {
+	var a resetResponse
+	err := c.get(ctx, resourcePath("/reset", number), &a)
 	return a.Reset, err
 }
 
-// Reset does it. The answer takes some 3 s and says only that the order was taken.
+// Reset orders a reset. The response takes about 3 s and confirms only that the order was accepted.
 func (c *Client) Reset(ctx context.Context, number int64, kind string) error {
-	return c.post(ctx, at("/reset", number), url.Values{"type": {kind}}, &resetAnswer{})
+	return c.post(ctx, resourcePath("/reset", number), url.Values{"type": {kind}}, &resetResponse{})
 }
 
-// Wake sends a wake-on-LAN packet, ten an hour. It starts a server that is off, if its board does that.
+// Wake sends a wake-on-LAN packet; Robot allows ten an hour. It starts a server that is off, if its board supports that.
 func (c *Client) Wake(ctx context.Context, number int64) error {
-	return c.post(ctx, at("/wol", number), nil, nil)
+	return c.post(ctx, resourcePath("/wol", number), nil, nil)
 }

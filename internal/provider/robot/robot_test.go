@@ -19,22 +19,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// script answers calls from a table of "METHOD /path", and notes what was asked.
-type script struct {
-	answers map[string]string // "200 {…}"
-	asked   []string
-	date    func() time.Time // by its clock; nil: it does not say
+// scriptedRobot answers calls from a table keyed by "METHOD /path", and records the requests.
+type scriptedRobot struct {
+	responses map[string]string // "200 {…}"
+	requests  []string
+	date      func() time.Time // for the Date header; nil: no header
 }
 
-func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s *scriptedRobot) RoundTrip(r *http.Request) (*http.Response, error) {
 	body := ""
 	if r.Body != nil {
 		data, _ := io.ReadAll(r.Body)
 		body = " " + string(data)
 	}
 	call := r.Method + " " + r.URL.Path
-	s.asked = append(s.asked, call+body)
-	text, ok := s.answers[call]
+	s.requests = append(s.requests, call+body)
+	text, ok := s.responses[call]
 	if !ok {
 		text = `404 {"error":{"status":404,"code":"NOT_FOUND","message":"not found"}}`
 	}
@@ -50,8 +50,8 @@ func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: code, Body: io.NopCloser(strings.NewReader(answer)), Header: header, Request: r}, nil
 }
 
-func (s *script) driver() *Driver {
-	return New(Options{User: user, Password: password, HTTP: &http.Client{Transport: s}, RetryEvery: time.Millisecond})
+func (s *scriptedRobot) driver() *Driver {
+	return New(Options{User: user, Password: password, HTTP: &http.Client{Transport: s}, RetryInterval: time.Millisecond})
 }
 
 func TestErrorsAreOfTheirKind(t *testing.T) {
@@ -79,7 +79,7 @@ func TestErrorsAreOfTheirKind(t *testing.T) {
 		{"half an answer", `200 {"server":{"server_nu`, fleet.Unavailable, "/server/321"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			_, err := (&script{answers: map[string]string{"GET /server/321": c.answer}}).driver().Server(t.Context(), "321")
+			_, err := (&scriptedRobot{responses: map[string]string{"GET /server/321": c.answer}}).driver().Server(t.Context(), "321")
 			if fleet.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("got %q (%s), want %s with %q", err, fleet.KindOf(err), c.kind, c.says)
 			}
@@ -96,7 +96,7 @@ func TestListRefusesWhatIsNoList(t *testing.T) {
 		{"a proxy's page", `200 <html>login</html>`},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			l, err := (&script{answers: map[string]string{"GET /server": c.answer, "GET /vswitch": "200 []"}}).driver().List(t.Context())
+			l, err := (&scriptedRobot{responses: map[string]string{"GET /server": c.answer, "GET /vswitch": "200 []"}}).driver().List(t.Context())
 			if fleet.KindOf(err) != fleet.Unavailable || len(l.Servers) != 0 {
 				t.Errorf("got %v, %d servers", err, len(l.Servers))
 			}
@@ -106,7 +106,7 @@ func TestListRefusesWhatIsNoList(t *testing.T) {
 
 func TestListReadsBothFormsOfNone(t *testing.T) {
 	for _, documented := range []bool{false, true} {
-		l, err := open(t, 0, hetzner.RobotOptions{DocumentedEmptyLists: documented}).account().Driver(nil).List(t.Context())
+		l, err := newSim(t, 0, hetzner.RobotOptions{DocumentedEmptyLists: documented}).account().Driver(nil).List(t.Context())
 		if err != nil || len(l.Servers)+len(l.VSwitches) != 0 {
 			t.Errorf("documented %t: got %v, %v", documented, l, err)
 		}
@@ -114,7 +114,7 @@ func TestListReadsBothFormsOfNone(t *testing.T) {
 }
 
 func TestListWithoutTheRightToVSwitches(t *testing.T) {
-	s := &script{answers: map[string]string{
+	s := &scriptedRobot{responses: map[string]string{
 		"GET /server":  `200 [{"server":{"server_number":321,"server_ip":null,"server_ipv6_net":"2001:db8::","status":"in process","subnet":null}}]`,
 		"GET /vswitch": `401 {"error":{"status":401,"code":"UNAUTHORIZED","message":"Unauthorized"}}`,
 	}}
@@ -125,14 +125,14 @@ func TestListWithoutTheRightToVSwitches(t *testing.T) {
 			t.Fatalf("got %+v, %v", l, err)
 		}
 	}
-	if want := 4; len(s.asked) != want {
-		t.Errorf("asked %v: a refused right may count as a failed login", s.asked)
+	if want := 4; len(s.requests) != want {
+		t.Errorf("asked %v: a refused right may count as a failed login", s.requests)
 	}
 }
 
 func TestARefusedLoginIsNotTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &script{answers: map[string]string{"GET /key": `401 {"error":{"status":401,"code":"UNAUTHORIZED","message":"Unauthorized"}}`}}
+		s := &scriptedRobot{responses: map[string]string{"GET /key": `401 {"error":{"status":401,"code":"UNAUTHORIZED","message":"Unauthorized"}}`}}
 		d := s.driver()
 		for range 3 {
 			err := d.Check(t.Context())
@@ -143,14 +143,14 @@ func TestARefusedLoginIsNotTriedAgain(t *testing.T) {
 				t.Fatalf("got %v", err)
 			}
 		}
-		if len(s.asked) != 1 {
-			t.Fatalf("asked %v", s.asked)
+		if len(s.requests) != 1 {
+			t.Fatalf("asked %v", s.requests)
 		}
 		<-time.After(11 * time.Minute)
-		if _, err := d.List(t.Context()); fleet.KindOf(err) != fleet.Unauthorized || len(s.asked) != 1 {
-			t.Fatalf("a sync tried again: %v, asked %v", err, s.asked)
+		if _, err := d.List(t.Context()); fleet.KindOf(err) != fleet.Unauthorized || len(s.requests) != 1 {
+			t.Fatalf("a sync tried again: %v, asked %v", err, s.requests)
 		}
-		delete(s.answers, "GET /key") // the password is put right at Robot
+		delete(s.responses, "GET /key") // the password is corrected at Robot
 		if err := d.Check(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestARefusedLoginIsNotTriedAgain(t *testing.T) {
 }
 
 func TestCallsAtTheSameMomentFailOneLogin(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{Blocked: hetzner.BlockedDropped})
+	s := newSim(t, 1, hetzner.RobotOptions{Blocked: hetzner.BlockedDropped})
 	o := s.options()
 	o.Password = "wrong"
 	wrong := New(o)
@@ -193,15 +193,15 @@ func TestABlockedAddressIsSaid(t *testing.T) {
 		{"not answered", hetzner.BlockedDropped, fleet.Unavailable},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			s := open(t, 1, hetzner.RobotOptions{Blocked: c.blocked})
-			logins := &Logins{}
+			s := newSim(t, 1, hetzner.RobotOptions{Blocked: c.blocked})
+			logins := &LoginTracker{}
 			o := s.options()
 			o.Logins = logins
 			good := New(o)
 			if err := good.Check(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			for _, typo := range []string{"a", "b", "c"} { // somebody adds another account, and mistypes thrice
+			for _, typo := range []string{"a", "b", "c"} { // a user adds another account and mistypes three times
 				o.Password = typo
 				if err := New(o).Check(t.Context()); fleet.KindOf(err) != fleet.Unauthorized {
 					t.Fatalf("got %v", err)
@@ -218,13 +218,13 @@ func TestABlockedAddressIsSaid(t *testing.T) {
 func TestABlockEndsByItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := `401 {"error":{"status":401,"code":"UNAUTHORIZED","message":"Unauthorized"}}`
-		s := &script{answers: map[string]string{"GET /server": "200 []", "GET /vswitch": "200 []"}}
-		o := Options{User: user, Password: password, HTTP: &http.Client{Transport: s}, Logins: &Logins{}}
+		s := &scriptedRobot{responses: map[string]string{"GET /server": "200 []", "GET /vswitch": "200 []"}}
+		o := Options{User: user, Password: password, HTTP: &http.Client{Transport: s}, Logins: &LoginTracker{}}
 		good := New(o)
 		if _, err := good.List(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		s.answers["GET /key"], s.answers["GET /server"] = refuse, refuse
+		s.responses["GET /key"], s.responses["GET /server"] = refuse, refuse
 		for _, typo := range []string{"a", "b", "c"} {
 			o.Password = typo
 			New(o).Check(t.Context())
@@ -232,35 +232,35 @@ func TestABlockEndsByItself(t *testing.T) {
 		if _, err := good.List(t.Context()); fleet.KindOf(err) != fleet.Unavailable {
 			t.Fatalf("got %v", err)
 		}
-		s.answers["GET /server"] = "200 []"
+		s.responses["GET /server"] = "200 []"
 		if _, err := good.List(t.Context()); fleet.KindOf(err) != fleet.Unavailable {
 			t.Fatalf("called a blocked address: %v", err)
 		}
-		<-time.After(blockFor)
+		<-time.After(blockDuration)
 		if _, err := good.List(t.Context()); err != nil {
 			t.Fatalf("a good login did not come back: %v", err)
 		}
 	})
 }
 
-// A 403 that is not in Robot's own words tells of a blocked address, not of missing rights: operations wait for its end, and
-// nobody calls meanwhile but a person who looks.
+// A 403 without Robot's error object means a blocked address, not missing permissions. Operations wait for the block to end, and
+// only a person's check makes a call meanwhile.
 func TestAnAddressThatIsShutOutWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &script{answers: map[string]string{"GET /server": "403 ", "GET /vswitch": "200 []", "GET /key": "403 "}}
+		s := &scriptedRobot{responses: map[string]string{"GET /server": "403 ", "GET /vswitch": "200 []", "GET /key": "403 "}}
 		d := s.driver()
 		for range 3 {
 			_, err := d.List(t.Context())
 			var at interface{ RetryAt() time.Time }
-			if fleet.KindOf(err) != fleet.Unavailable || !errors.As(err, &at) || time.Until(at.RetryAt()) != blockFor || !strings.Contains(fleet.HintOf(err), "by itself at ") {
+			if fleet.KindOf(err) != fleet.Unavailable || !errors.As(err, &at) || time.Until(at.RetryAt()) != blockDuration || !strings.Contains(fleet.HintOf(err), "by itself at ") {
 				t.Fatalf("got %v (%s), hint %q", err, fleet.KindOf(err), fleet.HintOf(err))
 			}
 		}
-		if d.Check(t.Context()) == nil || len(s.asked) != 2 {
-			t.Fatalf("asked %v", s.asked)
+		if d.Check(t.Context()) == nil || len(s.requests) != 2 {
+			t.Fatalf("asked %v", s.requests)
 		}
-		s.answers["GET /server"] = "200 []"
-		<-time.After(blockFor)
+		s.responses["GET /server"] = "200 []"
+		<-time.After(blockDuration)
 		if _, err := d.List(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -297,13 +297,13 @@ func TestArmFollowsTheClientRule(t *testing.T) {
 		},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			s := &script{answers: c.answers}
+			s := &scriptedRobot{responses: c.answers}
 			_, err := s.driver().ArmRescue(t.Context(), "321", key)
 			if err != nil && !hasCode(err, "BOOT_ALREADY_ENABLED") {
 				t.Fatal(err)
 			}
 			var asked []string
-			for _, a := range s.asked {
+			for _, a := range s.requests {
 				call, form, _ := strings.Cut(strings.Replace(a, " ", "\x00", 1), " ")
 				asked = append(asked, strings.Replace(call, "\x00", " ", 1))
 				if strings.HasPrefix(a, "POST") && !strings.Contains(form, "authorized_key%5B%5D=") {
@@ -318,7 +318,7 @@ func TestArmFollowsTheClientRule(t *testing.T) {
 }
 
 func TestArmWhereASecondActivationIsRefused(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{AlreadyEnabled: true})
+	s := newSim(t, 1, hetzner.RobotOptions{AlreadyEnabled: true})
 	d := New(s.options())
 	for range 2 {
 		if _, err := d.ArmRescue(t.Context(), "321", providertest.NewKey(t)); err != nil {
@@ -346,13 +346,13 @@ func TestAResetPressesItsButton(t *testing.T) {
 		{"one type, not in a list", `"type":"hw","operating_status":"running"`, []provider.Reset{hard}, hard, "POST /reset/321 type=hw"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			s := &script{answers: map[string]string{"GET /reset/321": `200 {"reset":{` + c.options + `}}`, "POST /reset/321": `200 {"reset":{}}`}}
+			s := &scriptedRobot{responses: map[string]string{"GET /reset/321": `200 {"reset":{` + c.options + `}}`, "POST /reset/321": `200 {"reset":{}}`}}
 			if offered, err := s.driver().AvailableResets(t.Context(), "321"); err != nil || !slices.Equal(offered, c.offered) {
 				t.Errorf("offered are %v, %v, want %v", offered, err, c.offered)
 			}
 			err := s.driver().Reset(t.Context(), "321", c.order)
 			var pressed []string
-			for _, a := range s.asked {
+			for _, a := range s.requests {
 				if strings.HasPrefix(a, "POST") {
 					pressed = append(pressed, a)
 				}
@@ -365,12 +365,12 @@ func TestAResetPressesItsButton(t *testing.T) {
 }
 
 func TestAHardResetStartsAServerThatDoesNotTellItsPower(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{SoftwareReset: func(*world.Machine) bool { return true }})
+	s := newSim(t, 1, hetzner.RobotOptions{SoftwareReset: func(*world.Machine) bool { return true }})
 	s.machines[0].PowerCut()
 	if err := New(s.options()).Reset(t.Context(), "321", provider.HardReset); err != nil {
 		t.Fatal(err)
 	}
-	settle(t, func() error { // the answer comes before the effect
+	retryOnConflict(t, func() error { // the response comes before the effect
 		if !s.machines[0].On() {
 			return fleet.Errorf(fleet.Conflict, "still off")
 		}
@@ -379,33 +379,33 @@ func TestAHardResetStartsAServerThatDoesNotTellItsPower(t *testing.T) {
 }
 
 func TestABoardWithoutResetButtonIsSwitchedOffAndOn(t *testing.T) {
-	s := &script{answers: map[string]string{"POST /reset/321": `200 {"reset":{}}`}}
+	s := &scriptedRobot{responses: map[string]string{"POST /reset/321": `200 {"reset":{}}`}}
 	on := `200 {"reset":{"type":["power","power_long"],"operating_status":"running"}}`
-	s.answers["GET /reset/321"] = on
-	d := New(Options{HTTP: &http.Client{Transport: offAfter{s, "type=power_long"}}, RetryEvery: time.Millisecond})
+	s.responses["GET /reset/321"] = on
+	d := New(Options{HTTP: &http.Client{Transport: offAfter{s, "type=power_long"}}, RetryInterval: time.Millisecond})
 	if err := d.Reset(t.Context(), "321", provider.PowerCycle); err != nil {
 		t.Fatal(err)
 	}
-	if last := s.asked[len(s.asked)-1]; last != "POST /reset/321 type=power" {
-		t.Errorf("asked %v", s.asked)
+	if last := s.requests[len(s.requests)-1]; last != "POST /reset/321 type=power" {
+		t.Errorf("asked %v", s.requests)
 	}
 }
 
-// offAfter makes a server be off once its last call was this one.
+// offAfter reports the server as off after the given press.
 type offAfter struct {
-	*script
+	*scriptedRobot
 	press string
 }
 
 func (o offAfter) RoundTrip(r *http.Request) (*http.Response, error) {
-	resp, err := o.script.RoundTrip(r)
-	if strings.HasSuffix(o.asked[len(o.asked)-1], o.press) {
-		o.answers["GET /reset/321"] = strings.Replace(o.answers["GET /reset/321"], "running", "shut off", 1)
+	resp, err := o.scriptedRobot.RoundTrip(r)
+	if strings.HasSuffix(o.requests[len(o.requests)-1], o.press) {
+		o.responses["GET /reset/321"] = strings.Replace(o.responses["GET /reset/321"], "running", "shut off", 1)
 	}
 	return resp, err
 }
 
-// A boot is told from earlier ones by its time. Our clock may be minutes wrong.
+// Boots are distinguished by their time, and our clock may be off by minutes.
 func TestHostKeysOfABootAreFoundWithAWrongClock(t *testing.T) {
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
@@ -415,9 +415,9 @@ func TestHostKeysOfABootAreFoundWithAWrongClock(t *testing.T) {
 		t.Run(ahead.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				theirs := func() time.Time { return time.Now().Add(-ahead) }
-				s := &script{date: theirs, answers: map[string]string{}}
+				s := &scriptedRobot{date: theirs, responses: map[string]string{}}
 				keys := func(booted, since time.Time) int {
-					s.answers["GET /boot/321/rescue/last"] = fmt.Sprintf(`200 {"rescue":{"boot_time":%q,"host_key":[{"key":{"fingerprint":"abc"}}]}}`, booted.In(berlin).Format(time.DateTime))
+					s.responses["GET /boot/321/rescue/last"] = fmt.Sprintf(`200 {"rescue":{"boot_time":%q,"host_key":[{"key":{"fingerprint":"abc"}}]}}`, booted.In(berlin).Format(time.DateTime))
 					found, err := s.driver().RescueHostKeys(t.Context(), "321", since)
 					if err != nil {
 						t.Fatal(err)
@@ -446,7 +446,7 @@ func TestBerlinTime(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := berlin(c.text, now)
+			got, err := parseBerlinTime(c.text, now)
 			if err != nil || got.UTC().Format(time.RFC3339) != c.want {
 				t.Errorf("got %s, %v, want %s", got.UTC(), err, c.want)
 			}
@@ -454,8 +454,7 @@ func TestBerlinTime(t *testing.T) {
 	}
 }
 
-// settle calls until it is no longer a conflict.
-func settle(t *testing.T, call func() error) {
+func retryOnConflict(t *testing.T, call func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
@@ -474,7 +473,7 @@ func settle(t *testing.T, call func() error) {
 }
 
 func TestRefusalOfRobotCarriesItsInterval(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{Limits: map[string]int{"POST /reset": 1}})
+	s := newSim(t, 1, hetzner.RobotOptions{Limits: map[string]int{"POST /reset": 1}})
 	d := New(s.options())
 	if err := d.Reset(t.Context(), "321", provider.HardReset); err != nil {
 		t.Fatal(err)
@@ -507,7 +506,7 @@ func TestBudgetGroups(t *testing.T) {
 		{"DELETE", "/vswitch/1/server", "robot POST /vswitch", 100},
 		{"GET", "/ip/203.0.113.10", "robot /ip", 5000},
 	} {
-		group, limit := budgetOf(c.method, c.path)
+		group, limit := rateLimitFor(c.method, c.path)
 		if group != c.group || limit.Calls != c.calls || limit.Window != time.Hour || limit.Refill {
 			t.Errorf("%s %s: got %s, %+v", c.method, c.path, group, limit)
 		}
@@ -515,7 +514,7 @@ func TestBudgetGroups(t *testing.T) {
 }
 
 func TestIPGivesGatewayAndMask(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{})
+	s := newSim(t, 1, hetzner.RobotOptions{})
 	ip, err := NewClient(s.options()).IP(t.Context(), "203.0.113.1")
 	if err != nil || ip.IP != "203.0.113.1" || ip.Gateway == "" || ip.Mask == 0 || ip.Locked {
 		t.Errorf("got %+v, %v", ip, err)
@@ -523,7 +522,7 @@ func TestIPGivesGatewayAndMask(t *testing.T) {
 }
 
 func TestBothFamiliesOfBoardsSayTheirResets(t *testing.T) {
-	s := open(t, 2, hetzner.RobotOptions{SoftwareReset: func(m *world.Machine) bool { return m.Number == 322 }})
+	s := newSim(t, 2, hetzner.RobotOptions{SoftwareReset: func(m *world.Machine) bool { return m.Number == 322 }})
 	for id, want := range map[string][]provider.Reset{
 		"321": {provider.HardReset, provider.PowerCycle},
 		"322": {provider.SoftReset, provider.HardReset},
@@ -538,7 +537,7 @@ func TestBothFamiliesOfBoardsSayTheirResets(t *testing.T) {
 }
 
 func TestATechnicianIsNotDisturbed(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{})
+	s := newSim(t, 1, hetzner.RobotOptions{})
 	s.robot.Inject(hetzner.Fault{Method: "POST", Path: "/reset/*", Status: 409, Code: "RESET_MANUAL_ACTIVE", Message: "manual reset is already active"})
 	err := New(s.options()).Reset(t.Context(), "321", provider.HardReset)
 	if !strings.Contains(fmt.Sprint(err), "a technician is at work on the server") || fleet.KindOf(err) != fleet.Refused || !strings.Contains(fleet.HintOf(err), "wait for the mail") {
@@ -547,7 +546,7 @@ func TestATechnicianIsNotDisturbed(t *testing.T) {
 }
 
 func TestAnActivationOfSomebodyElseIsNamed(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{})
+	s := newSim(t, 1, hetzner.RobotOptions{})
 	d, theirs, ours := New(s.options()), providertest.NewKey(t), providertest.NewKey(t)
 	if err := d.EnsureKey(t.Context(), "ops of others", theirs); err != nil {
 		t.Fatal(err)

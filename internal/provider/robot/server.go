@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Server as GET /server lists it; Reset and Rescue only come with a single one.
+// Server is an entry of GET /server. Reset and Rescue are set only when a single server is fetched.
 type Server struct {
 	Number    int64    `json:"server_number"`
 	IPv4      *string  `json:"server_ip"`       // null or "": IPv6 only
@@ -23,7 +23,7 @@ type Server struct {
 	Rescue    bool     `json:"rescue"`
 }
 
-// Subnet of a server. The mask is a string here, though an integer elsewhere in the webservice.
+// Subnet is a network of a server. Robot sends the mask as a string here, and as an integer elsewhere.
 type Subnet struct {
 	IP   string      `json:"ip"`
 	Mask flexibleInt `json:"mask"`
@@ -38,61 +38,59 @@ func (n *flexibleInt) UnmarshalJSON(data []byte) error {
 	return err
 }
 
-type serverAnswer struct {
+type serverResponse struct {
 	Server Server `json:"server"`
 }
 
-// Servers lists the account's servers. None is answered as [] today and as 404 SERVER_NOT_FOUND by the
-// documentation; both are an empty list.
+// Servers lists the account's servers. For an empty account, Robot returns [] today and 404 SERVER_NOT_FOUND according to its
+// documentation; both yield an empty list.
 func (c *Client) Servers(ctx context.Context) ([]Server, error) {
-	found, err := list[serverAnswer](ctx, c, "/server", "SERVER_NOT_FOUND", "NOT_FOUND")
+	found, err := getList[serverResponse](ctx, c, "/server", "SERVER_NOT_FOUND", "NOT_FOUND")
 	servers := make([]Server, len(found))
 	for i, f := range found {
 		if f.Server.Number == 0 {
-			return nil, garbled("/server", errors.New("an entry has no server_number"))
+			return nil, malformedResponseError("/server", errors.New("an entry has no server_number"))
 		}
 		servers[i] = f.Server
 	}
 	return servers, err
 }
 
-// Server reads one server.
 func (c *Client) Server(ctx context.Context, number int64) (Server, error) {
-	var a serverAnswer
-	path := at("/server", number)
+	var a serverResponse
+	path := resourcePath("/server", number)
 	if err := c.get(ctx, path, &a); err != nil {
 		return Server{}, err
 	}
 	if a.Server.Number != number {
-		return Server{}, garbled(path, errors.New("it is not about this server"))
+		return Server{}, malformedResponseError(path, errors.New("it is not about this server"))
 	}
 	return a.Server, nil
 }
 
-// Rename sets the name of a server.
 func (c *Client) Rename(ctx context.Context, number int64, name string) error {
-	return c.post(ctx, at("/server", number), url.Values{"server_name": {name}}, &serverAnswer{})
+	return c.post(ctx, resourcePath("/server", number), url.Values{"server_name": {name}}, &serverResponse{})
 }
 
-// list reads a JSON array. Robot answers an empty one in two ways: the codes given say "none".
-func list[T any](ctx context.Context, c *Client, path string, none ...string) ([]T, error) {
+// getList fetches a JSON array. Robot may also report an empty one as an error with one of emptyCodes.
+func getList[T any](ctx context.Context, c *Client, path string, emptyCodes ...string) ([]T, error) {
 	var found []T
 	err := c.get(ctx, path, &found)
-	if hasCode(err, none...) {
+	if hasCode(err, emptyCodes...) {
 		return nil, nil
 	}
 	if err == nil && found == nil {
-		return nil, garbled(path, errors.New("it is null instead of a list"))
+		return nil, malformedResponseError(path, errors.New("it is null instead of a list"))
 	}
 	return found, err
 }
 
-// at is the path of a resource of a server (or of a vSwitch).
-func at(resource string, number int64, more ...string) string {
+// resourcePath builds the URL path for a server's or vSwitch's resource.
+func resourcePath(resource string, number int64, more ...string) string {
 	return strings.Join(append([]string{resource, strconv.FormatInt(number, 10)}, more...), "/")
 }
 
-// resourceOf is the first element of a path.
+// resourceOf returns the first element of a URL path.
 func resourceOf(path string) string {
 	name, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	return name

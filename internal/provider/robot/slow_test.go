@@ -11,10 +11,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 )
 
-// What Robot does slowly: members of vSwitches, and telling of the power.
+// Robot is slow to change vSwitch members and to report power states.
 
 func TestMoveIntoAVSwitch(t *testing.T) {
-	s := open(t, 2, hetzner.RobotOptions{VSwitchTime: 2 * time.Second})
+	s := newSim(t, 2, hetzner.RobotOptions{VSwitchTime: 2 * time.Second})
 	c, d := NewClient(s.options()), New(s.options())
 	var ids []string
 	for _, name := range []string{"old", "new"} {
@@ -22,7 +22,7 @@ func TestMoveIntoAVSwitch(t *testing.T) {
 		if err := c.post(t.Context(), "/vswitch", map[string][]string{"name": {name}, "vlan": {"4000"}}, &v); err != nil {
 			t.Fatal(err)
 		}
-		ids = append(ids, at("", v.ID)[1:])
+		ids = append(ids, resourcePath("", v.ID)[1:])
 	}
 
 	put := func(want string) func() error {
@@ -35,9 +35,9 @@ func TestMoveIntoAVSwitch(t *testing.T) {
 		}
 	}
 	for _, want := range []string{ids[0], ids[1], ids[1], "", ids[0]} {
-		settle(t, put(want))
+		retryOnConflict(t, put(want))
 		o := s.options()
-		o.Members = true
+		o.ListVSwitchMembers = true
 		l, err := New(o).List(t.Context())
 		if err != nil || l.Servers[0].VSwitch != want || l.Servers[1].VSwitch != "" || len(l.VSwitches) != 2 {
 			t.Fatalf("want %q, got %+v, %v", want, l, err)
@@ -51,12 +51,12 @@ func TestMoveIntoAVSwitch(t *testing.T) {
 		t.Errorf("not a number: %v", err)
 	}
 	s.robot.Fault(func(f *hetzner.RobotFaults) { f.VSwitchFails = 1 })
-	settle(t, put(ids[1]))
+	retryOnConflict(t, put(ids[1]))
 }
 
-// Robot allows 100 changes an hour, and one at a time: servers go together, and what somebody else changes is waited for.
+// Robot allows 100 changes an hour, one at a time. Servers therefore move together, and wait for other clients' changes.
 func TestServersMoveIntoAVSwitchTogether(t *testing.T) {
-	s := open(t, 4, hetzner.RobotOptions{VSwitchTime: 2 * time.Second, Limits: map[string]int{"POST /vswitch": 5, "DELETE /vswitch": 1}})
+	s := newSim(t, 4, hetzner.RobotOptions{VSwitchTime: 2 * time.Second, Limits: map[string]int{"POST /vswitch": 5, "DELETE /vswitch": 1}})
 	c, d := NewClient(s.options()), New(s.options())
 	var old, lan VSwitch
 	for v, name := range map[*VSwitch]string{&old: "old", &lan: "lan"} {
@@ -64,33 +64,33 @@ func TestServersMoveIntoAVSwitchTogether(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := c.JoinVSwitch(t.Context(), old.ID, 321, 322); err != nil { // somebody does so just now
+	if err := c.JoinVSwitch(t.Context(), old.ID, 321, 322); err != nil { // another client does this just now
 		t.Fatal(err)
 	}
 	all := []string{"321", "322", "323", "324"}
-	settle(t, func() error {
+	retryOnConflict(t, func() error {
 		there, err := d.SetVSwitch(t.Context(), all, strconv.FormatInt(lan.ID, 10))
 		if (err == nil) != slices.Equal(there, all) {
 			t.Errorf("there are %v, %v", there, err)
 		}
 		return err
 	})
-	if n := s.robot.Counts(user)["POST /vswitch"].Calls; n != 4 { // two were made, one joined by somebody, one by us
+	if n := s.robot.Counts(user)["POST /vswitch"].Calls; n != 4 { // two creations, one join by the other client, one by us
 		t.Errorf("%d changes", n)
 	}
 }
 
-// Hetzner's word on the power lags: a button that was pressed is not pressed again for that.
+// Hetzner's reported power state lags. That must not cause a second button press.
 func TestAPowerButtonIsNotPressedAgainWhileItsEffectDoesNotShow(t *testing.T) {
-	s := open(t, 1, hetzner.RobotOptions{PowerLag: 30 * time.Second}) // longer than one call waits
+	s := newSim(t, 1, hetzner.RobotOptions{PowerLag: 30 * time.Second}) // longer than one call waits
 	o := s.options()
-	o.RetryEvery = 20 * time.Millisecond
+	o.RetryInterval = 20 * time.Millisecond
 	d, m := New(o), s.machines[0]
-	settle(t, func() error { return d.Reset(t.Context(), "321", provider.PowerCycle) })
+	retryOnConflict(t, func() error { return d.Reset(t.Context(), "321", provider.PowerCycle) })
 	if err := d.Reset(t.Context(), "321", provider.PowerOn); fleet.KindOf(err) != fleet.Conflict { // it would shut down
 		t.Errorf("switched on once more: %v", err)
 	}
-	settle(t, func() error {
+	retryOnConflict(t, func() error {
 		if m.System() == nil {
 			return fleet.Errorf(fleet.Conflict, "it does not run")
 		}
