@@ -110,8 +110,8 @@ func (a *api) syncServers(ctx context.Context, _ *empty) (*body[client.List[clie
 		return nil, err
 	}
 	out := make([]client.Synced, len(all))
-	for i, one := range a.Reconciler.SyncEach(ctx, all) {
-		out[i] = toSynced(all[i], one.Done)
+	for i, one := range a.Reconciler.SyncAccounts(ctx, all) {
+		out[i] = toSynced(all[i], one.Result)
 		if one.Err != nil {
 			out[i].Error = &newErrorResponse(one.Err).Body
 		}

@@ -159,10 +159,10 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	a.Operations.SetEngine(a.Engine)
 	a.Reconciler = &reconcile.Reconciler{
 		Store: a.Store, Drivers: d, Operations: all, Log: o.Log, Now: time.Now,
-		SyncEvery: a.Settings.SyncInterval, LookEvery: a.Settings.CheckInterval,
-		HistoryKeep: a.Settings.HistoryMaxAge, HistoryMost: a.Settings.HistoryMaxCount,
+		SyncInterval: a.Settings.SyncInterval, CheckInterval: a.Settings.CheckInterval,
+		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
-	a.Manager.OnAssigned = a.Reconciler.Assigned
+	a.Manager.OnAssigned = a.Reconciler.ProbeAssigned
 	a.wireNotifiers(o)
 	a.Manager.ChangeSealKey = a.rotateSealKey
 	a.Manager.Sync = func(ctx context.Context, accountID string) error {

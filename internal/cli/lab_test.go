@@ -192,7 +192,7 @@ func cmdPowerOn(ts *testscript.TestScript, _ bool, args []string) {
 
 // cmdCheckUp runs the manager's periodic cluster check once.
 func cmdCheckUp(ts *testscript.TestScript, _ bool, _ []string) {
-	ts.Check(ts.Value("app").(*app.App).Reconciler.CheckUp(context.Background()))
+	ts.Check(ts.Value("app").(*app.App).Reconciler.CheckClusters(context.Background()))
 }
 
 // cmdEventually implements "eventually COMMAND…", which repeats a command until it succeeds.

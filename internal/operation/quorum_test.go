@@ -40,7 +40,7 @@ func TestControlPlanesAreStoppedOneAtATime(t *testing.T) {
 			}
 		},
 		"its etcd is the last that runs": func(t *testing.T, a *operationtest.SmallLab) {
-			if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+			if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			a.CutPower(a.Node("control-plane-2"))

@@ -22,7 +22,7 @@ func TestCertificatesOfKubeletsAreApproved(t *testing.T) {
 		l.BootNodes(t, "control-plane-1", "worker-1")
 		wait := func(want ...string) {
 			t.Helper()
-			if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 				t.Error(err)
 			}
 			open, err := l.Kube(t).ServingRequests(t.Context())

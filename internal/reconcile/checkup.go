@@ -13,53 +13,54 @@ import (
 )
 
 const (
-	// checkupEvery is a little less than a minute, so that a round that comes a moment early is not missed.
-	checkupEvery = 55 * time.Second
-	// checkupSoon is the interval while a trouble is new or urgent, so that its end is recorded accurately.
-	checkupSoon    = 10 * time.Second
-	checkupPerNode = 300 * time.Millisecond // so that it costs the same at any size
-	// restartTime is how long an operation may keep a node away before that is written into the history.
-	restartTime = 5 * time.Minute
+	// checkupInterval is just under a minute, so that a round that comes slightly early is not missed.
+	checkupInterval = 55 * time.Second
+	// fastCheckupInterval applies while a fault is new or urgent, so that its end is recorded accurately.
+	fastCheckupInterval = 10 * time.Second
+	checkupPerNode      = 300 * time.Millisecond // stretches the interval, so that the load is the same at any size
+	// maxExpectedDowntime is how long an operation may keep a node down before that appears in the history.
+	maxExpectedDowntime = 5 * time.Minute
 )
 
-// checkup is what is remembered of the last check of a cluster.
-type checkup struct {
+// checkupState is what is remembered between health checks of a cluster.
+type checkupState struct {
 	next     time.Time // when the next one is due
-	earliest time.Time // when one may follow if something has changed
-	// worse are the troubles that were urgent for the first time then.
-	worse []fleet.Fault
+	earliest time.Time // the earliest next check if something changes
+	// turnedUrgent holds the faults that were urgent for the first time in the last check.
+	turnedUrgent []fleet.Fault
 }
 
-// CheckUp looks at each cluster that runs as "cluster health" does, and writes down what began and what is over. It changes nothing else.
-func (r *Reconciler) CheckUp(ctx context.Context) error {
+// CheckClusters runs the checks of "cluster health" on each running cluster that is due, and records which faults began and
+// ended. It changes nothing else.
+func (r *Reconciler) CheckClusters(ctx context.Context) error {
 	clusters, err := r.Store.Clusters(ctx)
 	if err != nil {
 		return err
 	}
-	problems := make([]error, len(clusters))
+	errs := make([]error, len(clusters))
 	var all sync.WaitGroup
 	for i, c := range clusters {
 		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
-			all.Go(func() { problems[i] = r.checkUp(ctx, c) })
+			all.Go(func() { errs[i] = r.checkCluster(ctx, c) })
 		}
 	}
 	all.Wait()
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }
 
-func (r *Reconciler) lastCheckup(clusterID string) checkup {
+func (r *Reconciler) lastCheckup(clusterID string) checkupState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.checked[clusterID]
+	return r.checkups[clusterID]
 }
 
-// checkUpSoon has a cluster checked without waiting for the next round, because one of its nodes has come or gone.
-func (r *Reconciler) checkUpSoon(clusterID string) {
+// requestCheckup has a cluster checked before the next round, because one of its nodes has come or gone.
+func (r *Reconciler) requestCheckup(clusterID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last, ok := r.checked[clusterID]; ok {
+	if last, ok := r.checkups[clusterID]; ok {
 		last.next = last.earliest
-		r.checked[clusterID] = last
+		r.checkups[clusterID] = last
 	}
 	select {
 	case r.wakeCheckup <- struct{}{}:
@@ -67,10 +68,10 @@ func (r *Reconciler) checkUpSoon(clusterID string) {
 	}
 }
 
-// checkUp notes the troubles of a cluster. A trouble that nobody could ask about does not end.
-func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
+// checkCluster records the faults of one cluster. A fault stays open if its check could not run.
+func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 	begun := r.Now()
-	found, look, err := r.Operations.CheckCluster(ctx, c)
+	found, report, err := r.Operations.CheckCluster(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -78,16 +79,16 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 	if err != nil {
 		return err
 	}
-	standing, err := manage.LoadFleetStatus(ctx, r.Store) // after the look: an operation that began meanwhile explains what it saw
+	standing, err := manage.LoadFleetStatus(ctx, r.Store) // read after the check: an operation that began meanwhile explains its findings
 	if err != nil {
 		return err
 	}
 
-	wasWorse := r.lastCheckup(c.ID).worse
-	var fresh, changed, worse []fleet.Fault
+	wasWorse := r.lastCheckup(c.ID).turnedUrgent
+	var fresh, changed, turnedUrgent []fleet.Fault
 	soon := false
 	for _, t := range found {
-		expected := explained(t, standing, look)
+		expected := isExplainedByOperation(t, standing, report)
 		i := slices.IndexFunc(open, t.SameAs)
 		if i < 0 {
 			t.Since, t.Stage = begun, firstStage(t, expected)
@@ -96,11 +97,11 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 		}
 
 		was := open[i]
-		if expected && was.Stage == fleet.StageConfirmed { // it stays as people know it: the node may only reboot
+		if expected && was.Stage == fleet.StageConfirmed { // keep it as it was notified: the node may just be rebooting
 			continue
 		}
-		if t.Urgent && !was.Urgent && was.Stage == fleet.StageConfirmed && !slices.ContainsFunc(wasWorse, t.SameAs) { // a server that was off may just start
-			worse = append(worse, t)
+		if t.Urgent && !was.Urgent && was.Stage == fleet.StageConfirmed && !slices.ContainsFunc(wasWorse, t.SameAs) { // a server that was off may just be starting
+			turnedUrgent = append(turnedUrgent, t)
 			t.Urgent = false
 		}
 		t.ID, t.Stage = was.ID, nextStage(was, expected, begun)
@@ -110,62 +111,62 @@ func (r *Reconciler) checkUp(ctx context.Context, c fleet.Cluster) error {
 		soon = soon || t.Urgent || t.Stage != fleet.StageConfirmed
 	}
 
-	var over []string
+	var ended []string
 	for _, t := range open {
-		if t.Check == fleet.FaultCordon && t.Since.After(begun) { // a drain has noted it since the look began
+		if t.Check == fleet.FaultCordon && t.Since.After(begun) { // a drain recorded it after this check began
 			continue
 		}
-		if !slices.ContainsFunc(found, t.SameAs) && (look.CouldDetect(t) || t.Stage == fleet.StageExpected) {
-			over = append(over, t.ID)
+		if !slices.ContainsFunc(found, t.SameAs) && (report.CouldDetect(t) || t.Stage == fleet.StageExpected) {
+			ended = append(ended, t.ID)
 		}
 	}
-	r.noteCheckup(c.ID, begun, len(look.Nodes), soon, worse)
-	return r.Store.NoteTroubles(ctx, c.ID, fresh, changed, over)
+	r.scheduleNextCheckup(c.ID, begun, len(report.Nodes), soon, turnedUrgent)
+	return r.Store.NoteTroubles(ctx, c.ID, fresh, changed, ended)
 }
 
-func (r *Reconciler) noteCheckup(clusterID string, at time.Time, nodes int, soon bool, worse []fleet.Fault) {
+func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes int, soon bool, turnedUrgent []fleet.Fault) {
 	cost := time.Duration(nodes) * checkupPerNode
-	last := checkup{next: at.Add(max(checkupEvery, cost)), earliest: at.Add(cost), worse: worse}
+	last := checkupState{next: at.Add(max(checkupInterval, cost)), earliest: at.Add(cost), turnedUrgent: turnedUrgent}
 	if soon {
-		last.next = at.Add(max(checkupSoon, cost))
+		last.next = at.Add(max(fastCheckupInterval, cost))
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.checked == nil {
-		r.checked = map[string]checkup{}
+	if r.checkups == nil {
+		r.checkups = map[string]checkupState{}
 	}
-	r.checked[clusterID] = last
+	r.checkups[clusterID] = last
 }
 
-// explained reports whether a trouble comes only from servers that operations work on, or that are off on purpose beside those.
-// An operation that asks may do so all night, and explains nothing urgent meanwhile.
-func explained(t fleet.Fault, standing manage.FleetStatus, look operation.ClusterReport) bool {
+// isExplainedByOperation reports whether a fault comes only from servers that operations work on, possibly along with servers
+// that are off on purpose. An operation may wait for an answer all night, and explains no urgent fault meanwhile.
+func isExplainedByOperation(t fleet.Fault, standing manage.FleetStatus, report operation.ClusterReport) bool {
 	busy := func(serverID string) bool {
 		return standing.IsBusy(serverID) && (!t.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
 	}
-	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || look.IsSwitchedOff(serverID) })
+	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || report.IsSwitchedOff(serverID) })
 }
 
-// firstStage returns the stage at which a trouble begins.
+// firstStage returns the stage at which a fault begins.
 func firstStage(t fleet.Fault, expected bool) fleet.FaultStage {
 	switch {
 	case expected:
 		return fleet.StageExpected
-	case t.Check == fleet.FaultReturned: // it is no restart, and does not pass by itself
+	case t.Check == fleet.FaultReturned: // not a restart, and does not pass by itself
 		return fleet.StageConfirmed
 	}
 	return fleet.StageSeen
 }
 
-// nextStage returns the stage of a trouble that is found again. While an operation explains it, nobody is told: the operation
-// says so itself if it gives up.
+// nextStage returns the stage of a fault that is found again. It is not confirmed while an operation explains it, because the
+// operation reports its own failure.
 func nextStage(t fleet.Fault, expected bool, now time.Time) fleet.FaultStage {
 	lasted := now.Sub(t.Since)
 	switch {
-	case t.Stage == fleet.StageExpected && (!expected || lasted >= restartTime):
+	case t.Stage == fleet.StageExpected && (!expected || lasted >= maxExpectedDowntime):
 		return fleet.StageSeen
-	case t.Stage == fleet.StageSeen && !expected && lasted >= checkupEvery:
+	case t.Stage == fleet.StageSeen && !expected && lasted >= checkupInterval:
 		return fleet.StageConfirmed
 	}
 	return t.Stage

@@ -13,44 +13,44 @@ import (
 )
 
 const (
-	comparedEvery  = 15 * time.Minute // a node whose settings stay as they are
-	comparedARound = 64               // nodes at most
-	comparedAtOnce = 8
-	waitingEvery   = time.Minute // a node of which settings wait for its reboot
+	compareInterval      = 15 * time.Minute // for a node whose settings do not change
+	maxComparesPerRound  = 64
+	maxParallelCompares  = 8
+	compareRetryInterval = time.Minute // after a failure, or while settings wait for a reboot
 )
 
-// compared is with which config a node was compared last, and when that is due again.
-type compared struct {
-	with    string // its hash
-	at, due time.Time
+// comparison records which config a node was last compared with, and when the next comparison is due.
+type comparison struct {
+	configHash string
+	at, due    time.Time
 }
 
-// CompareConfigs notes which nodes run another machine config than the settings make. A node is asked when its settings have changed, and
-// else once in a while. Nothing is applied.
+// CompareConfigs records which nodes' machine configs have drifted from the settings. It queries a node when its settings
+// change, and otherwise periodically. It applies nothing.
 func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{States: fleet.NodeStates})
 	if err != nil {
 		return err
 	}
 	var all sync.WaitGroup
-	turns, left := make(chan struct{}, comparedAtOnce), comparedARound
+	slots, left := make(chan struct{}, maxParallelCompares), maxComparesPerRound
 	for _, s := range servers {
 		if !s.Assignment.Assigned() || s.Assignment.Draft || left == 0 || ctx.Err() != nil {
 			continue
 		}
 		made, err := r.Operations.Renderer.MachineConfig(ctx, s)
-		if err != nil || !r.compareDue(s, made) {
-			continue // that its config cannot be made is told elsewhere
+		if err != nil || !r.claimCompare(s, made) {
+			continue // render errors are reported elsewhere
 		}
 		left--
-		turns <- struct{}{}
+		slots <- struct{}{}
 		all.Go(func() {
-			defer func() { <-turns }()
+			defer func() { <-slots }()
 			err := r.Operations.RecordConfigDrift(ctx, s, made)
 			if err == nil {
 				return
 			}
-			r.compareSoon(s)
+			r.scheduleCompareRetry(s)
 			if fleet.KindOf(err) != fleet.Unavailable && ctx.Err() == nil {
 				r.Log.Warn("not known what a node runs", "server", s.ID, "error", talos.ErrorText(err))
 			}
@@ -60,28 +60,27 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// compareDue says whether a node is to be asked now, and notes that it is. The next time is not the same for all.
-func (r *Reconciler) compareDue(s fleet.Server, made patches.ServerConfig) bool {
-	with, now := made.Hash(), r.Now()
+// claimCompare reports whether a node is due for a comparison and, if so, schedules the next one with jitter.
+func (r *Reconciler) claimCompare(s fleet.Server, made patches.ServerConfig) bool {
+	hash, now := made.Hash(), r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, known := r.compared[s.ID]
-	soon := s.PendingReboot.Any() && now.Sub(last.at) >= waitingEvery // it may have rebooted
-	if known && last.with == with && !soon && now.Before(last.due) && last.due.Sub(now) <= 2*comparedEvery {
+	last, known := r.comparisons[s.ID]
+	soon := s.PendingReboot.Any() && now.Sub(last.at) >= compareRetryInterval // it may have rebooted
+	if known && last.configHash == hash && !soon && now.Before(last.due) && last.due.Sub(now) <= 2*compareInterval {
 		return false
 	}
-	if r.compared == nil {
-		r.compared = map[string]compared{}
+	if r.comparisons == nil {
+		r.comparisons = map[string]comparison{}
 	}
-	r.compared[s.ID] = compared{with, now, now.Add(comparedEvery/2 + rand.N(comparedEvery))}
+	r.comparisons[s.ID] = comparison{hash, now, now.Add(compareInterval/2 + rand.N(compareInterval))}
 	return true
 }
 
-// compareSoon has a node asked again that did not say what it runs.
-func (r *Reconciler) compareSoon(s fleet.Server) {
+func (r *Reconciler) scheduleCompareRetry(s fleet.Server) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last := r.compared[s.ID]
-	last.due = r.Now().Add(waitingEvery)
-	r.compared[s.ID] = last
+	last := r.comparisons[s.ID]
+	last.due = r.Now().Add(compareRetryInterval)
+	r.comparisons[s.ID] = last
 }

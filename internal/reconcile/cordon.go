@@ -9,19 +9,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// believed is for how long Kubernetes may believe that a node is there which has gone: it would get pods.
-const believed = time.Minute
+// staleReadyWindow is how long Kubernetes may still report a dead node as Ready, and would schedule pods on it.
+const staleReadyWindow = time.Minute
 
-// uncordon lets nodes take pods again whose operation has ended without doing so: the Kubernetes API was silent then, or this program
-// died for longer.
-func (r *Reconciler) uncordon(ctx context.Context, c fleet.Cluster, k *kube.Cluster, nodes []kube.Node) error {
-	var problems []error
+// releaseStaleCordons uncordons nodes whose operation ended without doing so, because the Kubernetes API or this program was down.
+func (r *Reconciler) releaseStaleCordons(ctx context.Context, c fleet.Cluster, k *kube.Cluster, nodes []kube.Node) error {
+	var errs []error
 	for _, n := range nodes {
 		if n.HeldBy == "" {
 			continue
 		}
 		op, err := r.Store.Operation(ctx, n.HeldBy)
-		if err == nil && (!op.State.IsFinal() || n.Ready && r.Now().Sub(op.FinishedAt) < r.Operations.Paced(believed)) {
+		if err == nil && (!op.State.IsFinal() || n.Ready && r.Now().Sub(op.FinishedAt) < r.Operations.Paced(staleReadyWindow)) {
 			continue
 		}
 		if err == nil || fleet.KindOf(err) == fleet.NotFound {
@@ -29,7 +28,7 @@ func (r *Reconciler) uncordon(ctx context.Context, c fleet.Cluster, k *kube.Clus
 				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" takes pods again: operation "+n.HeldBy+" had cordoned it, and is over")
 			}
 		}
-		problems = append(problems, err)
+		errs = append(errs, err)
 	}
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }

@@ -12,37 +12,37 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// What of a cluster may fall silent.
+// The components of a cluster whose failed checks are counted.
 const (
-	apiOf      = "the Kubernetes API"
-	endpointOf = "the endpoint"
-	etcdOf     = "etcd"
-	talosOf    = "Talos"
+	componentAPI      = "the Kubernetes API"
+	componentEndpoint = "the endpoint"
+	componentEtcd     = "etcd"
+	componentTalos    = "Talos"
 )
 
-// answers counts the rounds in a row in which something of a cluster did not answer. It is taken for silent after some of them.
-func (r *Reconciler) answers(clusterID, what string, well bool) (silent bool) {
+// recordCheck counts the consecutive rounds in which a component of a cluster failed, and reports whether it now counts as down.
+func (r *Reconciler) recordCheck(clusterID, component string, ok bool) (down bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.silent == nil {
-		r.silent = map[string]int{}
+	if r.failedRounds == nil {
+		r.failedRounds = map[string]int{}
 	}
-	key := clusterID + " " + what
-	if well {
-		delete(r.silent, key)
+	key := clusterID + " " + component
+	if ok {
+		delete(r.failedRounds, key)
 		return false
 	}
-	r.silent[key]++
-	return r.silent[key] >= maxSilent
+	r.failedRounds[key]++
+	return r.failedRounds[key] >= maxFailedRounds
 }
 
-func (r *Reconciler) silentFor(clusterID, what string) bool {
+func (r *Reconciler) isDown(clusterID, component string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.silent[clusterID+" "+what] >= maxSilent
+	return r.failedRounds[clusterID+" "+component] >= maxFailedRounds
 }
 
-func (r *Reconciler) etcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.View {
+func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.View {
 	var planes []fleet.Server
 	for _, s := range servers {
 		if s.Assignment.Role == fleet.ControlPlane {
@@ -52,60 +52,60 @@ func (r *Reconciler) etcd(ctx context.Context, c fleet.Cluster, servers []fleet.
 	return r.Operations.Etcd.Inspect(ctx, c, planes)
 }
 
-// health notes how a cluster is as a whole, if that has changed. api is why Kubernetes does not answer. If it does, it has just read its nodes from etcd,
-// which gives them only while it has its quorum: then control planes that tell nothing are only closed to us. If nothing answers at all, we may be the one who
-// is cut off: of etcd nothing new is known.
-func (r *Reconciler) health(ctx context.Context, c fleet.Cluster, members etcd.View, api error) error {
+// recordClusterHealth stores the health of a cluster if it has changed. If apiErr is nil, Kubernetes has just read its nodes
+// from etcd, which proves the quorum; silent control planes are then merely unreachable for us. If nothing answers at all, we
+// may be cut off, so the status of etcd is left unchanged.
+func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, apiErr error) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
 	endpoint := ""
-	if api == nil {
+	if apiErr == nil {
 		endpoint = r.Operations.EndpointProblem(ctx, c)
 	}
-	look := func(what string, was fleet.HealthStatus, why string) fleet.HealthStatus {
-		if silent := r.answers(c.ID, what, why == ""); why != "" && !silent {
-			return was // it may only restart
+	update := func(what string, was fleet.HealthStatus, reason string) fleet.HealthStatus {
+		if silent := r.recordCheck(c.ID, what, reason == ""); reason != "" && !silent {
+			return was // it may just be restarting
 		}
-		return was.WithResult(why, now)
+		return was.WithResult(reason, now)
 	}
-	h.API = look(apiOf, h.API, said(api))
-	if api == nil {
-		h.Endpoint = look(endpointOf, h.Endpoint, endpoint)
+	h.API = update(componentAPI, h.API, apiProblem(apiErr))
+	if apiErr == nil {
+		h.Endpoint = update(componentEndpoint, h.Endpoint, endpoint)
 	}
-	if api == nil && !members.Alarmed {
+	if apiErr == nil && !members.Alarmed {
 		members.Problem = ""
 	}
-	if api == nil || !members.Unreachable {
-		h.Etcd = look(etcdOf, h.Etcd, members.Problem)
+	if apiErr == nil || !members.Unreachable {
+		h.Etcd = update(componentEtcd, h.Etcd, members.Problem)
 	}
-	shut := ""
+	talosProblem := ""
 	if members.Unreachable {
-		shut = "Talos does not answer on port 50000 of the control planes"
-		if api == nil {
-			shut += ", though Kubernetes does: a firewall may be in between"
+		talosProblem = "Talos does not answer on port 50000 of the control planes"
+		if apiErr == nil {
+			talosProblem += ", though Kubernetes does: a firewall may be in between"
 		}
 	} else {
 		h.Members = members.Records()
 	}
-	h.Talos = look(talosOf, h.Talos, shut)
+	h.Talos = update(componentTalos, h.Talos, talosProblem)
 	if reflect.DeepEqual(h, c.Health) {
 		return nil
 	}
 	return r.Store.SetClusterHealth(ctx, c.ID, h)
 }
 
-func said(err error) string {
+func apiProblem(err error) string {
 	if err == nil {
 		return ""
 	}
 	return "the Kubernetes API does not answer: " + err.Error()
 }
 
-// late are the states of servers whose nodes may come in without an operation that waits for them.
-var late = []fleet.State{fleet.Configured, fleet.Broken}
+// lateJoinStates are the states of servers whose nodes may join while no operation waits for them.
+var lateJoinStates = []fleet.State{fleet.Configured, fleet.Broken}
 
-// joined notes the nodes that came in late: their install had stopped to wait for them, or nobody installed them here.
-func (r *Reconciler) joined(ctx context.Context, c fleet.Cluster, byName map[string]kube.Node) error {
-	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: late, IncludeMissing: true})
+// markLateJoinersReady marks the servers Ready whose nodes joined after their install stopped waiting, or were installed by other means.
+func (r *Reconciler) markLateJoinersReady(ctx context.Context, c fleet.Cluster, byName map[string]kube.Node) error {
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: lateJoinStates, IncludeMissing: true})
 	if err != nil || len(servers) == 0 {
 		return err
 	}
@@ -113,15 +113,15 @@ func (r *Reconciler) joined(ctx context.Context, c fleet.Cluster, byName map[str
 	if err != nil {
 		return err
 	}
-	var problems []error
+	var errs []error
 	for _, s := range servers {
 		if !byName[s.Hostname()].Ready || standing.IsBusy(s.ID) {
 			continue
 		}
-		if s.State == fleet.Broken && !r.Operations.RunsAsNode(ctx, s) { // the name may be another server's by now
+		if s.State == fleet.Broken && !r.Operations.RunsAsNode(ctx, s) { // the name may belong to another server by now
 			continue
 		}
-		problems = append(problems, r.becomes(ctx, s, fleet.Ready, ""))
+		errs = append(errs, r.setStateAndAudit(ctx, s, fleet.Ready, ""))
 	}
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }

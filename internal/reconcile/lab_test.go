@@ -33,25 +33,25 @@ const (
 
 var token = hetzner.Token("test")
 
-// lab is the whole program on a simulated Hetzner. Its loops do not run: a test calls what they would. Tests run it in a
-// bubble of testing/synctest, whose time passes only while everybody waits.
+// lab is the whole program on a simulated Hetzner. Its loops do not run; tests call them directly. Tests run it in a
+// testing/synctest bubble, where time passes only while all goroutines wait.
 type lab struct {
 	*reconcile.Reconciler
-	sim  *simulator.Simulator
-	app  *app.App
-	shut atomic.Bool // a firewall keeps us, and nobody else, from the port of Talos
-	cut  atomic.Bool // and from that of Kubernetes
+	sim             *simulator.Simulator
+	app             *app.App
+	blockTalos      atomic.Bool // a firewall blocks only our access to the Talos port
+	blockKubernetes atomic.Bool // the same for the Kubernetes port
 }
 
 func (l *lab) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if l.shut.Load() && strings.HasSuffix(addr, ":50000") || l.cut.Load() && strings.HasSuffix(addr, ":6443") {
+	if l.blockTalos.Load() && strings.HasSuffix(addr, ":50000") || l.blockKubernetes.Load() && strings.HasSuffix(addr, ":6443") {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	return l.sim.Dial(ctx, network, addr)
 }
 
-// machine is a server's in the simulated world.
+// machine returns the simulated machine of a server.
 func (l *lab) machine(t *testing.T, name string) *world.Machine {
 	t.Helper()
 	all := l.sim.World.Machines()
@@ -100,21 +100,21 @@ func newLab(t *testing.T) *lab {
 	return out
 }
 
-func (l *lab) account(t *testing.T, a client.NewAccount) fleet.Account {
+func (l *lab) addAccount(t *testing.T, a client.NewAccount) fleet.Account {
 	t.Helper()
 	kept, err := l.app.Manager.AddAccount(t.Context(), "test", a)
 	must(t, err)
 	return kept
 }
 
-func (l *lab) robot(t *testing.T) fleet.Account {
+func (l *lab) addRobotAccount(t *testing.T) fleet.Account {
 	t.Helper()
-	return l.account(t, client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password})
+	return l.addAccount(t, client.NewAccount{Name: "robot", Provider: client.HetznerRobot, User: login, Password: password})
 }
 
-func (l *lab) cloud(t *testing.T) fleet.Account {
+func (l *lab) addCloudAccount(t *testing.T) fleet.Account {
 	t.Helper()
-	return l.account(t, client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: token})
+	return l.addAccount(t, client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: token})
 }
 
 func (l *lab) server(t *testing.T, name string) fleet.Server {
@@ -124,8 +124,8 @@ func (l *lab) server(t *testing.T, name string) fleet.Server {
 	return s
 }
 
-// running installs a control plane, a worker and more control planes. The first is the endpoint.
-func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
+// installCluster installs a control plane, a worker and more control planes. The first is the endpoint.
+func (l *lab) installCluster(t *testing.T, more ...string) fleet.Cluster {
 	t.Helper()
 	names := append([]string{"control-plane-1", "worker-1"}, more...)
 	endpoint := ""
@@ -134,7 +134,7 @@ func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
 		endpoint = cmp.Or(endpoint, "https://"+m.IPv4.String()+":6443")
 	}
 
-	l.cloud(t)
+	l.addCloudAccount(t)
 	c, err := l.app.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: endpoint})
 	must(t, err)
 	must(t, l.app.Engine.Start(t.Context()))
@@ -153,7 +153,7 @@ func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
 	}
 
 	for _, id := range ids {
-		until(t, "an install to end", func() error {
+		retryUntilOK(t, "an install to end", func() error {
 			op, err := l.Store.Operation(t.Context(), id)
 			if err == nil && op.State != fleet.Succeeded {
 				return fleet.Errorf(fleet.Unavailable, "it is %s at %q: %s", op.State, op.Step, op.Error)
@@ -165,8 +165,7 @@ func (l *lab) running(t *testing.T, more ...string) fleet.Cluster {
 	return c
 }
 
-// kubernetes is the cluster's API as an administrator has it.
-func (l *lab) kubernetes(t *testing.T, c fleet.Cluster) kubernetes.Interface {
+func (l *lab) adminClient(t *testing.T, c fleet.Cluster) kubernetes.Interface {
 	t.Helper()
 	text, err := l.app.Operations.FetchKubeconfig(t.Context(), c.ID)
 	must(t, err)
@@ -178,8 +177,8 @@ func (l *lab) kubernetes(t *testing.T, c fleet.Cluster) kubernetes.Interface {
 	return client
 }
 
-// said are the texts of a server's events of a verb, newest first.
-func (l *lab) said(t *testing.T, verb string) (texts []string) {
+// eventTexts returns the texts of the events with this verb, newest first.
+func (l *lab) eventTexts(t *testing.T, verb string) (texts []string) {
 	t.Helper()
 	events, err := l.Store.Events(t.Context(), store.EventFilter{Verb: verb})
 	must(t, err)
@@ -196,8 +195,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// until asks until there is no error.
-func until(t *testing.T, what string, f func() error) {
+func retryUntilOK(t *testing.T, what string, f func() error) {
 	t.Helper()
 	for deadline := time.Now().Add(40 * time.Second); ; {
 		err := f()

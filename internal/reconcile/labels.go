@@ -8,23 +8,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-// label has a node follow the rules for labels and taints.
-func (r *Reconciler) label(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
+// applyRules brings a node's labels and taints in line with the rules.
+func (r *Reconciler) applyRules(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
 	rules, err := r.Store.Rules(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
 	}
 	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
-	taken, err := r.takeOver(ctx, k, s, n, labels, taints)
+	taken, err := r.takeOverFromTalos(ctx, k, s, n, labels, taints)
 	if err != nil || !taken && n.RulesApplied(labels, taints) {
 		return err
 	}
 	return k.ApplyRules(ctx, n.Name, labels, taints)
 }
 
-// takeOver lets rules keep the labels and taints that have moved to them from the machine config, and reports whether it has tried. Talos takes
-// back what the config still has, so it tries again only when the config or the node has changed.
-func (r *Reconciler) takeOver(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node, labels map[string]string, taints []fleet.Taint) (bool, error) {
+// takeOverFromTalos transfers labels and taints that have moved from the machine config to rules, and reports whether it tried.
+// Talos reclaims any that the config still has, so it retries only after the config or the node has changed.
+func (r *Reconciler) takeOverFromTalos(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node, labels map[string]string, taints []fleet.Taint) (bool, error) {
 	labels, taints = n.TalosOwned(labels, taints)
 	if len(labels)+len(taints) == 0 {
 		return false, nil

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Nobody lists servers that were added by hand, so a sync makes nothing of theirs missing, and has nothing to complain of.
+// Manually added servers have no listing, so a sync marks none as missing and reports no error.
 func TestASyncLeavesServersAloneThatNobodyLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)

@@ -14,31 +14,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// LookAtNodes compares the nodes of every bootstrapped cluster with our servers: it notes who is Ready, puts on what the
-// rules say and is missing, and approves the certificates that kubelets want.
-func (r *Reconciler) LookAtNodes(ctx context.Context) error {
+// ReconcileNodes compares the nodes of every bootstrapped cluster with our servers. It records which are Ready, applies the
+// rules, and approves the kubelets' serving certificates.
+func (r *Reconciler) ReconcileNodes(ctx context.Context) error {
 	clusters, err := r.Store.Clusters(ctx)
 	if err != nil {
 		return err
 	}
-	problems := make([]error, len(clusters))
+	errs := make([]error, len(clusters))
 	var wg sync.WaitGroup
 	for i, c := range clusters {
 		if c.BootstrappedAt.IsZero() {
 			continue
 		}
-		wg.Go(func() { // one that does not answer is not to keep the others waiting
-			if err := r.lookAt(ctx, c); err != nil {
-				problems[i] = fleet.Errorf(fleet.KindOf(err), "cluster %s: %w", c.Name, err).WithHint("%s", fleet.AdviceOf(err))
+		wg.Go(func() { // an unreachable cluster must not delay the others
+			if err := r.reconcileClusterNodes(ctx, c); err != nil {
+				errs[i] = fleet.Errorf(fleet.KindOf(err), "cluster %s: %w", c.Name, err).WithHint("%s", fleet.AdviceOf(err))
 			}
 		})
 	}
 	wg.Wait()
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }
 
-func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, 15*time.Second+darkFor)
+func (r *Reconciler) reconcileClusterNodes(ctx context.Context, c fleet.Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second+silenceTimeout)
 	defer cancel()
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{
 		ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true,
@@ -49,15 +49,15 @@ func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
 	}
 
 	if len(servers) == 0 {
-		return r.first(ctx, c)
+		return r.markFirstNodesReady(ctx, c)
 	}
 	looked := make(chan etcd.View, 1)
-	go func() { looked <- r.etcd(ctx, c, servers) }()
-	k, nodes, err := r.nodes(ctx, c)
+	go func() { looked <- r.inspectEtcd(ctx, c, servers) }()
+	k, nodes, err := r.connectAndListNodes(ctx, c)
 	members := <-looked
-	noted := errors.Join(r.health(ctx, c, members, err), r.clearLosses(context.WithoutCancel(ctx), c, servers, members))
+	noted := errors.Join(r.recordClusterHealth(ctx, c, members, err), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
-		return errors.Join(err, noted, r.noAnswer(context.WithoutCancel(ctx), c, servers))
+		return errors.Join(err, noted, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
 	}
 	defer k.Close()
 	byName := map[string]kube.Node{}
@@ -65,29 +65,29 @@ func (r *Reconciler) lookAt(ctx context.Context, c fleet.Cluster) error {
 		byName[n.Name] = n
 	}
 
-	dark := r.dark(ctx, k, servers, byName)
-	problems := []error{
-		noted, r.joined(ctx, c, byName), r.uncordon(ctx, c, k, nodes), r.deleteLeft(ctx, c, k, nodes, servers),
-		r.versions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c),
+	silent := r.silentServers(ctx, k, servers, byName)
+	errs := []error{
+		noted, r.markLateJoinersReady(ctx, c, byName), r.releaseStaleCordons(ctx, c, k, nodes), r.deleteRestoredNodes(ctx, c, k, nodes, servers),
+		r.recordVersions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c),
 	}
-	var lost []loss
+	var down []notReadyServer
 	for _, s := range servers {
 		n := byName[s.Hostname()]
-		if why := notReady(s, n, dark[s.ID]); why != "" {
-			lost = append(lost, loss{Server: s, why: why})
+		if reason := notReadyReason(s, n, silent[s.ID]); reason != "" {
+			down = append(down, notReadyServer{Server: s, reason: reason})
 			continue
 		}
-		problems = append(problems, r.note(ctx, k, s, n))
+		errs = append(errs, r.updateReadyServer(ctx, k, s, n))
 	}
 
-	return errors.Join(append(problems, r.lose(ctx, lost))...)
+	return errors.Join(append(errs, r.markNotReady(ctx, down))...)
 }
 
-// notReady says why a server's node is not Ready, "" if it is. dark is why its Talos is silent that answered before.
-func notReady(s fleet.Server, n kube.Node, dark error) string {
+// notReadyReason returns why a server's node is not Ready, or "". talosErr is set if its Talos has stopped answering.
+func notReadyReason(s fleet.Server, n kube.Node, talosErr error) string {
 	switch {
-	case dark != nil:
-		return "its Talos does not answer any more: " + dark.Error()
+	case talosErr != nil:
+		return "its Talos does not answer any more: " + talosErr.Error()
 	case n.Name == "":
 		return "its node " + s.Hostname() + " is gone"
 	case !n.Ready:
@@ -96,8 +96,8 @@ func notReady(s fleet.Server, n kube.Node, dark error) string {
 	return ""
 }
 
-// nodes asks a cluster which nodes it has, and notes which Kubernetes it runs.
-func (r *Reconciler) nodes(ctx context.Context, c fleet.Cluster) (*kube.Cluster, []kube.Node, error) {
+// connectAndListNodes opens a cluster, lists its nodes and records its Kubernetes version. The caller must close the client.
+func (r *Reconciler) connectAndListNodes(ctx context.Context, c fleet.Cluster) (*kube.Cluster, []kube.Node, error) {
 	k, err := r.Operations.Kubernetes(ctx, c.ID)
 	if err != nil {
 		return nil, nil, err
@@ -115,18 +115,18 @@ func (r *Reconciler) nodes(ctx context.Context, c fleet.Cluster) (*kube.Cluster,
 	return k, nodes, r.Operations.RecordKubernetesVersion(ctx, c.ID, version)
 }
 
-// versions notes what each node runs, and which Talos the cluster runs once all have the same.
-func (r *Reconciler) versions(ctx context.Context, c fleet.Cluster, servers []fleet.Server, byName map[string]kube.Node) error {
-	var problems []error
+// recordVersions stores the versions that each node runs, and the cluster's Talos version once all nodes agree.
+func (r *Reconciler) recordVersions(ctx context.Context, c fleet.Cluster, servers []fleet.Server, byName map[string]kube.Node) error {
+	var errs []error
 	all := map[string]bool{}
 	for _, s := range servers {
 		n := byName[s.Hostname()]
-		if r.outdated(ctx, s, n) {
+		if r.hasStaleTalosVersion(ctx, s, n) {
 			all[s.TalosVersion] = true
 			continue
 		}
 		if n.TalosVersion != "" && (n.TalosVersion != s.TalosVersion || n.Version != s.KubernetesVersion) {
-			problems = append(problems, r.Store.SetVersions(ctx, s.ID, n.TalosVersion, n.Version))
+			errs = append(errs, r.Store.SetVersions(ctx, s.ID, n.TalosVersion, n.Version))
 		}
 	}
 
@@ -137,15 +137,15 @@ func (r *Reconciler) versions(ctx context.Context, c fleet.Cluster, servers []fl
 	}
 	if len(all) == 1 {
 		for version := range all {
-			problems = append(problems, r.Operations.RecordTalosVersion(ctx, c.ID, version))
+			errs = append(errs, r.Operations.RecordTalosVersion(ctx, c.ID, version))
 		}
 	}
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }
 
-// outdated reports whether a Node names an older Talos than the record, and Talos does not confirm that. A snapshot of etcd brings back what
-// kubelets said at its time.
-func (r *Reconciler) outdated(ctx context.Context, s fleet.Server, n kube.Node) bool {
+// hasStaleTalosVersion reports whether a Node names an older Talos than our record, and Talos does not confirm it. Restoring an
+// etcd snapshot brings back old kubelet reports.
+func (r *Reconciler) hasStaleTalosVersion(ctx context.Context, s fleet.Server, n kube.Node) bool {
 	named, err := semver.ParseTolerant(n.TalosVersion)
 	recorded, unknown := semver.ParseTolerant(s.TalosVersion)
 	if err != nil || unknown != nil || named.GTE(recorded) {
@@ -158,63 +158,64 @@ func (r *Reconciler) outdated(ctx context.Context, s fleet.Server, n kube.Node) 
 	return err != nil || b.Tag != n.TalosVersion
 }
 
-// maxSilent is how many rounds without an answer are taken for a restart of the API, or a fault on the way to it.
-const maxSilent = 3
+// maxFailedRounds is the number of failed rounds in a row after which a component counts as down. Fewer may be an API restart or
+// a network glitch.
+const maxFailedRounds = 3
 
-// noAnswer notes how the nodes are of a cluster whose Kubernetes API is silent. Those whose Talos is silent too are down at once. Of the others
-// nobody knows, which is noted after some rounds.
-func (r *Reconciler) noAnswer(ctx context.Context, c fleet.Cluster, servers []fleet.Server) error {
-	dark := r.darkWithoutAPI(ctx, servers)
-	var lost []loss
+// handleAPIDown updates the servers of a cluster whose Kubernetes API does not answer. Servers whose Talos is silent too become
+// Unhealthy at once, and the others after some rounds.
+func (r *Reconciler) handleAPIDown(ctx context.Context, c fleet.Cluster, servers []fleet.Server) error {
+	silent := r.silentServersWithoutAPI(ctx, servers)
+	var down []notReadyServer
 	for _, s := range servers {
 		switch {
-		case dark[s.ID] != nil:
-			lost = append(lost, loss{Server: s, why: notReady(s, kube.Node{}, dark[s.ID])})
-		case r.silentFor(c.ID, apiOf):
-			lost = append(lost, loss{Server: s, why: "the Kubernetes API of " + c.Name + " does not answer"})
+		case silent[s.ID] != nil:
+			down = append(down, notReadyServer{Server: s, reason: notReadyReason(s, kube.Node{}, silent[s.ID])})
+		case r.isDown(c.ID, componentAPI):
+			down = append(down, notReadyServer{Server: s, reason: "the Kubernetes API of " + c.Name + " does not answer"})
 		}
 	}
-	return r.lose(ctx, lost)
+	return r.markNotReady(ctx, down)
 }
 
-// note brings the record of a server up to date whose node is Ready.
-func (r *Reconciler) note(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
-	if s.State != fleet.Ready && s.Power == fleet.PowerOff { // Robot's listings do not say that it is on again
-		if err := r.powered(ctx, s, fleet.PowerOn); err != nil {
+// updateReadyServer updates the record of a server whose node is Ready, and applies the rules to the node.
+func (r *Reconciler) updateReadyServer(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
+	if s.State != fleet.Ready && s.Power == fleet.PowerOff { // Robot's listings do not include the power state
+		if err := r.recordPower(ctx, s, fleet.PowerOn); err != nil {
 			return err
 		}
 	}
-	return errors.Join(r.becomes(ctx, s, fleet.Ready, ""), r.label(ctx, k, s, n))
+	return errors.Join(r.setStateAndAudit(ctx, s, fleet.Ready, ""), r.applyRules(ctx, k, s, n))
 }
 
-// becomes notes the state of a server, and since when and why.
-func (r *Reconciler) becomes(ctx context.Context, s fleet.Server, state fleet.State, why string) error {
-	changed, err := r.set(ctx, s, state, why)
+// setStateAndAudit stores a server's state and reason, and writes an event if the state has changed.
+func (r *Reconciler) setStateAndAudit(ctx context.Context, s fleet.Server, state fleet.State, reason string) error {
+	changed, err := r.setState(ctx, s, state, reason)
 	if !changed || err != nil {
 		return err
 	}
-	return r.tellState(ctx, s, state, why)
+	return r.auditState(ctx, s, state, reason)
 }
 
-// set is becomes without the event; it says whether there is to be one.
-func (r *Reconciler) set(ctx context.Context, s fleet.Server, state fleet.State, why string) (changed bool, err error) {
-	if s.State == state && s.StateReason == why {
+// setState stores a server's state and reason without an event, and reports whether the state has changed.
+func (r *Reconciler) setState(ctx context.Context, s fleet.Server, state fleet.State, reason string) (changed bool, err error) {
+	if s.State == state && s.StateReason == reason {
 		return false, nil
 	}
-	err = r.Store.SetStateWhy(ctx, s.ID, s.State, state, why)
+	err = r.Store.SetStateWhy(ctx, s.ID, s.State, state, reason)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return false, nil // an operation was faster
 	}
 	if changed = err == nil && s.State != state; changed {
-		r.checkUpSoon(s.Assignment.ClusterID)
+		r.requestCheckup(s.Assignment.ClusterID)
 	}
 	return changed, err
 }
 
-func (r *Reconciler) tellState(ctx context.Context, s fleet.Server, state fleet.State, why string) error {
+func (r *Reconciler) auditState(ctx context.Context, s fleet.Server, state fleet.State, reason string) error {
 	text := s.Name + " is " + string(state)
-	if why != "" {
-		text += ": " + why
+	if reason != "" {
+		text += ": " + reason
 	}
 	return r.Store.Audit(ctx, "talos-manager", "server."+string(state), "server", s.ID, text)
 }

@@ -14,33 +14,33 @@ import (
 )
 
 const (
-	// What comes again within settle was never over: a node that comes and goes is told once.
-	settle = 2 * time.Minute
-	// What comes again after it was told to be over is told again, but not more often than this.
-	tellAgain = time.Hour
+	// A notice that returns within flapWindow never ended, so a flapping node is notified once.
+	flapWindow = 2 * time.Minute
+	// A notice that returns after its end was sent is sent again, but at most once per renotifyInterval.
+	renotifyInterval = time.Hour
 )
 
-// Notify tells people what needs them, when it gets worse, and when it is over: all that is new in one message, to each notifier once. A message
-// that was not taken is sent again, with what has come since.
+// Notify sends each notifier one message with all notices that are new, worse or resolved. A message that was not delivered is
+// sent again, together with later changes.
 func (r *Reconciler) Notify(ctx context.Context) error {
 	notifiers, err := r.Store.Notifiers(ctx)
 	if err != nil || len(notifiers) == 0 {
 		return err
 	}
-	notices, err := r.notices(ctx)
+	notices, err := r.syncNotices(ctx)
 	if err != nil {
 		return err
 	}
-	var problems []error
+	var errs []error
 	for _, n := range notifiers {
-		problems = append(problems, r.tell(ctx, n, notices))
+		errs = append(errs, r.sendNotices(ctx, n, notices))
 	}
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }
 
-// notices are what needs a person, and what did lately, as it is written down.
-func (r *Reconciler) notices(ctx context.Context) ([]fleet.Notice, error) {
-	now, err := r.needs(ctx)
+// syncNotices updates the stored notices and returns them, including recently resolved ones.
+func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
+	now, err := r.currentNotices(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (r *Reconciler) notices(ctx context.Context) ([]fleet.Notice, error) {
 				fresh = append(fresh, n)
 				continue
 			}
-			if n.Severity == k.Severity && (k.Until.IsZero() || r.Now().Sub(k.Until) < settle) {
+			if n.Severity == k.Severity && (k.Until.IsZero() || r.Now().Sub(k.Until) < flapWindow) {
 				n.Since = k.Since
 			}
 			if n == k {
@@ -84,8 +84,8 @@ func (r *Reconciler) notices(ctx context.Context) ([]fleet.Notice, error) {
 	return r.Store.Notices(ctx)
 }
 
-// tell sends a notifier what it does not know yet.
-func (r *Reconciler) tell(ctx context.Context, n fleet.Notifier, notices []fleet.Notice) error {
+// sendNotices sends a notifier the changes that it has not received yet.
+func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices []fleet.Notice) error {
 	told, err := r.Store.Told(ctx, n.ID)
 	if err != nil {
 		return err
@@ -99,12 +99,12 @@ func (r *Reconciler) tell(ctx context.Context, n fleet.Notifier, notices []fleet
 	var begun, over []fleet.Notice
 	for _, notice := range notices {
 		was := before[notice.Key]
-		again := !was.Over.IsZero() && now.Sub(was.Sent) > tellAgain || notice.Severity > was.Grade
+		again := !was.Over.IsZero() && now.Sub(was.Sent) > renotifyInterval || notice.Severity > was.Grade
 		switch {
 		case notice.Unconfirmed && notice.Until.IsZero(), quiet && !notice.Urgent:
 		case notice.Until.IsZero() && (was.Sent.IsZero() || again) && (notice.Urgent || !n.UrgentOnly):
 			begun = append(begun, notice)
-		case !notice.Until.IsZero() && now.Sub(notice.Until) >= settle && !was.Sent.IsZero() && was.Over.IsZero():
+		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !was.Sent.IsZero() && was.Over.IsZero():
 			over = append(over, notice)
 		}
 	}
@@ -117,19 +117,19 @@ func (r *Reconciler) tell(ctx context.Context, n fleet.Notifier, notices []fleet
 	if over, err = r.Store.ClaimTelling(ctx, n.ID, over, true); err != nil || len(begun)+len(over) == 0 {
 		return err
 	}
-	if err := r.Tell(ctx, n, begun, over); err != nil {
+	if err := r.Send(ctx, n, begun, over); err != nil {
 		return errors.Join(err, r.Store.NotifierProblem(ctx, n.ID, err.Error()))
 	}
 	return errors.Join(r.Store.ToldNow(ctx, n.ID, begun, false), r.Store.ToldNow(ctx, n.ID, over, true), r.Store.NotifierProblem(ctx, n.ID, ""))
 }
 
-// needs are what needs a person now: operations that ask or stopped, what is not well with clusters, and accounts that cannot be read.
-func (r *Reconciler) needs(ctx context.Context) (all []fleet.Notice, err error) {
+// currentNotices returns what needs a person now: operations that ask or have stopped, cluster faults, and accounts that cannot be read.
+func (r *Reconciler) currentNotices(ctx context.Context) (all []fleet.Notice, err error) {
 	clusters, err := r.Store.ClusterNames(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if all, err = r.stops(ctx, clusters); err != nil {
+	if all, err = r.operationNotices(ctx, clusters); err != nil {
 		return nil, err
 	}
 	troubles, err := r.Store.Troubles(ctx, "", time.Time{})
@@ -152,8 +152,8 @@ func (r *Reconciler) needs(ctx context.Context) (all []fleet.Notice, err error) 
 	return all, err
 }
 
-// stops are operations that wait for a person.
-func (r *Reconciler) stops(ctx context.Context, clusters map[string]string) (all []fleet.Notice, err error) {
+// operationNotices returns a notice for each operation that waits for a person.
+func (r *Reconciler) operationNotices(ctx context.Context, clusters map[string]string) (all []fleet.Notice, err error) {
 	stops, err := r.Operations.StopGroups(ctx, "")
 	if err != nil || len(stops) == 0 {
 		return nil, err
@@ -163,7 +163,7 @@ func (r *Reconciler) stops(ctx context.Context, clusters map[string]string) (all
 		return nil, err
 	}
 	for _, s := range stops {
-		// What is alike is said in the same words: that of the first.
+		// Operations that stopped for the same cause share the text of the first.
 		is := condition.OfOperation(s.Operations[0])
 		text := verb.Of(s.Operations[0].Kind).Noun + " " + strings.ToLower(is.Word) + ": " + is.Reason
 		for _, op := range s.Operations {
@@ -173,9 +173,9 @@ func (r *Reconciler) stops(ctx context.Context, clusters map[string]string) (all
 			}
 			n := fleet.Notice{Key: "operation/" + op.ID + "/" + op.Step, Subject: subject, Text: text, Page: "/operations/" + op.ID, Since: op.UpdatedAt}
 			if op.FinishedAt.IsZero() {
-				n.Severity = op.UpdatedAt.UnixMicro() // what is asked after an answer is another question
+				n.Severity = op.UpdatedAt.UnixMicro() // a question after an answer is a new question
 			} else {
-				n.Key += op.FinishedAt.UTC().Format("/20060102T150405") // a failure after a retry is another one
+				n.Key += op.FinishedAt.UTC().Format("/20060102T150405") // a failure after a retry is a new failure
 			}
 			all = append(all, n)
 		}

@@ -2,9 +2,9 @@ package reconcile
 
 import "context"
 
-// Prune deletes events and operations of long ago.
+// Prune deletes old events and operations.
 func (r *Reconciler) Prune(ctx context.Context) error {
-	events, operations, err := r.Store.Prune(ctx, r.Now().Add(-r.HistoryKeep), r.HistoryMost)
+	events, operations, err := r.Store.Prune(ctx, r.Now().Add(-r.HistoryMaxAge), r.HistoryMaxCount)
 	if events+operations > 0 {
 		r.Log.Info("deleted what is long over", "events", events, "operations", operations)
 	}

@@ -19,7 +19,7 @@ func TestANewAccountsServersAreThereAtOnceAndStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")
-		a := l.robot(t)
+		a := l.addRobotAccount(t)
 		if s := l.server(t, "db-1"); s.AccountID != a.ID || s.State != fleet.Known || a.SyncedAt.IsZero() || a.Problem != "" {
 			t.Errorf("server %+v of account %+v", s, a)
 		}
@@ -35,7 +35,7 @@ func TestWhatIsWrongWithAnAccountIsShownUntilItIsNotAnyMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")
-		a := l.robot(t)
+		a := l.addRobotAccount(t)
 		a.Password = "changed by somebody"
 		must(t, l.Store.UpdateAccount(t.Context(), a))
 		if _, err := l.Sync(t.Context(), "robot"); fleet.KindOf(err) != fleet.Unauthorized || fleet.HintOf(err) == "" || !strings.Contains(err.Error(), "account robot") {
@@ -61,7 +61,7 @@ func TestAccountsAreListedWhenTheyAreDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")
-		a := l.robot(t)
+		a := l.addRobotAccount(t)
 		for _, tc := range []struct {
 			why    string
 			after  time.Duration
@@ -86,10 +86,10 @@ func TestAccountsAreListedWhenTheyAreDue(t *testing.T) {
 func TestOneAccountThatFailsDoesNotKeepTheOthersFromBeingListed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		a := l.cloud(t)
+		a := l.addCloudAccount(t)
 		a.Token = strings.Repeat("x", 64)
 		must(t, l.Store.UpdateAccount(t.Context(), a))
-		l.robot(t)
+		l.addRobotAccount(t)
 		l.sim.AddDedicated(login, "db-1")
 		if err := l.SyncAll(t.Context()); err == nil || !strings.Contains(err.Error(), "account cloud") {
 			t.Errorf("sync: %v", err)
@@ -98,11 +98,11 @@ func TestOneAccountThatFailsDoesNotKeepTheOthersFromBeingListed(t *testing.T) {
 	})
 }
 
-// Who has which server is read once for a round of syncs. What one account's listing changes counts for the next.
+// Server ownership is read once per round of syncs. Changes from one account's listing must apply to the next.
 func TestAServerOfTwoAccountsIsRefusedInOneRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		l.cloud(t)
+		l.addCloudAccount(t)
 		_, err := l.Store.CreateAccount(t.Context(), fleet.Account{Name: "again", Provider: fleet.HetznerCloud, Token: token})
 		must(t, err)
 		l.sim.AddCloud(token, "worker-1")
@@ -119,7 +119,7 @@ func TestAServerOfTwoAccountsIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddCloud(token, "worker-1")
-		l.cloud(t)
+		l.addCloudAccount(t)
 		twice, err := l.Store.CreateAccount(t.Context(), fleet.Account{Name: "again", Provider: fleet.HetznerCloud, Token: token}) // as if by a second token
 		must(t, err)
 		if _, err := l.Sync(t.Context(), twice.ID); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(err.Error(), "worker-1") || !strings.Contains(fleet.HintOf(err), "account remove again") {
@@ -131,22 +131,22 @@ func TestAServerOfTwoAccountsIsRefused(t *testing.T) {
 	})
 }
 
-// One cluster through what befalls nodes: lost labels, a node that is not well, an API that does not answer.
+// One cluster goes through typical events: lost labels, an unhealthy node, an API that does not answer.
 func TestNodesAreLookedAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		c := l.running(t)
+		c := l.installCluster(t)
 		ctx := t.Context()
 		_, err := l.app.Manager.AddRule(ctx, "test", fleet.Rule{Match: "worker", Labels: map[string]string{"example.com/pool": "batch"}, Taints: []fleet.Taint{{Key: "role", Value: "batch", Effect: "NoSchedule"}}})
 		must(t, err)
-		k := l.kubernetes(t, c)
+		k := l.adminClient(t, c)
 		worn := func() (string, int) {
 			n, err := k.CoreV1().Nodes().Get(ctx, "worker-1", metav1.GetOptions{})
 			must(t, err)
 			return n.Labels["example.com/pool"], len(n.Spec.Taints)
 		}
 		for _, when := range []string{"a new rule", "somebody took it off"} {
-			must(t, l.LookAtNodes(ctx))
+			must(t, l.ReconcileNodes(ctx))
 			if pool, taints := worn(); pool != "batch" || taints != 1 {
 				t.Errorf("%s: label %q, %d taints", when, pool, taints)
 			}
@@ -156,18 +156,18 @@ func TestNodesAreLookedAfter(t *testing.T) {
 		if h := l.health(t); !h.API.OK || !h.Endpoint.OK || !h.Etcd.OK || len(h.Members) != 1 || h.Leader() != "control-plane-1" {
 			t.Errorf("a healthy cluster: %+v", h)
 		}
-		l.workerFailsAndComesBack(t)
-		l.nodeIsDeleted(t, func() { must(t, k.CoreV1().Nodes().Delete(ctx, "worker-1", metav1.DeleteOptions{})) })
-		l.upgradedByHand(t, c)
-		l.apiFalls(t)
+		l.checkWorkerFailsAndRecovers(t)
+		l.checkDeletedNode(t, func() { must(t, k.CoreV1().Nodes().Delete(ctx, "worker-1", metav1.DeleteOptions{})) })
+		l.checkManualUpgrade(t, c)
+		l.checkAPIOutage(t)
 	})
 }
 
-// is looks at the nodes until a server is in a state.
-func (l *lab) is(t *testing.T, name string, state fleet.State) {
+// waitForState reconciles the nodes until a server is in the given state.
+func (l *lab) waitForState(t *testing.T, name string, state fleet.State) {
 	t.Helper()
-	until(t, name+" to be "+string(state), func() error {
-		if err := l.LookAtNodes(t.Context()); err != nil {
+	retryUntilOK(t, name+" to be "+string(state), func() error {
+		if err := l.ReconcileNodes(t.Context()); err != nil {
 			return err
 		}
 		if s := l.server(t, name); s.State != state {
@@ -177,19 +177,19 @@ func (l *lab) is(t *testing.T, name string, state fleet.State) {
 	})
 }
 
-func (l *lab) workerFailsAndComesBack(t *testing.T) {
+func (l *lab) checkWorkerFailsAndRecovers(t *testing.T) {
 	t.Helper()
 	for _, m := range l.sim.World.Machines() {
 		if m.Name == "worker-1" {
 			m.PowerCut()
-			must(t, l.LookAtNodes(t.Context())) // Kubernetes has not noticed yet
+			must(t, l.ReconcileNodes(t.Context())) // Kubernetes has not noticed yet
 			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy {
 				t.Errorf("without power it is %s", s.State)
 			}
 			if s := l.server(t, "worker-1"); s.Power != fleet.PowerOff {
 				t.Errorf("it is switched off, and its power %s", s.Power)
 			}
-			must(t, l.LookAtNodes(t.Context()))
+			must(t, l.ReconcileNodes(t.Context()))
 			if s := l.server(t, "worker-1"); !strings.HasPrefix(s.StateReason, "it is switched off (") {
 				t.Errorf("after another look it is unhealthy because %q", s.StateReason)
 			}
@@ -197,43 +197,43 @@ func (l *lab) workerFailsAndComesBack(t *testing.T) {
 		}
 	}
 
-	if said := l.said(t, "server.unhealthy"); len(said) != 1 || !strings.HasPrefix(said[0], "worker-1 is unhealthy: it is switched off (its Talos does not answer any more") {
+	if said := l.eventTexts(t, "server.unhealthy"); len(said) != 1 || !strings.HasPrefix(said[0], "worker-1 is unhealthy: it is switched off (its Talos does not answer any more") {
 		t.Errorf("the events say %q", said)
 	}
 	if s := l.server(t, "control-plane-1"); s.State != fleet.Ready {
 		t.Errorf("the other is %s", s.State)
 	}
 
-	l.is(t, "worker-1", fleet.Ready)
+	l.waitForState(t, "worker-1", fleet.Ready)
 	if s := l.server(t, "worker-1"); s.Power != fleet.PowerOn {
 		t.Errorf("its node is Ready, and its power %s", s.Power)
 	}
-	if said := l.said(t, "server.ready"); len(said) != 1 || said[0] != "worker-1 is ready" {
+	if said := l.eventTexts(t, "server.ready"); len(said) != 1 || said[0] != "worker-1 is ready" {
 		t.Errorf("the events say %q", said)
 	}
 }
 
-func (l *lab) nodeIsDeleted(t *testing.T, remove func()) {
+func (l *lab) checkDeletedNode(t *testing.T, remove func()) {
 	t.Helper()
 	remove()
-	must(t, l.LookAtNodes(t.Context()))
+	must(t, l.ReconcileNodes(t.Context()))
 	if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy {
 		t.Errorf("without its node it is %s", s.State)
 	}
-	if said := l.said(t, "server.unhealthy"); said[0] != "worker-1 is unhealthy: its node worker-1 is gone" {
+	if said := l.eventTexts(t, "server.unhealthy"); said[0] != "worker-1 is unhealthy: its node worker-1 is gone" {
 		t.Errorf("the events say %q", said)
 	}
 }
 
-func (l *lab) upgradedByHand(t *testing.T, c fleet.Cluster) {
+func (l *lab) checkManualUpgrade(t *testing.T, c fleet.Cluster) {
 	t.Helper()
 	c, err := l.Store.Cluster(t.Context(), c.ID)
 	must(t, err)
 	runs := c.KubernetesVersion
 	talos := c.TalosVersion
-	c.KubernetesVersion, c.TalosVersion, c.WantedTalos = "v1.35.0", "v1.13.9", talos // what we believed
+	c.KubernetesVersion, c.TalosVersion, c.WantedTalos = "v1.35.0", "v1.13.9", talos // the outdated record
 	must(t, l.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))
-	must(t, l.LookAtNodes(t.Context()))
+	must(t, l.ReconcileNodes(t.Context()))
 	if c, err = l.Store.Cluster(t.Context(), c.ID); err != nil || c.KubernetesVersion != runs {
 		t.Errorf("it runs %s, our records say %s, %v", runs, c.KubernetesVersion, err)
 	}
@@ -243,27 +243,27 @@ func (l *lab) upgradedByHand(t *testing.T, c fleet.Cluster) {
 	if s := l.server(t, "control-plane-1"); s.TalosVersion != talos || s.KubernetesVersion != runs {
 		t.Errorf("its control plane runs Talos %s, Kubernetes %s", s.TalosVersion, s.KubernetesVersion)
 	}
-	if said := l.said(t, "cluster.talos"); len(said) != 1 || said[0] != "prod runs Talos "+talos+", our records had v1.13.9" {
+	if said := l.eventTexts(t, "cluster.talos"); len(said) != 1 || said[0] != "prod runs Talos "+talos+", our records had v1.13.9" {
 		t.Errorf("the events say %q", said)
 	}
-	if said := l.said(t, "cluster.kubernetes"); len(said) != 1 || !strings.Contains(said[0], runs) {
+	if said := l.eventTexts(t, "cluster.kubernetes"); len(said) != 1 || !strings.Contains(said[0], runs) {
 		t.Errorf("the events say %q", said)
 	}
 }
 
-func (l *lab) apiFalls(t *testing.T) {
+func (l *lab) checkAPIOutage(t *testing.T) {
 	t.Helper()
 	for _, m := range l.sim.World.Machines() {
 		m.PowerCut()
 	}
 	for round := 1; round <= 3; round++ {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-		if err := l.LookAtNodes(ctx); err == nil || !strings.Contains(err.Error(), "cluster prod") {
+		if err := l.ReconcileNodes(ctx); err == nil || !strings.Contains(err.Error(), "cluster prod") {
 			t.Errorf("round %d: %v", round, err)
 		}
 		cancel()
 		want := fleet.Ready
-		if round == 3 { // not before: it may only restart
+		if round == 3 { // not before: it may just be restarting
 			want = fleet.Unhealthy
 		}
 		if s := l.server(t, "control-plane-1"); s.State != want {
@@ -271,11 +271,11 @@ func (l *lab) apiFalls(t *testing.T) {
 		}
 	}
 
-	if said := l.said(t, "server.unhealthy"); !strings.Contains(said[0], "API of prod does not answer") {
+	if said := l.eventTexts(t, "server.unhealthy"); !strings.Contains(said[0], "API of prod does not answer") {
 		t.Errorf("the events say %q", said)
 	}
 	h := l.health(t)
-	if h.API.OK || h.Talos.OK || !h.Etcd.OK || len(h.Members) != 1 { // of etcd nobody tells anything: it stays as it was
+	if h.API.OK || h.Talos.OK || !h.Etcd.OK || len(h.Members) != 1 { // nothing is known about etcd, so it is unchanged
 		t.Errorf("a cluster without power: %+v", h)
 	}
 
@@ -284,7 +284,7 @@ func (l *lab) apiFalls(t *testing.T) {
 	}
 }
 
-// health is what was last seen of the only cluster.
+// health returns the recorded health of the only cluster.
 func (l *lab) health(t *testing.T) fleet.ClusterHealth {
 	t.Helper()
 	all, err := l.Store.Clusters(t.Context())
@@ -292,44 +292,44 @@ func (l *lab) health(t *testing.T) fleet.ClusterHealth {
 	return all[0].Health
 }
 
-// One control plane dies, and it is the endpoint: the others tell how all are.
+// The control plane that is the endpoint dies. The others still report on all nodes.
 func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		l.running(t, "control-plane-2", "control-plane-3")
+		l.installCluster(t, "control-plane-2", "control-plane-3")
 		for _, m := range l.sim.World.Machines() {
 			if m.Name == "control-plane-1" {
 				m.PowerCut()
 			}
 		}
-		l.is(t, "control-plane-1", fleet.Unhealthy)
+		l.waitForState(t, "control-plane-1", fleet.Unhealthy)
 		for range maxRounds {
-			must(t, l.LookAtNodes(t.Context()))
+			must(t, l.ReconcileNodes(t.Context()))
 		}
 		for _, name := range []string{"control-plane-2", "control-plane-3", "worker-1"} {
 			if s := l.server(t, name); s.State != fleet.Ready {
 				t.Errorf("%s is %s", name, s.State)
 			}
 		}
-		if said := l.said(t, "server.unhealthy"); len(said) != 1 {
+		if said := l.eventTexts(t, "server.unhealthy"); len(said) != 1 {
 			t.Errorf("the events say %q", said)
 		}
 		h := l.health(t)
 		if running, voters := h.CountVoters(); !h.API.OK || !h.Etcd.OK || running != 2 || voters != 3 || h.Leader() == "" || h.Leader() == "control-plane-1" {
 			t.Errorf("with two of three control planes: %+v", h)
 		}
-		// A control plane that was taken out of the cluster here is a member of its etcd all the same.
+		// A control plane that was unassigned here is still a member of etcd.
 		left, err := l.app.Manager.Assign(t.Context(), "test", "control-plane-3", client.AssignmentChange{Cluster: new(string), Force: true})
 		if err != nil || left.State != fleet.Known || !strings.Contains(left.StateReason, "Talos still runs on it") {
 			t.Errorf("it left as %+v, %v", left, err)
 		}
-		must(t, l.LookAtNodes(t.Context()))
+		must(t, l.ReconcileNodes(t.Context()))
 		again := l.health(t)
 		if running, voters := again.CountVoters(); !again.Etcd.OK || running != 2 || voters != 3 {
 			t.Errorf("after one left the records: %+v", again)
 		}
-		look, err := l.app.Operations.InspectCluster(t.Context(), "prod")
-		if etcd := look.EtcdHealth(); err != nil || etcd.Running != 2 || etcd.Voters != 3 {
+		report, err := l.app.Operations.InspectCluster(t.Context(), "prod")
+		if etcd := report.EtcdHealth(); err != nil || etcd.Running != 2 || etcd.Voters != 3 {
 			t.Errorf("a look says %+v, %v", etcd, err)
 		}
 		if h.Endpoint.OK || !strings.Contains(h.Endpoint.Reason, "talos-manager cluster endpoint prod") {
@@ -338,14 +338,14 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 	})
 }
 
-// maxRounds are more than it takes to give an API up.
+// maxRounds is more rounds than it takes for an API to count as down.
 const maxRounds = 4
 
 func TestTheFirstRoundsComeAtOnceAndEndWithTheProgram(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")
-		_, err := l.Store.CreateAccount(t.Context(), fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}) // by a setting
+		_, err := l.Store.CreateAccount(t.Context(), fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password}) // as if from a setting
 		must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -353,7 +353,7 @@ func TestTheFirstRoundsComeAtOnceAndEndWithTheProgram(t *testing.T) {
 			defer close(done)
 			l.Run(ctx)
 		}()
-		until(t, "the first listing", func() error {
+		retryUntilOK(t, "the first listing", func() error {
 			_, err := l.Store.Server(t.Context(), "db-1")
 			return err
 		})

@@ -9,12 +9,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// mostSkipped is how many servers moving pages can plausibly hide. If more are absent, they were deleted, and asking for each would
-// use up the account's calls.
-const mostSkipped = 100
+// maxSkippedServers is how many servers shifting pages can plausibly hide. If more are absent, they were deleted, and fetching
+// each would use up the account's calls.
+const maxSkippedServers = 100
 
-// addSkipped asks for each known server that a paged listing lacks, and adds it if it still exists.
-func (r *Reconciler) addSkipped(ctx context.Context, accountID string, driver provider.Driver, l *provider.Listing) error {
+// addSkippedServers fetches each known server that a paged listing lacks, and adds it if it still exists.
+func (r *Reconciler) addSkippedServers(ctx context.Context, accountID string, driver provider.Driver, l *provider.Listing) error {
 	if !l.Paged {
 		return nil
 	}
@@ -27,7 +27,7 @@ func (r *Reconciler) addSkipped(ctx context.Context, accountID string, driver pr
 		listed[s.ProviderID] = true
 	}
 	absent := slices.DeleteFunc(known, func(s fleet.Server) bool { return listed[s.ProviderID] })
-	if len(absent) > mostSkipped {
+	if len(absent) > maxSkippedServers {
 		return nil
 	}
 
@@ -44,8 +44,8 @@ func (r *Reconciler) addSkipped(ctx context.Context, accountID string, driver pr
 	return nil
 }
 
-// keepVSwitches fills in the vSwitches and members that a listing could not read, from our records.
-func (r *Reconciler) keepVSwitches(ctx context.Context, accountID string, l *provider.Listing) error {
+// fillUnreadVSwitches takes the vSwitches and members that a listing could not read from our records.
+func (r *Reconciler) fillUnreadVSwitches(ctx context.Context, accountID string, l *provider.Listing) error {
 	if !l.VSwitchesUnknown && len(l.UnreadVSwitches) == 0 {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (r *Reconciler) keepVSwitches(ctx context.Context, accountID string, l *pro
 	if l.VSwitchesUnknown {
 		l.VSwitches = vswitches
 	}
-	unread := map[string]string{} // provider ids by our ids
+	unread := map[string]string{} // provider IDs by our IDs
 	for _, v := range vswitches {
 		if l.VSwitchesUnknown || slices.Contains(l.UnreadVSwitches, v.ProviderID) {
 			unread[v.ID] = v.ProviderID

@@ -118,7 +118,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 		if op := l.Wait(t, l.StartInstall(t, "metal-1").ID, 60e9); op.State != fleet.Failed || op.Cause.Code != fleet.CodeIsNode || !strings.Contains(op.Hint, "server adopt metal-1") {
 			t.Errorf("an install that nobody warned of is %s: %s; %s", op.State, op.Error, op.Hint)
 		}
-		if err := l.Reconciler.LookForNodes(t.Context()); err != nil {
+		if err := l.Reconciler.FindUnadoptedNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if s, err := l.Store.Server(t.Context(), "metal-1"); err != nil || !s.IsUnadopted() {
@@ -157,7 +157,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 			t.Errorf("taken over %q, left %q", done.Imported, done.Skipped)
 		}
 		err = wait.Until(t.Context(), "both to be Ready", l.WorldSecond(), func(ctx context.Context) (bool, error) {
-			_ = l.Reconciler.LookAtNodes(ctx) // Kubernetes starts late
+			_ = l.Reconciler.ReconcileNodes(ctx) // Kubernetes starts late
 			ready, err := l.Store.CountServers(ctx, store.ServerFilter{ClusterID: c.ID, States: []fleet.State{fleet.Ready}})
 			return ready == 2, err
 		})

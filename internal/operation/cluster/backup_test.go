@@ -59,10 +59,10 @@ func TestAClusterIsBackedUp(t *testing.T) {
 		l.WaitSuccessAfterCrashes(t, op.ID)
 		for i := range 3 { // due by the plan
 			l.ClockOffset.Add(int64(7 * time.Hour))
-			if err := l.Reconciler.BackUp(t.Context()); err != nil {
+			if err := l.Reconciler.StartDueBackups(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			if err := l.Reconciler.BackUp(t.Context()); err != nil { // nothing is due while a backup is running
+			if err := l.Reconciler.StartDueBackups(t.Context()); err != nil { // nothing is due while a backup is running
 				t.Fatal(err)
 			}
 			operationtest.Eventually(t, "the next backup", func() error {

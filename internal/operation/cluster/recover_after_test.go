@@ -76,7 +76,7 @@ func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
 
 		recoverByHand(t, l, name, &data)
 		for answered := 0; answered < 20; time.Sleep(l.Ops.Paced(500 * time.Millisecond)) {
-			if l.Reconciler.LookAtNodes(t.Context()) == nil {
+			if l.Reconciler.ReconcileNodes(t.Context()) == nil {
 				answered++
 			}
 			c, err := l.Store.Cluster(t.Context(), "prod")

@@ -44,7 +44,7 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 					}
 					a.WaitSuccess(t, op.ID)
 				}
-				if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+				if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 				operationtest.LoseNodes(strings.Split(c.lost, ",")...)(a)
@@ -60,7 +60,7 @@ func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)
-		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		operationtest.LoseNodes("control-plane-2", "control-plane-3")(a)

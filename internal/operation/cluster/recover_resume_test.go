@@ -19,7 +19,7 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)
 		a.FaultRand = nil
 		a.StartManager(t)
-		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		order := func(kind, name, options string) fleet.Operation {

@@ -56,7 +56,7 @@ func (a *lostScenario) run(t *testing.T) {
 // loseControlPlanes loses two control planes and recovers etcd, or loses one and has it leave.
 func (a *lostScenario) loseControlPlanes(t *testing.T) {
 	a.lost = []string{"control-plane-2", "control-plane-3"}[a.Rand.IntN(2):]
-	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	operationtest.LoseNodes(a.lost...)(a.SmallLab)

@@ -28,7 +28,7 @@ func startFourControlPlanes(t *testing.T, l *operationtest.Lab) fleet.Cluster {
 	c := l.CreateCluster(t, nil, names)
 	l.BootNodes(t, names...)
 	l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps()})
-	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return c

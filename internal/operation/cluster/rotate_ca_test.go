@@ -119,7 +119,7 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 			t.Errorf("it is another cluster: %v", err)
 		}
 		time.Sleep(l.Ops.Paced(2 * time.Minute))
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if d := l.ConfigDiff(t); d != "" {

@@ -122,7 +122,7 @@ func TestAnInstallGoesOnWithoutKubernetes(t *testing.T) {
 
 		off.Store(false)
 		operationtest.Eventually(t, "the server to be Ready", func() error {
-			if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+			if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 				return err
 			}
 			if s, err = l.Store.Server(t.Context(), s.ID); err == nil && s.State != fleet.Ready {

@@ -180,7 +180,7 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 func reconcileUntil(t *testing.T, l *operationtest.Lab, state fleet.State, names ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Second) {
-		err := l.Reconciler.LookAtNodes(t.Context())
+		err := l.Reconciler.ReconcileNodes(t.Context())
 		missing := ""
 		for _, name := range names {
 			if s, err := l.Store.Server(t.Context(), name); err != nil || s.State != state {

@@ -98,7 +98,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 				op := l.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
 				for n := 0; n < 600 && !op.State.IsFinal() && op.State != fleet.Asking; n++ {
 					time.Sleep(l.Ops.Paced(5 * time.Second))
-					if err := l.Reconciler.LookAtNodes(t.Context()); err != nil { // finds that the node is unhealthy
+					if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil { // finds that the node is unhealthy
 						t.Fatal(err)
 					}
 					var err error

@@ -137,7 +137,7 @@ func TestEncryptionNeverLosesTheQuorumPermanently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)
 		a.SetPatch(t, "ephemeral", volumePatch("EPHEMERAL", "{slot: 0, static: {passphrase: of-a-test}}"))
-		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		operationtest.LoseNodes("control-plane-3")(a)

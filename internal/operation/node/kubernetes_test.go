@@ -107,7 +107,7 @@ func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
 				}
 			}
 		}
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Error(err)
 		}
 		c, err := l.Store.Cluster(t.Context(), "prod")

@@ -71,7 +71,7 @@ func disturbKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	case 3:
 		a.InjectFault()
 	default:
-		a.RecordEvent("the nodes are looked at: %v", a.Reconciler.LookAtNodes(t.Context()))
+		a.RecordEvent("the nodes are looked at: %v", a.Reconciler.ReconcileNodes(t.Context()))
 	}
 }
 
@@ -117,7 +117,7 @@ func checkRenderedKubernetes(t *testing.T, a *operationtest.SmallLab) {
 // checkRunningKubernetes checks that all nodes and the record have the version.
 func checkRunningKubernetes(t *testing.T, a *operationtest.SmallLab, version string) {
 	t.Helper()
-	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if c := a.ClusterRecord(t); c.KubernetesVersion != version || c.WantedKubernetes != "" {

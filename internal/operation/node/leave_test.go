@@ -200,7 +200,7 @@ func TestANodeThatCameBackIsNotLost(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)
-		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		operationtest.LoseNodes("control-plane-3")(a)

@@ -46,7 +46,7 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 		checkCordons(t, a)
 	}
 	a.Sleep(10 * time.Minute)
-	if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		a.RecordViolation("%v", err)
 	}
 	checkCordons(t, a)
@@ -118,7 +118,7 @@ func checkCordons(t testing.TB, a *operationtest.SmallLab) {
 			continue
 		}
 		// A cancelled reset leaves its cordon on a node that is going down. If the node comes back, the next reconcile notices.
-		if err := a.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			a.RecordEvent("nobody looks at the nodes: %v", err)
 		}
 		if !a.IsCordonExplained(t, n) {

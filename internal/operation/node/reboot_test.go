@@ -115,7 +115,7 @@ func checkDrain(t *testing.T, l *operationtest.Lab) {
 		t.Errorf("after its drain, the node has %v, %v", all, err)
 	}
 	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true}`)
-	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if n := l.KubeNode(t, "worker-1"); !n.Unschedulable || n.HeldBy != "" {
@@ -248,7 +248,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	if held, err := k.CordonFor(t.Context(), "worker-1", id); err != nil || !held {
 		t.Fatalf("held %v, %v", held, err)
 	}
-	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Error(err)
 	}
 	open("after somebody looked")

@@ -56,7 +56,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 		if got := len(l.Children(t, op.ID)); got != 4 {
 			t.Errorf("%d upgrades for 2 nodes and 2 minors", got)
 		}
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || c.WantedTalos != "" {

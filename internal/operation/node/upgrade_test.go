@@ -45,7 +45,7 @@ func TestTalosIsUpgraded(t *testing.T) {
 		}
 		op := l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{}`).ID)
 		l.WantLog(t, op, "runs Talos v1.14.1 already")
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if c, err := l.Store.Cluster(t.Context(), "prod"); err != nil || c.TalosVersion != "v1.14.1" || !strings.HasPrefix(c.ConfigFormVersion(), "v1.12") {

@@ -138,7 +138,7 @@ func (l *Lab) bootCluster(t *testing.T, versions client.ClusterChange, names []s
 	} else {
 		l.BootNodes(t, names...)
 	}
-	if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+	if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -171,7 +171,7 @@ func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) 
 func (l *Lab) SettledNode(t *testing.T, name string) kube.Node {
 	t.Helper()
 	for range 2 {
-		if err := l.Reconciler.LookAtNodes(t.Context()); err != nil {
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(l.Ops.Paced(90 * time.Second))

@@ -9,9 +9,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// deleteLeft deletes the nodes that were taken out of a cluster here, and that a snapshot of etcd has brought back. A node stays while it
-// is Ready, or while a server of the cluster has its name.
-func (r *Reconciler) deleteLeft(ctx context.Context, c fleet.Cluster, k *kube.Cluster, nodes []kube.Node, servers []fleet.Server) error {
+// deleteRestoredNodes deletes nodes that we removed from a cluster and that an etcd snapshot has brought back. It keeps a node
+// while it is Ready, or while a server of the cluster has its name.
+func (r *Reconciler) deleteRestoredNodes(ctx context.Context, c fleet.Cluster, k *kube.Cluster, nodes []kube.Node, servers []fleet.Server) error {
 	for _, n := range nodes {
 		owns := func(s fleet.Server) bool { return s.Hostname() == n.Name && s.State != fleet.Known }
 		if n.Ready || slices.ContainsFunc(servers, owns) {

@@ -15,56 +15,56 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// hangs are the drivers of providers that take calls, and do not say whether a server is on, unless there is something to say.
-type hangs struct {
+// hangingDrivers wraps drivers so that a power query hangs, unless power is set.
+type hangingDrivers struct {
 	manage.Drivers
-	says  fleet.Power
-	asked atomic.Int32
+	power   fleet.Power
+	queries atomic.Int32
 }
 
-type hanging struct {
+type hangingDriver struct {
 	provider.Driver
-	all *hangs
+	all *hangingDrivers
 }
 
-func (h *hangs) Driver(ctx context.Context, accountID string) (provider.Driver, error) {
+func (h *hangingDrivers) Driver(ctx context.Context, accountID string) (provider.Driver, error) {
 	d, err := h.Drivers.Driver(ctx, accountID)
-	return hanging{d, h}, err
+	return hangingDriver{d, h}, err
 }
 
-func (h hanging) Power(ctx context.Context, _ string) (fleet.Power, error) {
-	h.all.asked.Add(1)
-	if h.all.says != "" {
-		return h.all.says, nil
+func (h hangingDriver) Power(ctx context.Context, _ string) (fleet.Power, error) {
+	h.all.queries.Add(1)
+	if h.all.power != "" {
+		return h.all.power, nil
 	}
 	<-ctx.Done()
 	return fleet.PowerUnknown, ctx.Err()
 }
 
-// fewCalls is what tells whether servers are on.
+// fewCalls is a small budget for power queries.
 var fewCalls = provider.CallGroup{Group: "few", Limit: provider.Limit{Calls: 2, Window: 24 * time.Hour}, ReadsPower: true}
 
-func (h hanging) CallGroups() []provider.CallGroup { return []provider.CallGroup{fewCalls} }
+func (h hangingDriver) CallGroups() []provider.CallGroup { return []provider.CallGroup{fewCalls} }
 
-// A dead node is not Ready whatever its provider does. Other clusters wait for the end of the look.
+// A dead node becomes not Ready regardless of its provider. Other clusters wait for the round to end.
 func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		l.running(t, "worker-2")
-		must(t, l.LookAtNodes(t.Context()))
-		drivers := &hangs{Drivers: l.Drivers}
+		l.installCluster(t, "worker-2")
+		must(t, l.ReconcileNodes(t.Context()))
+		drivers := &hangingDrivers{Drivers: l.Drivers}
 		l.Drivers = drivers
-		look := func(why string) {
+		report := func(reason string) {
 			t.Helper()
-			begun, asked := time.Now(), drivers.asked.Load()
-			_ = l.LookAtNodes(t.Context()) // it says that Kubernetes is silent
-			if took, asked := time.Since(begun), drivers.asked.Load()-asked; took > 45*time.Second || asked > 1 {
-				t.Errorf("%s: the look takes %s, with %d questions to the provider", why, took, asked)
+			begun, asked := time.Now(), drivers.queries.Load()
+			_ = l.ReconcileNodes(t.Context()) // fails because Kubernetes is silent
+			if took, asked := time.Since(begun), drivers.queries.Load()-asked; took > 45*time.Second || asked > 1 {
+				t.Errorf("%s: the look takes %s, with %d questions to the provider", reason, took, asked)
 			}
 		}
 		l.machine(t, "worker-1").PowerCut()
 		l.machine(t, "worker-2").PowerCut()
-		look("two are dead")
+		report("two are dead")
 		for _, name := range []string{"worker-1", "worker-2"} {
 			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateReason, "its Talos does not answer") {
 				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
@@ -72,7 +72,7 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 		}
 		l.machine(t, "control-plane-1").PowerCut()
 		for range maxRounds {
-			look("all are dead")
+			report("all are dead")
 		}
 		if s := l.server(t, "control-plane-1"); s.State != fleet.Unhealthy {
 			t.Errorf("without power it is %s", s.State)
@@ -80,11 +80,11 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 	})
 }
 
-// Who switches a server on or off needs the calls that tell whether it is on. An outage does not use them up.
+// Users who switch a server on or off need calls for its power state. An outage must not use them up.
 func TestAnOutageLeavesCallsForPeople(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		c := l.running(t)
+		c := l.installCluster(t)
 		for i := range 60 {
 			l.sim.AddCloud(token, fmt.Sprint("gone-", i))
 		}
@@ -97,15 +97,15 @@ func TestAnOutageLeavesCallsForPeople(t *testing.T) {
 		}
 		now := l.Now()
 		l.Now = func() time.Time { return now }
-		drivers := &hangs{Drivers: l.Drivers, says: fleet.PowerOn}
+		drivers := &hangingDrivers{Drivers: l.Drivers, power: fleet.PowerOn}
 		l.Drivers = drivers
-		looks := func(why string, after time.Duration, want int32) {
+		looks := func(reason string, after time.Duration, want int32) {
 			t.Helper()
 			now = now.Add(after)
-			before := drivers.asked.Load()
-			must(t, l.LookAtNodes(t.Context()))
-			if asked := drivers.asked.Load() - before; asked != want {
-				t.Errorf("%s: %d questions, and not %d", why, asked, want)
+			before := drivers.queries.Load()
+			must(t, l.ReconcileNodes(t.Context()))
+			if asked := drivers.queries.Load() - before; asked != want {
+				t.Errorf("%s: %d questions, and not %d", reason, asked, want)
 			}
 		}
 		looks("60 fall", 0, 20)
@@ -118,20 +118,20 @@ func TestAnOutageLeavesCallsForPeople(t *testing.T) {
 	})
 }
 
-// Robot's listings do not say whether a server is on: while its node is not Ready, it is asked for again.
+// Robot's listings lack the power state, so it is queried again while the node is not Ready.
 func TestAServerThatIsOnAgainIsNotCalledSwitchedOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
-		l.running(t)
-		must(t, l.LookAtNodes(t.Context()))
+		l.installCluster(t)
+		must(t, l.ReconcileNodes(t.Context()))
 		now := l.Now()
 		l.Now = func() time.Time { return now }
 		worker := l.machine(t, "worker-1")
-		looks := func(why string, power fleet.Power, off bool) {
+		looks := func(reason string, power fleet.Power, off bool) {
 			t.Helper()
-			must(t, l.LookAtNodes(t.Context()))
+			must(t, l.ReconcileNodes(t.Context()))
 			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy || s.Power != power || strings.Contains(s.StateReason, "switched off") != off {
-				t.Errorf("%s: it is %s, %s: %s", why, s.State, s.Power, s.StateReason)
+				t.Errorf("%s: it is %s, %s: %s", reason, s.State, s.Power, s.StateReason)
 			}
 		}
 		worker.PowerCut()
