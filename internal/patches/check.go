@@ -64,7 +64,7 @@ func (n *snapshot) redactorFor(made *ServerConfig, s fleet.Server) *diff.Redacto
 	secrets := n.newSecretSet()
 	n.addClusterSecrets(secrets, made.Cluster)
 	for _, l := range n.layersOf(made, s) {
-		secrets.Contents(l.contents)
+		secrets.AddContents(l.contents)
 	}
 	return secrets.Redactor()
 }

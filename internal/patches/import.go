@@ -45,9 +45,9 @@ func (t *Trial) RenderImport(ctx context.Context, a ClusterImport, running [][]b
 
 func (i *ClusterImport) redactError(n *snapshot, err error) error {
 	secrets := n.newSecretSet()
-	secrets.Bundle(i.Cluster.Secrets, i.Cluster.AcceptedSecrets)
+	secrets.AddBundles(i.Cluster.Secrets, i.Cluster.AcceptedSecrets)
 	for _, l := range i.Layers {
-		secrets.Contents(l.Contents)
+		secrets.AddContents(l.Contents)
 	}
 	return secrets.Redactor().Error(err)
 }

@@ -146,11 +146,11 @@ func (n *snapshot) layerRedactor(layer resolvedLayer, all ...fleet.Contents) *di
 	k := n.newSecretSet()
 	for id, c := range n.Clusters {
 		if layer.cluster.ID == "" || layer.cluster.ID == id {
-			k.Bundle(c.Secrets, c.AcceptedSecrets)
+			k.AddBundles(c.Secrets, c.AcceptedSecrets)
 		}
 	}
 	for _, c := range all {
-		k.Contents(c)
+		k.AddContents(c)
 	}
 	return k.Redactor()
 }

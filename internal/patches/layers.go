@@ -232,7 +232,7 @@ func validateContents(layer *resolvedLayer, c *fleet.Contents) error {
 	if err := c.Validate(layer.title, layer.scope); err != nil {
 		return err
 	}
-	if err := redact.CheckShown(layer.ref(), c); err != nil {
+	if err := redact.CheckNoPlaceholders(layer.ref(), c); err != nil {
 		return err
 	}
 	if err := machineconfig.CheckVariables(c.Variables); err != nil {

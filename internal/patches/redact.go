@@ -51,20 +51,20 @@ func (t *Trial) affectedClusters() []fleet.Cluster {
 }
 
 // newSecretSet returns an empty set that knows which variables hold secrets.
-func (n *snapshot) newSecretSet() *redact.Secrets { return redact.With(n.secretVariables) }
+func (n *snapshot) newSecretSet() *redact.SecretSet { return redact.NewSecretSet(n.secretVariables) }
 
 // addClusterSecrets adds the secrets of a cluster's bundle and of the layers that its servers share.
-func (n *snapshot) addClusterSecrets(k *redact.Secrets, c fleet.Cluster) {
-	k.Bundle(c.Secrets, c.AcceptedSecrets)
+func (n *snapshot) addClusterSecrets(k *redact.SecretSet, c fleet.Cluster) {
+	k.AddBundles(c.Secrets, c.AcceptedSecrets)
 	if c.ID == "" {
 		return
 	}
-	k.Contents(n.contents(fleet.ScopeCluster, c.ID))
+	k.AddContents(n.contents(fleet.ScopeCluster, c.ID))
 	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-		k.Contents(n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role)))
+		k.AddContents(n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role)))
 	}
 	if c.ConfigID != "" {
-		k.Contents(n.contents(fleet.ScopeConfig, c.ConfigID))
+		k.AddContents(n.contents(fleet.ScopeConfig, c.ConfigID))
 	}
 }
 
@@ -78,8 +78,8 @@ func (t *Trial) redactor(c fleet.Cluster) *diff.Redactor {
 	k := t.after.newSecretSet()
 	t.after.addClusterSecrets(k, c)
 	for _, layer := range t.layers {
-		k.Contents(t.before.contents(layer.scope, layer.owner))
-		k.Contents(t.after.contents(layer.scope, layer.owner))
+		k.AddContents(t.before.contents(layer.scope, layer.owner))
+		k.AddContents(t.after.contents(layer.scope, layer.owner))
 	}
 	r := k.Redactor()
 	if t.redactors == nil {

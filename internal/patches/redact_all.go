@@ -14,10 +14,10 @@ func (r *Renderer) RedactFunc(ctx context.Context) (func(text []byte) []byte, er
 	}
 	k := snap.newSecretSet()
 	for _, c := range snap.Clusters {
-		k.Bundle(c.Secrets, c.AcceptedSecrets)
+		k.AddBundles(c.Secrets, c.AcceptedSecrets)
 	}
 	for _, c := range snap.allContents() {
-		k.Contents(c)
+		k.AddContents(c)
 	}
 	redactor := k.Redactor()
 	return func(text []byte) []byte { return []byte(redact.Text(redactor, string(text))) }, nil

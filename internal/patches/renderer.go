@@ -144,7 +144,7 @@ type snapshot struct {
 	*store.Records
 	factory         *imagefactory.Client
 	images          map[string]factorySchematic // factory IDs by our schematic ID; "" is the default schematic
-	secretVariables *redact.Names
+	secretVariables *redact.SecretVariables
 	clusterRedactor func() *diff.Redactor
 
 	quick bool // a lock is held: return machineconfig.ErrNotDiagnosed instead of searching
@@ -172,7 +172,7 @@ func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
 	for id, s := range all.Schematics {
 		n.images[id] = n.resolveSchematic(s.YAML)
 	}
-	n.secretVariables, n.clusterRedactor = redact.FindNames(n.allContents), sync.OnceValue(n.newClusterRedactor)
+	n.secretVariables, n.clusterRedactor = redact.FindSecretVariables(n.allContents), sync.OnceValue(n.newClusterRedactor)
 	return n
 }
 

@@ -21,14 +21,14 @@ func (ls *Layers) Redact(ctx context.Context, all ...*fleet.Contents) ([]bool, e
 }
 
 func (n *snapshot) redactContents(all ...*fleet.Contents) []bool {
-	return n.newSecretSet().Hide(n.clusterRedactor, all...)
+	return n.newSecretSet().RedactContents(n.clusterRedactor, all...)
 }
 
 // restoreSecrets restores the secrets of patches and variables that come back exactly as they were displayed. It leaves edited
 // texts for redact.CheckNoPlaceholders to reject, because the secrets cannot be placed in them. It also unwraps new patch texts.
 func (n *snapshot) restoreSecrets(c *fleet.Contents, previous ...fleet.Contents) {
 	unwrapNewPatches(c, previous...)
-	if redact.CheckShown(fleet.LayerRef{}, c) == nil {
+	if redact.CheckNoPlaceholders(fleet.LayerRef{}, c) == nil {
 		return
 	}
 	*c = c.Clone()
@@ -93,7 +93,7 @@ func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef,
 func (n *snapshot) newClusterRedactor() *diff.Redactor {
 	k := n.newSecretSet()
 	for _, c := range n.Clusters {
-		k.Bundle(c.Secrets, c.AcceptedSecrets)
+		k.AddBundles(c.Secrets, c.AcceptedSecrets)
 	}
 	return k.Redactor()
 }

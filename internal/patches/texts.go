@@ -85,8 +85,8 @@ func ModerniseText(text, talosVersion string, o modernise.Options) (*modernise.R
 }
 
 func textRedactor(text string) *diff.Redactor {
-	var k redact.Secrets
-	k.Patch(strings.TrimSpace(text))
+	var k redact.SecretSet
+	k.AddPatch(strings.TrimSpace(text))
 	return k.Redactor()
 }
 

@@ -46,7 +46,7 @@ type trialServer struct{ before, after *fleet.Server }
 func (ls *Layers) newTrial(snap *snapshot, subject string) *Trial {
 	after := *snap
 	after.changes, after.clusters = map[layerKey]fleet.Contents{}, map[string]fleet.Cluster{}
-	after.secretVariables = redact.FindNames(after.allContents)
+	after.secretVariables = redact.FindSecretVariables(after.allContents)
 	return &Trial{owner: ls, subject: subject, before: snap, after: &after, indexByID: map[string]int{}}
 }
 

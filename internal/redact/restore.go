@@ -14,18 +14,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// Restore gives a config its secrets again after somebody has changed it as it was shown: wherever it stands as it was, it means what is in
-// the whole one. What was changed and has a secret taken out is refused: nobody can tell what it should be.
+// Restore puts the secrets of config back into edited, an edited copy of its redacted form shown. Parts that are unchanged get
+// their original values. It rejects a changed part that still contains a placeholder, because its secret cannot be determined.
 func Restore(edited, shown, config []byte) ([]byte, error) {
-	docs, err := documents(edited)
+	docs, err := parseDocuments(edited)
 	if err != nil {
 		return nil, err
 	}
-	before, err := documents(shown)
+	before, err := parseDocuments(shown)
 	if err != nil {
 		return nil, err
 	}
-	whole, err := documents(config)
+	whole, err := parseDocuments(config)
 	if err != nil || len(whole) != len(before) {
 		return nil, fleet.Errorf(fleet.Internal, "a config and what is shown of it have other documents")
 	}
@@ -34,13 +34,13 @@ func Restore(edited, shown, config []byte) ([]byte, error) {
 	to := yaml.NewEncoder(&out)
 	for _, d := range docs {
 		for i, b := range before {
-			if sameName(d, b) {
-				d = restore(d, b, whole[i])
+			if sameDocumentID(d, b) {
+				d = restoreNode(d, b, whole[i])
 				break
 			}
 		}
-		if path := hidden(d, ""); path != "" {
-			return nil, shownError(fleet.Errorf(fleet.Invalid, "%s: a secret was taken out here, and the text around it has changed", path))
+		if path := findPlaceholder(d, ""); path != "" {
+			return nil, withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: a secret was taken out here, and the text around it has changed", path))
 		}
 		if err := to.Encode(d); err != nil {
 			return nil, err
@@ -50,7 +50,7 @@ func Restore(edited, shown, config []byte) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-func documents(text []byte) (all []*yaml.Node, err error) {
+func parseDocuments(text []byte) (all []*yaml.Node, err error) {
 	for from := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var d yaml.Node
 		if err := from.Decode(&d); errors.Is(err, io.EOF) {
@@ -64,22 +64,22 @@ func documents(text []byte) (all []*yaml.Node, err error) {
 	}
 }
 
-func sameName(a, b *yaml.Node) bool {
+func sameDocumentID(a, b *yaml.Node) bool {
 	for _, key := range []string{"kind", "name"} {
-		if !reflect.DeepEqual(plain(field(a, key)), plain(field(b, key))) {
+		if !reflect.DeepEqual(decodeNode(mapValue(a, key)), decodeNode(mapValue(b, key))) {
 			return false
 		}
 	}
 	return true
 }
 
-// restore puts what a config has into what stands as it was shown.
-func restore(edited, shown, whole *yaml.Node) *yaml.Node {
-	if edited == nil || shown == nil || whole == nil {
+// restoreNode replaces the unchanged parts of edited with their originals.
+func restoreNode(edited, shown, original *yaml.Node) *yaml.Node {
+	if edited == nil || shown == nil || original == nil {
 		return edited
 	}
-	if reflect.DeepEqual(plain(edited), plain(shown)) {
-		return whole
+	if reflect.DeepEqual(decodeNode(edited), decodeNode(shown)) {
+		return original
 	}
 	if edited.Kind != shown.Kind {
 		return edited
@@ -89,22 +89,22 @@ func restore(edited, shown, whole *yaml.Node) *yaml.Node {
 	case yaml.MappingNode:
 		for i := 1; i < len(edited.Content); i += 2 {
 			key := edited.Content[i-1].Value
-			edited.Content[i] = restore(edited.Content[i], field(shown, key), field(whole, key))
+			edited.Content[i] = restoreNode(edited.Content[i], mapValue(shown, key), mapValue(original, key))
 		}
 	case yaml.SequenceNode:
 		for i, e := range edited.Content {
-			if j := partner(e, i, shown); j >= 0 && j < len(whole.Content) {
-				edited.Content[i] = restore(e, shown.Content[j], whole.Content[j])
+			if j := findOriginalIndex(e, i, shown); j >= 0 && j < len(original.Content) {
+				edited.Content[i] = restoreNode(e, shown.Content[j], original.Content[j])
 			}
 		}
 	}
 	return edited
 }
 
-// partner is the element of a list that one was before somebody changed the list: the one that says the same, or is called the same, or
-// stands in its place; -1: none.
-func partner(e *yaml.Node, at int, list *yaml.Node) int {
-	for _, like := range []func(*yaml.Node) any{plain, func(n *yaml.Node) any { return plain(field(n, "name")) }} {
+// findOriginalIndex returns the index in list of the element that e came from, or -1. It matches by content, then by name, then
+// by position.
+func findOriginalIndex(e *yaml.Node, at int, list *yaml.Node) int {
+	for _, like := range []func(*yaml.Node) any{decodeNode, func(n *yaml.Node) any { return decodeNode(mapValue(n, "name")) }} {
 		for j, o := range list.Content {
 			if what := like(e); what != nil && reflect.DeepEqual(what, like(o)) {
 				return j
@@ -117,7 +117,7 @@ func partner(e *yaml.Node, at int, list *yaml.Node) int {
 	return -1
 }
 
-func field(n *yaml.Node, key string) *yaml.Node {
+func mapValue(n *yaml.Node, key string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
@@ -129,16 +129,16 @@ func field(n *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-func plain(n *yaml.Node) (v any) {
+func decodeNode(n *yaml.Node) (v any) {
 	if n == nil || n.Decode(&v) != nil {
 		return nil
 	}
 	return v
 }
 
-// hidden is the path to what stands for a secret, "" if nothing does.
-func hidden(n *yaml.Node, path string) string {
-	if stands(n.Value) || n.Kind == yaml.SequenceNode && len(n.Content) == 1 && "["+n.Content[0].Value+"]" == diff.Secret {
+// findPlaceholder returns the path of the first redaction placeholder under n, or "".
+func findPlaceholder(n *yaml.Node, path string) string {
+	if hasPlaceholder(n.Value) || n.Kind == yaml.SequenceNode && len(n.Content) == 1 && "["+n.Content[0].Value+"]" == diff.Secret {
 		return cmp.Or(path, "the config")
 	}
 	for i, c := range n.Content {
@@ -146,7 +146,7 @@ func hidden(n *yaml.Node, path string) string {
 		if n.Kind == yaml.MappingNode {
 			below = strings.TrimPrefix(path+"."+n.Content[i-i%2].Value, ".")
 		}
-		if found := hidden(c, below); found != "" {
+		if found := findPlaceholder(c, below); found != "" {
 			return found
 		}
 	}

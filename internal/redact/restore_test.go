@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Who changes a config that is shown without its secrets keeps them, wherever the text around them moves to.
+// Editing a redacted config preserves its secrets, even if the surrounding text moves.
 func TestAChangedConfigHasItsSecretsAgain(t *testing.T) {
 	t.Parallel()
 	const shown = "machine:\n  token: '[secret]'\n  files: [{path: /a, content: '[secret]'}, {path: /b, content: b}]\n---\nkind: RegistryAuthConfig\nname: r\npassword: [secret]\n"

@@ -1,7 +1,7 @@
-// Package redact keeps secrets out of all that is said about patches: pages, answers, errors, events. It gathers those that clusters,
-// patches and variables hold, makes a diff.Redactor of them, and refuses to save a text in which one was taken out.
+// Package redact keeps secrets out of all output about patches: pages, responses, errors and events. It collects the secrets of
+// clusters, patches and variables into a diff.Redactor, and refuses to save text that contains a redaction placeholder.
 //
-// The redactor itself is package diff's, which finds secrets by the fields of documents, as it does when it compares them.
+// The redactor itself lives in package diff, which recognizes secrets by document field, as it does when comparing.
 package redact
 
 import (
@@ -17,110 +17,110 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// Secrets gathers what must not be shown: secrets of bundles, and of patches and variables in any state.
-type Secrets struct {
-	found  []string
-	behind map[string]bool // variables that stand where a patch has a secret
-	names  *Names          // of variables
+// SecretSet collects the secrets of bundles, patches and variables, even from invalid patches. The zero value is ready to use.
+type SecretSet struct {
+	found           []string
+	secretVariables map[string]bool // variables that the added patches use in secret fields
+	knownVariables  *SecretVariables
 }
 
-// With begins to gather secrets: the values of these variables are some.
-func With(names *Names) *Secrets { return &Secrets{names: names} }
+// NewSecretSet returns an empty set that treats the values of the given variables as secrets.
+func NewSecretSet(names *SecretVariables) *SecretSet { return &SecretSet{knownVariables: names} }
 
-// add adds a text if its secrets can be found.
-func (k *Secrets) add(text []byte) bool {
+// addYAML adds the secrets in text, and reports whether it could be parsed.
+func (s *SecretSet) addYAML(text []byte) bool {
 	found, err := diff.CollectSecrets(text)
-	k.found = append(k.found, found...)
+	s.found = append(s.found, found...)
 	return err == nil
 }
 
-// Bundle adds the secrets of a cluster.
-func (k *Secrets) Bundle(texts ...[]byte) {
+// AddBundles adds the secrets of secrets bundles. It ignores empty texts.
+func (s *SecretSet) AddBundles(texts ...[]byte) {
 	for _, text := range texts {
 		if len(text) > 0 {
-			k.add(text)
+			s.addYAML(text)
 		}
 	}
 }
 
-// Contents adds those of a layer's patches and of its variables.
-func (k *Secrets) Contents(c fleet.Contents) {
+// AddContents adds the secrets in a layer's patches and variables.
+func (s *SecretSet) AddContents(c fleet.Contents) {
 	for _, p := range c.Patches {
-		k.Patch(p.Text)
+		s.AddPatch(p.Text)
 	}
 	if text, err := yaml.Marshal(c.Variables); err == nil && len(c.Variables) > 0 {
-		k.add(text) // by their names
+		s.addYAML(text) // recognized by their names
 	}
 	for name, value := range c.Variables {
-		if k.holds(name) {
-			k.secret(value)
+		if s.isSecretVariable(name) {
+			s.addValue(value)
 		}
 	}
 }
 
-// holds says whether the value of a variable is a secret.
-func (k *Secrets) holds(name string) bool { return k.behind[name] || k.names.Has(name) }
+func (s *SecretSet) isSecretVariable(name string) bool {
+	return s.secretVariables[name] || s.knownVariables.Has(name)
+}
 
-// secret adds one by itself.
-func (k *Secrets) secret(value string) {
+func (s *SecretSet) addValue(value string) {
 	if text, err := yaml.Marshal(map[string]string{"password": value}); err == nil {
-		k.add(text)
+		s.addYAML(text)
 	}
 }
 
-// variable is one in a patch, or what stands for a plain ${. While the patch is read, a word stands in its place: YAML would take its braces for
-// a map.
+// variableRef matches a variable or the escape $${. During parsing, each variable is replaced with a word that maskedVariable
+// matches, because YAML would read its braces as a map.
 var (
-	variable = regexp.MustCompile(`\$\$\{|\$\{(` + fleet.VariableNamePattern + `)\}`)
-	stand    = regexp.MustCompile(`VARIABLE-(` + fleet.VariableNamePattern + `)-END`)
+	variableRef    = regexp.MustCompile(`\$\$\{|\$\{(` + fleet.VariableNamePattern + `)\}`)
+	maskedVariable = regexp.MustCompile(`VARIABLE-(` + fleet.VariableNamePattern + `)-END`)
 )
 
-// nothing is what may be around a variable in a secret, and is none itself.
-var nothing = regexp.MustCompile(`^(?i:bearer|basic|\W)*$`)
+// nonSecretText matches text around a variable that is not itself secret, such as "Bearer ".
+var nonSecretText = regexp.MustCompile(`^(?i:bearer|basic|\W)*$`)
 
-// Patch adds the secrets of a patch: of a strategic merge, of operations, and of what is neither by the names its
-// lines give. A variable is none: its value is.
-func (k *Secrets) Patch(text string) {
-	before := len(k.found)
-	k.patch(variable.ReplaceAllStringFunc(text, func(found string) string {
+// AddPatch adds the secrets in a strategic merge or JSON patch. For other text, it goes by the names that the lines assign to. A
+// variable reference is not a secret, but its value is.
+func (s *SecretSet) AddPatch(text string) {
+	before := len(s.found)
+	s.addMaskedPatch(variableRef.ReplaceAllStringFunc(text, func(found string) string {
 		if found == "$${" {
 			return found
 		}
 		return "VARIABLE-" + found[2:len(found)-1] + "-END"
 	}))
 
-	found := k.found[before:]
-	k.found = k.found[:before]
+	found := s.found[before:]
+	s.found = s.found[:before]
 	for _, secret := range found {
-		names := stand.FindAllStringSubmatch(secret, -1)
-		if len(names) == 0 || !nothing.MatchString(stand.ReplaceAllString(secret, "")) {
-			k.found = append(k.found, stand.ReplaceAllString(secret, "$${$1}"))
+		names := maskedVariable.FindAllStringSubmatch(secret, -1)
+		if len(names) == 0 || !nonSecretText.MatchString(maskedVariable.ReplaceAllString(secret, "")) {
+			s.found = append(s.found, maskedVariable.ReplaceAllString(secret, "$${$1}"))
 			if strings.Contains(secret, "\n") {
-				continue // a file or the like: most of its variables are none
+				continue // a file or similar, where most variables are not secrets
 			}
 		}
 		for _, name := range names {
-			if k.behind == nil {
-				k.behind = map[string]bool{}
+			if s.secretVariables == nil {
+				s.secretVariables = map[string]bool{}
 			}
-			k.behind[name[1]] = true
+			s.secretVariables[name[1]] = true
 		}
 	}
 }
 
-func (k *Secrets) patch(text string) {
-	text = strings.ReplaceAll(text, diff.Secret, "redacted") // YAML would read it as a list
-	if k.add([]byte(text)) || k.operations(text) {
+func (s *SecretSet) addMaskedPatch(text string) {
+	text = strings.ReplaceAll(text, diff.Secret, "redacted") // YAML would read the placeholder as a list
+	if s.addYAML([]byte(text)) || s.addJSONPatch(text) {
 		return
 	}
 	file := map[string]any{"machine": map[string]any{"files": []any{map[string]any{"content": text + "\n"}}}}
 	if lines, err := yaml.Marshal(file); err == nil {
-		k.add(lines)
+		s.addYAML(lines)
 	}
 }
 
-// operations adds the values of an RFC 6902 patch, each in its place.
-func (k *Secrets) operations(text string) bool {
+// addJSONPatch adds the secrets in the values of an RFC 6902 patch, each at its path. It reports whether text is such a patch.
+func (s *SecretSet) addJSONPatch(text string) bool {
 	var all []struct {
 		Path  string `yaml:"path"`
 		Value any    `yaml:"value"`
@@ -144,40 +144,40 @@ func (k *Secrets) operations(text string) bool {
 			}
 		}
 		if placed, err := yaml.Marshal(value); err == nil {
-			k.add(placed)
+			s.addYAML(placed)
 		}
 	}
 
 	return true
 }
 
-// Redactor takes out all that was gathered.
-func (k *Secrets) Redactor() *diff.Redactor {
-	slices.Sort(k.found)
-	k.found = slices.Compact(k.found)
-	return diff.RedactorFor(k.found)
+// Redactor returns a redactor for all secrets added so far.
+func (s *SecretSet) Redactor() *diff.Redactor {
+	slices.Sort(s.found)
+	s.found = slices.Compact(s.found)
+	return diff.RedactorFor(s.found)
 }
 
-// Names are the variables that stand in a field for secrets somewhere: their values are secrets, whatever they
-// are called. It is found out when somebody asks.
-type Names struct {
+// SecretVariables is the set of variables that some patch uses in a secret field. Their values are secrets, whatever their
+// names. The set is computed on first use.
+type SecretVariables struct {
 	find func() map[string]bool
 }
 
-// Has says whether the value of a variable is a secret.
-func (s *Names) Has(name string) bool { return s != nil && s.find()[name] }
+// Has reports whether a variable's value is a secret. s may be nil.
+func (s *SecretVariables) Has(name string) bool { return s != nil && s.find()[name] }
 
-// FindNames looks through the patches of layers.
-func FindNames(layers func() []fleet.Contents) *Names {
-	return &Names{find: sync.OnceValue(func() map[string]bool {
-		var k Secrets
+// FindSecretVariables returns a set that lazily scans the patches of layers.
+func FindSecretVariables(layers func() []fleet.Contents) *SecretVariables {
+	return &SecretVariables{find: sync.OnceValue(func() map[string]bool {
+		var k SecretSet
 		for _, l := range layers() {
 			for _, p := range l.Patches {
 				if strings.Contains(p.Text, "${") {
-					k.Patch(p.Text)
+					k.AddPatch(p.Text)
 				}
 			}
 		}
-		return k.behind
+		return k.secretVariables
 	})}
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// Hide takes secrets out of contents of layers, for people who only look: what was gathered, what the contents hold themselves, and
-// what others knows. Texts keep their lines and comments. It says of which contents something was taken.
-func (k *Secrets) Hide(others func() *diff.Redactor, all ...*fleet.Contents) []bool {
+// RedactContents redacts layer contents in place, preserving lines and comments. It removes the secrets in the set, in the
+// contents themselves, and known to others. It reports for each whether anything was removed.
+func (s *SecretSet) RedactContents(others func() *diff.Redactor, all ...*fleet.Contents) []bool {
 	for _, c := range all {
-		k.Contents(*c)
+		s.AddContents(*c)
 	}
-	own, hid := k.Redactor(), make([]bool, len(all))
+	own, hid := s.Redactor(), make([]bool, len(all))
 	for i, c := range all {
 		shown := c.Clone()
 		for j := range shown.Patches {
@@ -24,7 +24,7 @@ func (k *Secrets) Hide(others func() *diff.Redactor, all ...*fleet.Contents) []b
 			hid[i] = hid[i] || p.Text != c.Patches[j].Text
 		}
 		for name, value := range shown.Variables {
-			if shown.Variables[name] = others().String(own.String(value)); k.holds(name) {
+			if shown.Variables[name] = others().String(own.String(value)); s.isSecretVariable(name) {
 				shown.Variables[name] = diff.Secret
 			}
 			hid[i] = hid[i] || shown.Variables[name] != value
@@ -34,83 +34,82 @@ func (k *Secrets) Hide(others func() *diff.Redactor, all ...*fleet.Contents) []b
 	return hid
 }
 
-// Text takes secrets out of a text and leaves its lines in their places.
-func Text(hidden *diff.Redactor, text string) string {
+// Text redacts text and preserves its line numbers.
+func Text(r *diff.Redactor, text string) string {
 	lines, ended := strings.CutSuffix(text, "\n")
-	shown := strings.Join(hidden.Lines(strings.Split(lines, "\n")), "\n")
+	shown := strings.Join(r.Lines(strings.Split(lines, "\n")), "\n")
 	if ended {
 		shown += "\n"
 	}
 	return shown
 }
 
-// Config takes the secrets out of a rendered machine config: those that Talos knows, and those in environments, files, manifests and
-// headers, which it does not. shown is what people see of it so far. The lines stay where they are.
+// Config redacts shown, a partly redacted form of config, and preserves its line numbers. Besides the secrets that Talos knows,
+// it removes secrets in environments, files, manifests and headers.
 func Config(config, shown []byte) []byte {
-	var k Secrets
-	k.add(config)
+	var k SecretSet
+	k.addYAML(config)
 	return []byte(Text(k.Redactor(), string(shown)))
 }
 
-// Diff takes secrets out of a difference that neither config is known to hold as such: a cluster's other secrets
-// where somebody has put them into a patch.
+// Diff redacts d in place. It catches secrets that neither config marks as such, for example a cluster secret that a user pasted
+// into a patch.
 func Diff(r *diff.Redactor, d *diff.Diff) {
 	for i := range d.Documents {
 		doc := &d.Documents[i]
 		doc.Name = r.String(doc.Name)
 		for j := range doc.Changes {
 			c := &doc.Changes[j]
-			c.Path, c.Old, c.New = r.String(c.Path), value(r, c.Old), value(r, c.New)
+			c.Path, c.Old, c.New = r.String(c.Path), redactValue(r, c.Old), redactValue(r, c.New)
 		}
 	}
 }
 
-func value(r *diff.Redactor, v any) any {
+func redactValue(r *diff.Redactor, v any) any {
 	switch v := v.(type) {
 	case string:
 		return r.String(v)
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = value(r, v[i])
+			out[i] = redactValue(r, v[i])
 		}
 		return out
 	case map[string]any:
 		out := make(map[string]any, len(v))
 		for key, item := range v {
-			out[r.String(key)] = value(r, item)
+			out[r.String(key)] = redactValue(r, item)
 		}
 		return out
 	}
 	return v
 }
 
-// CheckShown refuses contents in which something stands for a secret that was taken out: saved, the secret would be
-// lost.
-func CheckShown(ref fleet.LayerRef, c *fleet.Contents) error {
+// CheckNoPlaceholders rejects contents with a redaction placeholder, because saving them would lose the secret.
+func CheckNoPlaceholders(ref fleet.LayerRef, c *fleet.Contents) error {
 	for _, p := range c.Patches {
 		for i, line := range strings.Split(p.Text, "\n") {
-			if stands(line) {
-				return shownError(fleet.ErrorAt(fleet.PatchLocation{Layer: ref, Patch: p.Name, Line: i + 1, Reason: "a secret was taken out here"}))
+			if hasPlaceholder(line) {
+				return withPlaceholderHint(fleet.ErrorAt(fleet.PatchLocation{Layer: ref, Patch: p.Name, Line: i + 1, Reason: "a secret was taken out here"}))
 			}
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Variables)) {
-		if stands(c.Variables[name]) {
-			return shownError(fleet.Errorf(fleet.Invalid, "%s: variable %s: a secret was taken out here", ref, name))
+		if hasPlaceholder(c.Variables[name]) {
+			return withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: variable %s: a secret was taken out here", ref, name))
 		}
 	}
 	return nil
 }
 
-func stands(text string) bool {
-	return strings.Contains(text, diff.Secret) || strings.Contains(text, formerMark)
+func hasPlaceholder(text string) bool {
+	return strings.Contains(text, diff.Secret) || strings.Contains(text, legacyPlaceholder)
 }
 
-func shownError(err *fleet.Error) error {
+func withPlaceholderHint(err *fleet.Error) error {
 	return err.
 		WithHint("type the secret itself, or leave that text as it was. --secrets shows the secrets, and the events note it")
 }
 
-// formerMark is what stood for secrets in some texts before; somebody may have kept one.
-const formerMark = "** redacted **"
+// legacyPlaceholder was used for secrets in some earlier texts, which users may have kept.
+const legacyPlaceholder = "** redacted **"
