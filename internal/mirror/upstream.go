@@ -83,7 +83,7 @@ func (m *Mirror) Client() *http.Client { return &http.Client{Transport: m} }
 // RoundTrip sends a request to a registry, or to a host that a registry redirected to.
 func (m *Mirror) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if _, _, kind := m.splitUpstreamURL(redirect.Origin(r).URL); kind == "manifests" {
+	if _, _, kind := m.splitUpstreamURL(redirect.FirstRequest(r).URL); kind == "manifests" {
 		r.Header["Accept"] = manifestTypes
 	}
 	resp, err := m.send(r)

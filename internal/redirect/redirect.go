@@ -1,5 +1,6 @@
-// Package redirect lets clients of container registries follow a redirect to a host that wants a token. It gets the token
-// anonymously: a login is for the registry that it was given for, also at Talos (internal/pkg/containers/image/resolver.go).
+// Package redirect lets container registry clients follow a redirect to a host that requires a token. It fetches that token
+// anonymously, because credentials belong only to the registry they were given for. Talos does the same
+// (internal/pkg/containers/image/resolver.go).
 package redirect
 
 import (
@@ -13,8 +14,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 )
 
-// Transport answers the challenges of hosts that a registry redirects to. It belongs below the transports of
-// go-containerregistry, which do that only for a registry that has tokens itself.
+// Transport answers the auth challenges of hosts that a registry redirects to. Put it below go-containerregistry's transports,
+// which do that only if the registry itself uses tokens.
 type Transport struct {
 	Base http.RoundTripper
 }
@@ -25,19 +26,19 @@ func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil || resp.StatusCode != http.StatusUnauthorized {
 		return resp, err
 	}
-	if r.URL.Host == Origin(r).URL.Host || r.Header.Get("Authorization") != "" { // the caller logs in there itself
+	if r.URL.Host == FirstRequest(r).URL.Host || r.Header.Get("Authorization") != "" { // the caller handles this login
 		return resp, nil
 	}
 
 	// The caller must not see the challenge: after a redirected ping it would answer with the registry's login.
-	challenge := bearerChallenge(resp.Header)
+	challenge := parseBearerChallenge(resp.Header)
 	resp.Header.Del("WWW-Authenticate")
 	if challenge == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return resp, nil
 	}
 	resp.Body.Close()
 
-	token, err := t.anonymousToken(r, challenge)
+	token, err := t.fetchAnonymousToken(r, challenge)
 	if err != nil {
 		return nil, err
 	}
@@ -50,25 +51,25 @@ func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// Origin returns the first request of the chain of redirects that led to r.
-func Origin(r *http.Request) *http.Request {
+// FirstRequest returns the start of the redirect chain that led to r.
+func FirstRequest(r *http.Request) *http.Request {
 	for r.Response != nil && r.Response.Request != nil {
 		r = r.Response.Request
 	}
 	return r
 }
 
-var parameter = regexp.MustCompile(`(\w+)=(?:"([^"]*)"|([^,\s]*))`)
+var challengeParamPattern = regexp.MustCompile(`(\w+)=(?:"([^"]*)"|([^,\s]*))`)
 
-// bearerChallenge returns the parameters of the Bearer challenge, nil if there is none.
-func bearerChallenge(h http.Header) map[string]string {
+// parseBearerChallenge returns the parameters of the Bearer challenge, or nil if there is none.
+func parseBearerChallenge(h http.Header) map[string]string {
 	for _, challenge := range h.Values("WWW-Authenticate") {
 		scheme, rest, _ := strings.Cut(challenge, " ")
 		if !strings.EqualFold(scheme, "Bearer") {
 			continue
 		}
 		parameters := map[string]string{}
-		for _, m := range parameter.FindAllStringSubmatch(rest, -1) {
+		for _, m := range challengeParamPattern.FindAllStringSubmatch(rest, -1) {
 			parameters[strings.ToLower(m[1])] = m[2] + m[3]
 		}
 		return parameters
@@ -76,7 +77,7 @@ func bearerChallenge(h http.Header) map[string]string {
 	return nil
 }
 
-func (t Transport) anonymousToken(r *http.Request, challenge map[string]string) (string, error) {
+func (t Transport) fetchAnonymousToken(r *http.Request, challenge map[string]string) (string, error) {
 	host, err := name.NewRegistry(r.URL.Host)
 	if err != nil {
 		return "", err
