@@ -18,7 +18,7 @@ const addonText = "talos.config=https://manager.example/config?uuid=${uuid}&code
 func TestAnAddonIsAPEFileWithTheCommandLine(t *testing.T) {
 	for arch, machine := range map[fleet.Architecture]uint16{fleet.AMD64: pe.IMAGE_FILE_MACHINE_AMD64, fleet.ARM64: pe.IMAGE_FILE_MACHINE_ARM64} {
 		for _, text := range []string{addonText, "a", strings.Repeat("x", 512), strings.Repeat("x", 4097)} {
-			raw := addon(arch, text)
+			raw := buildAddon(arch, text)
 			f, err := pe.NewFile(bytes.NewReader(raw))
 			if err != nil {
 				t.Fatalf("%s: %v", arch, err)
@@ -30,13 +30,13 @@ func TestAnAddonIsAPEFileWithTheCommandLine(t *testing.T) {
 			if err != nil || string(got[:f.Section(".cmdline").VirtualSize]) != text {
 				t.Errorf("%s: .cmdline is %q, %v", arch, got, err)
 			}
-			inBounds(t, f, raw)
+			checkSectionBounds(t, f, raw)
 		}
 	}
 }
 
-// inBounds checks what firmware does not forgive: sections that overlap or end outside of the image or the file.
-func inBounds(t *testing.T, f *pe.File, raw []byte) {
+// checkSectionBounds fails on what firmware rejects: sections that overlap, or extend beyond the image or the file.
+func checkSectionBounds(t *testing.T, f *pe.File, raw []byte) {
 	t.Helper()
 	o := f.OptionalHeader.(*pe.OptionalHeader64)
 	end := o.SizeOfHeaders
@@ -53,7 +53,8 @@ func inBounds(t *testing.T, f *pe.File, raw []byte) {
 	}
 }
 
-// systemd's own addon stub with a command line put in, as its manual says: ours must look the same to firmware and stub.
+// The reference is systemd's addon stub with a command line added as its manual describes. Ours must look the same to the
+// firmware and the stub.
 func TestAnAddonIsLikeTheOneMadeOfSystemdsStub(t *testing.T) {
 	stub := filepath.Join("..", "..", "bin", "emulated", "systemd-boot", "addonx64.efi.stub")
 	if dir := os.Getenv("TALOS_MANAGER_EMULATED"); dir != "" {
@@ -79,7 +80,7 @@ func TestAnAddonIsLikeTheOneMadeOfSystemdsStub(t *testing.T) {
 	}
 	defer theirs.Close()
 
-	ours, err := pe.NewFile(bytes.NewReader(addon(fleet.AMD64, addonText)))
+	ours, err := pe.NewFile(bytes.NewReader(buildAddon(fleet.AMD64, addonText)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,17 +17,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rescue"
 )
 
-// Goals: against the pipeline that an operator would type, against decompression to nowhere, and of what a link carries.
+// Goals, relative to the pipeline that an operator would type, to decompression alone, and to the link's capacity.
 const (
 	goalFaster = 40.0
 	goalBare   = 2.0
 	goalLink   = 0.95
 )
 
-// BenchmarkImage writes an image as large as Talos' dual-boot one, of which little is data, in several ways side by side.
-// The disk is a loop device in memory if there is room, so that it is the ways that are measured.
+// BenchmarkImage compares several ways to write a mostly empty image of the size of Talos' dual-boot image. The disk is a loop
+// device, in memory if there is room, so that disk speed does not dominate.
 func BenchmarkImage(b *testing.B) {
-	h := newHost(b, nil)
+	h := newLocalHost(b, nil)
 	dir, kind := fastDir(b)
 	size := int64(4_450_000_000) / 4096 * 4096
 	raw, file := benchImage(b, b.TempDir(), size)
@@ -36,7 +36,7 @@ func BenchmarkImage(b *testing.B) {
 		b.Fatal(err)
 	}
 
-	src := newSource(b)
+	src := newImageServer(b)
 	url := src.add("metal-amd64.raw.zst", content)
 	backing := filepath.Join(dir, "disk")
 	if err := os.WriteFile(backing, nil, 0o600); err != nil {
@@ -46,26 +46,26 @@ func BenchmarkImage(b *testing.B) {
 	if err := os.Truncate(backing, 6<<30); err != nil {
 		b.Fatal(err)
 	}
-	disk := attach(b, backing, 6<<30)
+	disk := attachLoopDevice(b, backing, 6<<30)
 	device := "/dev/" + disk.Name
 	for b.Loop() {
 		fmt.Fprintf(os.Stdout, "\nimage of %d MB, its file of %d MB, %d cores, loop device on %s; seconds\n", size/1e6, len(content)/1e6, runtime.NumCPU(), kind)
 		var bare, dd, written, proven []time.Duration
 		var st rescue.WriteStatus
 		for round := range 3 {
-			bare = append(bare, shell(b, "zstd -dqc "+file+" >/dev/null"))
-			w, p, status := timedWrite(b, h, rescue.Write{Token: fmt.Sprint("fast", round), Disk: disk, URL: url})
+			bare = append(bare, timeShellCommand(b, "zstd -dqc "+file+" >/dev/null"))
+			w, p, status := timedWrite(b, h, rescue.WriteRequest{Token: fmt.Sprint("fast", round), Disk: disk, URL: url})
 			written, proven, st = append(written, w), append(proven, p), status
-			same(b, raw, device, size)
-			dd = append(dd, shell(b, fmt.Sprintf("blkdiscard %[1]s && curl -fsS %[2]s | zstd -dqc | dd of=%[1]s bs=4M iflag=fullblock conv=sparse,fsync status=none", device, url)))
+			checkDiskMatchesImage(b, raw, device, size)
+			dd = append(dd, timeShellCommand(b, fmt.Sprintf("blkdiscard %[1]s && curl -fsS %[2]s | zstd -dqc | dd of=%[1]s bs=4M iflag=fullblock conv=sparse,fsync status=none", device, url)))
 		}
-		original := shell(b, fmt.Sprintf("wget -q -O - %s | zstd -dq | dd of=%s status=none", url, device))
+		original := timeShellCommand(b, fmt.Sprintf("wget -q -O - %s | zstd -dq | dd of=%s status=none", url, device))
 		const rate = 12_500_000 // 100 Mbit/s
-		k := newLink(b, src, rate, nil)
-		linked, linkedProven, _ := timedWrite(b, h, rescue.Write{Token: "link", Disk: disk, URL: k.URL + "/metal-amd64.raw.zst"})
+		k := newFlakyLink(b, src, rate, nil)
+		linked, linkedProven, _ := timedWrite(b, h, rescue.WriteRequest{Token: "link", Disk: disk, URL: k.URL + "/metal-amd64.raw.zst"})
 		carried := time.Duration(float64(len(content)) / rate * float64(time.Second))
 		row := func(what string, all ...time.Duration) {
-			fmt.Fprintf(os.Stdout, "  %-36s %6.2f   %v\n", what, middle(all).Seconds(), all)
+			fmt.Fprintf(os.Stdout, "  %-36s %6.2f   %v\n", what, median(all).Seconds(), all)
 		}
 		row("wget | zstd -d | dd", original)
 		row("blkdiscard; zstd -dc | dd conv=sparse", dd...)
@@ -74,8 +74,8 @@ func BenchmarkImage(b *testing.B) {
 		row("ours, and every byte read back", proven...)
 		row("ours over 100 Mbit/s, written", linked)
 		row("ours over 100 Mbit/s, and read back", linkedProven)
-		faster := func(d []time.Duration) float64 { return original.Seconds() / middle(d).Seconds() }
-		ratio := func(d []time.Duration) float64 { return middle(d).Seconds() / middle(bare).Seconds() }
+		faster := func(d []time.Duration) float64 { return original.Seconds() / median(d).Seconds() }
+		ratio := func(d []time.Duration) float64 { return median(d).Seconds() / median(bare).Seconds() }
 		share := carried.Seconds() / linked.Seconds()
 		fmt.Fprintf(os.Stdout, "%.1fx faster than wget | zstd -d | dd (goal: %.0fx); %.1fx with every byte read back\n", faster(written), goalFaster, faster(proven))
 		fmt.Fprintf(os.Stdout, "%.2f times bare decompression (goal: %.0f); %.2f times with every byte read back\n", ratio(written), goalBare, ratio(proven))
@@ -87,7 +87,7 @@ func BenchmarkImage(b *testing.B) {
 	}
 }
 
-// fastDir is in memory if the original's 4.45 GB have room there.
+// fastDir returns a directory in memory if the 4.45 GB image fits there, or else on disk.
 func fastDir(b *testing.B) (dir, kind string) {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs("/dev/shm", &fs); err == nil && fs.Bavail*uint64(fs.Bsize) > 8<<30 {
@@ -99,8 +99,8 @@ func fastDir(b *testing.B) (dir, kind string) {
 	return b.TempDir(), "a file of this machine's disk"
 }
 
-// benchImage is 220 MB of data that does not compress, at the beginnings of two large partitions as in Talos' images, and
-// its compressed file.
+// benchImage creates an image and its compressed file. Like Talos' images, it has 220 MB of incompressible data at the start of
+// two large partitions.
 func benchImage(b *testing.B, dir string, size int64) (raw, file string) {
 	b.Helper()
 	raw = filepath.Join(dir, "image")
@@ -134,7 +134,7 @@ func benchImage(b *testing.B, dir string, size int64) (raw, file string) {
 	return raw, file
 }
 
-func shell(b *testing.B, command string) time.Duration {
+func timeShellCommand(b *testing.B, command string) time.Duration {
 	b.Helper()
 	began := time.Now()
 	if out, err := exec.Command("bash", "-c", "set -eo pipefail; "+command).CombinedOutput(); err != nil {
@@ -143,18 +143,18 @@ func shell(b *testing.B, command string) time.Duration {
 	return time.Since(began).Round(10 * time.Millisecond)
 }
 
-// same compares the disk with the image, which is no part of what is measured.
-func same(b *testing.B, raw, device string, size int64) {
+// checkDiskMatchesImage compares the disk with the image. It is not part of the measurement.
+func checkDiskMatchesImage(b *testing.B, raw, device string, size int64) {
 	b.Helper()
-	shell(b, fmt.Sprintf("cmp -n %d %s %s", size, raw, device))
-	shell(b, "blockdev --flushbufs "+device)
+	timeShellCommand(b, fmt.Sprintf("cmp -n %d %s %s", size, raw, device))
+	timeShellCommand(b, "blockdev --flushbufs "+device)
 }
 
 var logLine = regexp.MustCompile(`(?m)^(\d\d:\d\d:\d\d\.\d\d\d) (checking|verifying|written):`)
 
-// timedWrite gives how long a write took until everything was on the disk, and until it was read back: by the
-// machine's own log, since looking at it takes time, too.
-func timedWrite(b *testing.B, h *host, w rescue.Write) (written, proven time.Duration, st rescue.WriteStatus) {
+// timedWrite returns how long a write took until it was on the disk, and until it was verified. It uses the machine's own log,
+// because polling takes time too.
+func timedWrite(b *testing.B, h *localHost, w rescue.WriteRequest) (written, verified time.Duration, st rescue.WriteStatus) {
 	b.Helper()
 	s := h.open(b)
 	if err := s.StartWrite(b.Context(), w); err != nil {
@@ -187,7 +187,7 @@ func timedWrite(b *testing.B, h *host, w rescue.Write) (written, proven time.Dur
 	return at["verifying"].Sub(at["checking"]), at["written"].Sub(at["checking"]), st
 }
 
-func middle(all []time.Duration) time.Duration {
+func median(all []time.Duration) time.Duration {
 	sorted := slices.Sorted(slices.Values(all))
 	return sorted[len(sorted)/2]
 }

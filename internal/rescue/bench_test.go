@@ -23,19 +23,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// benchMachines is how many rescue systems are asked at once.
+// benchMachines is the number of rescue systems that are queried at once.
 const benchMachines = 100
 
-// BenchmarkFacts reads the facts of 100 rescue systems at once, each with a mirror over two disks and an earlier Talos on
-// a third. They are simulated, in a process of their own, behind real SSH on loopback: what their shells and tools cost is
-// in the time, since it is the same processor. Goal: under 10 s. The memory is that of our side alone.
+// BenchmarkFacts reads the facts of 100 rescue systems at once, each with a two-disk mirror and an earlier Talos on a third
+// disk. They are simulated in a separate process, behind real SSH on loopback. The time includes their shells and tools, which
+// share the CPU; the memory is our side's only. Goal: under 10 s.
 func BenchmarkFacts(b *testing.B) {
-	key := signer(b)
+	key := newSigner(b)
 	addresses := benchHosts(b, key)
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
 	for b.Loop() {
-		before, stop := heap(), make(chan struct{})
+		before, stop := heapInUse(), make(chan struct{})
 		var most atomic.Int64
 		go watchHeap(&most, stop)
 		group, ctx := errgroup.WithContext(ctx)
@@ -69,14 +69,14 @@ func readFacts(ctx context.Context, o rescue.Options) error {
 	return err
 }
 
-func heap() int64 {
+func heapInUse() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
 }
 
-// watchHeap notes the most that is in use at once.
+// watchHeap records the peak heap usage.
 func watchHeap(most *atomic.Int64, stop chan struct{}) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -94,7 +94,7 @@ func watchHeap(most *atomic.Int64, stop chan struct{}) {
 
 const benchKey = "TALOS_MANAGER_BENCH_KEY"
 
-// benchHosts starts the rescue systems in a process of their own and gives their ports.
+// benchHosts starts the rescue systems in a separate process and returns their ports.
 func benchHosts(b *testing.B, key ssh.Signer) []int {
 	b.Helper()
 	cmd := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^TestRescueSystemsForTheBenchmark$")
@@ -114,7 +114,7 @@ func benchHosts(b *testing.B, key ssh.Signer) []int {
 	}
 
 	b.Cleanup(func() {
-		stdin.Close() // it ends with its input
+		stdin.Close() // the process exits when stdin closes
 		_ = cmd.Wait()
 	})
 	var ports []int
@@ -132,7 +132,7 @@ func benchHosts(b *testing.B, key ssh.Signer) []int {
 	return ports
 }
 
-// TestRescueSystemsForTheBenchmark is the other process of BenchmarkFacts: no test.
+// TestRescueSystemsForTheBenchmark is not a test: it is the child process of BenchmarkFacts.
 func TestRescueSystemsForTheBenchmark(t *testing.T) {
 	line := os.Getenv(benchKey)
 	if line == "" {
@@ -145,7 +145,7 @@ func TestRescueSystemsForTheBenchmark(t *testing.T) {
 
 	w := world.New(world.Options{Speed: 1000})
 	defer w.Close()
-	host := signer(t)
+	host := newSigner(t)
 	w.BootRescue = func(m *world.Machine, a world.Rescue) world.System { return rescuehost.New(m, a, rescuehost.Options{}) }
 	var all []netip.Addr
 	for i := range benchMachines {
@@ -160,14 +160,14 @@ func TestRescueSystemsForTheBenchmark(t *testing.T) {
 		up := func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
-			return rescue.Answers(ctx, rescue.Options{Address: a.String(), Dial: w.Net.DialContext})
+			return rescue.IsListening(ctx, rescue.Options{Address: a.String(), Dial: w.Net.DialContext})
 		}
 		for deadline := time.Now().Add(time.Minute); !up(); {
 			if time.Now().After(deadline) {
 				t.Fatal("a rescue system does not come up")
 			}
 		}
-		fmt.Printf("port %d\n", forward(t, w, netip.AddrPortFrom(a, 22).String()))
+		fmt.Printf("port %d\n", forwardToLoopback(t, w, netip.AddrPortFrom(a, 22).String()))
 	}
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
@@ -178,7 +178,7 @@ func benchDisks(t *testing.T, i int) []*world.Disk {
 	for j := range 3 {
 		d := &world.Disk{Name: fmt.Sprintf("sd%c", 'a'+j), Model: "SSD", Serial: fmt.Sprintf("S%d-%d", i, j), WWN: fmt.Sprintf("0x5000c500%08x", i*4+j), SizeBytes: 512 << 30, Transport: "sata"}
 		if j == 2 {
-			installOld(t, d, oldConfig)
+			installOldTalos(t, d, oldConfig)
 		} else if err := rescuehost.WriteRAIDMember(d, 0, 100<<30, "rescue:0", 1, 2); err != nil {
 			t.Fatal(err)
 		}
@@ -187,8 +187,8 @@ func benchDisks(t *testing.T, i int) []*world.Disk {
 	return disks
 }
 
-// forward makes an address of the world reachable on loopback.
-func forward(t *testing.T, w *world.World, to string) int {
+// forwardToLoopback makes a simulated address reachable on loopback and returns the port.
+func forwardToLoopback(t *testing.T, w *world.World, to string) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

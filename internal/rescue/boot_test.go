@@ -14,20 +14,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// written is a rig whose disk A holds an image.
-func written(t *testing.T, url string, change func(*world.Spec)) (*rig, *rescue.Session, fleet.Disk) {
+// newRigWithImage returns a rig whose disk A holds an image.
+func newRigWithImage(t *testing.T, url string, change func(*world.Spec)) (*rig, *rescue.Session, fleet.Disk) {
 	t.Helper()
 	r := newRig(t, rescuehost.Options{}, change)
 	s := r.open(t)
 	d := r.disk(t, s, "A")
-	if err := r.write(t, s, rescue.Write{Token: "op1", Disk: d, URL: url}); err != nil {
+	if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: d, URL: url}); err != nil {
 		t.Fatal(err)
 	}
 	return r, s, d
 }
 
 func TestMetaKeepsWhatTheImageHas(t *testing.T) {
-	r, s, d := written(t, image, nil)
+	r, s, d := newRigWithImage(t, image, nil)
 	if _, err := s.WriteMeta(t.Context(), d, rescue.Meta{rescue.MetaDownloadURLCode: "first"}); err != nil {
 		t.Fatal(err)
 	}
@@ -44,9 +44,9 @@ func TestMetaKeepsWhatTheImageHas(t *testing.T) {
 	}
 }
 
-// Talos reads META with go-adv: the second copy when the first is damaged.
+// Talos reads META with go-adv, which uses the second copy if the first is damaged.
 func TestMetaIsReadAndWrittenAsTalosDoes(t *testing.T) {
-	r, s, d := written(t, image, nil)
+	r, s, d := newRigWithImage(t, image, nil)
 	g, err := world.ReadGPT(r.m.Disks[0], r.m.Disks[0].SizeBytes)
 	if err != nil {
 		t.Fatal(err)
@@ -101,14 +101,14 @@ func TestMetaIsReadAndWrittenAsTalosDoes(t *testing.T) {
 	}
 }
 
-const wanted = "talos.config=http://h/config?uuid=${uuid}&code=${code}"
+const configArgument = "talos.config=http://h/config?uuid=${uuid}&code=${code}"
 
 func TestAPlainImageGetsItsArgumentWhateverBootsIt(t *testing.T) {
 	for _, firmware := range []string{"bios", "uefi"} {
 		t.Run(firmware, func(t *testing.T) {
-			r, s, d := written(t, image, func(s *world.Spec) { s.UEFI = firmware == "uefi" })
+			r, s, d := newRigWithImage(t, image, func(s *world.Spec) { s.UEFI = firmware == "uefi" })
 			img := rescue.Image{Disk: d, Architecture: fleet.AMD64, Firmware: firmware}
-			for _, arg := range []string{strings.Replace(wanted, "${code}", `a|b\c;"`[:5], 1), wanted, wanted} {
+			for _, arg := range []string{strings.Replace(configArgument, "${code}", `a|b\c;"`[:5], 1), configArgument, configArgument} {
 				is, err := s.AddKernelArgument(t.Context(), img, arg)
 				if err != nil {
 					t.Fatal(err)
@@ -125,10 +125,10 @@ func TestAPlainImageGetsItsArgumentWhateverBootsIt(t *testing.T) {
 	}
 }
 
-func TestAnArgumentThatIsSealedIntoTheImageIsNotTalkedOver(t *testing.T) {
-	r, s, d := written(t, image, func(s *world.Spec) { s.UEFI = true })
+func TestAnArgumentThatIsSealedIntoTheImageIsNotOverridden(t *testing.T) {
+	r, s, d := newRigWithImage(t, image, func(s *world.Spec) { s.UEFI = true })
 	img := rescue.Image{Disk: d, Architecture: fleet.AMD64, Firmware: "uefi"}
-	const bare = "talos.config=http://h/config?uuid=${uuid}" // of the Rails application
+	const bare = "talos.config=http://h/config?uuid=${uuid}" // as the Rails application has it
 	for _, try := range []struct {
 		why, sealed, firmware, want string
 		may                         string
@@ -139,15 +139,15 @@ func TestAnArgumentThatIsSealedIntoTheImageIsNotTalkedOver(t *testing.T) {
 		{why: "ours without the code, which may be", sealed: bare, may: bare, codeless: true},
 		{why: "ours without the code, and GRUB has one", sealed: bare, firmware: "bios", may: bare},
 		{why: "ours with a code that is not the machine's", sealed: bare + "&code=1", may: bare, want: "cannot be changed"},
-		{why: "just ours", sealed: wanted, may: bare},
+		{why: "just ours", sealed: configArgument, may: bare},
 	} {
 		img := img
-		img.Firmware, img.Codeless = cmp.Or(try.firmware, img.Firmware), try.may
+		img.Firmware, img.CodelessPrefix = cmp.Or(try.firmware, img.Firmware), try.may
 		spec := world.ImageSpec{Version: "v1.14.1", Arch: "amd64", Platform: "metal", Schematic: "s", KernelArgs: []string{try.sealed}}
 		if err := world.InstallImage(r.m.Disks[0], spec); err != nil {
 			t.Fatal(err)
 		}
-		is, err := s.AddKernelArgument(t.Context(), img, wanted)
+		is, err := s.AddKernelArgument(t.Context(), img, configArgument)
 		if is.Codeless != try.codeless {
 			t.Errorf("%s: codeless is %v", try.why, is.Codeless)
 		}
@@ -164,12 +164,12 @@ func TestAnArgumentThatIsSealedIntoTheImageIsNotTalkedOver(t *testing.T) {
 }
 
 func TestAnImageForTheOtherFirmwareIsRefused(t *testing.T) {
-	r, s, d := written(t, image, nil)
+	r, s, d := newRigWithImage(t, image, nil)
 	spec := world.ImageSpec{Version: "v1.14.1", Arch: "amd64", Platform: "metal", Schematic: "s", Loader: world.LoaderSDBoot}
 	if err := world.InstallImage(r.m.Disks[0], spec); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.AddKernelArgument(t.Context(), rescue.Image{Disk: d, Architecture: fleet.AMD64, Firmware: "bios"}, wanted)
+	_, err := s.AddKernelArgument(t.Context(), rescue.Image{Disk: d, Architecture: fleet.AMD64, Firmware: "bios"}, configArgument)
 	if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "cannot boot by bios") {
 		t.Errorf("an image without GRUB on a BIOS: %v", err)
 	}

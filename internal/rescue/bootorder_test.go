@@ -36,7 +36,7 @@ func TestTheNetworkStaysFirstInTheBootOrder(t *testing.T) {
 		if tc.order != "" {
 			u.Order = strings.Split(tc.order, ",")
 		}
-		if got := strings.Join(BootOrder(u, chosen, tc.first), ","); got != tc.want {
+		if got := strings.Join(PlanBootOrder(u, chosen, tc.first), ","); got != tc.want {
 			t.Errorf("%s: got %s, want %s", tc.why, got, tc.want)
 		}
 	}

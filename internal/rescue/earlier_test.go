@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
-// earlierConfigs are configs in STATE, of each form that Talos has written, with what must not leave the machine.
-func earlierConfigs() map[string]string {
+// stateConfigs returns configs from STATE in every format that Talos has written. They contain secrets that must not leave the machine.
+func stateConfigs() map[string]string {
 	return map[string]string{
 		"v1alpha1": "version: v1alpha1\nmachine:\n    type: controlplane\n    token: SECRET\n    network:\n        hostname: old-1\ncluster:\n    id: b2xkIGNsdXN0ZXI=\n    secret: SECRET\n" +
 			"    controlPlane:\n        endpoint: https://198.51.100.7:6443\n    clusterName: old\n",
@@ -25,8 +25,8 @@ func earlierConfigs() map[string]string {
 	}
 }
 
-// earlier is what facts.sh says of a STATE with such a config, "" for none.
-func earlier(t *testing.T, config string) string {
+// runTalosProbe returns what facts.sh prints for a STATE partition with this config; "" means no config.
+func runTalosProbe(t *testing.T, config string) string {
 	t.Helper()
 	script, err := Scripts.ReadFile("scripts/facts.sh")
 	if err != nil {
@@ -34,7 +34,7 @@ func earlier(t *testing.T, config string) string {
 	}
 	dir := t.TempDir()
 	if config != "" {
-		write(t, dir+"/config.yaml", config)
+		writeTestFile(t, dir+"/config.yaml", config)
 	}
 	c := exec.CommandContext(t.Context(), "bash", "-u", "-c", regexp.MustCompile(`(?ms)^talos\(\) \{$.*?^\}$`).FindString(string(script))+"\ntalos")
 	c.Dir = dir
@@ -45,7 +45,7 @@ func earlier(t *testing.T, config string) string {
 	return string(out)
 }
 
-// A Talos of which we cannot read whose it is may be anybody's; one that has no config yet is nobody's.
+// A config whose cluster cannot be read may belong to anyone. Only a Talos without a config belongs to no cluster.
 func TestAConfigThatNamesNoClusterIsNotNone(t *testing.T) {
 	for _, tc := range []struct {
 		why, config string
@@ -56,22 +56,22 @@ func TestAConfigThatNamesNoClusterIsNotNone(t *testing.T) {
 		{"a config of a worker", "cluster:\n    id: b2xkIGNsdXN0ZXI=\n", false},
 		{"a config with the name alone", "cluster:\n    clusterName: old\n", false},
 	} {
-		st := storage{talos: single(blocksOf("device=sda5\n"+earlier(t, tc.config), "device"))}
+		st := storageInfo{talos: firstValues(parseDeviceBlocks("device=sda5\n"+runTalosProbe(t, tc.config), "device"))}
 		d := fleet.Disk{Name: "sda", Partitions: []fleet.Partition{{Number: 5, Name: "sda5", Label: "STATE"}}}
-		d.Talos = st.earlierTalos(d)
+		d.Talos = st.findExistingTalos(d)
 		if only, why := verdict.OnlyTalos(fleet.Facts{}, d, "old", "b2xkIGNsdXN0ZXI="); d.Talos.NoClusterName != tc.nameless || only == tc.nameless {
 			t.Errorf("%s: %+v; only Talos: %v, %s", tc.why, d.Talos, only, why)
 		}
 	}
 }
 
-// Whether a disk may be overwritten without a question hangs on whose Talos is on it. The bash and sed are this machine's.
+// The cluster of a disk's Talos decides whether it may be overwritten without asking. This test uses the local bash and sed.
 func TestWhoseTalosItWasIsReadFromEveryFormOfConfig(t *testing.T) {
 	want := map[string]string{"config": "yes", "cluster": "old", "id": "b2xkIGNsdXN0ZXI=", "endpoint": "https://198.51.100.7:6443", "hostname": "old-1"}
-	for why, config := range earlierConfigs() {
+	for why, config := range stateConfigs() {
 		t.Run(why, func(t *testing.T) {
-			out := earlier(t, config)
-			found := single(blocksOf("device=x\n"+out, "device"))["x"]
+			out := runTalosProbe(t, config)
+			found := firstValues(parseDeviceBlocks("device=x\n"+out, "device"))["x"]
 			if !maps.Equal(found, want) {
 				t.Errorf("it prints %v, not %v", found, want)
 			}

@@ -14,13 +14,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
-// emulatedRescue boots an emulated machine into its rescue system and logs in as the manager does.
-func emulatedRescue(t *testing.T, o emulated.Options) (*emulated.Machine, *rescue.Session) {
+// bootEmulatedRescue boots an emulated machine into its rescue system and logs in as the manager does.
+func bootEmulatedRescue(t *testing.T, o emulated.Options) (*emulated.Machine, *rescue.Session) {
 	t.Helper()
 	m := emulated.New(t, o)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	t.Cleanup(cancel)
-	key := signer(t)
+	key := newSigner(t)
 	if err := m.BootRescue(ctx, key.PublicKey()); err != nil {
 		t.Fatal(err)
 	}
@@ -41,14 +41,14 @@ func emulatedFacts(t *testing.T, s *rescue.Session) fleet.Facts {
 	return f
 }
 
-func furnish(t *testing.T, m *emulated.Machine, layout emulated.Layout, disks ...int) {
+func prepareDisks(t *testing.T, m *emulated.Machine, layout emulated.Layout, disks ...int) {
 	t.Helper()
 	if err := m.Furnish(t.Context(), layout, disks...); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func bySerial(t *testing.T, f fleet.Facts, serial string) fleet.Disk {
+func diskBySerial(t *testing.T, f fleet.Facts, serial string) fleet.Disk {
 	t.Helper()
 	d, ok := f.Disk("serial:" + serial)
 	if !ok {
@@ -57,9 +57,9 @@ func bySerial(t *testing.T, f fleet.Facts, serial string) fleet.Disk {
 	return d
 }
 
-// What earlier owners leave on disks, on a machine with UEFI: it is seen, told apart, released, and kept from booting.
+// On a UEFI machine, the leftovers of earlier owners are detected, classified, released and kept from booting.
 func TestLeftoversOnRealDisksAreSeenAndClearedAway(t *testing.T) {
-	m, s := emulatedRescue(t, emulated.Options{
+	m, s := bootEmulatedRescue(t, emulated.Options{
 		Firmware: emulated.UEFI, MemoryMB: 1536, Clock: "2020-01-31T00:00:00",
 		Disks: []emulated.Disk{
 			{Bus: emulated.NVMe, Serial: "MIRROR-A", WWN: "002538b321c5527c"},
@@ -74,29 +74,28 @@ func TestLeftoversOnRealDisksAreSeenAndClearedAway(t *testing.T) {
 			{Bus: emulated.Virtio, Serial: "BLANK"},
 		},
 	})
-	furnish(t, m, emulated.RAID1, 0, 1)
-	furnish(t, m, emulated.LVM, 2, 3)
-	furnish(t, m, emulated.Talos, 4)
-	furnish(t, m, emulated.ESP, 5)
-	furnish(t, m, emulated.LUKS, 6)
-	furnish(t, m, emulated.ZFS, 7)
-	furnish(t, m, emulated.Ceph, 8)
+	prepareDisks(t, m, emulated.RAID1, 0, 1)
+	prepareDisks(t, m, emulated.LVM, 2, 3)
+	prepareDisks(t, m, emulated.Talos, 4)
+	prepareDisks(t, m, emulated.ESP, 5)
+	prepareDisks(t, m, emulated.LUKS, 6)
+	prepareDisks(t, m, emulated.ZFS, 7)
+	prepareDisks(t, m, emulated.Ceph, 8)
 
 	f := emulatedFacts(t, s)
 	if t.Failed() || testing.Verbose() {
 		text, _ := json.MarshalIndent(f, "", " ")
 		t.Logf("%s", text)
 	}
-	seen(t, f)
+	checkLeftoverFacts(t, f)
 	release(t, s, f)
 	rivals := disarm(t, s, f)
 	after := emulatedFacts(t, s)
-	released(t, after)
-	disarmed(t, m, s, after, rivals)
+	checkRelease(t, after)
+	checkConflictsHidden(t, m, s, after, rivals)
 }
 
-// seen checks what the facts say.
-func seen(t *testing.T, f fleet.Facts) {
+func checkLeftoverFacts(t *testing.T, f fleet.Facts) {
 	t.Helper()
 	if f.Firmware != "uefi" || f.UUID != "4c4c4544-0042-3510-8050-b4c04f384833" || f.Serial != "SYS0001" || f.Board != (fleet.Board{Vendor: "ASUSTeK COMPUTER INC.", Product: "Pro WS 565-ACE", Serial: "BRD0001"}) {
 		t.Errorf("firmware %s, UUID %s, serial %s, board %+v", f.Firmware, f.UUID, f.Serial, f.Board)
@@ -116,7 +115,7 @@ func seen(t *testing.T, f fleet.Facts) {
 		t.Errorf("the rescue system lacks %v", f.MissingTools)
 	}
 	for serial, wwid := range map[string]string{"MIRROR-A": "eui.002538b321c5527c", "GROUP-A": "naa.500a07511610dce0", "OLDTALOS": "naa.5000c500a1b2c3d4", "DEBIAN": "t10.ATA", "MIRROR-B": "nvme.1b36-"} {
-		if d := bySerial(t, f, serial); !strings.HasPrefix(d.WWID, wwid) {
+		if d := diskBySerial(t, f, serial); !strings.HasPrefix(d.WWID, wwid) {
 			t.Errorf("disk %s has WWID %q, want %s", serial, d.WWID, wwid)
 		}
 	}
@@ -148,7 +147,7 @@ func seen(t *testing.T, f fleet.Facts) {
 		}
 	}
 
-	old := bySerial(t, f, "OLDTALOS").Talos
+	old := diskBySerial(t, f, "OLDTALOS").Talos
 	if old == nil || old.Cluster != "old" || old.Hostname != "old-1" || old.Endpoint != "https://198.51.100.7:6443" || old.ClusterID != "b2xkIGNsdXN0ZXIgb2xkIGNsdXN0ZXIgb2xkIGNsdQ==" || len(old.Partitions) != 6 {
 		t.Errorf("the earlier Talos is %+v", old)
 	}
@@ -157,11 +156,11 @@ func seen(t *testing.T, f fleet.Facts) {
 		t.Errorf("a secret of the earlier Talos is in the facts, or %v", err)
 	}
 
-	esp := bySerial(t, f, "DEBIAN").Partitions
+	esp := diskBySerial(t, f, "DEBIAN").Partitions
 	if len(esp) != 1 || !esp[0].IsEFI() || !slices.Contains(esp[0].Loaders, "EFI/debian") || !slices.Contains(esp[0].Loaders, "EFI/BOOT") {
 		t.Errorf("the EFI system partition is %+v", esp)
 	}
-	if d := bySerial(t, f, "BLANK"); !d.IsBlank() || len(d.Signatures) > 0 {
+	if d := diskBySerial(t, f, "BLANK"); !d.IsBlank() || len(d.Signatures) > 0 {
 		t.Errorf("the blank disk holds %v, %v", d.Contents, d.Signatures)
 	}
 
@@ -177,25 +176,25 @@ func release(t *testing.T, s *rescue.Session, f fleet.Facts) {
 	for _, tc := range []struct{ serial, text string }{
 		{"MIRROR-A", "array md1 stopped"}, {"GROUP-A", "vg0-root switched off"}, {"VAULT", "secret closed"}, {"BLANK", ""},
 	} {
-		done, err := s.Release(t.Context(), bySerial(t, f, tc.serial))
+		done, err := s.ReleaseDisk(t.Context(), diskBySerial(t, f, tc.serial))
 		if err != nil || !strings.Contains(strings.Join(done, "; "), tc.text) || tc.text == "" && len(done) > 0 {
 			t.Errorf("disk %s: %v, %v", tc.serial, done, err)
 		}
 	}
 }
 
-// released checks that no array runs, and that their members are untouched.
-func released(t *testing.T, after fleet.Facts) {
+// checkRelease checks that no array runs, and that their members are untouched.
+func checkRelease(t *testing.T, after fleet.Facts) {
 	t.Helper()
 	for _, a := range after.Arrays {
 		if a.Active {
 			t.Errorf("%s %s still runs", a.Kind, a.Name)
 		}
 	}
-	if d := bySerial(t, after, "MIRROR-B"); len(d.Partitions) != 2 || d.Partitions[1].FSType != "linux_raid_member" {
+	if d := diskBySerial(t, after, "MIRROR-B"); len(d.Partitions) != 2 || d.Partitions[1].FSType != "linux_raid_member" {
 		t.Errorf("the other half of the mirror is %+v", d.Partitions)
 	}
-	if a := after.ArraysOn(bySerial(t, after, "MIRROR-A")); len(a) != 2 || len(a[0].Members) != 2 || a[0].Level != "raid1" {
+	if a := after.ArraysOn(diskBySerial(t, after, "MIRROR-A")); len(a) != 2 || len(a[0].Members) != 2 || a[0].Level != "raid1" {
 		t.Errorf("the stopped arrays are %+v", a)
 	}
 }
@@ -203,14 +202,14 @@ func released(t *testing.T, after fleet.Facts) {
 // disarm disarms the rivals of Talos on MIRROR-A and returns them.
 func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.Rival {
 	t.Helper()
-	rivals := verdict.Rivals(f, bySerial(t, f, "MIRROR-A"), "")
+	rivals := verdict.Rivals(f, diskBySerial(t, f, "MIRROR-A"), "")
 	if len(rivals) != 4 { // META, STATE and EPHEMERAL of the old Talos, the loaders of Debian; the EFI of the old Talos is empty
 		t.Fatalf("rivals: %+v", rivals)
 	}
 
-	for range 2 { // once more, as after a death
+	for range 2 { // twice, as after a crash
 		for _, r := range rivals {
-			if _, err := s.Disarm(t.Context(), f, r); err != nil {
+			if _, err := s.HideBootConflict(t.Context(), f, r); err != nil {
 				t.Error(err)
 			}
 		}
@@ -218,12 +217,12 @@ func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.Rival {
 	return rivals
 }
 
-// disarmed checks that nothing on another disk wins over Talos on the chosen one, and that all of it can be undone.
-func disarmed(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, rivals []verdict.Rival) {
+// checkConflictsHidden checks that nothing on another disk boots before Talos on the chosen disk, and that every change is reversible.
+func checkConflictsHidden(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, rivals []verdict.Rival) {
 	t.Helper()
-	chosen := bySerial(t, after, "MIRROR-A")
+	chosen := diskBySerial(t, after, "MIRROR-A")
 	for _, r := range rivals {
-		if done, err := s.Disarm(t.Context(), after, r); done != "" || err != nil {
+		if done, err := s.HideBootConflict(t.Context(), after, r); done != "" || err != nil {
 			t.Errorf("%s is disarmed once more: %s, %v", r.Text, done, err)
 		}
 	}
@@ -231,7 +230,7 @@ func disarmed(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.
 	if rest := verdict.Rivals(after, chosen, ""); len(rest) > 0 {
 		t.Errorf("rivals are left: %+v", rest)
 	}
-	order := rescue.BootOrder(after.UEFI, chosen, true)
+	order := rescue.PlanBootOrder(after.UEFI, chosen, true)
 	if len(order) == 0 {
 		t.Fatalf("debian stays first in %v", after.UEFI.Order)
 	}
@@ -244,7 +243,7 @@ func disarmed(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.
 		t.Errorf("first in the order is %+v", first)
 	}
 
-	if again := rescue.BootOrder(after.UEFI, chosen, true); again != nil {
+	if again := rescue.PlanBootOrder(after.UEFI, chosen, true); again != nil {
 		t.Errorf("the order %v is to be changed again, to %v", after.UEFI.Order, again)
 	}
 	if !slices.ContainsFunc(after.UEFI.Entries, func(e fleet.BootEntry) bool { return e.Label == "debian" }) {

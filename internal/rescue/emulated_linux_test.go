@@ -20,9 +20,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated"
 )
 
-// What Hetzner's installimage left on two disks holds both of them; one is to be installed on. A real kernel, real arrays
-// and a real sshd: the disk lets go, the image is on it byte for byte, the other disks are as they were, and the machine
-// boots from it.
+// A mirror left by Hetzner's installimage holds two disks, and one is the install disk. With a real kernel, real arrays and a
+// real sshd: the disk is released, it gets the exact image, the other disks are unchanged, and the machine boots from it.
 func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	m := emulated.New(t, emulated.Options{Disks: []emulated.Disk{
 		{Bus: emulated.NVMe, Serial: "S675NX1T364492", WWN: "002538b321c5527c", Size: 11 << 30},
@@ -31,15 +30,15 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	}})
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	key := signer(t)
+	key := newSigner(t)
 	if err := m.BootRescue(ctx, key.PublicKey()); err != nil {
 		t.Fatal(err)
 	}
 	m.Check(ctx, t)
-	furnish(t, m, emulated.RAID1, 0, 1)
-	furnish(t, m, emulated.Ext4, 2)
+	prepareDisks(t, m, emulated.RAID1, 0, 1)
+	prepareDisks(t, m, emulated.Ext4, 2)
 	m.CheckKexec(ctx, t, "md0 : active", "md1 : active")
-	s := onlyWithItsHostKey(t, ctx, m, key)
+	s := openAndCheckAuth(t, ctx, m, key)
 
 	d, err := fleet.ChooseDisk("node-1", "eui.002538b321c5527c", emulatedFacts(t, s).Disks)
 	if err != nil {
@@ -48,7 +47,7 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	if a := d.Contents; len(a) < 2 {
 		t.Errorf("the disk with a mirror holds only %v", a)
 	}
-	if done, err := s.Release(ctx, d); err != nil || !strings.Contains(strings.Join(done, "; "), "array md1 stopped") {
+	if done, err := s.ReleaseDisk(ctx, d); err != nil || !strings.Contains(strings.Join(done, "; "), "array md1 stopped") {
 		t.Fatalf("released: %v, %v", done, err)
 	}
 	if _, err := m.Run(ctx, "sync"); err != nil {
@@ -57,9 +56,9 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	before := [][32]byte{fileSum(t, m.DiskFile(1)), fileSum(t, m.DiskFile(2))}
 
 	img := diskImage(t, t.TempDir(), 32<<20, 6<<20, loaderX64)
-	w := rescue.Write{Token: "op-1", Disk: d, URL: fromTheGuest(t, newSource(t).add("a.raw.zst", packed(t, t.TempDir(), img, "zst")))}
-	writeToEnd(t, ctx, s, w)
-	if !bytes.Equal(head(t, m.DiskFile(0), len(img)), img) {
+	w := rescue.WriteRequest{Token: "op-1", Disk: d, URL: guestURL(t, newImageServer(t).add("a.raw.zst", compressImage(t, t.TempDir(), img, "zst")))}
+	writeAndWait(t, ctx, s, w)
+	if !bytes.Equal(readFirstBytes(t, m.DiskFile(0), len(img)), img) {
 		t.Error("the disk does not hold the image")
 	}
 	if after := [][32]byte{fileSum(t, m.DiskFile(1)), fileSum(t, m.DiskFile(2))}; after[0] != before[0] || after[1] != before[1] {
@@ -80,15 +79,14 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	}
 }
 
-// onlyWithItsHostKey opens a session, and sees that none is opened with another key pinned, or with a key that the rescue
-// system was not armed with.
-func onlyWithItsHostKey(t *testing.T, ctx context.Context, m *emulated.Machine, key ssh.Signer) *rescue.Session {
+// openAndCheckAuth opens a session. It first checks that a wrong pin fails, and so does a key that the rescue system was not armed with.
+func openAndCheckAuth(t *testing.T, ctx context.Context, m *emulated.Machine, key ssh.Signer) *rescue.Session {
 	t.Helper()
-	o := rescue.Options{Server: "node-1", Address: address, Key: key, Dial: m.Dial, Pins: []string{ssh.FingerprintSHA256(signer(t).PublicKey())}}
+	o := rescue.Options{Server: "node-1", Address: address, Key: key, Dial: m.Dial, Pins: []string{ssh.FingerprintSHA256(newSigner(t).PublicKey())}}
 	if _, err := rescue.Open(ctx, o); !errors.Is(err, rescue.ErrHostKey) || fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("a machine with another host key than the pinned one: %v", err)
 	}
-	o.Pins, o.Key = m.Fingerprints(), signer(t)
+	o.Pins, o.Key = m.Fingerprints(), newSigner(t)
 	if _, err := rescue.Open(ctx, o); fleet.KindOf(err) != fleet.Unauthorized {
 		t.Errorf("a rescue system armed with somebody else's key: %v", err)
 	}
@@ -101,8 +99,8 @@ func onlyWithItsHostKey(t *testing.T, ctx context.Context, m *emulated.Machine, 
 	return s
 }
 
-// fromTheGuest is an address of this machine's loopback as the emulated machine calls it.
-func fromTheGuest(t *testing.T, address string) string {
+// guestURL rewrites a loopback URL so that the emulated machine can reach it.
+func guestURL(t *testing.T, address string) string {
 	t.Helper()
 	u, err := url.Parse(address)
 	if err != nil {
@@ -112,8 +110,8 @@ func fromTheGuest(t *testing.T, address string) string {
 	return u.String()
 }
 
-// writeToEnd writes an image with the patience that an emulated processor needs.
-func writeToEnd(t *testing.T, ctx context.Context, s *rescue.Session, w rescue.Write) {
+// writeAndWait writes an image and waits as long as an emulated CPU needs.
+func writeAndWait(t *testing.T, ctx context.Context, s *rescue.Session, w rescue.WriteRequest) {
 	t.Helper()
 	if err := s.StartWrite(ctx, w); err != nil {
 		t.Fatal(err)
@@ -140,7 +138,7 @@ func writeToEnd(t *testing.T, ctx context.Context, s *rescue.Session, w rescue.W
 	}
 }
 
-// fileSum is the checksum of a disk's content. Holes cost nothing but reading them.
+// fileSum returns the SHA-256 of the first GiB of a disk file.
 func fileSum(t *testing.T, path string) (sum [32]byte) {
 	t.Helper()
 	f, err := os.Open(path)
@@ -155,7 +153,7 @@ func fileSum(t *testing.T, path string) (sum [32]byte) {
 	return [32]byte(h.Sum(nil))
 }
 
-func head(t *testing.T, path string, n int) []byte {
+func readFirstBytes(t *testing.T, path string, n int) []byte {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {

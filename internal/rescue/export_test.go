@@ -8,7 +8,7 @@ import (
 
 // ReadMeta decodes the META partition of a disk that holds a Talos image.
 func (s *Session) ReadMeta(ctx context.Context, d fleet.Disk) (Meta, error) {
-	p, err := s.partition(ctx, d, "META")
+	p, err := s.findPartition(ctx, d, "META")
 	if err != nil {
 		return nil, err
 	}
@@ -16,5 +16,5 @@ func (s *Session) ReadMeta(ctx context.Context, d fleet.Disk) (Meta, error) {
 	if err != nil {
 		return nil, err
 	}
-	return metaOf(all), nil
+	return metaFromADV(all), nil
 }

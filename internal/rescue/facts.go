@@ -11,20 +11,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// parseFacts reads what facts.sh printed between two moments of our clock. What a machine does not have stays empty;
-// what cannot be read at all of its disks and addresses is an error, since we act on it.
+// parseFacts parses the output of facts.sh, which ran between the two given times of our clock. Values that a machine lacks stay
+// empty. Unreadable disks or addresses are an error, because we act on them.
 func parseFacts(sections map[string]string, before, after time.Time) (fleet.Facts, error) {
-	dmi := values(sections["dmi"])
+	dmi := parseKeyValues(sections["dmi"])
 	f := fleet.Facts{
 		UUID: strings.ToLower(sections["uuid"]), Firmware: sections["firmware"], Dmidecode: sections["system"],
-		Manufacturer: cmp.Or(dmidecode(sections["system"], "Manufacturer"), dmi["sys_vendor"]),
-		Product:      cmp.Or(dmidecode(sections["system"], "Product Name"), dmi["product_name"]),
-		Serial:       cmp.Or(dmidecode(sections["system"], "Serial Number"), dmi["product_serial"]),
+		Manufacturer: cmp.Or(dmidecodeField(sections["system"], "Manufacturer"), dmi["sys_vendor"]),
+		Product:      cmp.Or(dmidecodeField(sections["system"], "Product Name"), dmi["product_name"]),
+		Serial:       cmp.Or(dmidecodeField(sections["system"], "Serial Number"), dmi["product_serial"]),
 		Board:        fleet.Board{Vendor: dmi["board_vendor"], Product: dmi["board_name"], Serial: dmi["board_serial"]},
 		SecureBoot:   sections["secureboot"] == "1",
-		Architecture: architectures[sections["machine"]],
-		CPU:          afterColon(sections["cpu"]),
-		MemoryBytes:  memory(sections["memory"]),
+		Architecture: architecturesByUname[sections["machine"]],
+		CPU:          valueAfterColon(sections["cpu"]),
+		MemoryBytes:  parseMemTotal(sections["memory"]),
 		DHCP:         sections["dhcp"] == "yes",
 		UEFI:         parseUEFI(sections["uefi"]),
 		ClockOffset:  clockOffset(sections["clock"], before, after),
@@ -33,18 +33,18 @@ func parseFacts(sections map[string]string, before, after time.Time) (fleet.Fact
 	if missing := strings.Fields(sections["missing"]); len(missing) > 0 {
 		f.MissingTools = missing
 	}
-	f.Cores, _ = strconv.Atoi(sections["cores"]) // for people only
+	f.Cores, _ = strconv.Atoi(sections["cores"]) // for display only
 	if err := parseStorage(&f, sections); err != nil {
 		return f, err
 	}
 	return f, parseNetwork(&f, sections)
 }
 
-// architectures are those that Talos runs on, as a kernel calls them.
-var architectures = map[string]fleet.Architecture{"x86_64": fleet.AMD64, "aarch64": fleet.ARM64}
+// architecturesByUname maps the kernel's machine names to the architectures that Talos runs on.
+var architecturesByUname = map[string]fleet.Architecture{"x86_64": fleet.AMD64, "aarch64": fleet.ARM64}
 
-// values reads lines of NAME=VALUE.
-func values(text string) map[string]string {
+// parseKeyValues parses lines of NAME=VALUE.
+func parseKeyValues(text string) map[string]string {
 	all := map[string]string{}
 	for line := range strings.Lines(text) {
 		if name, value, ok := strings.Cut(line, "="); ok {
@@ -54,8 +54,8 @@ func values(text string) map[string]string {
 	return all
 }
 
-// dmidecode finds a field in the output of dmidecode -t system.
-func dmidecode(text, field string) string {
+// dmidecodeField returns a field from the output of dmidecode -t system.
+func dmidecodeField(text, field string) string {
 	for line := range strings.Lines(text) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok && name == field {
 			return strings.TrimSpace(value)
@@ -64,15 +64,15 @@ func dmidecode(text, field string) string {
 	return ""
 }
 
-func afterColon(text string) string {
+func valueAfterColon(text string) string {
 	line, _, _ := strings.Cut(text, "\n")
 	_, value, _ := strings.Cut(line, ":")
 	return strings.TrimSpace(value)
 }
 
-// memory reads a line as "MemTotal:  65764904 kB" as bytes.
-func memory(text string) int64 {
-	fields := strings.Fields(afterColon(text))
+// parseMemTotal converts a line such as "MemTotal: 65764904 kB" to bytes.
+func parseMemTotal(text string) int64 {
+	fields := strings.Fields(valueAfterColon(text))
 	if len(fields) == 0 {
 		return 0
 	}
@@ -80,8 +80,8 @@ func memory(text string) int64 {
 	return kb << 10
 }
 
-// clockOffset is how far the machine's clock is ahead. It read it some time between two moments of ours: within them
-// it may be right.
+// clockOffset returns how far the machine's clock is ahead of ours. The machine read its clock between before and after, so a
+// time in that range counts as no offset.
 func clockOffset(text string, before, after time.Time) time.Duration {
 	seconds, fraction, _ := strings.Cut(text, ".")
 	s, err := strconv.ParseInt(seconds, 10, 64)
@@ -156,7 +156,7 @@ func parseNICs(f *fleet.Facts, text string) error {
 	return nil
 }
 
-// parseGateway finds the default gateway; none in a machine without addresses of the family.
+// parseGateway returns the default gateway, or "" if the machine has no route of this address family.
 func parseGateway(text string) (string, error) {
 	var routes []struct {
 		Dst     string `json:"dst"`

@@ -9,20 +9,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// kinds of what stands on several devices, by the signature of a member.
+// arrayKinds maps a member device's signature to the kind of its array.
 var arrayKinds = map[string]string{
 	"linux_raid_member": "md", "ddf_raid_member": "md", "isw_raid_member": "md", "LVM2_member": "lvm", "crypto_LUKS": "luks", "zfs_member": "zfs", "btrfs": "btrfs",
 	"ceph_bluestore": "ceph", "bcache": "bcache",
 }
 
-// arrays groups devices by what they are members of.
-func (st *storage) arrays() []fleet.Array {
+// arrays groups the devices into the arrays that they are members of.
+func (st *storageInfo) arrays() []fleet.Array {
 	var all []fleet.Array
-	var visit func(b block)
-	visit = func(b block) {
+	var visit func(b blockDevice)
+	visit = func(b blockDevice) {
 		for sign := range strings.SplitSeq(st.fsType(b), "+") {
 			if kind := arrayKinds[sign]; kind != "" {
-				all = st.join(all, b, kind)
+				all = st.addArrayMember(all, b, kind)
 			}
 		}
 		for _, c := range b.Children {
@@ -33,15 +33,15 @@ func (st *storage) arrays() []fleet.Array {
 		visit(b)
 	}
 	for i := range all {
-		st.count(&all[i])
+		st.countMissingMembers(&all[i])
 	}
 	return all
 }
 
-// join adds a member to its array. An array on an array, as LUKS on md, is a line of its own, and its members are
-// devices below it: so each is followed down to the partitions.
-func (st *storage) join(all []fleet.Array, b block, kind string) []fleet.Array {
-	a := fleet.Array{Kind: kind, Name: cmp.Or(b.Label, st.probed[b.Name]["LABEL"]), ID: cmp.Or(b.UUID, st.probed[b.Name]["UUID"])}
+// addArrayMember adds b to its array in all. A stacked array, such as LUKS on md, gets its own entry, whose members are resolved
+// down to partitions.
+func (st *storageInfo) addArrayMember(all []fleet.Array, b blockDevice, kind string) []fleet.Array {
+	a := fleet.Array{Kind: kind, Name: cmp.Or(b.Label, st.blkid[b.Name]["LABEL"]), ID: cmp.Or(b.UUID, st.blkid[b.Name]["UUID"])}
 	if pv := st.pvs[b.Name]; kind == "lvm" && len(pv) > 1 {
 		a.Name, a.ID = pv[0], pv[1]
 		if strings.HasPrefix(a.Name, "ceph-") {
@@ -66,7 +66,7 @@ func (st *storage) join(all []fleet.Array, b block, kind string) []fleet.Array {
 	}
 
 	a.Active = a.Active || b.Mounted != ""
-	a.Members = st.under(b.Name)
+	a.Members = st.underlyingDevices(b.Name)
 	i := slices.IndexFunc(all, func(o fleet.Array) bool { return o.Kind == a.Kind && o.ID == a.ID && a.ID != "" })
 	if i < 0 {
 		return append(all, a)
@@ -84,11 +84,11 @@ func (st *storage) join(all []fleet.Array, b block, kind string) []fleet.Array {
 	return all
 }
 
-// under lists the partitions and disks that a device is, or stands on.
-func (st *storage) under(name string) []string {
+// underlyingDevices returns the partitions and disks that a device is, or is built on.
+func (st *storageInfo) underlyingDevices(name string) []string {
 	var out []string
-	var visit func(b block, at string)
-	visit = func(b block, at string) {
+	var visit func(b blockDevice, at string)
+	visit = func(b blockDevice, at string) {
 		if b.Type == "disk" || b.Type == "part" || at == "" {
 			at = b.Name
 		}
@@ -105,9 +105,9 @@ func (st *storage) under(name string) []string {
 	return out
 }
 
-// count finds how many members of an md array are not there.
-func (st *storage) count(a *fleet.Array) {
-	md := st.mdadm[digits(a.ID)]
+// countMissingMembers sets Missing, and Level if it is unknown, for an md array.
+func (st *storageInfo) countMissingMembers(a *fleet.Array) {
+	md := st.mdadm[normalizeUUID(a.ID)]
 	if a.Kind != "md" || md == nil {
 		return
 	}
@@ -117,8 +117,8 @@ func (st *storage) count(a *fleet.Array) {
 	}
 }
 
-// digits are those of a UUID, however it is punctuated.
-func digits(uuid string) string {
+// normalizeUUID keeps only the hex digits of a UUID, in lower case.
+func normalizeUUID(uuid string) string {
 	return strings.Map(func(r rune) rune {
 		if strings.ContainsRune("0123456789abcdef", r) {
 			return r
@@ -127,7 +127,7 @@ func digits(uuid string) string {
 	}, strings.ToLower(uuid))
 }
 
-// parseMdadm reads lines as "ARRAY /dev/md/0 level=raid1 metadata=1.2 num-devices=2 UUID=… name=…", by UUID.
+// parseMdadm parses lines such as "ARRAY /dev/md/0 level=raid1 metadata=1.2 num-devices=2 UUID=… name=…", keyed by UUID.
 func parseMdadm(text string) map[string]map[string]string {
 	all := map[string]map[string]string{}
 	for line := range strings.Lines(text) {
@@ -135,18 +135,18 @@ func parseMdadm(text string) map[string]map[string]string {
 		if len(words) < 2 || words[0] != "ARRAY" {
 			continue
 		}
-		of := map[string]string{}
+		fields := map[string]string{}
 		for _, w := range words[1:] {
 			if name, value, ok := strings.Cut(w, "="); ok {
-				of[name] = value
+				fields[name] = value
 			}
 		}
-		all[digits(of["UUID"])] = of
+		all[normalizeUUID(fields["UUID"])] = fields
 	}
 	return all
 }
 
-// parsePVs reads lines as "/dev/sda2|vg0|UUID|0".
+// parsePVs parses LVM physical volumes from lines such as "/dev/sda2|vg0|UUID|0", keyed by device.
 func parsePVs(text string) map[string][]string {
 	all := map[string][]string{}
 	for line := range strings.Lines(text) {

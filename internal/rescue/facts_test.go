@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// The script runs on whatever machine this is, with whatever tools it has.
+// The script must run on the local machine, with whatever tools it has.
 func TestFactsOfThisVeryMachineAreRead(t *testing.T) {
 	text, err := Scripts.ReadFile("scripts/facts.sh")
 	if err != nil {
@@ -24,7 +24,7 @@ func TestFactsOfThisVeryMachineAreRead(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	sections := split(string(out))
+	sections := splitSections(string(out))
 	if sections["lsblk"] == "" || sections["addresses"] == "" {
 		skip.UnlessCI(t, "this machine has no lsblk or ip: apt-get install util-linux iproute2")
 	}
@@ -66,7 +66,7 @@ func TestTheClockIsOffOnlyIfItCannotBeRight(t *testing.T) {
 	}
 }
 
-// Without udev, lsblk knows names and sizes alone; libblkid is asked, too. Texts are those of util-linux 2.38.
+// Without udev, lsblk knows only names and sizes, so libblkid is queried too. The samples are from util-linux 2.38.
 func TestDisksAreToldWithoutUdev(t *testing.T) {
 	sections := map[string]string{
 		"lsblk": `{"blockdevices":[{"name":"sda","type":"disk","size":512110190592,"fstype":null,"children":[
@@ -115,13 +115,13 @@ func TestDisksAreToldWithoutUdev(t *testing.T) {
 
 func TestWhatABrokenMachineSendsWithoutEndIsNotKept(t *testing.T) {
 	full := 0
-	c := &capped{limit: 10, full: func() { full++ }}
+	c := &limitedBuffer{limit: 10, onOverflow: func() { full++ }}
 	for range 5 {
 		if n, err := c.Write([]byte("1234")); n != 4 || err != nil {
 			t.Fatal(n, err)
 		}
 	}
-	if c.String() != "1234123412" || !c.over || full != 1 {
-		t.Errorf("kept %q, over %v, %d times full", c.String(), c.over, full)
+	if c.String() != "1234123412" || !c.overflowed || full != 1 {
+		t.Errorf("kept %q, over %v, %d times full", c.String(), c.overflowed, full)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// grubConfigs are grub.cfg as Talos writes it: by a template until 1.10, line by line since. Source: talos
+// grubConfigs returns grub.cfg as Talos writes it: from a template until 1.10, and line by line since. Source: talos
 // internal/app/machined/pkg/runtime/v1alpha1/bootloader/grub/encode.go at v1.6.8, v1.9.6, v1.10.9, v1.11.6, v1.14.0.
 func grubConfigs() map[string]string {
 	entry := func(name, dir, args string) string {
@@ -27,7 +27,7 @@ func grubConfigs() map[string]string {
 	}
 }
 
-// The script is run by the bash and sed of this machine, only what mounts is a stand-in.
+// The script runs with the local bash and sed; only mounting is faked.
 func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
 	const argument = `talos.config=https://h/config?uuid=${uuid}&code=${code}&x=a|b\c;<>"d`
 	const escaped = `talos.config=https://h/config?uuid=\$\{uuid\}\&code=\$\{code\}\&x=a\|b\\c\;\<\>\"d`
@@ -40,12 +40,12 @@ func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			dir := t.TempDir()
 			config := filepath.Join(dir, "mnt", "grub", "grub.cfg")
-			write(t, config, before)
+			writeTestFile(t, config, before)
 			for _, tool := range []string{"mount", "umount", "mountpoint", "blockdev"} {
-				write(t, filepath.Join(dir, "bin", tool), "#!/bin/sh\n[ "+tool+" != mountpoint ]\n")
+				writeTestFile(t, filepath.Join(dir, "bin", tool), "#!/bin/sh\n[ "+tool+" != mountpoint ]\n")
 			}
 			text := strings.NewReplacer("/mnt/talos-manager", filepath.Join(dir, "mnt"), "/run/talos-manager", dir).Replace(string(script))
-			for range 2 { // once more changes nothing
+			for range 2 { // a second run changes nothing
 				c := exec.CommandContext(t.Context(), "bash", "-s", "--", argument, "/dev/boot", "")
 				c.Env = []string{"PATH=" + filepath.Join(dir, "bin") + ":" + os.Getenv("PATH")}
 				c.Stdin = strings.NewReader(text)
@@ -62,8 +62,7 @@ func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
 	}
 }
 
-// checkGrub wants each kernel line to have the argument once, at its end, but for the one of the reset entry; and
-// nothing else changed.
+// checkGrub checks that every kernel line except the reset entry's ends with the argument exactly once, and that nothing else has changed.
 func checkGrub(t *testing.T, before, after, escaped string) {
 	t.Helper()
 	was, is := strings.Split(before, "\n"), strings.Split(after, "\n")
@@ -92,7 +91,7 @@ func checkGrub(t *testing.T, before, after, escaped string) {
 	}
 }
 
-func write(t *testing.T, name, text string) {
+func writeTestFile(t *testing.T, name, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		t.Fatal(err)

@@ -20,7 +20,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// rig is a machine in its rescue system, and an image factory it can reach.
+// rig is a simulated machine in its rescue system, with an image factory that it can reach.
 type rig struct {
 	w       *world.World
 	m       *world.Machine
@@ -36,7 +36,7 @@ const (
 
 func newRig(t *testing.T, o rescuehost.Options, change func(*world.Spec)) *rig {
 	t.Helper()
-	r := &rig{w: world.New(world.Options{Speed: 1000}), key: signer(t), host: signer(t)}
+	r := &rig{w: world.New(world.Options{Speed: 1000}), key: newSigner(t), host: newSigner(t)}
 	t.Cleanup(r.w.Close)
 	spec := world.Spec{
 		Number: 321, Name: "node-1", IPv4: netip.MustParseAddr(address), UUID: "4c4c4544-0042-3510-8050-b4c04f384833", BootTime: time.Second,
@@ -66,7 +66,7 @@ func newRig(t *testing.T, o rescuehost.Options, change func(*world.Spec)) *rig {
 	return r
 }
 
-func signer(t testing.TB) ssh.Signer {
+func newSigner(t testing.TB) ssh.Signer {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -87,8 +87,8 @@ func (r *rig) options() rescue.Options {
 func (r *rig) open(t *testing.T) *rescue.Session {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // to a machine that is off, nothing is refused
-		up := rescue.Answers(ctx, r.options())
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // connections to a machine that is off hang instead of being refused
+		up := rescue.IsListening(ctx, r.options())
 		cancel()
 		if up {
 			s, err := rescue.Open(t.Context(), r.options())
@@ -103,7 +103,7 @@ func (r *rig) open(t *testing.T) *rescue.Session {
 	}
 }
 
-// disk is one of the machine's, as the rescue system sees it.
+// disk returns the disk with this serial number, as the rescue system sees it.
 func (r *rig) disk(t *testing.T, s *rescue.Session, serial string) fleet.Disk {
 	t.Helper()
 	facts, err := s.Facts(t.Context())
@@ -117,8 +117,8 @@ func (r *rig) disk(t *testing.T, s *rescue.Session, serial string) fleet.Disk {
 	return d
 }
 
-// write writes an image and gives how that ended.
-func (r *rig) write(t *testing.T, s *rescue.Session, w rescue.Write) error {
+// write writes an image and returns the job's error.
+func (r *rig) write(t *testing.T, s *rescue.Session, w rescue.WriteRequest) error {
 	t.Helper()
 	if err := s.StartWrite(t.Context(), w); err != nil {
 		return err
@@ -155,7 +155,7 @@ func TestWritingOneDiskLeavesTheOthersAlone(t *testing.T) {
 		before[d.Serial] = d.Written()
 	}
 
-	if err := r.write(t, s, rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
+	if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range r.m.Disks {
@@ -187,9 +187,9 @@ func TestWritingOneDiskLeavesTheOthersAlone(t *testing.T) {
 	}
 }
 
-// A partition that Talos makes later at the place of an old one must not show the old one's file system.
+// A partition that Talos later creates at the offset of an old one must not show the old file system.
 func TestSignaturesInOldPartitionsAreGone(t *testing.T) {
-	const linux = "0FC63DAF-8483-4772-8E79-3D69D8477DE4" // type of partitions with Linux file systems
+	const linux = "0FC63DAF-8483-4772-8E79-3D69D8477DE4" // partition type of Linux file systems
 	var state int64
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) {
 		d, g := s.Disks[0], world.GPT{}
@@ -209,7 +209,7 @@ func TestSignaturesInOldPartitionsAreGone(t *testing.T) {
 		}
 	})
 	s := r.open(t)
-	if err := r.write(t, s, rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
+	if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -223,24 +223,24 @@ func TestAWriteThatCannotSucceedSaysWhyAndWhetherSomethingIsLost(t *testing.T) {
 	for _, tc := range []struct {
 		why    string
 		fault  func(*factory.Faults)
-		change func(*rescue.Write)
+		change func(*rescue.WriteRequest)
 		kind   fleet.Kind
 		text   string
 		intact bool
 	}{
 		{"no such image", func(f *factory.Faults) { f.ImageMissing = 9 }, nil, fleet.Unavailable, "404: nothing was written", true},
-		{"no such image, with a checksum", func(f *factory.Faults) { f.ImageMissing = 9 }, func(w *rescue.Write) { w.SHA256 = strings.Repeat("0", 64) }, fleet.Unavailable, "404: nothing was written", true},
-		{"another checksum", nil, func(w *rescue.Write) { w.SHA256 = strings.Repeat("0", 64) }, fleet.Refused, "nothing was written", true},
-		{"an image for another architecture", nil, func(w *rescue.Write) { w.URL = strings.ReplaceAll(w.URL, "amd64", "arm64") }, fleet.Refused, "is for arm64, this machine is amd64: nothing was written", true},
-		{"no such disk", nil, func(w *rescue.Write) { w.Disk.Name = "sdz" }, fleet.Refused, "there is no disk /dev/sdz", true},
-		{"an image of an unknown form", nil, func(w *rescue.Write) { w.URL = "http://factory.sim/a.iso" }, fleet.Invalid, "unknown form", true},
+		{"no such image, with a checksum", func(f *factory.Faults) { f.ImageMissing = 9 }, func(w *rescue.WriteRequest) { w.SHA256 = strings.Repeat("0", 64) }, fleet.Unavailable, "404: nothing was written", true},
+		{"another checksum", nil, func(w *rescue.WriteRequest) { w.SHA256 = strings.Repeat("0", 64) }, fleet.Refused, "nothing was written", true},
+		{"an image for another architecture", nil, func(w *rescue.WriteRequest) { w.URL = strings.ReplaceAll(w.URL, "amd64", "arm64") }, fleet.Refused, "is for arm64, this machine is amd64: nothing was written", true},
+		{"no such disk", nil, func(w *rescue.WriteRequest) { w.Disk.Name = "sdz" }, fleet.Refused, "there is no disk /dev/sdz", true},
+		{"an image of an unknown form", nil, func(w *rescue.WriteRequest) { w.URL = "http://factory.sim/a.iso" }, fleet.Invalid, "unknown form", true},
 		{"a byte is wrong", func(f *factory.Faults) { f.Corrupt = 9 }, nil, fleet.Refused, "cannot be unpacked", false},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, rescuehost.Options{}, nil)
 			s := r.open(t)
-			w := rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
+			w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
 			if tc.change != nil {
 				tc.change(&w)
 			}
@@ -260,13 +260,13 @@ func TestAWriteThatCannotSucceedSaysWhyAndWhetherSomethingIsLost(t *testing.T) {
 
 func TestOneWriterAtATimeAndOneWritePerToken(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
-	r.factory.Fault(func(f *factory.Faults) { f.BytesPerSecond = 1 << 20 }) // some seconds of the world
+	r.factory.Fault(func(f *factory.Faults) { f.BytesPerSecond = 1 << 20 }) // takes some seconds of simulated time
 	s := r.open(t)
-	w := rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
-	other := rescue.Write{Token: "op2", Disk: r.disk(t, s, "B"), URL: image}
+	w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
+	other := rescue.WriteRequest{Token: "op2", Disk: r.disk(t, s, "B"), URL: image}
 	for _, try := range []struct {
 		why  string
-		w    rescue.Write
+		w    rescue.WriteRequest
 		kind fleet.Kind
 	}{{"the first", w, ""}, {"the first once more", w, ""}, {"a second", other, fleet.Conflict}} {
 		err := s.StartWrite(t.Context(), try.w)
@@ -286,7 +286,7 @@ func TestOneWriterAtATimeAndOneWritePerToken(t *testing.T) {
 		t.Errorf("a write that was done is begun again: %v", err)
 	}
 
-	if err := r.write(t, s, other); err != nil { // now it may
+	if err := r.write(t, s, other); err != nil { // now it is allowed
 		t.Error(err)
 	}
 }
@@ -298,7 +298,7 @@ func TestDisksAreKnownByWhatTheyAreNotByTheirNames(t *testing.T) {
 	if d.Name != "sdb" || d.WWID != "naa.500000000000000a" {
 		t.Fatalf("disk A is %+v", d)
 	}
-	if err := r.write(t, s, rescue.Write{Token: "op1", Disk: d, URL: image}); err != nil {
+	if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: d, URL: image}); err != nil {
 		t.Fatal(err)
 	}
 	if r.m.Disks[0].Written() == 0 || r.m.Disks[1].Written() != 0 {
@@ -319,7 +319,7 @@ func TestOnlyTheExpectedMachineIsSpokenTo(t *testing.T) {
 		text   string
 	}{
 		{"another host key than the pinned ones", func(o *rescue.Options) { o.Pins = []string{"SHA256:other"} }, fleet.Refused, "host key"},
-		{"it does not know our key", func(o *rescue.Options) { o.Key = signer(t) }, fleet.Unauthorized, "does not accept our key"},
+		{"it does not know our key", func(o *rescue.Options) { o.Key = newSigner(t) }, fleet.Unauthorized, "does not accept our key"},
 		{"nobody is there", func(o *rescue.Options) { o.Port = 23 }, fleet.Unavailable, "node-1"},
 	} {
 		o := r.options()
@@ -354,8 +354,8 @@ func TestARebootIsOrderedOnlyOverAConnectionThatStands(t *testing.T) {
 func TestADownloadThatBreaksGoesOnWhereItBroke(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	s := r.open(t)
-	r.factory.Fault(func(f *factory.Faults) { f.Truncated = 9 }) // every answer ends after half of the file's length
-	w := rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
+	r.factory.Fault(func(f *factory.Faults) { f.Truncated = 9 }) // every response ends after half of the file
+	w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
 	if err := r.write(t, s, w); err != nil {
 		t.Fatal(err)
 	}
@@ -365,7 +365,7 @@ func TestADownloadThatBreaksGoesOnWhereItBroke(t *testing.T) {
 	}
 }
 
-// A disk that keeps what it had although the kernel was told to forget it gets every zero written.
+// If a disk keeps its data after a discard, every zero must be written.
 func TestZeroesAreWrittenWhereTheDiskDoesNotForget(t *testing.T) {
 	old := []byte("old data")
 	for _, tc := range []struct {
@@ -381,7 +381,7 @@ func TestZeroesAreWrittenWhereTheDiskDoesNotForget(t *testing.T) {
 			}
 		})
 		s := r.open(t)
-		if err := r.write(t, s, rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
+		if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
 			t.Fatal(err)
 		}
 		st, err := s.WriteStatus(t.Context())

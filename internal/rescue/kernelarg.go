@@ -11,46 +11,46 @@ import (
 type Image struct {
 	Disk         fleet.Disk
 	Architecture fleet.Architecture
-	Firmware     string // "bios" or "uefi": what the rescue system was booted by
-	// Codeless is how an argument without a one-time code begins that an image may have sealed: of who made images for
-	// the Rails application. "": none may.
-	Codeless string
+	Firmware     string // "bios" or "uefi": how the rescue system was booted
+	// CodelessPrefix is the start of a talos.config argument without a one-time code that an image may have sealed in, as images
+	// made for the Rails application do. "" allows none.
+	CodelessPrefix string
 }
 
-// KernelArgument is what became of one.
-type KernelArgument struct {
-	Where string // in words
-	// Codeless: what this machine boots has an argument of its own, which begins as Image.Codeless.
+// KernelArgumentResult is the outcome of AddKernelArgument.
+type KernelArgumentResult struct {
+	Where string // where the argument is stored, for display
+	// Codeless is set if the kernel that this machine boots has its own sealed argument, which begins with Image.CodelessPrefix.
 	Codeless bool
 }
 
-// AddKernelArgument gives an image its argument talos.config=…, wherever it may boot from: in grub.cfg, and in an addon
-// beside each unified kernel image, whose own command line is sealed. It replaces an earlier one, and says in words
-// where the argument is now. fleet.Refused if the image would not have it on this firmware.
-func (s *Session) AddKernelArgument(ctx context.Context, image Image, argument string) (KernelArgument, error) {
-	if err := checkArgument(argument); err != nil {
-		return KernelArgument{}, err
+// AddKernelArgument adds talos.config=… to every boot path of an image, replacing an earlier one: to grub.cfg, and in an addon
+// beside each unified kernel image, whose own command line is sealed. The error is fleet.Refused if the image would boot without
+// the argument on this firmware.
+func (s *Session) AddKernelArgument(ctx context.Context, image Image, argument string) (KernelArgumentResult, error) {
+	if err := checkConfigArgument(argument); err != nil {
+		return KernelArgumentResult{}, err
 	}
-	all, err := s.partitions(ctx, image.Disk)
+	all, err := s.readPartitionTable(ctx, image.Disk)
 	if err != nil {
-		return KernelArgument{}, err
+		return KernelArgumentResult{}, err
 	}
 	nodes := map[string]string{}
 	for _, p := range all {
 		nodes[p.Name] = p.Node
 	}
-	if err := s.put(ctx, "addon.efi", addon(image.Architecture, argument)); err != nil {
-		return KernelArgument{}, err
+	if err := s.writeFile(ctx, "addon.efi", buildAddon(image.Architecture, argument)); err != nil {
+		return KernelArgumentResult{}, err
 	}
-	out, err := s.script(ctx, "kernel-argument.sh", argument, nodes["BOOT"], nodes["EFI"])
+	out, err := s.runScript(ctx, "kernel-argument.sh", argument, nodes["BOOT"], nodes["EFI"])
 	if err != nil {
-		return KernelArgument{}, fleet.Errorf(fleet.Refused, "give the image on disk %s its kernel argument: %w", image.Disk.ID(), err)
+		return KernelArgumentResult{}, fleet.Errorf(fleet.Refused, "give the image on disk %s its kernel argument: %w", image.Disk.ID(), err)
 	}
-	return kernelArgument(image, argument, out)
+	return parseKernelArgumentResult(image, argument, out)
 }
 
-// checkArgument refuses what would be more than one argument.
-func checkArgument(argument string) error {
+// checkConfigArgument rejects anything but a single, well-formed talos.config argument.
+func checkConfigArgument(argument string) error {
 	value, ok := strings.CutPrefix(argument, "talos.config=")
 	for _, c := range value {
 		ok = ok && c > ' ' && c < 0x7f && c != '"' && c != '\''
@@ -61,9 +61,9 @@ func checkArgument(argument string) error {
 	return nil
 }
 
-// kernelArgument judges by what kernel-argument.sh did whether the image has the argument when this machine boots it:
-// BIOS runs GRUB; UEFI runs the unified kernel images, or GRUB where an image has none (Talos before 1.10).
-func kernelArgument(image Image, argument, out string) (a KernelArgument, err error) {
+// parseKernelArgumentResult checks from the output of kernel-argument.sh that this machine will boot with the argument. BIOS
+// runs GRUB. UEFI runs a unified kernel image, or GRUB if there is none (Talos before 1.10).
+func parseKernelArgumentResult(image Image, argument, out string) (a KernelArgumentResult, err error) {
 	var places []string
 	grub, unified := false, false
 	uefi := image.Firmware == "uefi" || image.Architecture == fleet.ARM64
@@ -76,9 +76,9 @@ func kernelArgument(image Image, argument, out string) (a KernelArgument, err er
 		case "uki":
 			unified, places = true, append(places, "an addon beside "+name)
 		case "sealed":
-			// What follows may be the next section of the file.
+			// The sealed text may run on into the file's next section.
 			switch ours := strings.HasPrefix(sealed, argument); {
-			case !ours && strings.HasPrefix(sealed, image.Codeless) && image.Codeless != "" && !strings.Contains(sealed, "code="):
+			case !ours && strings.HasPrefix(sealed, image.CodelessPrefix) && image.CodelessPrefix != "" && !strings.Contains(sealed, "code="):
 				a.Codeless = uefi
 			case !ours:
 				return a, fleet.Errorf(fleet.Refused, "the image's %s has a kernel argument of its own, %s, which cannot be changed", name, sealed).
@@ -89,14 +89,14 @@ func kernelArgument(image Image, argument, out string) (a KernelArgument, err er
 	}
 
 	if boots := grub || uefi && unified; !boots {
-		return a, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot by %s: it has %s", image.Disk.ID(), image.Firmware, orNothing(places)).
+		return a, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot by %s: it has %s", image.Disk.ID(), image.Firmware, describeLoaders(places)).
 			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("use an image for this firmware, such as the factory's metal image")
 	}
 	a.Where = strings.Join(places, " and ")
 	return a, nil
 }
 
-func orNothing(places []string) string {
+func describeLoaders(places []string) string {
 	if len(places) == 0 {
 		return "neither grub.cfg nor a unified kernel image"
 	}

@@ -12,42 +12,42 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Kernel is a Talos that is started from the rescue system, and installs itself on a disk.
+// Kernel is a Talos kernel that is started from the rescue system by kexec, and then installs itself on a disk.
 type Kernel struct {
-	Token       string     // the operation's: the machine refuses a second writer, and loads for one once
-	Disk        fleet.Disk // wiped: an older Talos on it would win over what is started
+	Token       string     // the operation's ID; makes loading idempotent and excludes other writers
+	Disk        fleet.Disk // is wiped, because an older Talos on it would take precedence
 	URL         string     // of the kernel
-	Initramfs   string     // its address
-	CommandLine string     // see CommandLine; holds a one-time code
+	Initramfs   string     // URL
+	CommandLine string     // see BuildCommandLine; contains a one-time code
 }
 
-// exit codes of load-kernel.sh and kexec.sh; the others are those of write-image.sh.
+// exitKexec is an exit code of load-kernel.sh and kexec.sh. Their other codes are shared with write-image.sh.
 const exitKexec = 70
 
-// maxCommandLine is the longest command line a kernel takes (COMMAND_LINE_SIZE of x86 and arm64, less its end).
+// maxCommandLine is the longest command line that a kernel accepts: COMMAND_LINE_SIZE of x86 and arm64, less the terminator.
 const maxCommandLine = 2047
 
-// metaVariable begins the kernel argument that gives META values to a Talos that has no META partition yet: it has them
-// at once, and its installer writes them to the disk. Source: talos ReloadMeta in v1alpha1_sequencer_tasks.go,
-// cmd/installer setFlagsFromEnvironment; pkg/imager does it for its own PXE and ISO images.
-const metaVariable = constants.KernelParamEnvironment + "=" + constants.MetaValuesEnvVar + "="
+// metaArgPrefix begins the kernel argument that passes META values to a Talos without a META partition. Talos uses them at once,
+// and its installer writes them to the disk. Source: talos ReloadMeta in v1alpha1_sequencer_tasks.go, cmd/installer
+// setFlagsFromEnvironment; pkg/imager does the same for PXE and ISO images.
+const metaArgPrefix = constants.KernelParamEnvironment + "=" + constants.MetaValuesEnvVar + "="
 
-// CommandLine makes the command line of a kernel that is to fetch its config: the one of its schematic, with a source of
-// our own (config, a URL, "" for a machine that is handed its config) in place of the schematic's, and with META values for a machine that has no META yet.
-func CommandLine(schematics, config string, values Meta) (string, error) {
-	if config != "" {
-		config = "talos.config=" + config
-		if err := checkArgument(config); err != nil {
+// BuildCommandLine returns the schematic's kernel command line with talos.config set to configURL, or removed if that is empty
+// because the config will be pushed. It also adds the META values, since the machine has no META partition yet.
+func BuildCommandLine(schematicArgs, configURL string, values Meta) (string, error) {
+	if configURL != "" {
+		configURL = "talos.config=" + configURL
+		if err := checkConfigArgument(configURL); err != nil {
 			return "", err
 		}
 	}
 
 	var args []string
 	all := Meta{}
-	for arg := range strings.FieldsSeq(schematics) {
-		encoded, isMeta := strings.CutPrefix(arg, metaVariable)
+	for arg := range strings.FieldsSeq(schematicArgs) {
+		encoded, isMeta := strings.CutPrefix(arg, metaArgPrefix)
 		switch {
-		case isMeta: // of the schematic: customization.meta
+		case isMeta: // the schematic's customization.meta
 			given, err := meta.DecodeValues(encoded)
 			if err != nil {
 				return "", fleet.Errorf(fleet.Unavailable, "kernel command line of the schematic: %w", err)
@@ -55,7 +55,7 @@ func CommandLine(schematics, config string, values Meta) (string, error) {
 			for _, v := range given {
 				all[v.Key] = v.Value
 			}
-		case !strings.HasPrefix(arg, "talos.config="): // Talos takes the first
+		case !strings.HasPrefix(arg, "talos.config="): // drop the schematic's: Talos uses the first one
 			args = append(args, arg)
 		}
 	}
@@ -63,8 +63,8 @@ func CommandLine(schematics, config string, values Meta) (string, error) {
 	for key, value := range values {
 		all[key] = value
 	}
-	if config != "" {
-		args = append(args, config)
+	if configURL != "" {
+		args = append(args, configURL)
 	}
 
 	if len(all) > 0 {
@@ -72,7 +72,7 @@ func CommandLine(schematics, config string, values Meta) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		args = append(args, metaVariable+text)
+		args = append(args, metaArgPrefix+text)
 	}
 
 	line := strings.Join(args, " ")
@@ -83,11 +83,11 @@ func CommandLine(schematics, config string, values Meta) (string, error) {
 	return line, nil
 }
 
-// encodeMeta packs values as Talos' imager does.
+// encodeMeta encodes values as Talos' imager does.
 func encodeMeta(values Meta) (string, error) {
 	var all meta.Values
 	for _, key := range sortedKeys(values) {
-		if strings.Contains(values[key], ";") { // separates values
+		if strings.Contains(values[key], ";") { // the separator between values
 			return "", fleet.Errorf(fleet.Refused, "META value %#x has a semicolon in it: a kernel's command line cannot carry it", key).
 				WithHint("install by the image: --boot image")
 		}
@@ -96,23 +96,25 @@ func encodeMeta(values Meta) (string, error) {
 	return all.Encode(true), nil
 }
 
-// LoadKernel begins to fetch and load a kernel, and to wipe its disk, detached: it goes on without us. It is idempotent
-// for one token. fleet.Conflict if another operation writes on this machine. WriteStatus says how it stands: the phases
-// are starting, checking, downloading, loading, wiping, loaded.
+// LoadKernel starts a detached job that downloads and loads a kernel and wipes its disk. It is idempotent for one token, and
+// returns fleet.Conflict if another operation is writing on this machine. WriteStatus reports its phases: starting, checking,
+// downloading, loading, wiping, loaded.
 func (s *Session) LoadKernel(ctx context.Context, k Kernel) error {
-	if err := s.upload(ctx, "load-kernel.sh"); err != nil {
+	if err := s.uploadScript(ctx, "load-kernel.sh"); err != nil {
 		return err
 	}
-	if err := s.put(ctx, "cmdline."+k.Token, []byte(k.CommandLine)); err != nil {
-		return s.full(err)
+	if err := s.writeFile(ctx, "cmdline."+k.Token, []byte(k.CommandLine)); err != nil {
+		return s.wrapNoSpaceError(err)
 	}
-	return s.start(ctx, "load-kernel.sh", k.Token, "/dev/"+k.Disk.Name, k.URL, k.Initramfs)
+	return s.startDetached(ctx, "load-kernel.sh", k.Token, "/dev/"+k.Disk.Name, k.URL, k.Initramfs)
 }
 
-// Unable says that the machine cannot start this kernel, however often it is tried.
-func (k Kernel) Unable(st WriteStatus) bool { return st.Exit == exitKexec || st.Exit == exitMemory }
+// CannotStart reports whether the machine is unable to start this kernel, so that a retry is pointless.
+func (k Kernel) CannotStart(st WriteStatus) bool {
+	return st.Exit == exitKexec || st.Exit == exitMemory
+}
 
-// Err says why loading ended without success, nil if it was one or goes on.
+// Err returns why loading failed, or nil if it succeeded or is still running.
 func (k Kernel) Err(st WriteStatus) error {
 	last := strings.NewReplacer(k.URL, fleet.RedactURL(k.URL), k.Initramfs, fleet.RedactURL(k.Initramfs)).Replace(st.Log[strings.LastIndex(st.Log, "\n")+1:])
 	switch {
@@ -131,15 +133,15 @@ func (k Kernel) Err(st WriteStatus) error {
 	case exitNoImage:
 		return fleet.Errorf(fleet.Unavailable, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).WithHint("check that the server can reach it; then retry the operation")
 	}
-	if known, ok := failures[st.Exit]; ok {
+	if known, ok := exitFailures[st.Exit]; ok {
 		return fleet.Errorf(known.kind, "%s", last).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{k.Disk}}).WithHint("%s", known.hint)
 	}
-	return fleet.Errorf(fleet.Refused, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the log is in %s/log in the rescue system; retry the operation", dir)
+	return fleet.Errorf(fleet.Refused, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the log is in %s/log in the rescue system; retry the operation", workDir)
 }
 
-// StartKernel starts the kernel that was loaded for a token, a moment from now: the connection ends first.
+// StartKernel runs the kernel that was loaded for token. It starts after a short delay, so that the connection can close first.
 func (s *Session) StartKernel(ctx context.Context, token string) error {
-	_, err := s.script(ctx, "kexec.sh", token)
+	_, err := s.runScript(ctx, "kexec.sh", token)
 	exit := &ExitError{}
 	if errors.As(err, &exit) && exit.Code == exitKexec {
 		return fleet.Errorf(fleet.Refused, "server %s has no kernel of this operation in memory", s.server).

@@ -19,7 +19,7 @@ const assets = "http://factory.sim/image/" + factory.Vanilla + "/v1.14.1/"
 func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 	schematics := "talos.platform=metal console=tty0 talos.config=https://h/config?uuid=${uuid}&code=${code} slab_nomerge " +
 		"talos.environment=INSTALLER_META_BASE64=" + meta.Values{{Key: 0xc, Value: "kept"}, {Key: 0xf, Value: "schematic's"}}.Encode(true) + " pti=on\n"
-	line, err := rescue.CommandLine(schematics, "https://h/config?uuid=${uuid}&code=ONE", rescue.Meta{rescue.MetaUUIDOverride: "ours"})
+	line, err := rescue.BuildCommandLine(schematics, "https://h/config?uuid=${uuid}&code=ONE", rescue.Meta{rescue.MetaUUIDOverride: "ours"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 		t.Errorf("META is %v, %v", values, err)
 	}
 
-	if line, err = rescue.CommandLine("a b", "http://h/", nil); err != nil || line != "a b talos.config=http://h/" {
+	if line, err = rescue.BuildCommandLine("a b", "http://h/", nil); err != nil || line != "a b talos.config=http://h/" {
 		t.Errorf("without META: %q, %v", line, err)
 	}
 	for why, try := range map[string]struct {
@@ -45,13 +45,13 @@ func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 		"value not separable": {"a", "http://h/", rescue.Meta{0xc: "a;b"}},
 		"no META":             {"talos.environment=INSTALLER_META_BASE64=%%", "http://h/", nil},
 	} {
-		if line, err := rescue.CommandLine(try.schematics, try.config, try.values); err == nil {
+		if line, err := rescue.BuildCommandLine(try.schematics, try.config, try.values); err == nil {
 			t.Errorf("%s: %q", why, line)
 		}
 	}
 }
 
-// load loads a kernel and gives how that ended.
+// load loads a kernel and returns the job's error.
 func (r *rig) load(t *testing.T, s *rescue.Session, k rescue.Kernel) error {
 	t.Helper()
 	if err := s.LoadKernel(t.Context(), k); err != nil {
@@ -63,7 +63,7 @@ func (r *rig) load(t *testing.T, s *rescue.Session, k rescue.Kernel) error {
 			t.Fatal(err)
 		}
 		if err := k.Err(st); err != nil || st.Phase == "loaded" && st.Exit == 0 {
-			if untouched := r.m.Disks[0].Written() == 0; st.Untouched() && !untouched {
+			if untouched := r.m.Disks[0].Written() == 0; st.DiskUntouched() && !untouched {
 				t.Errorf("the disk was written to in phase %s", st.Phase)
 			}
 			return err
@@ -143,7 +143,7 @@ func TestAKernelThatCannotBeStartedChangesNothing(t *testing.T) {
 	}
 }
 
-// Old signatures that could not be overwritten may come back: such a disk is not wiped.
+// Old signatures that could not be overwritten may come back, so such a disk does not count as wiped.
 func TestADiskThatCannotBeWipedStopsTheKernel(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) { s.Faults.DiskFails = true })
 	s := r.open(t)
@@ -156,7 +156,7 @@ func TestADiskThatCannotBeWipedStopsTheKernel(t *testing.T) {
 	}
 }
 
-// A kernel that an install left in memory which came to nothing: systemd starts it in place of a reboot.
+// A failed install may leave a kernel loaded, which systemd would start instead of rebooting.
 func TestARebootStartsNoKernelThatWasLeft(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	started := make(chan world.BootInfo, 1)

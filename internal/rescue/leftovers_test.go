@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
-// oldConfig is that of another cluster's node, with everything that must not leave the machine.
+// oldConfig is the config of another cluster's node, with secrets that must not leave the machine.
 const oldConfig = `version: v1alpha1
 machine:
   type: controlplane
@@ -30,8 +30,8 @@ cluster:
   clusterName: old # of the year before
 `
 
-// installOld puts a Talos on a disk, as its first boot leaves it.
-func installOld(t testing.TB, d *world.Disk, config string) {
+// installOldTalos puts Talos on a disk, as it is after its first boot.
+func installOldTalos(t testing.TB, d *world.Disk, config string) {
 	t.Helper()
 	f := factory.New(world.New(world.Options{}), factory.Options{})
 	spec, err := f.ImageSpec(factory.Vanilla, "v1.13.9", "metal", "amd64")
@@ -51,7 +51,7 @@ func installOld(t testing.TB, d *world.Disk, config string) {
 
 func TestTheClusterOfATalosThatKeepsItInDocumentsIsKnown(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) {
-		installOld(t, s.Disks[1], "version: v1alpha1\nmachine: {}\n---\napiVersion: v1alpha1\nkind: DiscoveryServiceConfig\nendpoint: https://discovery.talos.dev/\n---\n"+
+		installOldTalos(t, s.Disks[1], "version: v1alpha1\nmachine: {}\n---\napiVersion: v1alpha1\nkind: DiscoveryServiceConfig\nendpoint: https://discovery.talos.dev/\n---\n"+
 			"apiVersion: v1alpha1\nkind: DiscoveryIdentityConfig\nclusterID: b2xkIGNsdXN0ZXI=\n---\napiVersion: v1alpha1\nkind: KubeClusterConfig\nclusterName: old\nendpoint: https://198.51.100.7:6443\n")
 	})
 	f, err := r.open(t).Facts(t.Context())
@@ -73,7 +73,7 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 	}}
 	r := newRig(t, o, func(s *world.Spec) {
 		s.UEFI = true
-		installOld(t, s.Disks[1], oldConfig)
+		installOldTalos(t, s.Disks[1], oldConfig)
 	})
 	s := r.open(t)
 	before, err := s.Facts(t.Context())
@@ -104,19 +104,19 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, p := range other.Partitions { // as a look leaves it that breaks off with its connection
+	for _, p := range other.Partitions { // as left by a facts run whose connection broke
 		if p.IsEFI() {
 			r.shell(t, "mkdir -p /tmp/look && mount -o ro /dev/"+p.Name+" /tmp/look")
 		}
 	}
 
 	for _, rival := range rivals {
-		if done, err := s.Disarm(t.Context(), before, rival); err != nil || done == "" {
+		if done, err := s.HideBootConflict(t.Context(), before, rival); err != nil || done == "" {
 			t.Errorf("%s: %q, %v", rival.Text, done, err)
 		}
 	}
 
-	order := rescue.BootOrder(before.UEFI, chosen, true)
+	order := rescue.PlanBootOrder(before.UEFI, chosen, true)
 	if !slices.Equal(order, []string{"0001", "0002", "0003", "0004"}) {
 		t.Errorf("the boot order is to be %v", order)
 	}
@@ -128,7 +128,7 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rest := verdict.Rivals(after, chosen, ""); len(rest) > 0 || rescue.BootOrder(after.UEFI, chosen, true) != nil {
+	if rest := verdict.Rivals(after, chosen, ""); len(rest) > 0 || rescue.PlanBootOrder(after.UEFI, chosen, true) != nil {
 		t.Errorf("left are %+v, boot order %v", rest, after.UEFI.Order)
 	}
 
@@ -147,7 +147,7 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 	}
 }
 
-// shell runs a command in the rescue system, as somebody who logged in.
+// shell runs a command in the rescue system, as a logged-in operator would.
 func (r *rig) shell(t *testing.T, command string) {
 	t.Helper()
 	conn, err := r.w.Net.DialContext(t.Context(), "tcp", address+":22")
@@ -212,12 +212,12 @@ func TestADiskLetsGoOfWhatStandsOnIt(t *testing.T) {
 	s := r.open(t)
 	before := r.m.Disks[0].Written() + r.m.Disks[1].Written()
 	disk := r.disk(t, s, "A")
-	done, err := s.Release(t.Context(), disk)
+	done, err := s.ReleaseDisk(t.Context(), disk)
 	if err != nil || !slices.Equal(done, []string{"array md0 stopped"}) {
 		t.Errorf("%q, %v", done, err)
 	}
 
-	if again, err := s.Release(t.Context(), disk); err != nil || len(again) > 0 {
+	if again, err := s.ReleaseDisk(t.Context(), disk); err != nil || len(again) > 0 {
 		t.Errorf("once more: %q, %v", again, err)
 	}
 	if r.m.Disks[0].Written()+r.m.Disks[1].Written() != before {
@@ -231,7 +231,7 @@ func TestADiskLetsGoOfWhatStandsOnIt(t *testing.T) {
 	gone := disk
 	gone.Name = "sdz"
 
-	if _, err := s.Release(t.Context(), gone); fleet.KindOf(err) != fleet.Refused || fleet.HintOf(err) == "" {
+	if _, err := s.ReleaseDisk(t.Context(), gone); fleet.KindOf(err) != fleet.Refused || fleet.HintOf(err) == "" {
 		t.Errorf("a disk that is not there: %v", err)
 	}
 }

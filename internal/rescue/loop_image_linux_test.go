@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// diskImage is laid out as Talos' is as far as a writer can tell: a partition table with an EFI system partition that
-// holds a boot loader, META, data here and there, mostly nothing.
+// diskImage returns an image laid out like Talos' as far as a writer can see: a partition table, an EFI system partition with a
+// boot loader, META, and scattered data among mostly zeros.
 func diskImage(t testing.TB, dir string, size, data int64, loader string) []byte {
 	t.Helper()
 	img := make([]byte, size)
@@ -30,7 +30,7 @@ func diskImage(t testing.TB, dir string, size, data int64, loader string) []byte
 		left -= n
 	}
 
-	_, _ = random.Read(img[size-700 : size-600]) // of the last sector, which a writer of blocks may forget
+	_, _ = random.Read(img[size-700 : size-600]) // in the last sector, which a block writer might miss
 	path := dir + "/table"
 	if err := os.WriteFile(path, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -49,12 +49,12 @@ func diskImage(t testing.TB, dir string, size, data int64, loader string) []byte
 		t.Fatal(err)
 	}
 	copy(img[:1<<20], table[:1<<20])
-	esp(img[1<<20:], loader)
+	formatESP(img[1<<20:], loader)
 	return img
 }
 
-// esp makes a FAT32 file system with EFI/BOOT/LOADER. Source: Microsoft's FAT specification 1.03.
-func esp(p []byte, loader string) {
+// formatESP writes a FAT32 file system with EFI/BOOT/LOADER into p. Source: Microsoft's FAT specification 1.03.
+func formatESP(p []byte, loader string) {
 	le := binary.LittleEndian
 	const reserved, fat, cluster = 32, 256, 1 // in sectors
 	le.PutUint16(p[11:], 512)
@@ -76,8 +76,8 @@ func esp(p []byte, loader string) {
 	entry(at(4), loader, 5)
 }
 
-// packed compresses with the real tools, as the factory does: from a file, so that its size is in the head.
-func packed(t testing.TB, dir string, img []byte, name string) []byte {
+// compressImage uses the real tools, as the factory does. It compresses from a file, so that the header has the size.
+func compressImage(t testing.TB, dir string, img []byte, name string) []byte {
 	t.Helper()
 	raw := dir + "/image.raw"
 	if err := os.WriteFile(raw, img, 0o600); err != nil {
@@ -97,8 +97,8 @@ func packed(t testing.TB, dir string, img []byte, name string) []byte {
 	return out
 }
 
-// source serves files, with ranges and ETags as the factory does, over links that tests spoil.
-type source struct {
+// imageServer serves files with ranges and ETags, as the factory does.
+type imageServer struct {
 	URL string
 
 	mu       sync.Mutex
@@ -106,18 +106,18 @@ type source struct {
 	version  int
 	noRanges bool
 	gone     bool
-	asked    []string // ranges
+	ranges   []string // Range headers received
 }
 
-func newSource(t testing.TB) *source {
-	s := &source{files: map[string][]byte{}}
+func newImageServer(t testing.TB) *imageServer {
+	s := &imageServer{files: map[string][]byte{}}
 	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
 	s.URL = server.URL
 	return s
 }
 
-func (s *source) add(name string, content []byte) string {
+func (s *imageServer) add(name string, content []byte) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.files[name] = content
@@ -125,17 +125,16 @@ func (s *source) add(name string, content []byte) string {
 	return s.URL + "/" + name
 }
 
-func (s *source) change(f func(*source)) {
+func (s *imageServer) change(f func(*imageServer)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(s)
 }
 
-// ServeHTTP gives a file, as a whole or in parts.
-func (s *source) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (s *imageServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	content, version, noRanges, gone := s.files[strings.TrimPrefix(r.URL.Path, "/")], s.version, s.noRanges, s.gone
-	s.asked = append(s.asked, r.Header.Get("Range"))
+	s.ranges = append(s.ranges, r.Header.Get("Range"))
 	s.mu.Unlock()
 	switch {
 	case content == nil:
@@ -151,33 +150,33 @@ func (s *source) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// link is a network between the machine and a source: so many bytes a second, cut or silent when told.
-type link struct {
+// flakyLink is a rate-limited proxy to an imageServer that can break or stall connections.
+type flakyLink struct {
 	URL    string
 	target string
 
 	mu    sync.Mutex
 	rate  int64 // bytes a second; 0: as fast as it goes
 	spent time.Time
-	cut   func(passed int64) fate // of a connection, asked before each piece
+	cut   func(passed int64) linkAction // called before each chunk of a connection
 	cuts  int
 }
 
-type fate int
+type linkAction int
 
 const (
-	flows fate = iota
-	breaks
-	stalls
+	linkForward linkAction = iota
+	linkBreak
+	linkStall
 )
 
-func newLink(t testing.TB, to *source, rate int64, cut func(passed int64) fate) *link {
+func newFlakyLink(t testing.TB, to *imageServer, rate int64, cut func(passed int64) linkAction) *flakyLink {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &link{URL: "http://" + l.Addr().String(), target: strings.TrimPrefix(to.URL, "http://"), rate: rate, cut: cut}
+	k := &flakyLink{URL: "http://" + l.Addr().String(), target: strings.TrimPrefix(to.URL, "http://"), rate: rate, cut: cut}
 	stop := make(chan struct{})
 	var running sync.WaitGroup
 	t.Cleanup(func() { close(stop); l.Close(); running.Wait() })
@@ -187,15 +186,15 @@ func newLink(t testing.TB, to *source, rate int64, cut func(passed int64) fate) 
 			if err != nil {
 				return
 			}
-			running.Go(func() { k.carry(c, stop) })
+			running.Go(func() { k.proxy(c, stop) })
 		}
 	})
 	return k
 }
 
-func (k *link) carry(down net.Conn, stop chan struct{}) {
+func (l *flakyLink) proxy(down net.Conn, stop chan struct{}) {
 	defer down.Close()
-	up, err := net.Dial("tcp", k.target)
+	up, err := net.Dial("tcp", l.target)
 	if err != nil {
 		return
 	}
@@ -206,11 +205,11 @@ func (k *link) carry(down net.Conn, stop chan struct{}) {
 	for passed := int64(0); ; {
 		n, err := up.Read(buf)
 		if n > 0 {
-			switch k.allow(passed, int64(n)) {
-			case breaks:
-				_, _ = down.Write(buf[:n/2]) // not at the border of a piece
+			switch l.throttle(passed, int64(n)) {
+			case linkBreak:
+				_, _ = down.Write(buf[:n/2]) // not at a chunk boundary
 				return
-			case stalls:
+			case linkStall:
 				<-stop
 				return
 			}
@@ -225,31 +224,31 @@ func (k *link) carry(down net.Conn, stop chan struct{}) {
 	}
 }
 
-// allow waits until the link can carry n bytes more, all its connections together.
-func (k *link) allow(passed, n int64) fate {
-	k.mu.Lock()
-	if k.cut != nil {
-		if f := k.cut(passed); f != flows {
-			k.cuts++
-			k.mu.Unlock()
+// throttle waits until the link, across all its connections, can carry n more bytes.
+func (l *flakyLink) throttle(passed, n int64) linkAction {
+	l.mu.Lock()
+	if l.cut != nil {
+		if f := l.cut(passed); f != linkForward {
+			l.cuts++
+			l.mu.Unlock()
 			return f
 		}
 	}
 	var wait time.Duration
-	if k.rate > 0 {
-		if late := time.Now().Add(-300 * time.Millisecond); k.spent.Before(late) {
-			k.spent = late // what a busy machine could not take just now, the link still carries
+	if l.rate > 0 {
+		if late := time.Now().Add(-300 * time.Millisecond); l.spent.Before(late) {
+			l.spent = late // let a busy test machine catch up a little
 		}
-		k.spent = k.spent.Add(time.Duration(n * int64(time.Second) / k.rate))
-		wait = time.Until(k.spent)
+		l.spent = l.spent.Add(time.Duration(n * int64(time.Second) / l.rate))
+		wait = time.Until(l.spent)
 	}
-	k.mu.Unlock()
+	l.mu.Unlock()
 	<-time.After(wait)
-	return flows
+	return linkForward
 }
 
-func (k *link) broke() int {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.cuts
+func (l *flakyLink) cutCount() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.cuts
 }

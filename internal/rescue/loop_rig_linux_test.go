@@ -24,28 +24,28 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// host is this machine as a rescue system: a real OpenSSH server for root on loopback, whose sessions see a /run of
-// their own, so that several of them can be here at the same time. Its disks are loop devices.
-type host struct {
+// localHost is this machine acting as a rescue system: a real OpenSSH server for root on loopback, with loop devices as disks.
+// Its sessions get a private /run, so that several can run at once.
+type localHost struct {
 	port int
 	key  ssh.Signer
 	pin  string
 	tmp  string
 }
 
-// newHost starts one. What is in commands replaces programs of that name: texts of shell scripts.
-func newHost(t testing.TB, commands map[string]string) *host {
+// newLocalHost starts the server. commands maps program names to shell scripts that replace them.
+func newLocalHost(t testing.TB, commands map[string]string) *localHost {
 	t.Helper()
-	needLoop(t)
-	h := &host{tmp: t.TempDir()}
+	requireLoopDevices(t)
+	h := &localHost{tmp: t.TempDir()}
 	h.key, _ = keyPair(t)
 	public, hostKey := keyPair(t)
 	h.pin = ssh.FingerprintSHA256(public.PublicKey())
-	h.file(t, "host_key", string(hostKey), 0o600)
-	h.file(t, "authorized_keys", string(ssh.MarshalAuthorizedKey(h.key.PublicKey())), 0o600)
+	h.writeFile(t, "host_key", string(hostKey), 0o600)
+	h.writeFile(t, "authorized_keys", string(ssh.MarshalAuthorizedKey(h.key.PublicKey())), 0o600)
 	path := "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 	for name, text := range commands {
-		h.file(t, "bin/"+name, "#!/bin/bash\n"+text+"\n", 0o755)
+		h.writeFile(t, "bin/"+name, "#!/bin/bash\n"+text+"\n", 0o755)
 		path = strings.TrimPrefix(path, h.tmp+"/bin:")
 		path = h.tmp + "/bin:" + path
 	}
@@ -53,7 +53,7 @@ func newHost(t testing.TB, commands map[string]string) *host {
 	h.port = freePort(t)
 	config := fmt.Sprintf("Port %d\nListenAddress 127.0.0.1\nHostKey %s/host_key\nAuthorizedKeysFile %s/authorized_keys\nPermitRootLogin prohibit-password\n"+
 		"StrictModes no\nUsePAM no\nPidFile none\nMaxStartups 100\nSetEnv PATH=%s HOME=%s\n", h.port, h.tmp, h.tmp, path, h.tmp)
-	h.file(t, "sshd_config", config, 0o600)
+	h.writeFile(t, "sshd_config", config, 0o600)
 	cmd := exec.Command("unshare", "-m", "bash", "-c", `mount --make-rprivate / && mount -t tmpfs -o size=64m tmpfs /run && mkdir /run/sshd && exec "$0" -D -e -f "$1"`,
 		"/usr/sbin/sshd", h.tmp+"/sshd_config")
 	var log bytes.Buffer
@@ -70,15 +70,15 @@ func newHost(t testing.TB, commands map[string]string) *host {
 			t.Logf("sshd: %s", log.String())
 		}
 	})
-	until(t, "sshd to answer", func(ctx context.Context) (bool, error) {
-		return rescue.Answers(ctx, h.options()), nil
+	waitFor(t, "sshd to answer", func(ctx context.Context) (bool, error) {
+		return rescue.IsListening(ctx, h.options()), nil
 	})
 
 	return h
 }
 
-// needLoop skips what cannot be done here, loudly. CI does everything.
-func needLoop(t testing.TB) {
+// requireLoopDevices skips the test, with a message, if this machine cannot run it. CI runs everything.
+func requireLoopDevices(t testing.TB) {
 	t.Helper()
 	lack := ""
 	for program, from := range map[string]string{
@@ -99,7 +99,7 @@ func needLoop(t testing.TB) {
 	}
 }
 
-func (h *host) file(t testing.TB, name, text string, mode os.FileMode) {
+func (h *localHost) writeFile(t testing.TB, name, text string, mode os.FileMode) {
 	t.Helper()
 	path := filepath.Join(h.tmp, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -137,7 +137,7 @@ func freePort(t testing.TB) int {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
-func until(t testing.TB, what string, check func(context.Context) (bool, error)) {
+func waitFor(t testing.TB, what string, check func(context.Context) (bool, error)) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -146,11 +146,11 @@ func until(t testing.TB, what string, check func(context.Context) (bool, error))
 	}
 }
 
-func (h *host) options() rescue.Options {
+func (h *localHost) options() rescue.Options {
 	return rescue.Options{Server: "db-1", Address: "127.0.0.1", Port: h.port, Key: h.key, Pins: []string{h.pin}}
 }
 
-func (h *host) open(t testing.TB) *rescue.Session {
+func (h *localHost) open(t testing.TB) *rescue.Session {
 	t.Helper()
 	s, err := rescue.Open(t.Context(), h.options())
 	if err != nil {
@@ -160,8 +160,8 @@ func (h *host) open(t testing.TB) *rescue.Session {
 	return s
 }
 
-// do runs a command in a session of its own, as an operator would.
-func (h *host) do(t testing.TB, command string) string {
+// run runs a command in a separate session, as an operator would.
+func (h *localHost) run(t testing.TB, command string) string {
 	t.Helper()
 	c, err := ssh.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", h.port), &ssh.ClientConfig{
 		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(h.key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey(),
@@ -181,8 +181,8 @@ func (h *host) do(t testing.TB, command string) string {
 	return string(out)
 }
 
-// loopDisk makes a disk of a size, full of 0xff.
-func loopDisk(t testing.TB, dir string, size int64) (fleet.Disk, string) {
+// newLoopDisk creates a loop device that is filled with 0xff.
+func newLoopDisk(t testing.TB, dir string, size int64) (fleet.Disk, string) {
 	t.Helper()
 	f, err := os.CreateTemp(dir, "disk")
 	if err != nil {
@@ -198,11 +198,10 @@ func loopDisk(t testing.TB, dir string, size int64) (fleet.Disk, string) {
 			t.Fatal(err)
 		}
 	}
-	return attach(t, f.Name(), size), f.Name()
+	return attachLoopDevice(t, f.Name(), size), f.Name()
 }
 
-// attach makes a loop device of a file.
-func attach(t testing.TB, file string, size int64) fleet.Disk {
+func attachLoopDevice(t testing.TB, file string, size int64) fleet.Disk {
 	t.Helper()
 	out, err := exec.Command("losetup", "--find", "--show", file).CombinedOutput()
 	if err != nil {
@@ -213,12 +212,12 @@ func attach(t testing.TB, file string, size int64) fleet.Disk {
 	return fleet.Disk{Name: strings.TrimPrefix(device, "/dev/"), Serial: "LOOP", SizeBytes: size}
 }
 
-// finish waits for the end of a write, over a new connection each time one is broken.
-func (h *host) finish(t testing.TB, w rescue.Write) (rescue.WriteStatus, error) {
+// waitForWrite opens a new session and waits until the write has ended.
+func (h *localHost) waitForWrite(t testing.TB, w rescue.WriteRequest) (rescue.WriteStatus, error) {
 	t.Helper()
 	var st rescue.WriteStatus
 	s := h.open(t)
-	until(t, "the write to end", func(ctx context.Context) (bool, error) {
+	waitFor(t, "the write to end", func(ctx context.Context) (bool, error) {
 		var err error
 		st, err = s.WriteStatus(ctx)
 		return err == nil && !st.Running, err
@@ -229,10 +228,10 @@ func (h *host) finish(t testing.TB, w rescue.Write) (rescue.WriteStatus, error) 
 	return st, st.Err(w)
 }
 
-func (h *host) write(t testing.TB, w rescue.Write) (rescue.WriteStatus, error) {
+func (h *localHost) write(t testing.TB, w rescue.WriteRequest) (rescue.WriteStatus, error) {
 	t.Helper()
 	if err := h.open(t).StartWrite(t.Context(), w); err != nil {
 		return rescue.WriteStatus{}, err
 	}
-	return h.finish(t, w)
+	return h.waitForWrite(t, w)
 }

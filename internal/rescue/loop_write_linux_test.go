@@ -27,11 +27,10 @@ const (
 	diskSize  = 56 << 20
 )
 
-// amd64 boots on the machines that run these tests; see also loaders.
+// The boot loaders' names as FAT directory entries. See also loaderNames.
 const loaderX64, loaderARM64 = "BOOTX64 EFI", "BOOTAA64EFI"
 
-// holds fails unless a file or device begins with the image.
-func holds(t testing.TB, path string, img []byte) {
+func checkStartsWithImage(t testing.TB, path string, img []byte) {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -54,7 +53,7 @@ func holds(t testing.TB, path string, img []byte) {
 	}
 }
 
-func sumOf(t testing.TB, path string) string {
+func fileHexSum(t testing.TB, path string) string {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -75,50 +74,50 @@ func hexSum(b []byte) string {
 
 func TestEveryByteOfAnImageArrivesAndNoOtherDiskChanges(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, nil)
-	src, dir := newSource(t), t.TempDir()
+	h := newLocalHost(t, nil)
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, imageData, loaderX64)
-	_, neighbour := loopDisk(t, dir, 8<<20)
-	before := sumOf(t, neighbour)
+	_, neighbour := newLoopDisk(t, dir, 8<<20)
+	before := fileHexSum(t, neighbour)
 
 	for i, tc := range []struct {
 		form, suffix string
-		cut          int64 // bytes that the image is shorter by, so that it ends in the middle of a sector
-		most         int64 // bytes that may be written
+		cut          int64 // bytes cut from the image, so that it ends in the middle of a sector
+		most         int64 // maximum bytes written
 	}{
 		{"zst", ".raw.zst", 0, imageData + 1<<20},
 		{"zst", ".raw.zst", 600, imageData + 1<<20},
 		{"zst without a checksum", ".raw.zst", 0, imageSize * 2 / 3},
 		{"zst of unknown size", ".raw.zst", 0, imageSize * 2 / 3},
-		{"zst in two frames", ".raw.zst", 0, 2 * imageSize}, // the first is taken for all of it, and the proof fails
+		{"zst in two frames", ".raw.zst", 0, 2 * imageSize}, // the first frame is mistaken for the whole, so verification fails
 		{"xz", ".raw.xz", 0, imageSize * 2 / 3},
 		{"gz", ".raw.gz", 0, imageSize * 2 / 3},
 		{"raw", ".raw", 0, imageSize * 2 / 3},
 		{"raw", ".raw", 600, imageSize * 2 / 3},
 	} {
 		want := img[:int64(len(img))-tc.cut]
-		file := packed(t, dir, want, tc.form)
-		disk, _ := loopDisk(t, dir, diskSize)
-		w := rescue.Write{Token: fmt.Sprint("op", i), Disk: disk, URL: src.add("metal-amd64"+tc.suffix, file), SHA256: hexSum(file)}
+		file := compressImage(t, dir, want, tc.form)
+		disk, _ := newLoopDisk(t, dir, diskSize)
+		w := rescue.WriteRequest{Token: fmt.Sprint("op", i), Disk: disk, URL: src.add("metal-amd64"+tc.suffix, file), SHA256: hexSum(file)}
 		st, err := h.write(t, w)
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", tc.form, err, st.Log)
 		}
-		holds(t, "/dev/"+disk.Name, want)
+		checkStartsWithImage(t, "/dev/"+disk.Name, want)
 		if st.Written > tc.most || st.Written < imageData || st.Size != int64(len(want)) || st.Done != int64(len(file)) || st.Total != st.Done || st.SHA256 != w.SHA256 {
 			t.Errorf("%s: it ended as %+v", tc.form, st)
 		}
 	}
 
-	if sumOf(t, neighbour) != before {
+	if fileHexSum(t, neighbour) != before {
 		t.Error("another disk changed")
 	}
 }
 
-// A writer that trusts a disk to return zeroes because it was told so leaves old data in the image.
+// A writer that trusts a discarded disk to return zeros leaves old data in the image.
 func TestWhatADiskKeepsIsOverwritten(t *testing.T) {
 	t.Parallel()
-	src, dir := newSource(t), t.TempDir()
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, imageData, loaderX64)
 	for _, tc := range []struct {
 		why, fallocate, said string
@@ -128,45 +127,45 @@ func TestWhatADiskKeepsIsOverwritten(t *testing.T) {
 		{"the disk says that it forgot, and did not", "exit 0", "once more, with every zero", "xz"},
 		{"the disk says that it cannot forget", `[ "$1" != --punch-hole ] || exit 1`, "written", "zst"},
 	} {
-		h := newHost(t, map[string]string{"fallocate": tc.fallocate})
-		disk, _ := loopDisk(t, dir, diskSize)
-		st, err := h.write(t, rescue.Write{Token: "op1", Disk: disk, URL: src.add("a.raw."+tc.form, packed(t, dir, img, tc.form))})
+		h := newLocalHost(t, map[string]string{"fallocate": tc.fallocate})
+		disk, _ := newLoopDisk(t, dir, diskSize)
+		st, err := h.write(t, rescue.WriteRequest{Token: "op1", Disk: disk, URL: src.add("a.raw."+tc.form, compressImage(t, dir, img, tc.form))})
 		if err != nil {
 			t.Fatal(err)
 		}
-		holds(t, "/dev/"+disk.Name, img)
+		checkStartsWithImage(t, "/dev/"+disk.Name, img)
 		if st.Sparse || st.Written < int64(len(img)) || !strings.Contains(st.Log, tc.said) {
 			t.Errorf("%s: it ended as %+v", tc.why, st)
 		}
 	}
 }
 
-// The link is cut, and the manager killed, ten times each in the middle of a write.
+// The link is cut ten times and the manager is killed ten times during one write.
 func TestNeitherACutLinkNorADeadManagerSpoilsAWrite(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, nil)
-	src, dir := newSource(t), t.TempDir()
+	h := newLocalHost(t, nil)
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, imageData, loaderX64)
-	file := packed(t, dir, img, "zst")
+	file := compressImage(t, dir, img, "zst")
 	src.add("metal-amd64.raw.zst", file)
 	next, cuts := int64(len(file)/25), 0
-	k := newLink(t, src, 2<<20, func(passed int64) fate {
+	k := newFlakyLink(t, src, 2<<20, func(passed int64) linkAction {
 		if cuts < 10 && passed >= next {
 			cuts++
 			next = int64(len(file)) / 25 * int64(1+(cuts*7)%5) / 3
-			return breaks
+			return linkBreak
 		}
-		return flows
+		return linkForward
 	})
-	disk, _ := loopDisk(t, dir, diskSize)
-	w := rescue.Write{Token: "op1", Disk: disk, URL: k.URL + "/metal-amd64.raw.zst", SHA256: hexSum(file)}
+	disk, _ := newLoopDisk(t, dir, diskSize)
+	w := rescue.WriteRequest{Token: "op1", Disk: disk, URL: k.URL + "/metal-amd64.raw.zst", SHA256: hexSum(file)}
 	var last int64
-	for killed := 0; killed < 10; killed++ { // each manager starts the write, looks at it until it moved, and dies
+	for killed := 0; killed < 10; killed++ { // each manager starts the write, polls until it makes progress, and dies
 		s := h.open(t)
 		if err := s.StartWrite(t.Context(), w); err != nil {
 			t.Fatal(err)
 		}
-		until(t, "the write to move", func(ctx context.Context) (bool, error) {
+		waitFor(t, "the write to move", func(ctx context.Context) (bool, error) {
 			st, err := s.WriteStatus(ctx)
 			moved := st.Done > last || st.Phase == "verifying" || !st.Running
 			last = st.Done
@@ -175,39 +174,39 @@ func TestNeitherACutLinkNorADeadManagerSpoilsAWrite(t *testing.T) {
 		s.Close()
 	}
 
-	st, err := h.finish(t, w)
+	st, err := h.waitForWrite(t, w)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, st.Log)
 	}
-	holds(t, "/dev/"+disk.Name, img)
+	checkStartsWithImage(t, "/dev/"+disk.Name, img)
 
-	if k.broke() != 10 || st.Restarts != 0 || strings.Count(st.Log, "the link broke at byte") < 9 {
-		t.Errorf("the link was cut %d times; it ended as %+v", k.broke(), st)
+	if k.cutCount() != 10 || st.Restarts != 0 || strings.Count(st.Log, "the link broke at byte") < 9 {
+		t.Errorf("the link was cut %d times; it ended as %+v", k.cutCount(), st)
 	}
 }
 
 func TestALinkThatIsSilentIsGivenUp(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, nil)
-	src, dir := newSource(t), t.TempDir()
+	h := newLocalHost(t, nil)
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, 4<<20, loaderX64)
-	file := packed(t, dir, img, "gz")
+	file := compressImage(t, dir, img, "gz")
 	src.add("a.raw.gz", file)
 	silent := false
-	k := newLink(t, src, 0, func(passed int64) fate {
+	k := newFlakyLink(t, src, 0, func(passed int64) linkAction {
 		if !silent && passed > int64(len(file)/2) {
 			silent = true
-			return stalls
+			return linkStall
 		}
-		return flows
+		return linkForward
 	})
-	disk, _ := loopDisk(t, dir, diskSize)
-	st, err := h.write(t, rescue.Write{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.gz"})
+	disk, _ := newLoopDisk(t, dir, diskSize)
+	st, err := h.write(t, rescue.WriteRequest{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.gz"})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	holds(t, "/dev/"+disk.Name, img)
+	checkStartsWithImage(t, "/dev/"+disk.Name, img)
 	if !strings.Contains(st.Log, "too slow") || st.Restarts != 0 {
 		t.Errorf("it ended as %+v", st)
 	}
@@ -219,33 +218,33 @@ func TestAFileThatCannotBeGoneOnWithIsReadAnew(t *testing.T) {
 	img := diskImage(t, dir, imageSize, 4<<20, loaderX64)
 	other := bytes.Clone(img)
 	copy(other[38<<20:], "another image of the same length")
-	file, second := packed(t, dir, img, "zst"), packed(t, dir, other, "zst")
+	file, second := compressImage(t, dir, img, "zst"), compressImage(t, dir, other, "zst")
 	for _, tc := range []struct {
 		why  string
-		then func(*source)
+		then func(*imageServer)
 		want []byte
 	}{
-		{"the server gives no parts of files", func(s *source) { s.noRanges = true }, img},
-		{"the file is another one when the link is back", func(s *source) { s.files["a.raw.zst"], s.version = second, 7 }, other},
+		{"the server gives no parts of files", func(s *imageServer) { s.noRanges = true }, img},
+		{"the file is another one when the link is back", func(s *imageServer) { s.files["a.raw.zst"], s.version = second, 7 }, other},
 	} {
-		h, src := newHost(t, nil), newSource(t)
+		h, src := newLocalHost(t, nil), newImageServer(t)
 		src.add("a.raw.zst", file)
 		cut := false
-		k := newLink(t, src, 0, func(passed int64) fate {
+		k := newFlakyLink(t, src, 0, func(passed int64) linkAction {
 			if !cut && passed > int64(len(file)/2) {
 				cut = true
 				src.change(tc.then)
-				return breaks
+				return linkBreak
 			}
-			return flows
+			return linkForward
 		})
-		disk, _ := loopDisk(t, dir, diskSize)
-		w := rescue.Write{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.zst"}
+		disk, _ := newLoopDisk(t, dir, diskSize)
+		w := rescue.WriteRequest{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.zst"}
 		st, err := h.write(t, w)
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", tc.why, err, st.Log)
 		}
-		holds(t, "/dev/"+disk.Name, tc.want)
+		checkStartsWithImage(t, "/dev/"+disk.Name, tc.want)
 		if st.Restarts != 1 {
 			t.Errorf("%s: it ended as %+v", tc.why, st)
 		}
@@ -254,28 +253,28 @@ func TestAFileThatCannotBeGoneOnWithIsReadAnew(t *testing.T) {
 
 func TestAWriterThatIsKilledIsSaidToBeAndTheNextOneBeginsAnew(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, nil)
-	src, dir := newSource(t), t.TempDir()
+	h := newLocalHost(t, nil)
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, 6<<20, loaderX64)
-	src.add("a.raw.zst", packed(t, dir, img, "zst"))
-	k := newLink(t, src, 1<<20, nil) // slower than we are, on the busiest machine
-	disk, _ := loopDisk(t, dir, diskSize)
-	w := rescue.Write{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.zst"}
+	src.add("a.raw.zst", compressImage(t, dir, img, "zst"))
+	k := newFlakyLink(t, src, 1<<20, nil) // slower than the test, even on a busy machine
+	disk, _ := newLoopDisk(t, dir, diskSize)
+	w := rescue.WriteRequest{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.zst"}
 	s := h.open(t)
 	if err := s.StartWrite(t.Context(), w); err != nil {
 		t.Fatal(err)
 	}
 
-	other := rescue.Write{Token: "op2", Disk: disk, URL: src.URL + "/a.raw.zst"}
+	other := rescue.WriteRequest{Token: "op2", Disk: disk, URL: src.URL + "/a.raw.zst"}
 	if err := s.StartWrite(t.Context(), other); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("a second writer: %v", err)
 	}
-	until(t, "the write to be under way", func(ctx context.Context) (bool, error) {
+	waitFor(t, "the write to be under way", func(ctx context.Context) (bool, error) {
 		st, err := s.WriteStatus(ctx)
 		return st.Phase == "writing", err
 	})
-	kill(t, "bash\x00/run/talos-manager/write-image.sh\x00op1\x00/dev/"+disk.Name+"\x00")
-	st, err := h.finish(t, w)
+	killByCommandPrefix(t, "bash\x00/run/talos-manager/write-image.sh\x00op1\x00/dev/"+disk.Name+"\x00")
+	st, err := h.waitForWrite(t, w)
 	if fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), "was killed while writing") {
 		t.Fatalf("it ended as %+v, %v", st, err)
 	}
@@ -283,11 +282,10 @@ func TestAWriterThatIsKilledIsSaidToBeAndTheNextOneBeginsAnew(t *testing.T) {
 	if _, err := h.write(t, other); err != nil {
 		t.Fatal(err)
 	}
-	holds(t, "/dev/"+disk.Name, img)
+	checkStartsWithImage(t, "/dev/"+disk.Name, img)
 }
 
-// kill ends the processes of a command line that begins so.
-func kill(t *testing.T, command string) {
+func killByCommandPrefix(t *testing.T, command string) {
 	t.Helper()
 	found, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {
@@ -306,14 +304,14 @@ func kill(t *testing.T, command string) {
 	}
 }
 
-// META is read by the library that Talos reads it with, and what that library wrote is read by us.
-func TestMetaIsTalos(t *testing.T) {
+// Talos' own library must read our META, and we must read what it writes.
+func TestMetaIsCompatibleWithTalos(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, nil)
-	src, dir := newSource(t), t.TempDir()
+	h := newLocalHost(t, nil)
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, 4<<20, loaderX64)
-	disk, _ := loopDisk(t, dir, diskSize)
-	if _, err := h.write(t, rescue.Write{Token: "op1", Disk: disk, URL: src.add("a.raw", img)}); err != nil {
+	disk, _ := newLoopDisk(t, dir, diskSize)
+	if _, err := h.write(t, rescue.WriteRequest{Token: "op1", Disk: disk, URL: src.add("a.raw", img)}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -353,27 +351,27 @@ func TestMetaIsTalos(t *testing.T) {
 
 	rest := bytes.Clone(img)
 	copy(rest[at:], raw)
-	holds(t, "/dev/"+disk.Name, rest)
+	checkStartsWithImage(t, "/dev/"+disk.Name, rest)
 }
 
 func TestProgressIsSeenWhileItGoesOn(t *testing.T) {
 	t.Parallel()
-	h := newHost(t, nil)
-	src, dir := newSource(t), t.TempDir()
+	h := newLocalHost(t, nil)
+	src, dir := newImageServer(t), t.TempDir()
 	img := diskImage(t, dir, imageSize, 10<<20, loaderX64)
-	file := packed(t, dir, img, "zst")
+	file := compressImage(t, dir, img, "zst")
 	src.add("a.raw.zst", file)
-	k := newLink(t, src, 2<<20, nil)
-	disk, _ := loopDisk(t, dir, diskSize)
+	k := newFlakyLink(t, src, 2<<20, nil)
+	disk, _ := newLoopDisk(t, dir, diskSize)
 	s := h.open(t)
-	if err := s.StartWrite(t.Context(), rescue.Write{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.zst"}); err != nil {
+	if err := s.StartWrite(t.Context(), rescue.WriteRequest{Token: "op1", Disk: disk, URL: k.URL + "/a.raw.zst"}); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "a rate and a time to be told", func(ctx context.Context) (bool, error) {
+	waitFor(t, "a rate and a time to be told", func(ctx context.Context) (bool, error) {
 		st, err := s.WriteStatus(ctx)
 		if !st.Running && st.Exit >= 0 {
 			return false, fmt.Errorf("it ended as %+v", st)
 		}
-		return st.Phase == "writing" && st.Done > 0 && st.Total == int64(len(file)) && st.Rate() > 0 && st.Left() > 0 && st.Left() < time.Minute, err
+		return st.Phase == "writing" && st.Done > 0 && st.Total == int64(len(file)) && st.Rate() > 0 && st.Remaining() > 0 && st.Remaining() < time.Minute, err
 	})
 }

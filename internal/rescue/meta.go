@@ -24,11 +24,11 @@ const (
 	MetaUUIDOverride    uint8 = meta.UUIDOverride               // 0xf
 )
 
-// Meta is what a META partition holds.
+// Meta is the content of a META partition, by key.
 type Meta map[uint8]string
 
-// metaNames says what the values are for. What is no secret is shown.
-var metaNames = map[uint8]struct {
+// metaKeys names the META keys. shown marks the values that are not secret.
+var metaKeys = map[uint8]struct {
 	name  string
 	shown bool
 }{
@@ -46,15 +46,14 @@ var metaNames = map[uint8]struct {
 	meta.DiskImageBootloader:         {"boot loaders of the image", true},
 }
 
-// String decodes META for people: which values it has. It never shows the one-time code, or anything that may be
-// a secret.
+// String lists the values for display. It never shows the one-time code, or anything else that may be secret.
 func (m Meta) String() string {
 	if len(m) == 0 {
 		return "nothing"
 	}
 	var out []string
 	for _, key := range sortedKeys(m) {
-		known, ok := metaNames[key]
+		known, ok := metaKeys[key]
 		text := fmt.Sprintf("%#x", key)
 		switch {
 		case key == MetaNetworkConfig:
@@ -71,11 +70,10 @@ func (m Meta) String() string {
 	return strings.Join(out, ", ")
 }
 
-// WriteMeta puts values into the META partition of a disk that holds a Talos image, and gives all that it holds then,
-// as read back from the disk. Values of other keys are the image's (a schematic's customization.meta, its boot loaders)
-// and stay: an image brings a META of its own, so nothing of an earlier system is left there.
+// WriteMeta writes values to the META partition of a disk with a Talos image, and returns its whole content as read back. Other
+// keys are kept. They come from the image (customization.meta, boot loaders), which has replaced the META of any earlier system.
 func (s *Session) WriteMeta(ctx context.Context, d fleet.Disk, values Meta) (Meta, error) {
-	p, err := s.partition(ctx, d, "META")
+	p, err := s.findPartition(ctx, d, "META")
 	if err != nil {
 		return nil, err
 	}
@@ -94,22 +92,22 @@ func (s *Session) WriteMeta(ctx context.Context, d fleet.Disk, values Meta) (Met
 	if err != nil {
 		return nil, fmt.Errorf("META: %w", err)
 	}
-	if err := s.put(ctx, "meta", raw); err != nil {
+	if err := s.writeFile(ctx, "meta", raw); err != nil {
 		return nil, err
 	}
 
-	if _, err := s.script(ctx, "meta.sh", "write", "/dev/"+d.Name, strconv.Itoa(p.sector), strconv.FormatInt(p.Start, 10)); err != nil {
+	if _, err := s.runScript(ctx, "meta.sh", "write", "/dev/"+d.Name, strconv.Itoa(p.sectorBytes), strconv.FormatInt(p.Start, 10)); err != nil {
 		return nil, fmt.Errorf("write META: %w", err)
 	}
-	return s.checkMeta(ctx, d, p, values)
+	return s.verifyMeta(ctx, d, p, values)
 }
 
-func (s *Session) checkMeta(ctx context.Context, d fleet.Disk, p partition, values Meta) (Meta, error) {
+func (s *Session) verifyMeta(ctx context.Context, d fleet.Disk, p partition, values Meta) (Meta, error) {
 	all, err := s.readMeta(ctx, d, p)
 	if err != nil {
 		return nil, err
 	}
-	got := metaOf(all)
+	got := metaFromADV(all)
 	for key, want := range values {
 		if got[key] != want {
 			return got, fleet.Errorf(fleet.Unavailable, "META of disk %s: value %#x reads back wrong", d.ID(), key).
@@ -122,7 +120,7 @@ func (s *Session) checkMeta(ctx context.Context, d fleet.Disk, p partition, valu
 
 func sortedKeys(m Meta) []uint8 { return slices.Sorted(maps.Keys(m)) }
 
-func metaOf(all *adv.ADV) Meta {
+func metaFromADV(all *adv.ADV) Meta {
 	out := Meta{}
 	for key, value := range all.Tags {
 		out[uint8(key)] = string(value)
@@ -130,9 +128,9 @@ func metaOf(all *adv.ADV) Meta {
 	return out
 }
 
-// readMeta decodes META, its second copy where the first is damaged; an empty one gives an empty set.
+// readMeta decodes META, using its second copy if the first is damaged. A blank partition yields an empty set.
 func (s *Session) readMeta(ctx context.Context, d fleet.Disk, p partition) (*adv.ADV, error) {
-	out, err := s.script(ctx, "meta.sh", "read", "/dev/"+d.Name, strconv.Itoa(p.sector), strconv.FormatInt(p.Start, 10))
+	out, err := s.runScript(ctx, "meta.sh", "read", "/dev/"+d.Name, strconv.Itoa(p.sectorBytes), strconv.FormatInt(p.Start, 10))
 	if err != nil {
 		return nil, fmt.Errorf("read META: %w", err)
 	}
@@ -146,19 +144,18 @@ func (s *Session) readMeta(ctx context.Context, d fleet.Disk, p partition) (*adv
 	return adv.NewADV(nil) // an image without META values: nothing to keep
 }
 
-// partition of a disk, in sectors of the disk.
+// partition is an entry of a partition table. Start and Size are in the disk's sectors.
 type partition struct {
 	Node  string `json:"node"`
 	Start int64  `json:"start"`
 	Size  int64  `json:"size"`
 	Name  string `json:"name"`
 
-	sector int // bytes
+	sectorBytes int
 }
 
-// partitions reads the partition table of a disk.
-func (s *Session) partitions(ctx context.Context, d fleet.Disk) ([]partition, error) {
-	out, err := s.run(ctx, "sfdisk -J "+quote("/dev/"+d.Name), nil)
+func (s *Session) readPartitionTable(ctx context.Context, d fleet.Disk) ([]partition, error) {
+	out, err := s.run(ctx, "sfdisk -J "+shellQuote("/dev/"+d.Name), nil)
 	if err != nil {
 		return nil, fmt.Errorf("partition table of %s: %w", d.ID(), err)
 	}
@@ -172,13 +169,13 @@ func (s *Session) partitions(ctx context.Context, d fleet.Disk) ([]partition, er
 		return nil, fleet.Errorf(fleet.Unavailable, "partition table of %s: %w", d.ID(), err)
 	}
 	for i := range table.Table.Partitions {
-		table.Table.Partitions[i].sector = max(table.Table.Sector, 512) // util-linux before 2.35 does not say
+		table.Table.Partitions[i].sectorBytes = max(table.Table.Sector, 512) // util-linux before 2.35 does not report it
 	}
 	return table.Table.Partitions, nil
 }
 
-func (s *Session) partition(ctx context.Context, d fleet.Disk, label string) (partition, error) {
-	all, err := s.partitions(ctx, d)
+func (s *Session) findPartition(ctx context.Context, d fleet.Disk, label string) (partition, error) {
+	all, err := s.readPartitionTable(ctx, d)
 	if err != nil {
 		return partition{}, err
 	}

@@ -13,39 +13,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Network is a static network for META (0xa, Talos' MetalNetworkPlatformConfig): what a machine that no DHCP serves
-// needs to fetch its config. It stays beside the config's own network, which wins where both say something.
+// Network is a static network configuration for META (0xa, Talos' MetalNetworkPlatformConfig), which a machine without DHCP
+// needs to fetch its config. It stays in effect beside the config's network settings, which take precedence.
 type Network struct {
-	MAC       string         // of the interface; Talos 1.9 and newer know each by it, as enx…
-	Addresses []netip.Prefix // at Hetzner IPv4 as /32: neighbours in its network are reached through the gateway only
-	Gateways  []netip.Addr   // one of each family that has an address
+	MAC       string         // Talos 1.9 and later name the interface after it: enx…
+	Addresses []netip.Prefix // at Hetzner, IPv4 is /32: neighbours are reached only through the gateway
+	Gateways  []netip.Addr   // one for each address family in use
 	DNS       []netip.Addr
 	NTP       []string
 	Hostname  string
-	VLAN      *VLAN // for machines that are reached by a vSwitch only
+	VLAN      *VLAN // for machines that are reachable only through a vSwitch
 }
 
 // VLAN is a vSwitch on the interface.
 type VLAN struct {
 	ID      int // 4000 to 4091
 	Address netip.Prefix
-	Gateway netip.Addr // may be invalid: none
+	Gateway netip.Addr // the zero value means none
 }
 
-// vlanMTU is what Hetzner's vSwitches carry.
+// vlanMTU is the MTU of Hetzner's vSwitches.
 const vlanMTU = 1400
 
-// Hetzner's resolvers and time servers; the first IPv6 of the resolvers is for machines without IPv4.
+// Hetzner's resolvers and time servers. Machines without IPv4 need the IPv6 resolvers.
 var (
 	hetznerDNS = []string{"185.12.64.1", "185.12.64.2", "2a01:4ff:ff00::add:1", "2a01:4ff:ff00::add:2"}
 	hetznerNTP = []string{"ntp1.hetzner.de", "ntp2.hetzner.com", "ntp3.hetzner.net"}
 )
 
-// linkLocalGateway is the gateway of IPv6 at Hetzner.
+// linkLocalGateway is the IPv6 gateway at Hetzner.
 var linkLocalGateway = netip.MustParseAddr("fe80::1")
 
-// StaticNetwork makes the network that the rescue system has permanent. atHetzner says whether Hetzner's resolvers and
-// time servers can be used; others keep Talos' own. fleet.Refused if there is nothing to go by.
+// StaticNetwork derives a static configuration from the rescue system's current network. With atHetzner it uses Hetzner's
+// resolvers and time servers instead of Talos' defaults. The error is fleet.Refused if there is no usable address or gateway.
 func StaticNetwork(server string, facts fleet.Facts, atHetzner bool) (Network, error) {
 	nic, ok := mainNIC(facts)
 	if !ok {
@@ -95,7 +95,7 @@ func StaticNetwork(server string, facts fleet.Facts, atHetzner bool) (Network, e
 	return n, n.Check(server)
 }
 
-// mainNIC is the interface whose addresses Talos is to have: one with an address, best one that is up.
+// mainNIC picks the interface for Talos' static addresses: one with an address, preferably up.
 func mainNIC(facts fleet.Facts) (found fleet.NIC, ok bool) {
 	for _, nic := range facts.NICs {
 		if len(nic.Addresses) > 0 && nic.MAC != "" && (!ok || nic.Up && !found.Up) {
@@ -105,7 +105,7 @@ func mainNIC(facts fleet.Facts) (found fleet.NIC, ok bool) {
 	return found, ok
 }
 
-// Check refuses a network that no machine could come up with.
+// Check rejects a network without a valid MAC or any address.
 func (n Network) Check(server string) error {
 	mac, err := net.ParseMAC(n.MAC)
 	if err != nil || len(mac) != 6 {
@@ -117,8 +117,8 @@ func (n Network) Check(server string) error {
 	return nil
 }
 
-// The form of Talos' PlatformConfigSpec as its documentation has it, with what every version from 1.9 knows. Source:
-// talos pkg/machinery/resources/network; docs "Metal Network Configuration".
+// networkYAML is Talos' PlatformConfigSpec as documented, limited to the fields that every version from 1.9 knows. Source: talos
+// pkg/machinery/resources/network; docs "Metal Network Configuration".
 type networkYAML struct {
 	Addresses   []addressYAML  `yaml:"addresses,omitempty"`
 	Links       []linkYAML     `yaml:"links"`
@@ -182,23 +182,23 @@ type timeYAML struct {
 	Layer   string   `yaml:"layer"`
 }
 
-// platformLayer is the layer of network settings that a config overrides.
+// platformLayer is the layer of network settings that a machine config overrides.
 const platformLayer = "platform"
 
-// YAML is the value for META.
+// YAML encodes the network as a META value.
 func (n Network) YAML() (string, error) {
 	link := "enx" + strings.ToLower(strings.ReplaceAll(n.MAC, ":", ""))
-	// A link that is mentioned runs no DHCP.
+	// Listing a link turns off DHCP on it.
 	out := networkYAML{Links: []linkYAML{{Name: link, Up: true, Layer: platformLayer}}}
 	for _, a := range n.Addresses {
-		out.address(a, link)
+		out.addAddress(a, link)
 	}
 
 	for _, gw := range n.Gateways {
-		if !n.reaches(gw) {
-			out.route(netip.Addr{}, netip.PrefixFrom(gw, gw.BitLen()).String(), link, "link")
+		if !n.isOnLink(gw) {
+			out.addRoute(netip.Addr{}, netip.PrefixFrom(gw, gw.BitLen()).String(), link, "link")
 		}
-		out.route(gw, "", link, "global")
+		out.addRoute(gw, "", link, "global")
 	}
 
 	if v := n.VLAN; v != nil {
@@ -207,9 +207,9 @@ func (n Network) YAML() (string, error) {
 			Name: name, Logical: true, Up: true, MTU: vlanMTU, Kind: "vlan", Type: "ether", Parent: link,
 			VLAN: &linkVLANYAML{ID: v.ID, Protocol: "802.1q"}, Layer: platformLayer,
 		})
-		out.address(v.Address, name)
+		out.addAddress(v.Address, name)
 		if v.Gateway.IsValid() {
-			out.route(v.Gateway, "", name, "global") // its network contains it
+			out.addRoute(v.Gateway, "", name, "global") // the VLAN's network contains the gateway
 		}
 	}
 
@@ -233,19 +233,19 @@ func (n Network) YAML() (string, error) {
 	return b.String(), enc.Close()
 }
 
-func (y *networkYAML) address(a netip.Prefix, link string) {
-	y.Addresses = append(y.Addresses, addressYAML{a, link, family(a.Addr()), "global", "permanent", platformLayer})
+func (y *networkYAML) addAddress(a netip.Prefix, link string) {
+	y.Addresses = append(y.Addresses, addressYAML{a, link, addressFamily(a.Addr()), "global", "permanent", platformLayer})
 }
 
-// reaches says whether a gateway is in a network of the machine's. A /32 contains none; link-local is on every link.
-func (n Network) reaches(gw netip.Addr) bool {
+// isOnLink reports whether gw is link-local or in one of the machine's networks. A /32 contains no gateway.
+func (n Network) isOnLink(gw netip.Addr) bool {
 	return gw.IsLinkLocalUnicast() || slices.ContainsFunc(n.Addresses, func(p netip.Prefix) bool { return p.Contains(gw) })
 }
 
-// defaultPriority is Talos' metric for default routes of IPv4; IPv6 has twice that.
+// defaultPriority is Talos' metric for IPv4 default routes. IPv6 uses twice that.
 const defaultPriority = 1024
 
-func (y *networkYAML) route(gw netip.Addr, dst, link, scope string) {
+func (y *networkYAML) addRoute(gw netip.Addr, dst, link, scope string) {
 	r := routeYAML{
 		Family: "inet4", Destination: dst, Link: link, Table: "main", Priority: defaultPriority, Scope: scope, Type: "unicast", Protocol: "static", Layer: platformLayer,
 	}
@@ -258,14 +258,14 @@ func (y *networkYAML) route(gw netip.Addr, dst, link, scope string) {
 	y.Routes = append(y.Routes, r)
 }
 
-func family(a netip.Addr) string {
+func addressFamily(a netip.Addr) string {
 	if a.Is4() {
 		return "inet4"
 	}
 	return "inet6"
 }
 
-// describeNetwork names the addresses of a static network.
+// describeNetwork lists the addresses in a META network value, for display.
 func describeNetwork(text string) string {
 	var n networkYAML
 	if err := yaml.Unmarshal([]byte(text), &n); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/rescue"
 )
 
-var dedicated = fleet.Facts{
+var dedicatedServerFacts = fleet.Facts{
 	NICs: []fleet.NIC{
 		{Name: "eth1", MAC: "90:1b:0e:00:00:02"},
 		{Name: "eth0", MAC: "90:1b:0e:00:00:01", Up: true, Addresses: []string{"203.0.113.10/26", "2001:db8:10:20::2/64"}},
@@ -21,8 +21,7 @@ var dedicated = fleet.Facts{
 	Gateway: "203.0.113.1", Gateway6: "fe80::1",
 }
 
-// platformConfig reads a static network as Talos does.
-func platformConfig(t *testing.T, n rescue.Network) network.PlatformConfigSpec {
+func decodeAsTalos(t *testing.T, n rescue.Network) network.PlatformConfigSpec {
 	t.Helper()
 	text, err := n.YAML()
 	if err != nil {
@@ -38,12 +37,12 @@ func platformConfig(t *testing.T, n rescue.Network) network.PlatformConfigSpec {
 }
 
 func TestAStaticNetworkIsWhatTheRescueSystemHasAsTalosReadsIt(t *testing.T) {
-	n, err := rescue.StaticNetwork("node-1", dedicated, true)
+	n, err := rescue.StaticNetwork("node-1", dedicatedServerFacts, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	n.Hostname = "node-1"
-	spec := platformConfig(t, n)
+	spec := decodeAsTalos(t, n)
 	const link = "enx901b0e000001"
 	if len(spec.Links) != 1 || spec.Links[0].Name != link || !spec.Links[0].Up || spec.Links[0].ConfigLayer != network.ConfigPlatform {
 		t.Errorf("links %+v", spec.Links)
@@ -86,11 +85,11 @@ func TestAStaticNetworkIsWhatTheRescueSystemHasAsTalosReadsIt(t *testing.T) {
 }
 
 func TestAStaticNetworkElsewhereKeepsItsPrefix(t *testing.T) {
-	n, err := rescue.StaticNetwork("node-1", dedicated, false)
+	n, err := rescue.StaticNetwork("node-1", dedicatedServerFacts, false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec := platformConfig(t, n)
+	spec := decodeAsTalos(t, n)
 	if spec.Addresses[0].Address.String() != "203.0.113.10/26" || len(spec.Routes) != 2 || len(spec.Resolvers)+len(spec.TimeServers) != 0 {
 		t.Errorf("%+v", spec)
 	}
@@ -101,7 +100,7 @@ func TestAMachineReachedByItsVSwitchGetsTheVLAN(t *testing.T) {
 		MAC:  "90:1B:0E:00:00:01",
 		VLAN: &rescue.VLAN{ID: 4000, Address: netip.MustParsePrefix("10.0.1.7/24"), Gateway: netip.MustParseAddr("10.0.1.1")},
 	}
-	spec := platformConfig(t, n)
+	spec := decodeAsTalos(t, n)
 	if len(spec.Links) != 2 {
 		t.Fatalf("links %+v", spec.Links)
 	}
@@ -122,7 +121,7 @@ func TestNoStaticNetworkIsMadeUp(t *testing.T) {
 		},
 		"no MAC": func(f *fleet.Facts) { f.NICs = []fleet.NIC{{Addresses: []string{"203.0.113.10/26"}}} },
 	} {
-		f := dedicated
+		f := dedicatedServerFacts
 		change(&f)
 		if n, err := rescue.StaticNetwork("node-1", f, true); fleet.KindOf(err) != fleet.Refused {
 			t.Errorf("%s: %+v, %v", why, n, err)

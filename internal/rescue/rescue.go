@@ -1,7 +1,7 @@
-// Package rescue works inside a server's rescue system over SSH: what the machine is, which disk, the image on
-// it, the META values that the first boot reads. Everything it runs there is a script in scripts/, embedded, for
-// an operator to read. It refuses to act on a machine that is not certainly a rescue system, never names a disk
-// by /dev alone, and leaves waiting to its caller.
+// Package rescue works inside a server's rescue system over SSH: it reads the machine's facts, writes the image to a disk, and
+// writes the META values for the first boot. Everything that it runs there is an embedded script in scripts/, which operators
+// can read. It refuses to act on a machine that is not certainly a rescue system, never identifies a disk by its /dev name
+// alone, and leaves waiting to its caller.
 package rescue
 
 import (
@@ -13,36 +13,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Scripts are what runs in the rescue system.
+// Scripts holds the scripts that run in the rescue system.
 //
 //go:embed scripts/*.sh
 var Scripts embed.FS
 
-// dir is where our files are in a rescue system; memory, gone with the next boot.
-const dir = "/run/talos-manager"
+// workDir holds our files in a rescue system. It is in memory and gone after the next boot.
+const workDir = "/run/talos-manager"
 
-// Facts asks the machine what it is, in one round trip. It is fleet.Refused if what answers is no rescue system.
+// Facts reads the machine's facts in one round trip. The error is fleet.Refused if the peer is not a rescue system.
 func (s *Session) Facts(ctx context.Context) (fleet.Facts, error) {
 	before := time.Now()
-	out, err := s.script(ctx, "facts.sh", Tools...)
+	out, err := s.runScript(ctx, "facts.sh", Tools...)
 	after := time.Now()
 	if err != nil {
 		return fleet.Facts{}, err
 	}
-	sections := split(out)
-	is := s.isRescue
-	if s.anyMake {
-		is = s.inMemory
+	sections := splitSections(out)
+	check := s.checkHetznerRescue
+	if s.generic {
+		check = s.checkRunsInMemory
 	}
-	if err := is(sections); err != nil {
+	if err := check(sections); err != nil {
 		return fleet.Facts{}, err
 	}
 	facts, err := parseFacts(sections, before, after)
 	if err != nil {
 		return fleet.Facts{}, fleet.Errorf(fleet.Unavailable, "facts of %s: %w", s.server, err)
 	}
-	if s.anyMake {
-		facts.Disks = withoutMedia(facts.Disks, parseMounts(sections["mounts"]))
+	if s.generic {
+		facts.Disks = withoutBootMedia(facts.Disks, parseMounts(sections["mounts"]))
 	}
 	return facts, nil
 }
@@ -53,9 +53,9 @@ func (s *Session) Serial(ctx context.Context) (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-// isRescue looks at three things that an installed system does not have together: the hostname, and the
-// overlay root over NFS or the greeting.
-func (s *Session) isRescue(sections map[string]string) error {
+// checkHetznerRescue requires signs that an installed system does not have together: the hostname, and either the overlay root
+// over NFS or the greeting.
+func (s *Session) checkHetznerRescue(sections map[string]string) error {
 	overlay := strings.Contains(sections["root"], "type overlay") && strings.Contains(sections["root"], "/ramfs")
 	greets := strings.Contains(sections["motd"], "Hetzner Rescue")
 	if sections["hostname"] == "rescue" && (overlay || greets) {
@@ -66,8 +66,8 @@ func (s *Session) isRescue(sections map[string]string) error {
 		WithHint("the boot order may prefer the disk over the network, or the activation lapsed; order the operation again")
 }
 
-// split cuts the output of facts.sh into its sections.
-func split(out string) map[string]string {
+// splitSections splits the output of facts.sh into its named sections.
+func splitSections(out string) map[string]string {
 	sections := map[string]string{}
 	for _, part := range strings.Split("\n"+out, "\n==> ")[1:] {
 		name, text, _ := strings.Cut(part, "\n")

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// What an AX41-NVMe's rescue system prints, composed of published samples.
-const facts = `
+// sampleFactsOutput is what the rescue system of an AX41-NVMe prints, composed from published samples.
+const sampleFactsOutput = `
 ==> hostname
 rescue
 
@@ -65,7 +65,7 @@ MemTotal:       65764904 kB
 `
 
 func TestFactsAreReadFromARescueSystem(t *testing.T) {
-	got, err := parseFacts(split(facts), time.Time{}, time.Time{})
+	got, err := parseFacts(splitSections(sampleFactsOutput), time.Time{}, time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,12 +97,12 @@ func TestOnlyARescueSystemIsTouched(t *testing.T) {
 		sections map[string]string
 		refused  bool
 	}{
-		{"the real thing", split(facts), false},
+		{"the real thing", splitSections(sampleFactsOutput), false},
 		{"an installed system", map[string]string{"hostname": "db-1", "root": "/dev/sda1 on / type ext4"}, true},
 		{"another provider's rescue system", map[string]string{"hostname": "rescue", "root": "tmpfs on / type tmpfs", "motd": "OVH"}, true},
 		{"a host that is only named rescue", map[string]string{"hostname": "rescue", "root": "/dev/sda1 on / type ext4"}, true},
 	} {
-		err := s.isRescue(tc.sections)
+		err := s.checkHetznerRescue(tc.sections)
 		if (err != nil) != tc.refused || (err != nil && fleet.KindOf(err) != fleet.Refused) {
 			t.Errorf("%s: got %v, refused should be %v", tc.why, err, tc.refused)
 		}
@@ -110,7 +110,7 @@ func TestOnlyARescueSystemIsTouched(t *testing.T) {
 }
 
 func TestWriteStatus(t *testing.T) {
-	w := Write{Disk: nvmeDisk}
+	w := WriteRequest{Disk: nvmeDisk}
 	for _, tc := range []struct {
 		why, out string
 		ok       bool
@@ -141,7 +141,7 @@ func TestFormatIsToldByTheName(t *testing.T) {
 		{"https://e.org/a.raw", "raw"},
 		{"https://e.org/a.iso", ""},
 	} {
-		got, err := formatOf(tc.url)
+		got, err := imageFormat(tc.url)
 		if got != tc.want || (err == nil) != (tc.want != "") {
 			t.Errorf("%s: got %q, %v", tc.url, got, err)
 		}

@@ -17,48 +17,48 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Options of a session.
+// Options configures a Session.
 type Options struct {
 	Server  string // its name, for errors
 	Address string
 	Port    int // 0 is 22
 	Key     ssh.Signer
-	// Pins are the SHA-256 fingerprints ("SHA256:…") of the host keys that may answer. Empty: whatever answers is
-	// taken, and Session.HostKey is to be pinned for what follows.
+	// Pins are the SHA-256 fingerprints ("SHA256:…") of the accepted host keys. If empty, any key is accepted, and the caller
+	// should pin Session.HostKey for later sessions.
 	Pins []string
-	// AnyMake: the rescue system need not be Hetzner's. Whatever runs in memory is one.
-	AnyMake bool
+	// Generic accepts any system that runs in memory, not just Hetzner's rescue system.
+	Generic bool
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error) // nil: the system's network
 
-	keyKinds []string // of host keys to ask for; nil: any
+	hostKeyAlgorithms []string // nil: any
 }
 
-// ErrHostKey says that another machine, or another boot of it, answers than the one expected.
+// ErrHostKey means that another machine, or another boot of the same machine, has answered.
 var ErrHostKey = errors.New("its SSH host key is not the expected one")
 
-// Session is an SSH connection to a rescue system. Close it.
+// Session is an SSH connection to a rescue system. The caller must close it.
 type Session struct {
 	HostKey string // fingerprint of the key that was presented
 	hostKey ssh.PublicKey
 	server  string
 	ssh     *ssh.Client
-	anyMake bool
+	generic bool
 }
 
-// Open connects and logs in as root. fleet.Unavailable while nothing answers; fleet.Refused, wrapping ErrHostKey,
-// if the host key is not one of the pins; fleet.Unauthorized if the machine does not know our key.
+// Open connects and logs in as root. The error is fleet.Unavailable while nothing answers, fleet.Refused (wrapping ErrHostKey)
+// if the host key is not pinned, and fleet.Unauthorized if the machine does not accept our key.
 func Open(ctx context.Context, o Options) (*Session, error) {
-	if o.AnyMake {
-		return openAnyMake(ctx, o)
+	if o.Generic {
+		return openGeneric(ctx, o)
 	}
-	return open(ctx, o)
+	return openSession(ctx, o)
 }
 
-func open(ctx context.Context, o Options) (*Session, error) {
-	s := &Session{server: o.Server, anyMake: o.AnyMake}
+func openSession(ctx context.Context, o Options) (*Session, error) {
+	s := &Session{server: o.Server, generic: o.Generic}
 	var presented string
 	config := &ssh.ClientConfig{
-		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(o.Key)}, HostKeyAlgorithms: o.keyKinds,
+		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(o.Key)}, HostKeyAlgorithms: o.hostKeyAlgorithms,
 		HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
 			presented, s.hostKey = ssh.FingerprintSHA256(key), key
 			if len(o.Pins) > 0 && !slices.Contains(o.Pins, presented) {
@@ -69,27 +69,27 @@ func open(ctx context.Context, o Options) (*Session, error) {
 	}
 	conn, err := o.connect(ctx)
 	if err != nil {
-		return nil, o.refused(err, "")
+		return nil, o.wrapConnectError(err, "")
 	}
 
-	// A handshake does not look at ctx by itself, and who accepts and says nothing is not waited for until it ends.
-	shaking, cancel := context.WithTimeout(ctx, 10*time.Second)
+	// The SSH handshake ignores ctx, so close the connection on a timeout: a peer may accept it and then stay silent.
+	handshakeCtx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	stop := context.AfterFunc(shaking, func() { conn.Close() })
+	stop := context.AfterFunc(handshakeCtx, func() { conn.Close() })
 	defer stop()
 	c, channels, requests, err := ssh.NewClientConn(conn, o.Address, config)
 	if err != nil {
 		conn.Close()
-		return nil, o.refused(err, presented)
+		return nil, o.wrapConnectError(err, presented)
 	}
 	s.HostKey, s.ssh = presented, ssh.NewClient(c, channels, requests)
 
 	return s, nil
 }
 
-// Answers says whether something listens where the rescue system will, without shaking hands: sshd penalises clients that
-// do that in vain, and asking the provider whether a boot is over costs a call of its budget.
-func Answers(ctx context.Context, o Options) bool {
+// IsListening reports whether the SSH port accepts connections. It skips the handshake, because sshd penalises clients whose
+// handshakes fail. Asking the provider whether the boot is over would cost a call of its budget.
+func IsListening(ctx context.Context, o Options) bool {
 	conn, err := o.connect(ctx)
 	if err != nil {
 		return false
@@ -111,7 +111,7 @@ func (o Options) connect(ctx context.Context) (net.Conn, error) {
 	return dial(ctx, "tcp", net.JoinHostPort(o.Address, strconv.Itoa(port)))
 }
 
-func (o Options) refused(err error, presented string) error {
+func (o Options) wrapConnectError(err error, presented string) error {
 	switch {
 	case errors.Is(err, ErrHostKey):
 		return fleet.Errorf(fleet.Refused, "SSH to %s (%s): %w: it presented %s, expected one of %s", o.Server, o.Address, err, presented, strings.Join(o.Pins, ", ")).
@@ -125,10 +125,9 @@ func (o Options) refused(err error, presented string) error {
 	return fleet.Errorf(fleet.Unavailable, "SSH to %s (%s): %w", o.Server, o.Address, err).WithCause(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: o.Address})
 }
 
-// Close ends the connection.
 func (s *Session) Close() error { return s.ssh.Close() }
 
-// run executes a shell command with input and gives its output. A command that fails gives *ExitError.
+// run executes a shell command and returns its output. A failing command yields an *ExitError.
 func (s *Session) run(ctx context.Context, command string, stdin io.Reader) (string, error) {
 	session, err := s.ssh.NewSession()
 	if err != nil {
@@ -138,14 +137,14 @@ func (s *Session) run(ctx context.Context, command string, stdin io.Reader) (str
 
 	stop := context.AfterFunc(ctx, func() { session.Close() })
 	defer stop()
-	// What a broken machine sends without end is not kept: the session ends instead.
-	out, errs := &capped{limit: maxOutput, full: func() { session.Close() }}, &capped{limit: maxErrors}
+	// A broken machine may send endless output, so end the session at the limit.
+	out, errs := &limitedBuffer{limit: maxStdoutBytes, onOverflow: func() { session.Close() }}, &limitedBuffer{limit: maxStderrBytes}
 	session.Stdin, session.Stdout, session.Stderr = stdin, out, errs
 	err = session.Run(command)
 	exit := &ssh.ExitError{}
 	switch {
-	case out.over:
-		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: it sent more than %d MB where a few lines were expected", s.server, maxOutput>>20).
+	case out.overflowed:
+		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: it sent more than %d MB where a few lines were expected", s.server, maxStdoutBytes>>20).
 			WithHint("log in to the rescue system: dmesg says whether a disk or the memory is failing")
 	case ctx.Err() != nil:
 		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: %w", s.server, context.Cause(ctx))
@@ -158,43 +157,42 @@ func (s *Session) run(ctx context.Context, command string, stdin io.Reader) (str
 	return out.String(), nil
 }
 
-// maxOutput is what a script of ours may print, by far: META in base64 is the longest, the facts of a storage server are
-// some 200 KB. Of errors the beginning counts.
+// Limits on a script's output. They are generous: META in base64 is the longest, and the facts of a storage server are about 200
+// KB. Only the beginning of stderr is kept.
 const (
-	maxOutput = 4 << 20
-	maxErrors = 64 << 10
+	maxStdoutBytes = 4 << 20
+	maxStderrBytes = 64 << 10
 )
 
-// capped keeps what is written to it up to a limit.
-type capped struct {
+// limitedBuffer is a buffer that drops everything beyond a limit.
+type limitedBuffer struct {
 	bytes.Buffer
-	limit int
-	over  bool
-	full  func() // called once the limit is passed; nil: the rest is dropped
+	limit      int
+	overflowed bool
+	onOverflow func() // called once when the limit is exceeded; may be nil
 }
 
-// Write never fails: what is over the limit is gone.
-func (c *capped) Write(p []byte) (int, error) {
-	room := c.limit - c.Len()
-	c.Buffer.Write(p[:min(len(p), room)])
-	if len(p) > room && !c.over && c.full != nil {
-		c.over = true
-		c.full()
+// Write never fails. It drops the data beyond the limit.
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	room := b.limit - b.Len()
+	b.Buffer.Write(p[:min(len(p), room)])
+	if len(p) > room && !b.overflowed && b.onOverflow != nil {
+		b.overflowed = true
+		b.onOverflow()
 	}
 	return len(p), nil
 }
 
-// errNotRun says that the connection broke before a command was begun.
+// errNotRun means that the connection broke before the command started.
 var errNotRun = errors.New("the connection is broken")
 
-// ExitError is a script that said no.
+// ExitError reports that a script exited with a non-zero status.
 type ExitError struct {
 	Server string
 	Code   int
 	Stderr string
 }
 
-// Error is what the script printed.
 func (e *ExitError) Error() string {
 	if e.Stderr == "" {
 		return fmt.Sprintf("server %s: exit status %d", e.Server, e.Code)
@@ -202,30 +200,29 @@ func (e *ExitError) Error() string {
 	return fmt.Sprintf("server %s: %s (exit status %d)", e.Server, e.Stderr, e.Code)
 }
 
-// quote makes one word of a shell command.
-func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
+func shellQuote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }
 
-// script runs an embedded script with arguments.
-func (s *Session) script(ctx context.Context, name string, args ...string) (string, error) {
+// runScript runs an embedded script and returns its output.
+func (s *Session) runScript(ctx context.Context, name string, args ...string) (string, error) {
 	text, err := Scripts.ReadFile("scripts/" + name)
 	if err != nil {
 		return "", err
 	}
 	command := "bash -s --"
 	for _, a := range args {
-		command += " " + quote(a)
+		command += " " + shellQuote(a)
 	}
 	return s.run(ctx, command, bytes.NewReader(text))
 }
 
-// put writes a file of ours, readable by nobody else.
-func (s *Session) put(ctx context.Context, name string, data []byte) error {
-	_, err := s.run(ctx, "umask 077; mkdir -p "+dir+" && cat > "+quote(dir+"/"+name), bytes.NewReader(data))
+// writeFile writes a file in workDir that only root can read.
+func (s *Session) writeFile(ctx context.Context, name string, data []byte) error {
+	_, err := s.run(ctx, "umask 077; mkdir -p "+workDir+" && cat > "+shellQuote(workDir+"/"+name), bytes.NewReader(data))
 	return err
 }
 
-// Reboot restarts the machine by its firmware, whatever kernel is loaded to be started by kexec: systemd would take that.
-// The connection breaks, which is no error; one that was broken before is.
+// Reboot restarts the machine through its firmware, even if a kexec kernel is loaded, which systemd would otherwise prefer. The
+// resulting disconnect is not an error, but an already broken connection is.
 func (s *Session) Reboot(ctx context.Context) error {
 	_, err := s.run(ctx, "sync; SYSTEMCTL_SKIP_AUTO_KEXEC=1 reboot", nil)
 	exit := &ExitError{}

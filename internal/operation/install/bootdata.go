@@ -75,7 +75,7 @@ func (o *Operations) writePullBootData(ctx context.Context, run *workflow.Run, s
 		return false, nil
 	}
 
-	image := rescue.Image{Disk: state.Disk, Architecture: s.Architecture, Firmware: state.Firmware, Codeless: "talos.config=" + o.URL + "/config?uuid="}
+	image := rescue.Image{Disk: state.Disk, Architecture: s.Architecture, Firmware: state.Firmware, CodelessPrefix: "talos.config=" + o.URL + "/config?uuid="}
 	argument, err := session.AddKernelArgument(ctx, image, "talos.config="+o.configURL())
 	if err != nil {
 		return false, err

@@ -238,7 +238,7 @@ func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, ses
 		source = strings.ReplaceAll(o.configURL(), "${code}", code)
 	}
 
-	if k.CommandLine, err = rescue.CommandLine(state.CommandLine, source, values); err != nil {
+	if k.CommandLine, err = rescue.BuildCommandLine(state.CommandLine, source, values); err != nil {
 		return err
 	}
 	run.Log(ctx, "loading Talos' kernel; disk %s will be wiped. Its META is to hold %s", fleet.DescribeDisks([]fleet.Disk{disk}), values)
@@ -248,13 +248,13 @@ func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, ses
 // handleLoadFailure is like handleWriteFailure for a kernel. With BootAuto, a machine that cannot kexec gets the image on the
 // next retry; until then its steps stay the same.
 func (o *Operations) handleLoadFailure(ctx context.Context, run *workflow.Run, options Options, state installState, k rescue.Kernel, status rescue.WriteStatus, err error) error {
-	unsupported := k.Unable(status)
+	unsupported := k.CannotStart(status)
 	if unsupported && options.Boot == fleet.BootAuto {
 		state.NoKexec = true
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.RetryCommand(run))
 	}
-	return o.handleWriteFailure(ctx, run, state, status.Untouched(), unsupported, err)
+	return o.handleWriteFailure(ctx, run, state, status.DiskUntouched(), unsupported, err)
 }
 
 // startKernel leaves the rescue system by starting the loaded kernel.

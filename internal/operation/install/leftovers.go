@@ -40,7 +40,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
 
-	stopped, err := session.Release(ctx, disk)
+	stopped, err := session.ReleaseDisk(ctx, disk)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run
 	if err := hideBootConflicts(ctx, run, session, facts, disk, state.BootConflicts); err != nil {
 		return err
 	}
-	order := rescue.BootOrder(facts.UEFI, disk, s.Provider != fleet.Manual)
+	order := rescue.PlanBootOrder(facts.UEFI, disk, s.Provider != fleet.Manual)
 	if order == nil {
 		return nil
 	}
@@ -124,7 +124,7 @@ func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run
 func hideBootConflicts(ctx context.Context, run *workflow.Run, session *rescue.Session, facts fleet.Facts, chosen fleet.Disk, conflicts []verdict.Rival) error {
 	facts.Disks = slices.DeleteFunc(slices.Clone(facts.Disks), func(d fleet.Disk) bool { return d.Name == chosen.Name })
 	for _, r := range conflicts {
-		done, err := session.Disarm(ctx, facts, r)
+		done, err := session.HideBootConflict(ctx, facts, r)
 		switch {
 		case err != nil && r.Unreadable: // the firmware is unlikely to read it either
 			run.Warn(ctx, "%v", err)

@@ -350,7 +350,7 @@ func (o *Operations) pinPublishedHostKeys(ctx context.Context, run *workflow.Run
 func (o *Operations) isSSHListening(ctx context.Context, s fleet.Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(operation.ProbeTimeout), 100*time.Millisecond))
 	defer cancel()
-	return rescue.Answers(ctx, o.rescueOptions(s, nil))
+	return rescue.IsListening(ctx, o.rescueOptions(s, nil))
 }
 
 // pinFirstHostKey pins the first host key of a rescue system whose provider publishes none. The previously installed system may
@@ -424,7 +424,7 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 const manualRestartPollInterval = 5 * time.Second
 
 func (o *Operations) rescueOptions(s fleet.Server, hostKeys []string) rescue.Options {
-	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, Pins: hostKeys, AnyMake: s.Provider == fleet.Manual, Dial: o.Dial}
+	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, Pins: hostKeys, Generic: s.Provider == fleet.Manual, Dial: o.Dial}
 }
 
 // openPinnedRescue connects to the rescue system that this operation booted, and to no other.

@@ -34,10 +34,10 @@ func (o *Operations) AuthorizeSSHKey(ctx context.Context, actor, ref, publicKey 
 		return SSHAccess{}, err
 	}
 	defer session.Close()
-	if err := session.LetIn(ctx, key); err != nil {
+	if err := session.AuthorizeKey(ctx, key); err != nil {
 		return SSHAccess{}, err
 	}
-	access := SSHAccess{Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.UserSSHPort, o.SSHPort, 22), HostKey: session.HostLine()}
+	access := SSHAccess{Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.UserSSHPort, o.SSHPort, 22), HostKey: session.KnownHostsKey()}
 	return access, o.Audit(ctx, actor, "server.ssh", "server", s.ID, "key "+ssh.FingerprintSHA256(key)+" may log in to the rescue system of "+s.Name)
 }
 

@@ -55,7 +55,7 @@ func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, 
 			return err
 		}
 		defer session.Close()
-		untouched, err := session.CallOff(ctx, state.writeToken(run))
+		untouched, err := session.CancelWrite(ctx, state.writeToken(run))
 		if err != nil || !untouched {
 			return err
 		}

@@ -35,7 +35,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 	}
 	defer session.Close()
 
-	w := rescue.Write{Token: state.writeToken(run), Disk: state.Disk, URL: state.Image, SHA256: options.ImageSHA256}
+	w := rescue.WriteRequest{Token: state.writeToken(run), Disk: state.Disk, URL: state.Image, SHA256: options.ImageSHA256}
 	status, err := session.WriteStatus(ctx)
 	if err != nil {
 		return err
@@ -51,7 +51,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 	done, of := status.Progress()
 	run.Progress(ctx, done, of, "bytes")
 	if err := status.Err(w); err != nil {
-		return o.handleWriteFailure(ctx, run, state, status.Untouched(), false, err)
+		return o.handleWriteFailure(ctx, run, state, status.DiskUntouched(), false, err)
 	}
 
 	if status.Phase != "written" || status.Exit != 0 {
@@ -95,7 +95,7 @@ func (o *Operations) markWriting(ctx context.Context, run *workflow.Run) (state 
 }
 
 // startWrite verifies the chosen disk once more, because device names change between boots, and starts the write.
-func (o *Operations) startWrite(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, w rescue.Write) error {
+func (o *Operations) startWrite(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, w rescue.WriteRequest) error {
 	facts, err := session.Facts(ctx)
 	if err != nil {
 		return err

@@ -20,8 +20,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// boots has the machine boot a system of another make, that presents these host keys.
-func (r *rig) boots(foreign *rescuehost.Foreign, keys ...ssh.Signer) {
+// bootGeneric boots the machine into a non-Hetzner system that presents these host keys.
+func (r *rig) bootGeneric(foreign *rescuehost.Foreign, keys ...ssh.Signer) {
 	r.m.PowerCut()
 	r.w.BootRescue = func(m *world.Machine, a world.Rescue) world.System {
 		return rescuehost.NewForeign(m, a, rescuehost.Options{}, foreign)
@@ -30,12 +30,11 @@ func (r *rig) boots(foreign *rescuehost.Foreign, keys ...ssh.Signer) {
 	r.m.PowerOn()
 }
 
-// reach opens a session once sshd listens.
-func (r *rig) reach(t *testing.T, o rescue.Options) (*rescue.Session, error) {
+func (r *rig) openWhenListening(t *testing.T, o rescue.Options) (*rescue.Session, error) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // to a machine that is off, nothing is refused
-		up := rescue.Answers(ctx, o)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond) // connections to a machine that is off hang instead of being refused
+		up := rescue.IsListening(ctx, o)
 		cancel()
 		if up {
 			break
@@ -53,7 +52,7 @@ func TestSystemsOfAnyMakeAreRescueSystemsIfTheyRunInMemory(t *testing.T) {
 		why     string
 		foreign *rescuehost.Foreign
 		anyMake bool
-		text    string // of the refusal
+		text    string // expected in the error
 	}{
 		{"Debian live", rescuehost.DebianLive(), true, ""},
 		{"another provider's", rescuehost.OVH(), true, ""},
@@ -63,10 +62,10 @@ func TestSystemsOfAnyMakeAreRescueSystemsIfTheyRunInMemory(t *testing.T) {
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			r := newRig(t, rescuehost.Options{}, nil)
-			r.boots(tc.foreign, r.host)
+			r.bootGeneric(tc.foreign, r.host)
 			o := r.options()
-			o.AnyMake = tc.anyMake
-			s, err := r.reach(t, o)
+			o.Generic = tc.anyMake
+			s, err := r.openWhenListening(t, o)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -84,7 +83,7 @@ func TestSystemsOfAnyMakeAreRescueSystemsIfTheyRunInMemory(t *testing.T) {
 	}
 }
 
-// An operator has the fingerprint of one of a machine's host keys; which one sshd presents is for the client to ask.
+// An operator has the fingerprint of only one host key, and the client chooses which key sshd presents.
 func TestAnyOfAMachinesHostKeysMayBeTheOneThatWasGiven(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	elliptical, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -105,19 +104,19 @@ func TestAnyOfAMachinesHostKeysMayBeTheOneThatWasGiven(t *testing.T) {
 		keys = append(keys, s)
 	}
 
-	r.boots(rescuehost.DebianLive(), keys...)
+	r.bootGeneric(rescuehost.DebianLive(), keys...)
 	for _, key := range keys {
 		o := r.options()
-		o.AnyMake, o.Pins = true, []string{ssh.FingerprintSHA256(key.PublicKey())}
-		s, err := r.reach(t, o)
+		o.Generic, o.Pins = true, []string{ssh.FingerprintSHA256(key.PublicKey())}
+		s, err := r.openWhenListening(t, o)
 		if err != nil || s.HostKey != o.Pins[0] {
 			t.Errorf("%s: %v", key.PublicKey().Type(), err)
 		}
 	}
 
 	o := r.options()
-	o.AnyMake, o.Pins = true, []string{"SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"}
-	if _, err := r.reach(t, o); !errors.Is(err, rescue.ErrHostKey) || fleet.KindOf(err) != fleet.Refused {
+	o.Generic, o.Pins = true, []string{"SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"}
+	if _, err := r.openWhenListening(t, o); !errors.Is(err, rescue.ErrHostKey) || fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("another key: %v", err)
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 )
 
-// What is called off before the disk is wiped wipes nothing, also if it begins after that; another attempt does.
+// A job that is cancelled before the wipe wipes nothing, even if it starts later. A new attempt does wipe.
 func TestWhatIsCalledOffWipesNothing(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	s := r.open(t)
-	w := rescue.Write{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
+	w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
 	k := rescue.Kernel{Token: "op2", Disk: w.Disk, URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
 	for _, token := range []string{w.Token, k.Token} {
-		if untouched, err := s.CallOff(t.Context(), token); err != nil || !untouched {
+		if untouched, err := s.CancelWrite(t.Context(), token); err != nil || !untouched {
 			t.Fatalf("untouched is %v, %v", untouched, err)
 		}
 	}
@@ -32,7 +32,7 @@ func TestWhatIsCalledOffWipesNothing(t *testing.T) {
 	if err := r.write(t, s, w); err != nil {
 		t.Fatal(err)
 	}
-	if untouched, err := s.CallOff(t.Context(), w.Token); err != nil || untouched {
+	if untouched, err := s.CancelWrite(t.Context(), w.Token); err != nil || untouched {
 		t.Errorf("what is written is untouched: %v, %v", untouched, err)
 	}
 }

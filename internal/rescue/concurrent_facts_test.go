@@ -13,15 +13,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Of two replicas one may die while it looks at a machine, and the other look there at once: the first look still has file
-// systems mounted then, or died with them.
-func TestLooksDoNotDisturbEachOther(t *testing.T) {
+// One replica may die while it reads a machine's facts, and another start at once. The first run then still has file systems
+// mounted, or died with them mounted.
+func TestConcurrentFactsRunsDoNotInterfere(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) {
 		s.Kind, s.Product, s.Manufacturer, s.Serial = world.Cloud, "cx23", "Hetzner", "321"
 		if err := (world.Delivered{Image: "debian-12", Server: s.Number}).Install(s.Disks[0]); err != nil {
 			t.Fatal(err)
 		}
-		installOld(t, s.Disks[1], oldConfig)
+		installOldTalos(t, s.Disks[1], oldConfig)
 	})
 	first := r.open(t)
 	want, err := first.Facts(t.Context())

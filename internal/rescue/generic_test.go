@@ -7,13 +7,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// proc is what every system has mounted, too.
-const proc = "proc /proc proc rw 0 0\nsysfs /sys sysfs rw 0 0\nudev /dev devtmpfs rw 0 0\n"
+// commonMounts are mounted on every system.
+const commonMounts = "proc /proc proc rw 0 0\nsysfs /sys sysfs rw 0 0\nudev /dev devtmpfs rw 0 0\n"
 
 func TestOnlyASystemThatRunsInMemoryIsARescueSystem(t *testing.T) {
 	for _, tc := range []struct {
 		why, mounts, used string
-		text              string // of the refusal, "" if it is one
+		text              string // expected in the error; "" for a rescue system
 	}{
 		{"Debian live from a stick", "overlay / overlay rw,noatime,lowerdir=/run/live/rootfs/filesystem.squashfs/,upperdir=/run/live/overlay/rw,workdir=/run/live/overlay/work 0 0\n" +
 			"tmpfs /run tmpfs rw 0 0\n/dev/sdb1 /run/live/medium iso9660 ro 0 0\n/dev/loop0 /run/live/rootfs/filesystem.squashfs squashfs ro 0 0\ntmpfs /run/live/overlay tmpfs rw 0 0\n", "features", ""},
@@ -40,7 +40,7 @@ func TestOnlyASystemThatRunsInMemoryIsARescueSystem(t *testing.T) {
 		{"something unknown", "x / fancyfs rw 0 0\n", "", "fancyfs"},
 		{"nothing is told", "", "", "does not say"},
 	} {
-		why := runsFromDisk(parseMounts(tc.mounts+proc), strings.Fields(tc.used))
+		why := installedSystemReason(parseMounts(tc.mounts+commonMounts), strings.Fields(tc.used))
 		if (why == "") != (tc.text == "") || !strings.Contains(why, tc.text) {
 			t.Errorf("%s: got %q, want %q", tc.why, why, tc.text)
 		}
@@ -58,7 +58,7 @@ func TestAStickThatTheSystemCameFromIsNoDiskToInstallOn(t *testing.T) {
 		{"a CD", "/dev/sr0 /cdrom iso9660 ro 0 0\n", ""},
 	} {
 		var gone []string
-		left := withoutMedia(disks, parseMounts(tc.mounts))
+		left := withoutBootMedia(disks, parseMounts(tc.mounts))
 		for _, d := range disks {
 			found := false
 			for _, l := range left {

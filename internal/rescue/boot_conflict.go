@@ -11,14 +11,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verdict"
 )
 
-// hiddenLabel is what a partition of an earlier Talos is called when the new one is not to find it.
+// hiddenLabel returns the label that hides a partition of an earlier Talos from the new one.
 func hiddenLabel(label string) string { return label + ".old" }
 
-// BootOrder is the order in which the firmware is to try its entries: the network first where it is wanted, since
-// Hetzner's machines reach the rescue system by it alone; then those that name a partition of the chosen disk; then those
-// that name no partition. What names a partition of another disk, or one that is gone, is left out of the order; the
-// entry itself stays. nil if nothing is to be changed.
-func BootOrder(u fleet.UEFI, chosen fleet.Disk, networkFirst bool) []string {
+// PlanBootOrder returns the UEFI boot order to set, or nil if nothing must change. With networkFirst, network entries come
+// first, because Hetzner's machines reach the rescue system only that way. Entries on the chosen disk follow, then entries
+// without a partition. Entries for other or missing disks are left out of the order, but not deleted.
+func PlanBootOrder(u fleet.UEFI, chosen fleet.Disk, networkFirst bool) []string {
 	var network, ours, rest []string
 	for _, number := range u.Order {
 		e, ok := u.Entry(number)
@@ -34,7 +33,7 @@ func BootOrder(u fleet.UEFI, chosen fleet.Disk, networkFirst bool) []string {
 		}
 	}
 
-	if len(network) == 0 && networkFirst { // somebody took it out
+	if len(network) == 0 && networkFirst { // it was removed from the order
 		for _, e := range u.Entries {
 			if e.Network && e.Active {
 				network = append(network, e.Number)
@@ -49,12 +48,12 @@ func BootOrder(u fleet.UEFI, chosen fleet.Disk, networkFirst bool) []string {
 	return order
 }
 
-// Release has everything that stands on a disk let go of it: arrays, volumes, swap, mounts. It can be undone until the
-// disk is written to. It gives what was stopped; fleet.Refused if something does not let go.
-func (s *Session) Release(ctx context.Context, d fleet.Disk) ([]string, error) {
-	out, err := s.script(ctx, "release-disk.sh", "/dev/"+d.Name)
+// ReleaseDisk stops everything that uses a disk (arrays, volumes, swap, mounts) and returns what it stopped. This is reversible
+// until the disk is written. The error is fleet.Refused if something cannot be stopped.
+func (s *Session) ReleaseDisk(ctx context.Context, d fleet.Disk) ([]string, error) {
+	out, err := s.runScript(ctx, "release-disk.sh", "/dev/"+d.Name)
 	exit := &ExitError{}
-	if errors.As(err, &exit) && exit.Code == exitHeld {
+	if errors.As(err, &exit) && exit.Code == exitDiskInUse {
 		return nil, fleet.Errorf(fleet.Refused, "%w: nothing was written", err).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
 			WithHint("log in to the rescue system, stop what is on the disk (lsblk shows it), then retry the operation")
@@ -62,10 +61,10 @@ func (s *Session) Release(ctx context.Context, d fleet.Disk) ([]string, error) {
 	if errors.As(err, &exit) && exit.Code == exitNoDisk {
 		return nil, fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeNoDisk}).WithHint("disk names change between boots: retry the operation")
 	}
-	return slices.Collect(linesOf(out)), err
+	return slices.Collect(nonEmptyLines(out)), err
 }
 
-func linesOf(text string) func(func(string) bool) {
+func nonEmptyLines(text string) func(func(string) bool) {
 	return func(yield func(string) bool) {
 		for line := range strings.Lines(text) {
 			if line = strings.TrimSpace(line); line != "" && !yield(line) {
@@ -75,24 +74,24 @@ func linesOf(text string) func(func(string) bool) {
 	}
 }
 
-// Disarm hides a rival where it is: it can be undone by hand. facts tell where its partition is now. It gives what was
-// done, "" if nothing was left to do.
-func (s *Session) Disarm(ctx context.Context, f fleet.Facts, r verdict.Rival) (string, error) {
+// HideBootConflict hides another system's boot loaders or Talos partition in place, which can be undone by hand. It locates the
+// partition in f. It returns what it did, or "" if nothing was left to do.
+func (s *Session) HideBootConflict(ctx context.Context, f fleet.Facts, r verdict.Rival) (string, error) {
 	for _, d := range f.Disks {
 		for _, p := range d.Partitions {
 			switch {
 			case p.UUID != r.Part || p.UUID == "" || d.ID() != r.Disk:
 				continue
 			case r.Label == "":
-				out, err := s.script(ctx, "disarm-loaders.sh", "/dev/"+p.Name)
+				out, err := s.runScript(ctx, "disarm-loaders.sh", "/dev/"+p.Name)
 				if err != nil {
 					return "", fmt.Errorf("%s: %w", r.Text, err)
 				}
 				return strings.TrimSpace(out), nil
 			case p.Label != r.Label:
-				return "", nil // it is hidden already
+				return "", nil // already hidden
 			}
-			if _, err := s.script(ctx, "disarm-talos.sh", "/dev/"+d.Name, fmt.Sprint(p.Number), hiddenLabel(p.Label)); err != nil {
+			if _, err := s.runScript(ctx, "disarm-talos.sh", "/dev/"+d.Name, fmt.Sprint(p.Number), hiddenLabel(p.Label)); err != nil {
 				return "", fmt.Errorf("%s: %w", r.Text, err)
 			}
 			return "renamed to " + hiddenLabel(p.Label), nil
@@ -103,7 +102,7 @@ func (s *Session) Disarm(ctx context.Context, f fleet.Facts, r verdict.Rival) (s
 
 // SetBootOrder sets the order of the firmware's boot entries.
 func (s *Session) SetBootOrder(ctx context.Context, order []string) error {
-	if _, err := s.script(ctx, "boot-order.sh", strings.Join(order, ",")); err != nil {
+	if _, err := s.runScript(ctx, "boot-order.sh", strings.Join(order, ",")); err != nil {
 		return fmt.Errorf("set the boot order %s: %w", strings.Join(order, ","), err)
 	}
 	return nil
