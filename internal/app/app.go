@@ -108,7 +108,7 @@ func (a *App) openDatabase(ctx context.Context) error {
 	}
 	a.box = box
 	a.Settings.enableKeyReload(box)
-	if file := sealKeyLocation(a.Settings); a.Settings.hasSealKeyFile() && seal.Exposed(file) {
+	if file := sealKeyLocation(a.Settings); a.Settings.hasSealKeyFile() && seal.IsWorldReadable(file) {
 		a.log.Warn("everybody on this machine can read the key that opens all secrets", "file", file,
 			"hint", "chmod 600, and give it to the user that runs the manager. If it is mounted: defaultMode 0400 and an fsGroup (Kubernetes), or mode 0400 and uid (Docker)")
 	}
@@ -204,7 +204,7 @@ func (a *App) newEngine(o Options) (*workflow.Engine, error) {
 // may reach any of them.
 func (a *App) newImageCache(ctx context.Context, o Options) (*imagecache.Cache, error) {
 	const name = "addresses of images"
-	key, err := a.Store.EnsureSecret(ctx, name, string(a.box.Derive(name)))
+	key, err := a.Store.EnsureSecret(ctx, name, string(a.box.DeriveKey(name)))
 	if err != nil {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ func (a *App) ServeKMS(ctx context.Context, l net.Listener) error {
 }
 
 func (a *App) newKMSServer(ctx context.Context) (s *kms.Server, options []grpc.ServerOption, err error) {
-	text, err := a.Store.EnsureSecret(ctx, diskKeyName, seal.NewKey().Text())
+	text, err := a.Store.EnsureSecret(ctx, diskKeyName, seal.NewKey().Base64())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -81,7 +81,7 @@ func (s Settings) hasSealKeyFile() bool { return s.SealKey == "" && s.SealKeyCom
 // enableKeyReload lets box reload its keys from a file or a command. A variable cannot change at run time.
 func (s Settings) enableKeyReload(box *seal.Box) {
 	if s.SealKey == "" {
-		box.Follow(func() (*seal.Box, error) { return loadSealKey(s) })
+		box.SetReloader(func() (*seal.Box, error) { return loadSealKey(s) })
 	}
 }
 
@@ -113,7 +113,7 @@ func (a *App) rotateSealKey(ctx context.Context) (manage.SealKey, error) {
 				WithHint("put a new key before it (NEW,OLD), then run this again. Several managers need to know it first: " +
 					"put it last for all of them (OLD,NEW), and only then first. Restart them each time if the keys are in a variable. A new key: openssl rand -hex 32")
 		}
-		if err := seal.Renew(result.Place); err != nil { // perhaps a read-only mounted secret
+		if err := seal.RotateKeyFile(result.Place); err != nil { // perhaps a read-only mounted secret
 			return result, fleet.Errorf(fleet.Conflict, "%w", err).
 				WithHint("put a new key before the old one yourself (NEW,OLD), then run this again. A new key: openssl rand -hex 32")
 		}
@@ -129,7 +129,7 @@ func (a *App) rotateSealKey(ctx context.Context) (manage.SealKey, error) {
 func (a *App) reloadSealKeys() error {
 	box, err := requireSealKey(a.Settings)
 	if err == nil {
-		a.box.Use(box)
+		a.box.ReplaceKeys(box)
 	}
 	return err
 }

@@ -89,7 +89,7 @@ func TestAnInterruptedSealKeyRotationResumes(t *testing.T) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(dir, "seal.key")
-	if err := seal.Renew(file); err != nil {
+	if err := seal.RotateKeyFile(file); err != nil {
 		t.Fatal(err)
 	}
 	a := newApp(t, nowhere(t, dir))
@@ -105,7 +105,7 @@ func TestAnInterruptedSealKeyRotationResumes(t *testing.T) {
 // While managers get a new key one by one, each opens what the others seal and serves the image URLs that they sign.
 func TestManagersGetANewSealKeyOneAfterTheOther(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	before, after := seal.NewKey().Text(), seal.NewKey().Text()
+	before, after := seal.NewKey().Base64(), seal.NewKey().Base64()
 	address := ""
 	for _, keys := range []string{before, before + "," + after, before, after + "," + before, before + "," + after, after + "," + before} {
 		s := nowhere(t, dir)
@@ -136,7 +136,7 @@ func TestTheSealKeyComesFromACommand(t *testing.T) {
 		t.Helper()
 		text := ""
 		for _, k := range keys {
-			text += k.Text() + "\n"
+			text += k.Base64() + "\n"
 		}
 		if err := os.WriteFile(vault, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -16,26 +16,26 @@ const fileHeader = `# Master keys of talos-manager: without them its database ca
 # The first key seals; further lines are older keys that only open.
 `
 
-// LoadOrCreate reads the keys in the file, or makes the file with one random key (mode 0600) when there is none.
-// Several programs may do so at once: all come back with the same key. A file that everybody may read is refused, unless it is not ours to change.
+// LoadOrCreate reads the key file, or creates it with one random key and mode 0600. Concurrent callers all get the same key. A
+// world-readable file is rejected, unless we cannot change its mode.
 func LoadOrCreate(path string) (*Box, error) {
 	box, err := Load(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return box, err
 	}
-	if err := create(path); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := createKeyFile(path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("make the key file: %w", err)
 	}
 	return Load(path)
 }
 
-// Load reads the keys in the file; fs.ErrNotExist when there is none.
+// Load reads the key file. The error wraps fs.ErrNotExist if there is none.
 func Load(path string) (*Box, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, fmt.Errorf("read the key file: %w", err)
 	}
-	if err := guard(path, info.Mode(), os.Chmod); err != nil {
+	if err := checkPermissions(path, info.Mode(), os.Chmod); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(path)
@@ -54,26 +54,30 @@ func Load(path string) (*Box, error) {
 	return box, nil
 }
 
-// guard refuses a key file that everybody can read, if we can change that. A secret that Kubernetes or Docker mounts is as they make it.
-func guard(path string, mode fs.FileMode, chmod func(string, fs.FileMode) error) error {
-	if !open(mode) || chmod(path, mode) != nil { // which changes nothing
+// checkPermissions rejects a world-readable key file if we could change its mode. The mode of a secret that Kubernetes or Docker
+// mounts is not up to us.
+func checkPermissions(path string, mode fs.FileMode, chmod func(string, fs.FileMode) error) error {
+	if !isWorldAccessible(mode) || chmod(path, mode) != nil { // a no-op chmod tests whether we could
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "key file %s can be read by everybody (mode %04o)", path, mode.Perm()).
 		WithHint("chmod 600 %s. If the manager runs as another user, make that user its owner", path)
 }
 
-// open says that everybody can read a file. Group access is left alone: Kubernetes' fsGroup grants it to every file of a volume.
-func open(mode fs.FileMode) bool { return runtime.GOOS != "windows" && mode.Perm()&0o007 != 0 }
-
-// Exposed says that everybody can read a key file.
-func Exposed(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && open(info.Mode())
+// isWorldAccessible reports whether mode grants any access to others. It ignores the group, because Kubernetes' fsGroup grants
+// it access to every file of a volume.
+func isWorldAccessible(mode fs.FileMode) bool {
+	return runtime.GOOS != "windows" && mode.Perm()&0o007 != 0
 }
 
-// Renew writes a new key as the first line into a key file, which then seals. Those that were there only open from now on.
-func Renew(path string) error {
+// IsWorldReadable reports whether other users have access to the key file.
+func IsWorldReadable(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && isWorldAccessible(info.Mode())
+}
+
+// RotateKeyFile adds a new sealing key as the first key of the file. The older keys remain for opening.
+func RotateKeyFile(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {
 		return fmt.Errorf("read the key file: %w", err)
@@ -82,7 +86,7 @@ func Renew(path string) error {
 	if err != nil {
 		return fmt.Errorf("read the key file: %w", err)
 	}
-	text := fileHeader + NewKey().Text() + "\n" + strings.TrimPrefix(string(was), fileHeader)
+	text := fileHeader + NewKey().Base64() + "\n" + strings.TrimPrefix(string(was), fileHeader)
 	f, err := os.CreateTemp(filepath.Dir(path), ".key-*")
 	if err != nil {
 		return fmt.Errorf("write the key file: %w", err)
@@ -98,9 +102,9 @@ func Renew(path string) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// create writes a whole file under another name first and links it into place: a link fails if somebody else was
-// faster, and no one ever reads half a key.
-func create(path string) error {
+// createKeyFile writes a temporary file and links it into place. The link fails if another process was faster, and no reader
+// ever sees a partial key.
+func createKeyFile(path string) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -111,7 +115,7 @@ func create(path string) error {
 	}
 	defer os.Remove(f.Name())
 
-	_, err = f.WriteString(fileHeader + NewKey().Text() + "\n")
+	_, err = f.WriteString(fileHeader + NewKey().Base64() + "\n")
 	if err == nil {
 		err = f.Sync()
 	}

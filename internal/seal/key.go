@@ -16,30 +16,30 @@ import (
 )
 
 const (
-	idSize        = 8
-	passphraseTag = "passphrase:"
-	minPassphrase = 16 // characters
+	idSize              = 8
+	passphrasePrefix    = "passphrase:"
+	minPassphraseLength = 16 // characters
 )
 
-// Key is a master key. It prints as its id, never as itself.
+// Key is a master key. It prints as its ID, never as the key itself.
 type Key struct {
 	bytes [chacha20poly1305.KeySize]byte
 }
 
-// NewKey makes a random key.
+// NewKey returns a random key.
 func NewKey() Key {
 	var k Key
 	rand.Read(k.bytes[:]) // never fails since Go 1.24
 	return k
 }
 
-// ParseKey reads a key as a person or a secret store gives it: 32 bytes in base64 (with or without padding,
-// standard or URL alphabet) or hex, or "passphrase:" and at least 16 characters, from which a key is derived with
-// Argon2id. The derivation has a fixed salt so that every replica comes to the same key; a random key is better.
+// ParseKey parses 32 bytes in base64 (standard or URL alphabet, padded or not) or hex. It also accepts "passphrase:" and at
+// least 16 characters, and derives a key from them with Argon2id. The salt is fixed so that every replica gets the same key,
+// which makes a random key the better choice.
 func ParseKey(text string) (Key, error) {
 	text = strings.TrimSpace(text)
-	if words, ok := strings.CutPrefix(text, passphraseTag); ok {
-		return derive(strings.TrimSpace(words))
+	if passphrase, ok := strings.CutPrefix(text, passphrasePrefix); ok {
+		return keyFromPassphrase(strings.TrimSpace(passphrase))
 	}
 	for _, decode := range []func(string) ([]byte, error){
 		hex.DecodeString, base64.StdEncoding.DecodeString, base64.RawStdEncoding.DecodeString,
@@ -50,15 +50,15 @@ func ParseKey(text string) (Key, error) {
 		}
 	}
 	return Key{}, fleet.Errorf(fleet.Invalid, "a key is 32 bytes in base64 or hex; this is neither (%d characters)", len(text)).
-		WithHint("make one with `openssl rand -base64 32`, or write %s and a sentence of at least %d characters", passphraseTag, minPassphrase)
+		WithHint("make one with `openssl rand -base64 32`, or write %s and a sentence of at least %d characters", passphrasePrefix, minPassphraseLength)
 }
 
-// ParseBox reads one or more keys separated by commas or line ends; the first seals. Empty lines and comments, which
-// start with #, are skipped.
+// ParseBox parses one or more keys separated by commas or newlines; the first is the sealing key. It skips empty lines and
+// comments, which start with #.
 func ParseBox(text string) (*Box, error) {
 	var keys []Key
 	for line := range strings.Lines(text) {
-		for _, part := range parts(line) {
+		for _, part := range splitKeys(line) {
 			if part == "" || part[0] == '#' {
 				continue
 			}
@@ -75,11 +75,12 @@ func ParseBox(text string) (*Box, error) {
 	return NewBox(keys[0], keys[1:]...), nil
 }
 
-// parts splits a line at its commas. Those of a comment or a passphrase are a part of it, unless a key or another comment follows.
-func parts(line string) (all []string) {
+// splitKeys splits a line at its commas. A comma inside a comment or passphrase belongs to it, unless a key, passphrase or
+// comment follows.
+func splitKeys(line string) (all []string) {
 	for part := range strings.SplitSeq(line, ",") {
 		last := len(all) - 1
-		if last >= 0 && wordy(all[last]) && !wordy(part) && !isKey(part) {
+		if last >= 0 && isFreeText(all[last]) && !isFreeText(part) && !isKey(part) {
 			all[last] += "," + part
 			continue
 		}
@@ -91,10 +92,10 @@ func parts(line string) (all []string) {
 	return all
 }
 
-// wordy says that people write the text: a comment or a passphrase.
-func wordy(text string) bool {
+// isFreeText reports whether text is a comment or a passphrase.
+func isFreeText(text string) bool {
 	text = strings.TrimSpace(text)
-	return strings.HasPrefix(text, "#") || strings.HasPrefix(text, passphraseTag)
+	return strings.HasPrefix(text, "#") || strings.HasPrefix(text, passphrasePrefix)
 }
 
 func isKey(text string) bool {
@@ -102,27 +103,27 @@ func isKey(text string) bool {
 	return err == nil
 }
 
-func derive(words string) (Key, error) {
-	if len(words) < minPassphrase {
-		return Key{}, fleet.Errorf(fleet.Invalid, "a passphrase of %d characters is too short", len(words)).
-			WithHint("use at least %d, or a random key: `openssl rand -base64 32`", minPassphrase)
+func keyFromPassphrase(passphrase string) (Key, error) {
+	if len(passphrase) < minPassphraseLength {
+		return Key{}, fleet.Errorf(fleet.Invalid, "a passphrase of %d characters is too short", len(passphrase)).
+			WithHint("use at least %d, or a random key: `openssl rand -base64 32`", minPassphraseLength)
 	}
 	// RFC 9106 section 4, second recommendation, with 32 MiB instead of 64 to stay small in memory.
-	raw := argon2.IDKey([]byte(words), []byte("talos-manager master key v1"), 6, 32*1024, 4, chacha20poly1305.KeySize)
+	raw := argon2.IDKey([]byte(passphrase), []byte("talos-manager master key v1"), 6, 32*1024, 4, chacha20poly1305.KeySize)
 	return Key{bytes: [chacha20poly1305.KeySize]byte(raw)}, nil
 }
 
-// ID is a public name of the key, 16 hex digits; the key cannot be computed from it.
+// ID returns the key's public name, 16 hex digits. The key cannot be computed from it.
 func (k Key) ID() string { return hex.EncodeToString(k.rawID()) }
 
-// String is the id: a key that reaches a log by mistake does not give itself away.
+// String returns the ID, so that a key that is logged by mistake stays secret.
 func (k Key) String() string { return "key " + k.ID() }
 
-// GoString is String, for %#v.
+// GoString is like String, for %#v.
 func (k Key) GoString() string { return k.String() }
 
-// Text is the key itself in base64, as ParseKey reads it. It is a secret.
-func (k Key) Text() string { return base64.StdEncoding.EncodeToString(k.bytes[:]) }
+// Base64 returns the secret key itself, in a form that ParseKey accepts.
+func (k Key) Base64() string { return base64.StdEncoding.EncodeToString(k.bytes[:]) }
 
 func (k Key) rawID() []byte {
 	sum := sha256.Sum256(append([]byte("talos-manager key id\x00"), k.bytes[:]...))

@@ -1,8 +1,8 @@
-// Package seal encrypts secrets before they touch the database: XChaCha20-Poly1305 with a 32-byte master key.
+// Package seal encrypts secrets before they reach the database, using XChaCha20-Poly1305 with a 32-byte master key.
 //
-// A sealed value names its key, so keys can be rotated: a Box seals with its first key and opens with any. It is
-// bound to the place it is kept in (associated data: table, column, id), so that a value moved to another row
-// does not open. The package refuses what it cannot prove: a missing key, a changed byte, another place.
+// A sealed value names its key, so keys can be rotated: a Box seals with its first key and opens with any. A value is bound to
+// where it is stored (associated data: table, column, id), so it does not open after being moved to another row. Opening fails
+// for a missing key, a changed byte or a different location.
 //
 // The layout is
 //
@@ -32,24 +32,24 @@ const (
 	minSize    = headerSize + chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
 )
 
-// Box seals and opens with a set of keys. They can be replaced while it is used.
+// Box seals and opens values with a set of keys. The keys can be replaced while it is in use.
 type Box struct {
-	ring atomic.Pointer[ring]
+	ring atomic.Pointer[keyRing]
 
-	mu    sync.Mutex
-	read  func() (*Box, error) // the keys as they are now where they are kept; nil: they do not change there
-	asked time.Time
+	mu         sync.Mutex
+	reload     func() (*Box, error) // reads the current keys from their source; nil if they never change
+	lastReload time.Time
 }
 
-// ring are the keys at one time.
-type ring struct {
+// keyRing is an immutable set of keys.
+type keyRing struct {
 	sealing Key
 	keys    map[string]Key // by id
 }
 
-// NewBox makes a box that seals with the first key and opens with all.
+// NewBox returns a box that seals with the first key and opens with any of them.
 func NewBox(sealing Key, older ...Key) *Box {
-	r := &ring{sealing: sealing, keys: map[string]Key{sealing.ID(): sealing}}
+	r := &keyRing{sealing: sealing, keys: map[string]Key{sealing.ID(): sealing}}
 	for _, k := range older {
 		r.keys[k.ID()] = k
 	}
@@ -58,40 +58,39 @@ func NewBox(sealing Key, older ...Key) *Box {
 	return b
 }
 
-// Use takes the keys of another box in place of its own.
-func (b *Box) Use(other *Box) { b.ring.Store(other.ring.Load()) }
+// ReplaceKeys replaces the box's keys with the keys of other.
+func (b *Box) ReplaceKeys(other *Box) { b.ring.Store(other.ring.Load()) }
 
-// Follow has a box read its keys again when it meets a value that it cannot open: somebody may have changed them where they are kept.
-func (b *Box) Follow(read func() (*Box, error)) {
+// SetReloader makes the box reload its keys when a value names an unknown key, because they may have been rotated at their source.
+func (b *Box) SetReloader(reload func() (*Box, error)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.read = read
+	b.reload = reload
 }
 
-// readEvery is how often a box reads its keys again, at most.
-const readEvery = 5 * time.Second
+const minReloadInterval = 5 * time.Second
 
-// key finds a key by its id.
-func (b *Box) key(id string) (Key, bool) {
+// findKey returns the key with this ID, reloading the keys if it is unknown.
+func (b *Box) findKey(id string) (Key, bool) {
 	if k, ok := b.ring.Load().keys[id]; ok {
 		return k, true
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.read != nil && time.Since(b.asked) > readEvery {
-		b.asked = time.Now()
-		if now, err := b.read(); err == nil {
-			b.Use(now)
+	if b.reload != nil && time.Since(b.lastReload) > minReloadInterval {
+		b.lastReload = time.Now()
+		if now, err := b.reload(); err == nil {
+			b.ReplaceKeys(now)
 		}
 	}
 	k, ok := b.ring.Load().keys[id]
 	return k, ok
 }
 
-// KeyID is the id of the key that this box seals with.
+// KeyID returns the ID of the sealing key.
 func (b *Box) KeyID() string { return b.ring.Load().sealing.ID() }
 
-// Seal encrypts plain for the place that ad names. It cannot fail; equal inputs give different outputs.
+// Seal encrypts plain for the location that ad names. It cannot fail. Equal inputs give different outputs.
 func (b *Box) Seal(plain []byte, ad string) []byte {
 	sealing := b.ring.Load().sealing
 	header := append([]byte{version}, sealing.rawID()...)
@@ -99,25 +98,24 @@ func (b *Box) Seal(plain []byte, ad string) []byte {
 	rand.Read(nonce) // never fails since Go 1.24
 	out := make([]byte, 0, minSize+len(plain))
 	out = append(append(out, header...), nonce...)
-	return sealing.aead().Seal(out, nonce, plain, bind(header, ad))
+	return sealing.aead().Seal(out, nonce, plain, associatedData(header, ad))
 }
 
-// Open decrypts what Seal made for the same ad. Its errors say which key is needed, or that the value was
-// changed or moved.
+// Open decrypts a value that was sealed with the same ad. Its errors name the missing key, or say that the value was changed or moved.
 func (b *Box) Open(sealed []byte, ad string) ([]byte, error) {
 	id, err := KeyIDOf(sealed)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", ad, err)
 	}
-	key, ok := b.key(id)
+	key, ok := b.findKey(id)
 	if !ok {
 		return nil, fleet.Errorf(fleet.Invalid, "open %s: it was sealed with key %s, which is not among the given keys (%s)",
-			ad, id, strings.Join(b.ids(), ", ")).
+			ad, id, strings.Join(b.keyIDs(), ", ")).
 			WithHint("give key %s as well: as a further line of the key file, or after a comma in the setting", id)
 	}
 	header, rest := sealed[:headerSize], sealed[headerSize:]
 	nonce, text := rest[:chacha20poly1305.NonceSizeX], rest[chacha20poly1305.NonceSizeX:]
-	plain, err := key.aead().Open(nil, nonce, text, bind(header, ad))
+	plain, err := key.aead().Open(nil, nonce, text, associatedData(header, ad))
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Internal, "open %s: the value was changed, or belongs to another place (key %s)", ad, id).
 			WithHint("restore this record from a backup, or enter the secret again")
@@ -125,13 +123,13 @@ func (b *Box) Open(sealed []byte, ad string) ([]byte, error) {
 	return plain, nil
 }
 
-// Current says whether sealed was made with the key that this box seals with; if not, it should be sealed anew.
-func (b *Box) Current(sealed []byte) bool {
+// UsesCurrentKey reports whether sealed was made with the sealing key. If not, it should be sealed again.
+func (b *Box) UsesCurrentKey(sealed []byte) bool {
 	id, err := KeyIDOf(sealed)
 	return err == nil && id == b.KeyID()
 }
 
-// KeyIDOf reads the id of the key that a sealed value needs.
+// KeyIDOf returns the ID of the key that a sealed value needs.
 func KeyIDOf(sealed []byte) (string, error) {
 	if len(sealed) < minSize {
 		return "", fleet.Errorf(fleet.Internal, "not a sealed value: %d bytes are too few", len(sealed))
@@ -142,9 +140,8 @@ func KeyIDOf(sealed []byte) (string, error) {
 	return fmt.Sprintf("%x", sealed[1:headerSize]), nil
 }
 
-// Derive makes a key for another purpose from the key that this box seals with: the same on every replica, and
-// another one after a rotation.
-func (b *Box) Derive(purpose string) []byte {
+// DeriveKey derives a key for another purpose from the sealing key. It is the same on every replica, and changes with a rotation.
+func (b *Box) DeriveKey(purpose string) []byte {
 	sealing := b.ring.Load().sealing
 	key, err := hkdf.Key(sha256.New, sealing.bytes[:], nil, "talos-manager "+purpose, sha256.Size)
 	if err != nil {
@@ -153,7 +150,7 @@ func (b *Box) Derive(purpose string) []byte {
 	return key
 }
 
-func (b *Box) ids() []string {
+func (b *Box) keyIDs() []string {
 	ids := []string{b.KeyID()}
 	for id := range b.ring.Load().keys {
 		if id != b.KeyID() {
@@ -163,7 +160,7 @@ func (b *Box) ids() []string {
 	return ids
 }
 
-// bind makes the associated data: the header is authenticated with the place.
-func bind(header []byte, ad string) []byte {
+// associatedData authenticates the header together with the location.
+func associatedData(header []byte, ad string) []byte {
 	return append(append([]byte{}, header...), ad...)
 }

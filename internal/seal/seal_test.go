@@ -14,16 +14,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const place = "accounts/token/a1"
+const location = "accounts/token/a1"
 
 func TestOpenGivesBackWhatWasSealed(t *testing.T) {
 	box := NewBox(NewKey())
 	for _, plain := range [][]byte{nil, []byte("x"), bytes.Repeat([]byte("secret"), 10_000)} {
-		sealed := box.Seal(plain, place)
+		sealed := box.Seal(plain, location)
 		if len(plain) > 4 && bytes.Contains(sealed, []byte("secret")) {
 			t.Fatal("the secret stands in the sealed value")
 		}
-		got, err := box.Open(sealed, place)
+		got, err := box.Open(sealed, location)
 		if err != nil || !bytes.Equal(got, plain) {
 			t.Errorf("Open = %d bytes, %v; want %d bytes", len(got), err, len(plain))
 		}
@@ -32,14 +32,14 @@ func TestOpenGivesBackWhatWasSealed(t *testing.T) {
 
 func TestSealingTwiceGivesDifferentValues(t *testing.T) {
 	box := NewBox(NewKey())
-	if bytes.Equal(box.Seal([]byte("same"), place), box.Seal([]byte("same"), place)) {
+	if bytes.Equal(box.Seal([]byte("same"), location), box.Seal([]byte("same"), location)) {
 		t.Error("two sealings of one secret are equal: an observer learns that")
 	}
 }
 
 func TestOpenRefuses(t *testing.T) {
 	box := NewBox(NewKey())
-	sealed := box.Seal([]byte("secret"), place)
+	sealed := box.Seal([]byte("secret"), location)
 	changed := func(at int) []byte {
 		b := bytes.Clone(sealed)
 		b[at] ^= 1
@@ -52,13 +52,13 @@ func TestOpenRefuses(t *testing.T) {
 		want   string
 	}{
 		{"moved to another record", sealed, "accounts/token/a2", "another place"},
-		{"changed ciphertext", changed(len(sealed) - 20), place, "was changed"},
-		{"changed tag", changed(len(sealed) - 1), place, "was changed"},
-		{"changed nonce", changed(headerSize), place, "was changed"},
-		{"changed key id", changed(1), place, "sealed with key"},
-		{"unknown version", changed(0), place, "version"},
-		{"cut off", sealed[:minSize-1], place, "too few"},
-		{"nothing", nil, place, "too few"},
+		{"changed ciphertext", changed(len(sealed) - 20), location, "was changed"},
+		{"changed tag", changed(len(sealed) - 1), location, "was changed"},
+		{"changed nonce", changed(headerSize), location, "was changed"},
+		{"changed key id", changed(1), location, "sealed with key"},
+		{"unknown version", changed(0), location, "version"},
+		{"cut off", sealed[:minSize-1], location, "too few"},
+		{"nothing", nil, location, "too few"},
 	} {
 		_, err := box.Open(test.sealed, test.ad)
 		if err == nil || !strings.Contains(err.Error(), test.want) {
@@ -69,8 +69,8 @@ func TestOpenRefuses(t *testing.T) {
 
 func TestOpenSaysWhichKeyIsNeeded(t *testing.T) {
 	old, now := NewKey(), NewKey()
-	sealed := NewBox(old).Seal([]byte("secret"), place)
-	_, err := NewBox(now).Open(sealed, place)
+	sealed := NewBox(old).Seal([]byte("secret"), location)
+	_, err := NewBox(now).Open(sealed, location)
 	if err == nil || !strings.Contains(err.Error(), old.ID()) || !strings.Contains(fleet.HintOf(err), old.ID()) {
 		t.Errorf("Open with another key = %v, hint %q; want both to name key %s", err, fleet.HintOf(err), old.ID())
 	}
@@ -81,16 +81,16 @@ func TestOpenSaysWhichKeyIsNeeded(t *testing.T) {
 
 func TestRotatedBoxOpensOldAndSealsNew(t *testing.T) {
 	old, now := NewKey(), NewKey()
-	sealed := NewBox(old).Seal([]byte("secret"), place)
+	sealed := NewBox(old).Seal([]byte("secret"), location)
 	box := NewBox(now, old)
-	if got, err := box.Open(sealed, place); err != nil || string(got) != "secret" {
+	if got, err := box.Open(sealed, location); err != nil || string(got) != "secret" {
 		t.Fatalf("Open of an old value = %q, %v", got, err)
 	}
-	if box.Current(sealed) {
+	if box.UsesCurrentKey(sealed) {
 		t.Error("a value sealed with the old key counts as current")
 	}
-	fresh := box.Seal([]byte("secret"), place)
-	if id, _ := KeyIDOf(fresh); id != now.ID() || !box.Current(fresh) {
+	fresh := box.Seal([]byte("secret"), location)
+	if id, _ := KeyIDOf(fresh); id != now.ID() || !box.UsesCurrentKey(fresh) {
 		t.Errorf("a new value is sealed with key %s, want %s", id, now.ID())
 	}
 }
@@ -102,10 +102,10 @@ func TestParseKey(t *testing.T) {
 		why, text string
 		ok        bool
 	}{
-		{"base64", k.Text(), true},
-		{"base64 with a line end", k.Text() + "\n", true},
-		{"base64 without padding", strings.TrimRight(k.Text(), "="), true},
-		{"URL alphabet", strings.NewReplacer("+", "-", "/", "_").Replace(k.Text()), true},
+		{"base64", k.Base64(), true},
+		{"base64 with a line end", k.Base64() + "\n", true},
+		{"base64 without padding", strings.TrimRight(k.Base64(), "="), true},
+		{"URL alphabet", strings.NewReplacer("+", "-", "/", "_").Replace(k.Base64()), true},
 		{"hex", hexed, true},
 		{"half a key", hexed[:32], false},
 		{"nothing", "", false},
@@ -127,7 +127,7 @@ func TestPassphraseIsTheSameKeyEverywhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Fixed: a changed derivation would lock everybody out.
+	// This must never change: a different derivation would lock everybody out.
 	if want := "b5b0424501d18d19"; a.ID() != want {
 		t.Errorf("key id = %s, want %s", a.ID(), want)
 	}
@@ -136,12 +136,12 @@ func TestPassphraseIsTheSameKeyEverywhere(t *testing.T) {
 	}
 }
 
-// Commas stand in sentences, too.
+// Passphrases and comments may contain commas.
 func TestParseBoxSplitsAtKeys(t *testing.T) {
 	now, old := NewKey(), NewKey()
-	spoken := func(words string) Key {
+	spoken := func(passphrase string) Key {
 		t.Helper()
-		k, err := ParseKey(passphraseTag + words)
+		k, err := ParseKey(passphrasePrefix + passphrase)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,14 +151,14 @@ func TestParseBoxSplitsAtKeys(t *testing.T) {
 		why, text string
 		keys      []Key
 	}{
-		{"NEW,OLD", now.Text() + "," + old.Text(), []Key{now, old}},
-		{"one a line", now.Text() + "\r\n" + old.Text() + ",\n", []Key{now, old}},
-		{"a comment with a comma", now.Text() + "\n# old key, until May, or June\n" + old.Text(), []Key{now, old}},
-		{"a comment after a key", now.Text() + ", # old key, until May\n" + old.Text(), []Key{now, old}},
-		{"a sentence", "passphrase: well, this is, as they say, a sentence\n" + old.Text(), []Key{spoken("well, this is, as they say, a sentence"), old}},
-		{"a key after a sentence", "passphrase:first this, then that, " + old.Text(), []Key{spoken("first this, then that"), old}},
+		{"NEW,OLD", now.Base64() + "," + old.Base64(), []Key{now, old}},
+		{"one a line", now.Base64() + "\r\n" + old.Base64() + ",\n", []Key{now, old}},
+		{"a comment with a comma", now.Base64() + "\n# old key, until May, or June\n" + old.Base64(), []Key{now, old}},
+		{"a comment after a key", now.Base64() + ", # old key, until May\n" + old.Base64(), []Key{now, old}},
+		{"a sentence", "passphrase: well, this is, as they say, a sentence\n" + old.Base64(), []Key{spoken("well, this is, as they say, a sentence"), old}},
+		{"a key after a sentence", "passphrase:first this, then that, " + old.Base64(), []Key{spoken("first this, then that"), old}},
 		{"two sentences", "passphrase:correct horse battery,passphrase:staple a battery,", []Key{spoken("correct horse battery"), spoken("staple a battery")}},
-		{"a key after a comment, as it always was", "# both," + now.Text() + "," + old.Text(), []Key{now, old}},
+		{"a key after a comment, as it always was", "# both," + now.Base64() + "," + old.Base64(), []Key{now, old}},
 	} {
 		box, err := ParseBox(test.text)
 		if err != nil {
@@ -224,19 +224,19 @@ func TestKeyFileIsMadeOnce(t *testing.T) {
 func TestKeyFileWithOlderKeys(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	old, now := NewKey(), NewKey()
-	if err := os.WriteFile(path, []byte("# new\n"+now.Text()+"\n\n# old\n"+old.Text()+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte("# new\n"+now.Base64()+"\n\n# old\n"+old.Base64()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	box, err := LoadOrCreate(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := box.Open(NewBox(old).Seal(nil, place), place); err != nil || box.KeyID() != now.ID() {
+	if _, err := box.Open(NewBox(old).Seal(nil, location), location); err != nil || box.KeyID() != now.ID() {
 		t.Errorf("seals with %s (want %s); the older key: %v", box.KeyID(), now.ID(), err)
 	}
 }
 
-// A mounted secret is as Kubernetes or Docker make it: to refuse it would be no help.
+// Kubernetes or Docker set the mode of a mounted secret, so rejecting it would not help.
 func TestAKeyFileIsRefusedIfWeCanMendIt(t *testing.T) {
 	for _, test := range []struct {
 		why     string
@@ -250,7 +250,7 @@ func TestAKeyFileIsRefusedIfWeCanMendIt(t *testing.T) {
 		{"a group may read it", 0o640, nil, false},
 		{"we alone may read it", 0o600, nil, false},
 	} {
-		err := guard("key", test.mode, func(_ string, mode fs.FileMode) error {
+		err := checkPermissions("key", test.mode, func(_ string, mode fs.FileMode) error {
 			if mode != test.mode {
 				t.Errorf("%s: its mode is changed to %s", test.why, mode)
 			}
@@ -262,14 +262,14 @@ func TestAKeyFileIsRefusedIfWeCanMendIt(t *testing.T) {
 	}
 }
 
-// A new key is not for everybody, also if the file was.
+// The new key is not world-readable, even if the file was.
 func TestAChangedKeyFileIsReadAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
-	if err := errors.Join(os.WriteFile(path, []byte(NewKey().Text()), 0o600), os.Chmod(path, 0o644), Renew(path)); err != nil {
+	if err := errors.Join(os.WriteFile(path, []byte(NewKey().Base64()), 0o600), os.Chmod(path, 0o644), RotateKeyFile(path)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Load(path); err != nil || Exposed(path) {
-		t.Errorf("everybody can read it: %v, %v", Exposed(path), err)
+	if _, err := Load(path); err != nil || IsWorldReadable(path) {
+		t.Errorf("everybody can read it: %v, %v", IsWorldReadable(path), err)
 	}
 }
 
@@ -279,7 +279,7 @@ func TestKeyFileRefused(t *testing.T) {
 		mode      os.FileMode
 		want      string
 	}{
-		{"everybody may read it", NewKey().Text(), 0o644, "chmod 600"},
+		{"everybody may read it", NewKey().Base64(), 0o644, "chmod 600"},
 		{"damaged", "garbage\n", 0o600, "openssl"},
 		{"empty", "", 0o600, "openssl"},
 	} {

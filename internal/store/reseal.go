@@ -109,7 +109,7 @@ func (s *Store) resealOne(ctx context.Context, t *tx, c sealedColumn, key []any)
 	f.and("("+c.key+") = "+marks(len(key)), key...)
 	var sealed []byte
 	err = t.QueryRowContext(ctx, `SELECT `+c.column+` FROM `+c.table+f.where(), f.args...).Scan(&sealed)
-	if errors.Is(err, sql.ErrNoRows) || err == nil && (sealed == nil || s.box.Current(sealed)) {
+	if errors.Is(err, sql.ErrNoRows) || err == nil && (sealed == nil || s.box.UsesCurrentKey(sealed)) {
 		return 0, nil // somebody has deleted or written it meanwhile, or it was done before
 	}
 	if err != nil {
