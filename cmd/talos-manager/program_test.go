@@ -94,7 +94,7 @@ func (b *syncBuffer) String() string {
 func newSimulatedManager(t *testing.T, l *lab, env ...string) *managerProcess {
 	t.Helper()
 	return newManagerProcess(t, append([]string{
-		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloud(), "ROBOT_URL=" + l.sim.ExposedRobot(), "FACTORY_URL=" + l.sim.ExposedFactory(),
+		"HCLOUD_ENDPOINT=" + l.sim.ExposedCloudURL(), "ROBOT_URL=" + l.sim.ExposedRobotURL(), "FACTORY_URL=" + l.sim.ExposedFactoryURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", l.sim.SSHPort()), fmt.Sprintf("PACE=%d", pace),
 	}, env...)...)
 }

@@ -152,21 +152,21 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 // manager: control planes, then optionally workers. All have their configs when it returns.
 func cmdTalosctl(ts *testscript.TestScript, _ bool, args []string) {
 	sim := ts.Value("sim").(*simulator.Simulator)
-	e := simulator.Elsewhere{Talos: args[0], ControlPlane: []byte(ts.ReadFile(args[1])), Talosconfig: []byte(ts.ReadFile(args[2]))}
-	to := &e.Planes
+	e := simulator.ExternalCluster{TalosVersion: args[0], ControlPlaneConfig: []byte(ts.ReadFile(args[1])), Talosconfig: []byte(ts.ReadFile(args[2]))}
+	to := &e.ControlPlanes
 	for _, name := range args[3:] {
 		if strings.HasSuffix(name, ".yaml") {
-			e.Worker, to = []byte(ts.ReadFile(name)), &e.Workers
+			e.WorkerConfig, to = []byte(ts.ReadFile(name)), &e.Workers
 			continue
 		}
 		machines := sim.World.Machines()
 		*to = append(*to, machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == name })])
 	}
 
-	ts.Check(sim.Make(context.Background(), e))
+	ts.Check(sim.CreateExternalCluster(context.Background(), e))
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for _, m := range slices.Concat(e.Planes, e.Workers) {
+	for _, m := range slices.Concat(e.ControlPlanes, e.Workers) {
 		ts.Check(wait.Until(ctx, m.Name+" to have its config", 20*time.Millisecond, func(ctx context.Context) (bool, error) {
 			_, configured, _ := talos.Fingerprint(ctx, m.IPv4.String(), sim.Dial)
 			return configured, nil

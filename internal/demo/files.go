@@ -20,11 +20,11 @@ func (s *runner) writeEnv() error {
 		set("TALOSCONFIG", filepath.Join(dir, "talosconfig"))
 		set("KUBECONFIG", filepath.Join(dir, "kubeconfig"))
 		if len(s.inventory.tokens) > 0 {
-			set("HCLOUD_ENDPOINT", s.sim.ExposedCloud())
+			set("HCLOUD_ENDPOINT", s.sim.ExposedCloudURL())
 			set("HCLOUD_TOKEN", s.inventory.tokens[0])
 		}
-		set("ROBOT_URL", s.sim.ExposedRobot())
-		set("FACTORY_URL", s.sim.ExposedFactory())
+		set("ROBOT_URL", s.sim.ExposedRobotURL())
+		set("FACTORY_URL", s.sim.ExposedFactoryURL())
 		set("HETZNER_WEBSERVICE_USER", s.inventory.logins[0].User)
 		set("HETZNER_WEBSERVICE_PASSWORD", s.inventory.logins[0].Password)
 	} else {

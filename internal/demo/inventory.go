@@ -39,10 +39,10 @@ func startSimulator(o Options) (*simulator.Simulator, *inventory, error) {
 		c.tokens = append(c.tokens, hetzner.Token(fmt.Sprintf("demo %d", i+1)))
 	}
 	so := simulator.Options{
-		World:  world.Options{Speed: o.Speed, Seed: o.Faults, Expose: o.Expose, Unprivileged: os.Geteuid() != 0},
-		Robot:  hetzner.RobotOptions{Logins: c.logins},
-		Rescue: rescuehost.Options{},
-		Booted: true,
+		World:         world.Options{Speed: o.Speed, Seed: o.Faults, Expose: o.Expose, Unprivileged: os.Geteuid() != 0},
+		Robot:         hetzner.RobotOptions{Logins: c.logins},
+		Rescue:        rescuehost.Options{},
+		SkipFirstBoot: true,
 	}
 	for _, token := range c.tokens {
 		so.Cloud.Projects = append(so.Cloud.Projects, hetzner.Project{Token: token})

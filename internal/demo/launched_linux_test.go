@@ -25,7 +25,7 @@ func startManagerProcess(b *testing.B, binary string, o Options) (s *runner, pid
 	s = &runner{opts: o, inventory: world, sim: sim, url: "http://" + listen, password: "only for figures", startedAt: time.Now(), stop: sim.Close}
 	run := exec.Command(binary, "serve")
 	run.Env = append(os.Environ(), "LISTEN="+listen, "HOST="+s.url, "DATA_DIR="+filepath.Join(o.Dir, "data"), "BASIC_AUTH_PASSWORD="+s.password,
-		"ROBOT_URL="+sim.ExposedRobot(), "HCLOUD_ENDPOINT="+sim.ExposedCloud(), "FACTORY_URL="+sim.ExposedFactory(),
+		"ROBOT_URL="+sim.ExposedRobotURL(), "HCLOUD_ENDPOINT="+sim.ExposedCloudURL(), "FACTORY_URL="+sim.ExposedFactoryURL(),
 		fmt.Sprintf("RESCUE_SSH_PORT=%d", sim.SSHPort()), fmt.Sprintf("PACE=%g", o.Speed))
 	if err := run.Start(); err != nil {
 		s.stop()

@@ -9,22 +9,22 @@ import (
 	"strings"
 )
 
-// nowhere are the networks for examples and measurements (RFC 5737, 3849, 2544): machines of the world live there, and an address
-// that none of them has is nobody's.
-var nowhere = []netip.Prefix{
+// reservedPrefixes are the networks for documentation and benchmarks (RFC 5737, 3849, 2544). Simulated machines use them, and no
+// real host does.
+var reservedPrefixes = []netip.Prefix{
 	netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.51.100.0/24"), netip.MustParsePrefix("203.0.113.0/24"),
 	netip.MustParsePrefix("198.18.0.0/15"), netip.MustParsePrefix("2001:db8::/32"),
 }
 
-// nobody are the names for examples and tests (RFC 2606).
-var nobody = []string{".example.com", ".example.net", ".example.org", ".example", ".test", ".invalid"}
+// reservedDomains are the domains for examples and tests (RFC 2606).
+var reservedDomains = []string{".example.com", ".example.net", ".example.org", ".example", ".test", ".invalid"}
 
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// beyond is the way out of the world, for addresses that may be somebody's. At others nobody answers.
-func beyond(out dialer) dialer {
+// dropReserved wraps the dialer for addresses outside the world. Dials to reserved addresses time out without reaching it.
+func dropReserved(out dialer) dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if !imaginary(addr) {
+		if !isReservedAddr(addr) {
 			return out(ctx, network, addr)
 		}
 		<-ctx.Done()
@@ -32,13 +32,13 @@ func beyond(out dialer) dialer {
 	}
 }
 
-func imaginary(addr string) bool {
+func isReservedAddr(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return false
 	}
 	if ip, err := netip.ParseAddr(host); err == nil {
-		return slices.ContainsFunc(nowhere, func(p netip.Prefix) bool { return p.Contains(ip.Unmap()) })
+		return slices.ContainsFunc(reservedPrefixes, func(p netip.Prefix) bool { return p.Contains(ip.Unmap()) })
 	}
-	return slices.ContainsFunc(nobody, func(end string) bool { return strings.HasSuffix("."+host, end) })
+	return slices.ContainsFunc(reservedDomains, func(end string) bool { return strings.HasSuffix("."+host, end) })
 }

@@ -1,6 +1,6 @@
-// Package simulator is a pretend Hetzner with an image factory, rescue systems, Talos nodes and their Kubernetes,
-// all speaking the real protocols over one world of machines. The manager's own drivers point at it by base address
-// and dialer; there is no simulated driver. It imports none of the manager's code.
+// Package simulator simulates Hetzner, an image factory, rescue systems, Talos nodes and their Kubernetes, all speaking the real
+// protocols over one world of machines. The manager's own drivers connect to it by base URL and dialer; there is no simulated
+// driver. It imports none of the manager's code.
 package simulator
 
 import (
@@ -21,26 +21,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Options of a simulator. The zero value is an empty Hetzner in real time.
+// Options configures a simulator. The zero value is an empty Hetzner in real time.
 type Options struct {
 	World  world.Options
 	Robot  hetzner.RobotOptions
 	Cloud  hetzner.CloudOptions
 	Rescue rescuehost.Options
-	// Booted has AddDedicated and AddCloud deliver servers whose first boot is over: it would take a rescue system that is armed meanwhile.
-	Booted bool
-	// Outside dials what the world does not know: the manager itself, for machines that fetch their config.
+	// SkipFirstBoot makes AddDedicated and AddCloud return servers that have already booted. Otherwise the first boot would
+	// consume a rescue boot that is armed in the meantime.
+	SkipFirstBoot bool
+	// Outside dials addresses outside the world, such as the manager when machines fetch their config.
 	Outside func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
-// The services' names in the world.
+// Addresses of the simulated services.
 const (
 	robotHost   = "robot.sim:80"
 	cloudHost   = "cloud.sim:80"
 	factoryHost = "factory.sim:80"
 )
 
-// Simulator is a running pretend Hetzner. Close it.
+// Simulator is a running simulation of Hetzner. The caller must close it.
 type Simulator struct {
 	World      *world.World
 	Robot      *hetzner.Robot
@@ -48,24 +49,24 @@ type Simulator struct {
 	Factory    *factory.Factory
 	Kubernetes *kubeapi.Kubernetes
 
-	options Options
-	servers []*http.Server
-	number  int64 // of the last machine made here
-	place   *place
+	options    Options
+	servers    []*http.Server
+	lastNumber int64 // of the last machine added
+	addrRange  *addressRange
 }
 
-// New starts one.
+// New starts a simulator.
 func New(o Options) (*Simulator, error) {
 	if o.Outside == nil {
 		o.Outside = (&net.Dialer{}).DialContext
 	}
-	place, err := choosePlace(&o.World)
+	addrRange, err := reserveAddressRange(&o.World)
 	if err != nil {
 		return nil, err
 	}
 
-	o.Outside = beyond(o.Outside)
-	s := &Simulator{World: world.New(o.World), options: o, place: place}
+	o.Outside = dropReserved(o.Outside)
+	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange}
 	s.Factory = factory.New(s.World, factory.Options{})
 	s.Kubernetes = kubeapi.New(s.World)
 	o.Cloud.Install = s.installImage
@@ -76,7 +77,7 @@ func New(o Options) (*Simulator, error) {
 	nodes := talosnode.Env{
 		Clusters: talosnode.NewClusters(), Kubernetes: s.Kubernetes, Outside: o.Outside,
 		UserData:  func(m *world.Machine) []byte { return []byte(s.Cloud.UserData(m)) },
-		Schematic: s.schematic,
+		Schematic: s.lookupSchematic,
 	}
 	s.World.BootRescue = func(m *world.Machine, r world.Rescue) world.System { return rescuehost.New(m, r, o.Rescue) }
 	s.World.BootDisk = func(m *world.Machine) world.System {
@@ -111,16 +112,16 @@ func (s *Simulator) serve(host string, handler http.Handler) error {
 	return nil
 }
 
-// Close ends the world.
+// Close stops all services and machines.
 func (s *Simulator) Close() {
 	for _, server := range s.servers {
 		server.Close()
 	}
 	s.World.Close()
-	s.place.leave()
+	s.addrRange.release()
 }
 
-// Dial connects to machines and services of the world, and to anything else outside.
+// Dial connects to a simulated machine or service, and uses Options.Outside for other addresses.
 func (s *Simulator) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if s.World.Net.Knows(addr) {
 		return s.World.Net.DialContext(ctx, network, addr)
@@ -128,17 +129,18 @@ func (s *Simulator) Dial(ctx context.Context, network, addr string) (net.Conn, e
 	return s.options.Outside(ctx, network, addr)
 }
 
-// RobotURL, CloudURL and FactoryURL are the base addresses for a client that dials with Dial.
+// RobotURL, CloudURL and FactoryURL return the base URLs for a client that uses Dial.
 func (s *Simulator) RobotURL() string   { return "http://robot.sim" }
 func (s *Simulator) CloudURL() string   { return "http://cloud.sim/v1" }
 func (s *Simulator) FactoryURL() string { return "http://factory.sim" }
 
-// ExposedRobot, ExposedCloud and ExposedFactory are the base addresses for any client on this host; "" unless the world is exposed.
-func (s *Simulator) ExposedRobot() string   { return s.exposed(robotHost, "") }
-func (s *Simulator) ExposedCloud() string   { return s.exposed(cloudHost, "/v1") }
-func (s *Simulator) ExposedFactory() string { return s.exposed(factoryHost, "") }
+// ExposedRobotURL, ExposedCloudURL and ExposedFactoryURL return the base URLs for any client on this host, or "" if the world is
+// not exposed.
+func (s *Simulator) ExposedRobotURL() string   { return s.exposedURL(robotHost, "") }
+func (s *Simulator) ExposedCloudURL() string   { return s.exposedURL(cloudHost, "/v1") }
+func (s *Simulator) ExposedFactoryURL() string { return s.exposedURL(factoryHost, "") }
 
-// SSHPort is where an exposed world has the port 22 of its machines.
+// SSHPort returns the port on which an exposed world serves its machines' SSH.
 func (s *Simulator) SSHPort() int {
 	if s.options.World.Unprivileged {
 		return 2222
@@ -146,24 +148,24 @@ func (s *Simulator) SSHPort() int {
 	return 22
 }
 
-func (s *Simulator) exposed(host, path string) string {
+func (s *Simulator) exposedURL(host, path string) string {
 	if addr := s.World.Net.RealAddr(host); addr != "" {
 		return "http://" + addr + path
 	}
 	return ""
 }
 
-// schematic tells a node what an installer image of a schematic installs.
-func (s *Simulator) schematic(id string) (talosnode.Schematic, bool) {
-	spec, err := s.Factory.ImageSpec(id, newest(), "metal", "amd64")
+// lookupSchematic returns the extensions and kernel arguments that a schematic's installer image installs.
+func (s *Simulator) lookupSchematic(id string) (talosnode.Schematic, bool) {
+	spec, err := s.Factory.ImageSpec(id, latestTalosVersion(), "metal", "amd64")
 	if err != nil {
 		return talosnode.Schematic{}, false
 	}
 	return talosnode.Schematic{Extensions: spec.Extensions, KernelArgs: spec.KernelArgs}, true
 }
 
-// newest is the newest released Talos version the factory offers.
-func newest() string {
+// latestTalosVersion returns the newest stable Talos version that the factory offers.
+func latestTalosVersion() string {
 	newest := ""
 	for _, v := range factory.Versions() {
 		if !strings.Contains(v, "-") {
@@ -173,42 +175,42 @@ func newest() string {
 	return newest
 }
 
-// installImage gives a Cloud server that is created from an image named talos-… that Talos, and every other one an
-// installed system that answers SSH.
+// installImage installs the image of a new Cloud server: Talos if the image names a Talos version, otherwise a stock system that
+// answers SSH.
 func (s *Simulator) installImage(m *world.Machine, image string) {
 	spec, err := s.Factory.ImageSpec(factory.Vanilla, image, "hcloud", m.Arch)
 	if err == nil {
 		err = world.InstallImage(m.Disks[0], spec)
 	}
 	if m.OldSystem = err != nil; m.OldSystem {
-		s.deliver(m, world.Delivered{Image: image, Server: m.Number, UserData: s.Cloud.UserData(m)})
+		s.installStockSystem(m, world.Delivered{Image: image, Server: m.Number, UserData: s.Cloud.UserData(m)})
 	}
 }
 
-// deliver puts a system on the disk of a machine that is off, or was never on.
-func (s *Simulator) deliver(m *world.Machine, system world.Delivered) {
+// installStockSystem writes a system to the first disk of a powered-off machine.
+func (s *Simulator) installStockSystem(m *world.Machine, system world.Delivered) {
 	if err := system.Install(m.Disks[0]); err != nil {
 		s.World.Log.Error("the image is not on the disk", "machine", m.Name, "error", err)
 	}
 }
 
-func (s *Simulator) addresses(k world.Kind, n int64) (netip.Addr, netip.Prefix) {
-	net4 := s.place.network(k)
+func (s *Simulator) addressesFor(k world.Kind, n int64) (netip.Addr, netip.Prefix) {
+	net4 := s.addrRange.ipv4Prefix(k)
 	v4 := netip.AddrFrom4([4]byte{net4[0], net4[1], byte(n / 250), byte(n%250 + 1)})
 	v6 := netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, byte(k), byte(n >> 16), byte(n >> 8), byte(n)})
 	return v4, netip.PrefixFrom(v6, 64)
 }
 
 func (s *Simulator) cloudAddresses(id int64) (netip.Addr, netip.Prefix) {
-	return s.addresses(world.Cloud, id%60000)
+	return s.addressesFor(world.Cloud, id%60000)
 }
 
-// AddDedicated rents a dedicated server with two NVMe disks to a Robot login, delivered with nothing installed.
+// AddDedicated adds a dedicated server with two empty NVMe disks to a Robot login.
 func (s *Simulator) AddDedicated(login, name string) *world.Machine {
 	return s.addDedicated(login, name, func(*world.Spec) {})
 }
 
-// AddAuctionARM rents a dedicated server with ARM processors from the auction: Robot's name for its product does not tell.
+// AddAuctionARM adds an ARM server from the auction. Robot's product name does not reveal its architecture.
 func (s *Simulator) AddAuctionARM(login, name string) *world.Machine {
 	return s.addDedicated(login, name, func(m *world.Spec) {
 		m.Product, m.Arch, m.UEFI, m.CPU, m.Cores, m.MemoryBytes = "Server Auction", "arm64", true, "Neoverse-N1", 80, 128<<30
@@ -216,48 +218,48 @@ func (s *Simulator) AddAuctionARM(login, name string) *world.Machine {
 }
 
 func (s *Simulator) addDedicated(login, name string, change func(*world.Spec)) *world.Machine {
-	s.number++
-	n := s.number
-	v4, v6 := s.addresses(world.Dedicated, n)
+	s.lastNumber++
+	n := s.lastNumber
+	v4, v6 := s.addressesFor(world.Dedicated, n)
 	gateway := netip.AddrFrom4([4]byte{v4.As4()[0], v4.As4()[1], v4.As4()[2], 254})
 	spec := world.Spec{
 		Kind: world.Dedicated, Number: 2_000_000 + n, Name: name, Project: login,
 		Product: "AX41-NVMe", Location: fmt.Sprintf("FSN1-DC%d", n%18+1), IPv4: v4, IPv6Net: v6, Gateway: gateway,
-		Disks: []*world.Disk{s.nvme("nvme0n1", 2*n), s.nvme("nvme1n1", 2*n+1)},
+		Disks: []*world.Disk{s.newNVMeDisk("nvme0n1", 2*n), s.newNVMeDisk("nvme1n1", 2*n+1)},
 	}
 	change(&spec)
 	m := s.World.AddMachine(spec)
-	s.start(m)
+	s.powerOn(m)
 	return m
 }
 
-func (s *Simulator) start(m *world.Machine) {
-	if s.options.Booted {
+func (s *Simulator) powerOn(m *world.Machine) {
+	if s.options.SkipFirstBoot {
 		m.StartBooted()
 		return
 	}
 	m.PowerOn()
 }
 
-func (s *Simulator) nvme(name string, n int64) *world.Disk {
+func (s *Simulator) newNVMeDisk(name string, n int64) *world.Disk {
 	return &world.Disk{
 		Name: name, Model: "SAMSUNG MZVL2512HCJQ-00B00", Serial: fmt.Sprintf("S675NX1T%06d", n),
 		WWN: fmt.Sprintf("eui.002538b3%08x", n), SizeBytes: 512110190592, Transport: "nvme",
 	}
 }
 
-// AddCloud rents a Cloud server with one disk in a project, delivered powered on with a system that answers SSH.
+// AddCloud adds a Cloud server with one disk to a project. It is powered on, with a stock system that answers SSH.
 func (s *Simulator) AddCloud(token, name string) *world.Machine {
-	s.number++
-	n := s.number
-	v4, v6 := s.addresses(world.Cloud, n)
+	s.lastNumber++
+	n := s.lastNumber
+	v4, v6 := s.addressesFor(world.Cloud, n)
 	m := s.World.AddMachine(world.Spec{
 		Kind: world.Cloud, Number: 4_000_000 + n, Name: name, Project: token,
 		Product: "cx33", Location: "fsn1", IPv4: v4, IPv6Net: v6, Gateway: netip.AddrFrom4([4]byte{172, 31, 1, 1}),
 		Cores: 4, MemoryBytes: 8 << 30, OldSystem: true,
 		Disks: []*world.Disk{{Name: "sda", Model: "QEMU HARDDISK", Serial: fmt.Sprintf("drive-scsi0-0-0-0-%d", n), SizeBytes: 81604378624, Transport: "scsi"}},
 	})
-	s.deliver(m, world.Delivered{Image: hetzner.DefaultImage, Server: m.Number})
-	s.start(m)
+	s.installStockSystem(m, world.Delivered{Image: hetzner.DefaultImage, Server: m.Number})
+	s.powerOn(m)
 	return m
 }

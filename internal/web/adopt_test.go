@@ -28,7 +28,7 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 		Patches: []machineconfig.Patch{{Name: "hand", Text: "machine: {sysctls: {net.core.somaxconn: '65535'}}\ncluster: {network: {podSubnets: [10.42.0.0/16]}}"}},
 	})
 	must(t, err)
-	must(t, l.sim.Make(t.Context(), simulator.Elsewhere{Talos: "v1.13.9", ControlPlane: files.ControlPlane, Talosconfig: files.Talosconfig, Planes: []*world.Machine{m}}))
+	must(t, l.sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{TalosVersion: "v1.13.9", ControlPlaneConfig: files.ControlPlane, Talosconfig: files.Talosconfig, ControlPlanes: []*world.Machine{m}}))
 
 	p := l.upload(t, "/clusters", files.ControlPlane, url.Values{"form": {"cluster"}, "name": {"home"}}, http.StatusOK)
 	p.has(t, "Created home. Now take over its nodes", "What its machine config says", "Talos v1.13.9", "10.42.0.0/16", "somaxconn")
@@ -67,7 +67,7 @@ func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 		Patches: []machineconfig.Patch{{Name: "hand", Text: "machine: {sysctls: {net.core.somaxconn: '65535'}}"}},
 	})
 	must(t, err)
-	must(t, l.sim.Make(t.Context(), simulator.Elsewhere{Talos: "v1.13.9", ControlPlane: files.ControlPlane, Talosconfig: files.Talosconfig, Planes: []*world.Machine{m}}))
+	must(t, l.sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{TalosVersion: "v1.13.9", ControlPlaneConfig: files.ControlPlane, Talosconfig: files.Talosconfig, ControlPlanes: []*world.Machine{m}}))
 
 	const at = "/clusters/adopt"
 	form := url.Values{"form": {"whole"}, "name": {"home"}, "nodes": {m.IPv4.String()}, "do": {"try"}}

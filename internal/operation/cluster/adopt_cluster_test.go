@@ -57,8 +57,8 @@ func newUnmanagedClusterWith(t *testing.T, version, patch string, change func(*w
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = h.Sim.Make(t.Context(), simulator.Elsewhere{
-		Talos: version, ControlPlane: h.files.ControlPlane, Worker: h.files.Worker, Talosconfig: h.files.Talosconfig, Planes: h.machines[:3], Workers: h.machines[3:],
+	err = h.Sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{
+		TalosVersion: version, ControlPlaneConfig: h.files.ControlPlane, WorkerConfig: h.files.Worker, Talosconfig: h.files.Talosconfig, ControlPlanes: h.machines[:3], Workers: h.machines[3:],
 	})
 	if err != nil {
 		t.Fatal(err)

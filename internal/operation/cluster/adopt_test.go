@@ -48,8 +48,8 @@ func createUnmanagedCluster(t *testing.T, l *operationtest.Lab, version string) 
 		t.Fatal(err)
 	}
 
-	err = l.Sim.Make(t.Context(), simulator.Elsewhere{
-		Talos: version, ControlPlane: files.ControlPlane, Worker: files.Worker, Talosconfig: files.Talosconfig, Planes: []*world.Machine{plane}, Workers: []*world.Machine{worker},
+	err = l.Sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{
+		TalosVersion: version, ControlPlaneConfig: files.ControlPlane, WorkerConfig: files.Worker, Talosconfig: files.Talosconfig, ControlPlanes: []*world.Machine{plane}, Workers: []*world.Machine{worker},
 	})
 	if err != nil {
 		t.Fatal(err)
