@@ -10,19 +10,19 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 )
 
-// Name is the name of the bucket.
+// Name is the bucket name to use in S3 requests.
 const Name = "backups"
 
-// Bucket has Object Lock with a default retention, as at AWS: each file and each part of one needs a checksum, and a
-// deletion only hides a file behind a delete marker.
+// Bucket has Object Lock with a default retention, as on AWS: every object and part needs a checksum, and a deletion only adds a
+// delete marker.
 type Bucket struct {
-	// RefuseDeletes makes it a bucket lock of Cloudflare R2, which has no versions and refuses the deletion itself.
+	// RefuseDeletes simulates a Cloudflare R2 bucket lock, which has no versions and rejects the deletion itself.
 	RefuseDeletes atomic.Bool
 
 	s3 http.Handler
 }
 
-// New makes an empty bucket.
+// New returns an empty bucket.
 func New() (*Bucket, error) {
 	files := s3mem.New()
 	if err := files.CreateBucket(Name); err != nil {
@@ -32,22 +32,21 @@ func New() (*Bucket, error) {
 	return &Bucket{s3: gofakes3.New(files).Server()}, err
 }
 
-// ServeHTTP answers one call.
 func (b *Bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	switch {
 	case r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" && r.Header.Get("X-Amz-Sdk-Checksum-Algorithm") == "":
-		refuse(w, http.StatusBadRequest, "InvalidRequest", "Content-MD5 OR x-amz-checksum- HTTP header is required for requests with Object Lock parameters")
+		writeError(w, http.StatusBadRequest, "InvalidRequest", "Content-MD5 OR x-amz-checksum- HTTP header is required for requests with Object Lock parameters")
 	case r.Method == http.MethodDelete && query.Has("versionId"):
-		refuse(w, http.StatusForbidden, "AccessDenied", "Access Denied because object protected by object lock.")
+		writeError(w, http.StatusForbidden, "AccessDenied", "Access Denied because object protected by object lock.")
 	case r.Method == http.MethodDelete && !query.Has("uploadId") && b.RefuseDeletes.Load():
-		refuse(w, http.StatusConflict, "ObjectLockedByBucketPolicy", "The object is locked by the bucket policy.")
+		writeError(w, http.StatusConflict, "ObjectLockedByBucketPolicy", "The object is locked by the bucket policy.")
 	default:
 		b.s3.ServeHTTP(w, r)
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, code, message string) {
+func writeError(w http.ResponseWriter, status int, code, message string) {
 	w.Header().Set("Content-Type", "application/xml")
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, message)
