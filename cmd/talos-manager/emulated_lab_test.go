@@ -68,7 +68,7 @@ func newEmulatedLab(t *testing.T, p image.Parts, c emulatedCase) *emulatedLab {
 	if len(c.existingLayouts) > 0 {
 		l.must(l.machine.AwaitRescue(t.Context()))
 		for i, layout := range c.existingLayouts {
-			l.must(l.machine.Furnish(t.Context(), layout, i))
+			l.must(l.machine.PrepareDisks(t.Context(), layout, i))
 		}
 	}
 	return l

@@ -33,9 +33,9 @@ const placeholderUUID = "03000200-0400-0500-0006-000700080009"
 // starts the boot loader, the kernel gets the config URL, META holds the one-time code, and the config is served once. Variants
 // start the kernel from the rescue system or push the config.
 func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
-	emulated.Need(t)
+	emulated.Require(t)
 	image.Need(t)
-	parts, err := image.PartsIn(emulated.Cache())
+	parts, err := image.PartsIn(emulated.PartsDir())
 	if err != nil {
 		t.Fatal(err)
 	}

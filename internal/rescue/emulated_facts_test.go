@@ -43,7 +43,7 @@ func emulatedFacts(t *testing.T, s *rescue.Session) fleet.Facts {
 
 func prepareDisks(t *testing.T, m *emulated.Machine, layout emulated.Layout, disks ...int) {
 	t.Helper()
-	if err := m.Furnish(t.Context(), layout, disks...); err != nil {
+	if err := m.PrepareDisks(t.Context(), layout, disks...); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -34,7 +34,7 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 	if err := m.BootRescue(ctx, key.PublicKey()); err != nil {
 		t.Fatal(err)
 	}
-	m.Check(ctx, t)
+	m.CheckRescueSystem(ctx, t)
 	prepareDisks(t, m, emulated.RAID1, 0, 1)
 	prepareDisks(t, m, emulated.Ext4, 2)
 	m.CheckKexec(ctx, t, "md0 : active", "md1 : active")

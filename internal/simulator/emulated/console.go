@@ -9,17 +9,16 @@ import (
 	"sync"
 )
 
-// Console is what a machine said on its serial port, over all its boots.
+// Console records a machine's serial output across all boots.
 type Console struct {
 	mu      sync.Mutex
 	text    strings.Builder
-	cursor  int           // Await looks behind it
-	changed chan struct{} // closed with the next text
+	cursor  int           // where Await continues
+	changed chan struct{} // closed on the next write
 }
 
 func newConsole() *Console { return &Console{changed: make(chan struct{})} }
 
-// Write adds to it.
 func (c *Console) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -29,43 +28,41 @@ func (c *Console) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// hasty is somebody at the serial port who does not wait for a boot menu to count down.
-type hasty struct {
+// menuSkipper forwards serial output to the console and presses Enter to skip the boot menu's countdown.
+type menuSkipper struct {
 	console *Console
 	keys    io.WriteCloser
-	seen    string
+	recent  string
 	pressed bool
 }
 
-// Write is what the machine says.
-func (h *hasty) Write(p []byte) (int, error) {
-	if !h.pressed {
-		h.seen = h.seen[max(0, len(h.seen)-len(countdown)):] + string(p)
-		if h.pressed = strings.Contains(h.seen, countdown); h.pressed {
-			_, _ = h.keys.Write([]byte("\r")) // a machine that has gone off meanwhile boots nothing
+func (s *menuSkipper) Write(p []byte) (int, error) {
+	if !s.pressed {
+		s.recent = s.recent[max(0, len(s.recent)-len(countdownText)):] + string(p)
+		if s.pressed = strings.Contains(s.recent, countdownText); s.pressed {
+			_, _ = s.keys.Write([]byte("\r")) // fails only if the machine is already off
 		}
 	}
-	return h.console.Write(p)
+	return s.console.Write(p)
 }
 
-// countdown is what systemd-boot says below its menu.
-const countdown = "Boot in "
+// countdownText appears below systemd-boot's menu.
+const countdownText = "Boot in "
 
-// control are the terminal's control sequences and characters, with which firmwares paint.
-var control = regexp.MustCompile(`\x1b(\[[0-9;?=]*[A-Za-z]|[()][A-Za-z0-9]|[A-Za-z])|[\x00-\x08\x0b-\x1f]`)
+// controlSequences matches the terminal escape sequences and control characters in firmware output.
+var controlSequences = regexp.MustCompile(`\x1b(\[[0-9;?=]*[A-Za-z]|[()][A-Za-z0-9]|[A-Za-z])|[\x00-\x08\x0b-\x1f]`)
 
-// String is everything, without a terminal's control sequences.
+// String returns all output without terminal control sequences.
 func (c *Console) String() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return control.ReplaceAllString(c.text.String(), "")
+	return controlSequences.ReplaceAllString(c.text.String(), "")
 }
 
-// Await waits until a line with this text appears behind what earlier calls found, and gives the line. It looks at
-// lines that are complete.
+// Await waits for a complete line that contains text and returns it. Each call continues after the line that the previous call found.
 func (c *Console) Await(ctx context.Context, text string) (string, error) {
 	for {
-		line, changed := c.find(text)
+		line, changed := c.nextLineWith(text)
 		if line != "" {
 			return line, nil
 		}
@@ -77,7 +74,7 @@ func (c *Console) Await(ctx context.Context, text string) (string, error) {
 	}
 }
 
-func (c *Console) find(text string) (string, <-chan struct{}) {
+func (c *Console) nextLineWith(text string) (string, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	rest := c.text.String()[c.cursor:]
@@ -85,7 +82,7 @@ func (c *Console) find(text string) (string, <-chan struct{}) {
 		if !strings.HasSuffix(line, "\n") {
 			break
 		}
-		clean := strings.TrimSpace(control.ReplaceAllString(line, ""))
+		clean := strings.TrimSpace(controlSequences.ReplaceAllString(line, ""))
 		c.cursor += len(line)
 		if strings.Contains(clean, text) {
 			return clean, nil
@@ -94,7 +91,7 @@ func (c *Console) find(text string) (string, <-chan struct{}) {
 	return "", c.changed
 }
 
-// tail is the last lines, for a test's log.
+// tail returns the last lines of output, for a test's log.
 func (c *Console) tail(lines int) string {
 	all := strings.Split(c.String(), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")

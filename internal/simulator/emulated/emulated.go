@@ -1,33 +1,33 @@
-// Package emulated is a server that is really there: QEMU emulates its processor, firmware, disks and network card, and
-// its rescue system is a Debian userland with OpenSSH and the tools that Hetzner's has. Tests use it where nothing less
-// proves a promise: partition tables, md, LVM, LUKS, file systems, firmware, boot loaders, kexec. Software emulation,
-// even where a processor could do better: it behaves alike everywhere, and needs no privileges.
+// Package emulated provides a fully emulated server. QEMU emulates its processor, firmware, disks and network card, and its
+// rescue system is a Debian userland with OpenSSH and the same tools as Hetzner's. Tests use it where a simulation proves too
+// little: partition tables, md, LVM, LUKS, file systems, firmware, boot loaders, kexec. It never uses hardware acceleration, so
+// it behaves the same everywhere and needs no privileges.
 //
-// It boots as rented servers do:
+// It boots like a rented server:
 //
 //	PowerOn, Reset, the guest's own reboot
-//	     |
-//	     v
-//	is the rescue system armed? --yes--> rescue (armed no more), sshd with new host keys
-//	     | no
-//	     v
+//	   |
+//	   v
+//	is the rescue system armed? --yes--> rescue (now disarmed), sshd with new host keys
+//	   | no
+//	   v
 //	firmware (SeaBIOS or OVMF) -> boot loader of a disk
 //
-// A kexec in the guest is no boot and comes to no decision. A guest that powers off stays off.
+// A kexec in the guest is not a boot and skips this decision. A guest that powers off stays off.
 //
-// How to use it:
+// Usage:
 //
 //	m := emulated.New(t, emulated.Options{Firmware: emulated.UEFI, Disks: []emulated.Disk{{Bus: emulated.NVMe, Size: 12 << 30}}})
 //	m.ArmRescue(ourKey.PublicKey()) // as Robot's POST /boot/N/rescue
 //	m.PowerOn()
 //	session, err := rescue.Open(ctx, rescue.Options{Address: "203.0.113.10", Dial: m.Dial, Key: ourKey, Pins: m.Fingerprints()})
 //
-// m.Dial reaches the machine whatever the address says. The guest has 10.0.2.15 and reaches what listens on this machine's loopback at 10.0.2.2. m.Run executes commands in the
-// rescue system with a key of the test's own, m.Furnish puts on disks what tests expect to find there, m.Console().Await
-// waits for what the machine says on its serial port.
+// m.Dial reaches the machine regardless of the address. The guest has 10.0.2.15 and reaches the host's loopback at 10.0.2.2.
+// m.Run executes commands in the rescue system with the test's own key, m.PrepareDisks puts existing data on disks, and
+// m.Console().Await waits for serial output.
 //
-// The parts are built by scripts/emulated-build.sh into bin/emulated; New skips a test that has none, loudly, and fails it
-// in CI. The package imports none of our code.
+// scripts/emulated-build.sh builds the parts into bin/emulated. Without them, New skips the test with a message, or fails it in
+// CI. The package imports none of our code.
 package emulated
 
 import (
@@ -42,49 +42,47 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// Firmware is what starts the boot loader.
+// Firmware is the kind of firmware that starts the boot loader.
 type Firmware string
 
-// The firmwares that rented servers have.
 const (
 	BIOS Firmware = "bios" // SeaBIOS
-	UEFI Firmware = "uefi" // OVMF, with variables of its own that last as long as the machine
+	UEFI Firmware = "uefi" // OVMF; its variables last as long as the machine
 )
 
-// Bus is how a disk is attached.
+// Bus is the interface through which a disk is attached.
 type Bus string
 
-// The kinds of disks.
 const (
 	Virtio Bus = "virtio" // has a serial number and no WWID
 	SATA   Bus = "sata"   // naa. WWID; six at most
 	NVMe   Bus = "nvme"   // eui. WWID
-	SCSI   Bus = "scsi"   // virtio-scsi, as Hetzner's cloud has
+	SCSI   Bus = "scsi"   // virtio-scsi, as in Hetzner Cloud
 )
 
 // Disk is one disk of a machine.
 type Disk struct {
 	Bus    Bus
-	Size   int64  // bytes; 0 is 12 GiB. It takes no room until it is written
-	Serial string // 20 characters at most; "" is made up and unique in its machine
-	WWN    string // SATA and SCSI: a NAA, NVMe: an EUI-64, 16 hexadecimal digits; "" is none (NVMe: "none" of its own)
+	Size   int64  // bytes; 0 means 12 GiB. The image file is sparse
+	Serial string // at most 20 characters; "": generated, unique in its machine
+	WWN    string // 16 hex digits: NAA for SATA and SCSI, EUI-64 for NVMe; "": none set
 	Model  string // SATA and SCSI only
-	File   string // the image that is the disk; "" is a new sparse file
+	File   string // disk image to use; "": a new sparse file
 }
 
-// Options of a machine. The zero value is a machine with BIOS, one NIC and no disk.
+// Options configures a machine. The zero value has BIOS, one NIC and no disk.
 type Options struct {
 	Name                     string // for the test's log
 	Firmware                 Firmware
-	UUID, Serial             string // of the system, as SMBIOS tells them
+	UUID, Serial             string // as reported by SMBIOS
 	Manufacturer, Product    string
 	BoardManufacturer, Board string
 	BoardSerial              string
 	MAC                      string
-	MemoryMB                 int // 0 is 1024
+	MemoryMB                 int // 0 means 1024
 	Disks                    []Disk
-	Ports                    []int  // of the guest that Dial reaches; nil is 22 and 50000
-	Clock                    string // what its clock says when it is powered on, "2020-01-31T00:00:00"; "" is the time
+	Ports                    []int  // guest ports that Dial can reach; nil means 22 and 50000
+	Clock                    string // RTC at power-on, "2020-01-31T00:00:00"; "": the current time
 }
 
 func (o Options) withDefaults() Options {
@@ -112,8 +110,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Cache is where the parts of machines are: TALOS_MANAGER_EMULATED, or bin/emulated of the repository.
-func Cache() string {
+// PartsDir returns the directory with the kernel and rescue system: $TALOS_MANAGER_EMULATED, or bin/emulated in the repository.
+func PartsDir() string {
 	if dir := os.Getenv("TALOS_MANAGER_EMULATED"); dir != "" {
 		return dir
 	}
@@ -129,14 +127,14 @@ func Cache() string {
 	return filepath.Join(dir, "bin", "emulated")
 }
 
-// firmwareCode and firmwareVars are OVMF as Debian 12 and 13 install it.
+// Paths of OVMF on Debian 12 and 13.
 const (
 	firmwareCode = "/usr/share/OVMF/OVMF_CODE_4M.fd"
 	firmwareVars = "/usr/share/OVMF/OVMF_VARS_4M.fd"
 )
 
-// Missing names what this machine lacks to emulate another, "" if nothing.
-func Missing() string {
+// MissingParts lists the programs and files that the host lacks for emulation, or returns "".
+func MissingParts() string {
 	var missing []string
 	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil {
 		missing = append(missing, "qemu-system-x86_64 (apt-get install qemu-system-x86)")
@@ -145,17 +143,17 @@ func Missing() string {
 		missing = append(missing, firmwareCode+" (apt-get install ovmf)")
 	}
 	for _, part := range []string{"kernel/vmlinuz", "rescue/initrd", "rescue/root.squashfs"} {
-		if _, err := os.Stat(filepath.Join(Cache(), part)); err != nil {
+		if _, err := os.Stat(filepath.Join(PartsDir(), part)); err != nil {
 			missing = append(missing, part+" (bash scripts/setup.sh && bash scripts/emulated-build.sh)")
 		}
 	}
 	return strings.Join(missing, ", ")
 }
 
-// Need skips a test that wants an emulated machine where there can be none. In CI that is a failure.
-func Need(t testing.TB) {
+// Require skips the test if the host cannot emulate a machine. In CI it fails the test instead.
+func Require(t testing.TB) {
 	t.Helper()
-	if missing := Missing(); missing != "" {
+	if missing := MissingParts(); missing != "" {
 		skip.UnlessCI(t, "this test needs an emulated machine; missing: %s", missing)
 	}
 }

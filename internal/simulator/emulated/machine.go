@@ -18,11 +18,11 @@ import (
 
 // Boot is one start of a machine.
 type Boot struct {
-	Rescue bool // else its firmware looked for a disk
+	Rescue bool // false: the firmware booted from disk
 	At     time.Time
 }
 
-// Machine is one emulated server. It ends with its test.
+// Machine is an emulated server. It is shut down when its test ends.
 type Machine struct {
 	t       testing.TB
 	options Options
@@ -30,46 +30,46 @@ type Machine struct {
 	console *Console
 	key     ssh.Signer // the test's own
 
-	mu       sync.Mutex
-	armed    []ssh.PublicKey // nil: the next boot goes to the disk
-	hostKeys []ssh.PublicKey // of the last rescue system
-	boots    []Boot
-	wanted   ending        // what a kill from outside was for
-	process  *exec.Cmd     // nil: off
-	monitor  *monitor      // of process
-	client   *ssh.Client   // the test's connection to the rescue system; nil, or it may be broken
-	off      chan struct{} // closed while the machine is off
-	next     chan struct{} // closed with the next boot
-	dials    sync.Mutex
+	mu         sync.Mutex
+	rescueKeys []ssh.PublicKey // nil: the next boot goes to the disk
+	hostKeys   []ssh.PublicKey // of the last rescue system
+	boots      []Boot
+	stopAction exitAction    // why we killed QEMU
+	process    *exec.Cmd     // nil while off
+	monitor    *monitor      // of process
+	client     *ssh.Client   // cached connection to the rescue system; may be nil or broken
+	off        chan struct{} // closed while the machine is off
+	nextBoot   chan struct{} // closed at the next boot
+	dialMu     sync.Mutex
 }
 
-// ending says what follows when QEMU ends.
-type ending int
+// exitAction is the action to take when QEMU exits.
+type exitAction int
 
 const (
-	byGuest ending = iota // as the guest's shutdown says
+	followGuest exitAction = iota // depends on the guest's shutdown reason
 	powerOff
 	reset
 )
 
-// New makes a machine that is off. Its disks are empty; it is gone when the test is.
+// New returns a powered-off machine with empty disks. It is removed when the test ends.
 func New(t testing.TB, o Options) *Machine {
 	t.Helper()
-	Need(t)
+	Require(t)
 	o = o.withDefaults()
 	off := make(chan struct{})
 	close(off)
-	m := &Machine{t: t, options: o, dir: t.TempDir(), console: newConsole(), off: off, next: make(chan struct{})}
+	m := &Machine{t: t, options: o, dir: t.TempDir(), console: newConsole(), off: off, nextBoot: make(chan struct{})}
 	var err error
 	if m.key, _, err = newKey(); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.makeFiles(); err != nil {
+	if err := m.createFiles(); err != nil {
 		t.Fatalf("%s: %v", o.Name, err)
 	}
 	t.Cleanup(func() {
 		m.PowerOff()
-		m.keep(nil)
+		m.setClient(nil)
 		if t.Failed() {
 			t.Logf("console of %s (boots: %v):\n%s", o.Name, m.Boots(), m.console.tail(150))
 		}
@@ -77,17 +77,17 @@ func New(t testing.TB, o Options) *Machine {
 	return m
 }
 
-// ArmRescue makes the next boot one into the rescue system, which lets in these keys. It is for one boot.
+// ArmRescue makes the next boot, and only that one, enter the rescue system with these keys authorized.
 func (m *Machine) ArmRescue(keys ...ssh.PublicKey) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.armed = append([]ssh.PublicKey{}, keys...) // never nil
+	m.rescueKeys = append([]ssh.PublicKey{}, keys...) // never nil
 }
 
-// Console is what the machine says on its serial port.
+// Console returns the machine's serial output.
 func (m *Machine) Console() *Console { return m.console }
 
-// Boots lists all boots so far, oldest first. A kexec is none.
+// Boots returns all boots so far, oldest first. A kexec does not count.
 func (m *Machine) Boots() []Boot {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -107,11 +107,11 @@ func (m *Machine) PowerOn() {
 	}
 }
 
-// Reset is the reset button: what runs is lost, the machine boots. It returns when that has begun.
+// Reset presses the reset button, or powers on a machine that is off. It returns when the new boot has begun.
 func (m *Machine) Reset() {
 	m.t.Helper()
 	m.mu.Lock()
-	next := m.next
+	next := m.nextBoot
 	m.mu.Unlock()
 	if !m.kill(reset) {
 		m.PowerOn()
@@ -119,59 +119,59 @@ func (m *Machine) Reset() {
 	}
 	select {
 	case <-next:
-	case <-m.isOff():
+	case <-m.offChan():
 	}
 }
 
-// PowerOff takes the power away, and returns when it is gone.
+// PowerOff cuts the power and waits until QEMU has exited.
 func (m *Machine) PowerOff() {
 	m.kill(powerOff)
-	<-m.isOff()
+	<-m.offChan()
 }
 
-// isOff is closed when the machine is off.
-func (m *Machine) isOff() <-chan struct{} {
+// offChan returns a channel that is closed while the machine is off.
+func (m *Machine) offChan() <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.off
 }
 
-// kill ends the process and says what is to follow; false if there is none.
-func (m *Machine) kill(then ending) bool {
+// kill kills QEMU and records the action to take next. It returns false if QEMU is not running.
+func (m *Machine) kill(then exitAction) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.process == nil {
 		return false
 	}
-	m.wanted = then
-	_ = m.process.Process.Kill() // it may have ended by itself, with the same result
+	m.stopAction = then
+	_ = m.process.Process.Kill() // it may have exited already, with the same result
 	return true
 }
 
-// boot starts QEMU and a goroutine that looks after it. The caller holds the lock.
+// boot starts QEMU and a goroutine that supervises it. The caller holds m.mu.
 func (m *Machine) boot() error {
-	rescue := m.armed != nil
+	rescue := m.rescueKeys != nil
 	if rescue {
 		if err := m.writeKeys(); err != nil {
 			return err
 		}
 	}
 
-	monitor, theirs, err := newMonitor()
+	monitor, qemuEnd, err := newMonitor()
 	if err != nil {
 		return err
 	}
-	defer theirs.Close()
+	defer qemuEnd.Close()
 
-	cmd := exec.Command("qemu-system-x86_64", m.arguments(rescue)...)
-	cmd.SysProcAttr = dieWithUs()
-	cmd.ExtraFiles = []*os.File{theirs}
+	cmd := exec.Command("qemu-system-x86_64", m.qemuArgs(rescue)...)
+	cmd.SysProcAttr = killWithParent()
+	cmd.ExtraFiles = []*os.File{qemuEnd}
 	keys, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
 
-	cmd.Stdout = &hasty{console: m.console, keys: keys}
+	cmd.Stdout = &menuSkipper{console: m.console, keys: keys}
 	stderr := &bytes.Buffer{}
 	cmd.Stderr = stderr
 	started := make(chan error)
@@ -186,10 +186,10 @@ func (m *Machine) boot() error {
 		return fmt.Errorf("start QEMU: %w", err)
 	}
 
-	m.off, m.armed, m.wanted, m.process, m.monitor = off, nil, byGuest, cmd, monitor
+	m.off, m.rescueKeys, m.stopAction, m.process, m.monitor = off, nil, followGuest, cmd, monitor
 	m.boots = append(m.boots, Boot{rescue, time.Now()})
-	close(m.next)
-	m.next = make(chan struct{})
+	close(m.nextBoot)
+	m.nextBoot = make(chan struct{})
 	return nil
 }
 
@@ -202,8 +202,8 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// supervise starts QEMU, waits for its end and does what has to follow. The process dies with the thread that started
-// it (see dieWithUs), so that is kept until then.
+// supervise starts QEMU, waits for it to exit, and reboots if required. QEMU dies with the thread that started it (see
+// killWithParent), so the goroutine stays locked to that thread.
 func (m *Machine) supervise(cmd *exec.Cmd, stderr *bytes.Buffer, monitor *monitor, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -211,20 +211,20 @@ func (m *Machine) supervise(cmd *exec.Cmd, stderr *bytes.Buffer, monitor *monito
 		started <- err
 		return
 	}
-	go monitor.read()
+	go monitor.readLoop()
 	started <- nil
-	_, _ = monitor.do("qmp_capabilities", nil) // it fails if QEMU ends at once, which is told below
+	_, _ = monitor.execute("qmp_capabilities", nil) // fails if QEMU exits at once, which is reported below
 	err := cmd.Wait()
 	<-monitor.done
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	again := m.wanted == reset || m.wanted == byGuest && monitor.ending == "guest-reset"
-	if m.wanted == byGuest && monitor.ending == "" {
+	reboot := m.stopAction == reset || m.stopAction == followGuest && monitor.shutdownReason == "guest-reset"
+	if m.stopAction == followGuest && monitor.shutdownReason == "" {
 		m.t.Errorf("%s: QEMU ended by itself: %v: %s", m.options.Name, err, strings.TrimSpace(stderr.String()))
 	}
 	m.process, m.monitor = nil, nil
-	if again {
+	if reboot {
 		if err := m.boot(); err == nil {
 			return
 		}
@@ -233,18 +233,18 @@ func (m *Machine) supervise(cmd *exec.Cmd, stderr *bytes.Buffer, monitor *monito
 	close(m.off)
 }
 
-// writeKeys puts down what the next rescue system is given: who may come in, and host keys made for this boot.
+// writeKeys writes the authorized keys and fresh host keys for the next rescue boot.
 func (m *Machine) writeKeys() error {
 	var authorized []byte
-	for _, key := range m.armed {
+	for _, key := range m.rescueKeys {
 		authorized = append(authorized, ssh.MarshalAuthorizedKey(key)...)
 	}
 	files := map[string][]byte{
-		// fw_cfg has no empty files.
+		// fw_cfg does not accept empty files.
 		"authorized_keys": append(authorized, '\n'),
 		"test_keys":       ssh.MarshalAuthorizedKey(m.key.PublicKey()),
 	}
-	keys, err := hostKeys(files)
+	keys, err := generateHostKeys(files)
 	if err != nil {
 		return err
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Dial connects to a port of the guest, whatever the host of the address is. It is the truth that a network tells:
-// nothing listens there is "connection refused", and a guest that is not up yet answers nothing until ctx ends.
+// Dial connects to a port of the guest, ignoring the host in address. It behaves like a real network: a closed port gives
+// "connection refused", and a dial to a guest that is not up blocks until ctx ends.
 func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	fail := func(err error) (net.Conn, error) {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s: %w", address, err)}
@@ -32,7 +32,7 @@ func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, 
 	m.mu.Unlock()
 
 	if monitor == nil {
-		<-ctx.Done() // a machine without power does not even refuse
+		<-ctx.Done() // a powered-off machine does not even refuse
 		return fail(context.Cause(ctx))
 	}
 	conn, err := m.connect(ctx, monitor, port)
@@ -42,9 +42,9 @@ func (m *Machine) Dial(ctx context.Context, network, address string) (net.Conn, 
 	return conn, nil
 }
 
-// connect dials QEMU's forwarding, which accepts before the guest is asked, and waits for the guest's own answer.
+// connect dials QEMU's port forwarding and waits for the guest's own response, because QEMU accepts before it contacts the guest.
 func (m *Machine) connect(ctx context.Context, monitor *monitor, port int) (net.Conn, error) {
-	conn, descriptor, err := m.forwarded(ctx, monitor, port)
+	conn, descriptor, err := m.dialForwardedPort(ctx, monitor, port)
 	if err != nil {
 		return nil, err
 	}
@@ -52,12 +52,12 @@ func (m *Machine) connect(ctx context.Context, monitor *monitor, port int) (net.
 	defer tick.Stop()
 
 	for {
-		table, err := usernet(monitor)
+		table, err := queryUsernet(monitor)
 		if err != nil {
 			conn.Close()
 			return nil, syscall.ECONNRESET
 		}
-		i := slices.IndexFunc(table, func(e entry) bool { return e.descriptor == descriptor && e.guestPort == port })
+		i := slices.IndexFunc(table, func(e usernetEntry) bool { return e.descriptor == descriptor && e.guestPort == port })
 		switch {
 		case i < 0:
 			conn.Close()
@@ -74,16 +74,16 @@ func (m *Machine) connect(ctx context.Context, monitor *monitor, port int) (net.
 	}
 }
 
-// forwarded opens a connection to QEMU and finds out which of its descriptors it is: the one that was not there before.
-func (m *Machine) forwarded(ctx context.Context, monitor *monitor, port int) (net.Conn, int, error) {
-	m.dials.Lock()
-	defer m.dials.Unlock()
-	before, err := usernet(monitor)
+// dialForwardedPort connects to QEMU and returns QEMU's descriptor for the connection, found by comparing its table before and after.
+func (m *Machine) dialForwardedPort(ctx context.Context, monitor *monitor, port int) (net.Conn, int, error) {
+	m.dialMu.Lock()
+	defer m.dialMu.Unlock()
+	before, err := queryUsernet(monitor)
 	if err != nil {
 		return nil, 0, syscall.EHOSTUNREACH
 	}
 
-	i := slices.IndexFunc(before, func(e entry) bool { return e.state == "HOST_FORWARD" && e.guestPort == port })
+	i := slices.IndexFunc(before, func(e usernetEntry) bool { return e.state == "HOST_FORWARD" && e.guestPort == port })
 	if i < 0 {
 		return nil, 0, syscall.EHOSTUNREACH
 	}
@@ -92,18 +92,18 @@ func (m *Machine) forwarded(ctx context.Context, monitor *monitor, port int) (ne
 		return nil, 0, err
 	}
 
-	for range 50 { // QEMU accepts in its own time
-		after, err := usernet(monitor)
+	for range 50 { // QEMU accepts asynchronously
+		after, err := queryUsernet(monitor)
 		if err != nil {
 			break
 		}
 		for _, e := range after {
-			known := slices.ContainsFunc(before, func(b entry) bool { return b.descriptor == e.descriptor && b.guestPort == e.guestPort })
+			known := slices.ContainsFunc(before, func(b usernetEntry) bool { return b.descriptor == e.descriptor && b.guestPort == e.guestPort })
 			if !known && e.guestPort == port && e.state != "HOST_FORWARD" {
 				return conn, e.descriptor, nil
 			}
 		}
-		if closed(conn) {
+		if isPeerClosed(conn) {
 			break
 		}
 	}
@@ -112,8 +112,8 @@ func (m *Machine) forwarded(ctx context.Context, monitor *monitor, port int) (ne
 	return nil, 0, syscall.ECONNREFUSED
 }
 
-// closed looks for the end of a connection for some milliseconds, without reading from it.
-func closed(conn net.Conn) bool {
+// isPeerClosed reports whether the peer closes conn within a few milliseconds. It consumes no data.
+func isPeerClosed(conn net.Conn) bool {
 	raw, err := conn.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		return true
@@ -134,27 +134,27 @@ func isTimeout(err error) bool {
 	return errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// entry is a line of what QEMU says about its user-mode network.
-type entry struct {
+// usernetEntry is a line of QEMU's "info usernet".
+type usernetEntry struct {
 	state               string
 	descriptor          int
 	hostPort, guestPort int
 }
 
-// usernet reads lines as "TCP[ESTABLISHED]   33   127.0.0.1  2299   10.0.2.15    22     0     0". The host port is that
-// of the forwarding, also for its connections.
-func usernet(monitor *monitor) ([]entry, error) {
-	text, err := monitor.human("info usernet")
+// queryUsernet parses lines such as "TCP[ESTABLISHED] 33 127.0.0.1 2299 10.0.2.15 22 0 0". The host port is the forwarded port,
+// even on the lines of its connections.
+func queryUsernet(monitor *monitor) ([]usernetEntry, error) {
+	text, err := monitor.executeHMP("info usernet")
 	if err != nil {
 		return nil, err
 	}
-	var out []entry
+	var out []usernetEntry
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		if len(f) < 6 || !strings.HasPrefix(f[0], "TCP[") {
 			continue
 		}
-		e := entry{state: strings.TrimSuffix(strings.TrimPrefix(f[0], "TCP["), "]")}
+		e := usernetEntry{state: strings.TrimSuffix(strings.TrimPrefix(f[0], "TCP["), "]")}
 		var errs [3]error
 		e.descriptor, errs[0] = strconv.Atoi(f[1])
 		e.hostPort, errs[1] = strconv.Atoi(f[3])

@@ -2,5 +2,5 @@ package emulated
 
 import "syscall"
 
-// dieWithUs ends a process when the thread that started it ends: a test that is killed leaves no machine behind.
-func dieWithUs() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// killWithParent makes a process die with the thread that started it, so that a killed test leaves no machine behind.
+func killWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,5 @@ package emulated
 
 import "syscall"
 
-// dieWithUs can be promised on Linux only.
-func dieWithUs() *syscall.SysProcAttr { return nil }
+// killWithParent is supported only on Linux.
+func killWithParent() *syscall.SysProcAttr { return nil }

@@ -9,17 +9,17 @@ import (
 	"syscall"
 )
 
-// monitor speaks QMP with one QEMU process, over a pair of sockets that nobody else can reach.
+// monitor speaks QMP with one QEMU process over a private socket pair.
 type monitor struct {
-	conn    net.Conn
-	mu      sync.Mutex // one command at a time
-	enc     *json.Encoder
-	answers chan answer
-	done    chan struct{} // closed when QEMU is gone
-	ending  string        // why the guest ended, as SHUTDOWN says; read after done
+	conn           net.Conn
+	mu             sync.Mutex // one command at a time
+	enc            *json.Encoder
+	responses      chan qmpMessage
+	done           chan struct{} // closed when QEMU has exited
+	shutdownReason string        // from the SHUTDOWN event; read after done
 }
 
-type answer struct {
+type qmpMessage struct {
 	Return json.RawMessage `json:"return"`
 	Error  *struct {
 		Desc string `json:"desc"`
@@ -30,9 +30,9 @@ type answer struct {
 	} `json:"data"`
 }
 
-// newMonitor gives our end, and the file that QEMU inherits.
+// newMonitor returns the monitor and the socket for QEMU to inherit.
 func newMonitor() (*monitor, *os.File, error) {
-	syscall.ForkLock.RLock() // no process is started in between, which would inherit both ends
+	syscall.ForkLock.RLock() // a process started in between would inherit both ends
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
 	if err == nil {
 		syscall.CloseOnExec(pair[0])
@@ -49,30 +49,30 @@ func newMonitor() (*monitor, *os.File, error) {
 		theirs.Close()
 		return nil, nil, fmt.Errorf("QMP: %w", err)
 	}
-	m := &monitor{conn: conn, enc: json.NewEncoder(conn), answers: make(chan answer), done: make(chan struct{})}
+	m := &monitor{conn: conn, enc: json.NewEncoder(conn), responses: make(chan qmpMessage), done: make(chan struct{})}
 	return m, theirs, nil
 }
 
-// read passes answers on and keeps what matters of events, until QEMU is gone.
-func (m *monitor) read() {
+// readLoop forwards responses and records the shutdown reason until QEMU exits.
+func (m *monitor) readLoop() {
 	defer close(m.done)
 	defer m.conn.Close()
 	for dec := json.NewDecoder(m.conn); ; {
-		var a answer
+		var a qmpMessage
 		if dec.Decode(&a) != nil {
 			return
 		}
 		switch {
 		case a.Event == "SHUTDOWN":
-			m.ending = a.Data.Reason
+			m.shutdownReason = a.Data.Reason
 		case a.Return != nil || a.Error != nil:
-			m.answers <- a
+			m.responses <- a
 		}
 	}
 }
 
-// do runs one command. Its answer must be awaited before the next, which the lock sees to.
-func (m *monitor) do(command string, arguments any) (json.RawMessage, error) {
+// execute runs a QMP command. The lock ensures that its response arrives before the next command is sent.
+func (m *monitor) execute(command string, arguments any) (json.RawMessage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	request := map[string]any{"execute": command}
@@ -83,7 +83,7 @@ func (m *monitor) do(command string, arguments any) (json.RawMessage, error) {
 		return nil, fmt.Errorf("QMP %s: %w", command, err)
 	}
 	select {
-	case a := <-m.answers:
+	case a := <-m.responses:
 		if a.Error != nil {
 			return nil, fmt.Errorf("QMP %s: %s", command, a.Error.Desc)
 		}
@@ -93,9 +93,9 @@ func (m *monitor) do(command string, arguments any) (json.RawMessage, error) {
 	}
 }
 
-// human runs a command of the monitor for people, whose answer is a text.
-func (m *monitor) human(line string) (string, error) {
-	out, err := m.do("human-monitor-command", map[string]string{"command-line": line})
+// executeHMP runs a command of QEMU's human monitor and returns its text output.
+func (m *monitor) executeHMP(line string) (string, error) {
+	out, err := m.execute("human-monitor-command", map[string]string{"command-line": line})
 	if err != nil {
 		return "", err
 	}

@@ -18,7 +18,6 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// newKey makes an SSH key pair.
 func newKey() (ssh.Signer, ed25519.PrivateKey, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -28,8 +27,8 @@ func newKey() (ssh.Signer, ed25519.PrivateKey, error) {
 	return signer, key, err
 }
 
-// hostKeys makes the keys of one rescue system and adds their files, as sshd reads them.
-func hostKeys(files map[string][]byte) ([]ssh.PublicKey, error) {
+// generateHostKeys creates host keys for one rescue boot and adds their private key files, in sshd's format, to files.
+func generateHostKeys(files map[string][]byte) ([]ssh.PublicKey, error) {
 	_, first, err := newKey()
 	if err != nil {
 		return nil, err
@@ -57,14 +56,14 @@ func hostKeys(files map[string][]byte) ([]ssh.PublicKey, error) {
 	return out, nil
 }
 
-// HostKeys are those of the last rescue system that was booted, as Robot publishes them after the boot.
+// HostKeys returns the host keys of the last rescue boot, which Robot would publish after the boot.
 func (m *Machine) HostKeys() []ssh.PublicKey {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Clone(m.hostKeys)
 }
 
-// Fingerprints are those of HostKeys, "SHA256:…".
+// Fingerprints returns the "SHA256:…" fingerprints of HostKeys.
 func (m *Machine) Fingerprints() []string {
 	var out []string
 	for _, key := range m.HostKeys() {
@@ -73,21 +72,21 @@ func (m *Machine) Fingerprints() []string {
 	return out
 }
 
-// BootRescue boots into the rescue system, with these keys let in, and waits until it answers: 10 to 25 seconds.
+// BootRescue boots the rescue system with these keys authorized and waits until it answers, which takes 10 to 25 seconds.
 func (m *Machine) BootRescue(ctx context.Context, keys ...ssh.PublicKey) error {
 	m.ArmRescue(keys...)
 	m.Reset()
 	return m.AwaitRescue(ctx)
 }
 
-// AwaitRescue waits until the rescue system that was booted last answers SSH.
+// AwaitRescue waits until the most recently booted rescue system answers SSH.
 func (m *Machine) AwaitRescue(ctx context.Context) error {
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		client, err := m.login(ctx)
 		if err == nil {
-			m.keep(client)
+			m.setClient(client)
 			return nil
 		}
 		select {
@@ -98,8 +97,8 @@ func (m *Machine) AwaitRescue(ctx context.Context) error {
 	}
 }
 
-// keep has a connection used by what comes, instead of another.
-func (m *Machine) keep(client *ssh.Client) {
+// setClient replaces the cached SSH connection and closes the old one.
+func (m *Machine) setClient(client *ssh.Client) {
 	m.mu.Lock()
 	old := m.client
 	m.client = client
@@ -109,8 +108,8 @@ func (m *Machine) keep(client *ssh.Client) {
 	}
 }
 
-// session opens one over the connection that is kept, or over a new one if that has broken.
-func (m *Machine) session(ctx context.Context) (*ssh.Session, error) {
+// newSession opens a session on the cached connection, and reconnects if that is broken.
+func (m *Machine) newSession(ctx context.Context) (*ssh.Session, error) {
 	m.mu.Lock()
 	client := m.client
 	m.mu.Unlock()
@@ -123,11 +122,11 @@ func (m *Machine) session(ctx context.Context) (*ssh.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.keep(client)
+	m.setClient(client)
 	return client.NewSession()
 }
 
-// login comes in with the test's own key, which the rescue system takes beside those it was armed with.
+// login connects with the test's own key, which the rescue system accepts in addition to the armed keys.
 func (m *Machine) login(ctx context.Context) (*ssh.Client, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -156,24 +155,23 @@ func (m *Machine) login(ctx context.Context) (*ssh.Client, error) {
 	return ssh.NewClient(c, channels, requests), nil
 }
 
-// Run executes a bash script with arguments in the rescue system and gives what it printed. The error holds what it
-// complained about.
+// Run executes a bash script with arguments in the rescue system and returns its standard output. The error includes its standard error.
 func (m *Machine) Run(ctx context.Context, script string, args ...string) (string, error) {
-	session, err := m.session(ctx)
+	session, err := m.newSession(ctx)
 	if err != nil {
 		return "", fmt.Errorf("run in %s: %w", m.options.Name, err)
 	}
 	defer session.Close()
-	stop := context.AfterFunc(ctx, func() { m.keep(nil) }) // a session that hangs ends only with its connection
+	stop := context.AfterFunc(ctx, func() { m.setClient(nil) }) // only closing the connection ends a hung session
 	defer stop()
 	command := "bash -s --"
 	for _, a := range args {
 		command += " '" + strings.ReplaceAll(a, "'", `'\''`) + "'"
 	}
-	var out, complaints bytes.Buffer
-	session.Stdin, session.Stdout, session.Stderr = strings.NewReader(script), &out, &complaints
+	var out, stderr bytes.Buffer
+	session.Stdin, session.Stdout, session.Stderr = strings.NewReader(script), &out, &stderr
 	if err := session.Run(command); err != nil {
-		return out.String(), fmt.Errorf("run in %s: %w: %s", m.options.Name, err, strings.TrimSpace(complaints.String()))
+		return out.String(), fmt.Errorf("run in %s: %w: %s", m.options.Name, err, strings.TrimSpace(stderr.String()))
 	}
 	return out.String(), nil
 }

@@ -139,9 +139,9 @@ func TestByUEFIWithoutAConfigItIsInMaintenanceMode(t *testing.T) {
 func build(t *testing.T, o Options) Image {
 	t.Helper()
 	t.Parallel()
-	emulated.Need(t)
+	emulated.Require(t)
 	Need(t)
-	p, err := PartsIn(emulated.Cache())
+	p, err := PartsIn(emulated.PartsDir())
 	if err != nil {
 		t.Fatal(err)
 	}
