@@ -34,8 +34,8 @@ const placeholderUUID = "03000200-0400-0500-0006-000700080009"
 // start the kernel from the rescue system or push the config.
 func TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce(t *testing.T) {
 	emulated.Require(t)
-	image.Need(t)
-	parts, err := image.PartsIn(emulated.PartsDir())
+	image.Require(t)
+	parts, err := image.LoadParts(emulated.PartsDir())
 	if err != nil {
 		t.Fatal(err)
 	}

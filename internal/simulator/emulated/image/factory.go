@@ -14,18 +14,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Factory is an image factory whose images boot. It builds metal images for amd64 of any schematic, on request; everything else
-// it leaves to the simulated factory. It implements http.Handler.
+// Factory is an image factory that serves bootable images. It builds amd64 metal images for any schematic on demand, and
+// delegates everything else to the simulated factory. It implements http.Handler.
 type Factory struct {
 	simulated *factory.Factory
 	parts     Parts
 	dir       string
 
-	mu    sync.Mutex // one image at a time: building one takes a second
+	mu    sync.Mutex // one build at a time; each takes a second
 	built map[string]Image
 }
 
-// NewFactory makes a factory that keeps its files in a directory. The world is where the simulated one lives.
+// NewFactory returns a factory that stores its files in dir. The simulated factory runs in w.
 func NewFactory(ctx context.Context, dir string, p Parts, w *world.World) (*Factory, error) {
 	if p.Initramfs == "" {
 		p.Initramfs = filepath.Join(dir, "initramfs-amd64.xz")
@@ -36,13 +36,12 @@ func NewFactory(ctx context.Context, dir string, p Parts, w *world.World) (*Fact
 	return &Factory{simulated: factory.New(w, factory.Options{}), parts: p, dir: dir, built: map[string]Image{}}, nil
 }
 
-// ServeHTTP answers.
 func (f *Factory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux := http.NewServeMux()
 	mux.Handle("/", f.simulated)
 	for _, name := range []string{"metal-amd64.raw.zst", "metal-amd64.raw", "kernel-amd64", "initramfs-amd64.xz", "metal-amd64-uki.efi", "cmdline-metal-amd64"} {
 		mux.HandleFunc("GET /image/{schematic}/{version}/"+name, func(w http.ResponseWriter, r *http.Request) {
-			if err := f.serve(w, r, name); err != nil {
+			if err := f.serveFile(w, r, name); err != nil {
 				http.Error(w, err.Error(), http.StatusNotFound)
 			}
 		})
@@ -50,7 +49,7 @@ func (f *Factory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux.ServeHTTP(w, r)
 }
 
-func (f *Factory) serve(w http.ResponseWriter, r *http.Request, name string) error {
+func (f *Factory) serveFile(w http.ResponseWriter, r *http.Request, name string) error {
 	i, err := f.Image(r.Context(), r.PathValue("schematic"), r.PathValue("version"))
 	if err != nil {
 		return err
@@ -72,7 +71,7 @@ func (f *Factory) serve(w http.ResponseWriter, r *http.Request, name string) err
 	return nil
 }
 
-// Image gives the image of a schematic, which is built if nobody asked for it before.
+// Image returns the image for a schematic, building it on first use.
 func (f *Factory) Image(ctx context.Context, schematic, version string) (Image, error) {
 	spec, err := f.simulated.ImageSpec(schematic, version, "metal", "amd64")
 	if err != nil {

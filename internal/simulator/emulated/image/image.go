@@ -1,10 +1,10 @@
-// Package image builds a disk image for tests that is laid out as Talos' dual-boot image for amd64 is: the same partitions
-// with the same labels and types, GRUB for BIOS, systemd-boot with a unified kernel image for UEFI, META. The kernel in it is
-// Debian's, and the init a small program of ours (package init) that reads META and fetches its config by Talos' rules and
-// says on the serial line what it finds (package console).
+// Package image builds a test disk image with the layout of Talos' dual-boot image for amd64: the same partitions, labels and
+// types, GRUB for BIOS, systemd-boot with a unified kernel image for UEFI, and META. The kernel is Debian's. The init is a small
+// program (package init) that reads META, fetches its config by Talos' rules, and reports what it finds on the serial line
+// (package console).
 //
 // Sources: siderolabs/talos cmd/installer/pkg/install, internal/app/machined/pkg/runtime/v1alpha1/bootloader/{dual,grub,sdboot},
-// internal/pkg/{partition,uki}, pkg/makefs, pkg/imager, as of v1.14. It uses the tools those use: mkfs.vfat, mtools, mkfs.xfs,
+// internal/pkg/{partition,uki}, pkg/makefs, pkg/imager, as of v1.14. It uses the same tools: mkfs.vfat, mtools, mkfs.xfs,
 // grub-mkimage.
 package image
 
@@ -25,21 +25,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// Parts are what an image is made of: files of Debian's packages, unpacked.
+// Parts holds the paths of an image's inputs, unpacked from Debian packages.
 type Parts struct {
 	Kernel      string // linux-image-*-amd64: boot/vmlinuz-…
-	Modules     string // the same: lib/modules/…
+	Modules     string // same package: lib/modules/…
 	Stub        string // systemd-boot-efi, at least 254: usr/lib/systemd/boot/efi/linuxx64.efi.stub
-	SystemdBoot string // the same: systemd-bootx64.efi
+	SystemdBoot string // same package: systemd-bootx64.efi
 	GRUB        string // grub-pc-bin: usr/lib/grub/i386-pc
-	Initramfs   string // a file made by WriteInitramfs; "": each image makes its own, which takes seconds
+	Initramfs   string // from WriteInitramfs; "": each image builds its own, which takes seconds
 }
 
-// modulesOfGRUB is where Debian's grub-pc-bin puts them.
-const modulesOfGRUB = "/usr/lib/grub/i386-pc"
+// grubModuleDir is installed by Debian's grub-pc-bin.
+const grubModuleDir = "/usr/lib/grub/i386-pc"
 
-// PartsIn gives the parts that scripts/emulated-build.sh laid out in a directory, with this machine's GRUB.
-func PartsIn(dir string) (Parts, error) {
+// LoadParts returns the parts that scripts/emulated-build.sh put in dir, plus the host's GRUB.
+func LoadParts(dir string) (Parts, error) {
 	release, err := os.ReadFile(filepath.Join(dir, "kernel", "release"))
 	if err != nil {
 		return Parts{}, err
@@ -49,19 +49,19 @@ func PartsIn(dir string) (Parts, error) {
 		Modules:     filepath.Join(dir, "kernel", "modules", "lib", "modules", strings.TrimSpace(string(release))),
 		Stub:        filepath.Join(dir, "systemd-boot", "linuxx64.efi.stub"),
 		SystemdBoot: filepath.Join(dir, "systemd-boot", "systemd-bootx64.efi"),
-		GRUB:        modulesOfGRUB,
+		GRUB:        grubModuleDir,
 	}, nil
 }
 
-// Options say how an image differs from Talos' plainest.
+// Options describes how an image differs from the default Talos image.
 type Options struct {
 	Version    string   // "": v1.14.1
-	KernelArgs []string // a schematic's extraKernelArgs; talos.config= is one
+	KernelArgs []string // a schematic's extraKernelArgs, such as talos.config=
 	Meta       map[uint8]string
-	FullSize   bool // with partitions as large as Talos': 4.45 GB, most of it zeroes
+	FullSize   bool // use Talos' real partition sizes: 4.45 GB, mostly zeroes
 }
 
-// Image is what was built: a disk image, and what the factory has beside it.
+// Image describes a built disk image and the related assets that the factory serves.
 type Image struct {
 	Raw       string // the disk image
 	Kernel    string // kernel-amd64
@@ -70,26 +70,26 @@ type Image struct {
 	Cmdline   string // cmdline-metal-amd64
 }
 
-// Need skips a test that builds an image where that cannot be. In CI that is a failure.
-func Need(t testing.TB) {
+// Require skips the test if the host cannot build images. In CI it fails the test instead.
+func Require(t testing.TB) {
 	t.Helper()
 	var missing []string
 	for _, need := range [][2]string{{"mkfs.vfat", "dosfstools"}, {"mcopy", "mtools"}, {"mkfs.xfs", "xfsprogs"}, {"grub-mkimage", "grub-common"}, {"go", "golang"}} {
 		if _, err := exec.LookPath(need[0]); err != nil {
-			if _, err := os.Stat(filepath.Join("/usr/sbin", need[0])); err != nil { // not in the path of people
+			if _, err := os.Stat(filepath.Join("/usr/sbin", need[0])); err != nil { // not in an ordinary user's PATH
 				missing = append(missing, need[0]+" (apt-get install "+need[1]+")")
 			}
 		}
 	}
-	if _, err := os.Stat(filepath.Join(modulesOfGRUB, "boot.img")); err != nil {
-		missing = append(missing, modulesOfGRUB+" (apt-get install grub-pc-bin)")
+	if _, err := os.Stat(filepath.Join(grubModuleDir, "boot.img")); err != nil {
+		missing = append(missing, grubModuleDir+" (apt-get install grub-pc-bin)")
 	}
 	if len(missing) > 0 {
 		skip.UnlessCI(t, "this test needs a disk image; missing: %s", strings.Join(missing, ", "))
 	}
 }
 
-// Build makes an image in a directory.
+// Build builds an image in dir.
 func Build(ctx context.Context, dir string, p Parts, o Options) (Image, error) {
 	if o.Version == "" {
 		o.Version = "v1.14.1"
@@ -125,7 +125,7 @@ func Build(ctx context.Context, dir string, p Parts, o Options) (Image, error) {
 	return i, nil
 }
 
-// Compress writes the disk image as .raw.zst beside it, which is the form Talos' factory hands out, and gives its path.
+// Compress writes a .raw.zst file next to the disk image, the format that Talos' factory serves, and returns its path.
 func (i Image) Compress() (path string, err error) {
 	in, err := os.Open(i.Raw)
 	if err != nil {
@@ -146,13 +146,13 @@ func (i Image) Compress() (path string, err error) {
 	if err != nil {
 		return "", err
 	}
-	z.ResetContentSize(out, info.Size()) // Talos' imager runs zstd on a file, which writes it down
+	z.ResetContentSize(out, info.Size()) // Talos' imager runs zstd on a file, which records the size
 	_, err = in.WriteTo(z)
 	return path, errors.Join(err, z.Close())
 }
 
-// run runs a program and has its error say what it printed.
-func run(ctx context.Context, name string, args ...string) error {
+// runCommand runs a program and includes its output in any error.
+func runCommand(ctx context.Context, name string, args ...string) error {
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin", "MTOOLS_SKIP_CHECK=1")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -29,8 +29,8 @@ import (
 )
 
 const (
-	smbios = "4c4c4544-0042-3510-8050-b4c04f384833"
-	other  = "0f6d2c1e-7a54-4d1b-9d1b-2f6a7c3e5b90"
+	smbiosUUID   = "4c4c4544-0042-3510-8050-b4c04f384833"
+	overrideUUID = "0f6d2c1e-7a54-4d1b-9d1b-2f6a7c3e5b90"
 )
 
 func TestByBIOSItFetchesItsConfigWithTheCodeInMeta(t *testing.T) {
@@ -50,47 +50,47 @@ func TestByBIOSItFetchesItsConfigWithTheCodeInMeta(t *testing.T) {
 	defer server.Close()
 	_, port, _ := net.SplitHostPort(server.Listener.Addr().String())
 	source := "http://10.0.2.2:" + port + "/config?uuid=${uuid}&code=${code}&serial=${SERIAL}"
-	i := build(t, Options{KernelArgs: []string{"talos.config=" + source}, Meta: map[uint8]string{
-		world.MetaDownloadURLCode: "one time", world.MetaUUIDOverride: other,
+	i := buildTestImage(t, Options{KernelArgs: []string{"talos.config=" + source}, Meta: map[uint8]string{
+		world.MetaDownloadURLCode: "one time", world.MetaUUIDOverride: overrideUUID,
 		world.MetaNetworkConfig: "addresses: [{address: 10.0.2.77/32, linkName: eth0}]\n" +
 			"routes: [{dst: 10.0.2.2/32, outLinkName: eth0}, {gateway: 10.0.2.2, outLinkName: eth0}]\n",
 	}})
-	m := start(t, i, emulated.BIOS)
-	started := until(t, m, console.Started)
+	m := bootImage(t, i, emulated.BIOS)
+	started := waitForEvent(t, m, console.Started)
 	if want := "BOOT_IMAGE=/A/vmlinuz " + i.Cmdline; started.Text != want {
 		t.Errorf("the kernel command line is\n%s, not\n%s", started.Text, want)
 	}
 
-	got := until(t, m, console.Config)
+	got := waitForEvent(t, m, console.Config)
 	if sum := sha256.Sum256(served); got.SHA256 != hex.EncodeToString(sum[:]) || got.Text != string(served) {
 		t.Errorf("it got %+v", got)
 	}
-	if e := until(t, m, console.Refused); e.Status != 420 {
+	if e := waitForEvent(t, m, console.Refused); e.Status != 420 {
 		t.Errorf("before it was refused with %+v", e)
 	}
 
-	if e := until(t, m, console.Identity); e.UUID != smbios || e.Serial != "SN 1" {
+	if e := waitForEvent(t, m, console.Identity); e.UUID != smbiosUUID || e.Serial != "SN 1" {
 		t.Errorf("SMBIOS is read as %+v", e)
 	}
-	if e := until(t, m, console.Network); e.Values["from"] != "META" || !strings.Contains(e.Values["address0"], "10.0.2.77/32") {
+	if e := waitForEvent(t, m, console.Network); e.Values["from"] != "META" || !strings.Contains(e.Values["address0"], "10.0.2.77/32") {
 		t.Errorf("its network is %+v", e.Values)
 	}
 
 	mu.Lock()
 	defer mu.Unlock()
-	if want := "code=one+time&serial=SN+1&uuid=" + other; len(asked) != 2 || asked[1] != want {
+	if want := "code=one+time&serial=SN+1&uuid=" + overrideUUID; len(asked) != 2 || asked[1] != want {
 		t.Errorf("it asked for %q, not for %q", asked, want)
 	}
 }
 
 func TestByUEFIWithoutAConfigItIsInMaintenanceMode(t *testing.T) {
-	i := build(t, Options{})
-	m := start(t, i, emulated.UEFI)
-	if e := until(t, m, console.Started); e.Text != i.Cmdline {
+	i := buildTestImage(t, Options{})
+	m := bootImage(t, i, emulated.UEFI)
+	if e := waitForEvent(t, m, console.Started); e.Text != i.Cmdline {
 		t.Errorf("the kernel command line is\n%s, not\n%s", e.Text, i.Cmdline)
 	}
 
-	pin := until(t, m, console.Maintenance).Text
+	pin := waitForEvent(t, m, console.Maintenance).Text
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	shown, err := x509.ParseFingerprint(pin)
@@ -110,7 +110,7 @@ func TestByUEFIWithoutAConfigItIsInMaintenanceMode(t *testing.T) {
 		t.Errorf("its version is %v, %v", v, err)
 	}
 	info, err := safe.StateGetByID[*hardware.SystemInformation](ctx, node.COSI, hardware.SystemInformationID)
-	if err != nil || info.TypedSpec().UUID != smbios || info.TypedSpec().SerialNumber != "SN 1" {
+	if err != nil || info.TypedSpec().UUID != smbiosUUID || info.TypedSpec().SerialNumber != "SN 1" {
 		t.Errorf("it says to be %+v, %v", info, err)
 	}
 
@@ -130,18 +130,18 @@ func TestByUEFIWithoutAConfigItIsInMaintenanceMode(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if sum := sha256.Sum256(text); until(t, m, console.Applied).SHA256 != hex.EncodeToString(sum[:]) {
-		t.Errorf("it got %+v", until(t, m, console.Applied))
+	if sum := sha256.Sum256(text); waitForEvent(t, m, console.Applied).SHA256 != hex.EncodeToString(sum[:]) {
+		t.Errorf("it got %+v", waitForEvent(t, m, console.Applied))
 	}
 }
 
-// build makes an image of the parts in the build cache.
-func build(t *testing.T, o Options) Image {
+// buildTestImage builds an image from the cached parts.
+func buildTestImage(t *testing.T, o Options) Image {
 	t.Helper()
 	t.Parallel()
 	emulated.Require(t)
-	Need(t)
-	p, err := PartsIn(emulated.PartsDir())
+	Require(t)
+	p, err := LoadParts(emulated.PartsDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,15 +152,15 @@ func build(t *testing.T, o Options) Image {
 	return i
 }
 
-func start(t *testing.T, i Image, firmware emulated.Firmware) *emulated.Machine {
+func bootImage(t *testing.T, i Image, firmware emulated.Firmware) *emulated.Machine {
 	t.Helper()
-	m := emulated.New(t, emulated.Options{Firmware: firmware, UUID: smbios, Serial: "SN 1", Disks: []emulated.Disk{{Bus: emulated.Virtio, File: i.Raw, Serial: "D1"}}})
+	m := emulated.New(t, emulated.Options{Firmware: firmware, UUID: smbiosUUID, Serial: "SN 1", Disks: []emulated.Disk{{Bus: emulated.Virtio, File: i.Raw, Serial: "D1"}}})
 	m.PowerOn()
 	return m
 }
 
-// until waits for an event and gives the last of that name.
-func until(t *testing.T, m *emulated.Machine, name string) console.Event {
+// waitForEvent waits for an event with the given name and returns the latest one.
+func waitForEvent(t *testing.T, m *emulated.Machine, name string) console.Event {
 	t.Helper()
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		text := m.Console().String()

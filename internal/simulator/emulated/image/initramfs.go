@@ -16,18 +16,18 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// source has the init and what it becomes without a config.
-const source = "github.com/talos-manager/talos-manager/internal/simulator/emulated/image/"
+// programsImportPath is the import path prefix of the init and maintenance programs.
+const programsImportPath = "github.com/talos-manager/talos-manager/internal/simulator/emulated/image/"
 
-// drivers are the modules for the disks and networks of emulated machines.
-func drivers() []string {
+// driverModules returns the kernel modules for the disks and NICs of emulated machines.
+func driverModules() []string {
 	return []string{"virtio_pci", "virtio_blk", "virtio_scsi", "virtio_net", "ahci", "sd_mod", "nvme", "e1000", "e1000e"}
 }
 
-// WriteInitramfs makes an archive of our programs and the modules they need, compressed with zstd, whatever Talos calls it. It is four
-// times as large with maintenance mode, which a machine that fetches its config never enters.
+// WriteInitramfs writes an archive of our programs and the modules they need. It uses zstd, whatever the file name suggests.
+// Maintenance mode makes it four times as large, and a machine that fetches its config does not need it.
 func WriteInitramfs(ctx context.Context, path, modules string, maintenance bool) error {
-	var a archive
+	var a cpioArchive
 	for _, name := range []string{"dev", "proc", "sys", "modules"} {
 		a.add(name, 0o040755, nil)
 	}
@@ -43,7 +43,7 @@ func WriteInitramfs(ctx context.Context, path, modules string, maintenance bool)
 		a.add(name, 0o100755, code)
 	}
 
-	list, err := loadOrder(ctx, modules, drivers())
+	list, err := resolveModules(ctx, modules, driverModules())
 	if err != nil {
 		return err
 	}
@@ -55,10 +55,10 @@ func WriteInitramfs(ctx context.Context, path, modules string, maintenance bool)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(path, z.EncodeAll(a.bytes(), nil), 0o600)
+	return os.WriteFile(path, z.EncodeAll(a.finish(), nil), 0o600)
 }
 
-// compile builds one of the programs for the machine, whatever this one is.
+// compile builds one of the programs for linux/amd64 and returns the binary.
 func compile(ctx context.Context, name string) ([]byte, error) {
 	dir, err := os.MkdirTemp("", "talos-manager-image-")
 	if err != nil {
@@ -66,7 +66,7 @@ func compile(ctx context.Context, name string) ([]byte, error) {
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, name)
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, source+name)
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags=-s -w", "-o", path, programsImportPath+name)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux", "GOARCH=amd64", "GOFLAGS=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("go build: %w: %s", err, out)
@@ -74,13 +74,13 @@ func compile(ctx context.Context, name string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// archive is a cpio archive in the form "newc".
-type archive struct {
+// cpioArchive is a cpio archive in the "newc" format.
+type cpioArchive struct {
 	b bytes.Buffer
 	n int
 }
 
-func (a *archive) add(name string, mode int, data []byte) {
+func (a *cpioArchive) add(name string, mode int, data []byte) {
 	a.n++
 	fmt.Fprintf(&a.b, "070701%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%s\x00", a.n, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(name)+1, 0, name)
 	a.pad()
@@ -88,21 +88,21 @@ func (a *archive) add(name string, mode int, data []byte) {
 	a.pad()
 }
 
-func (a *archive) pad() { a.b.Write(make([]byte, -a.b.Len()&3)) }
+func (a *cpioArchive) pad() { a.b.Write(make([]byte, -a.b.Len()&3)) }
 
-func (a *archive) bytes() []byte {
+func (a *cpioArchive) finish() []byte {
 	a.add("TRAILER!!!", 0, nil)
 	return a.b.Bytes()
 }
 
-// module is a kernel module, not compressed.
+// module is an uncompressed kernel module.
 type module struct {
 	name string
 	code []byte
 }
 
-// loadOrder gives modules with those they need before them. What is built into the kernel is left out.
-func loadOrder(ctx context.Context, dir string, names []string) ([]module, error) {
+// resolveModules returns the named modules and their dependencies in load order, omitting built-in modules.
+func resolveModules(ctx context.Context, dir string, names []string) ([]module, error) {
 	files, err := moduleFiles(dir)
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func loadOrder(ctx context.Context, dir string, names []string) ([]module, error
 		if err != nil {
 			return err
 		}
-		needed, err := dependencies(code)
+		needed, err := moduleDependencies(code)
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
@@ -150,7 +150,7 @@ func loadOrder(ctx context.Context, dir string, names []string) ([]module, error
 	return list, nil
 }
 
-// moduleFiles finds modules by their names, in which "-" is "_".
+// moduleFiles maps module names, with "-" replaced by "_", to their paths.
 func moduleFiles(dir string) (map[string]string, error) {
 	files := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
@@ -172,8 +172,8 @@ func readModule(ctx context.Context, path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// dependencies reads "depends=a,b" of a module.
-func dependencies(code []byte) ([]string, error) {
+// moduleDependencies parses a module's "depends=a,b" field.
+func moduleDependencies(code []byte) ([]string, error) {
 	f, err := elf.NewFile(bytes.NewReader(code))
 	if err != nil {
 		return nil, err

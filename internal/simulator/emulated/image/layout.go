@@ -14,14 +14,14 @@ import (
 
 const mib = 1 << 20
 
-// layout is how large things are, in bytes.
+// layout holds partition and disk sizes in bytes.
 type layout struct {
 	efi, bios, boot, meta int64
 	disk                  int64
 }
 
-// layoutFor gives Talos' sizes (pkg/machinery/imager/quirks/partitions.go: EFI is 100 + 1 + BOOT MiB), or small ones:
-// FAT32 needs 33 MiB, and XFS makes nothing of use below 64 MiB.
+// layoutFor returns Talos' sizes (pkg/machinery/imager/quirks/partitions.go: EFI is 100 + 1 + BOOT MiB), or small ones. FAT32
+// needs 33 MiB, and XFS is unusable below 64 MiB.
 func layoutFor(o Options) layout {
 	if o.FullSize {
 		return layout{efi: 2101 * mib, bios: mib, boot: 2000 * mib, meta: mib, disk: 4243 * mib}
@@ -31,7 +31,7 @@ func layoutFor(o Options) layout {
 
 func partFile(dir, label string) string { return filepath.Join(dir, label+".img") }
 
-// assemble puts the partitions into one file, with GRUB before and between them.
+// assemble combines the partitions into one disk image and installs GRUB.
 func (l layout) assemble(ctx context.Context, dir string, p Parts, meta map[uint8]string, path string) (err error) {
 	out, err := os.Create(path)
 	if err != nil {
@@ -42,7 +42,7 @@ func (l layout) assemble(ctx context.Context, dir string, p Parts, meta map[uint
 	if err := out.Truncate(l.disk); err != nil {
 		return err
 	}
-	table, err := l.table()
+	table, err := l.partitionTable()
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (l layout) assemble(ctx context.Context, dir string, p Parts, meta map[uint
 		return err
 	}
 	for _, label := range []string{"EFI", "BOOT"} {
-		if err := insert(out, table.Find(label).Start, partFile(dir, label)); err != nil {
+		if err := copySparse(out, table.Find(label).Start, partFile(dir, label)); err != nil {
 			return err
 		}
 	}
@@ -69,10 +69,10 @@ func (l layout) assemble(ctx context.Context, dir string, p Parts, meta map[uint
 	return installGRUB(ctx, dir, p.GRUB, out, table.Find("BIOS").Start)
 }
 
-// table is the partition table: boot loaders' partitions and META. STATE and EPHEMERAL are made on the first boot.
-func (l layout) table() (*world.GPT, error) {
+// partitionTable returns a table with the boot loaders' partitions and META. The first boot creates STATE and EPHEMERAL.
+func (l layout) partitionTable() (*world.GPT, error) {
 	const legacyBoot = 1 << 2 // attribute "legacy BIOS bootable"
-	t := &world.GPT{DiskGUID: guid("talos-image-disk")}
+	t := &world.GPT{DiskGUID: guidForLabel("talos-image-disk")}
 	for _, p := range []struct {
 		label, kind string
 		size        int64
@@ -83,7 +83,7 @@ func (l layout) table() (*world.GPT, error) {
 		{"BOOT", world.TypeLinux, l.boot, 0},
 		{"META", world.TypeLinux, l.meta, 0},
 	} {
-		part, err := t.Add(l.disk, p.label, p.kind, guid(p.label), p.size)
+		part, err := t.Add(l.disk, p.label, p.kind, guidForLabel(p.label), p.size)
 		if err != nil {
 			return nil, err
 		}
@@ -92,15 +92,15 @@ func (l layout) table() (*world.GPT, error) {
 	return t, nil
 }
 
-// guid is the same for the same label, as Talos' reproducible images have it.
-func guid(label string) string {
+// guidForLabel derives a GUID from a label, as in Talos' reproducible images.
+func guidForLabel(label string) string {
 	b := sha256.Sum256([]byte(label))
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:16])
 }
 
-// insert copies a file into another one, and leaves holes where it has zeroes.
-func insert(out *os.File, at int64, path string) error {
+// copySparse copies the file at path into out at the given offset, skipping blocks of zeroes.
+func copySparse(out *os.File, at int64, path string) error {
 	in, err := os.Open(path)
 	if err != nil {
 		return err
@@ -127,8 +127,7 @@ func insert(out *os.File, at int64, path string) error {
 	}
 }
 
-// blank makes an empty file of a size, without writing it.
-func blank(path string, size int64) error {
+func createSparseFile(path string, size int64) error {
 	if err := os.RemoveAll(path); err != nil {
 		return err
 	}

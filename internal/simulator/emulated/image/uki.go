@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// writeUKI makes a unified kernel image: systemd's stub, with the kernel and what it needs appended as sections.
+// writeUKI builds a unified kernel image: systemd's stub with the kernel, initramfs and command line appended as sections.
 // Source: UAPI.5 Unified Kernel Images; the order is Talos' (internal/pkg/uki).
 func writeUKI(path, stub string, i Image, version string) error {
 	base, err := os.ReadFile(stub)
@@ -46,7 +46,7 @@ type section struct {
 	data []byte
 }
 
-// appendSections adds sections to a PE file, which is written anew: its headers grow, and all data moves.
+// appendSections adds sections to a PE file. It rewrites the whole file, because the headers grow and all data moves.
 func appendSections(base []byte, added []section) ([]byte, error) {
 	file, err := pe.NewFile(bytes.NewReader(base))
 	if err != nil {
@@ -64,39 +64,39 @@ func appendSections(base []byte, added []section) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, header(s.Name, s.VirtualAddress, s.VirtualSize, s.Size, s.Characteristics))
+		all = append(all, sectionHeader(s.Name, s.VirtualAddress, s.VirtualSize, s.Size, s.Characteristics))
 		data = append(data, b)
 	}
 
 	for _, s := range added {
 		last := all[len(all)-1]
-		at := align(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
+		at := alignUp(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
 		size := uint32(len(s.data))
-		all = append(all, header(s.name, at, size, align(size, head.FileAlignment), pe.IMAGE_SCN_CNT_INITIALIZED_DATA|pe.IMAGE_SCN_MEM_READ))
+		all = append(all, sectionHeader(s.name, at, size, alignUp(size, head.FileAlignment), pe.IMAGE_SCN_CNT_INITIALIZED_DATA|pe.IMAGE_SCN_MEM_READ))
 		data = append(data, s.data)
 	}
-	return writePE(base, file.FileHeader, *head, all, data), nil
+	return encodePE(base, file.FileHeader, *head, all, data), nil
 }
 
-func header(name string, at, virtual, raw, characteristics uint32) pe.SectionHeader32 {
+func sectionHeader(name string, at, virtual, raw, characteristics uint32) pe.SectionHeader32 {
 	h := pe.SectionHeader32{VirtualAddress: at, VirtualSize: virtual, SizeOfRawData: raw, Characteristics: characteristics}
 	copy(h.Name[:], name)
 	return h
 }
 
-func writePE(base []byte, file pe.FileHeader, head pe.OptionalHeader64, all []pe.SectionHeader32, data [][]byte) []byte {
-	const dos = 0x40 // length of the DOS header, whose last field says where the next one is
+func encodePE(base []byte, file pe.FileHeader, head pe.OptionalHeader64, all []pe.SectionHeader32, data [][]byte) []byte {
+	const dos = 0x40 // length of the DOS header, whose last field points to the PE header
 	var out bytes.Buffer
 	out.Write(base[:dos-4])
-	put := func(v any) { _ = binary.Write(&out, binary.LittleEndian, v) } // fixed sizes into memory: it cannot fail
+	put := func(v any) { _ = binary.Write(&out, binary.LittleEndian, v) } // cannot fail for fixed-size values in memory
 	put(uint32(dos))
 	out.WriteString("PE\x00\x00")
 	file.NumberOfSections = uint16(len(all))
 	file.PointerToSymbolTable, file.NumberOfSymbols = 0, 0
 	last := all[len(all)-1]
 	head.CheckSum = 0
-	head.SizeOfHeaders = align(uint32(dos+4+binary.Size(file)+binary.Size(head)+len(all)*binary.Size(last)), head.FileAlignment)
-	head.SizeOfImage = align(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
+	head.SizeOfHeaders = alignUp(uint32(dos+4+binary.Size(file)+binary.Size(head)+len(all)*binary.Size(last)), head.FileAlignment)
+	head.SizeOfImage = alignUp(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
 	at := head.SizeOfHeaders
 	head.SizeOfInitializedData = 0
 
@@ -118,4 +118,4 @@ func writePE(base []byte, file pe.FileHeader, head pe.OptionalHeader64, all []pe
 	return slices.Concat(out.Bytes(), make([]byte, int(at)-out.Len()))
 }
 
-func align(n, to uint32) uint32 { return (n + to - 1) / to * to }
+func alignUp(n, to uint32) uint32 { return (n + to - 1) / to * to }
