@@ -1,5 +1,5 @@
-// Package console is the language in which the init of a test image says on the serial line what it does: a line a time, with
-// the kernel's, the firmware's and the boot loaders' words around it.
+// Package console defines the events that a test image's init writes to the serial line. Each event is one line, interleaved
+// with output from the kernel, the firmware and the boot loaders.
 package console
 
 import (
@@ -7,21 +7,21 @@ import (
 	"strings"
 )
 
-// Names of events.
+// Event names. Each comment lists the fields that the event sets.
 const (
 	Started     = "started"     // Text: the kernel command line
-	Identity    = "identity"    // UUID, Serial, MAC: what SMBIOS and the network card say
-	Meta        = "meta"        // Disk, Values: what META holds
+	Identity    = "identity"    // UUID, Serial, MAC: from SMBIOS and the network card
+	Meta        = "meta"        // Disk, Values: the content of META
 	Network     = "network"     // Values: the address by interface
-	Waiting     = "waiting"     // Text: for what
-	Refused     = "refused"     // URL, Status, Text: an answer that is no config
-	Config      = "config"      // URL, Status, Bytes, SHA256, Text: the config came; Text is its beginning
-	Maintenance = "maintenance" // Text: the fingerprint of the certificate of the maintenance API, which listens
-	Applied     = "applied"     // Bytes, SHA256, Text: the config came through the maintenance API
+	Waiting     = "waiting"     // Text: what the init waits for
+	Refused     = "refused"     // URL, Status, Text: a response without a config
+	Config      = "config"      // URL, Status, Bytes, SHA256, Text: the config arrived; Text is its beginning
+	Maintenance = "maintenance" // Text: certificate fingerprint of the maintenance API, which is now listening
+	Applied     = "applied"     // Bytes, SHA256, Text: the config arrived through the maintenance API
 	Failed      = "failed"      // Text: why the init gave up
 )
 
-// Event is a line.
+// Event is one line of the init's output.
 type Event struct {
 	Name   string            `json:"event"`
 	Text   string            `json:"text,omitempty"`
@@ -36,23 +36,23 @@ type Event struct {
 	SHA256 string            `json:"sha256,omitempty"`
 }
 
-// mark begins an event. What stands before it in the line is somebody else's.
-const mark = "@init "
+// eventPrefix starts an event. Anything before it on the line is other programs' output.
+const eventPrefix = "@init "
 
-// String is the line, with an end before it: another's may be half written.
+// String formats the event as a line. It starts with a newline, because another program's line may be unfinished.
 func (e Event) String() string {
 	var b strings.Builder
 	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(e) // strings and numbers into memory: it cannot fail
-	return "\n" + mark + b.String()
+	_ = enc.Encode(e) // cannot fail for strings and numbers
+	return "\n" + eventPrefix + b.String()
 }
 
-// Parse finds the events in what a serial line carried so far. A line that is not complete yet is left out.
+// Parse returns the events in serial output. It ignores an incomplete last line.
 func Parse(text string) []Event {
 	var all []Event
 	for line := range strings.Lines(text) {
-		_, rest, ok := strings.Cut(line, mark)
+		_, rest, ok := strings.Cut(line, eventPrefix)
 		if !ok || !strings.HasSuffix(line, "\n") {
 			continue
 		}
@@ -64,7 +64,7 @@ func Parse(text string) []Event {
 	return all
 }
 
-// Last gives the latest event of a name.
+// Last returns the latest event with the given name.
 func Last(text, name string) (Event, bool) {
 	all := Parse(text)
 	for i := len(all) - 1; i >= 0; i-- {
