@@ -9,8 +9,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/meta"
 )
 
-// written is META as Talos' own library writes it: both copies.
-func written(t *testing.T, values map[uint8]string) []byte {
+// encodeWithADV returns both copies of META as Talos' own library writes them.
+func encodeWithADV(t *testing.T, values map[uint8]string) []byte {
 	t.Helper()
 	a, err := talos.NewADV(nil)
 	if err != nil {
@@ -29,24 +29,24 @@ func written(t *testing.T, values map[uint8]string) []byte {
 }
 
 func TestMetaOfTalosOwnLibraryIsRead(t *testing.T) {
-	both := written(t, map[uint8]string{0xb: "code", 0xf: "uuid"})
+	both := encodeWithADV(t, map[uint8]string{0xb: "code", 0xf: "uuid"})
 	want := map[uint32]string{0xb: "code", 0xf: "uuid"}
 	for _, tc := range []struct {
 		why    string
-		damage []int // bytes
+		damage []int // byte offsets
 		ok     bool
 	}{
 		{"both copies are whole", nil, true},
 		{"the first one is damaged", []int{10}, true},
-		{"the second one is damaged", []int{block + 10}, true},
+		{"the second one is damaged", []int{blockSize + 10}, true},
 		{"the first one has another mark", []int{0}, true},
-		{"both are damaged", []int{10, block + 10}, false},
+		{"both are damaged", []int{10, blockSize + 10}, false},
 	} {
 		b := append([]byte(nil), both...)
 		for _, i := range tc.damage {
 			b[i] ^= 1
 		}
-		got, err := decode(b)
+		got, err := decodeMeta(b)
 		if (err == nil) != tc.ok || tc.ok && !maps.Equal(got, want) {
 			t.Errorf("%s: %v, %v", tc.why, got, err)
 		}
@@ -56,11 +56,11 @@ func TestMetaOfTalosOwnLibraryIsRead(t *testing.T) {
 func TestMetaValuesOfTheKernelCommandLineAreRead(t *testing.T) {
 	text := meta.Values{{Key: 0xb, Value: "code"}, {Key: 0xf, Value: "u-2"}}.Encode(true)
 	m := &machine{uuid: "u-1", cmdline: "talos.environment=A=b talos.environment=INSTALLER_META_BASE64=" + text}
-	if err := m.metaOfCommandLine(); err != nil || m.meta[keyCode] != "code" || m.uuid != "u-2" {
+	if err := m.readMetaFromCmdline(); err != nil || m.meta[keyCode] != "code" || m.uuid != "u-2" {
 		t.Errorf("%v, %s, %v", m.meta, m.uuid, err)
 	}
 	m = &machine{cmdline: "talos.environment=INSTALLER_META_BASE64=nonsense"}
-	if err := m.metaOfCommandLine(); err == nil {
+	if err := m.readMetaFromCmdline(); err == nil {
 		t.Error("nonsense is taken")
 	}
 }
@@ -70,7 +70,7 @@ func TestVariablesAreFilledInAsTalosDoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &machine{uuid: "u-1", number: "s 1", nic: net.Interface{HardwareAddr: card}, meta: map[uint32]string{keyCode: "c&1"}}
+	m := &machine{uuid: "u-1", serialNumber: "s 1", nic: net.Interface{HardwareAddr: card}, meta: map[uint32]string{keyCode: "c&1"}}
 	bare := &machine{uuid: "u-1"}
 	for _, tc := range []struct {
 		why, source, want string
@@ -84,7 +84,7 @@ func TestVariablesAreFilledInAsTalosDoes(t *testing.T) {
 		{"only the query has variables", "http://h/${uuid}?a=2", "http://h/${uuid}?a=2", m},
 		{"a variable without a value stays", "http://h/?code=${code}", "http://h/?code=%24%7Bcode%7D", bare},
 	} {
-		if got, err := tc.m.fill(tc.source); got != tc.want || err != nil {
+		if got, err := tc.m.expandURL(tc.source); got != tc.want || err != nil {
 			t.Errorf("%s: %s, %v", tc.why, got, err)
 		}
 	}
@@ -92,10 +92,10 @@ func TestVariablesAreFilledInAsTalosDoes(t *testing.T) {
 
 func TestTheFirstKernelArgumentOfANameCounts(t *testing.T) {
 	line := "BOOT_IMAGE=/A/vmlinuz talos.platform=metal talos.config=http://a/?x=1 talos.config=http://b xtalos.config=no"
-	if got := arguments(line, "talos.config"); len(got) != 2 || got[0] != "http://a/?x=1" {
+	if got := kernelArgValues(line, "talos.config"); len(got) != 2 || got[0] != "http://a/?x=1" {
 		t.Error(got)
 	}
-	if got := arguments(line, "talos.conf"); got != nil {
+	if got := kernelArgValues(line, "talos.conf"); got != nil {
 		t.Error(got)
 	}
 }

@@ -1,7 +1,7 @@
-// Package main is the init of a test image: what of Talos happens between the kernel and the machine config, by Talos' rules,
-// told on the serial line (package console). It reads the kernel command line and META, sets up the network, fills the variables
-// of talos.config and fetches the config, once; without talos.config it hands over to the maintenance API. Then it stays.
-// It refuses to do anything with the config.
+// Package main is the init of a test image. It imitates Talos from the kernel's start to the arrival of the machine config, and
+// reports on the serial line (package console). It reads the kernel command line and META, sets up the network, expands
+// talos.config and fetches the config once. Without talos.config it starts the maintenance API. It never applies the config and
+// never exits.
 package main
 
 import (
@@ -19,11 +19,11 @@ import (
 )
 
 func main() {
-	m := &machine{serial: os.Stdout}
+	m := &machine{serialPort: os.Stdout}
 	if err := m.boot(); err != nil {
-		m.say(console.Event{Name: console.Failed, Text: err.Error()})
+		m.report(console.Event{Name: console.Failed, Text: err.Error()})
 	}
-	for { // a kernel whose init ends panics
+	for { // the kernel panics if init exits
 		var status unix.WaitStatus
 		if _, err := unix.Wait4(-1, &status, 0, nil); err != nil {
 			time.Sleep(time.Hour)
@@ -31,21 +31,20 @@ func main() {
 	}
 }
 
-// machine is what the init learns of the machine it runs on.
+// machine holds the facts that the init gathers about its machine.
 type machine struct {
-	serial  *os.File
-	cmdline string
-	uuid    string // of SMBIOS, or META's
-	number  string // SMBIOS' serial number
-	nic     net.Interface
-	meta    map[uint32]string
+	serialPort   *os.File
+	cmdline      string
+	uuid         string // from SMBIOS, unless META overrides it
+	serialNumber string // from SMBIOS
+	nic          net.Interface
+	meta         map[uint32]string
 }
 
-func (m *machine) say(e console.Event) {
-	_, _ = m.serial.WriteString(e.String()) // there is nobody to tell
+func (m *machine) report(e console.Event) {
+	_, _ = m.serialPort.WriteString(e.String()) // nowhere to report a failure
 }
 
-// boot does what an init does, in order.
 func (m *machine) boot() error {
 	if err := mountAll(); err != nil {
 		return err
@@ -55,8 +54,8 @@ func (m *machine) boot() error {
 		return err
 	}
 
-	m.serial = serial
-	if err := os.WriteFile("/proc/sys/kernel/printk", []byte("3 4 1 3"), 0); err != nil { // the kernel's words would tear ours
+	m.serialPort = serial
+	if err := os.WriteFile("/proc/sys/kernel/printk", []byte("3 4 1 3"), 0); err != nil { // kernel messages would break up our lines
 		return err
 	}
 	line, err := os.ReadFile("/proc/cmdline")
@@ -65,12 +64,12 @@ func (m *machine) boot() error {
 	}
 
 	m.cmdline = strings.TrimSpace(string(line))
-	m.say(console.Event{Name: console.Started, Text: m.cmdline})
+	m.report(console.Event{Name: console.Started, Text: m.cmdline})
 	if err := loadModules(); err != nil {
 		return err
 	}
 
-	if err := m.identify(); err != nil {
+	if err := m.readIdentity(); err != nil {
 		return err
 	}
 	if err := m.readMeta(); err != nil {
@@ -80,11 +79,11 @@ func (m *machine) boot() error {
 	if err := m.configureNetwork(); err != nil {
 		return err
 	}
-	source := arguments(m.cmdline, "talos.config")
+	source := kernelArgValues(m.cmdline, "talos.config")
 	if len(source) == 0 || source[0] == "none" {
-		return m.maintain()
+		return m.execMaintenance()
 	}
-	return m.fetch(source[0])
+	return m.fetchConfig(source[0])
 }
 
 func mountAll() error {
@@ -96,7 +95,7 @@ func mountAll() error {
 	return nil
 }
 
-// loadModules loads what the image's builder put there, in the order of the names.
+// loadModules loads the initramfs' kernel modules in name order.
 func loadModules() error {
 	files, err := filepath.Glob("/modules/*.ko")
 	if err != nil {
@@ -120,24 +119,24 @@ func loadModules() error {
 	return nil
 }
 
-// loadNVMe has Linux believe the identifiers of QEMU's NVMe disks, which it ignores because they all used to be the same: the
-// quirk goes with the entry of the driver's own table, and an entry added while the driver has no device yet comes before it.
+// loadNVMe loads the driver so that Linux uses the identifiers of QEMU's NVMe disks. A quirk in the driver's ID table ignores
+// them, because they all used to be the same. An ID added before the driver binds a device takes precedence over that table.
 func loadNVMe(code []byte) error {
-	const probe, known = "/sys/bus/pci/drivers_autoprobe", "/sys/bus/pci/drivers/nvme/new_id"
+	const probe, newID = "/sys/bus/pci/drivers_autoprobe", "/sys/bus/pci/drivers/nvme/new_id"
 	if err := os.WriteFile(probe, []byte("0"), 0); err != nil {
 		return err
 	}
 	if err := unix.InitModule(code, ""); err != nil {
 		return err
 	}
-	if err := os.WriteFile(known, []byte("1b36 0010 ffffffff ffffffff 0 0 0"), 0); err != nil {
+	if err := os.WriteFile(newID, []byte("1b36 0010 ffffffff ffffffff 0 0 0"), 0); err != nil {
 		return err
 	}
 	return os.WriteFile(probe, []byte("1"), 0)
 }
 
-// arguments are the values of a kernel argument. Of one that can be given once the first counts, as for Talos (go-procfs First).
-func arguments(cmdline, name string) []string {
+// kernelArgValues returns all values of a kernel argument. For single-valued arguments Talos uses the first (go-procfs First).
+func kernelArgValues(cmdline, name string) []string {
 	var all []string
 	for field := range strings.FieldsSeq(cmdline) {
 		if value, ok := strings.CutPrefix(field, name+"="); ok {
@@ -147,10 +146,10 @@ func arguments(cmdline, name string) []string {
 	return all
 }
 
-// identify asks SMBIOS and the network card who the machine is.
-func (m *machine) identify() error {
-	m.uuid, m.number = strings.ToLower(dmi("product_uuid")), dmi("product_serial")
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) { // devices come when they come
+// readIdentity reads the UUID and serial number from SMBIOS and finds the network card.
+func (m *machine) readIdentity() error {
+	m.uuid, m.serialNumber = strings.ToLower(readDMI("product_uuid")), readDMI("product_serial")
+	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(50 * time.Millisecond) { // devices appear asynchronously
 		all, err := net.Interfaces()
 		if err != nil {
 			return err
@@ -163,11 +162,11 @@ func (m *machine) identify() error {
 			return fmt.Errorf("there is no network card")
 		}
 	}
-	m.say(console.Event{Name: console.Identity, UUID: m.uuid, Serial: m.number, MAC: m.nic.HardwareAddr.String()})
+	m.report(console.Event{Name: console.Identity, UUID: m.uuid, Serial: m.serialNumber, MAC: m.nic.HardwareAddr.String()})
 	return nil
 }
 
-func dmi(file string) string {
+func readDMI(file string) string {
 	b, err := os.ReadFile("/sys/class/dmi/id/" + file)
 	if err != nil {
 		return "" // a machine without SMBIOS has no such directory
@@ -175,7 +174,7 @@ func dmi(file string) string {
 	return strings.TrimSpace(string(b))
 }
 
-// maintain makes the maintenance API the init. Files do not stay open across that.
-func (m *machine) maintain() error {
-	return unix.Exec("/maintenance", []string{"/maintenance"}, []string{"UUID=" + m.uuid, "SERIAL=" + m.number})
+// execMaintenance replaces the init with the maintenance API. Open files do not survive the exec.
+func (m *machine) execMaintenance() error {
+	return unix.Exec("/maintenance", []string{"/maintenance"}, []string{"UUID=" + m.uuid, "SERIAL=" + m.serialNumber})
 }

@@ -18,51 +18,51 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"
 )
 
-// META: a block of 256 KiB, twice, big-endian (siderolabs/go-adv v1.0.0 adv/talos).
+// META is two copies of a big-endian 256 KiB block (siderolabs/go-adv v1.0.0 adv/talos).
 const (
-	block     = 256 << 10
-	magic     = 0x5a4b3c2d // at the start; then tag u32, size u32, value, until the tag is 0
-	magicEnd  = 0xa5b4c3d2 // in the last 4 bytes
-	sumOffset = block - 36 // sha256 of the block, these 32 bytes zero
+	blockSize = 256 << 10
+	magic     = 0x5a4b3c2d     // at the start; then tag u32, size u32, value, until the tag is 0
+	magicEnd  = 0xa5b4c3d2     // in the last 4 bytes
+	sumOffset = blockSize - 36 // sha256 of the block with these 32 bytes zeroed
 )
 
-// Keys (talos pkg/machinery/meta/constants.go).
+// META keys (talos pkg/machinery/meta/constants.go).
 const (
 	keyNetwork = 0x0a
 	keyCode    = 0x0b
 	keyUUID    = 0x0f
 )
 
-// patience is how long disks may take to appear.
-const patience = 5 * time.Second
+// diskTimeout is how long disks may take to appear.
+const diskTimeout = 5 * time.Second
 
-// readMeta finds the partition named META and reads it. A Talos that is not installed yet has none; the kernel command line
-// may have values for it (talos ReloadMeta in v1alpha1_sequencer_tasks.go).
+// readMeta reads the META partition. Before Talos is installed there is none, and the kernel command line may supply the values
+// (talos ReloadMeta in v1alpha1_sequencer_tasks.go).
 func (m *machine) readMeta() error {
-	disks, err := metaPartitions()
-	for begun := time.Now(); err == nil && len(disks) == 0 && time.Since(begun) < patience; {
+	disks, err := findMetaPartitions()
+	for begun := time.Now(); err == nil && len(disks) == 0 && time.Since(begun) < diskTimeout; {
 		time.Sleep(50 * time.Millisecond)
-		disks, err = metaPartitions()
+		disks, err = findMetaPartitions()
 	}
 	if err != nil {
 		return err
 	}
 	if len(disks) == 0 {
-		return m.metaOfCommandLine()
+		return m.readMetaFromCmdline()
 	}
 	for _, disk := range disks {
-		values, err := decodeFile("/dev/" + disk)
+		values, err := readMetaFile("/dev/" + disk)
 		if err != nil {
-			m.say(console.Event{Name: console.Meta, Disk: disk, Text: err.Error()})
+			m.report(console.Event{Name: console.Meta, Disk: disk, Text: err.Error()})
 			continue
 		}
-		m.learn(disk, values)
+		m.useMeta(disk, values)
 	}
 	return nil
 }
 
-func (m *machine) metaOfCommandLine() error {
-	for _, text := range arguments(m.cmdline, constants.KernelParamEnvironment) {
+func (m *machine) readMetaFromCmdline() error {
+	for _, text := range kernelArgValues(m.cmdline, constants.KernelParamEnvironment) {
 		encoded, ok := strings.CutPrefix(text, constants.MetaValuesEnvVar+"=")
 		if !ok {
 			continue
@@ -75,18 +75,18 @@ func (m *machine) metaOfCommandLine() error {
 		for _, v := range list {
 			values[uint32(v.Key)] = v.Value
 		}
-		m.learn("", values)
+		m.useMeta("", values)
 	}
 	return nil
 }
 
-// learn takes values over; the first ones win.
-func (m *machine) learn(disk string, values map[uint32]string) {
+// useMeta reports a set of META values and adopts it if it is the first.
+func (m *machine) useMeta(disk string, values map[uint32]string) {
 	shown := map[string]string{}
 	for tag, value := range values {
 		shown[fmt.Sprintf("%#x", tag)] = value
 	}
-	m.say(console.Event{Name: console.Meta, Disk: disk, Values: shown})
+	m.report(console.Event{Name: console.Meta, Disk: disk, Values: shown})
 	if m.meta != nil {
 		return
 	}
@@ -96,8 +96,8 @@ func (m *machine) learn(disk string, values map[uint32]string) {
 	}
 }
 
-// metaPartitions are the names of the block devices whose partition is labelled META.
-func metaPartitions() ([]string, error) {
+// findMetaPartitions returns the device names of the partitions labelled META.
+func findMetaPartitions() ([]string, error) {
 	files, err := filepath.Glob("/sys/class/block/*/uevent")
 	if err != nil {
 		return nil, err
@@ -112,26 +112,26 @@ func metaPartitions() ([]string, error) {
 	return found, nil
 }
 
-func decodeFile(path string) (map[uint32]string, error) {
+func readMetaFile(path string) (map[uint32]string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	both := make([]byte, 2*block)
+	both := make([]byte, 2*blockSize)
 	if _, err := io.ReadFull(f, both); err != nil {
 		return nil, err
 	}
-	return decode(both)
+	return decodeMeta(both)
 }
 
-// decode reads the first copy that is whole.
-func decode(both []byte) (map[uint32]string, error) {
-	first, err := decodeBlock(both[:block])
+// decodeMeta decodes the first intact copy.
+func decodeMeta(both []byte) (map[uint32]string, error) {
+	first, err := decodeBlock(both[:blockSize])
 	if err == nil {
 		return first, nil
 	}
-	second, err2 := decodeBlock(both[block:])
+	second, err2 := decodeBlock(both[blockSize:])
 	if err2 == nil {
 		return second, nil
 	}
@@ -140,8 +140,8 @@ func decode(both []byte) (map[uint32]string, error) {
 
 func decodeBlock(b []byte) (map[uint32]string, error) {
 	be := binary.BigEndian
-	if be.Uint32(b) != magic || be.Uint32(b[block-4:]) != magicEnd {
-		return nil, fmt.Errorf("it is not META: %x … %x", b[:4], b[block-4:])
+	if be.Uint32(b) != magic || be.Uint32(b[blockSize-4:]) != magicEnd {
+		return nil, fmt.Errorf("it is not META: %x … %x", b[:4], b[blockSize-4:])
 	}
 	plain := bytes.Clone(b)
 	clear(plain[sumOffset : sumOffset+sha256.Size])

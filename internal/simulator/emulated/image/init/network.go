@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/emulated/image/console"
 )
 
-// platformConfig is what this init understands of Talos' MetalNetworkPlatformConfig
-// (talos pkg/machinery/resources/network and internal/app/machined/pkg/runtime.PlatformNetworkConfig).
+// platformConfig is the supported subset of Talos' MetalNetworkPlatformConfig (talos pkg/machinery/resources/network and
+// internal/app/machined/pkg/runtime.PlatformNetworkConfig).
 type platformConfig struct {
 	Addresses []struct {
 		Address  netip.Prefix `yaml:"address"`
@@ -43,18 +43,18 @@ type platformConfig struct {
 	} `yaml:"resolvers"`
 }
 
-// asIfByDHCP is what the emulated network hands out (QEMU's user network).
-const asIfByDHCP = `
+// dhcpConfig is the configuration that QEMU's user network would hand out by DHCP.
+const dhcpConfig = `
 addresses: [{address: 10.0.2.15/24}]
 routes: [{gateway: 10.0.2.2}]
 resolvers: [{dnsServers: [10.0.2.3]}]
 `
 
-// configureNetwork applies META's network config, or else what DHCP would say.
+// configureNetwork applies META's network config, or else dhcpConfig.
 func (m *machine) configureNetwork() error {
 	text, from := m.meta[keyNetwork], "META"
 	if text == "" {
-		text, from = asIfByDHCP, "DHCP"
+		text, from = dhcpConfig, "DHCP"
 	}
 	var c platformConfig
 	if err := yaml.Unmarshal([]byte(text), &c); err != nil {
@@ -67,7 +67,7 @@ func (m *machine) configureNetwork() error {
 		}
 	}
 
-	if err := m.apply(c); err != nil {
+	if err := m.applyNetwork(c); err != nil {
 		return fmt.Errorf("network config of %s: %w", from, err)
 	}
 	shown := map[string]string{"from": from}
@@ -78,43 +78,43 @@ func (m *machine) configureNetwork() error {
 	for i, r := range c.Routes {
 		shown[fmt.Sprintf("route%d", i)] = strings.TrimSpace(r.OutLinkName + " " + r.Destination + " via " + r.Gateway.String())
 	}
-	m.say(console.Event{Name: console.Network, Values: shown})
+	m.report(console.Event{Name: console.Network, Values: shown})
 	return nil
 }
 
-// apply sets links, addresses and routes. There is no udev here, so that a link has its kernel's name: any name of Talos'
-// means the only card there is, unless it contains another card's address.
-func (m *machine) apply(c platformConfig) error {
+// applyNetwork sets up links, addresses and routes. Without udev, links keep their kernel names, so any Talos link name means
+// the only card, unless it contains a different MAC address.
+func (m *machine) applyNetwork(c platformConfig) error {
 	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(s)
 
-	if err := link(s, 1); err != nil {
+	if err := setLinkUp(s, 1); err != nil {
 		return err
 	}
-	if err := link(s, m.nic.Index); err != nil {
+	if err := setLinkUp(s, m.nic.Index); err != nil {
 		return err
 	}
 
-	if err := m.carrier(); err != nil {
+	if err := m.waitForCarrier(); err != nil {
 		return err
 	}
 	for _, a := range c.Addresses {
-		if err := m.mine(a.LinkName); err != nil {
+		if err := m.checkLinkName(a.LinkName); err != nil {
 			return err
 		}
-		if err := address(s, m.nic.Index, a.Address); err != nil {
+		if err := addAddress(s, m.nic.Index, a.Address); err != nil {
 			return fmt.Errorf("address %s: %w", a.Address, err)
 		}
 	}
 
 	for _, r := range c.Routes {
-		if err := m.mine(r.OutLinkName); err != nil {
+		if err := m.checkLinkName(r.OutLinkName); err != nil {
 			return err
 		}
-		if err := route(s, m.nic.Index, r.Destination, r.Gateway, strings.Contains(r.Flags, "onlink")); err != nil {
+		if err := addRoute(s, m.nic.Index, r.Destination, r.Gateway, strings.Contains(r.Flags, "onlink")); err != nil {
 			return fmt.Errorf("route to %q via %s: %w", r.Destination, r.Gateway, err)
 		}
 	}
@@ -138,8 +138,8 @@ func (m *machine) apply(c platformConfig) error {
 	return os.WriteFile("/etc/resolv.conf", servers.Bytes(), 0o600)
 }
 
-// mine refuses the name of a link that says to be another card: "enx" and its address is one of Talos' names for links.
-func (m *machine) mine(name string) error {
+// checkLinkName rejects a name that refers to another card. "enx" plus the MAC address is one of Talos' names for a link.
+func (m *machine) checkLinkName(name string) error {
 	digits, ok := strings.CutPrefix(name, "enx")
 	if own := strings.ReplaceAll(m.nic.HardwareAddr.String(), ":", ""); ok && digits != own {
 		return fmt.Errorf("there is no link %s: the card's address is %s", name, own)
@@ -147,8 +147,7 @@ func (m *machine) mine(name string) error {
 	return nil
 }
 
-// carrier waits until the card has a link.
-func (m *machine) carrier() error {
+func (m *machine) waitForCarrier() error {
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		nic, err := net.InterfaceByIndex(m.nic.Index)
 		if err != nil {
@@ -163,25 +162,24 @@ func (m *machine) carrier() error {
 	}
 }
 
-// link brings a link up.
-func link(s, index int) error {
+func setLinkUp(s, index int) error {
 	var b bytes.Buffer
-	put(&b, unix.IfInfomsg{Index: int32(index), Flags: unix.IFF_UP, Change: unix.IFF_UP})
-	return request(s, unix.RTM_NEWLINK, 0, b.Bytes())
+	writeBinary(&b, unix.IfInfomsg{Index: int32(index), Flags: unix.IFF_UP, Change: unix.IFF_UP})
+	return netlinkRequest(s, unix.RTM_NEWLINK, 0, b.Bytes())
 }
 
-func address(s, index int, p netip.Prefix) error {
+func addAddress(s, index int, p netip.Prefix) error {
 	ip := p.Addr().AsSlice()
 	var b bytes.Buffer
-	put(&b, unix.IfAddrmsg{Family: family(p.Addr()), Prefixlen: uint8(p.Bits()), Flags: unix.IFA_F_NODAD, Index: uint32(index)})
-	attribute(&b, unix.IFA_LOCAL, ip)
-	attribute(&b, unix.IFA_ADDRESS, ip)
-	return request(s, unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
+	writeBinary(&b, unix.IfAddrmsg{Family: addressFamily(p.Addr()), Prefixlen: uint8(p.Bits()), Flags: unix.IFA_F_NODAD, Index: uint32(index)})
+	writeAttribute(&b, unix.IFA_LOCAL, ip)
+	writeAttribute(&b, unix.IFA_ADDRESS, ip)
+	return netlinkRequest(s, unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
 }
 
-// route adds a route; an empty destination is the default one. A gateway that no address or route before reaches is refused by
-// the kernel, unless it is said to be on the link.
-func route(s, index int, destination string, gateway netip.Addr, onLink bool) error {
+// addRoute adds a route; an empty destination means the default route. Unless onLink is set, the kernel rejects a gateway that
+// no earlier address or route reaches.
+func addRoute(s, index int, destination string, gateway netip.Addr, onLink bool) error {
 	m := unix.RtMsg{Table: unix.RT_TABLE_MAIN, Protocol: unix.RTPROT_STATIC, Type: unix.RTN_UNICAST, Family: unix.AF_INET, Scope: unix.RT_SCOPE_LINK}
 	var tail bytes.Buffer
 	if destination != "" {
@@ -189,42 +187,42 @@ func route(s, index int, destination string, gateway netip.Addr, onLink bool) er
 		if err != nil {
 			return err
 		}
-		m.Family, m.Dst_len = family(p.Addr()), uint8(p.Bits())
-		attribute(&tail, unix.RTA_DST, p.Masked().Addr().AsSlice())
+		m.Family, m.Dst_len = addressFamily(p.Addr()), uint8(p.Bits())
+		writeAttribute(&tail, unix.RTA_DST, p.Masked().Addr().AsSlice())
 	}
 	if gateway.IsValid() {
-		m.Family, m.Scope = family(gateway), unix.RT_SCOPE_UNIVERSE
+		m.Family, m.Scope = addressFamily(gateway), unix.RT_SCOPE_UNIVERSE
 		if onLink {
 			m.Flags = unix.RTNH_F_ONLINK
 		}
-		attribute(&tail, unix.RTA_GATEWAY, gateway.AsSlice())
+		writeAttribute(&tail, unix.RTA_GATEWAY, gateway.AsSlice())
 	}
-	attribute(&tail, unix.RTA_OIF, binary.LittleEndian.AppendUint32(nil, uint32(index)))
+	writeAttribute(&tail, unix.RTA_OIF, binary.LittleEndian.AppendUint32(nil, uint32(index)))
 	var b bytes.Buffer
-	put(&b, m)
+	writeBinary(&b, m)
 	b.Write(tail.Bytes())
-	return request(s, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
+	return netlinkRequest(s, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
 }
 
-func family(a netip.Addr) uint8 {
+func addressFamily(a netip.Addr) uint8 {
 	if a.Is4() {
 		return unix.AF_INET
 	}
 	return unix.AF_INET6
 }
 
-func put(b *bytes.Buffer, v any) { _ = binary.Write(b, binary.LittleEndian, v) } // fixed sizes into memory: it cannot fail
+func writeBinary(b *bytes.Buffer, v any) { _ = binary.Write(b, binary.LittleEndian, v) } // cannot fail for fixed-size values in memory
 
-func attribute(b *bytes.Buffer, kind uint16, value []byte) {
-	put(b, unix.RtAttr{Len: uint16(unix.SizeofRtAttr + len(value)), Type: kind})
+func writeAttribute(b *bytes.Buffer, kind uint16, value []byte) {
+	writeBinary(b, unix.RtAttr{Len: uint16(unix.SizeofRtAttr + len(value)), Type: kind})
 	b.Write(value)
 	b.Write(make([]byte, -len(value)&3))
 }
 
-// request sends one request over netlink and reads the answer.
-func request(s int, kind, flags uint16, body []byte) error {
+// netlinkRequest sends a request and waits for its acknowledgement.
+func netlinkRequest(s int, kind, flags uint16, body []byte) error {
 	var b bytes.Buffer
-	put(&b, unix.NlMsghdr{Len: uint32(unix.SizeofNlMsghdr + len(body)), Type: kind, Flags: unix.NLM_F_REQUEST | unix.NLM_F_ACK | flags, Seq: 1})
+	writeBinary(&b, unix.NlMsghdr{Len: uint32(unix.SizeofNlMsghdr + len(body)), Type: kind, Flags: unix.NLM_F_REQUEST | unix.NLM_F_ACK | flags, Seq: 1})
 	b.Write(body)
 	if err := unix.Sendto(s, b.Bytes(), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return err
