@@ -1,6 +1,6 @@
-// Package main is what a test image's init becomes when the kernel command line names no config: Talos' maintenance mode. It
-// shows what the machine is and takes one machine config, over the official API with a certificate of its own making, and says
-// on the serial line what it got (package console). It refuses to do anything with the config.
+// Package main is the maintenance mode of a test image. The init starts it when the kernel command line names no config. It
+// serves hardware information and accepts one machine config over the official API, with a self-signed certificate, and reports
+// on the serial line (package console). It never applies the config.
 package main
 
 import (
@@ -37,18 +37,18 @@ func main() {
 	if err != nil {
 		serial = os.Stderr
 	}
-	say := func(e console.Event) { _, _ = serial.WriteString(e.String()) } // there is nobody to tell
-	if err := serve(say); err != nil {
-		say(console.Event{Name: console.Failed, Text: err.Error()})
+	report := func(e console.Event) { _, _ = serial.WriteString(e.String()) } // nowhere to report a failure
+	if err := serve(report); err != nil {
+		report(console.Event{Name: console.Failed, Text: err.Error()})
 	}
-	for { // a kernel whose init ends panics
+	for { // the kernel panics if init exits
 		time.Sleep(time.Hour)
 	}
 }
 
-// serve answers the API for good: everybody's until a config comes, then only those whom the config's cluster knows.
-func serve(say func(console.Event)) error {
-	v, err := look()
+// serve serves the API forever: to everyone until a config arrives, then only to clients of the config's cluster.
+func serve(report func(console.Event)) error {
+	v, err := inspectHardware()
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func serve(say func(console.Event)) error {
 	if err := store.Apply(context.Background(), v); err != nil {
 		return err
 	}
-	own, err := certificate()
+	own, err := newSelfSignedCert()
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func serve(say func(console.Event)) error {
 	configs := make(chan config.Provider, 1)
 	register := func(r grpc.ServiceRegistrar) {
 		store.Register(r)
-		machine.RegisterMachineServiceServer(r, &service{say: say, version: v.Version, configs: configs})
+		machine.RegisterMachineServiceServer(r, &service{report: report, version: v.Version, configs: configs})
 	}
 	open := apid.New(apid.Options{Maintenance: true, Certificate: func() (*tls.Certificate, error) { return own, nil }, Register: register})
 	l, err := net.Listen("tcp", ":"+apid.Port)
@@ -80,35 +80,35 @@ func serve(say func(console.Event)) error {
 	if err != nil {
 		return err
 	}
-	say(console.Event{Name: console.Maintenance, Text: shown.String()})
+	report(console.Event{Name: console.Maintenance, Text: shown.String()})
 	ended := make(chan error, 1)
 
 	go func() { ended <- open.Serve(l) }()
 	c := <-configs
-	open.Stop(10 * time.Second) // the answer is on its way
+	open.Stop(10 * time.Second) // let the response go out
 	if err := <-ended; err != nil {
 		return err
 	}
 	return serveCluster(c, register)
 }
 
-// serveCluster answers with the certificates of the config's cluster. A worker has no key to make one with: other nodes of
-// its cluster would give it one, and nothing answers until then.
+// serveCluster serves the API with a certificate from the config's CA. A worker has no CA key and would get its certificate from
+// a control plane, so it serves nothing.
 func serveCluster(c config.Provider, register func(grpc.ServiceRegistrar)) error {
 	ca := c.Machine().Security().IssuingCA()
 	if ca == nil || len(ca.Key) == 0 {
 		return nil
 	}
-	authority, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(ca)
+	issuer, err := talosx509.NewCertificateAuthorityFromCertificateAndKey(ca)
 	if err != nil {
 		return err
 	}
 
-	names, ips, err := sans(c)
+	names, ips, err := certSANs(c)
 	if err != nil {
 		return err
 	}
-	pair, err := talosx509.NewKeyPair(authority, talosx509.CommonName("talos"), talosx509.DNSNames(names), talosx509.IPAddresses(ips),
+	pair, err := talosx509.NewKeyPair(issuer, talosx509.CommonName("talos"), talosx509.DNSNames(names), talosx509.IPAddresses(ips),
 		talosx509.NotBefore(time.Now().Add(-time.Hour)), talosx509.NotAfter(time.Now().Add(24*time.Hour)),
 		talosx509.KeyUsage(x509.KeyUsageDigitalSignature), talosx509.ExtKeyUsage([]x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}))
 	if err != nil {
@@ -128,8 +128,8 @@ func serveCluster(c config.Provider, register func(grpc.ServiceRegistrar)) error
 	return s.Serve(l)
 }
 
-// sans are what the certificate is good for: the machine's addresses, and what the config adds.
-func sans(c config.Provider) (names []string, ips []net.IP, err error) {
+// certSANs returns the machine's addresses plus the config's extra SANs.
+func certSANs(c config.Provider) (names []string, ips []net.IP, err error) {
 	all, err := net.InterfaceAddrs()
 	if err != nil {
 		return nil, nil, err
@@ -150,8 +150,7 @@ func sans(c config.Provider) (names []string, ips []net.IP, err error) {
 	return names, ips, nil
 }
 
-// certificate is new with every boot, and signed by nobody else.
-func certificate() (*tls.Certificate, error) {
+func newSelfSignedCert() (*tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
@@ -171,12 +170,12 @@ func certificate() (*tls.Certificate, error) {
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
 
-// service answers the two calls that hand a machine its config; all others it does not know.
+// service implements only the two calls needed to hand a machine its config.
 type service struct {
 	machine.UnimplementedMachineServiceServer
-	say     func(console.Event)
+	report  func(console.Event)
 	version string
-	configs chan<- config.Provider // takes one
+	configs chan<- config.Provider // has capacity for one
 }
 
 // Version implements machine.MachineServiceServer.
@@ -206,6 +205,6 @@ func (s *service) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigu
 		return nil, status.Error(codes.FailedPrecondition, "this machine has a config already")
 	}
 	sum := sha256.Sum256(in.GetData())
-	s.say(console.Event{Name: console.Applied, Bytes: len(in.GetData()), SHA256: hex.EncodeToString(sum[:]), Text: string(in.GetData()[:min(len(in.GetData()), 160)])})
+	s.report(console.Event{Name: console.Applied, Bytes: len(in.GetData()), SHA256: hex.EncodeToString(sum[:]), Text: string(in.GetData()[:min(len(in.GetData()), 160)])})
 	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{answer}}, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// look reads what the machine is, as Talos' controllers would. The init names the UUID: META may override it.
-func look() (resources.View, error) {
+// inspectHardware describes the machine as Talos' controllers would. The UUID comes from the init, because META may override it.
+func inspectHardware() (resources.View, error) {
 	v := resources.View{Version: "v1.14.1", Platform: resources.Platform{Name: "metal"}, Maintenance: true, Hostname: "talos"}
 	table, err := os.ReadFile("/sys/firmware/dmi/tables/DMI")
 	if err != nil {
@@ -22,10 +22,10 @@ func look() (resources.View, error) {
 	}
 
 	m := &world.Machine{Spec: world.Spec{
-		Name: "talos", UUID: os.Getenv("UUID"), Serial: os.Getenv("SERIAL"), Manufacturer: read("/sys/class/dmi/id", "sys_vendor"), Product: read("/sys/class/dmi/id", "product_name"),
-		CPU: processor(), Cores: runtime.NumCPU(), MemoryBytes: memory(table),
+		Name: "talos", UUID: os.Getenv("UUID"), Serial: os.Getenv("SERIAL"), Manufacturer: readSysfs("/sys/class/dmi/id", "sys_vendor"), Product: readSysfs("/sys/class/dmi/id", "product_name"),
+		CPU: cpuModel(), Cores: runtime.NumCPU(), MemoryBytes: memorySize(table),
 	}}
-	if m.Disks, err = disks(); err != nil {
+	if m.Disks, err = listDisks(); err != nil {
 		return v, err
 	}
 
@@ -43,9 +43,9 @@ func look() (resources.View, error) {
 	return v, nil
 }
 
-// processor is the kernel's name for it.
-func processor() string {
-	all, _ := os.ReadFile("/proc/cpuinfo") // "" without
+// cpuModel returns the model name from /proc/cpuinfo.
+func cpuModel() string {
+	all, _ := os.ReadFile("/proc/cpuinfo") // the result is "" on error
 	for line := range strings.Lines(string(all)) {
 		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
 			return strings.TrimSpace(value)
@@ -54,9 +54,9 @@ func processor() string {
 	return ""
 }
 
-// memory adds up the modules in a table of SMBIOS, as Talos does: the kernel has less. Source: DMTF DSP0134, "Memory Device
-// (Type 17)"; behind each structure stand its texts, and two zeroes.
-func memory(table []byte) (bytes int64) {
+// memorySize sums the memory modules in an SMBIOS table, as Talos does; the kernel reports less. Source: DMTF DSP0134, "Memory
+// Device (Type 17)". Each structure is followed by its strings and two zero bytes.
+func memorySize(table []byte) (bytes int64) {
 	for len(table) >= 4 && int(table[1]) >= 4 && int(table[1]) <= len(table) {
 		kind, fields := table[0], table[:table[1]]
 		if kind == 17 && len(fields) >= 14 {
@@ -79,22 +79,22 @@ func memory(table []byte) (bytes int64) {
 	return bytes
 }
 
-// disks reads sysfs as Talos does (siderolabs/go-blockdevice block/device_linux.go).
-func disks() ([]*world.Disk, error) {
+// listDisks reads sysfs as Talos does (siderolabs/go-blockdevice block/device_linux.go).
+func listDisks() ([]*world.Disk, error) {
 	names, err := filepath.Glob("/sys/block/*")
 	if err != nil {
 		return nil, err
 	}
 	var all []*world.Disk
 	for _, dir := range names {
-		sectors, err := strconv.ParseInt(read(dir, "size"), 10, 64)
+		sectors, err := strconv.ParseInt(readSysfs(dir, "size"), 10, 64)
 		if err != nil || sectors == 0 {
 			continue // an empty drive
 		}
 		name := filepath.Base(dir)
 		d := &world.Disk{
-			Name: name, Model: read(dir, "device/model"), Serial: read(dir, "device/serial", "serial"), WWN: read(dir, "wwid", "device/wwid"),
-			SizeBytes: sectors * world.Sector, Rotational: read(dir, "queue/rotational") == "1",
+			Name: name, Model: readSysfs(dir, "device/model"), Serial: readSysfs(dir, "device/serial", "serial"), WWN: readSysfs(dir, "wwid", "device/wwid"),
+			SizeBytes: sectors * world.Sector, Rotational: readSysfs(dir, "queue/rotational") == "1",
 		}
 		switch {
 		case strings.HasPrefix(name, "nvme"):
@@ -110,8 +110,8 @@ func disks() ([]*world.Disk, error) {
 	return all, nil
 }
 
-// read gives the first of some files of sysfs that exists and holds something.
-func read(dir string, names ...string) string {
+// readSysfs returns the content of the first named file that exists and is not empty.
+func readSysfs(dir string, names ...string) string {
 	for _, name := range names {
 		if b, err := os.ReadFile(filepath.Join(dir, name)); err == nil && strings.TrimSpace(string(b)) != "" {
 			return strings.TrimSpace(string(b))

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// The two zeroes that end a structure without texts count, too.
+// The two zero bytes that end a structure without strings count too.
 func TestMemoryIsWhatSMBIOSSaysOfItsModules(t *testing.T) {
 	device := func(size uint16, extended byte) []byte {
 		b := make([]byte, 34)
@@ -16,10 +16,10 @@ func TestMemoryIsWhatSMBIOSSaysOfItsModules(t *testing.T) {
 	bios[1] = 24
 	end := []byte{127, 4, 0, 0, 0, 0}
 	table := slices.Concat(bios, device(1024, 0), []byte("DIMM 0\x00\x00"), device(0, 0), []byte("DIMM 1\x00\x00"), device(0xffff, 0), []byte{0, 0}, device(0x8200, 0), []byte{0, 0}, device(0x7fff, 1), []byte{0, 0}, end)
-	if got, want := memory(table), int64(1024<<20+512<<10+1<<24<<20); got != want {
+	if got, want := memorySize(table), int64(1024<<20+512<<10+1<<24<<20); got != want {
 		t.Errorf("%d bytes, not %d", got, want)
 	}
-	for n := range table { // a torn one ends it
-		memory(table[:n])
+	for n := range table { // a truncated structure ends the scan
+		memorySize(table[:n])
 	}
 }
