@@ -34,7 +34,7 @@ func cmdSwapAddresses(ts *testscript.TestScript, _ bool, args []string) {
 
 // cmdSetImage implements "image VERSION", which sets the manager's TALOS_AMD64_IMAGE_URL.
 func cmdSetImage(ts *testscript.TestScript, _ bool, args []string) {
-	url := ts.Value("sim").(*simulator.Simulator).FactoryURL() + "/image/" + factory.Vanilla + "/" + args[0] + "/metal-amd64.raw.zst"
+	url := ts.Value("sim").(*simulator.Simulator).FactoryURL() + "/image/" + factory.VanillaID + "/" + args[0] + "/metal-amd64.raw.zst"
 	ts.Value("app").(*app.App).Settings.Images[fleet.AMD64] = url
 }
 
@@ -44,7 +44,7 @@ func cmdAddUnconfiguredMachine(ts *testscript.TestScript, _ bool, args []string)
 	sim := ts.Value("sim").(*simulator.Simulator)
 	disk := &world.Disk{Name: "sda", Serial: "B1", WWN: "0x5000c500a1b2c3d4", SizeBytes: 256 << 30, Transport: "sata"}
 	m := sim.World.AddMachine(world.Spec{Number: 77, BootTime: time.Second, IPv4: netip.MustParseAddr(args[0]), Disks: []*world.Disk{disk}})
-	image, err := sim.Factory.ImageSpec(factory.Vanilla, args[1], "metal", "amd64")
+	image, err := sim.Factory.ImageSpec(factory.VanillaID, args[1], "metal", "amd64")
 	ts.Check(err)
 	ts.Check(world.InstallImage(disk, image))
 	m.PowerOn()

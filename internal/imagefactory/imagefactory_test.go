@@ -218,7 +218,7 @@ func TestAnImageIsLookedForBeforeItIsNeeded(t *testing.T) {
 		}
 	}
 
-	f.Fault(func(x *factory.Faults) { x.ImageError = 1 })
+	f.SetFaults(func(x *factory.Faults) { x.ImageError = 1 })
 	if _, err := c.CheckImage(t.Context(), c.ImageURL(Vanilla, "v1.14.1", "metal", "amd64")); fleet.KindOf(err) != fleet.Unavailable {
 		t.Errorf("500: %v", err)
 	}
@@ -239,7 +239,7 @@ func TestOutagesAreUnavailable(t *testing.T) {
 	if _, err := c.Versions(t.Context()); fleet.KindOf(err) != fleet.Unavailable || fleet.HintOf(err) == "" {
 		t.Errorf("503: %v", err)
 	}
-	f.Fault(func(x *factory.Faults) { x.Outage = 0 })
+	f.SetFaults(func(x *factory.Faults) { x.Outage = 0 })
 
 	if _, err := c.Versions(t.Context()); err != nil {
 		t.Errorf("afterwards: %v", err)

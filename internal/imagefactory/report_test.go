@@ -63,7 +63,7 @@ func TestListsAreRememberedWhileTheFactoryIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	first[0].Name = "changed by its reader"
-	f.Fault(func(x *factory.Faults) { x.Outage = -1 })
+	f.SetFaults(func(x *factory.Faults) { x.Outage = -1 })
 	again, err := c.Extensions(t.Context(), "1.14.1")
 	if err != nil || len(again) != len(first) || again[0].Name == first[0].Name {
 		t.Errorf("%d extensions, %v", len(again), err)

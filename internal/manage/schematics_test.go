@@ -79,7 +79,7 @@ func TestPartsUnknownToTheFactoryAreRejected(t *testing.T) {
 		}
 	}
 
-	l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 })
+	l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 })
 	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "args", Parts: &fleet.Customization{KernelArgs: []string{"quiet"}}}))(t)
 	_, err := l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "x", Parts: extensions("gvisor"), TalosVersion: "v1.13.0"})
 	assertRefused(t, "the factory is down", err, fleet.Unavailable, "v1.13.0", "try again later")
@@ -166,7 +166,7 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	assertRefused(t, "when a server has one of its own", err, fleet.Invalid, "server worker-1 with schematic hyperv", hintInMessage)
 	_, err = l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod"), Schematic: ptr("board")})
 	assertRefused(t, "a board of another architecture", err, fleet.Invalid, "its overlay rpi_generic is for boards with arm64, and this is amd64", "without an overlay")
-	l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 })
+	l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 })
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod")}))(t)
 }
 

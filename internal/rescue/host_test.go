@@ -31,7 +31,7 @@ type rig struct {
 
 const (
 	address = "203.0.113.10"
-	image   = "http://factory.sim/image/" + factory.Vanilla + "/v1.14.1/metal-amd64.raw.zst"
+	image   = "http://factory.sim/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst"
 )
 
 func newRig(t *testing.T, o rescuehost.Options, change func(*world.Spec)) *rig {
@@ -245,7 +245,7 @@ func TestAWriteThatCannotSucceedSaysWhyAndWhetherSomethingIsLost(t *testing.T) {
 				tc.change(&w)
 			}
 			if tc.fault != nil {
-				r.factory.Fault(tc.fault)
+				r.factory.SetFaults(tc.fault)
 			}
 			err := r.write(t, s, w)
 			if fleet.KindOf(err) != tc.kind || err == nil || !strings.Contains(err.Error(), tc.text) || fleet.HintOf(err) == "" {
@@ -260,7 +260,7 @@ func TestAWriteThatCannotSucceedSaysWhyAndWhetherSomethingIsLost(t *testing.T) {
 
 func TestOneWriterAtATimeAndOneWritePerToken(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
-	r.factory.Fault(func(f *factory.Faults) { f.BytesPerSecond = 1 << 20 }) // takes some seconds of simulated time
+	r.factory.SetFaults(func(f *factory.Faults) { f.BytesPerSecond = 1 << 20 }) // takes some seconds of simulated time
 	s := r.open(t)
 	w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
 	other := rescue.WriteRequest{Token: "op2", Disk: r.disk(t, s, "B"), URL: image}
@@ -354,7 +354,7 @@ func TestARebootIsOrderedOnlyOverAConnectionThatStands(t *testing.T) {
 func TestADownloadThatBreaksGoesOnWhereItBroke(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	s := r.open(t)
-	r.factory.Fault(func(f *factory.Faults) { f.Truncated = 9 }) // every response ends after half of the file
+	r.factory.SetFaults(func(f *factory.Faults) { f.Truncated = 9 }) // every response ends after half of the file
 	w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
 	if err := r.write(t, s, w); err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-const assets = "http://factory.sim/image/" + factory.Vanilla + "/v1.14.1/"
+const assets = "http://factory.sim/image/" + factory.VanillaID + "/v1.14.1/"
 
 func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 	schematics := "talos.platform=metal console=tty0 talos.config=https://h/config?uuid=${uuid}&code=${code} slab_nomerge " +

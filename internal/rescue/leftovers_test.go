@@ -34,7 +34,7 @@ cluster:
 func installOldTalos(t testing.TB, d *world.Disk, config string) {
 	t.Helper()
 	f := factory.New(world.New(world.Options{}), factory.Options{})
-	spec, err := f.ImageSpec(factory.Vanilla, "v1.13.9", "metal", "amd64")
+	spec, err := f.ImageSpec(factory.VanillaID, "v1.13.9", "metal", "amd64")
 	if err != nil {
 		t.Fatal(err)
 	}

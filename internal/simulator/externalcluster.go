@@ -29,7 +29,7 @@ type ExternalCluster struct {
 // bootstraps etcd. It returns when etcd is running and all workers respond.
 func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster) error {
 	for i, m := range append(e.ControlPlanes[:len(e.ControlPlanes):len(e.ControlPlanes)], e.Workers...) {
-		image, err := s.Factory.ImageSpec(factory.Vanilla, e.TalosVersion, "metal", m.Arch)
+		image, err := s.Factory.ImageSpec(factory.VanillaID, e.TalosVersion, "metal", m.Arch)
 		if err != nil {
 			return err
 		}

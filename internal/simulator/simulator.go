@@ -178,7 +178,7 @@ func latestTalosVersion() string {
 // installImage installs the image of a new Cloud server: Talos if the image names a Talos version, otherwise a stock system that
 // answers SSH.
 func (s *Simulator) installImage(m *world.Machine, image string) {
-	spec, err := s.Factory.ImageSpec(factory.Vanilla, image, "hcloud", m.Arch)
+	spec, err := s.Factory.ImageSpec(factory.VanillaID, image, "hcloud", m.Arch)
 	if err == nil {
 		err = world.InstallImage(m.Disks[0], spec)
 	}

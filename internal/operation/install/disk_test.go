@@ -23,7 +23,7 @@ import (
 // writeOldNode writes Talos to a disk, as a former node of the cluster would leave it.
 func writeOldNode(t *testing.T, l *operationtest.Lab, d *world.Disk, cluster, id string) {
 	t.Helper()
-	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, "v1.13.9", "metal", "amd64")
+	spec, err := l.Sim.Factory.ImageSpec(factory.VanillaID, "v1.13.9", "metal", "amd64")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -66,7 +66,7 @@ func TestACachedImageIsServedDuringAFactoryOutage(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		for i, name := range []string{"control-plane-1", "worker-1"} {
 			if i == 1 {
-				l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 })
+				l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 })
 			}
 			before := asked()
 			op, err := l.Ops.Install(t.Context(), "test", name, install.Options{ViaManager: true})
@@ -108,7 +108,7 @@ func TestAnUnavailableImageIsReportedBeforeTheMachineIsTouched(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		startImageCache(t, l)
-		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.Vanilla + "/v9.9.9/metal-amd64.raw.zst")
+		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v9.9.9/metal-amd64.raw.zst")
 		l.StartEngine(t, workflow.Options{})
 		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{ViaManager: true})
 		if err != nil {

@@ -49,7 +49,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 		{
 			why: "the factory does not have the image", code: fleet.CodeImage, step: "check the records", text: "image", intact: true,
 			set: func(_ *testing.T, l *operationtest.Lab, _ *world.Machine) {
-				l.Sim.Factory.Fault(func(f *factory.Faults) { f.ImageMissing = 100 })
+				l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.ImageMissing = 100 })
 			},
 		},
 		{
@@ -186,7 +186,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		m := l.Machine(t, "control-plane-1")
-		spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, "v1.13.9", "metal", "amd64")
+		spec, err := l.Sim.Factory.ImageSpec(factory.VanillaID, "v1.13.9", "metal", "amd64")
 		if err != nil {
 			t.Fatal(err)
 		}

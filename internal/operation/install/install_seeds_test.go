@@ -32,7 +32,7 @@ func installAtRandom(t *testing.T, random *rand.Rand) {
 	if random.IntN(2) == 0 {
 		version = "v1.13.0"
 	}
-	image := l.Sim.FactoryURL() + "/image/" + factory.Vanilla + "/" + version + "/metal-amd64.raw.zst"
+	image := l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/" + version + "/metal-amd64.raw.zst"
 	if random.IntN(2) == 0 {
 		image = serveUnversionedImage(t, l, image)
 	}

@@ -79,7 +79,7 @@ func TestAPlainImageFetchesItsConfigByItsGrubLine(t *testing.T) {
 		if _, err := l.Manager.UpdateCluster(t.Context(), "test", c.ID, client.ClusterChange{TalosVersion: &typed}); err != nil {
 			t.Fatal(err)
 		}
-		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.Vanilla + "/v1.14.1/metal-amd64.raw.zst")
+		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")
 		l.StartEngine(t, workflow.Options{})
 		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
 		if err != nil {

@@ -207,7 +207,7 @@ func TestKexecIsRefusedWhereItCannotWork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
-		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.Vanilla + "/v1.14.1/metal-amd64.raw.zst")
+		l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")
 		_, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Boot: fleet.BootKexec})
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "--boot image") {
 			t.Errorf("with an image of the settings: %v", err)

@@ -221,7 +221,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
-		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 1000 }) // the factory must not be called
+		l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = 1000 }) // the factory must not be called
 		before, err := l.Store.Server(t.Context(), "control-plane-1")
 		if err != nil {
 			t.Fatal(err)

@@ -53,7 +53,7 @@ func TestADryRunShowsTheArgumentsOfScripts(t *testing.T) {
 				l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{Ran: h.record})
 				l.CreateCluster(t, []string{"control-plane-1"}, nil)
 				if o.Boot == "" {
-					l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.Vanilla + "/v1.14.1/metal-amd64.raw.zst")
+					l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")
 				}
 				l.StartEngine(t, workflow.Options{})
 				op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")

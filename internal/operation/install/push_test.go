@@ -146,7 +146,7 @@ func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 func newServerInMaintenance(t *testing.T, l *operationtest.Lab) *manualServer {
 	t.Helper()
 	b := newManualServer(t, l, "192.0.2.10", "", nil)
-	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, machineconfig.NewestTalos(), "metal", "amd64")
+	spec, err := l.Sim.Factory.ImageSpec(factory.VanillaID, machineconfig.NewestTalos(), "metal", "amd64")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -203,7 +203,7 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		b := newManualServer(t, l, "192.0.2.10", "", nil)
-		b.m.Stick = &world.BootInfo{Version: "v1.14.0", Arch: "amd64", Platform: "metal", Schematic: factory.Vanilla}
+		b.m.Stick = &world.BootInfo{Version: "v1.14.0", Arch: "amd64", Platform: "metal", Schematic: factory.VanillaID}
 		b.m.PowerOn()
 		b.add(t, client.NewServer{})
 		waitForIdentity(t, l)

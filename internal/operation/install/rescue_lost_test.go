@@ -80,7 +80,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 
 func writeTalosImage(t *testing.T, l *operationtest.Lab, m *world.Machine) {
 	t.Helper()
-	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, "v1.14.1", "metal", m.Arch)
+	spec, err := l.Sim.Factory.ImageSpec(factory.VanillaID, "v1.14.1", "metal", m.Arch)
 	if err == nil {
 		err = world.InstallImage(m.Disks[0], spec)
 	}

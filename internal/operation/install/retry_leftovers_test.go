@@ -212,7 +212,7 @@ func TestAPasswordInAnImagesAddressIsNotLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
-		l.UsePlainImage(strings.Replace(l.Sim.FactoryURL(), "http://", "http://user:geheim@", 1) + "/image/" + factory.Vanilla + "/v1.14.1/metal-amd64.raw.zst?key=geheim")
+		l.UsePlainImage(strings.Replace(l.Sim.FactoryURL(), "http://", "http://user:geheim@", 1) + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst?key=geheim")
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 		if l.LogContains(t, op.ID, "geheim") || strings.Contains(op.Error+op.Hint, "geheim") {

@@ -28,10 +28,10 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 	}{
 		{
 			"the factory lost its images", func(l *operationtest.Lab, _ *world.Machine) {
-				l.Sim.Factory.Fault(func(f *factory.Faults) { f.ImageMissing = 1000 })
+				l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.ImageMissing = 1000 })
 			},
 			func(l *operationtest.Lab, _ *world.Machine) {
-				l.Sim.Factory.Fault(func(f *factory.Faults) { f.ImageMissing = 0 })
+				l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.ImageMissing = 0 })
 			}, "check the records",
 		},
 		{

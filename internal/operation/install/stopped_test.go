@@ -30,14 +30,14 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, step string) error {
 			switch {
 			case step == "release the disk":
-				l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = -1 }) // the rescue system keeps requesting the image
+				l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = -1 }) // the rescue system keeps requesting the image
 			case strings.Contains(op.WaitingFor, "(checking"):
 				return l.Ops.Cancel(context.WithoutCancel(t.Context()), "test", op.ID)
 			}
 			return nil
 		}})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 10*time.Minute)
-		l.Sim.Factory.Fault(func(f *factory.Faults) { f.Outage = 0 })
+		l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = 0 })
 		time.Sleep(time.Minute) // ten simulated minutes
 		if n := disk.Written() - before; n != 0 || op.State != fleet.Cancelled {
 			l.LogOperation(t, op)

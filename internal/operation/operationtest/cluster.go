@@ -167,7 +167,7 @@ func (l *Lab) AddFormerNode(t *testing.T, n int, name, version string) *world.Ma
 		Number: int64(100 + n), Name: name, BootTime: 5 * time.Second, IPv4: netip.MustParseAddr(address), Gateway: netip.MustParseAddr("192.0.2.254"),
 		Disks: []*world.Disk{{Name: "sda", Serial: fmt.Sprint("B", n), WWN: fmt.Sprint("0x5000c500a1b2c3d", n), SizeBytes: 256 << 30, Transport: "sata"}},
 	})
-	spec, err := l.Sim.Factory.ImageSpec(factory.Vanilla, version, "metal", "amd64")
+	spec, err := l.Sim.Factory.ImageSpec(factory.VanillaID, version, "metal", "amd64")
 	if err == nil {
 		err = world.InstallImage(m.Disks[0], spec)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/blang/semver/v4"
 )
 
-// Versions lists the Talos versions on offer, oldest first, pre-releases included, as the real factory does.
+// Versions returns the available Talos versions, oldest first. Like the real factory, it includes pre-releases.
 func Versions() []string {
 	var all []string
 	for _, minor := range []struct {
@@ -31,8 +31,8 @@ type Extension struct {
 	Description string `json:"description"`
 }
 
-// Overlaid is an entry of /version/{v}/overlays/official.
-type Overlaid struct {
+// OfficialOverlay is an entry of /version/{v}/overlays/official.
+type OfficialOverlay struct {
 	Name   string `json:"name"`
 	Image  string `json:"image"`
 	Ref    string `json:"ref"`
@@ -42,8 +42,8 @@ type Overlaid struct {
 // Extensions lists the official system extensions of a version.
 func Extensions(version string) []Extension {
 	var all []Extension
-	for _, e := range entries() {
-		if !e.on(version) {
+	for _, e := range parseExtensionTable() {
+		if !e.isAvailableIn(version) {
 			continue
 		}
 		tag := e.tag
@@ -52,23 +52,23 @@ func Extensions(version string) []Extension {
 		}
 		all = append(all, Extension{
 			Name: "siderolabs/" + e.name, Ref: "ghcr.io/siderolabs/" + e.name + ":" + tag,
-			Digest: digest(e.name + version), Author: "Sidero Labs", Description: "This system extension provides " + e.about + ".",
+			Digest: sha256Digest(e.name + version), Author: "Sidero Labs", Description: "This system extension provides " + e.description + ".",
 		})
 	}
 	return all
 }
 
-// on says whether a version has an extension. The modules of a file system or driver from elsewhere are often not yet
-// built for an alpha with a new kernel; here it is those of DRBD.
-func (e entry) on(version string) bool {
+// isAvailableIn reports whether a Talos version has the extension. Out-of-tree modules are often not yet built for an alpha with
+// a new kernel; DRBD simulates that.
+func (e extensionEntry) isAvailableIn(version string) bool {
 	if e.name == "drbd" && strings.HasPrefix(version, "v1.15.0-alpha") {
 		return false
 	}
-	minor := minorOf(version)
-	return minor >= e.first && (e.last == 0 || minor <= e.last)
+	minor := minorVersion(version)
+	return minor >= e.firstMinor && (e.lastMinor == 0 || minor <= e.lastMinor)
 }
 
-func minorOf(version string) int {
+func minorVersion(version string) int {
 	v, err := semver.ParseTolerant(version)
 	if err != nil {
 		return 0
@@ -76,9 +76,8 @@ func minorOf(version string) int {
 	return int(v.Minor)
 }
 
-// alias is what an extension of an old schematic is called now; "" if it has no other name (image-factory v1.5.0
-// internal/profile ExtensionNameAlias).
-func alias(name string) string {
+// extensionAlias returns the current name of a renamed extension, or "" (image-factory v1.5.0 internal/profile ExtensionNameAlias).
+func extensionAlias(name string) string {
 	return map[string]string{
 		"siderolabs/v4l-uvc":                        "siderolabs/v4l-uvc-drivers",
 		"siderolabs/usb-modem":                      "siderolabs/usb-modem-drivers",
@@ -94,13 +93,13 @@ func alias(name string) string {
 	}[name]
 }
 
-// Overlays lists the official overlays of a version: boards and the image with what they need (siderolabs/overlays
+// Overlays lists the official overlays of a version: boards and the images that support them (siderolabs/overlays
 // internal/overlays/overlays.yaml at v1.8.0, v1.10.0 and v1.13.5).
-func Overlays(version string) []Overlaid {
-	var all []Overlaid
+func Overlays(version string) []OfficialOverlay {
+	var all []OfficialOverlay
 	for _, o := range []struct {
 		image, tag string
-		first      int // minor of Talos 1 that has it; 0 is every one
+		first      int // first Talos 1.x minor with it; 0: all
 		names      string
 	}{
 		{"sbc-allwinner", "v0.1.5", 0, "bananapi_m64 libretech_all_h3_cc_h5 pine64"},
@@ -112,15 +111,15 @@ func Overlays(version string) []Overlaid {
 		{"sbc-rockchip", "v0.2.0", 10, "orangepi-5 orangepi-5-plus rock5a rock5b rockpro64 turingrk1"},
 		{"sbc-rockchip", "v0.2.0", 13, "friendlyelec-cm3588-nas odroid-m1 orangepi-5-max radxa-zero-3e rock3b rock5b-plus rock5t"},
 	} {
-		if minorOf(version) < o.first {
+		if minorVersion(version) < o.first {
 			continue
 		}
 		for name := range strings.FieldsSeq(o.names) {
-			all = append(all, Overlaid{Name: name, Image: "siderolabs/" + o.image, Ref: "ghcr.io/siderolabs/" + o.image + ":" + o.tag, Digest: digest(o.image + version)})
+			all = append(all, OfficialOverlay{Name: name, Image: "siderolabs/" + o.image, Ref: "ghcr.io/siderolabs/" + o.image + ":" + o.tag, Digest: sha256Digest(o.image + version)})
 		}
 	}
 
 	return all
 }
 
-func digest(s string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(s))) }
+func sha256Digest(s string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(s))) }

@@ -5,30 +5,29 @@ import (
 	"strings"
 )
 
-// entry is an official system extension.
-type entry struct {
-	name        string
-	tag         string // of its image; "" is the Talos version's own
-	first, last int    // minors of Talos 1 that have it; 0 is no end
-	about       string
+// extensionEntry is an official system extension.
+type extensionEntry struct {
+	name                  string
+	tag                   string // image tag; "": the Talos version
+	firstMinor, lastMinor int    // range of Talos 1.x minors; 0: unbounded
+	description           string
 }
 
-// entries reads the table below.
-func entries() []entry {
-	var all []entry
-	for line := range strings.SplitSeq(strings.TrimSpace(table), "\n") {
+func parseExtensionTable() []extensionEntry {
+	var all []extensionEntry
+	for line := range strings.SplitSeq(strings.TrimSpace(extensionTable), "\n") {
 		f := strings.Split(line, "|")
-		first, _ := strconv.Atoi(f[2]) // nothing is 0
+		first, _ := strconv.Atoi(f[2]) // empty means 0
 		last, _ := strconv.Atoi(f[3])
-		all = append(all, entry{f[0], f[1], first, last, f[4]})
+		all = append(all, extensionEntry{f[0], f[1], first, last, f[4]})
 	}
 	return all
 }
 
-// table is the extensions that siderolabs/extensions built for each minor of Talos (its Makefile at v1.6.8, v1.7.7,
-// v1.8.4, v1.9.6, v1.10.9, v1.11.6, v1.12.11, v1.13.9 and v1.14.0-rc.1): name, tag, first and last minor, what it is.
-// Tags and descriptions are like the real ones.
-const table = `
+// extensionTable lists the extensions that siderolabs/extensions built for each Talos minor (its Makefile at v1.6.8, v1.7.7,
+// v1.8.4, v1.9.6, v1.10.9, v1.11.6, v1.12.11, v1.13.9 and v1.14.0-rc.1): name, tag, first minor, last minor, description. Tags
+// and descriptions only resemble the real ones.
+const extensionTable = `
 amazon-ena||10||the Amazon ENA driver
 amd-ucode|20260410|||AMD microcode binaries
 amdgpu|20260410|9||AMDGPU firmware and driver

@@ -1,6 +1,6 @@
-// Package factory is the Image Factory of the pretend world: its HTTP API as the real one answers it
-// (siderolabs/image-factory v1.5.0, internal/frontend/http and api.md of its docs), serving small real Talos images.
-// Schematics are content-addressed by the real computation, so ids equal those of factory.talos.dev. It does not serve the OCI registry, secure boot assets, installers as tar or sign anything.
+// Package factory simulates the Image Factory's HTTP API (siderolabs/image-factory v1.5.0, internal/frontend/http and api.md in
+// its docs) and serves small simulated Talos images. Schematic IDs use the real computation, so they equal those of
+// factory.talos.dev. It does not serve the OCI registry, secure boot assets or installer tarballs, and it signs nothing.
 package factory
 
 import (
@@ -19,29 +19,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Vanilla is the id of the schematic without any customisation; every factory knows it.
-const Vanilla = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+// VanillaID is the ID of the schematic without customizations. Every factory knows it.
+const VanillaID = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
-// Faults of the factory. The zero value is a good factory. Counts fire that often; a negative one always.
+// Faults lists the failures to inject. The zero value is a healthy factory. A counter gives how many more times a failure
+// occurs; a negative one means always.
 type Faults struct {
 	Outage         int   // requests answered 503
 	ImageMissing   int   // image requests answered 404
 	ImageError     int   // image requests answered 500
-	Corrupt        int   // images with a flipped byte in their middle
-	Truncated      int   // images whose connection breaks after their half
-	BytesPerSecond int64 // of the world, for images; 0: no limit
+	Corrupt        int   // images with a flipped byte in the middle
+	Truncated      int   // downloads that break off halfway
+	BytesPerSecond int64 // download speed in simulated time; 0: unlimited
 }
 
-// Options of a factory.
 type Options struct {
-	// URL is its own address in the answers that name it; default http://factory.sim.
+	// URL is the factory's own address in responses; default http://factory.sim.
 	URL string
-	// Redirect answers image requests with a 302 to a path of its own, as the real factory does to its CDN.
+	// Redirect answers image requests with a 302 to another local path, like the real factory's redirect to its CDN.
 	Redirect bool
 	Faults   Faults
 }
 
-// Factory is an Image Factory. It implements http.Handler.
+// Factory is a simulated Image Factory. It implements http.Handler.
 type Factory struct {
 	world *world.World
 	opts  Options
@@ -53,31 +53,30 @@ type Factory struct {
 	assets     map[string]*asset
 }
 
-// New makes a factory that knows the vanilla schematic.
+// New returns a factory that knows the vanilla schematic.
 func New(w *world.World, o Options) *Factory {
 	if o.URL == "" {
 		o.URL = "http://factory.sim"
 	}
 	f := &Factory{
 		world: w, opts: o, faults: o.Faults, mux: http.NewServeMux(),
-		schematics: map[string]Schematic{Vanilla: {}}, assets: map[string]*asset{},
+		schematics: map[string]Schematic{VanillaID: {}}, assets: map[string]*asset{},
 	}
-	f.handle("GET /healthz", func(http.ResponseWriter, *http.Request) error { return nil })
-	f.handle("POST /schematics", f.createSchematic)
-	f.handle("GET /schematics/{schematic}", f.getSchematic)
-	f.handle("GET /versions", f.listVersions)
-	f.handle("GET /version/{version}/extensions/official", f.listExtensions)
-	f.handle("GET /version/{version}/overlays/official", f.listOverlays)
-	f.handle("GET /image/{schematic}/{version}/{path}", f.image)
-	f.handle("GET /cdn/{schematic}/{version}/{path}", f.image)
-	f.handle("GET /pxe/{schematic}/{version}/{path}", f.pxe)
-	f.handle("GET /talosctl/{version}", f.listTalosctl)
+	f.addRoute("GET /healthz", func(http.ResponseWriter, *http.Request) error { return nil })
+	f.addRoute("POST /schematics", f.createSchematic)
+	f.addRoute("GET /schematics/{schematic}", f.getSchematic)
+	f.addRoute("GET /versions", f.listVersions)
+	f.addRoute("GET /version/{version}/extensions/official", f.listExtensions)
+	f.addRoute("GET /version/{version}/overlays/official", f.listOverlays)
+	f.addRoute("GET /image/{schematic}/{version}/{path}", f.serveImage)
+	f.addRoute("GET /cdn/{schematic}/{version}/{path}", f.serveImage)
+	f.addRoute("GET /pxe/{schematic}/{version}/{path}", f.servePXE)
+	f.addRoute("GET /talosctl/{version}", f.listTalosctl)
 	return f
 }
 
-// ServeHTTP answers.
 func (f *Factory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if f.fires(func(x *Faults) *int { return &x.Outage }) {
+	if f.takeFault(func(x *Faults) *int { return &x.Outage }) {
 		http.Error(w, "service unavailable", http.StatusServiceUnavailable)
 		return
 	}
@@ -85,15 +84,15 @@ func (f *Factory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.mux.ServeHTTP(w, r)
 }
 
-// Fault changes the faults.
-func (f *Factory) Fault(change func(*Faults)) {
+// SetFaults calls change to modify the factory's faults under its lock.
+func (f *Factory) SetFaults(change func(*Faults)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(&f.faults)
 }
 
-// fires says whether a fault happens now, and counts it.
-func (f *Factory) fires(count func(*Faults) *int) bool {
+// takeFault reports whether a fault fires now, and decrements its counter.
+func (f *Factory) takeFault(count func(*Faults) *int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n := count(&f.faults)
@@ -104,18 +103,18 @@ func (f *Factory) fires(count func(*Faults) *int) bool {
 	return *n < 0
 }
 
-// problem is an error with its HTTP status; any other error is a 500 that does not say why.
-type problem struct {
+// httpError is an error with an HTTP status. Any other error becomes a 500 without details.
+type httpError struct {
 	status int
 	text   string
 }
 
-func (p problem) Error() string { return p.text }
+func (e httpError) Error() string { return e.text }
 
-func (f *Factory) handle(pattern string, h func(http.ResponseWriter, *http.Request) error) {
+func (f *Factory) addRoute(pattern string, h func(http.ResponseWriter, *http.Request) error) {
 	f.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		err := h(w, r)
-		var p problem
+		var p httpError
 		switch {
 		case err == nil:
 		case errors.As(err, &p):
@@ -131,15 +130,15 @@ func (f *Factory) createSchematic(w http.ResponseWriter, r *http.Request) error 
 	if err != nil {
 		return err
 	}
-	s, err := readSchematic(data)
+	s, err := parseSchematic(data)
 	if err != nil {
 		return err
 	}
-	id, err := f.Put(s)
+	id, err := f.AddSchematic(s)
 	if err != nil {
 		return err
 	}
-	_, text, err := s.id()
+	_, text, err := s.canonical()
 	if err != nil {
 		return err
 	}
@@ -148,9 +147,9 @@ func (f *Factory) createSchematic(w http.ResponseWriter, r *http.Request) error 
 	return json.NewEncoder(w).Encode(map[string]string{"id": id, "schematic": string(text)})
 }
 
-// Put stores a schematic and gives its id.
-func (f *Factory) Put(s Schematic) (string, error) {
-	id, _, err := s.id()
+// AddSchematic stores a schematic and returns its ID.
+func (f *Factory) AddSchematic(s Schematic) (string, error) {
+	id, _, err := s.canonical()
 	if err != nil {
 		return "", err
 	}
@@ -160,22 +159,22 @@ func (f *Factory) Put(s Schematic) (string, error) {
 	return id, nil
 }
 
-func (f *Factory) schematic(id string) (Schematic, error) {
+func (f *Factory) findSchematic(id string) (Schematic, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s, ok := f.schematics[id]
 	if !ok {
-		return s, problem{http.StatusNotFound, fmt.Sprintf("schematic ID %q not found", id)}
+		return s, httpError{http.StatusNotFound, fmt.Sprintf("schematic ID %q not found", id)}
 	}
 	return s, nil
 }
 
 func (f *Factory) getSchematic(w http.ResponseWriter, r *http.Request) error {
-	s, err := f.schematic(r.PathValue("schematic"))
+	s, err := f.findSchematic(r.PathValue("schematic"))
 	if err != nil {
-		return problem{http.StatusNotFound, "schematic not found"}
+		return httpError{http.StatusNotFound, "schematic not found"}
 	}
-	_, data, err := s.id()
+	_, data, err := s.canonical()
 	if err != nil {
 		return err
 	}
@@ -184,7 +183,7 @@ func (f *Factory) getSchematic(w http.ResponseWriter, r *http.Request) error {
 	return err
 }
 
-// listVersions lists what is offered, or with ?broken=true what is known not to work: nothing here.
+// listVersions lists the available versions. With ?broken=true it lists the known broken ones, which is none.
 func (f *Factory) listVersions(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.Query().Get("broken") == "true" {
 		return json.NewEncoder(w).Encode([]string{})
@@ -192,8 +191,8 @@ func (f *Factory) listVersions(w http.ResponseWriter, r *http.Request) error {
 	return json.NewEncoder(w).Encode(Versions())
 }
 
-// version reads the path's version, with or without its v; a malformed one is a 500, as in reality.
-func version(r *http.Request) (string, error) {
+// versionParam parses the version in the path, with or without its "v". A malformed version causes a 500, as in the real factory.
+func versionParam(r *http.Request) (string, error) {
 	v, err := semver.Parse(strings.TrimPrefix(r.PathValue("version"), "v"))
 	if err != nil {
 		return "", fmt.Errorf("error parsing version: %w", err)
@@ -201,45 +200,45 @@ func version(r *http.Request) (string, error) {
 	return "v" + v.String(), nil
 }
 
-// available refuses a version that is not offered.
-func available(v string) error {
+// checkVersion returns a 404 error for a version that the factory does not offer.
+func checkVersion(v string) error {
 	if !slices.Contains(Versions(), v) {
-		return problem{http.StatusNotFound, fmt.Sprintf("version %s is not available", strings.TrimPrefix(v, "v"))}
+		return httpError{http.StatusNotFound, fmt.Sprintf("version %s is not available", strings.TrimPrefix(v, "v"))}
 	}
 	return nil
 }
 
 func (f *Factory) listExtensions(w http.ResponseWriter, r *http.Request) error {
-	v, err := version(r)
+	v, err := versionParam(r)
 	if err != nil {
 		return err
 	}
-	if err := available(v); err != nil {
+	if err := checkVersion(v); err != nil {
 		return err
 	}
 	return json.NewEncoder(w).Encode(Extensions(v))
 }
 
 func (f *Factory) listOverlays(w http.ResponseWriter, r *http.Request) error {
-	v, err := version(r)
+	v, err := versionParam(r)
 	if err != nil {
 		return err
 	}
 	if !quirks.New(v).SupportsOverlay() {
-		return json.NewEncoder(w).Encode([]Overlaid{})
+		return json.NewEncoder(w).Encode([]OfficialOverlay{})
 	}
-	if err := available(v); err != nil {
+	if err := checkVersion(v); err != nil {
 		return err
 	}
 	return json.NewEncoder(w).Encode(Overlays(v))
 }
 
 func (f *Factory) listTalosctl(w http.ResponseWriter, r *http.Request) error {
-	v, err := version(r)
+	v, err := versionParam(r)
 	if err != nil {
 		return err
 	}
-	if err := available(v); err != nil {
+	if err := checkVersion(v); err != nil {
 		return err
 	}
 	var urls []string
@@ -249,16 +248,16 @@ func (f *Factory) listTalosctl(w http.ResponseWriter, r *http.Request) error {
 	return json.NewEncoder(w).Encode(urls)
 }
 
-// pxe answers the script of internal/frontend/http/standard.ipxe.
-func (f *Factory) pxe(w http.ResponseWriter, r *http.Request) error {
+// servePXE serves the script from internal/frontend/http/standard.ipxe.
+func (f *Factory) servePXE(w http.ResponseWriter, r *http.Request) error {
 	id, path := r.PathValue("schematic"), r.PathValue("path")
-	v, err := version(r)
+	v, err := versionParam(r)
 	if err != nil {
 		return err
 	}
 	platform, arch, ok := strings.Cut(path, "-")
 	if !ok {
-		return problem{http.StatusBadRequest, fmt.Sprintf("invalid platform-arch: %q", path)}
+		return httpError{http.StatusBadRequest, fmt.Sprintf("invalid platform-arch: %q", path)}
 	}
 	spec, err := f.ImageSpec(id, v, platform, arch)
 	if err != nil {

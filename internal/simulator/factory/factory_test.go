@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func start(t *testing.T, o Options) (*Factory, string) {
+func startFactory(t *testing.T, o Options) (*Factory, string) {
 	t.Helper()
 	w := world.New(world.Options{Speed: 1000})
 	t.Cleanup(w.Close)
@@ -45,10 +45,10 @@ func get(t *testing.T, url string, header ...string) (*http.Response, []byte, er
 }
 
 func TestTheOfficialClientIsServed(t *testing.T) {
-	_, url := start(t, Options{})
+	_, url := startFactory(t, Options{})
 	c, _ := client.New(url)
 	id, err := c.SchematicCreate(t.Context(), schematic.Schematic{})
-	if err != nil || id != Vanilla {
+	if err != nil || id != VanillaID {
 		t.Errorf("the empty schematic is %s, %v", id, err)
 	}
 
@@ -76,8 +76,8 @@ func TestTheOfficialClientIsServed(t *testing.T) {
 }
 
 func TestWrongRequestsAreRefusedAsByTheRealFactory(t *testing.T) {
-	f, url := start(t, Options{})
-	unavailable, _ := f.Put(Schematic{Customization: Customization{
+	f, url := startFactory(t, Options{})
+	unavailable, _ := f.AddSchematic(Schematic{Customization: Customization{
 		SystemExtensions: SystemExtensions{OfficialExtensions: []string{"siderolabs/none"}},
 	}})
 	for _, c := range []struct {
@@ -87,13 +87,13 @@ func TestWrongRequestsAreRefusedAsByTheRealFactory(t *testing.T) {
 	}{
 		{"unknown schematic", "/image/" + strings.Repeat("0", 64) + "/v1.14.1/metal-amd64.raw.zst", 404, "not found"},
 		{"unknown schematic read", "/schematics/x", 404, "schematic not found"},
-		{"malformed version", "/image/" + Vanilla + "/latest/metal-amd64.raw.zst", 500, "internal server error"},
+		{"malformed version", "/image/" + VanillaID + "/latest/metal-amd64.raw.zst", 500, "internal server error"},
 		{"malformed version of extensions", "/version/one/extensions/official", 500, "internal server error"},
-		{"version that does not exist", "/image/" + Vanilla + "/v1.14.77/metal-amd64.raw.zst", 404, "version 1.14.77 is not available"},
-		{"path that means nothing", "/image/" + Vanilla + "/v1.14.1/metal.zip", 400, "invalid profile path"},
-		{"wrong architecture", "/image/" + Vanilla + "/v1.14.1/metal-riscv64.raw.xz", 400, "invalid architecture"},
+		{"version that does not exist", "/image/" + VanillaID + "/v1.14.77/metal-amd64.raw.zst", 404, "version 1.14.77 is not available"},
+		{"path that means nothing", "/image/" + VanillaID + "/v1.14.1/metal.zip", 400, "invalid profile path"},
+		{"wrong architecture", "/image/" + VanillaID + "/v1.14.1/metal-riscv64.raw.xz", 400, "invalid architecture"},
 		{"extension not offered", "/image/" + unavailable + "/v1.14.1/metal-amd64.raw.zst", 400, "not available for Talos version"},
-		{"checksums are sold", "/image/" + Vanilla + "/v1.14.1/metal-amd64.raw.zst.sha256", 402, "enterprise"},
+		{"checksums are sold", "/image/" + VanillaID + "/v1.14.1/metal-amd64.raw.zst.sha256", 402, "enterprise"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			res, body, _ := get(t, url+c.path)
@@ -110,8 +110,8 @@ func TestWrongRequestsAreRefusedAsByTheRealFactory(t *testing.T) {
 }
 
 func TestEveryFormatIsTheSameBootableImage(t *testing.T) {
-	f, url := start(t, Options{Redirect: true})
-	id, _ := f.Put(Schematic{Customization: Customization{
+	f, url := startFactory(t, Options{Redirect: true})
+	id, _ := f.AddSchematic(Schematic{Customization: Customization{
 		ExtraKernelArgs:  []string{"talos.config=http://manager/config"},
 		Meta:             []MetaValue{{Key: world.MetaDownloadURLCode, Value: "c"}},
 		SystemExtensions: SystemExtensions{OfficialExtensions: []string{"siderolabs/gvisor"}},
@@ -123,7 +123,7 @@ func TestEveryFormatIsTheSameBootableImage(t *testing.T) {
 
 	img, _ := world.BuildImage(want)
 	raw, _ := io.ReadAll(img.Reader())
-	for format, open := range unpackers() {
+	for format, open := range decompressors() {
 		t.Run("raw"+format, func(t *testing.T) {
 			res, body, err := get(t, url+"/image/"+id+"/v1.14.1/metal-amd64.raw"+format)
 			if err != nil || res.StatusCode != 200 || res.ContentLength != int64(len(body)) || res.Header.Get("ETag") == "" {
@@ -133,7 +133,7 @@ func TestEveryFormatIsTheSameBootableImage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := io.ReadAll(io.LimitReader(r, 4<<20)) // all of it takes long; TestPackedIsWhole
+			got, err := io.ReadAll(io.LimitReader(r, 4<<20)) // reading everything is slow; see TestPackedIsWhole
 			if err != nil || !bytes.Equal(got, raw[:4<<20]) {
 				t.Errorf("%d bytes differ, %v", len(got), err)
 			}
@@ -153,7 +153,7 @@ func TestEveryFormatIsTheSameBootableImage(t *testing.T) {
 	}
 }
 
-func unpackers() map[string]func(io.Reader) (io.Reader, error) {
+func decompressors() map[string]func(io.Reader) (io.Reader, error) {
 	return map[string]func(io.Reader) (io.Reader, error){
 		"":     func(r io.Reader) (io.Reader, error) { return r, nil },
 		".gz":  func(r io.Reader) (io.Reader, error) { return gzip.NewReader(r) },
@@ -163,17 +163,17 @@ func unpackers() map[string]func(io.Reader) (io.Reader, error) {
 }
 
 func TestPackedIsWhole(t *testing.T) {
-	want := make([]byte, 1<<20) // data, zeroes, and pieces of both
+	want := make([]byte, 1<<20) // data, zeroes, and chunks with both
 	for i := range want {
 		if i < 200_000 || i > 900_000 {
 			want[i] = byte(i * i >> 7)
 		}
 	}
-	for format, open := range unpackers() {
+	for format, open := range decompressors() {
 		if format == "" {
 			continue
 		}
-		packed, err := pack(bytes.NewReader(want), format)
+		packed, err := compressImage(bytes.NewReader(want), format)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,8 +188,8 @@ func TestPackedIsWhole(t *testing.T) {
 }
 
 func TestDownloadsResume(t *testing.T) {
-	_, url := start(t, Options{})
-	url += "/image/" + Vanilla + "/v1.14.1/hcloud-arm64.raw.zst"
+	_, url := startFactory(t, Options{})
+	url += "/image/" + VanillaID + "/v1.14.1/hcloud-arm64.raw.zst"
 	head, err := http.Head(url)
 	if err != nil || head.ContentLength < 1<<20 {
 		t.Fatalf("%v %v", head, err)
@@ -202,8 +202,8 @@ func TestDownloadsResume(t *testing.T) {
 }
 
 func TestFaultsHappenAsOftenAsAskedFor(t *testing.T) {
-	f, base := start(t, Options{})
-	url := base + "/image/" + Vanilla + "/v1.14.1/metal-amd64.raw.zst"
+	f, base := startFactory(t, Options{})
+	url := base + "/image/" + VanillaID + "/v1.14.1/metal-amd64.raw.zst"
 	_, good, _ := get(t, url)
 	for _, c := range []struct {
 		why    string
@@ -224,7 +224,7 @@ func TestFaultsHappenAsOftenAsAskedFor(t *testing.T) {
 		}},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			f.Fault(func(x *Faults) { *x = c.faults })
+			f.SetFaults(func(x *Faults) { *x = c.faults })
 			res, body, err := get(t, url)
 			if !c.check(res, body, err) {
 				t.Errorf("got %s, %d bytes, %v", res.Status, len(body), err)

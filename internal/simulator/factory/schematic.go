@@ -10,16 +10,15 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// Schematic is what an image is made of, in the order of the fields of image-factory v1.5.0 pkg/schematic: the id is
-// the hash of the canonical YAML, so that their order is part of the protocol. That version's module cannot be used
-// here, and the older one that can knows neither embeddedMachineConfiguration nor diskImage nor enrollKeys.
+// Schematic describes an image. Its fields are in the order of image-factory v1.5.0 pkg/schematic, which matters because the ID
+// is the hash of the canonical YAML. That version's module cannot be used here, and the older usable one lacks
+// embeddedMachineConfiguration, diskImage and enrollKeys.
 type Schematic struct {
 	Owner         string        `yaml:"owner,omitempty"`
 	Overlay       Overlay       `yaml:"overlay,omitempty"`
 	Customization Customization `yaml:"customization"`
 }
 
-// Customization of a schematic.
 type Customization struct {
 	EmbeddedMachineConfiguration string                    `yaml:"embeddedMachineConfiguration,omitempty"`
 	ExtraKernelArgs              []string                  `yaml:"extraKernelArgs,omitempty"`
@@ -36,46 +35,42 @@ type MetaValue struct {
 	Value string `yaml:"value"`
 }
 
-// SystemExtensions of a schematic.
 type SystemExtensions struct {
 	OfficialExtensions []string `yaml:"officialExtensions,omitempty"`
 }
 
-// Overlay of a schematic.
 type Overlay struct {
 	Image   string         `yaml:"image"`
 	Name    string         `yaml:"name"`
 	Options map[string]any `yaml:"options,omitempty"`
 }
 
-// SecureBoot of a schematic.
 type SecureBoot struct {
 	EnrollKeys                   string `yaml:"enrollKeys,omitempty"`
 	IncludeWellKnownCertificates bool   `yaml:"includeWellKnownCertificates,omitempty"`
 }
 
-// DiskImage of a schematic.
 type DiskImage struct {
 	SectorSize uint `yaml:"sectorSize,omitempty"`
 }
 
-// readSchematic reads what was posted: one document, no unknown fields; what follows the first document is lost, as
-// in reality.
-func readSchematic(text []byte) (Schematic, error) {
+// parseSchematic parses a posted schematic and rejects unknown fields. Like the real factory, it ignores everything after the
+// first YAML document.
+func parseSchematic(text []byte) (Schematic, error) {
 	var s Schematic
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	dec.KnownFields(true)
 	if err := dec.Decode(&s); err != nil {
-		return s, problem{http.StatusBadRequest, err.Error()}
+		return s, httpError{http.StatusBadRequest, err.Error()}
 	}
 	if s.Owner != "" {
-		return s, problem{http.StatusBadRequest, "owner field is only supported in Enterprise edition"}
+		return s, httpError{http.StatusBadRequest, "owner field is only supported in Enterprise edition"}
 	}
 	return s, nil
 }
 
-// id is the hash of the canonical form, and that form.
-func (s Schematic) id() (id string, text []byte, err error) {
+// canonical returns the schematic's ID and the canonical YAML that the ID hashes.
+func (s Schematic) canonical() (id string, text []byte, err error) {
 	if text, err = yaml.Marshal(&s); err != nil {
 		return "", nil, err
 	}

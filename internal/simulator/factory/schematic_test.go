@@ -29,18 +29,18 @@ func TestIdsAreThoseOfTheRealComputation(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		s, err := readSchematic([]byte(c.yaml))
+		s, err := parseSchematic([]byte(c.yaml))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if id, _, err := s.id(); err != nil || id != want {
+		if id, _, err := s.canonical(); err != nil || id != want {
 			t.Errorf("%s: %s, want %s, %v", c.why, id, want, err)
 		}
 	}
 }
 
 func TestNewFieldsAreTakenAndGivenBack(t *testing.T) {
-	_, url := start(t, Options{})
+	_, url := startFactory(t, Options{})
 	const text = "customization:\n    embeddedMachineConfiguration: |\n        kind: HostnameConfig\n    secureboot:\n        enrollKeys: force\n    diskImage:\n        sectorSize: 4096\n"
 	res, err := http.Post(url+"/schematics", "application/yaml", strings.NewReader(text))
 	if err != nil {
@@ -65,7 +65,7 @@ func TestNewFieldsAreTakenAndGivenBack(t *testing.T) {
 }
 
 func TestVersionsDifferInWhatTheyHave(t *testing.T) {
-	f, url := start(t, Options{})
+	f, url := startFactory(t, Options{})
 	c, err := client.New(url)
 	if err != nil {
 		t.Fatal(err)
@@ -98,7 +98,7 @@ func TestVersionsDifferInWhatTheyHave(t *testing.T) {
 	for _, x := range []struct {
 		why, version string
 		schematic    Schematic
-		want         string // "" for an image
+		want         string // "" if an image is expected
 	}{
 		{"an extension by its old name", "v1.14.1", Schematic{Customization: Customization{SystemExtensions: SystemExtensions{OfficialExtensions: []string{"siderolabs/i915-ucode"}}}}, ""},
 		{"an extension by its new name", "v1.8.4", Schematic{Customization: Customization{SystemExtensions: SystemExtensions{OfficialExtensions: []string{"siderolabs/i915"}}}}, `official extension "siderolabs/i915" is not available`},
@@ -107,7 +107,7 @@ func TestVersionsDifferInWhatTheyHave(t *testing.T) {
 		{"overlays came later", "v1.6.8", Schematic{Overlay: Overlay{Name: "rpi_generic", Image: "x"}}, "overlay is not supported for Talos version v1.6.8"},
 		{"embedded configs came later", "v1.11.6", Schematic{Customization: Customization{EmbeddedMachineConfiguration: "x"}}, "embedding configuration is not supported"},
 	} {
-		id, err := f.Put(x.schematic)
+		id, err := f.AddSchematic(x.schematic)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,24 +11,24 @@ import (
 	"github.com/ulikunitz/xz"
 )
 
-// piece is how much of an image becomes one member of a .gz or one stream of a .xz file.
-const piece = 64 << 10
+// chunkSize is how much of an image goes into one .gz member or one .xz stream.
+const chunkSize = 64 << 10
 
-// window of zstd: what a decoder needs in memory, in each of many machines.
-const window = 256 << 10
+// zstdWindowSize is small, because the decoder in each of many machines needs this much memory.
+const zstdWindowSize = 256 << 10
 
-// image is what can be packed.
-type image interface {
+type sizedReaderAt interface {
 	io.ReaderAt
 	Size() int64
 }
 
-// pack compresses an image. What is not zero does not compress anyway (world's images are made so), so .gz and .xz
-// store it and repeat one compressed piece of zeroes: both formats allow to join members. Their encoders are slow.
-func pack(img image, format string) ([]byte, error) {
+// compressImage compresses an image. The .gz and .xz encoders are slow, and the non-zero data of simulated images is
+// incompressible anyway. Both formats allow concatenated members, so it stores that data as is and repeats one compressed chunk
+// of zeroes.
+func compressImage(img sizedReaderAt, format string) ([]byte, error) {
 	switch format {
 	case ".gz":
-		return packPieces(img, func(p []byte, blank bool) ([]byte, error) {
+		return compressChunks(img, func(p []byte, blank bool) ([]byte, error) {
 			level := gzip.NoCompression
 			if blank {
 				level = gzip.BestCompression
@@ -38,10 +38,10 @@ func pack(img image, format string) ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			return finish(&b, z, p)
+			return writeAndClose(&b, z, p)
 		})
 	case ".xz":
-		return packPieces(img, func(p []byte, blank bool) ([]byte, error) {
+		return compressChunks(img, func(p []byte, blank bool) ([]byte, error) {
 			if !blank {
 				return storeXZ(p), nil
 			}
@@ -50,17 +50,17 @@ func pack(img image, format string) ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			return finish(&b, z, p)
+			return writeAndClose(&b, z, p)
 		})
 	}
 
 	var b bytes.Buffer
-	z, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window))
+	z, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(zstdWindowSize))
 	if err != nil {
 		return nil, err
 	}
 
-	z.ResetContentSize(&b, img.Size()) // the factory packs a file, so the size stands in the frame
+	z.ResetContentSize(&b, img.Size()) // the real factory compresses a file, so the frame has the size
 	if _, err := io.Copy(z, io.NewSectionReader(img, 0, img.Size())); err != nil {
 		return nil, err
 	}
@@ -68,7 +68,7 @@ func pack(img image, format string) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-func finish(b *bytes.Buffer, z io.WriteCloser, p []byte) ([]byte, error) {
+func writeAndClose(b *bytes.Buffer, z io.WriteCloser, p []byte) ([]byte, error) {
 	if _, err := z.Write(p); err != nil {
 		return nil, err
 	}
@@ -76,14 +76,14 @@ func finish(b *bytes.Buffer, z io.WriteCloser, p []byte) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-func packPieces(img image, pack func(p []byte, blank bool) ([]byte, error)) ([]byte, error) {
-	zeroes, buf := make([]byte, piece), make([]byte, piece)
-	blank, err := pack(zeroes, true)
+func compressChunks(img sizedReaderAt, compress func(p []byte, blank bool) ([]byte, error)) ([]byte, error) {
+	zeroes, buf := make([]byte, chunkSize), make([]byte, chunkSize)
+	blank, err := compress(zeroes, true)
 	if err != nil {
 		return nil, err
 	}
 	var b bytes.Buffer
-	for off := int64(0); off < img.Size(); off += piece {
+	for off := int64(0); off < img.Size(); off += chunkSize {
 		if _, err := img.ReadAt(buf, off); err != nil && err != io.EOF {
 			return nil, err
 		}
@@ -91,7 +91,7 @@ func packPieces(img image, pack func(p []byte, blank bool) ([]byte, error)) ([]b
 			b.Write(blank)
 			continue
 		}
-		packed, err := pack(buf, false)
+		packed, err := compress(buf, false)
 		if err != nil {
 			return nil, err
 		}
@@ -100,7 +100,7 @@ func packPieces(img image, pack func(p []byte, blank bool) ([]byte, error)) ([]b
 	return b.Bytes(), nil
 }
 
-// storeXZ makes an xz stream that stores up to 64 KiB uncompressed (The .xz File Format 1.2.1; LZMA2 chunk type 1).
+// storeXZ returns an xz stream that stores up to 64 KiB uncompressed (The .xz File Format 1.2.1; LZMA2 chunk type 1).
 func storeXZ(p []byte) []byte {
 	le := binary.LittleEndian
 	sum := func(b []byte) []byte { return le.AppendUint32(nil, crc32.ChecksumIEEE(b)) }
