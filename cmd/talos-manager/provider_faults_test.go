@@ -28,7 +28,7 @@ func apiFaultCases() []apiFaultCase {
 	status := func(status int, code string) hetzner.Fault {
 		return hetzner.Fault{Status: status, Code: code, Message: "words of the API"}
 	}
-	body := func(d hetzner.Damage) hetzner.Fault { return hetzner.Fault{Body: d} }
+	body := func(d hetzner.BodyFault) hetzner.Fault { return hetzner.Fault{Body: d} }
 	all := []apiFaultCase{
 		{"a token that was revoked", false, status(401, "unauthorized"), 7, "words of the API (unauthorized", 3},
 		{"a token that may not read", false, status(403, "forbidden"), 7, "words of the API (forbidden", 3},
@@ -92,8 +92,8 @@ func TestAProviderAPIFaultIsReportedAndChangesNothing(t *testing.T) {
 				t.Errorf("the account does not show its problem:\n%s", problem)
 			}
 		})
-		f.robot.Clear()
-		f.cloud.Clear()
+		f.robot.ClearFaults()
+		f.cloud.ClearFaults()
 	}
 }
 

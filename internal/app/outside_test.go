@@ -205,7 +205,7 @@ func (l *lab) syncManyVSwitches() {
 	for i := range 6 {
 		check(fmt.Sprintf("sync-%d", i))
 	}
-	if calls := l.sim.Robot.Counts(robotUser)["GET /vswitch"].Calls; calls > 260 {
+	if calls := l.sim.Robot.CallCounts(robotUser)["GET /vswitch"].Calls; calls > 260 {
 		l.Errorf("syncs took %d of 500 calls: too few are left for moves", calls)
 	}
 	l.sim.Robot.Inject(hetzner.Fault{Path: "/vswitch", Status: http.StatusForbidden, Code: "RATE_LIMIT_EXCEEDED"})
@@ -237,9 +237,9 @@ func (l *lab) syncWhilePagesShift() {
 		{"older servers come from another project", func() { next++; add(next) }},
 	} {
 		var mu sync.Mutex
-		l.sim.Cloud.Inject(hetzner.Fault{Path: "/servers", Times: 3, Then: func() { mu.Lock(); defer mu.Unlock(); c.change() }})
+		l.sim.Cloud.Inject(hetzner.Fault{Path: "/servers", Times: 3, BeforeSend: func() { mu.Lock(); defer mu.Unlock(); c.change() }})
 		synced, err := l.SyncAccount(l.Context(), "cloud")
-		l.sim.Cloud.Clear()
+		l.sim.Cloud.ClearFaults()
 		mu.Lock()
 		if living := slices.DeleteFunc(synced.Missing, func(name string) bool { return slices.Contains(gone, name) }); err != nil || len(living) > 0 {
 			l.Errorf("%s: %v count as missing, %v", c.why, living, err)

@@ -149,12 +149,12 @@ func BenchmarkSync(b *testing.B) {
 // apiCallCounts returns how many calls the simulated APIs received and how many they rejected.
 func (s *runner) apiCallCounts() (calls, refused int) {
 	for _, l := range s.inventory.logins {
-		for _, c := range s.sim.Robot.Counts(l.User) {
+		for _, c := range s.sim.Robot.CallCounts(l.User) {
 			calls, refused = calls+c.Calls, refused+c.Refused
 		}
 	}
 	for _, t := range s.inventory.tokens {
-		for _, c := range s.sim.Cloud.Counts(t) {
+		for _, c := range s.sim.Cloud.CallCounts(t) {
 			calls, refused = calls+c.Calls, refused+c.Refused
 		}
 	}

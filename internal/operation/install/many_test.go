@@ -63,7 +63,7 @@ func TestAnInstallWaitsForTheEndOfABlock(t *testing.T) {
 		l.StartEngine(t, workflow.Options{AfterStep: func(_ fleet.Operation, step string) error {
 			if step == "ask for the rescue system" {
 				l.Sim.Robot.Inject(hetzner.Fault{Times: -1, Status: http.StatusForbidden})
-				time.AfterFunc(10*time.Minute, l.Sim.Robot.Clear)
+				time.AfterFunc(10*time.Minute, l.Sim.Robot.ClearFaults)
 			}
 			return nil
 		}})

@@ -115,7 +115,7 @@ func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 				if n := l.Machine(t, "worker-1").Boots() - boots; n != 1 {
 					t.Errorf("%d boots", n)
 				}
-				if n := l.Sim.Robot.Counts(operationtest.RobotUser)["POST /reset"].Calls; !c.cloud && n != 1 {
+				if n := l.Sim.Robot.CallCounts(operationtest.RobotUser)["POST /reset"].Calls; !c.cloud && n != 1 {
 					t.Errorf("%d resets", n)
 				}
 			})

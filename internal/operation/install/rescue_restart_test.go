@@ -231,7 +231,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"worker-1"})
-			l.Sim.Cloud.Hold(l.Machine(t, "worker-1"), "migrating", 2*time.Minute)
+			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", 2*time.Minute)
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
 			l.WaitForReason(t, op.ID, "server worker-1 to be free")
@@ -247,7 +247,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
 			l.WaitForReason(t, op.ID, "the rescue system to answer SSH")
-			l.Sim.Cloud.Hold(l.Machine(t, "worker-1"), "migrating", 10*time.Hour)
+			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", 10*time.Hour)
 			op = l.Wait(t, op.ID, 10*time.Minute)
 			if own := "waited " + fleet.FormatDuration(l.Ops.Paced(operation.BusyTimeout)) + " for server worker-1 to be free"; op.State != fleet.Failed || !strings.Contains(op.Error, own) {
 				t.Errorf("it is %s, and does not say that it %s: %s", op.State, own, op.Error)

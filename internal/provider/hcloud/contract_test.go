@@ -62,7 +62,7 @@ func newSim(t *testing.T, n int, o hetzner.CloudOptions) *sim {
 		t.Fatal(err)
 	}
 
-	o.Projects = []hetzner.Project{{Token: s.token, ReadOnly: []string{hetzner.Token("read-only")}}}
+	o.Projects = []hetzner.Project{{Token: s.token, ReadOnlyTokens: []string{hetzner.Token("read-only")}}}
 	s.cloud = hetzner.NewCloud(w, o)
 	l, err := w.Net.Listen("cloud.sim:80")
 	if err != nil {

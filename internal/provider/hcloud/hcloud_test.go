@@ -161,11 +161,11 @@ func TestAFailedActionIsSaid(t *testing.T) {
 		why, code string
 		kind      fleet.Kind
 	}{{"a failure of theirs", "", fleet.Unavailable}, {"locked, found too late", "locked", fleet.Conflict}} {
-		s.cloud.Fault(func(f *hetzner.CloudFaults) { f.ActionFails, f.ActionCode = 1, c.code })
+		s.cloud.SetFaults(func(f *hetzner.CloudFaults) { f.ActionFails, f.ActionCode = 1, c.code })
 		if _, err := d.ArmRescue(t.Context(), "4711", key); fleet.KindOf(err) != c.kind {
 			t.Errorf("%s: arm: %v", c.why, err)
 		}
-		s.cloud.Fault(func(f *hetzner.CloudFaults) { f.ActionFails, f.ActionCode = 1, c.code })
+		s.cloud.SetFaults(func(f *hetzner.CloudFaults) { f.ActionFails, f.ActionCode = 1, c.code })
 		if err := d.Reset(t.Context(), "4711", provider.HardReset); fleet.KindOf(err) != c.kind {
 			t.Errorf("%s: reset: %v", c.why, err)
 		}
@@ -218,7 +218,7 @@ func TestAServerThatHetznerWorksOnIsNotReset(t *testing.T) {
 		status string
 		kind   fleet.Kind
 	}{{"migrating", fleet.Conflict}, {"rebuilding", fleet.Conflict}, {"initializing", fleet.Conflict}, {"deleting", fleet.NotFound}} {
-		s.cloud.Hold(s.machines[0], c.status, time.Hour)
+		s.cloud.LockServer(s.machines[0], c.status, time.Hour)
 		if _, err := d.AvailableResets(t.Context(), "4711"); fleet.KindOf(err) != c.kind || !strings.Contains(err.Error(), c.status) && c.status != "deleting" || fleet.HintOf(err) == "" {
 			t.Errorf("%s: %v, hint %q", c.status, err, fleet.HintOf(err))
 		}
@@ -226,7 +226,7 @@ func TestAServerThatHetznerWorksOnIsNotReset(t *testing.T) {
 			t.Errorf("reset while %s: %v", c.status, err)
 		}
 	}
-	s.cloud.Hold(s.machines[0], "", time.Hour) // running, but locked
+	s.cloud.LockServer(s.machines[0], "", time.Hour) // running, but locked
 	if err := d.Reset(t.Context(), "4711", provider.HardReset); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("locked: %v", err)
 	}

@@ -24,7 +24,7 @@ func TestPagesThatMoveLoseNoServer(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			s := newSim(t, n, hetzner.CloudOptions{})
 			moves := 0
-			s.cloud.Inject(hetzner.Fault{Path: "/servers", Times: 3, Then: func() {
+			s.cloud.Inject(hetzner.Fault{Path: "/servers", Times: 3, BeforeSend: func() {
 				for i := range c.deleted {
 					s.world.RemoveMachine(s.machines[moves*c.deleted+i])
 				}

@@ -185,7 +185,7 @@ func TestCallsAtTheSameMomentFailOneLogin(t *testing.T) {
 func TestABlockedAddressIsSaid(t *testing.T) {
 	for _, c := range []struct {
 		why     string
-		blocked hetzner.BlockedAnswer
+		blocked hetzner.BlockedResponse
 		kind    fleet.Kind
 	}{
 		{"answered 401", hetzner.BlockedUnauthorized, fleet.Unavailable},
@@ -318,7 +318,7 @@ func TestArmFollowsTheClientRule(t *testing.T) {
 }
 
 func TestArmWhereASecondActivationIsRefused(t *testing.T) {
-	s := newSim(t, 1, hetzner.RobotOptions{AlreadyEnabled: true})
+	s := newSim(t, 1, hetzner.RobotOptions{RejectSecondActivation: true})
 	d := New(s.options())
 	for range 2 {
 		if _, err := d.ArmRescue(t.Context(), "321", providertest.NewKey(t)); err != nil {

@@ -50,7 +50,7 @@ func TestMoveIntoAVSwitch(t *testing.T) {
 	if err := put("lan")(); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("not a number: %v", err)
 	}
-	s.robot.Fault(func(f *hetzner.RobotFaults) { f.VSwitchFails = 1 })
+	s.robot.SetFaults(func(f *hetzner.RobotFaults) { f.VSwitchFails = 1 })
 	retryOnConflict(t, put(ids[1]))
 }
 
@@ -75,7 +75,7 @@ func TestServersMoveIntoAVSwitchTogether(t *testing.T) {
 		}
 		return err
 	})
-	if n := s.robot.Counts(user)["POST /vswitch"].Calls; n != 4 { // two creations, one join by the other client, one by us
+	if n := s.robot.CallCounts(user)["POST /vswitch"].Calls; n != 4 { // two creations, one join by the other client, one by us
 		t.Errorf("%d changes", n)
 	}
 }
@@ -96,7 +96,7 @@ func TestAPowerButtonIsNotPressedAgainWhileItsEffectDoesNotShow(t *testing.T) {
 		}
 		return nil
 	})
-	if n := s.robot.Counts(user)["POST /reset"].Calls; n != 2 || m.Boots() != 2 {
+	if n := s.robot.CallCounts(user)["POST /reset"].Calls; n != 2 || m.Boots() != 2 {
 		t.Errorf("%d presses, %d boots", n, m.Boots())
 	}
 }

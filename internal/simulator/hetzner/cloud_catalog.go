@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// catalog is what Hetzner sells; the same for everybody.
+// catalog lists the products that Hetzner offers to every project.
 type catalog struct {
 	locations []schema.Location
 	types     []serverType
@@ -66,7 +66,7 @@ func newCatalog(now time.Time) catalog {
 		}
 	}
 
-	c.isos = []schema.ISO{ // Hetzner publishes Talos since 2025-04-23
+	c.isos = []schema.ISO{ // Hetzner has published Talos since 2025-04-23
 		{ID: 122629, Name: "talos-v1.12.4-arm64.iso", Description: "Talos Linux 1.12.4 arm64", Type: "public", Architecture: new("arm")},
 		{ID: 125127, Name: "talos-v1.12.4-amd64.iso", Description: "Talos Linux 1.12.4 amd64", Type: "public", Architecture: new("x86")},
 	}
@@ -90,18 +90,18 @@ func (c *catalog) newType(id int64, name, cpu string, cores, disk int, memory fl
 		}
 		t.Locations = append(t.Locations, schema.ServerTypeLocation{ID: l.ID, Name: l.Name, Recommended: l.ID == 1, Available: true})
 		t.Prices = append(t.Prices, schema.PricingServerTypePrice{
-			Location: l.Name, PriceHourly: euros(float64(cents) / 624), PriceMonthly: euros(float64(cents)), IncludedTraffic: 20 << 40, PricePerTBTraffic: euros(100),
+			Location: l.Name, PriceHourly: priceFromCents(float64(cents) / 624), PriceMonthly: priceFromCents(float64(cents)), IncludedTraffic: 20 << 40, PricePerTBTraffic: priceFromCents(100),
 		})
 	}
 	return t
 }
 
-func euros(cents float64) schema.Price {
+func priceFromCents(cents float64) schema.Price {
 	return schema.Price{Net: fmt.Sprintf("%.4f", cents/100), Gross: fmt.Sprintf("%.10f", cents*1.19/100)}
 }
 
-// typeOf finds the type of a machine; one that is not in the catalogue is described by the machine.
-func (c *catalog) typeOf(m *world.Machine) serverType {
+// serverTypeOf returns the machine's server type. If the catalog lacks it, the type is derived from the machine.
+func (c *catalog) serverTypeOf(m *world.Machine) serverType {
 	if i := slices.IndexFunc(c.types, func(t serverType) bool { return t.Name == m.Product }); i >= 0 {
 		return c.types[i]
 	}
@@ -114,9 +114,9 @@ func (c *catalog) typeOf(m *world.Machine) serverType {
 	return t
 }
 
-// place finds a location by name, by its id in text (which hcloud-go sends), or by a data centre of it (fsn1-dc14);
-// the first one otherwise.
-func (c *catalog) place(name string) (schema.Location, bool) {
+// findLocation finds a location by name, by its ID as text (which hcloud-go sends), or by one of its data centres (fsn1-dc14).
+// It falls back to the first location, which counts as found only for an empty name.
+func (c *catalog) findLocation(name string) (schema.Location, bool) {
 	for _, l := range c.locations {
 		if l.Name == name || strconv.FormatInt(l.ID, 10) == name || len(name) > len(l.Name) && name[:len(l.Name)+1] == l.Name+"-" {
 			return l, true
@@ -125,78 +125,78 @@ func (c *catalog) place(name string) (schema.Location, bool) {
 	return c.locations[0], name == ""
 }
 
-func show(v any) func() any { return func() any { return v } }
+func staticView(v any) func() any { return func() any { return v } }
 
-func (cl *Cloud) locationItems() []item {
-	var all []item
+func (cl *Cloud) locationItems() []listItem {
+	var all []listItem
 	for _, l := range cl.catalog.locations {
-		all = append(all, item{id: l.ID, name: l.Name, view: show(l)})
+		all = append(all, listItem{id: l.ID, name: l.Name, view: staticView(l)})
 	}
 	return all
 }
 
-func (cl *Cloud) typeItems() []item {
-	var all []item
+func (cl *Cloud) typeItems() []listItem {
+	var all []listItem
 	for _, t := range cl.catalog.types {
-		all = append(all, item{id: t.ID, name: t.Name, view: show(t)})
+		all = append(all, listItem{id: t.ID, name: t.Name, view: staticView(t)})
 	}
 	return all
 }
 
-func (cl *Cloud) imageItems() []item {
-	var all []item
+func (cl *Cloud) imageItems() []listItem {
+	var all []listItem
 	for _, i := range cl.catalog.images {
-		all = append(all, item{
-			id: i.ID, name: *i.Name, labels: i.Labels, view: show(i),
+		all = append(all, listItem{
+			id: i.ID, name: *i.Name, labels: i.Labels, view: staticView(i),
 			fields: map[string]string{"type": i.Type, "architecture": i.Architecture, "status": i.Status},
 		})
 	}
 	return all
 }
 
-func (cl *Cloud) isoItems() []item {
-	var all []item
+func (cl *Cloud) isoItems() []listItem {
+	var all []listItem
 	for _, i := range cl.catalog.isos {
-		all = append(all, item{id: i.ID, name: i.Name, view: show(i), fields: map[string]string{"architecture": *i.Architecture, "type": i.Type}})
+		all = append(all, listItem{id: i.ID, name: i.Name, view: staticView(i), fields: map[string]string{"architecture": *i.Architecture, "type": i.Type}})
 	}
 	return all
 }
 
-// listOf and oneOf serve a part of the catalogue.
-func listOf(plural string, items func() []item) func(*cloudCall) answer {
-	return func(c *cloudCall) answer { return list(c, plural, items()) }
+// listHandler and getHandler serve a part of the catalog.
+func listHandler(plural string, items func() []listItem) func(*cloudCall) response {
+	return func(c *cloudCall) response { return listResponse(c, plural, items()) }
 }
 
-func oneOf(singular string, items func() []item) func(*cloudCall) answer {
-	return func(c *cloudCall) answer {
+func getHandler(singular string, items func() []listItem) func(*cloudCall) response {
+	return func(c *cloudCall) response {
 		for _, i := range items() {
 			if strconv.FormatInt(i.id, 10) == c.args[0] {
-				return ok(map[string]any{singular: i.view()})
+				return okResponse(map[string]any{singular: i.view()})
 			}
 		}
 		return notFound(singular)
 	}
 }
 
-// pricing repeats the prices of the server types, and some more.
-func (cl *Cloud) pricing(*cloudCall) answer {
+// getPricing returns the prices of the server types and a few others.
+func (cl *Cloud) getPricing(*cloudCall) response {
 	var types []schema.PricingServerType
 	for _, t := range cl.catalog.types {
 		types = append(types, schema.PricingServerType{ID: t.ID, Name: t.Name, Prices: t.Prices})
 	}
-	return ok(schema.PricingGetResponse{Pricing: schema.Pricing{
+	return okResponse(schema.PricingGetResponse{Pricing: schema.Pricing{
 		Currency:          "EUR",
 		VATRate:           "19.000000",
-		Image:             schema.PricingImage{PricePerGBMonth: euros(1.1)},
+		Image:             schema.PricingImage{PricePerGBMonth: priceFromCents(1.1)},
 		ServerTypes:       types,
 		LoadBalancerTypes: []schema.PricingLoadBalancerType{},
 		PrimaryIPs:        []schema.PricingPrimaryIP{},
 		FloatingIPs:       []schema.PricingFloatingIPType{},
 		//lint:ignore SA1019 the API still sends it
-		FloatingIP: schema.PricingFloatingIP{PriceMonthly: euros(300)},
+		FloatingIP: schema.PricingFloatingIP{PriceMonthly: priceFromCents(300)},
 		//lint:ignore SA1019 the API still sends it
-		Traffic:      schema.PricingTraffic{PricePerTB: euros(0)},
-		Volume:       schema.PricingVolume{PricePerGBPerMonth: euros(4.4)},
+		Traffic:      schema.PricingTraffic{PricePerTB: priceFromCents(0)},
+		Volume:       schema.PricingVolume{PricePerGBPerMonth: priceFromCents(4.4)},
 		ServerBackup: schema.PricingServerBackup{Percentage: "20.0000000000"},
 	}})
 }

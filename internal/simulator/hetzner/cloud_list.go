@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// item is what a listing knows of an object: what it can be filtered and sorted by, and how it is shown.
-type item struct {
+// listItem is an object in a listing: the values to filter and sort by, and its view.
+type listItem struct {
 	id      int64
 	name    string
 	created time.Time
@@ -30,18 +30,18 @@ type pagination struct {
 	TotalEntries *int `json:"total_entries"`
 }
 
-// list filters, sorts and pages.
-func list(c *cloudCall, plural string, items []item) answer {
+// listResponse filters, sorts and paginates items according to the query.
+func listResponse(c *cloudCall, plural string, items []listItem) response {
 	wanted, err := parseSelector(c.query.Get("label_selector"))
 	if err != "" {
-		return wrongField("label_selector", err)
+		return invalidField("label_selector", err)
 	}
-	items = slices.DeleteFunc(items, func(i item) bool { return !c.asksFor(i) || !wanted.match(i.labels) })
-	if wrong := order(items, c.query["sort"]); wrong != "" {
-		return wrongField("sort", "cannot sort by "+wrong)
+	items = slices.DeleteFunc(items, func(i listItem) bool { return !c.matchesQuery(i) || !wanted.match(i.labels) })
+	if wrong := sortItems(items, c.query["sort"]); wrong != "" {
+		return invalidField("sort", "cannot sort by "+wrong)
 	}
 
-	page, perPage := atLeastOne(c.query.Get("page"), 1), min(atLeastOne(c.query.Get("per_page"), 25), 50)
+	page, perPage := parsePositive(c.query.Get("page"), 1), min(parsePositive(c.query.Get("per_page"), 25), 50)
 	total := len(items)
 	last := max(1, (total+perPage-1)/perPage)
 	p := pagination{Page: page, PerPage: perPage, LastPage: &last, TotalEntries: &total}
@@ -57,38 +57,38 @@ func list(c *cloudCall, plural string, items []item) answer {
 	for _, i := range items[from:min(from+perPage, total)] {
 		views = append(views, i.view())
 	}
-	return ok(map[string]any{plural: views, "meta": map[string]any{"pagination": p}})
+	return okResponse(map[string]any{plural: views, "meta": map[string]any{"pagination": p}})
 }
 
-// asksFor applies the filters of the query that the object knows.
-func (c *cloudCall) asksFor(i item) bool {
-	if !has(c.query["name"], i.name) {
+// matchesQuery applies the query's filters for the fields that the item has.
+func (c *cloudCall) matchesQuery(i listItem) bool {
+	if !matchesFilter(c.query["name"], i.name) {
 		return false
 	}
 	for k, v := range i.fields {
-		if !has(c.query[k], v) {
+		if !matchesFilter(c.query[k], v) {
 			return false
 		}
 	}
 	return true
 }
 
-func atLeastOne(s string, otherwise int) int {
+func parsePositive(s string, fallback int) int {
 	if n, err := strconv.Atoi(s); err == nil && n >= 1 {
 		return n
 	}
-	return otherwise
+	return fallback
 }
 
-// order sorts by field[:asc|:desc], several in turn, and names a field it does not know.
-func order(items []item, sorts []string) (unknown string) {
-	by := map[string]func(a, b item) int{
-		"id":      func(a, b item) int { return cmp.Compare(a.id, b.id) },
-		"name":    func(a, b item) int { return cmp.Compare(a.name, b.name) },
-		"created": func(a, b item) int { return a.created.Compare(b.created) },
-		"status":  func(a, b item) int { return cmp.Compare(a.fields["status"], b.fields["status"]) },
-		"command": func(a, b item) int { return cmp.Compare(a.fields["command"], b.fields["command"]) },
-		"started": func(a, b item) int { return a.created.Compare(b.created) },
+// sortItems sorts by one or more field[:asc|:desc] keys. It returns the name of an unknown field, or "".
+func sortItems(items []listItem, sorts []string) (unknown string) {
+	by := map[string]func(a, b listItem) int{
+		"id":      func(a, b listItem) int { return cmp.Compare(a.id, b.id) },
+		"name":    func(a, b listItem) int { return cmp.Compare(a.name, b.name) },
+		"created": func(a, b listItem) int { return a.created.Compare(b.created) },
+		"status":  func(a, b listItem) int { return cmp.Compare(a.fields["status"], b.fields["status"]) },
+		"command": func(a, b listItem) int { return cmp.Compare(a.fields["command"], b.fields["command"]) },
+		"started": func(a, b listItem) int { return a.created.Compare(b.created) },
 	}
 	slices.SortStableFunc(items, by["id"])
 
@@ -98,7 +98,7 @@ func order(items []item, sorts []string) (unknown string) {
 		if compare == nil {
 			return field
 		}
-		slices.SortStableFunc(items, func(a, b item) int {
+		slices.SortStableFunc(items, func(a, b listItem) int {
 			if direction == "desc" {
 				a, b = b, a
 			}
@@ -109,16 +109,16 @@ func order(items []item, sorts []string) (unknown string) {
 	return ""
 }
 
-// selector is a list of conditions on labels, all of which must hold.
-type selector []func(labels map[string]string) bool
+// labelSelector is a list of conditions that must all hold.
+type labelSelector []func(labels map[string]string) bool
 
-func (s selector) match(labels map[string]string) bool {
+func (s labelSelector) match(labels map[string]string) bool {
 	return !slices.ContainsFunc(s, func(holds func(map[string]string) bool) bool { return !holds(labels) })
 }
 
-// parseSelector reads k, !k, k=v, k==v, k!=v, k in (a,b), k notin (a,b), joined with commas.
-func parseSelector(text string) (selector, string) {
-	var s selector
+// parseSelector parses comma-separated terms: k, !k, k=v, k==v, k!=v, k in (a,b), k notin (a,b). The string is an error message, or "".
+func parseSelector(text string) (labelSelector, string) {
+	var s labelSelector
 	for _, part := range splitSelector(text) {
 		part = strings.TrimSpace(part)
 		if part == "" {
@@ -128,13 +128,13 @@ func parseSelector(text string) (selector, string) {
 		if m == nil {
 			return nil, "cannot be parsed at '" + part + "'"
 		}
-		s = append(s, condition(m))
+		s = append(s, newLabelCondition(m))
 	}
 	return s, ""
 }
 
-// condition makes one term, in the groups of selectorTerm: !, key, =|==|!=, value, in|notin, values.
-func condition(m []string) func(map[string]string) bool {
+// newLabelCondition builds a condition from the submatches of selectorTerm: !, key, =|==|!=, value, in|notin, values.
+func newLabelCondition(m []string) func(map[string]string) bool {
 	key, value := m[2], m[4]
 	var values []string
 	for v := range strings.SplitSeq(m[6], ",") {
@@ -163,7 +163,7 @@ func selectorTerm() *regexp.Regexp {
 	return regexp.MustCompile(`^(!?)(` + word + `+)(?:\s*(==|=|!=)\s*(` + word + `*)|\s+(in|notin)\s*\(([^()]*)\))?$`)
 }
 
-// splitSelector splits at the commas outside of parentheses.
+// splitSelector splits at commas outside parentheses.
 func splitSelector(text string) []string {
 	depth := 0
 	return strings.FieldsFunc(text, func(r rune) bool {
@@ -177,8 +177,8 @@ func splitSelector(text string) []string {
 	})
 }
 
-// wrongLabels says what is wrong with labels, "" if nothing is.
-func wrongLabels(labels map[string]string) string {
+// validateLabels returns an error message for invalid labels, or "".
+func validateLabels(labels map[string]string) string {
 	value := regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?$`)
 	prefix := regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$`)
 	for k, v := range labels {
@@ -198,15 +198,15 @@ func wrongLabels(labels map[string]string) string {
 	return ""
 }
 
-// badLabels refuses wrong labels; nil labels are fine.
-func badLabels(labels *map[string]string) (answer, bool) {
+// rejectInvalidLabels returns an error response and true if the labels are invalid. Nil labels are valid.
+func rejectInvalidLabels(labels *map[string]string) (response, bool) {
 	if labels == nil {
-		return answer{}, false
+		return response{}, false
 	}
-	if wrong := wrongLabels(*labels); wrong != "" {
-		a := wrongField("labels", wrong)
+	if wrong := validateLabels(*labels); wrong != "" {
+		a := invalidField("labels", wrong)
 		a.status = http.StatusUnprocessableEntity
 		return a, true
 	}
-	return answer{}, false
+	return response{}, false
 }

@@ -12,82 +12,83 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// busy refuses while an action runs on the server.
-func (v *virtual) busy() (answer, bool) {
-	if v.running == nil {
-		return answer{}, false
+// rejectIfLocked returns an error response and true while an action runs on the server.
+func (s *cloudServer) rejectIfLocked() (response, bool) {
+	if s.runningAction == nil {
+		return response{}, false
 	}
-	return refuse(http.StatusLocked, "locked", "cannot perform operation because server is locked"), true
+	return cloudError(http.StatusLocked, "locked", "cannot perform operation because server is locked"), true
 }
 
-// work runs an action on a server and locks it meanwhile.
-func (cl *Cloud) work(c *cloudCall, v *virtual, command string, took time.Duration, effect, done func()) *action {
+// startServerAction starts an action and locks the server until it ends.
+func (cl *Cloud) startServerAction(c *cloudCall, v *cloudServer, command string, duration time.Duration, effect, done func()) *action {
 	var a *action
-	a = cl.begin(c, command, took, []schema.ActionResourceReference{v.resource()}, effect, func() {
-		if v.running == a {
-			v.running, v.phase = nil, ""
+	a = cl.startAction(c, command, duration, []schema.ActionResourceReference{v.resource()}, effect, func() {
+		if v.runningAction == a {
+			v.runningAction, v.statusOverride = nil, ""
 		}
-		if a.failed == "" {
+		if a.errorCode == "" {
 			done()
 		}
 	})
-	v.running = a
+	v.runningAction = a
 	return a
 }
 
-// Hold has a server be in a status, locked, for a time: Hetzner works on it. Its project must have asked for it before.
-func (cl *Cloud) Hold(m *world.Machine, status string, took time.Duration) {
+// LockServer keeps a server locked in the given status for a simulated duration, as when Hetzner works on it. Its project must
+// have fetched the server before.
+func (cl *Cloud) LockServer(m *world.Machine, status string, duration time.Duration) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
 	v, a := cl.projects[m.Project].servers[m], &action{Command: "migrate_server"}
-	v.running, v.phase = a, status
+	v.runningAction, v.statusOverride = a, status
 	cl.world.Go(func(ctx context.Context) {
-		if !cl.world.Sleep(ctx, took) {
+		if !cl.world.Sleep(ctx, duration) {
 			return
 		}
 		cl.mu.Lock()
 		defer cl.mu.Unlock()
-		if v.running == a {
-			v.running, v.phase = nil, ""
+		if v.runningAction == a {
+			v.runningAction, v.statusOverride = nil, ""
 		}
 	})
 }
 
-// on is an action of a server, refused with 423 while another runs.
-func (cl *Cloud) on(handle func(*cloudCall, *virtual) answer) func(*cloudCall) answer {
-	return cl.withServer(func(c *cloudCall, v *virtual) answer {
-		if a, busy := v.busy(); busy {
+// withUnlockedServer wraps the handler of a server action. It responds with 423 while another action runs.
+func (cl *Cloud) withUnlockedServer(handle func(*cloudCall, *cloudServer) response) func(*cloudCall) response {
+	return cl.withServer(func(c *cloudCall, v *cloudServer) response {
+		if a, busy := v.rejectIfLocked(); busy {
 			return a
 		}
 		return handle(c, v)
 	})
 }
 
-// simple is an action that only does something to the machine.
-func (cl *Cloud) simple(command, phase string, took time.Duration, effect func(*virtual)) func(*cloudCall) answer {
-	return cl.on(func(c *cloudCall, v *virtual) answer {
-		v.phase = phase
-		return created(cl.work(c, v, command, took, func() {
-			v.switches.Lock()
-			defer v.switches.Unlock()
-			v.orders++
+// machineActionHandler returns a handler for an action that takes no input and only affects the machine.
+func (cl *Cloud) machineActionHandler(command, phase string, duration time.Duration, effect func(*cloudServer)) func(*cloudCall) response {
+	return cl.withUnlockedServer(func(c *cloudCall, v *cloudServer) response {
+		v.statusOverride = phase
+		return actionCreated(cl.startServerAction(c, v, command, duration, func() {
+			v.powerMu.Lock()
+			defer v.powerMu.Unlock()
+			v.powerCommands++
 			effect(v)
 			v.rebooting = v.rebooting && command == "reboot_server"
 		}, func() {}), nil)
 	})
 }
 
-func (cl *Cloud) powerOn() func(*cloudCall) answer {
-	return cl.simple("start_server", "", 2*time.Second, func(v *virtual) { v.PowerOn() })
+func (cl *Cloud) powerOnHandler() func(*cloudCall) response {
+	return cl.machineActionHandler("start_server", "", 2*time.Second, func(v *cloudServer) { v.PowerOn() })
 }
 
-func (cl *Cloud) powerOff() func(*cloudCall) answer {
-	return cl.simple("stop_server", "", 2*time.Second, func(v *virtual) { v.PowerCut() })
+func (cl *Cloud) powerOffHandler() func(*cloudCall) response {
+	return cl.machineActionHandler("stop_server", "", 2*time.Second, func(v *cloudServer) { v.PowerCut() })
 }
 
-// reset does nothing to a server that is off, but for the moment within a reboot in which it is.
-func (cl *Cloud) reset() func(*cloudCall) answer {
-	return cl.simple("reset_server", "", 2*time.Second, func(v *virtual) {
+// resetHandler ignores a server that is off, unless it is off in the middle of a reboot.
+func (cl *Cloud) resetHandler() func(*cloudCall) response {
+	return cl.machineActionHandler("reset_server", "", 2*time.Second, func(v *cloudServer) {
 		if v.rebooting && !v.On() {
 			v.PowerOn()
 		}
@@ -95,23 +96,23 @@ func (cl *Cloud) reset() func(*cloudCall) answer {
 	})
 }
 
-// shutdown succeeds when the button was pressed; the system may take its time, or ignore it.
-func (cl *Cloud) shutdown() func(*cloudCall) answer {
-	return cl.simple("shutdown_server", "", time.Second, press)
+// shutdownHandler succeeds once the button is pressed. The system may take its time or ignore it.
+func (cl *Cloud) shutdownHandler() func(*cloudCall) response {
+	return cl.machineActionHandler("shutdown_server", "", time.Second, sendACPIEvent)
 }
 
-// reboot presses the button too, and switches on again once the system has gone, unless another order came meanwhile.
-func (cl *Cloud) reboot() func(*cloudCall) answer {
-	return cl.simple("reboot_server", "", time.Second, func(v *virtual) {
+// rebootHandler presses the power button and powers the server on again once it is off, unless another power command comes first.
+func (cl *Cloud) rebootHandler() func(*cloudCall) response {
+	return cl.machineActionHandler("reboot_server", "", time.Second, func(v *cloudServer) {
 		if !v.On() {
 			return
 		}
-		boots, order := v.Boots(), v.orders
+		boots, order := v.Boots(), v.powerCommands
 		v.rebooting = true
-		press(v)
+		sendACPIEvent(v)
 		cl.world.Go(func(ctx context.Context) {
-			const patience, step = 5 * time.Minute, 200 * time.Millisecond
-			for waited := time.Duration(0); !v.cameBack(order, boots, waited < patience); waited += step {
+			const shutdownTimeout, step = 5 * time.Minute, 200 * time.Millisecond
+			for waited := time.Duration(0); !v.finishReboot(order, boots, waited < shutdownTimeout); waited += step {
 				if !cl.world.Sleep(ctx, step) {
 					return
 				}
@@ -120,120 +121,120 @@ func (cl *Cloud) reboot() func(*cloudCall) answer {
 	})
 }
 
-// cameBack switches a server on that went off to reboot; true once it boots, once another order counts, or once nobody
-// has the patience to see its system go.
-func (v *virtual) cameBack(order, boots int, patient bool) bool {
-	v.switches.Lock()
-	defer v.switches.Unlock()
-	if v.orders != order {
+// finishReboot powers on a server that has shut down for a reboot. It reports whether the reboot is over: the server is booting,
+// another command took over, or the wait for the shutdown has expired.
+func (s *cloudServer) finishReboot(command, boots int, keepWaiting bool) bool {
+	s.powerMu.Lock()
+	defer s.powerMu.Unlock()
+	if s.powerCommands != command {
 		return true
 	}
-	if v.Boots() == boots && v.On() {
-		v.rebooting = patient
-		return !patient
+	if s.Boots() == boots && s.On() {
+		s.rebooting = keepWaiting
+		return !keepWaiting
 	}
-	v.rebooting = false
-	v.PowerOn()
+	s.rebooting = false
+	s.PowerOn()
 	return true
 }
 
-// press is the ACPI event; on a server that is off it would be the power switch.
-func press(v *virtual) {
+// sendACPIEvent presses the power button only if the server is on; otherwise the press would start it.
+func sendACPIEvent(v *cloudServer) {
 	if v.On() {
 		v.Button()
 	}
 }
 
-// enableRescue arms the next boot; it does not reboot. No host keys are told.
-func (cl *Cloud) enableRescue(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[schema.ServerActionEnableRescueRequest](c)
+// enableRescue arms the next boot without rebooting. The Cloud publishes no host keys.
+func (cl *Cloud) enableRescue(c *cloudCall, v *cloudServer) response {
+	in, errResp, good := decodeBody[schema.ServerActionEnableRescueRequest](c)
 	if !good {
-		return refusal
+		return errResp
 	}
 
 	if in.Type != nil && *in.Type != "" && *in.Type != "linux64" {
-		return wrongField("type", "unknown rescue type")
+		return invalidField("type", "unknown rescue type")
 	}
-	armed := &world.Rescue{Password: password(16), OS: "linux"}
+	armed := &world.Rescue{Password: randomPassword(16), OS: "linux"}
 	for _, id := range in.SSHKeys {
-		k, known := c.thing("ssh_keys", id).(*sshKey)
+		k, known := c.findResource("ssh_keys", id).(*sshKey)
 		if !known {
-			return wrongField("ssh_keys", "unknown ssh key")
+			return invalidField("ssh_keys", "unknown ssh key")
 		}
 		armed.Keys = append(armed.Keys, k.public)
 	}
 
-	a := cl.work(c, v, "enable_rescue", time.Second, func() {
+	a := cl.startServerAction(c, v, "enable_rescue", time.Second, func() {
 		armed.HostKeys, armed.At = newHostKeys(), time.Now()
 		v.Arm(armed)
-	}, func() { v.rescue, v.armed = armed, cl.o.Now() })
-	return created(a, map[string]any{"root_password": armed.Password})
+	}, func() { v.rescue, v.armedAt = armed, cl.o.Now() })
+	return actionCreated(a, map[string]any{"root_password": armed.Password})
 }
 
-func (cl *Cloud) disableRescue() func(*cloudCall) answer {
-	return cl.simple("disable_rescue", "", time.Second, func(v *virtual) { v.Arm(nil) })
+func (cl *Cloud) disableRescueHandler() func(*cloudCall) response {
+	return cl.machineActionHandler("disable_rescue", "", time.Second, func(v *cloudServer) { v.Arm(nil) })
 }
 
-func (cl *Cloud) resetPassword(c *cloudCall, v *virtual) answer {
-	a := cl.work(c, v, "reset_password", time.Second, func() {}, func() {})
-	return created(a, map[string]any{"root_password": password(16)})
+func (cl *Cloud) resetPassword(c *cloudCall, v *cloudServer) response {
+	a := cl.startServerAction(c, v, "reset_password", time.Second, func() {}, func() {})
+	return actionCreated(a, map[string]any{"root_password": randomPassword(16)})
 }
 
-// requestConsole gives an address where nobody answers.
-func (cl *Cloud) requestConsole(c *cloudCall, v *virtual) answer {
-	a := cl.work(c, v, "request_console", time.Second, func() {}, func() {})
-	return created(a, map[string]any{"wss_url": "wss://console.hetzner.cloud/?server_id=" + c.args[0], "password": password(32)})
+// requestConsole returns a URL that nothing serves.
+func (cl *Cloud) requestConsole(c *cloudCall, v *cloudServer) response {
+	a := cl.startServerAction(c, v, "request_console", time.Second, func() {}, func() {})
+	return actionCreated(a, map[string]any{"wss_url": "wss://console.hetzner.cloud/?server_id=" + c.args[0], "password": randomPassword(32)})
 }
 
-// changeProtection: delete and rebuild must have the same value.
-func (cl *Cloud) changeProtection(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[schema.ServerActionChangeProtectionRequest](c)
+// changeProtection requires delete and rebuild to have the same value.
+func (cl *Cloud) changeProtection(c *cloudCall, v *cloudServer) response {
+	in, errResp, good := decodeBody[schema.ServerActionChangeProtectionRequest](c)
 	switch {
 	case !good:
-		return refusal
+		return errResp
 	case in.Delete == nil || in.Rebuild == nil || *in.Delete != *in.Rebuild:
-		return wrongField("rebuild", "must have the same value as delete")
+		return invalidField("rebuild", "must have the same value as delete")
 	}
-	return created(cl.work(c, v, "change_protection", time.Second, func() {}, func() { v.guarded = *in.Delete }), nil)
+	return actionCreated(cl.startServerAction(c, v, "change_protection", time.Second, func() {}, func() { v.protected = *in.Delete }), nil)
 }
 
-func (cl *Cloud) attachISO(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[schema.ServerActionAttachISORequest](c)
+func (cl *Cloud) attachISO(c *cloudCall, v *cloudServer) response {
+	in, errResp, good := decodeBody[schema.ServerActionAttachISORequest](c)
 	if !good {
-		return refusal
+		return errResp
 	}
 	i := slices.IndexFunc(cl.catalog.isos, func(i schema.ISO) bool { return refersTo(in.ISO, i.ID, i.Name) })
 	if i < 0 {
 		return notFound("iso")
 	}
-	return created(cl.work(c, v, "attach_iso", time.Second, func() {}, func() { v.iso = &cl.catalog.isos[i] }), nil)
+	return actionCreated(cl.startServerAction(c, v, "attach_iso", time.Second, func() {}, func() { v.iso = &cl.catalog.isos[i] }), nil)
 }
 
-func (cl *Cloud) detachISO(c *cloudCall, v *virtual) answer {
-	return created(cl.work(c, v, "detach_iso", time.Second, func() {}, func() { v.iso = nil }), nil)
+func (cl *Cloud) detachISO(c *cloudCall, v *cloudServer) response {
+	return actionCreated(cl.startServerAction(c, v, "detach_iso", time.Second, func() {}, func() { v.iso = nil }), nil)
 }
 
-// rebuild puts an image on the disk and starts the server.
-func (cl *Cloud) rebuild(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[schema.ServerActionRebuildRequest](c)
+// rebuild writes an image to the disk and starts the server.
+func (cl *Cloud) rebuild(c *cloudCall, v *cloudServer) response {
+	in, errResp, good := decodeBody[schema.ServerActionRebuildRequest](c)
 	switch {
 	case !good:
-		return refusal
-	case v.guarded:
-		return refuse(http.StatusLocked, "protected", "server rebuild is protected")
+		return errResp
+	case v.protected:
+		return cloudError(http.StatusLocked, "protected", "server rebuild is protected")
 	}
 
-	img := cl.catalog.image(in.Image, v.kind.Architecture)
+	img := cl.catalog.findImage(in.Image, v.serverType.Architecture)
 	if img == nil {
 		return notFound("image")
 	}
-	v.phase = "rebuilding"
-	a := cl.work(c, v, "rebuild_server", 10*time.Second, func() {
+	v.statusOverride = "rebuilding"
+	a := cl.startServerAction(c, v, "rebuild_server", 10*time.Second, func() {
 		v.PowerCut()
 		for _, d := range v.Disks {
 			d.Discard(0, d.SizeBytes)
 		}
-		cl.install(v.Machine, *img)
+		cl.installImage(v.Machine, *img)
 		v.PowerOn()
 	}, func() {
 		v.image = img
@@ -242,17 +243,16 @@ func (cl *Cloud) rebuild(c *cloudCall, v *virtual) answer {
 		}
 	})
 
-	return created(a, map[string]any{"root_password": password(16)})
+	return actionCreated(a, map[string]any{"root_password": randomPassword(16)})
 }
 
-func (cl *Cloud) install(m *world.Machine, img schema.Image) {
+func (cl *Cloud) installImage(m *world.Machine, img schema.Image) {
 	if cl.o.Install != nil {
 		cl.o.Install(m, *img.Name)
 	}
 }
 
-// image finds an image for an architecture.
-func (c *catalog) image(ref schema.IDOrName, arch string) *schema.Image {
+func (c *catalog) findImage(ref schema.IDOrName, arch string) *schema.Image {
 	i := slices.IndexFunc(c.images, func(i schema.Image) bool { return refersTo(ref, i.ID, *i.Name) && i.Architecture == arch })
 	if i < 0 {
 		return nil
@@ -260,7 +260,7 @@ func (c *catalog) image(ref schema.IDOrName, arch string) *schema.Image {
 	return &c.images[i]
 }
 
-// parseKey reads a public key, nil if it is none.
+// parseKey returns nil if text is not a public key.
 func parseKey(text string) ssh.PublicKey {
 	k, _, _, _, err := ssh.ParseAuthorizedKey([]byte(text))
 	if err != nil {
@@ -269,7 +269,7 @@ func parseKey(text string) ssh.PublicKey {
 	return k
 }
 
-// SwapAddresses is a customer who switches two servers off and assigns each the Primary IPs of the other. They stay off.
+// SwapAddresses simulates a customer who powers off two servers and swaps their Primary IPs. The servers stay off.
 func (cl *Cloud) SwapAddresses(a, b *world.Machine) {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()

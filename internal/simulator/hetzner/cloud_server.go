@@ -14,30 +14,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// virtual is what the Cloud knows of a machine besides the machine.
-type virtual struct {
+// cloudServer is a machine plus the Cloud's state for it.
+type cloudServer struct {
 	*world.Machine
-	name     string
-	labels   map[string]string
-	created  time.Time
-	kind     serverType
-	place    schema.Location
-	image    *schema.Image
-	iso      *schema.ISO
-	guarded  bool // against delete and rebuild
-	nets     []schema.ServerPrivateNet
-	walls    []int64 // firewalls
-	group    int64   // placement group, 0 if none
-	v4, v6   int64   // ids of the primary IPs
-	userData string
-	rescue   *world.Rescue // armed by enable_rescue
-	armed    time.Time     // when, by the clock of the API
-	phase    string        // instead of running or off
-	running  *action       // locks the server
+	name             string
+	labels           map[string]string
+	created          time.Time
+	serverType       serverType
+	location         schema.Location
+	image            *schema.Image
+	iso              *schema.ISO
+	protected        bool // against delete and rebuild
+	networks         []schema.ServerPrivateNet
+	firewallIDs      []int64
+	placementGroupID int64 // 0 if none
+	ipv4ID, ipv6ID   int64 // of the primary IPs
+	userData         string
+	rescue           *world.Rescue // armedAt by enable_rescue
+	armedAt          time.Time     // by the API's clock
+	statusOverride   string        // instead of running or off
+	runningAction    *action       // locks the server
 
-	switches  sync.Mutex // guards what is below: orders to one power supply come one after the other
-	orders    int        // so far
-	rebooting bool       // it goes off, and is to be switched on again
+	powerMu       sync.Mutex // serializes power commands and guards the fields below
+	powerCommands int        // number so far
+	rebooting     bool       // shutting down; will be powered on again
 }
 
 // serverView replaces the two fields that the library cannot encode as the API does.
@@ -54,49 +54,47 @@ type publicNet struct {
 	IPv6 *schema.ServerPublicNetIPv6 `json:"ipv6"`
 }
 
-// all gives the servers of the caller.
-func (cl *Cloud) all(c *cloudCall) []*virtual {
-	var mine []*virtual
+func (cl *Cloud) projectServers(c *cloudCall) []*cloudServer {
+	var mine []*cloudServer
 	for _, m := range cl.world.Machines() {
 		if m.Kind == world.Cloud && m.Project == c.Token {
-			mine = append(mine, cl.know(c, m))
+			mine = append(mine, cl.serverFor(c, m))
 		}
 	}
 	return mine
 }
 
-// DefaultImage is what a server was ordered with that was put into the world by others, and has a system.
+// DefaultImage is the image reported for a server with a system that was added to the world directly, not through the API.
 const DefaultImage = "debian-12"
 
-// know gives what the project knows of a machine, and takes in one that was put into the world by others.
-func (cl *Cloud) know(c *cloudCall, m *world.Machine) *virtual {
+// serverFor returns the project's state for a machine. It creates the state for machines that were not added through the API.
+func (cl *Cloud) serverFor(c *cloudCall, m *world.Machine) *cloudServer {
 	v := c.servers[m]
 	if v == nil {
-		place, _ := cl.catalog.place(m.Location)
-		v = &virtual{Machine: m, name: m.Name, labels: map[string]string{}, created: c.now, kind: cl.catalog.typeOf(m), place: place}
+		loc, _ := cl.catalog.findLocation(m.Location)
+		v = &cloudServer{Machine: m, name: m.Name, labels: map[string]string{}, created: c.now, serverType: cl.catalog.serverTypeOf(m), location: loc}
 		if m.OldSystem {
-			v.image = cl.catalog.image(schema.IDOrName{Name: DefaultImage}, v.kind.Architecture)
+			v.image = cl.catalog.findImage(schema.IDOrName{Name: DefaultImage}, v.serverType.Architecture)
 		}
-		cl.address(v)
+		cl.assignPrimaryIPIDs(v)
 		c.servers[m] = v
 	}
 	return v
 }
 
-// address gives the primary IPs of a server their ids.
-func (cl *Cloud) address(v *virtual) {
+func (cl *Cloud) assignPrimaryIPIDs(v *cloudServer) {
 	if v.IPv4.IsValid() {
-		v.v4 = cl.id()
+		v.ipv4ID = cl.newID()
 	}
 	if v.IPv6Net.IsValid() {
-		v.v6 = cl.id()
+		v.ipv6ID = cl.newID()
 	}
 }
 
-func (cl *Cloud) withServer(handle func(*cloudCall, *virtual) answer) func(*cloudCall) answer {
-	return func(c *cloudCall) answer {
-		id := number(c.args[0])
-		for _, v := range cl.all(c) {
+func (cl *Cloud) withServer(handle func(*cloudCall, *cloudServer) response) func(*cloudCall) response {
+	return func(c *cloudCall) response {
+		id := parseID(c.args[0])
+		for _, v := range cl.projectServers(c) {
 			if v.Number == id {
 				return handle(c, v)
 			}
@@ -105,87 +103,87 @@ func (cl *Cloud) withServer(handle func(*cloudCall, *virtual) answer) func(*clou
 	}
 }
 
-// status stays running while a system reboots: to Hetzner that is the guest's own affair.
-func (v *virtual) status() string {
-	v.switches.Lock()
-	defer v.switches.Unlock()
+// status stays "running" while the guest reboots, because Hetzner does not see that.
+func (s *cloudServer) status() string {
+	s.powerMu.Lock()
+	defer s.powerMu.Unlock()
 	switch {
-	case v.phase != "":
-		return v.phase
-	case v.rebooting || v.On():
+	case s.statusOverride != "":
+		return s.statusOverride
+	case s.rebooting || s.On():
 		return "running"
 	}
 	return "off"
 }
 
-// rescued says whether the next boot enters the rescue system, and lets that lapse after an hour.
-func (cl *Cloud) rescued(v *virtual, now time.Time) bool {
+// isRescueArmed reports whether the next boot enters the rescue system. It disarms a rescue that is over an hour old.
+func (cl *Cloud) isRescueArmed(v *cloudServer, now time.Time) bool {
 	if v.rescue == nil || v.Armed() != v.rescue {
 		return false
 	}
-	if now.Sub(v.armed) > cl.world.Real(valid) {
+	if now.Sub(v.armedAt) > cl.world.Real(activationTimeout) {
 		v.Arm(nil)
 		return false
 	}
 	return true
 }
 
-func (cl *Cloud) view(c *cloudCall, v *virtual) serverView {
+func (cl *Cloud) viewServer(c *cloudCall, v *cloudServer) serverView {
 	s := schema.Server{
 		ID: v.Number, Name: v.name, Status: v.status(), Created: apiTime(v.created),
-		PrivateNet: append([]schema.ServerPrivateNet{}, v.nets...), Location: v.place, Image: v.image, ISO: v.iso,
-		RescueEnabled: cl.rescued(v, c.now), Locked: v.running != nil, IncludedTraffic: 20 << 40,
-		Protection: schema.ServerProtection{Delete: v.guarded, Rebuild: v.guarded}, Labels: v.labels,
-		Volumes: []int64{}, LoadBalancers: []int64{}, PrimaryDiskSize: v.kind.Disk,
+		PrivateNet: append([]schema.ServerPrivateNet{}, v.networks...), Location: v.location, Image: v.image, ISO: v.iso,
+		RescueEnabled: cl.isRescueArmed(v, c.now), Locked: v.runningAction != nil, IncludedTraffic: 20 << 40,
+		Protection: schema.ServerProtection{Delete: v.protected, Rebuild: v.protected}, Labels: v.labels,
+		Volumes: []int64{}, LoadBalancers: []int64{}, PrimaryDiskSize: v.serverType.Disk,
 	}
-	if g, ok := c.thing("placement_groups", v.group).(*placementGroup); ok {
-		s.PlacementGroup = new(g.view(cl.all(c)).(schema.PlacementGroup))
+	if g, ok := c.findResource("placement_groups", v.placementGroupID).(*placementGroup); ok {
+		s.PlacementGroup = new(g.view(cl.projectServers(c)).(schema.PlacementGroup))
 	}
-	return serverView{Server: s, PublicNet: v.public(), ServerType: v.kind}
+	return serverView{Server: s, PublicNet: v.publicNetView(), ServerType: v.serverType}
 }
 
-func (v *virtual) public() publicNet {
+func (s *cloudServer) publicNetView() publicNet {
 	p := publicNet{ServerPublicNet: schema.ServerPublicNet{FloatingIPs: []int64{}, Firewalls: []schema.ServerFirewall{}}}
-	if v.v4 != 0 {
-		ip := v.IPv4.String()
-		p.IPv4 = &schema.ServerPublicNetIPv4{ID: v.v4, IP: ip, DNSPtr: "static." + ip + ".clients.your-server.de"}
+	if s.ipv4ID != 0 {
+		ip := s.IPv4.String()
+		p.IPv4 = &schema.ServerPublicNetIPv4{ID: s.ipv4ID, IP: ip, DNSPtr: "static." + ip + ".clients.your-server.de"}
 	}
-	if v.v6 != 0 {
-		p.IPv6 = &schema.ServerPublicNetIPv6{ID: v.v6, IP: v.IPv6Net.Masked().String(), DNSPtr: []schema.ServerPublicNetIPv6DNSPtr{}}
+	if s.ipv6ID != 0 {
+		p.IPv6 = &schema.ServerPublicNetIPv6{ID: s.ipv6ID, IP: s.IPv6Net.Masked().String(), DNSPtr: []schema.ServerPublicNetIPv6DNSPtr{}}
 	}
-	for _, id := range v.walls {
+	for _, id := range s.firewallIDs {
 		p.Firewalls = append(p.Firewalls, schema.ServerFirewall{ID: id, Status: "applied"})
 	}
 	return p
 }
 
-func (cl *Cloud) listServers(c *cloudCall) answer {
-	var all []item
-	for _, v := range cl.all(c) {
-		all = append(all, item{
-			id: v.Number, name: v.name, created: v.created, labels: v.labels, view: func() any { return cl.view(c, v) },
+func (cl *Cloud) listServers(c *cloudCall) response {
+	var all []listItem
+	for _, v := range cl.projectServers(c) {
+		all = append(all, listItem{
+			id: v.Number, name: v.name, created: v.created, labels: v.labels, view: func() any { return cl.viewServer(c, v) },
 			fields: map[string]string{"status": v.status()},
 		})
 	}
-	return list(c, "servers", all)
+	return listResponse(c, "servers", all)
 }
 
-func (cl *Cloud) getServer(c *cloudCall, v *virtual) answer {
-	return ok(map[string]any{"server": cl.view(c, v)})
+func (cl *Cloud) getServer(c *cloudCall, v *cloudServer) response {
+	return okResponse(map[string]any{"server": cl.viewServer(c, v)})
 }
 
-// update changes the name, or replaces all labels; what is absent stays.
-func (cl *Cloud) updateServer(c *cloudCall, v *virtual) answer {
-	in, refusal, good := read[schema.ServerUpdateRequest](c)
+// updateServer changes the name or replaces all labels. Absent fields are left unchanged.
+func (cl *Cloud) updateServer(c *cloudCall, v *cloudServer) response {
+	in, errResp, good := decodeBody[schema.ServerUpdateRequest](c)
 	if !good {
-		return refusal
+		return errResp
 	}
 	if in.Name != "" && in.Name != v.name {
-		if a, wrong := cl.badName(c, in.Name); wrong {
+		if a, wrong := cl.rejectInvalidName(c, in.Name); wrong {
 			return a
 		}
 	}
-	if a, wrong := badLabels(in.Labels); wrong {
+	if a, wrong := rejectInvalidLabels(in.Labels); wrong {
 		return a
 	}
 	if in.Name != "" {
@@ -197,33 +195,33 @@ func (cl *Cloud) updateServer(c *cloudCall, v *virtual) answer {
 	return cl.getServer(c, v)
 }
 
-// badName refuses a name that is no hostname or that another server of the project has.
-func (cl *Cloud) badName(c *cloudCall, name string) (answer, bool) {
+// rejectInvalidName returns an error response and true if name is not a hostname or is taken in the project.
+func (cl *Cloud) rejectInvalidName(c *cloudCall, name string) (response, bool) {
 	host := regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
 	if !host.MatchString(name) || strings.Contains(name, "..") {
-		return wrongField("name", "is not a valid hostname"), true
+		return invalidField("name", "is not a valid hostname"), true
 	}
-	if slices.ContainsFunc(cl.all(c), func(v *virtual) bool { return v.name == name }) {
-		return notUniqueField("name"), true
+	if slices.ContainsFunc(cl.projectServers(c), func(v *cloudServer) bool { return v.name == name }) {
+		return uniquenessError("name"), true
 	}
-	return answer{}, false
+	return response{}, false
 }
 
-func (cl *Cloud) deleteServer(c *cloudCall, v *virtual) answer {
-	if a, busy := v.busy(); busy {
+func (cl *Cloud) deleteServer(c *cloudCall, v *cloudServer) response {
+	if a, busy := v.rejectIfLocked(); busy {
 		return a
 	}
-	if v.guarded {
-		return refuse(http.StatusLocked, "protected", "server deletion is protected")
+	if v.protected {
+		return cloudError(http.StatusLocked, "protected", "server deletion is protected")
 	}
-	v.phase = "deleting"
-	a := cl.work(c, v, "delete_server", 2*time.Second, func() { cl.world.RemoveMachine(v.Machine) }, func() {
+	v.statusOverride = "deleting"
+	a := cl.startServerAction(c, v, "delete_server", 2*time.Second, func() { cl.world.RemoveMachine(v.Machine) }, func() {
 		delete(c.servers, v.Machine)
 	})
-	return ok(schema.ServerDeleteResponse{Action: a.view()})
+	return okResponse(schema.ServerDeleteResponse{Action: a.view()})
 }
 
-// UserData gives what a server was created with, "" if nothing; for the metadata service.
+// UserData returns a server's user data for the metadata service, or "".
 func (cl *Cloud) UserData(m *world.Machine) string {
 	cl.mu.Lock()
 	defer cl.mu.Unlock()
@@ -233,30 +231,32 @@ func (cl *Cloud) UserData(m *world.Machine) string {
 	return ""
 }
 
-// primaryIPs lists the addresses of the servers. The simulator has no unassigned ones.
-func (cl *Cloud) primaryIPs(c *cloudCall) []item {
-	var all []item
-	add := func(v *virtual, id int64, kind, ip string) {
+// primaryIPItems lists the addresses of the servers. The simulator has no unassigned ones.
+func (cl *Cloud) primaryIPItems(c *cloudCall) []listItem {
+	var all []listItem
+	add := func(v *cloudServer, id int64, kind, ip string) {
 		name := "primary_ip-" + strconv.FormatInt(id, 10)
-		all = append(all, item{id: id, name: name, created: v.created, fields: map[string]string{"ip": ip}, view: show(schema.PrimaryIP{
+		all = append(all, listItem{id: id, name: name, created: v.created, fields: map[string]string{"ip": ip}, view: staticView(schema.PrimaryIP{
 			ID: id, IP: ip, Type: kind,
-			Name: name, AssigneeID: &v.Number, AssigneeType: "server", AutoDelete: true, DNSPtr: []schema.PrimaryIPDNSPTR{}, Location: v.place,
+			Name: name, AssigneeID: &v.Number, AssigneeType: "server", AutoDelete: true, DNSPtr: []schema.PrimaryIPDNSPTR{}, Location: v.location,
 			Labels: map[string]string{}, Created: apiTime(v.created),
 		})})
 	}
-	for _, v := range cl.all(c) {
-		if v.v4 != 0 {
-			add(v, v.v4, "ipv4", v.IPv4.String())
+	for _, v := range cl.projectServers(c) {
+		if v.ipv4ID != 0 {
+			add(v, v.ipv4ID, "ipv4", v.IPv4.String())
 		}
-		if v.v6 != 0 {
-			add(v, v.v6, "ipv6", v.IPv6Net.Masked().String())
+		if v.ipv6ID != 0 {
+			add(v, v.ipv6ID, "ipv6", v.IPv6Net.Masked().String())
 		}
 	}
 	return all
 }
 
-func (cl *Cloud) listPrimaryIPs(c *cloudCall) answer { return list(c, "primary_ips", cl.primaryIPs(c)) }
+func (cl *Cloud) listPrimaryIPs(c *cloudCall) response {
+	return listResponse(c, "primary_ips", cl.primaryIPItems(c))
+}
 
-func (cl *Cloud) getPrimaryIP(c *cloudCall) answer {
-	return oneOf("primary_ip", func() []item { return cl.primaryIPs(c) })(c)
+func (cl *Cloud) getPrimaryIP(c *cloudCall) response {
+	return getHandler("primary_ip", func() []listItem { return cl.primaryIPItems(c) })(c)
 }

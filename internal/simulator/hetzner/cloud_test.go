@@ -20,25 +20,25 @@ import (
 
 var ctx = context.Background()
 
-// cloudOf makes an API of one project, and the official client for it.
-func cloudOf(t *testing.T, w *world.World, o hetzner.CloudOptions) (*hetzner.Cloud, *hcloud.Client, *http.Client) {
+// newTestCloud returns an API with one project, the official client for it, and a plain HTTP client.
+func newTestCloud(t *testing.T, w *world.World, o hetzner.CloudOptions) (*hetzner.Cloud, *hcloud.Client, *http.Client) {
 	t.Helper()
 	if o.Projects == nil {
-		o.Projects = []hetzner.Project{{Token: hetzner.Token("one"), ReadOnly: []string{hetzner.Token("reader")}}}
+		o.Projects = []hetzner.Project{{Token: hetzner.Token("one"), ReadOnlyTokens: []string{hetzner.Token("reader")}}}
 	}
 	cl := hetzner.NewCloud(w, o)
 	plain := serve(t, w, "cloud.sim:80", cl)
-	return cl, clientFor(plain, o.Projects[0].Token), plain
+	return cl, newHcloudClient(plain, o.Projects[0].Token), plain
 }
 
-func clientFor(plain *http.Client, token string) *hcloud.Client {
+func newHcloudClient(plain *http.Client, token string) *hcloud.Client {
 	return hcloud.NewClient(hcloud.WithEndpoint("http://cloud.sim/v1"), hcloud.WithToken(token), hcloud.WithHTTPClient(plain),
 		hcloud.WithPollOpts(hcloud.PollOpts{BackoffFunc: hcloud.ConstantBackoff(5 * time.Millisecond)}),
 		hcloud.WithRetryOpts(hcloud.RetryOpts{BackoffFunc: hcloud.ConstantBackoff(time.Millisecond), MaxRetries: 3}))
 }
 
-// do awaits an action that must not fail.
-func do(t *testing.T, c *hcloud.Client, a *hcloud.Action, err error) {
+// waitForAction fails the test unless the action succeeds.
+func waitForAction(t *testing.T, c *hcloud.Client, a *hcloud.Action, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +48,7 @@ func do(t *testing.T, c *hcloud.Client, a *hcloud.Action, err error) {
 	}
 }
 
-func server(t *testing.T, c *hcloud.Client, idOrName string) *hcloud.Server {
+func mustGetServer(t *testing.T, c *hcloud.Client, idOrName string) *hcloud.Server {
 	t.Helper()
 	s, _, err := c.Server.Get(ctx, idOrName)
 	if err != nil || s == nil {
@@ -59,7 +59,7 @@ func server(t *testing.T, c *hcloud.Client, idOrName string) *hcloud.Server {
 
 func TestCloudListsAllServersOverPages(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 120)
 	addMachines(w, world.Cloud, hetzner.Token("other"), 3)
 
@@ -83,12 +83,12 @@ func TestCloudListsAllServersOverPages(t *testing.T) {
 
 func TestCloudFindsByNumberThenByName(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	m := addMachines(w, world.Cloud, hetzner.Token("one"), 1)[0]
-	if s := server(t, c, "321"); s.Name != m.Name {
+	if s := mustGetServer(t, c, "321"); s.Name != m.Name {
 		t.Errorf("by id: %s", s.Name)
 	}
-	if s := server(t, c, "node-1"); s.ID != 321 {
+	if s := mustGetServer(t, c, "node-1"); s.ID != 321 {
 		t.Errorf("by name: %d", s.ID)
 	}
 	if s, _, err := c.Server.Get(ctx, "4712"); s != nil || err != nil {
@@ -98,107 +98,107 @@ func TestCloudFindsByNumberThenByName(t *testing.T) {
 
 func TestCloudRescueIsOneBoot(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	m := addMachines(w, world.Cloud, hetzner.Token("one"), 1)[0]
-	line, public := publicKey(t)
+	line, public := newPublicKey(t)
 	key, _, err := c.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{Name: "ops", PublicKey: line})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := server(t, c, "321")
+	s := mustGetServer(t, c, "321")
 	a, _, err := c.Server.Poweron(ctx, s)
-	do(t, c, a, err)
-	until(t, "the installed system", func() bool { return m.System() != nil })
+	waitForAction(t, c, a, err)
+	eventually(t, "the installed system", func() bool { return m.System() != nil })
 
 	r, _, err := c.Server.EnableRescue(ctx, s, hcloud.ServerEnableRescueOpts{Type: hcloud.ServerRescueTypeLinux64, SSHKeys: []*hcloud.SSHKey{key}})
 	if err != nil || r.RootPassword == "" {
 		t.Fatalf("enable rescue: %+v, %v", r, err)
 	}
-	do(t, c, r.Action, err)
-	if s := server(t, c, "321"); !s.RescueEnabled || m.Boots() != 1 {
+	waitForAction(t, c, r.Action, err)
+	if s := mustGetServer(t, c, "321"); !s.RescueEnabled || m.Boots() != 1 {
 		t.Errorf("rescue enabled %v after %d boots; want armed, not rebooted", s.RescueEnabled, m.Boots())
 	}
 	a, _, err = c.Server.Reset(ctx, s)
-	do(t, c, a, err)
-	until(t, "the rescue system", func() bool { sys, ok := m.System().(*system); return ok && sys.rescue != nil })
-	got := m.System().(*system).rescue
+	waitForAction(t, c, a, err)
+	eventually(t, "the rescue system", func() bool { sys, ok := m.System().(*fakeSystem); return ok && sys.rescue != nil })
+	got := m.System().(*fakeSystem).rescue
 	if got.Password != r.RootPassword || len(got.Keys) != 1 || string(got.Keys[0].Marshal()) != string(public.Marshal()) || len(got.HostKeys) != 3 {
 		t.Errorf("the machine boots %+v", got)
 	}
-	if s := server(t, c, "321"); s.RescueEnabled || s.Status != hcloud.ServerStatusRunning {
+	if s := mustGetServer(t, c, "321"); s.RescueEnabled || s.Status != hcloud.ServerStatusRunning {
 		t.Errorf("after the boot: rescue %v, %s", s.RescueEnabled, s.Status)
 	}
 	a, _, err = c.Server.Reset(ctx, s)
-	do(t, c, a, err)
-	until(t, "the installed system again", func() bool { sys, ok := m.System().(*system); return ok && sys.rescue == nil })
+	waitForAction(t, c, a, err)
+	eventually(t, "the installed system again", func() bool { sys, ok := m.System().(*fakeSystem); return ok && sys.rescue == nil })
 }
 
 func TestCloudRescueLapses(t *testing.T) {
-	w, now := newWorld(t), newClock()
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{Now: now.Now})
+	w, now := newWorld(t), newFakeClock()
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{Now: now.Now})
 	m := addMachines(w, world.Cloud, hetzner.Token("one"), 1)[0]
-	s := server(t, c, "321")
+	s := mustGetServer(t, c, "321")
 	r, _, err := c.Server.EnableRescue(ctx, s, hcloud.ServerEnableRescueOpts{})
-	do(t, c, r.Action, err)
+	waitForAction(t, c, r.Action, err)
 	now.Add(61 * time.Minute)
-	if s := server(t, c, "321"); s.RescueEnabled || m.Armed() != nil {
+	if s := mustGetServer(t, c, "321"); s.RescueEnabled || m.Armed() != nil {
 		t.Error("still armed after an hour")
 	}
 	r, _, err = c.Server.EnableRescue(ctx, s, hcloud.ServerEnableRescueOpts{})
-	do(t, c, r.Action, err)
+	waitForAction(t, c, r.Action, err)
 	a, _, err := c.Server.DisableRescue(ctx, s)
-	do(t, c, a, err)
-	if s := server(t, c, "321"); s.RescueEnabled || m.Armed() != nil {
+	waitForAction(t, c, a, err)
+	if s := mustGetServer(t, c, "321"); s.RescueEnabled || m.Armed() != nil {
 		t.Error("still armed after disable_rescue")
 	}
 }
 
 func TestCloudPower(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	m := addMachines(w, world.Cloud, hetzner.Token("one"), 1)[0]
-	s := server(t, c, "321")
+	s := mustGetServer(t, c, "321")
 	is := func(want hcloud.ServerStatus) {
 		t.Helper()
-		until(t, string(want), func() bool { return server(t, c, "321").Status == want })
+		eventually(t, string(want), func() bool { return mustGetServer(t, c, "321").Status == want })
 	}
-	up := func() { until(t, "a system", func() bool { return m.System() != nil }) }
+	up := func() { eventually(t, "a system", func() bool { return m.System() != nil }) }
 
 	a, _, err := c.Server.Reset(ctx, s) // does nothing to a server that is off
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 	a, _, err = c.Server.Reboot(ctx, s)
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 	is(hcloud.ServerStatusOff)
 	a, _, err = c.Server.Poweron(ctx, s)
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 	is(hcloud.ServerStatusRunning)
 	up()
 	a, _, err = c.Server.Reboot(ctx, s)
-	do(t, c, a, err)
-	until(t, "the second boot", func() bool { return m.Boots() == 2 })
+	waitForAction(t, c, a, err)
+	eventually(t, "the second boot", func() bool { return m.Boots() == 2 })
 	up()
 	a, _, err = c.Server.Shutdown(ctx, s)
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 	is(hcloud.ServerStatusOff)
 	a, _, err = c.Server.Poweron(ctx, s)
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 	a, _, err = c.Server.Poweroff(ctx, s)
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 	is(hcloud.ServerStatusOff)
 }
 
 func TestCloudLocksTheServerOfAnAction(t *testing.T) {
 	w := world.New(world.Options{Speed: 10})
 	t.Cleanup(w.Close)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 2)
-	s := server(t, c, "321")
+	s := mustGetServer(t, c, "321")
 	a, _, err := c.Server.Poweron(ctx, s)
 	if err != nil || a.Status != hcloud.ActionStatusRunning {
 		t.Fatalf("%+v, %v", a, err)
 	}
 
-	if !server(t, c, "321").Locked {
+	if !mustGetServer(t, c, "321").Locked {
 		t.Error("not shown as locked")
 	}
 	if _, resp, err := c.Server.Reset(ctx, s); !hcloud.IsError(err, hcloud.ErrorCodeLocked) || resp.StatusCode != 423 {
@@ -208,14 +208,14 @@ func TestCloudLocksTheServerOfAnAction(t *testing.T) {
 	if _, err := c.Server.Delete(ctx, s); !hcloud.IsError(err, hcloud.ErrorCodeLocked) {
 		t.Errorf("delete meanwhile: %v; want 423 locked", err)
 	}
-	if a, _, err := c.Server.Reset(ctx, server(t, c, "322")); err != nil {
+	if a, _, err := c.Server.Reset(ctx, mustGetServer(t, c, "322")); err != nil {
 		t.Errorf("the other server: %v", err)
 	} else {
-		do(t, c, a, err)
+		waitForAction(t, c, a, err)
 	}
 
-	do(t, c, a, nil)
-	if server(t, c, "321").Locked {
+	waitForAction(t, c, a, nil)
+	if mustGetServer(t, c, "321").Locked {
 		t.Error("locked for ever")
 	}
 	done, err := c.Server.Action.AllFor(ctx, s, hcloud.ActionListOpts{})
@@ -226,7 +226,7 @@ func TestCloudLocksTheServerOfAnAction(t *testing.T) {
 
 func TestCloudServersAreCreatedAndDeleted(t *testing.T) {
 	w := newWorld(t)
-	cl, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	cl, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	kind, _, err := c.ServerType.GetByName(ctx, "cx23")
 	if err != nil {
 		t.Fatal(err)
@@ -236,7 +236,7 @@ func TestCloudServersAreCreatedAndDeleted(t *testing.T) {
 	if err != nil || img == nil {
 		t.Fatal(img, err)
 	}
-	line, _ := publicKey(t)
+	line, _ := newPublicKey(t)
 	key, _, err := c.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{Name: "ops", PublicKey: line})
 	if err != nil {
 		t.Fatal(err)
@@ -254,7 +254,7 @@ func TestCloudServersAreCreatedAndDeleted(t *testing.T) {
 	if err := c.Action.WaitFor(ctx, append(r.NextActions, r.Action)...); err != nil {
 		t.Fatal(err)
 	}
-	s := server(t, c, "db-1")
+	s := mustGetServer(t, c, "db-1")
 	if s.Status != hcloud.ServerStatusRunning || !s.PublicNet.IPv4.IsUnspecified() || s.PublicNet.IPv6.IsUnspecified() || s.Location.Name != "hel1" ||
 		s.Image.Name != "ubuntu-24.04" || s.Labels["role"] != "db" {
 		t.Errorf("created %+v", s)
@@ -277,7 +277,7 @@ func TestCloudServersAreCreatedAndDeleted(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	do(t, c, gone.Action, nil)
+	waitForAction(t, c, gone.Action, nil)
 	if s, _, err := c.Server.GetByID(ctx, s.ID); s != nil || err != nil || len(w.Machines()) != 0 {
 		t.Errorf("after delete: %v, %v, %d machines", s, err, len(w.Machines()))
 	}
@@ -285,10 +285,10 @@ func TestCloudServersAreCreatedAndDeleted(t *testing.T) {
 
 func TestCloudNamesAndLabels(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 3)
 	for name, labels := range map[string]map[string]string{"node-1": {"role": "cp", "zone": "a"}, "node-2": {"role": "worker"}} {
-		if _, _, err := c.Server.Update(ctx, server(t, c, name), hcloud.ServerUpdateOpts{Labels: labels}); err != nil {
+		if _, _, err := c.Server.Update(ctx, mustGetServer(t, c, name), hcloud.ServerUpdateOpts{Labels: labels}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -316,7 +316,7 @@ func TestCloudNamesAndLabels(t *testing.T) {
 	if _, err := c.Server.AllWithOpts(ctx, hcloud.ServerListOpts{ListOpts: hcloud.ListOpts{LabelSelector: "a=(b"}}); !hcloud.IsError(err, hcloud.ErrorCodeInvalidInput) {
 		t.Errorf("a bad selector: %v", err)
 	}
-	s := server(t, c, "node-3")
+	s := mustGetServer(t, c, "node-3")
 	if _, _, err := c.Server.Update(ctx, s, hcloud.ServerUpdateOpts{Name: "node-1"}); !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) {
 		t.Errorf("a name that is taken: %v", err)
 	}
@@ -331,8 +331,8 @@ func TestCloudNamesAndLabels(t *testing.T) {
 
 func TestCloudKeysAreUnique(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
-	line, _ := publicKey(t)
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
+	line, _ := newPublicKey(t)
 	k, _, err := c.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{Name: "ops", PublicKey: line})
 	if err != nil {
 		t.Fatal(err)
@@ -341,7 +341,7 @@ func TestCloudKeysAreUnique(t *testing.T) {
 	if _, resp, err := c.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{Name: "other", PublicKey: line}); !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) || resp.StatusCode != 409 {
 		t.Errorf("the same key: %v", err)
 	}
-	second, _ := publicKey(t)
+	second, _ := newPublicKey(t)
 	if _, _, err := c.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{Name: "ops", PublicKey: second}); !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) {
 		t.Errorf("the same name: %v", err)
 	}
@@ -366,8 +366,8 @@ func TestCloudKeysAreUnique(t *testing.T) {
 }
 
 func TestCloudLimitsCalls(t *testing.T) {
-	w, now := newWorld(t), newClock()
-	cl, c, _ := cloudOf(t, w, hetzner.CloudOptions{Now: now.Now, Limit: 3600})
+	w, now := newWorld(t), newFakeClock()
+	cl, c, _ := newTestCloud(t, w, hetzner.CloudOptions{Now: now.Now, Limit: 3600})
 	var last *hcloud.Response
 	for range 3600 {
 		_, resp, err := c.Location.GetByID(ctx, 1)
@@ -392,7 +392,7 @@ func TestCloudLimitsCalls(t *testing.T) {
 		}
 	}
 
-	count := cl.Counts(hetzner.Token("one"))["GET /locations/{id}"]
+	count := cl.CallCounts(hetzner.Token("one"))["GET /locations/{id}"]
 	if count.Calls != 3602 || count.Refused < 2 {
 		t.Errorf("counted %+v", count)
 	}
@@ -400,7 +400,7 @@ func TestCloudLimitsCalls(t *testing.T) {
 
 func TestCloudRefusesInItsOrder(t *testing.T) {
 	w := newWorld(t)
-	_, _, plain := cloudOf(t, w, hetzner.CloudOptions{})
+	_, _, plain := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 1)
 	for _, tc := range []struct {
 		reason, method, path, token, body string
@@ -446,14 +446,14 @@ func TestCloudRefusesInItsOrder(t *testing.T) {
 		}
 	}
 
-	if all, err := clientFor(plain, hetzner.Token("reader")).Server.All(ctx); err != nil || len(all) != 1 {
+	if all, err := newHcloudClient(plain, hetzner.Token("reader")).Server.All(ctx); err != nil || len(all) != 1 {
 		t.Errorf("a reader reads: %d, %v", len(all), err)
 	}
 }
 
 func TestCloudKnowsWhatTheCommandLineAsksFor(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 1)
 	count := func(what string, n int, err error, want int) {
 		t.Helper()
@@ -486,7 +486,7 @@ func TestCloudKnowsWhatTheCommandLineAsksFor(t *testing.T) {
 
 func TestCloudNetworksFirewallsAndGroups(t *testing.T) {
 	w := newWorld(t)
-	_, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	_, whole, _ := net.ParseCIDR("10.0.0.0/16")
 	_, part, _ := net.ParseCIDR("10.0.1.0/24")
 	n, _, err := c.Network.Create(ctx, hcloud.NetworkCreateOpts{
@@ -517,9 +517,9 @@ func TestCloudNetworksFirewallsAndGroups(t *testing.T) {
 		t.Fatal(r, err)
 	}
 
-	do(t, c, r.Action, nil)
-	do(t, c, r.NextActions[0], nil)
-	s := server(t, c, "arm-1")
+	waitForAction(t, c, r.Action, nil)
+	waitForAction(t, c, r.NextActions[0], nil)
+	s := mustGetServer(t, c, "arm-1")
 	if len(s.PrivateNet) != 1 || s.PrivateNet[0].IP.String() != "10.0.1.2" || s.PlacementGroup.Name != "spread" || s.PublicNet.Firewalls[0].Firewall.ID != f.Firewall.ID ||
 		w.Machines()[0].Arch != "arm64" {
 		t.Errorf("server %+v", s)
@@ -536,7 +536,7 @@ func TestCloudNetworksFirewallsAndGroups(t *testing.T) {
 	if _, err := c.Network.Delete(ctx, n); err != nil {
 		t.Error(err)
 	}
-	if s := server(t, c, "arm-1"); len(s.PrivateNet) != 0 {
+	if s := mustGetServer(t, c, "arm-1"); len(s.PrivateNet) != 0 {
 		t.Errorf("still attached: %+v", s.PrivateNet)
 	}
 }
@@ -558,13 +558,13 @@ func TestCloudFaults(t *testing.T) {
 	} {
 		t.Run(tc.reason, func(t *testing.T) {
 			w := newWorld(t)
-			cl, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+			cl, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 			addMachines(w, world.Cloud, hetzner.Token("one"), 4)
 			cl.Inject(tc.fault)
 			if all, err := c.Server.All(ctx); !tc.want(len(all), err) {
 				t.Errorf("%d servers, %v", len(all), err)
 			}
-			cl.Clear()
+			cl.ClearFaults()
 			if all, err := c.Server.All(ctx); len(all) != 4 || err != nil {
 				t.Errorf("afterwards: %d servers, %v", len(all), err)
 			}
@@ -574,10 +574,10 @@ func TestCloudFaults(t *testing.T) {
 
 func TestCloudActionsFail(t *testing.T) {
 	w := newWorld(t)
-	cl, c, _ := cloudOf(t, w, hetzner.CloudOptions{})
+	cl, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	m := addMachines(w, world.Cloud, hetzner.Token("one"), 1)[0]
-	cl.Fault(func(f *hetzner.CloudFaults) { f.ActionFails, f.ActionCode = 1, "action_failed" })
-	s := server(t, c, "321")
+	cl.SetFaults(func(f *hetzner.CloudFaults) { f.ActionFails, f.ActionCode = 1, "action_failed" })
+	s := mustGetServer(t, c, "321")
 	a, _, err := c.Server.Poweron(ctx, s)
 	if err != nil {
 		t.Fatal(err)
@@ -587,12 +587,12 @@ func TestCloudActionsFail(t *testing.T) {
 		t.Errorf("%v, on %v", err, m.On())
 	}
 	a, _, err = c.Server.Poweron(ctx, s)
-	do(t, c, a, err)
+	waitForAction(t, c, a, err)
 }
 
 func TestCloudAnswersInTheRecordedShapes(t *testing.T) {
 	w := newWorld(t)
-	_, _, plain := cloudOf(t, w, hetzner.CloudOptions{})
+	_, _, plain := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 1)
 	ask := func(method, path, body string) []byte {
 		req, _ := http.NewRequest(method, "http://cloud.sim/v1"+path, strings.NewReader(body))
@@ -605,9 +605,9 @@ func TestCloudAnswersInTheRecordedShapes(t *testing.T) {
 		got, _ := io.ReadAll(resp.Body)
 		return got
 	}
-	sameShape(t, "cloud/server.json", ask("PUT", "/servers/321", `{"labels":{"role":"cp"}}`))
-	sameShape(t, "cloud/error-invalid.json", ask("PUT", "/servers/321", `{"name":"not a host"}`))
-	sameShape(t, "cloud/action.json", ask("POST", "/servers/321/actions/poweron", ""))
+	checkShape(t, "cloud/server.json", ask("PUT", "/servers/321", `{"labels":{"role":"cp"}}`))
+	checkShape(t, "cloud/error-invalid.json", ask("PUT", "/servers/321", `{"name":"not a host"}`))
+	checkShape(t, "cloud/action.json", ask("POST", "/servers/321/actions/poweron", ""))
 	if got := string(ask("GET", "/servers/321", "")); !strings.Contains(got, `+00:00"`) || strings.Contains(got, `Z"`) {
 		t.Errorf("times have no numeric zone: %s", got)
 	}

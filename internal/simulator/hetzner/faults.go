@@ -8,45 +8,44 @@ import (
 	"time"
 )
 
-// Damage is what happens to the body of an answer whose effect did happen.
-type Damage int
+// BodyFault is a way to damage the response to a request that did take effect.
+type BodyFault int
 
-// The kinds of damage.
 const (
-	Whole        Damage = iota
-	Malformed           // not JSON any more, all else as it should be
-	Truncated           // the connection breaks in the middle of the body
-	Dropped             // the connection breaks before the answer
-	PartialPage         // a listing lacks its second half, and its totals do not tell
-	EmptyListing        // a listing says that there is nothing
+	Intact       BodyFault = iota
+	Malformed              // invalid JSON in an otherwise normal response
+	Truncated              // the connection breaks in the middle of the body
+	Dropped                // the connection breaks before the response
+	PartialPage            // a listing lacks its second half, with unchanged totals
+	EmptyListing           // a listing is empty
 )
 
-// Fault changes the answers to some requests. The zero value of each field changes nothing.
+// Fault changes the responses to matching requests. Zero fields have no effect.
 type Fault struct {
-	Method string        // "" is every method
-	Path   string        // as path.Match: "/boot/*/rescue", at the Cloud without /v1; "" is every path
-	Times  int           // so many requests; 0 is one, -1 all until Clear
-	Delay  time.Duration // before the answer, by the clock on the wall
+	Method string        // "" matches every method
+	Path   string        // path.Match pattern, such as "/boot/*/rescue", without the Cloud's /v1; "" matches all
+	Times  int           // number of requests; 0: one, -1: all until ClearFaults
+	Delay  time.Duration // before the response, in real time
 
-	Status  int    // this error instead of doing anything
-	Code    string // of the error; "" gives an error without the protocol's body
+	Status  int    // respond with this error and do nothing
+	Code    string // error code; "": an error without the protocol's body
 	Message string
 
-	Body Damage
+	Body BodyFault
 
-	// Then runs after the Cloud has made its answer and before the client has it, so that the world changes between two
-	// calls. Pages go by number: a server that comes or goes moves all servers behind it.
-	Then func()
+	// BeforeSend runs after the Cloud has built its response and before the client receives it, to change the world between two
+	// calls. Pages are numbered, so adding or removing a server shifts all later ones.
+	BeforeSend func()
 }
 
-// faults is a list of them, first match wins.
-type faults struct {
+// faultList holds injected faults. The first match wins.
+type faultList struct {
 	mu  sync.Mutex
 	all []*Fault
 }
 
-// Inject adds a fault.
-func (f *faults) Inject(add Fault) {
+// Inject adds a fault for matching requests.
+func (f *faultList) Inject(add Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if add.Times == 0 {
@@ -55,15 +54,14 @@ func (f *faults) Inject(add Fault) {
 	f.all = append(f.all, &add)
 }
 
-// Clear ends all faults.
-func (f *faults) Clear() {
+func (f *faultList) ClearFaults() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.all = nil
 }
 
-// take gives the fault of a request, a zero one if it has none.
-func (f *faults) take(method, at string) Fault {
+// take consumes and returns the fault that matches a request, or the zero Fault.
+func (f *faultList) take(method, at string) Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, x := range f.all {
@@ -81,8 +79,8 @@ func (f *faults) take(method, at string) Fault {
 	return Fault{}
 }
 
-// wait lets the delay pass, false if the client went away.
-func (f Fault) wait(ctx context.Context) bool {
+// waitDelay returns false if the client disconnects first.
+func (f Fault) waitDelay(ctx context.Context) bool {
 	if f.Delay <= 0 {
 		return true
 	}
@@ -97,20 +95,20 @@ func (f Fault) wait(ctx context.Context) bool {
 }
 
 // apply damages an encoded body.
-func (d Damage) apply(body []byte) []byte {
-	switch d {
+func (f BodyFault) apply(body []byte) []byte {
+	switch f {
 	case Malformed:
 		return append([]byte(`{"oops":[`), body...)
 	case PartialPage:
-		return cutLists(body, func(n int) int { return n / 2 })
+		return truncateLists(body, func(n int) int { return n / 2 })
 	case EmptyListing:
-		return cutLists(body, func(int) int { return 0 })
+		return truncateLists(body, func(int) int { return 0 })
 	}
 	return body
 }
 
-// cutLists shortens the listing that a body is (Robot) or has in one of its fields (Cloud).
-func cutLists(body []byte, keep func(n int) int) []byte {
+// truncateLists shortens a listing, which is either the whole body (Robot) or one of its fields (Cloud).
+func truncateLists(body []byte, keep func(n int) int) []byte {
 	var list []json.RawMessage
 	if json.Unmarshal(body, &list) == nil && list != nil {
 		short, _ := json.Marshal(list[:keep(len(list))])

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// form holds the parameters of a Robot call. Robot takes them from the body of POST, PUT and DELETE alike, and
-// clients write arrays in all the ways of PHP: k, k repeated, k[], k[0] and k[1].
+// form holds the parameters of a Robot call. Robot reads them from the body for POST, PUT and DELETE. Clients write arrays in
+// any of PHP's styles: k, repeated k, k[], or k[0] and k[1].
 type form url.Values
 
 func readForm(r *http.Request) (form, error) {
@@ -25,12 +25,11 @@ func readForm(r *http.Request) (form, error) {
 	return form(values), err
 }
 
-// get gives the first value.
 func (f form) get(name string) string { return url.Values(f).Get(name) }
 
 func (f form) has(name string) bool { return url.Values(f).Has(name) }
 
-// list gives all values of an array, numbered ones in the order of their numbers.
+// list returns all values of an array, with indexed ones in index order.
 func (f form) list(name string) []string {
 	all := append(slices.Clone(f[name]), f[name+"[]"]...)
 	var numbers []int
@@ -48,7 +47,7 @@ func (f form) list(name string) []string {
 	return all
 }
 
-// records gives an array of records, name[0][field]=value, in order.
+// records returns an array of records, name[0][field]=value, in index order.
 func (f form) records(name string) []map[string]string {
 	byNumber := map[int]map[string]string{}
 	for k, v := range f {
@@ -80,7 +79,7 @@ func (f form) records(name string) []map[string]string {
 	return all
 }
 
-// missing names the required parameters that are not there.
-func (f form) missing(names ...string) []string {
+// missingParams returns the names that have no value.
+func (f form) missingParams(names ...string) []string {
 	return slices.DeleteFunc(names, func(n string) bool { return f.get(n) != "" })
 }

@@ -1,15 +1,14 @@
-// Package hetzner speaks Hetzner's two protocols over package world: Robot is the webservice for dedicated
-// servers, Cloud is the Cloud API, each an http.Handler that the official clients accept unchanged. Machines
-// belong to the login or the token named in their Spec.Project; those added to the world later appear at once.
+// Package hetzner implements Hetzner's two protocols on top of package world. Robot is the webservice for dedicated servers and
+// Cloud is the Cloud API; each is an http.Handler that works with the official clients. A machine belongs to the login or token
+// in its Spec.Project, and appears as soon as it is added to the world.
 //
-// It keeps Hetzner's rules of time: a rescue activation is consumed by one boot or lapses after an hour, host
-// keys are made for each boot and published after it, calls are counted per hour, three wrong passwords block
-// the source, actions run for a while and lock their server. Times shown and hours counted follow Options.Now;
-// how long a thing takes follows the speed of the world.
+// It follows Hetzner's timing rules: a rescue activation is consumed by one boot or expires after an hour, host keys are
+// generated for each boot and published after it, calls are counted per hour, three wrong passwords block the source, and
+// actions take time and lock their server. Timestamps and rate limits follow Options.Now; durations follow the speed of the
+// world.
 //
-// It refuses to guess: what Hetzner does not document and nobody has measured is an option, with the answer
-// that is hardest on a client as its default where there is one. It orders nothing and carries no traffic:
-// firewalls are kept and shown but filter no connection.
+// It does not guess. Behaviour that is neither documented nor measured is an option, and defaults to the variant that is hardest
+// on a client, if there is one. It takes no orders and carries no traffic: firewalls are stored and shown, but filter nothing.
 package hetzner
 
 import (
@@ -20,63 +19,63 @@ import (
 	"strings"
 )
 
-// answer is what a handler gives back; the pipeline writes it.
-type answer struct {
+// response is the result of a handler.
+type response struct {
 	status int
 	body   any               // nil: no body at all
 	html   string            // instead of body
 	header map[string]string // besides Content-Type
-	after  func()            // runs when the answer is on its way: effects come after answers
+	after  func()            // runs after the response is sent, so that effects follow it
 }
 
-func ok(body any) answer { return answer{status: http.StatusOK, body: body} }
+func okResponse(body any) response { return response{status: http.StatusOK, body: body} }
 
-// send writes the answer, damaged as the fault says. It panics with http.ErrAbortHandler to break the connection.
-func (a answer) send(w http.ResponseWriter, contentType string, encoded []byte, how Damage) {
-	body := how.apply(encoded)
+// send writes the response, damaged as requested. It panics with http.ErrAbortHandler to break the connection.
+func (r response) send(w http.ResponseWriter, contentType string, encoded []byte, damage BodyFault) {
+	body := damage.apply(encoded)
 	switch {
-	case a.html != "":
-		contentType, body = "text/html; charset=iso-8859-1", []byte(a.html)
-	case how == Dropped:
+	case r.html != "":
+		contentType, body = "text/html; charset=iso-8859-1", []byte(r.html)
+	case damage == Dropped:
 		panic(http.ErrAbortHandler)
 	}
 
-	for k, v := range a.header {
+	for k, v := range r.header {
 		w.Header().Set(k, v)
 	}
 	if len(body) > 0 {
 		w.Header().Set("Content-Type", contentType)
 	}
 
-	if a.status != http.StatusNoContent {
+	if r.status != http.StatusNoContent {
 		w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	}
-	w.WriteHeader(a.status)
-	if how == Truncated {
+	w.WriteHeader(r.status)
+	if damage == Truncated {
 		body = body[:len(body)/2]
 	}
 
 	w.Write(body)
 	http.NewResponseController(w).Flush()
-	if how == Truncated {
+	if damage == Truncated {
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// encode gives the body as JSON, nil if there is none.
-func (a answer) encode() []byte {
-	if a.body == nil {
+// encode returns the body as JSON, or nil if there is none.
+func (r response) encode() []byte {
+	if r.body == nil {
 		return nil
 	}
-	b, err := json.Marshal(a.body)
+	b, err := json.Marshal(r.body)
 	if err != nil {
-		panic(err) // every body is a type of ours
+		panic(err) // all bodies are our own types
 	}
 	return b
 }
 
-// segments splits a path into its unescaped parts; "/" has none.
-func segments(escaped string) []string {
+// pathSegments splits a path into its unescaped segments; "/" has none.
+func pathSegments(escaped string) []string {
 	var all []string
 	for part := range strings.SplitSeq(strings.Trim(escaped, "/"), "/") {
 		if part == "" {
@@ -90,9 +89,9 @@ func segments(escaped string) []string {
 	return all
 }
 
-// match compares a path with a pattern like /server/{n} and gives the values of its variables.
-func match(pattern string, path []string) (args []string, ok bool) {
-	want := segments(pattern)
+// matchPath matches a path against a pattern such as /server/{n} and returns the values of its variables.
+func matchPath(pattern string, path []string) (args []string, ok bool) {
+	want := pathSegments(pattern)
 	if len(want) != len(path) {
 		return nil, false
 	}
@@ -107,8 +106,8 @@ func match(pattern string, path []string) (args []string, ok bool) {
 	return args, true
 }
 
-// Count of one group of endpoints since the handler was made.
-type Count struct {
+// CallCount counts the calls to a group of endpoints since the handler was created.
+type CallCount struct {
 	Calls   int // answered
-	Refused int // for the rate limit
+	Refused int // by the rate limit
 }

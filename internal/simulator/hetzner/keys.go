@@ -13,8 +13,8 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// The primes of every RSA key here. Finding some of this size takes a second on a busy machine, and a data centre
-// boots often; nothing real is behind a simulated sshd, so they need not be secret.
+// The primes of every RSA key in this package. Generating primes of this size takes a second on a busy machine, and simulated
+// servers boot often. They protect nothing real, so they need not be secret.
 const (
 	primeP = "cd5a6ee0437e257982182627f9c313a1ace08e0463775f3d643647214d841da65ce0806c7ae37e062159deca3087cad0" +
 		"0ef3b769787609a677d51b4250a6df0a28fede3960c0975faf86ba829f9438d732ec8c367dd5a34e67dd57bad241f0c8" +
@@ -26,7 +26,7 @@ const (
 		"b43bd9298a29c5d9c65dcc41b3b79da8a0308c607650ae20776ea190758558d955725f49f63e8f6c1345635e3384bf2b"
 )
 
-// newHostKeys makes the keys of one rescue boot: ECDSA, Ed25519 and RSA, as published in that order.
+// newHostKeys generates the keys for one rescue boot, in their published order: ECDSA, Ed25519, RSA.
 func newHostKeys() []ssh.Signer {
 	ec, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -37,7 +37,7 @@ func newHostKeys() []ssh.Signer {
 		panic(err)
 	}
 	all := make([]ssh.Signer, 0, 3)
-	for _, k := range []any{ec, ed, newRSA()} {
+	for _, k := range []any{ec, ed, newRSAKey()} {
 		s, err := ssh.NewSignerFromKey(k)
 		if err != nil {
 			panic(err)
@@ -47,10 +47,10 @@ func newHostKeys() []ssh.Signer {
 	return all
 }
 
-// newRSA gives another RSA key cheaply: the same modulus of 3072 bits with another public exponent. Its
-// fingerprint is its own and its signatures are good. SSH allows exponents below 2^24.
-func newRSA() *rsa.PrivateKey {
-	p, q, one := prime(primeP), prime(primeQ), big.NewInt(1)
+// newRSAKey returns a new RSA key cheaply, by combining the same 3072-bit modulus with a random public exponent. The key has its
+// own fingerprint and makes valid signatures. SSH allows exponents below 2^24.
+func newRSAKey() *rsa.PrivateKey {
+	p, q, one := mustParsePrime(primeP), mustParsePrime(primeQ), big.NewInt(1)
 	phi := new(big.Int).Mul(new(big.Int).Sub(p, one), new(big.Int).Sub(q, one))
 	for {
 		e := 65537 + 2*mathrand.IntN(8_000_000)
@@ -64,7 +64,7 @@ func newRSA() *rsa.PrivateKey {
 	}
 }
 
-func prime(hex string) *big.Int {
+func mustParsePrime(hex string) *big.Int {
 	p, ok := new(big.Int).SetString(hex, 16)
 	if !ok {
 		panic("hetzner: not a number: " + hex)
@@ -72,8 +72,8 @@ func prime(hex string) *big.Int {
 	return p
 }
 
-// kind says type and size of a key in Hetzner's words.
-func kind(k ssh.PublicKey) (string, int) {
+// keyTypeAndSize returns a key's type, as Hetzner names it, and its size in bits.
+func keyTypeAndSize(k ssh.PublicKey) (string, int) {
 	switch k.Type() {
 	case ssh.KeyAlgoED25519, ssh.KeyAlgoSKED25519:
 		return "ED25519", 256
@@ -92,8 +92,8 @@ func kind(k ssh.PublicKey) (string, int) {
 	return strings.ToUpper(k.Type()), 0
 }
 
-// password gives n characters that are easy to copy.
-func password(n int) string {
+// randomPassword returns n random characters, avoiding look-alikes.
+func randomPassword(n int) string {
 	const letters = "abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ23456789"
 	b := make([]byte, n)
 	for i := range b {

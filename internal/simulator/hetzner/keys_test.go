@@ -28,7 +28,7 @@ func TestHostKeysAreOfEachBootAndSign(t *testing.T) {
 			if err := parsed.Verify([]byte("challenge"), sig); err != nil {
 				t.Error(err)
 			}
-			name, size := kind(parsed)
+			name, size := keyTypeAndSize(parsed)
 			if want := []string{"ECDSA 256", "ED25519 256", "RSA 3072"}[i]; want != name+" "+strconv.Itoa(size) {
 				t.Errorf("key %d is %s %d, want %s", i, name, size, want)
 			}

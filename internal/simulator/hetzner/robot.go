@@ -11,92 +11,91 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Login is a webservice user. It has the dedicated machines whose Spec.Project is its User.
+// Login is a webservice user. It owns the dedicated machines whose Spec.Project equals its User.
 type Login struct {
 	User     string // "#ws+XXXXXXXX"
 	Password string
 }
 
-// BlockedAnswer is what a source gets that is blocked for wrong passwords; Hetzner does not document it.
-type BlockedAnswer int
+// BlockedResponse selects the response to a source that is blocked for wrong passwords. Hetzner does not document it.
+type BlockedResponse int
 
-// The answers to a blocked source.
 const (
-	BlockedUnauthorized BlockedAnswer = iota // 401, with a good password too
-	BlockedForbidden                         // 403 without a body
-	BlockedDropped                           // the connection breaks
+	BlockedUnauthorized BlockedResponse = iota // 401, even with the right password
+	BlockedForbidden                           // 403 without a body
+	BlockedDropped                             // the connection breaks
 )
 
-// RobotOptions of the webservice. The zero value has no login.
+// RobotOptions configures the webservice. The zero value has no logins.
 type RobotOptions struct {
 	Logins []Login
 	Now    func() time.Time // nil: time.Now
-	// Blocked is what a source gets for ten minutes after three wrong passwords.
-	Blocked BlockedAnswer
-	// DocumentedEmptyLists answers 404 for every empty list, as documented; without it /server, /vswitch and /rdns
-	// answer 200 [], as seen.
+	// Blocked is the response that a source gets for ten minutes after three wrong passwords.
+	Blocked BlockedResponse
+	// DocumentedEmptyLists returns 404 for every empty list, as documented. Otherwise /server, /vswitch and /rdns return 200 [],
+	// as observed.
 	DocumentedEmptyLists bool
-	// AlreadyEnabled refuses a second activation with 409 BOOT_ALREADY_ENABLED; without it the second replaces the
-	// first. Nobody has measured it.
-	AlreadyEnabled bool
-	// SoftwareReset names the machines whose reset types are sw, hw and man, without a power state. The others have
-	// power, power_long, hw and man.
+	// RejectSecondActivation responds to a second activation with 409 BOOT_ALREADY_ENABLED. Otherwise the second replaces the
+	// first. The real behaviour has not been measured.
+	RejectSecondActivation bool
+	// SoftwareReset selects the machines that have the reset types sw, hw and man, and no power state. The others have power,
+	// power_long, hw and man.
 	SoftwareReset func(*world.Machine) bool
-	// Limits replaces the calls per hour of groups like "POST /reset"; -1 is no limit.
+	// Limits overrides the calls per hour for groups such as "POST /reset"; -1 means unlimited.
 	Limits map[string]int
-	// PowerLag is how late a change of the power shows, in the world; 0 is 15 s. Nobody has measured it.
+	// PowerLag is the simulated time until a power change shows; 0 means 15 s. The real lag has not been measured.
 	PowerLag time.Duration
-	// VSwitchTime and FirewallTime are how long changes take, in the world; 0 is 20 s and 30 s.
+	// VSwitchTime and FirewallTime are the simulated durations of changes; 0 means 20 s and 30 s.
 	VSwitchTime, FirewallTime time.Duration
 }
 
-// RobotFaults of the whole webservice. The zero value is a good one.
+// RobotFaults lists failures to inject into the whole webservice. The zero value injects none.
 type RobotFaults struct {
 	Maintenance  bool // everything answers 503
-	VSwitchFails int  // so many servers end as "failed" when they enter a vSwitch
+	VSwitchFails int  // number of servers that end as "failed" when added to a vSwitch
 }
 
-// Robot is the webservice for dedicated servers. Use Inject to make single requests fail.
+// Robot simulates the webservice for dedicated servers. Use Inject to make single requests fail.
 type Robot struct {
-	faults
+	faultList
 	world  *world.World
 	o      RobotOptions
 	berlin *time.Location
 	routes []robotRoute
 
-	mu       sync.Mutex // guards all below
-	trouble  RobotFaults
-	accounts map[string]*account
-	sources  map[string]*source
+	mu          sync.Mutex // guards all below
+	robotFaults RobotFaults
+	accounts    map[string]*account
+	sources     map[string]*sourceState
 }
 
-// account is what belongs to one login.
+// account is the state of one Login.
 type account struct {
 	Login
-	windows   map[string]*window
-	counts    map[string]Count
-	servers   map[*world.Machine]*dedicated
-	keys      []*robotKey
-	vswitches []*vswitch
-	pointers  map[string]string // address -> PTR
-	nextID    int64
+	windows    map[string]*rateWindow
+	counts     map[string]CallCount
+	servers    map[*world.Machine]*dedicatedServer
+	keys       []*robotKey
+	vswitches  []*vswitch
+	ptrRecords map[string]string // address -> PTR
+	nextID     int64
 }
 
-// source is an address calls come from.
-type source struct {
-	failed  int
-	blocked time.Time // until
+// sourceState tracks failed logins from one client address.
+type sourceState struct {
+	failedLogins int
+	blockedUntil time.Time
 }
 
-// robotCall is one request while it is handled; Robot.mu is held.
+// robotCall is a request being handled. Robot.mu is held.
 type robotCall struct {
 	*account
 	now  time.Time
-	args []string // the variables of the path
+	args []string // path variables
 	form form
 }
 
-// NewRobot makes the webservice of w.
+// NewRobot returns a webservice for the machines of w.
 func NewRobot(w *world.World, o RobotOptions) *Robot {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -117,32 +116,32 @@ func NewRobot(w *world.World, o RobotOptions) *Robot {
 	}
 	berlin, err := time.LoadLocation("Europe/Berlin")
 	if err != nil {
-		panic(err) // tzdata is in the program
+		panic(err) // tzdata is embedded
 	}
 
-	r := &Robot{world: w, o: o, berlin: berlin, accounts: map[string]*account{}, sources: map[string]*source{}}
+	r := &Robot{world: w, o: o, berlin: berlin, accounts: map[string]*account{}, sources: map[string]*sourceState{}}
 	r.routes = r.allRoutes()
 	for _, l := range o.Logins {
 		r.accounts[l.User] = &account{
-			Login: l, windows: map[string]*window{}, counts: map[string]Count{},
-			servers: map[*world.Machine]*dedicated{}, pointers: map[string]string{}, nextID: 4321,
+			Login: l, windows: map[string]*rateWindow{}, counts: map[string]CallCount{},
+			servers: map[*world.Machine]*dedicatedServer{}, ptrRecords: map[string]string{}, nextID: 4321,
 		}
 	}
 	return r
 }
 
-// Fault changes the faults of the webservice.
-func (r *Robot) Fault(change func(*RobotFaults)) {
+// SetFaults calls change to modify the webservice's faults under its lock.
+func (r *Robot) SetFaults(change func(*RobotFaults)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	change(&r.trouble)
+	change(&r.robotFaults)
 }
 
-// Counts gives the calls of a login by group, "POST /reset".
-func (r *Robot) Counts(user string) map[string]Count {
+// CallCounts returns a login's call counts by group, such as "POST /reset".
+func (r *Robot) CallCounts(user string) map[string]CallCount {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	counts := map[string]Count{}
+	counts := map[string]CallCount{}
 	if a := r.accounts[user]; a != nil {
 		for k, v := range a.counts {
 			counts[k] = v
@@ -151,15 +150,14 @@ func (r *Robot) Counts(user string) map[string]Count {
 	return counts
 }
 
-// ServeHTTP answers one call.
 func (r *Robot) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	fault := r.take(req.Method, req.URL.Path)
-	if !fault.wait(req.Context()) {
+	if !fault.waitDelay(req.Context()) {
 		return
 	}
 	w.Header().Set("Server", "Apache")
-	a, encoded := r.answer(req, fault)
-	defer func() { // also when the connection breaks: the effect happens all the same
+	a, encoded := r.handleAndEncode(req, fault)
+	defer func() { // the effect happens even if the connection breaks
 		if a.after != nil {
 			a.after()
 		}
@@ -167,119 +165,118 @@ func (r *Robot) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	a.send(w, "application/json; charset=utf-8", encoded, fault.Body)
 }
 
-// answer does all of a call that needs the lock: it encodes too, since answers point into the state.
-func (r *Robot) answer(req *http.Request, fault Fault) (answer, []byte) {
+// handleAndEncode does the part of a request that needs the lock. That includes encoding, because responses point into the state.
+func (r *Robot) handleAndEncode(req *http.Request, fault Fault) (response, []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a := r.handle(req, fault)
 	return a, a.encode()
 }
 
-// handle goes in Robot's order: maintenance, who is it, does it exist, too many calls, do it.
-func (r *Robot) handle(req *http.Request, fault Fault) answer {
-	if r.trouble.Maintenance {
-		return answer{status: http.StatusServiceUnavailable, html: "<html><body><h1>Service Temporarily Unavailable</h1></body></html>"}
+// handle follows the real Robot's order: maintenance, authentication, route, rate limit, handler.
+func (r *Robot) handle(req *http.Request, fault Fault) response {
+	if r.robotFaults.Maintenance {
+		return response{status: http.StatusServiceUnavailable, html: "<html><body><h1>Service Temporarily Unavailable</h1></body></html>"}
 	}
-	acc, refusal := r.login(req)
+	acc, errResp := r.authenticate(req)
 	if acc == nil {
-		return refusal
+		return errResp
 	}
 	if fault.Status != 0 {
-		return faulty(fault)
+		return faultResponse(fault)
 	}
-	route, args := r.route(req)
+	route, args := r.findRoute(req)
 	if route == nil {
-		return fail(http.StatusNotFound, "NOT_FOUND", "Not Found")
+		return robotErrorResponse(http.StatusNotFound, "NOT_FOUND", "Not Found")
 	}
-	if refused, ok := r.spend(acc, route.group); !ok {
+	if refused, ok := r.takeRateLimit(acc, route.group); !ok {
 		return refused
 	}
 	f, err := readForm(req)
 	if err != nil {
-		return invalid(nil, []string{"body"})
+		return invalidInput(nil, []string{"body"})
 	}
 	return route.handle(&robotCall{account: acc, now: r.o.Now(), args: args, form: f})
 }
 
-// login checks the source and the credentials, before anything is looked up.
-func (r *Robot) login(req *http.Request) (*account, answer) {
+// authenticate checks the source address and the credentials, before any lookup.
+func (r *Robot) authenticate(req *http.Request) (*account, response) {
 	host, _, _ := net.SplitHostPort(req.RemoteAddr)
 	from := r.sources[host]
 	if from == nil {
-		from = &source{}
+		from = &sourceState{}
 		r.sources[host] = from
 	}
 
-	if r.o.Now().Before(from.blocked) {
+	if r.o.Now().Before(from.blockedUntil) {
 		switch r.o.Blocked {
 		case BlockedForbidden:
-			return nil, answer{status: http.StatusForbidden}
+			return nil, response{status: http.StatusForbidden}
 		case BlockedDropped:
 			panic(http.ErrAbortHandler)
 		}
-		return nil, unauthorized()
+		return nil, unauthorizedResponse()
 	}
 
 	user, pass, given := req.BasicAuth()
 	acc := r.accounts[user]
 	if acc != nil && subtle.ConstantTimeCompare([]byte(pass), []byte(acc.Password)) == 1 {
-		from.failed = 0
-		return acc, answer{}
+		from.failedLogins = 0
+		return acc, response{}
 	}
 
 	if given {
-		from.failed++
+		from.failedLogins++
 	}
-	if from.failed >= 3 {
-		from.failed, from.blocked = 0, r.o.Now().Add(10*time.Minute)
+	if from.failedLogins >= 3 {
+		from.failedLogins, from.blockedUntil = 0, r.o.Now().Add(10*time.Minute)
 	}
-	return nil, unauthorized()
+	return nil, unauthorizedResponse()
 }
 
-func (r *Robot) route(req *http.Request) (*robotRoute, []string) {
-	path := segments(req.URL.EscapedPath())
+func (r *Robot) findRoute(req *http.Request) (*robotRoute, []string) {
+	path := pathSegments(req.URL.EscapedPath())
 	for i, route := range r.routes {
-		if args, ok := match(route.path, path); ok && route.method == req.Method {
+		if args, ok := matchPath(route.path, path); ok && route.method == req.Method {
 			return &r.routes[i], args
 		}
 	}
 	return nil, nil
 }
 
-// clock writes a time as Robot does: of Berlin, without saying so.
-func (r *Robot) clock(t time.Time) string { return t.In(r.berlin).Format(time.DateTime) }
+// formatTime formats a time as Robot does: in Berlin time, without a zone.
+func (r *Robot) formatTime(t time.Time) string { return t.In(r.berlin).Format(time.DateTime) }
 
-// robotError is the body of an error.
-type robotError struct {
+type robotErrorBody struct {
 	Status  int    `json:"status"`
 	Code    string `json:"code"`
 	Message string `json:"message"`
 }
 
-func fail(status int, code, message string) answer {
-	return answer{status: status, body: map[string]any{"error": robotError{status, code, message}}}
+func robotErrorResponse(status int, code, message string) response {
+	return response{status: status, body: map[string]any{"error": robotErrorBody{status, code, message}}}
 }
 
-func unauthorized() answer {
-	a := fail(http.StatusUnauthorized, "UNAUTHORIZED", "Unauthorized")
+func unauthorizedResponse() response {
+	a := robotErrorResponse(http.StatusUnauthorized, "UNAUTHORIZED", "Unauthorized")
 	a.header = map[string]string{"WWW-Authenticate": `Basic realm="Robot Webservice"`}
 	return a
 }
 
-// invalid names parameters that are missing or wrong; a list of none is null.
-func invalid(missing, wrong []string) answer {
+// invalidInput returns an error that names the missing and invalid parameters. An empty list is null.
+func invalidInput(missing, wrong []string) response {
 	type body struct {
-		robotError
+		robotErrorBody
 		Missing []string `json:"missing"`
 		Invalid []string `json:"invalid"`
 	}
-	e := body{robotError{http.StatusBadRequest, "INVALID_INPUT", "invalid input"}, missing, wrong}
-	return answer{status: http.StatusBadRequest, body: map[string]any{"error": e}}
+	e := body{robotErrorBody{http.StatusBadRequest, "INVALID_INPUT", "invalid input"}, missing, wrong}
+	return response{status: http.StatusBadRequest, body: map[string]any{"error": e}}
 }
 
-func faulty(f Fault) answer {
+func faultResponse(f Fault) response {
 	if f.Code == "" {
-		return answer{status: f.Status, html: "<html><body>" + http.StatusText(f.Status) + "</body></html>"}
+		return response{status: f.Status, html: "<html><body>" + http.StatusText(f.Status) + "</body></html>"}
 	}
-	return fail(f.Status, f.Code, f.Message)
+	return robotErrorResponse(f.Status, f.Code, f.Message)
 }

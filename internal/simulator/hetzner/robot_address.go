@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// subnetBits is the network that Hetzner hands out to a main address by DHCP; neighbours in it are unreachable.
+// subnetBits is the prefix length that Hetzner's DHCP gives a main address. Neighbours in that network are unreachable.
 const subnetBits = 26
 
-// ipView is what a listing shows.
+// ipView is an address in a listing.
 type ipView struct {
 	IP              string  `json:"ip"`
 	ServerIP        string  `json:"server_ip"`
@@ -23,23 +23,23 @@ type ipView struct {
 	TrafficMonthly  int     `json:"traffic_monthly"`
 }
 
-// routedView is what a single address adds: the source of a static configuration.
-type routedView struct {
+// ipDetailView is a single address, with the fields needed for a static configuration.
+type ipDetailView struct {
 	ipView
 	Gateway   string `json:"gateway"`
 	Mask      int    `json:"mask"`
 	Broadcast string `json:"broadcast"`
 }
 
-func (s *dedicated) ip() ipView {
+func (s *dedicatedServer) viewIP() ipView {
 	return ipView{
 		IP: s.IPv4.String(), ServerIP: s.IPv4.String(), ServerNumber: s.Number,
 		TrafficHourly: 50, TrafficDaily: 50, TrafficMonthly: 8,
 	}
 }
 
-// routed works out the network; without a gateway of its own the machine has the network's first address.
-func (s *dedicated) routed() routedView {
+// viewIPDetail derives the network of the main address. The gateway defaults to the network's first address.
+func (s *dedicatedServer) viewIPDetail() ipDetailView {
 	network := netip.PrefixFrom(s.IPv4, subnetBits).Masked()
 	gateway := s.Gateway
 	if !gateway.IsValid() {
@@ -47,31 +47,31 @@ func (s *dedicated) routed() routedView {
 	}
 	last := network.Addr().As4()
 	last[3] |= 1<<(32-subnetBits) - 1
-	return routedView{s.ip(), gateway.String(), subnetBits, netip.AddrFrom4(last).String()}
+	return ipDetailView{s.viewIP(), gateway.String(), subnetBits, netip.AddrFrom4(last).String()}
 }
 
-func (r *Robot) listIPs(c *robotCall) answer {
+func (r *Robot) listIPs(c *robotCall) response {
 	var all []any
-	for _, s := range r.all(c) {
+	for _, s := range r.accountServers(c) {
 		only := c.form.get("server_ip")
 		if s.IPv4.IsValid() && (only == "" || only == s.IPv4.String()) {
-			all = append(all, wrap("ip", s.ip()))
+			all = append(all, envelope("ip", s.viewIP()))
 		}
 	}
-	return r.list("/ip", all)
+	return r.listResponse("/ip", all)
 }
 
-func (r *Robot) getIP(c *robotCall) answer {
-	for _, s := range r.all(c) {
+func (r *Robot) getIP(c *robotCall) response {
+	for _, s := range r.accountServers(c) {
 		if s.IPv4.IsValid() && s.IPv4.String() == c.args[0] {
-			return ok(wrap("ip", s.routed()))
+			return okResponse(envelope("ip", s.viewIPDetail()))
 		}
 	}
-	return fail(http.StatusNotFound, "IP_NOT_FOUND", "ip not found")
+	return robotErrorResponse(http.StatusNotFound, "IP_NOT_FOUND", "ip not found")
 }
 
-// subnet: server_ip is null without an IPv4 address.
-func (s *dedicated) subnet() any {
+// viewSubnet has a null server_ip if the server has no IPv4 address.
+func (s *dedicatedServer) viewSubnet() any {
 	return struct {
 		IP              string  `json:"ip"`
 		Mask            int     `json:"mask"`
@@ -87,92 +87,94 @@ func (s *dedicated) subnet() any {
 	}{*s.ref().ServerIPv6Net, s.IPv6Net.Bits(), "fe80::1", s.ref().ServerIP, s.Number, false, false, false, 100, 500, 2}
 }
 
-func (r *Robot) listSubnets(c *robotCall) answer {
+func (r *Robot) listSubnets(c *robotCall) response {
 	var all []any
-	for _, s := range r.all(c) {
+	for _, s := range r.accountServers(c) {
 		only, ref := c.form.get("server_ip"), s.ref()
 		if s.IPv6Net.IsValid() && (only == "" || ref.ServerIP != nil && only == *ref.ServerIP) {
-			all = append(all, wrap("subnet", s.subnet()))
+			all = append(all, envelope("subnet", s.viewSubnet()))
 		}
 	}
-	return r.list("/subnet", all)
+	return r.listResponse("/subnet", all)
 }
 
-func (r *Robot) getSubnet(c *robotCall) answer {
-	for _, s := range r.all(c) {
+func (r *Robot) getSubnet(c *robotCall) response {
+	for _, s := range r.accountServers(c) {
 		if net := s.ref().ServerIPv6Net; net != nil && *net == c.args[0] {
-			return ok(wrap("subnet", s.subnet()))
+			return okResponse(envelope("subnet", s.viewSubnet()))
 		}
 	}
-	return fail(http.StatusNotFound, "SUBNET_NOT_FOUND", "subnet not found")
+	return robotErrorResponse(http.StatusNotFound, "SUBNET_NOT_FOUND", "subnet not found")
 }
 
-// withAddress lets only addresses of the caller pass.
-func (r *Robot) withAddress(handle func(*robotCall, string) answer) func(*robotCall) answer {
-	return func(c *robotCall) answer {
+// withAddress wraps a handler so that it accepts only the caller's addresses.
+func (r *Robot) withAddress(handle func(*robotCall, string) response) func(*robotCall) response {
+	return func(c *robotCall) response {
 		addr, err := netip.ParseAddr(c.args[0])
-		mine := func(s *dedicated) bool { return s.IPv4 == addr || s.IPv6Net.IsValid() && s.IPv6Net.Contains(addr) }
-		if err != nil || !slices.ContainsFunc(r.all(c), mine) {
-			return fail(http.StatusNotFound, "IP_NOT_FOUND", "ip not found")
+		mine := func(s *dedicatedServer) bool {
+			return s.IPv4 == addr || s.IPv6Net.IsValid() && s.IPv6Net.Contains(addr)
+		}
+		if err != nil || !slices.ContainsFunc(r.accountServers(c), mine) {
+			return robotErrorResponse(http.StatusNotFound, "IP_NOT_FOUND", "ip not found")
 		}
 		return handle(c, addr.String())
 	}
 }
 
-func pointer(ip, ptr string) map[string]any {
-	return wrap("rdns", map[string]any{"ip": ip, "ptr": ptr})
+func rdnsView(ip, ptr string) map[string]any {
+	return envelope("rdns", map[string]any{"ip": ip, "ptr": ptr})
 }
 
-func (r *Robot) listPointers(c *robotCall) answer {
+func (r *Robot) listRDNS(c *robotCall) response {
 	var all []any
-	addresses := make([]string, 0, len(c.pointers))
-	for ip := range c.pointers {
+	addresses := make([]string, 0, len(c.ptrRecords))
+	for ip := range c.ptrRecords {
 		addresses = append(addresses, ip)
 	}
 	slices.Sort(addresses)
 	for _, ip := range addresses {
-		all = append(all, pointer(ip, c.pointers[ip]))
+		all = append(all, rdnsView(ip, c.ptrRecords[ip]))
 	}
-	return r.list("/rdns", all)
+	return r.listResponse("/rdns", all)
 }
 
-func (r *Robot) getPointer(c *robotCall, ip string) answer {
-	ptr, known := c.pointers[ip]
+func (r *Robot) getRDNS(c *robotCall, ip string) response {
+	ptr, known := c.ptrRecords[ip]
 	if !known {
-		return fail(http.StatusNotFound, "RDNS_NOT_FOUND", "rdns entry not found")
+		return robotErrorResponse(http.StatusNotFound, "RDNS_NOT_FOUND", "rdns entry not found")
 	}
-	return ok(pointer(ip, ptr))
+	return okResponse(rdnsView(ip, ptr))
 }
 
-// createPointer is PUT: only where there is none yet.
-func (r *Robot) createPointer(c *robotCall, ip string) answer {
-	if _, known := c.pointers[ip]; known {
-		return fail(http.StatusConflict, "RDNS_ALREADY_EXISTS", "rdns entry already exists")
+// createRDNS handles PUT, which fails if the record exists.
+func (r *Robot) createRDNS(c *robotCall, ip string) response {
+	if _, known := c.ptrRecords[ip]; known {
+		return robotErrorResponse(http.StatusConflict, "RDNS_ALREADY_EXISTS", "rdns entry already exists")
 	}
-	return r.setPointer(c, ip)
+	return r.setRDNS(c, ip)
 }
 
-func (r *Robot) setPointer(c *robotCall, ip string) answer {
+func (r *Robot) setRDNS(c *robotCall, ip string) response {
 	if !c.form.has("ptr") {
-		return invalid([]string{"ptr"}, nil)
+		return invalidInput([]string{"ptr"}, nil)
 	}
-	_, known := c.pointers[ip]
+	_, known := c.ptrRecords[ip]
 	ptr := c.form.get("ptr")
 	if ptr == "" { // back to the default
 		ptr = "static." + strings.ReplaceAll(ip, ":", "-") + ".clients.your-server.de"
 	}
-	c.pointers[ip] = ptr
-	a := ok(pointer(ip, ptr))
+	c.ptrRecords[ip] = ptr
+	a := okResponse(rdnsView(ip, ptr))
 	if !known {
 		a.status = http.StatusCreated
 	}
 	return a
 }
 
-func (r *Robot) deletePointer(c *robotCall, ip string) answer {
-	if _, known := c.pointers[ip]; !known {
-		return fail(http.StatusNotFound, "RDNS_NOT_FOUND", "rdns entry not found")
+func (r *Robot) deleteRDNS(c *robotCall, ip string) response {
+	if _, known := c.ptrRecords[ip]; !known {
+		return robotErrorResponse(http.StatusNotFound, "RDNS_NOT_FOUND", "rdns entry not found")
 	}
-	delete(c.pointers, ip)
-	return answer{status: http.StatusOK}
+	delete(c.ptrRecords, ip)
+	return response{status: http.StatusOK}
 }

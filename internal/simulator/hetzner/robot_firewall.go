@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// firewall of a dedicated server: kept and shown, but it filters nothing here.
+// firewall is a dedicated server's firewall. It is stored and shown, but filters nothing.
 type firewall struct {
-	active     bool
-	filterIPv6 bool
-	whitelist  bool
-	input      []rule
-	output     []rule
-	until      time.Time // "in process" until then
+	active       bool
+	filterIPv6   bool
+	whitelist    bool
+	input        []firewallRule
+	output       []firewallRule
+	pendingUntil time.Time // "in process" until then
 }
 
-// rule has null for what does not matter.
-type rule struct {
+// firewallRule has null for fields that match anything.
+type firewallRule struct {
 	IPVersion *string `json:"ip_version"`
 	Name      *string `json:"name"`
 	DstIP     *string `json:"dst_ip"`
@@ -29,58 +29,60 @@ type rule struct {
 	Action    *string `json:"action"`
 }
 
-// newFirewall is also what DELETE leaves: the doubled input rule was seen.
+// newFirewall returns the default firewall, which DELETE also restores. The duplicate input rule was observed in the real API.
 func newFirewall() firewall {
-	all := rule{Name: new("Allow all"), Action: new("accept")}
-	return firewall{whitelist: true, input: []rule{all, all}, output: []rule{all}}
+	all := firewallRule{Name: new("Allow all"), Action: new("accept")}
+	return firewall{whitelist: true, input: []firewallRule{all, all}, output: []firewallRule{all}}
 }
 
-func (s *dedicated) filter(now time.Time) any {
+func (s *dedicatedServer) viewFirewall(now time.Time) any {
 	f := s.firewall
 	status := "disabled"
 	switch {
-	case now.Before(f.until):
+	case now.Before(f.pendingUntil):
 		status = "in process"
 	case f.active:
 		status = "active"
 	}
-	return wrap("firewall", struct {
-		ServerIP     *string           `json:"server_ip"`
-		ServerNumber int64             `json:"server_number"`
-		Status       string            `json:"status"`
-		FilterIPv6   bool              `json:"filter_ipv6"`
-		WhitelistHOS bool              `json:"whitelist_hos"`
-		Port         string            `json:"port"`
-		Rules        map[string][]rule `json:"rules"`
-	}{s.ref().ServerIP, s.Number, status, f.filterIPv6, f.whitelist, "main", map[string][]rule{"input": f.input, "output": f.output}})
+	return envelope("firewall", struct {
+		ServerIP     *string                   `json:"server_ip"`
+		ServerNumber int64                     `json:"server_number"`
+		Status       string                    `json:"status"`
+		FilterIPv6   bool                      `json:"filter_ipv6"`
+		WhitelistHOS bool                      `json:"whitelist_hos"`
+		Port         string                    `json:"port"`
+		Rules        map[string][]firewallRule `json:"rules"`
+	}{s.ref().ServerIP, s.Number, status, f.filterIPv6, f.whitelist, "main", map[string][]firewallRule{"input": f.input, "output": f.output}})
 }
 
-func (r *Robot) getFirewall(c *robotCall, s *dedicated) answer { return ok(s.filter(c.now)) }
+func (r *Robot) getFirewall(c *robotCall, s *dedicatedServer) response {
+	return okResponse(s.viewFirewall(c.now))
+}
 
-func (r *Robot) setFirewall(c *robotCall, s *dedicated) answer {
+func (r *Robot) setFirewall(c *robotCall, s *dedicatedServer) response {
 	status := c.form.get("status")
 	switch {
-	case c.now.Before(s.firewall.until):
-		return fail(http.StatusConflict, "FIREWALL_IN_PROCESS", "the firewall is being changed")
+	case c.now.Before(s.firewall.pendingUntil):
+		return robotErrorResponse(http.StatusConflict, "FIREWALL_IN_PROCESS", "the firewall is being changed")
 	case c.form.has("template_id"):
-		return fail(http.StatusNotFound, "FIREWALL_TEMPLATE_NOT_FOUND", "firewall template not found")
+		return robotErrorResponse(http.StatusNotFound, "FIREWALL_TEMPLATE_NOT_FOUND", "firewall template not found")
 	case status == "":
-		return invalid([]string{"status"}, nil)
+		return invalidInput([]string{"status"}, nil)
 	case status != "active" && status != "disabled":
-		return invalid(nil, []string{"status"})
+		return invalidInput(nil, []string{"status"})
 	}
 
 	f := firewall{
 		active: status == "active", filterIPv6: c.form.get("filter_ipv6") == "true",
-		whitelist: c.form.get("whitelist_hos") != "false", until: c.now.Add(r.world.Real(r.o.FirewallTime)),
+		whitelist: c.form.get("whitelist_hos") != "false", pendingUntil: c.now.Add(r.world.Real(r.o.FirewallTime)),
 	}
 	var good bool
-	if f.input, good = rules(c.form.records("rules[input]")); good {
-		f.output, good = rules(c.form.records("rules[output]"))
+	if f.input, good = parseFirewallRules(c.form.records("rules[input]")); good {
+		f.output, good = parseFirewallRules(c.form.records("rules[output]"))
 	}
 
-	if !good { // documented as 409 FIREWALL_RULE_LIMIT_EXCEEDED for too many, seen as this
-		return invalid(nil, []string{"rules"})
+	if !good { // observed also for too many rules, though 409 FIREWALL_RULE_LIMIT_EXCEEDED is documented
+		return invalidInput(nil, []string{"rules"})
 	}
 	s.firewall = f
 	a := r.getFirewall(c, s)
@@ -88,20 +90,20 @@ func (r *Robot) setFirewall(c *robotCall, s *dedicated) answer {
 	return a
 }
 
-func (r *Robot) clearFirewall(c *robotCall, s *dedicated) answer {
-	if c.now.Before(s.firewall.until) {
-		return fail(http.StatusConflict, "FIREWALL_IN_PROCESS", "the firewall is being changed")
+func (r *Robot) clearFirewall(c *robotCall, s *dedicatedServer) response {
+	if c.now.Before(s.firewall.pendingUntil) {
+		return robotErrorResponse(http.StatusConflict, "FIREWALL_IN_PROCESS", "the firewall is being changed")
 	}
 	s.firewall = newFirewall()
-	s.firewall.until = c.now.Add(r.world.Real(r.o.FirewallTime))
+	s.firewall.pendingUntil = c.now.Add(r.world.Real(r.o.FirewallTime))
 	a := r.getFirewall(c, s)
 	a.status = http.StatusAccepted
 	return a
 }
 
-// rules reads one direction: at most ten, each with an action; a protocol needs an IP version.
-func rules(records []map[string]string) ([]rule, bool) {
-	all := []rule{}
+// parseFirewallRules parses the rules of one direction. It allows at most ten; each needs an action, and a protocol needs an IP version.
+func parseFirewallRules(records []map[string]string) ([]firewallRule, bool) {
+	all := []firewallRule{}
 	for _, rec := range records {
 		at := func(name string) *string {
 			if v := rec[name]; v != "" {
@@ -109,7 +111,7 @@ func rules(records []map[string]string) ([]rule, bool) {
 			}
 			return nil
 		}
-		one := rule{at("ip_version"), at("name"), at("dst_ip"), at("src_ip"), at("dst_port"), at("src_port"), at("protocol"), at("tcp_flags"), at("action")}
+		one := firewallRule{at("ip_version"), at("name"), at("dst_ip"), at("src_ip"), at("dst_port"), at("src_port"), at("protocol"), at("tcp_flags"), at("action")}
 		if !slices.Contains([]string{"accept", "discard"}, rec["action"]) || one.Protocol != nil && one.IPVersion == nil {
 			return nil, false
 		}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// robotKey is an SSH key of the account; the MD5 of the key is its name in the API.
+// robotKey is an account's SSH key. The API identifies it by its MD5 fingerprint.
 type robotKey struct {
 	name        string
 	fingerprint string
@@ -18,15 +18,15 @@ type robotKey struct {
 }
 
 func (k *robotKey) view(r *Robot, withData bool) map[string]any {
-	kind, size := kind(k.public)
-	v := map[string]any{"name": k.name, "fingerprint": k.fingerprint, "type": kind, "size": size, "created_at": r.clock(k.created)}
-	if withData { // comes back without its comment
+	kind, size := keyTypeAndSize(k.public)
+	v := map[string]any{"name": k.name, "fingerprint": k.fingerprint, "type": kind, "size": size, "created_at": r.formatTime(k.created)}
+	if withData { // Robot returns the key without its comment
 		v["data"] = strings.TrimSpace(string(ssh.MarshalAuthorizedKey(k.public)))
 	}
 	return v
 }
 
-func (a *account) key(fingerprint string) *robotKey {
+func (a *account) findKey(fingerprint string) *robotKey {
 	i := slices.IndexFunc(a.keys, func(k *robotKey) bool { return k.fingerprint == fingerprint })
 	if i < 0 {
 		return nil
@@ -34,11 +34,11 @@ func (a *account) key(fingerprint string) *robotKey {
 	return a.keys[i]
 }
 
-// pick gives the keys of fingerprints, false if one is unknown.
-func (a *account) pick(fingerprints []string) ([]*robotKey, bool) {
+// findKeys returns the keys with the given fingerprints, or false if one is unknown.
+func (a *account) findKeys(fingerprints []string) ([]*robotKey, bool) {
 	var all []*robotKey
 	for _, f := range fingerprints {
-		k := a.key(f)
+		k := a.findKey(f)
 		if k == nil {
 			return nil, false
 		}
@@ -47,37 +47,39 @@ func (a *account) pick(fingerprints []string) ([]*robotKey, bool) {
 	return all, true
 }
 
-func (r *Robot) withKey(handle func(*robotCall, *robotKey) answer) func(*robotCall) answer {
-	return func(c *robotCall) answer {
-		k := c.key(c.args[0])
+func (r *Robot) withKey(handle func(*robotCall, *robotKey) response) func(*robotCall) response {
+	return func(c *robotCall) response {
+		k := c.findKey(c.args[0])
 		if k == nil {
-			return fail(http.StatusNotFound, "NOT_FOUND", "key not found")
+			return robotErrorResponse(http.StatusNotFound, "NOT_FOUND", "key not found")
 		}
 		return handle(c, k)
 	}
 }
 
-func (r *Robot) listKeys(c *robotCall) answer {
+func (r *Robot) listKeys(c *robotCall) response {
 	var all []any
 	for _, k := range c.keys {
-		all = append(all, wrap("key", k.view(r, true)))
+		all = append(all, envelope("key", k.view(r, true)))
 	}
-	return r.list("/key", all)
+	return r.listResponse("/key", all)
 }
 
-func (r *Robot) getKey(_ *robotCall, k *robotKey) answer { return ok(wrap("key", k.view(r, true))) }
+func (r *Robot) getKey(_ *robotCall, k *robotKey) response {
+	return okResponse(envelope("key", k.view(r, true)))
+}
 
-func (r *Robot) addKey(c *robotCall) answer {
-	if missing := c.form.missing("name", "data"); len(missing) > 0 {
-		return invalid(missing, nil)
+func (r *Robot) addKey(c *robotCall) response {
+	if missing := c.form.missingParams("name", "data"); len(missing) > 0 {
+		return invalidInput(missing, nil)
 	}
 	public, _, _, _, err := ssh.ParseAuthorizedKey([]byte(c.form.get("data")))
 	if err != nil {
-		return invalid(nil, []string{"data"})
+		return invalidInput(nil, []string{"data"})
 	}
 	k := &robotKey{name: c.form.get("name"), fingerprint: ssh.FingerprintLegacyMD5(public), public: public, created: c.now}
-	if c.key(k.fingerprint) != nil {
-		return fail(http.StatusConflict, "KEY_ALREADY_EXISTS", "the key already exists")
+	if c.findKey(k.fingerprint) != nil {
+		return robotErrorResponse(http.StatusConflict, "KEY_ALREADY_EXISTS", "the key already exists")
 	}
 	c.keys = append(c.keys, k)
 	a := r.getKey(c, k)
@@ -85,15 +87,15 @@ func (r *Robot) addKey(c *robotCall) answer {
 	return a
 }
 
-func (r *Robot) renameKey(c *robotCall, k *robotKey) answer {
-	if missing := c.form.missing("name"); len(missing) > 0 {
-		return invalid(missing, nil)
+func (r *Robot) renameKey(c *robotCall, k *robotKey) response {
+	if missing := c.form.missingParams("name"); len(missing) > 0 {
+		return invalidInput(missing, nil)
 	}
 	k.name = c.form.get("name")
 	return r.getKey(c, k)
 }
 
-func (r *Robot) deleteKey(c *robotCall, k *robotKey) answer {
+func (r *Robot) deleteKey(c *robotCall, k *robotKey) response {
 	c.keys = slices.DeleteFunc(c.keys, func(o *robotKey) bool { return o == k })
-	return answer{status: http.StatusOK}
+	return response{status: http.StatusOK}
 }

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// window counts the calls of a group in its current hour, which starts with its first call.
-type window struct {
+// rateWindow counts a group's calls in the hour that began with its first call.
+type rateWindow struct {
 	start time.Time
 	calls int
 }
 
-// robotLimits are the documented calls per hour. Groups are a method and the first part of the path, except
-// /boot, which counts all methods together.
+// robotLimits returns the documented calls per hour. A group is a method plus the first path segment; groups without a method,
+// such as /boot, count all methods together.
 func robotLimits() map[string]int {
 	return map[string]int{
 		"GET /": 500, "GET /server": 200, "POST /server": 200, "DELETE /server": 200, "/boot": 500,
@@ -24,9 +24,9 @@ func robotLimits() map[string]int {
 	}
 }
 
-// spend takes one call of a group, or gives the refusal: a 403, unlike everywhere else in the world. The
-// documentation calls the number max_request, real answers max_requests; clients read either.
-func (r *Robot) spend(acc *account, group string) (answer, bool) {
+// takeRateLimit counts a call against its group, or returns an error response and false. Robot uses 403 for this, not the usual
+// 429. The documentation calls the limit max_request and real responses call it max_requests; clients read either.
+func (r *Robot) takeRateLimit(acc *account, group string) (response, bool) {
 	const interval = time.Hour
 	limit, known := r.o.Limits[group]
 	if !known {
@@ -35,7 +35,7 @@ func (r *Robot) spend(acc *account, group string) (answer, bool) {
 
 	w, now := acc.windows[group], r.o.Now()
 	if w == nil || !now.Before(w.start.Add(interval)) {
-		w = &window{start: now}
+		w = &rateWindow{start: now}
 		acc.windows[group] = w
 	}
 
@@ -44,16 +44,16 @@ func (r *Robot) spend(acc *account, group string) (answer, bool) {
 	if limit < 0 || w.calls < limit {
 		w.calls++
 		count.Calls++
-		return answer{}, true
+		return response{}, true
 	}
 
 	count.Refused++
 	type body struct {
-		robotError
+		robotErrorBody
 		MaxRequests int `json:"max_requests"`
 		MaxRequest  int `json:"max_request"`
 		Interval    int `json:"interval"`
 	}
-	e := body{robotError{http.StatusForbidden, "RATE_LIMIT_EXCEEDED", "rate limit exceeded"}, limit, limit, int(interval.Seconds())}
-	return answer{status: http.StatusForbidden, body: map[string]any{"error": e}}, false
+	e := body{robotErrorBody{http.StatusForbidden, "RATE_LIMIT_EXCEEDED", "rate limit exceeded"}, limit, limit, int(interval.Seconds())}
+	return response{status: http.StatusForbidden, body: map[string]any{"error": e}}, false
 }

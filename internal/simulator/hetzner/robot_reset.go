@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// resetView: type lists the choices, or names the one that was done.
+// resetView has in Type either the available reset types or the type just performed.
 type resetView struct {
 	serverRef
 	Type any `json:"type"`
@@ -18,16 +18,16 @@ type resetStateView struct {
 	OperatingStatus string `json:"operating_status"`
 }
 
-// resets are the two families of boards.
-func (r *Robot) resets(s *dedicated) []string {
+// resetTypes returns the reset types of the server's board family.
+func (r *Robot) resetTypes(s *dedicatedServer) []string {
 	if r.o.SoftwareReset(s.Machine) {
 		return []string{"sw", "hw", "man"}
 	}
 	return []string{"power", "power_long", "hw", "man"}
 }
 
-// operating is the state of the power as Robot knows it, which is some seconds old.
-func (r *Robot) operating(s *dedicated) string {
+// operatingStatus returns the power state as Robot sees it, which lags by some seconds.
+func (r *Robot) operatingStatus(s *dedicatedServer) string {
 	switch {
 	case r.o.SoftwareReset(s.Machine):
 		return "not supported"
@@ -37,41 +37,41 @@ func (r *Robot) operating(s *dedicated) string {
 	return "shut off"
 }
 
-func (r *Robot) listResets(c *robotCall) answer {
+func (r *Robot) listResets(c *robotCall) response {
 	var all []any
-	for _, s := range r.all(c) {
-		all = append(all, wrap("reset", resetView{s.ref(), r.resets(s)}))
+	for _, s := range r.accountServers(c) {
+		all = append(all, envelope("reset", resetView{s.ref(), r.resetTypes(s)}))
 	}
-	return r.list("/reset", all)
+	return r.listResponse("/reset", all)
 }
 
-func (r *Robot) getReset(_ *robotCall, s *dedicated) answer {
-	return ok(wrap("reset", resetStateView{resetView{s.ref(), r.resets(s)}, r.operating(s)}))
+func (r *Robot) getReset(_ *robotCall, s *dedicatedServer) response {
+	return okResponse(envelope("reset", resetStateView{resetView{s.ref(), r.resetTypes(s)}, r.operatingStatus(s)}))
 }
 
-// reset answers at once, with the state from before; the board follows.
-func (r *Robot) reset(c *robotCall, s *dedicated) answer {
-	how := c.form.get("type")
+// resetServer responds at once with the previous state. The reset happens afterwards.
+func (r *Robot) resetServer(c *robotCall, s *dedicatedServer) response {
+	resetType := c.form.get("type")
 	switch {
-	case how == "":
-		return invalid([]string{"type"}, nil)
-	case !slices.Contains(r.resets(s), how):
-		return invalid(nil, []string{"type"})
-	case c.now.Before(s.manual):
-		return fail(http.StatusConflict, "RESET_MANUAL_ACTIVE", "a manual reset is already active")
+	case resetType == "":
+		return invalidInput([]string{"type"}, nil)
+	case !slices.Contains(r.resetTypes(s), resetType):
+		return invalidInput(nil, []string{"type"})
+	case c.now.Before(s.manualResetUntil):
+		return robotErrorResponse(http.StatusConflict, "RESET_MANUAL_ACTIVE", "a manual reset is already active")
 	}
 	effects := map[string]func(){"hw": s.Reset, "power": s.Button, "power_long": s.PowerCut, "sw": s.CtrlAltDel}
-	a := ok(wrap("reset", resetStateView{resetView{s.ref(), how}, r.operating(s)}))
-	if how == "man" {
-		s.manual = c.now.Add(time.Hour)
+	a := okResponse(envelope("reset", resetStateView{resetView{s.ref(), resetType}, r.operatingStatus(s)}))
+	if resetType == "man" {
+		s.manualResetUntil = c.now.Add(time.Hour)
 		return a
 	}
-	a.after = r.soon(effects[how])
+	a.after = r.delayEffect(effects[resetType])
 	return a
 }
 
-// soon does something a second after the answer.
-func (r *Robot) soon(effect func()) func() {
+// delayEffect returns a function that runs effect after one simulated second.
+func (r *Robot) delayEffect(effect func()) func() {
 	return func() {
 		r.world.Go(func(ctx context.Context) {
 			if r.world.Sleep(ctx, time.Second) {
@@ -81,10 +81,12 @@ func (r *Robot) soon(effect func()) func() {
 	}
 }
 
-func (r *Robot) getWake(_ *robotCall, s *dedicated) answer { return ok(wrap("wol", s.ref())) }
+func (r *Robot) getWakeOnLAN(_ *robotCall, s *dedicatedServer) response {
+	return okResponse(envelope("wol", s.ref()))
+}
 
-func (r *Robot) wake(c *robotCall, s *dedicated) answer {
-	a := r.getWake(c, s)
-	a.after = r.soon(s.PowerOn)
+func (r *Robot) wakeOnLAN(c *robotCall, s *dedicatedServer) response {
+	a := r.getWakeOnLAN(c, s)
+	a.after = r.delayEffect(s.PowerOn)
 	return a
 }

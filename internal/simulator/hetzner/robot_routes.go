@@ -1,15 +1,14 @@
 package hetzner
 
-// robotRoute is one endpoint and the group its calls are counted in.
+// robotRoute is an endpoint and its rate limit group.
 type robotRoute struct {
 	method, path, group string
-	handle              func(*robotCall) answer
+	handle              func(*robotCall) response
 }
 
-// allRoutes lists everything the webservice answers.
 func (r *Robot) allRoutes() []robotRoute {
 	return []robotRoute{
-		{"GET", "/", "GET /", r.root},
+		{"GET", "/", "GET /", r.getRoot},
 		{"GET", "/server", "GET /server", r.listServers},
 		{"GET", "/server/{n}", "GET /server", r.withServer(r.getServer)},
 		{"POST", "/server/{n}", "POST /server", r.withServer(r.renameServer)},
@@ -19,14 +18,14 @@ func (r *Robot) allRoutes() []robotRoute {
 		{"GET", "/boot/{n}/rescue", "/boot", r.withServer(r.getRescue)},
 		{"POST", "/boot/{n}/rescue", "/boot", r.withServer(r.activateRescue)},
 		{"DELETE", "/boot/{n}/rescue", "/boot", r.withServer(r.deactivateRescue)},
-		{"GET", "/boot/{n}/rescue/last", "/boot", r.withServer(r.lastRescue)},
+		{"GET", "/boot/{n}/rescue/last", "/boot", r.withServer(r.getLastRescue)},
 		{"GET", "/boot/{n}/linux", "/boot", r.withServer(r.getLinux)},
 
 		{"GET", "/reset", "GET /reset", r.listResets},
 		{"GET", "/reset/{n}", "GET /reset", r.withServer(r.getReset)},
-		{"POST", "/reset/{n}", "POST /reset", r.withServer(r.reset)},
-		{"GET", "/wol/{n}", "GET /wol", r.withServer(r.getWake)},
-		{"POST", "/wol/{n}", "POST /wol", r.withServer(r.wake)},
+		{"POST", "/reset/{n}", "POST /reset", r.withServer(r.resetServer)},
+		{"GET", "/wol/{n}", "GET /wol", r.withServer(r.getWakeOnLAN)},
+		{"POST", "/wol/{n}", "POST /wol", r.withServer(r.wakeOnLAN)},
 
 		{"GET", "/key", "GET /key", r.listKeys},
 		{"POST", "/key", "POST /key", r.addKey},
@@ -46,32 +45,32 @@ func (r *Robot) allRoutes() []robotRoute {
 		{"GET", "/ip/{ip}", "/ip", r.getIP},
 		{"GET", "/subnet", "/subnet", r.listSubnets},
 		{"GET", "/subnet/{net}", "/subnet", r.getSubnet},
-		{"GET", "/rdns", "/rdns", r.listPointers},
-		{"GET", "/rdns/{ip}", "/rdns", r.withAddress(r.getPointer)},
-		{"PUT", "/rdns/{ip}", "/rdns", r.withAddress(r.createPointer)},
-		{"POST", "/rdns/{ip}", "/rdns", r.withAddress(r.setPointer)},
-		{"DELETE", "/rdns/{ip}", "/rdns", r.withAddress(r.deletePointer)},
+		{"GET", "/rdns", "/rdns", r.listRDNS},
+		{"GET", "/rdns/{ip}", "/rdns", r.withAddress(r.getRDNS)},
+		{"PUT", "/rdns/{ip}", "/rdns", r.withAddress(r.createRDNS)},
+		{"POST", "/rdns/{ip}", "/rdns", r.withAddress(r.setRDNS)},
+		{"DELETE", "/rdns/{ip}", "/rdns", r.withAddress(r.deleteRDNS)},
 
-		{"GET", "/firewall/template", "/firewall", r.noList("/firewall/template")},
+		{"GET", "/firewall/template", "/firewall", r.emptyListHandler("/firewall/template")},
 		{"GET", "/firewall/{n}", "/firewall", r.withServer(r.getFirewall)},
 		{"POST", "/firewall/{n}", "/firewall", r.withServer(r.setFirewall)},
 		{"DELETE", "/firewall/{n}", "/firewall", r.withServer(r.clearFirewall)},
 
-		{"GET", "/failover", "GET /failover", r.noList("/failover")},
-		{"GET", "/failover/{ip}", "GET /failover", r.noFailover},
-		{"POST", "/failover/{ip}", "POST /failover", r.noFailover},
-		{"DELETE", "/failover/{ip}", "DELETE /failover", r.noFailover},
-		{"POST", "/traffic", "/traffic", r.traffic},
+		{"GET", "/failover", "GET /failover", r.emptyListHandler("/failover")},
+		{"GET", "/failover/{ip}", "GET /failover", r.failoverNotFound},
+		{"POST", "/failover/{ip}", "POST /failover", r.failoverNotFound},
+		{"DELETE", "/failover/{ip}", "DELETE /failover", r.failoverNotFound},
+		{"POST", "/traffic", "/traffic", r.queryTraffic},
 
-		{"GET", "/order/server/product", "/order", r.noOrdering},
-		{"GET", "/order/server/product/{id}", "/order", r.noOrdering},
-		{"GET", "/order/server_market/product", "/order", r.noOrdering},
-		{"GET", "/order/server_market/product/{id}", "/order", r.noOrdering},
-		{"GET", "/order/server/transaction", "/order", r.noOrdering},
-		{"GET", "/order/server/transaction/{id}", "/order", r.noOrdering},
-		{"POST", "/order/server/transaction", "/order", r.noOrdering},
-		{"GET", "/order/server_market/transaction", "/order", r.noOrdering},
-		{"GET", "/order/server_market/transaction/{id}", "/order", r.noOrdering},
-		{"POST", "/order/server_market/transaction", "/order", r.noOrdering},
+		{"GET", "/order/server/product", "/order", r.orderingDisabled},
+		{"GET", "/order/server/product/{id}", "/order", r.orderingDisabled},
+		{"GET", "/order/server_market/product", "/order", r.orderingDisabled},
+		{"GET", "/order/server_market/product/{id}", "/order", r.orderingDisabled},
+		{"GET", "/order/server/transaction", "/order", r.orderingDisabled},
+		{"GET", "/order/server/transaction/{id}", "/order", r.orderingDisabled},
+		{"POST", "/order/server/transaction", "/order", r.orderingDisabled},
+		{"GET", "/order/server_market/transaction", "/order", r.orderingDisabled},
+		{"GET", "/order/server_market/transaction/{id}", "/order", r.orderingDisabled},
+		{"POST", "/order/server_market/transaction", "/order", r.orderingDisabled},
 	}
 }

@@ -18,29 +18,28 @@ import (
 
 const user, pass = "#ws+abcdef12", "secret"
 
-// caller speaks to Robot as its clients do.
-type caller struct {
+// robotClient calls Robot as real clients do.
+type robotClient struct {
 	t          *testing.T
 	plain      *http.Client
 	user, pass string
 }
 
-func robotOf(t *testing.T, w *world.World, o hetzner.RobotOptions) (*hetzner.Robot, caller) {
+func newTestRobot(t *testing.T, w *world.World, o hetzner.RobotOptions) (*hetzner.Robot, robotClient) {
 	t.Helper()
 	o.Logins = append(o.Logins, hetzner.Login{User: user, Password: pass})
 	r := hetzner.NewRobot(w, o)
-	return r, caller{t, serve(t, w, "robot.sim:80", r), user, pass}
+	return r, robotClient{t, serve(t, w, "robot.sim:80", r), user, pass}
 }
 
-// reply of Robot.
-type reply struct {
+type robotReply struct {
 	status int
 	body   []byte
 	header http.Header
 }
 
-// code of an error; it fails unless status and body agree.
-func (r reply) code(t *testing.T) string {
+// errorCode returns the error code. It fails the test if status and body disagree.
+func (r robotReply) errorCode(t *testing.T) string {
 	t.Helper()
 	var e struct {
 		Error struct {
@@ -54,17 +53,17 @@ func (r reply) code(t *testing.T) string {
 	return e.Error.Code
 }
 
-// call sends parameters in the body, of DELETE too: "k=v", "k=v", …
-func (c caller) call(method, path string, params ...string) reply {
+// call sends "k=v" parameters in the body, even for DELETE.
+func (c robotClient) call(method, path string, params ...string) robotReply {
 	c.t.Helper()
-	r, err := c.try(method, path, params...)
+	r, err := c.tryCall(method, path, params...)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	return r
 }
 
-func (c caller) try(method, path string, params ...string) (reply, error) {
+func (c robotClient) tryCall(method, path string, params ...string) (robotReply, error) {
 	var encoded []string
 	for _, p := range params {
 		k, v, _ := strings.Cut(p, "=")
@@ -72,20 +71,19 @@ func (c caller) try(method, path string, params ...string) (reply, error) {
 	}
 	req, err := http.NewRequest(method, "http://robot.sim"+path, strings.NewReader(strings.Join(encoded, "&")))
 	if err != nil {
-		return reply{}, err
+		return robotReply{}, err
 	}
 	req.SetBasicAuth(c.user, c.pass)
 	resp, err := c.plain.Do(req)
 	if err != nil {
-		return reply{}, err
+		return robotReply{}, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	return reply{resp.StatusCode, body, resp.Header}, err
+	return robotReply{resp.StatusCode, body, resp.Header}, err
 }
 
-// ok wants a good answer.
-func (c caller) ok(method, path string, params ...string) reply {
+func (c robotClient) mustSucceed(method, path string, params ...string) robotReply {
 	c.t.Helper()
 	r := c.call(method, path, params...)
 	if r.status >= 300 {
@@ -94,39 +92,38 @@ func (c caller) ok(method, path string, params ...string) reply {
 	return r
 }
 
-// refuses wants an error.
-func (c caller) refuses(status int, code, method, path string, params ...string) {
+func (c robotClient) mustFail(status int, code, method, path string, params ...string) {
 	c.t.Helper()
 	r := c.call(method, path, params...)
-	if got := r.code(c.t); r.status != status || got != code {
+	if got := r.errorCode(c.t); r.status != status || got != code {
 		c.t.Errorf("%s %s %v: %d %s, want %d %s", method, path, params, r.status, got, status, code)
 	}
 }
 
-// get reads one field of an answer: "rescue.active".
-func (c caller) get(path, field string) any {
+// getField returns one field of a GET response, such as "rescue.active".
+func (c robotClient) getField(path, field string) any {
 	c.t.Helper()
-	v := decode(c.t, c.ok("GET", path).body)
+	v := decodeJSON(c.t, c.mustSucceed("GET", path).body)
 	for k := range strings.SplitSeq(field, ".") {
 		v = v.(map[string]any)[k]
 	}
 	return v
 }
 
-func (c caller) addKey() (fingerprint string, key ssh.PublicKey) {
+func (c robotClient) addKey() (fingerprint string, key ssh.PublicKey) {
 	c.t.Helper()
-	line, key := publicKey(c.t)
-	c.ok("POST", "/key", "name=ops", "data="+line)
+	line, key := newPublicKey(c.t)
+	c.mustSucceed("POST", "/key", "name=ops", "data="+line)
 	return ssh.FingerprintLegacyMD5(key), key
 }
 
 func TestRobotAnswersInTheRecordedShapes(t *testing.T) {
 	w := newWorld(t)
-	_, c := robotOf(t, w, hetzner.RobotOptions{VSwitchTime: time.Millisecond})
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{VSwitchTime: time.Millisecond})
 	addMachines(w, world.Dedicated, user, 2)
 	fp, _ := c.addKey()
-	c.ok("POST", "/vswitch", "name=lan", "vlan=4000")
-	c.ok("POST", "/vswitch/4321/server", "server=321")
+	c.mustSucceed("POST", "/vswitch", "name=lan", "vlan=4000")
+	c.mustSucceed("POST", "/vswitch/4321/server", "server=321")
 
 	for _, tc := range []struct {
 		sample, method, path string
@@ -162,18 +159,18 @@ func TestRobotAnswersInTheRecordedShapes(t *testing.T) {
 		if ct := r.header.Get("Content-Type"); r.status != tc.status || ct != "application/json; charset=utf-8" || r.header.Get("Server") != "Apache" {
 			t.Errorf("%s %s: %d %s, want %d", tc.method, tc.path, r.status, ct, tc.status)
 		}
-		sameShape(t, tc.sample, r.body)
+		checkShape(t, tc.sample, r.body)
 	}
 }
 
 func TestRobotTakesArraysInEveryForm(t *testing.T) {
 	w := newWorld(t)
-	_, c := robotOf(t, w, hetzner.RobotOptions{})
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{})
 	addMachines(w, world.Dedicated, user, 1)
 	a, _ := c.addKey()
-	line, key := publicKey(t)
+	line, key := newPublicKey(t)
 	b := ssh.FingerprintLegacyMD5(key)
-	c.ok("POST", "/key", "name=two", "data="+line)
+	c.mustSucceed("POST", "/key", "name=two", "data="+line)
 
 	for _, form := range [][]string{
 		{"authorized_key=" + a, "authorized_key=" + b},
@@ -185,7 +182,7 @@ func TestRobotTakesArraysInEveryForm(t *testing.T) {
 				Keys []struct{ Key struct{ Fingerprint string } } `json:"authorized_key"`
 			}
 		}
-		if err := json.Unmarshal(c.ok("POST", "/boot/321/rescue", append(form, "os=linux")...).body, &got); err != nil {
+		if err := json.Unmarshal(c.mustSucceed("POST", "/boot/321/rescue", append(form, "os=linux")...).body, &got); err != nil {
 			t.Fatal(err)
 		}
 		if k := got.Rescue.Keys; len(k) != 2 || k[0].Key.Fingerprint != a || k[1].Key.Fingerprint != b {
@@ -196,42 +193,42 @@ func TestRobotTakesArraysInEveryForm(t *testing.T) {
 
 func TestRobotResets(t *testing.T) {
 	w := newWorld(t)
-	_, c := robotOf(t, w, hetzner.RobotOptions{SoftwareReset: func(m *world.Machine) bool { return m.Number == 322 }})
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{SoftwareReset: func(m *world.Machine) bool { return m.Number == 322 }})
 	m := addMachines(w, world.Dedicated, user, 2)[0]
 	status := func(want string) {
 		t.Helper()
-		until(t, want, func() bool { return c.get("/reset/321", "reset.operating_status") == want })
+		eventually(t, want, func() bool { return c.getField("/reset/321", "reset.operating_status") == want })
 	}
-	up := func() { until(t, "a system", func() bool { return m.System() != nil }) }
+	up := func() { eventually(t, "a system", func() bool { return m.System() != nil }) }
 
-	c.ok("POST", "/reset/321", "type=hw") // nothing on a board without power
+	c.mustSucceed("POST", "/reset/321", "type=hw") // does nothing without power
 	status("shut off")
-	c.ok("POST", "/reset/321", "type=power")
+	c.mustSucceed("POST", "/reset/321", "type=power")
 	status("running")
 	up()
-	c.ok("POST", "/reset/321", "type=hw")
-	until(t, "the second boot", func() bool { return m.Boots() == 2 })
+	c.mustSucceed("POST", "/reset/321", "type=hw")
+	eventually(t, "the second boot", func() bool { return m.Boots() == 2 })
 	up()
-	c.ok("POST", "/reset/321", "type=power") // a short press shuts down
+	c.mustSucceed("POST", "/reset/321", "type=power") // a short press shuts down
 	status("shut off")
-	c.ok("POST", "/wol/321")
+	c.mustSucceed("POST", "/wol/321")
 	status("running")
-	c.ok("POST", "/reset/321", "type=power_long")
+	c.mustSucceed("POST", "/reset/321", "type=power_long")
 	status("shut off")
 
-	if got := c.get("/reset/322", "reset").(map[string]any); got["operating_status"] != "not supported" || got["type"].([]any)[0] != "sw" {
+	if got := c.getField("/reset/322", "reset").(map[string]any); got["operating_status"] != "not supported" || got["type"].([]any)[0] != "sw" {
 		t.Errorf("the other family: %v", got)
 	}
-	c.refuses(400, "INVALID_INPUT", "POST", "/reset/322", "type=power")
-	c.refuses(400, "INVALID_INPUT", "POST", "/reset/321")
-	c.ok("POST", "/reset/321", "type=man")
-	c.refuses(409, "RESET_MANUAL_ACTIVE", "POST", "/reset/321", "type=hw")
+	c.mustFail(400, "INVALID_INPUT", "POST", "/reset/322", "type=power")
+	c.mustFail(400, "INVALID_INPUT", "POST", "/reset/321")
+	c.mustSucceed("POST", "/reset/321", "type=man")
+	c.mustFail(409, "RESET_MANUAL_ACTIVE", "POST", "/reset/321", "type=hw")
 }
 
 func TestRobotVSwitchesChangeSlowly(t *testing.T) {
-	w, now := world.New(world.Options{}), newClock()
+	w, now := world.New(world.Options{}), newFakeClock()
 	t.Cleanup(w.Close)
-	r, c := robotOf(t, w, hetzner.RobotOptions{Now: now.Now})
+	r, c := newTestRobot(t, w, hetzner.RobotOptions{Now: now.Now})
 	addMachines(w, world.Dedicated, user, 3)
 	empty := func(status int, method, path string, params ...string) {
 		t.Helper()
@@ -240,14 +237,14 @@ func TestRobotVSwitchesChangeSlowly(t *testing.T) {
 		}
 	}
 	member := func(i int) string {
-		v := decode(t, c.ok("GET", "/vswitch/4321").body).(map[string]any)["server"].([]any)
+		v := decodeJSON(t, c.mustSucceed("GET", "/vswitch/4321").body).(map[string]any)["server"].([]any)
 		return v[i].(map[string]any)["status"].(string)
 	}
 
-	if r := c.ok("GET", "/vswitch"); string(r.body) != "[]" {
+	if r := c.mustSucceed("GET", "/vswitch"); string(r.body) != "[]" {
 		t.Errorf("no vswitch: %s", r.body)
 	}
-	c.refuses(400, "INVALID_INPUT", "POST", "/vswitch", "name=lan", "vlan=1")
+	c.mustFail(400, "INVALID_INPUT", "POST", "/vswitch", "name=lan", "vlan=1")
 	if r := c.call("POST", "/vswitch", "name=lan", "vlan=4000"); r.status != 200 {
 		t.Errorf("create: %d", r.status)
 	}
@@ -256,23 +253,23 @@ func TestRobotVSwitchesChangeSlowly(t *testing.T) {
 	if s := member(0); s != "processing" {
 		t.Errorf("at once %s", s)
 	}
-	c.refuses(409, "VSWITCH_IN_PROCESS", "POST", "/vswitch/4321/server", "server=323")
-	c.refuses(409, "VSWITCH_IN_PROCESS", "POST", "/vswitch/4321", "name=x", "vlan=4001")
+	c.mustFail(409, "VSWITCH_IN_PROCESS", "POST", "/vswitch/4321/server", "server=323")
+	c.mustFail(409, "VSWITCH_IN_PROCESS", "POST", "/vswitch/4321", "name=x", "vlan=4001")
 	now.Add(21 * time.Second)
 
 	if s := member(1); s != "ready" {
 		t.Errorf("after its time %s", s)
 	}
-	c.ok("POST", "/vswitch", "name=second", "vlan=4000")
-	c.refuses(409, "VSWITCH_VLAN_NOT_UNIQUE", "POST", "/vswitch/4322/server", "server=321")
-	c.refuses(404, "SERVER_NOT_FOUND", "POST", "/vswitch/4321/server", "server=999")
+	c.mustSucceed("POST", "/vswitch", "name=second", "vlan=4000")
+	c.mustFail(409, "VSWITCH_VLAN_NOT_UNIQUE", "POST", "/vswitch/4322/server", "server=321")
+	c.mustFail(404, "SERVER_NOT_FOUND", "POST", "/vswitch/4321/server", "server=999")
 	empty(200, "DELETE", "/vswitch/4321/server", "server[0]=321", "server[1]=2001:db8:10:21::")
 	now.Add(21 * time.Second)
 
-	if v := c.get("/vswitch/4321", "server").([]any); len(v) != 0 {
+	if v := c.getField("/vswitch/4321", "server").([]any); len(v) != 0 {
 		t.Errorf("members after their removal: %v", v)
 	}
-	r.Fault(func(f *hetzner.RobotFaults) { f.VSwitchFails = 1 })
+	r.SetFaults(func(f *hetzner.RobotFaults) { f.VSwitchFails = 1 })
 	empty(201, "POST", "/vswitch/4321/server", "server=321")
 	now.Add(21 * time.Second)
 
@@ -282,100 +279,100 @@ func TestRobotVSwitchesChangeSlowly(t *testing.T) {
 	empty(200, "POST", "/vswitch/4321", "name=lan-2", "vlan=4002")
 	empty(200, "DELETE", "/vswitch/4321", "cancellation_date=now")
 
-	if c.get("/vswitch/4321", "cancelled") != true || c.get("/vswitch/4321", "name") != "lan-2" {
+	if c.getField("/vswitch/4321", "cancelled") != true || c.getField("/vswitch/4321", "name") != "lan-2" {
 		t.Error("not cancelled, or not renamed")
 	}
 }
 
 func TestRobotFirewallsChangeSlowly(t *testing.T) {
-	w, now := world.New(world.Options{}), newClock()
+	w, now := world.New(world.Options{}), newFakeClock()
 	t.Cleanup(w.Close)
-	_, c := robotOf(t, w, hetzner.RobotOptions{Now: now.Now})
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{Now: now.Now})
 	addMachines(w, world.Dedicated, user, 1)
 	rules := []string{
 		"status=active", "whitelist_hos=true", "rules[input][1][name]=talos", "rules[input][1][ip_version]=ipv4", "rules[input][1][dst_port]=50000",
 		"rules[input][1][protocol]=tcp", "rules[input][1][action]=accept", "rules[input][0][name]=ssh", "rules[input][0][action]=accept", "rules[output][0][action]=accept",
 	}
 	r := c.call("POST", "/firewall/321", rules...)
-	if r.status != 202 || c.get("/firewall/321", "firewall.status") != "in process" {
+	if r.status != 202 || c.getField("/firewall/321", "firewall.status") != "in process" {
 		t.Errorf("%d %s", r.status, r.body)
 	}
 
-	c.refuses(409, "FIREWALL_IN_PROCESS", "POST", "/firewall/321", rules...)
+	c.mustFail(409, "FIREWALL_IN_PROCESS", "POST", "/firewall/321", rules...)
 	now.Add(31 * time.Second)
-	input := c.get("/firewall/321", "firewall.rules.input").([]any)
-	if c.get("/firewall/321", "firewall.status") != "active" || len(input) != 2 || input[1].(map[string]any)["name"] != "talos" {
+	input := c.getField("/firewall/321", "firewall.rules.input").([]any)
+	if c.getField("/firewall/321", "firewall.status") != "active" || len(input) != 2 || input[1].(map[string]any)["name"] != "talos" {
 		t.Errorf("after its time %v", input)
 	}
 
-	c.refuses(400, "INVALID_INPUT", "POST", "/firewall/321", "status=active", "rules[input][0][protocol]=tcp", "rules[input][0][action]=accept")
+	c.mustFail(400, "INVALID_INPUT", "POST", "/firewall/321", "status=active", "rules[input][0][protocol]=tcp", "rules[input][0][action]=accept")
 	if r := c.call("DELETE", "/firewall/321"); r.status != 202 {
 		t.Errorf("DELETE: %d", r.status)
 	}
 	now.Add(31 * time.Second)
 
-	if s := c.get("/firewall/321", "firewall.status"); s != "disabled" {
+	if s := c.getField("/firewall/321", "firewall.status"); s != "disabled" {
 		t.Errorf("after DELETE %s", s)
 	}
 }
 
 func TestRobotKeysHaveOneFingerprint(t *testing.T) {
 	w := newWorld(t)
-	_, c := robotOf(t, w, hetzner.RobotOptions{})
-	c.refuses(404, "NOT_FOUND", "GET", "/key")
-	line, key := publicKey(t)
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{})
+	c.mustFail(404, "NOT_FOUND", "GET", "/key")
+	line, key := newPublicKey(t)
 	fp := ssh.FingerprintLegacyMD5(key)
 	if r := c.call("POST", "/key", "name=ops", "data="+line); r.status != 201 {
 		t.Errorf("create: %d %s", r.status, r.body)
 	}
-	c.refuses(409, "KEY_ALREADY_EXISTS", "POST", "/key", "name=other", "data="+line)
-	c.refuses(400, "INVALID_INPUT", "POST", "/key", "name=other", "data=nonsense")
-	if data := c.get("/key/"+fp, "key.data").(string); data+" ops@example" != line {
+	c.mustFail(409, "KEY_ALREADY_EXISTS", "POST", "/key", "name=other", "data="+line)
+	c.mustFail(400, "INVALID_INPUT", "POST", "/key", "name=other", "data=nonsense")
+	if data := c.getField("/key/"+fp, "key.data").(string); data+" ops@example" != line {
 		t.Errorf("data = %s", data)
 	}
-	c.ok("POST", "/key/"+fp, "name=admins")
-	if c.get("/key/"+fp, "key.name") != "admins" {
+	c.mustSucceed("POST", "/key/"+fp, "name=admins")
+	if c.getField("/key/"+fp, "key.name") != "admins" {
 		t.Error("not renamed")
 	}
-	if r := c.ok("DELETE", "/key/"+fp); len(r.body) != 0 {
+	if r := c.mustSucceed("DELETE", "/key/"+fp); len(r.body) != 0 {
 		t.Errorf("DELETE answers %s", r.body)
 	}
-	c.refuses(404, "NOT_FOUND", "GET", "/key/"+fp)
+	c.mustFail(404, "NOT_FOUND", "GET", "/key/"+fp)
 }
 
 func TestRobotServersWithoutIPv4(t *testing.T) {
 	w := newWorld(t)
-	_, c := robotOf(t, w, hetzner.RobotOptions{})
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{})
 	w.AddMachine(world.Spec{Kind: world.Dedicated, Number: 7, Project: user, IPv6Net: netip.MustParsePrefix("2001:db8:7::/64")})
-	s := c.get("/server/7", "server").(map[string]any)
+	s := c.getField("/server/7", "server").(map[string]any)
 	if s["server_ip"] != nil || s["ip"] != nil || s["server_ipv6_net"] != "2001:db8:7::" {
 		t.Errorf("server %v", s)
 	}
-	c.refuses(404, "NOT_FOUND", "GET", "/ip")
-	if n := c.get("/subnet/2001:db8:7::", "subnet").(map[string]any); n["server_ip"] != nil || n["mask"] != json.Number("64") {
+	c.mustFail(404, "NOT_FOUND", "GET", "/ip")
+	if n := c.getField("/subnet/2001:db8:7::", "subnet").(map[string]any); n["server_ip"] != nil || n["mask"] != json.Number("64") {
 		t.Errorf("subnet %v", n)
 	}
 }
 
 func TestRobotAddresses(t *testing.T) {
 	w := newWorld(t)
-	_, c := robotOf(t, w, hetzner.RobotOptions{})
+	_, c := newTestRobot(t, w, hetzner.RobotOptions{})
 	addMachines(w, world.Dedicated, user, 1)
-	ip := c.get("/ip/203.0.113.10", "ip").(map[string]any)
+	ip := c.getField("/ip/203.0.113.10", "ip").(map[string]any)
 	if ip["gateway"] != "203.0.113.1" || ip["mask"] != json.Number("26") || ip["broadcast"] != "203.0.113.63" {
 		t.Errorf("ip %v", ip)
 	}
-	c.refuses(404, "IP_NOT_FOUND", "GET", "/ip/203.0.113.99")
-	c.refuses(404, "IP_NOT_FOUND", "GET", "/rdns/192.0.2.1")
-	c.refuses(404, "RDNS_NOT_FOUND", "GET", "/rdns/203.0.113.10")
+	c.mustFail(404, "IP_NOT_FOUND", "GET", "/ip/203.0.113.99")
+	c.mustFail(404, "IP_NOT_FOUND", "GET", "/rdns/192.0.2.1")
+	c.mustFail(404, "RDNS_NOT_FOUND", "GET", "/rdns/203.0.113.10")
 	if r := c.call("PUT", "/rdns/203.0.113.10", "ptr=a.example.org"); r.status != 201 {
 		t.Errorf("PUT: %d", r.status)
 	}
-	c.refuses(409, "RDNS_ALREADY_EXISTS", "PUT", "/rdns/203.0.113.10", "ptr=a.example.org")
+	c.mustFail(409, "RDNS_ALREADY_EXISTS", "PUT", "/rdns/203.0.113.10", "ptr=a.example.org")
 	if r := c.call("POST", "/rdns/203.0.113.10", "ptr="); r.status != 200 || !strings.Contains(string(r.body), "static.203.0.113.10.clients.your-server.de") {
 		t.Errorf("POST: %d %s", r.status, r.body)
 	}
-	if r := c.ok("DELETE", "/rdns/203.0.113.10"); len(r.body) != 0 {
+	if r := c.mustSucceed("DELETE", "/rdns/203.0.113.10"); len(r.body) != 0 {
 		t.Errorf("DELETE answers %s", r.body)
 	}
 }
@@ -396,13 +393,13 @@ func TestRobotListsNothingInTwoWays(t *testing.T) {
 	} {
 		for documented, want := range map[bool]string{false: tc.seen, true: tc.documented} {
 			w := newWorld(t)
-			_, c := robotOf(t, w, hetzner.RobotOptions{DocumentedEmptyLists: documented})
+			_, c := newTestRobot(t, w, hetzner.RobotOptions{DocumentedEmptyLists: documented})
 			if want != "" {
-				c.refuses(404, want, "GET", tc.path)
+				c.mustFail(404, want, "GET", tc.path)
 				continue
 			}
 
-			if r := c.ok("GET", tc.path); string(r.body) != "[]" {
+			if r := c.mustSucceed("GET", tc.path); string(r.body) != "[]" {
 				t.Errorf("%s: %s", tc.path, r.body)
 			}
 		}
@@ -410,76 +407,76 @@ func TestRobotListsNothingInTwoWays(t *testing.T) {
 }
 
 func TestRobotLimitsCalls(t *testing.T) {
-	w, now := newWorld(t), newClock()
-	r, c := robotOf(t, w, hetzner.RobotOptions{Now: now.Now, Logins: []hetzner.Login{{User: "#ws+other", Password: "x"}}})
+	w, now := newWorld(t), newFakeClock()
+	r, c := newTestRobot(t, w, hetzner.RobotOptions{Now: now.Now, Logins: []hetzner.Login{{User: "#ws+other", Password: "x"}}})
 	addMachines(w, world.Dedicated, user, 1)
 	for range 50 {
-		c.ok("POST", "/reset/321", "type=hw")
+		c.mustSucceed("POST", "/reset/321", "type=hw")
 	}
 	refused := c.call("POST", "/reset/321", "type=hw")
-	sameShape(t, "robot/error-rate-limit.json", refused.body)
-	if refused.status != 403 || refused.code(t) != "RATE_LIMIT_EXCEEDED" || !strings.Contains(string(refused.body), `"max_request":50,"interval":3600`) {
+	checkShape(t, "robot/error-rate-limit.json", refused.body)
+	if refused.status != 403 || refused.errorCode(t) != "RATE_LIMIT_EXCEEDED" || !strings.Contains(string(refused.body), `"max_request":50,"interval":3600`) {
 		t.Errorf("reset 51: %d %s", refused.status, refused.body)
 	}
-	c.ok("GET", "/reset/321")
-	other := caller{t, c.plain, "#ws+other", "x"}
-	other.refuses(404, "SERVER_NOT_FOUND", "POST", "/reset/321", "type=hw")
-	if got := r.Counts(user)["POST /reset"]; got != (hetzner.Count{Calls: 50, Refused: 1}) {
+	c.mustSucceed("GET", "/reset/321")
+	other := robotClient{t, c.plain, "#ws+other", "x"}
+	other.mustFail(404, "SERVER_NOT_FOUND", "POST", "/reset/321", "type=hw")
+	if got := r.CallCounts(user)["POST /reset"]; got != (hetzner.CallCount{Calls: 50, Refused: 1}) {
 		t.Errorf("counted %+v", got)
 	}
 	now.Add(time.Hour)
-	c.ok("POST", "/reset/321", "type=hw")
+	c.mustSucceed("POST", "/reset/321", "type=hw")
 }
 
 func TestRobotBlocksASourceAfterThreeWrongPasswords(t *testing.T) {
-	for mode, want := range map[hetzner.BlockedAnswer]int{hetzner.BlockedUnauthorized: 401, hetzner.BlockedForbidden: 403, hetzner.BlockedDropped: 0} {
-		w, now := newWorld(t), newClock()
-		_, c := robotOf(t, w, hetzner.RobotOptions{Now: now.Now, Blocked: mode})
+	for mode, want := range map[hetzner.BlockedResponse]int{hetzner.BlockedUnauthorized: 401, hetzner.BlockedForbidden: 403, hetzner.BlockedDropped: 0} {
+		w, now := newWorld(t), newFakeClock()
+		_, c := newTestRobot(t, w, hetzner.RobotOptions{Now: now.Now, Blocked: mode})
 		wrong := c
 		wrong.pass = "wrong"
-		wrong.refuses(401, "UNAUTHORIZED", "GET", "/server/999") // before it is looked up
-		wrong.refuses(401, "UNAUTHORIZED", "GET", "/nothing")
-		c.ok("GET", "/server") // a good one starts the count again
+		wrong.mustFail(401, "UNAUTHORIZED", "GET", "/server/999") // rejected before the lookup
+		wrong.mustFail(401, "UNAUTHORIZED", "GET", "/nothing")
+		c.mustSucceed("GET", "/server") // a successful login resets the count
 		for range 3 {
-			sameShape(t, "robot/error-unauthorized.json", wrong.call("GET", "/server").body)
+			checkShape(t, "robot/error-unauthorized.json", wrong.call("GET", "/server").body)
 		}
-		if r, err := c.try("GET", "/server"); r.status != want || (err != nil) != (want == 0) {
+		if r, err := c.tryCall("GET", "/server"); r.status != want || (err != nil) != (want == 0) {
 			t.Errorf("blocked: %d %v, want %d", r.status, err, want)
 		}
 		now.Add(10*time.Minute + time.Second)
-		c.ok("GET", "/server")
+		c.mustSucceed("GET", "/server")
 	}
 }
 
-func TestRobotOddsAndEnds(t *testing.T) {
+func TestRobotMinorEndpoints(t *testing.T) {
 	w := newWorld(t)
-	r, c := robotOf(t, w, hetzner.RobotOptions{})
+	r, c := newTestRobot(t, w, hetzner.RobotOptions{})
 	addMachines(w, world.Dedicated, user, 4)
 	addMachines(w, world.Dedicated, "somebody else", 4)
-	if r := c.call("GET", "/"); r.status != 200 { // hrobot-go asks for it to check the credentials
+	if r := c.call("GET", "/"); r.status != 200 { // hrobot-go requests it to check credentials
 		t.Errorf("GET /: %d", r.status)
 	}
-	c.refuses(401, "UNAUTHORIZED", "GET", "/order/server/product")
-	c.refuses(404, "NOT_FOUND", "GET", "/traffic")
-	c.refuses(404, "NOT_FOUND", "PUT", "/key/00:11")
-	c.ok("POST", "/traffic", "type=day", "from=2026-11-20T00", "to=2026-11-20T09", "ip[]=203.0.113.10")
-	c.ok("GET", "/server/321/cancellation")
-	c.ok("GET", "/boot/321")
+	c.mustFail(401, "UNAUTHORIZED", "GET", "/order/server/product")
+	c.mustFail(404, "NOT_FOUND", "GET", "/traffic")
+	c.mustFail(404, "NOT_FOUND", "PUT", "/key/00:11")
+	c.mustSucceed("POST", "/traffic", "type=day", "from=2026-11-20T00", "to=2026-11-20T09", "ip[]=203.0.113.10")
+	c.mustSucceed("GET", "/server/321/cancellation")
+	c.mustSucceed("GET", "/boot/321")
 
-	r.Fault(func(f *hetzner.RobotFaults) { f.Maintenance = true })
+	r.SetFaults(func(f *hetzner.RobotFaults) { f.Maintenance = true })
 	if r := c.call("GET", "/server"); r.status != 503 {
 		t.Errorf("maintenance: %d", r.status)
 	}
-	r.Fault(func(f *hetzner.RobotFaults) { f.Maintenance = false })
+	r.SetFaults(func(f *hetzner.RobotFaults) { f.Maintenance = false })
 
 	r.Inject(hetzner.Fault{Method: "POST", Path: "/boot/*/rescue", Status: 500, Code: "BOOT_ACTIVATION_FAILED", Message: "activation failed"})
-	c.ok("GET", "/boot/321/rescue")
-	c.refuses(500, "BOOT_ACTIVATION_FAILED", "POST", "/boot/321/rescue", "os=linux")
-	c.ok("POST", "/boot/321/rescue", "os=linux")
+	c.mustSucceed("GET", "/boot/321/rescue")
+	c.mustFail(500, "BOOT_ACTIVATION_FAILED", "POST", "/boot/321/rescue", "os=linux")
+	c.mustSucceed("POST", "/boot/321/rescue", "os=linux")
 	r.Inject(hetzner.Fault{Path: "/server", Body: hetzner.PartialPage})
 	r.Inject(hetzner.Fault{Path: "/server", Body: hetzner.EmptyListing})
 	for _, want := range []int{2, 0, 4} {
-		if all := decode(t, c.ok("GET", "/server").body).([]any); len(all) != want {
+		if all := decodeJSON(t, c.mustSucceed("GET", "/server").body).([]any); len(all) != want {
 			t.Errorf("%d servers, want %d", len(all), want)
 		}
 	}
@@ -487,28 +484,28 @@ func TestRobotOddsAndEnds(t *testing.T) {
 
 func TestRobotActsThoughTheAnswerIsLost(t *testing.T) {
 	w := newWorld(t)
-	r, c := robotOf(t, w, hetzner.RobotOptions{})
+	r, c := newTestRobot(t, w, hetzner.RobotOptions{})
 	m := addMachines(w, world.Dedicated, user, 1)[0]
 	r.Inject(hetzner.Fault{Method: "POST", Path: "/reset/*", Body: hetzner.Dropped})
-	if got, err := c.try("POST", "/reset/321", "type=power"); err == nil {
+	if got, err := c.tryCall("POST", "/reset/321", "type=power"); err == nil {
 		t.Errorf("an answer: %d", got.status)
 	}
-	until(t, "power", m.On)
+	eventually(t, "power", m.On)
 }
 
 func TestRobotKeepsAClientWaiting(t *testing.T) {
 	w := newWorld(t)
-	r, c := robotOf(t, w, hetzner.RobotOptions{})
+	r, c := newTestRobot(t, w, hetzner.RobotOptions{})
 	addMachines(w, world.Dedicated, user, 1)
 	r.Inject(hetzner.Fault{Path: "/server", Times: 2, Delay: 100 * time.Millisecond})
 	impatient := c
 	impatient.plain = &http.Client{Transport: c.plain.Transport, Timeout: 10 * time.Millisecond}
-	if got, err := impatient.try("GET", "/server"); err == nil {
+	if got, err := impatient.tryCall("GET", "/server"); err == nil {
 		t.Errorf("an answer at once: %d", got.status)
 	}
 	started := time.Now()
-	c.ok("GET", "/server")
-	if took := time.Since(started); took < 100*time.Millisecond {
-		t.Errorf("answered after %v", took)
+	c.mustSucceed("GET", "/server")
+	if duration := time.Since(started); duration < 100*time.Millisecond {
+		t.Errorf("answered after %v", duration)
 	}
 }

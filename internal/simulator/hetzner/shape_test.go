@@ -8,20 +8,20 @@ import (
 	"testing"
 )
 
-// sameShape compares an answer with a recorded or documented one: the same keys, the same JSON types. null in the
-// sample stands for anything, an empty list for a list of anything.
-func sameShape(t *testing.T, sample string, got []byte) {
+// checkShape checks that a response has the same keys and JSON types as a recorded or documented sample. In the sample, null
+// matches anything and an empty list matches any list.
+func checkShape(t *testing.T, sample string, got []byte) {
 	t.Helper()
 	want, err := os.ReadFile("testdata/" + sample)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, difference := range shapes("", decode(t, want), decode(t, got)) {
+	for _, difference := range diffShapes("", decodeJSON(t, want), decodeJSON(t, got)) {
 		t.Errorf("%s: %s\n%s", sample, difference, got)
 	}
 }
 
-func decode(t *testing.T, b []byte) (v any) {
+func decodeJSON(t *testing.T, b []byte) (v any) {
 	t.Helper()
 	d := json.NewDecoder(strings.NewReader(string(b)))
 	d.UseNumber()
@@ -31,7 +31,7 @@ func decode(t *testing.T, b []byte) (v any) {
 	return v
 }
 
-func shapes(at string, want, got any) (differences []string) {
+func diffShapes(at string, want, got any) (differences []string) {
 	note := func(format string, args ...any) {
 		differences = append(differences, at+": "+fmt.Sprintf(format, args...))
 	}
@@ -45,7 +45,7 @@ func shapes(at string, want, got any) (differences []string) {
 		}
 		for k, v := range want {
 			if inner, has := object[k]; has {
-				differences = append(differences, shapes(at+"."+k, v, inner)...)
+				differences = append(differences, diffShapes(at+"."+k, v, inner)...)
 				continue
 			}
 			note("lacks %s", k)
@@ -62,7 +62,7 @@ func shapes(at string, want, got any) (differences []string) {
 		}
 		for i := range array {
 			if len(want) > 0 {
-				differences = append(differences, shapes(fmt.Sprintf("%s[%d]", at, i), want[min(i, len(want)-1)], array[i])...)
+				differences = append(differences, diffShapes(fmt.Sprintf("%s[%d]", at, i), want[min(i, len(want)-1)], array[i])...)
 			}
 		}
 	case json.Number:
@@ -89,7 +89,7 @@ func TestShapesDiffer(t *testing.T) {
 		{"a value for a choice", `{"a":["x"]}`, `{"a":"x"}`},
 		{"inside of a list", `[{"a":1}]`, `[{"a":1},{"b":1}]`},
 	} {
-		if len(shapes("", decode(t, []byte(tc.want)), decode(t, []byte(tc.got)))) == 0 {
+		if len(diffShapes("", decodeJSON(t, []byte(tc.want)), decodeJSON(t, []byte(tc.got)))) == 0 {
 			t.Errorf("%s: not noticed", tc.reason)
 		}
 	}

@@ -1,0 +1,323 @@
+package hetzner
+
+import (
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hetznercloud/hcloud-go/v2/hcloud/schema"
+	"golang.org/x/crypto/ssh"
+)
+
+// resource is a project object that is only stored: an SSH key, network, firewall or placement group.
+type resource interface {
+	meta() *resourceMeta
+	// view returns the object as the API sends it. servers are all servers of the project.
+	view(servers []*cloudServer) any
+}
+
+// resourceMeta holds the fields common to all resources.
+type resourceMeta struct {
+	ID      int64
+	Name    string
+	Labels  map[string]string
+	Created time.Time
+}
+
+func (m *resourceMeta) meta() *resourceMeta { return m }
+
+type sshKey struct {
+	resourceMeta
+	Fingerprint string
+	PublicKey   string
+	public      ssh.PublicKey
+}
+
+func (k *sshKey) view([]*cloudServer) any {
+	return schema.SSHKey{ID: k.ID, Name: k.Name, Labels: k.Labels, Created: k.Created, Fingerprint: k.Fingerprint, PublicKey: k.PublicKey}
+}
+
+type network struct {
+	resourceMeta
+	request schema.NetworkCreateRequest
+	Subnets []subnet
+}
+
+// subnet has null for vswitch_id unless it is on a vSwitch. The library's type would omit the field.
+type subnet struct {
+	schema.NetworkSubnet
+	VSwitchID *int64 `json:"vswitch_id"`
+}
+
+func (n *network) view(servers []*cloudServer) any {
+	isAttached := func(v *cloudServer) bool {
+		return slices.ContainsFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == n.ID })
+	}
+	return struct {
+		schema.Network
+		Subnets []subnet `json:"subnets"`
+	}{schema.Network{
+		ID: n.ID, Name: n.Name, Labels: n.Labels, Created: n.Created,
+		IPRange: n.request.IPRange, Routes: append([]schema.NetworkRoute{}, n.request.Routes...), ExposeRoutesToVSwitch: n.request.ExposeRoutesToVSwitch,
+		Servers: serverIDs(servers, isAttached), LoadBalancers: []int64{},
+	}, n.Subnets}
+}
+
+type cloudFirewall struct {
+	resourceMeta
+	Rules []schema.FirewallRule
+}
+
+func (f *cloudFirewall) appliesTo(v *cloudServer) bool { return slices.Contains(v.firewallIDs, f.ID) }
+
+func (f *cloudFirewall) view(servers []*cloudServer) any {
+	appliedTo := []schema.FirewallResource{}
+	for _, id := range serverIDs(servers, f.appliesTo) {
+		appliedTo = append(appliedTo, schema.FirewallResource{Type: "server", Server: &schema.FirewallResourceServer{ID: id}})
+	}
+	return schema.Firewall{ID: f.ID, Name: f.Name, Labels: f.Labels, Created: f.Created, Rules: f.Rules, AppliedTo: appliedTo}
+}
+
+type placementGroup struct{ resourceMeta }
+
+func (g *placementGroup) view(servers []*cloudServer) any {
+	members := serverIDs(servers, func(v *cloudServer) bool { return v.placementGroupID == g.ID })
+	return schema.PlacementGroup{ID: g.ID, Name: g.Name, Labels: g.Labels, Created: g.Created, Type: "spread", Servers: members}
+}
+
+// serverIDs returns the ids of the matching servers. It never returns nil, which would be sent as null.
+func serverIDs(servers []*cloudServer, matches func(*cloudServer) bool) []int64 {
+	ids := []int64{}
+	for _, v := range servers {
+		if matches(v) {
+			ids = append(ids, v.Number)
+		}
+	}
+	return ids
+}
+
+// thingRequest has the fields that all requests to create or update a thing share.
+type thingRequest = schema.SSHKeyUpdateRequest
+
+type resourceKind struct {
+	plural, singular string
+	create           func(c *cloudCall, h resourceMeta) (resource, response) // returns the resource, or nil and an error response
+}
+
+func resourceKinds() []resourceKind {
+	return []resourceKind{
+		{"ssh_keys", "ssh_key", newSSHKey},
+		{"networks", "network", newNetwork},
+		{"firewalls", "firewall", newCloudFirewall},
+		{"placement_groups", "placement_group", newPlacementGroup},
+	}
+}
+
+// findResource returns nil if there is no such resource.
+func (p *project) findResource(plural string, id int64) resource {
+	for _, t := range p.resources[plural] {
+		if t.meta().ID == id {
+			return t
+		}
+	}
+	return nil
+}
+
+func (cl *Cloud) listResourcesHandler(s resourceKind) func(*cloudCall) response {
+	return func(c *cloudCall) response {
+		var all []listItem
+		for _, t := range c.resources[s.plural] {
+			h := t.meta()
+			i := listItem{id: h.ID, name: h.Name, labels: h.Labels, view: func() any { return t.view(cl.projectServers(c)) }}
+			if k, isKey := t.(*sshKey); isKey {
+				i.fields = map[string]string{"fingerprint": k.Fingerprint}
+			}
+			all = append(all, i)
+		}
+		return listResponse(c, s.plural, all)
+	}
+}
+
+func (cl *Cloud) withResource(s resourceKind, handle func(*cloudCall, resource) response) func(*cloudCall) response {
+	return func(c *cloudCall) response {
+		t := c.findResource(s.plural, parseID(c.args[0]))
+		if t == nil {
+			return notFound(strings.ReplaceAll(s.singular, "_", " "))
+		}
+		return handle(c, t)
+	}
+}
+
+func (cl *Cloud) getResourceHandler(s resourceKind) func(*cloudCall) response {
+	return cl.withResource(s, func(c *cloudCall, t resource) response {
+		return okResponse(map[string]any{s.singular: t.view(cl.projectServers(c))})
+	})
+}
+
+func (cl *Cloud) createResourceHandler(s resourceKind) func(*cloudCall) response {
+	return func(c *cloudCall) response {
+		in, errResp, good := decodeBody[thingRequest](c)
+		switch {
+		case !good:
+			return errResp
+		case in.Name == "":
+			return invalidField("name", "is required")
+		}
+		if a, wrong := rejectInvalidLabels(in.Labels); wrong {
+			return a
+		}
+		h := resourceMeta{ID: cl.newID(), Name: in.Name, Labels: map[string]string{}, Created: apiTime(c.now)}
+		if in.Labels != nil {
+			h.Labels = cloneLabels(*in.Labels)
+		}
+		t, errResp := s.create(c, h)
+		if t == nil {
+			return errResp
+		}
+		if c.isNameTaken(s, in.Name) {
+			return uniquenessError("name")
+		}
+		c.resources[s.plural] = append(c.resources[s.plural], t)
+		body := map[string]any{s.singular: t.view(cl.projectServers(c))}
+		if s.plural == "firewalls" {
+			body["actions"] = []any{}
+		}
+		return response{status: http.StatusCreated, body: body}
+	}
+}
+
+func (p *project) isNameTaken(s resourceKind, name string) bool {
+	return slices.ContainsFunc(p.resources[s.plural], func(t resource) bool { return t.meta().Name == name })
+}
+
+func (cl *Cloud) updateResourceHandler(s resourceKind) func(*cloudCall) response {
+	return cl.withResource(s, func(c *cloudCall, t resource) response {
+		in, errResp, good := decodeBody[thingRequest](c)
+		if !good {
+			return errResp
+		}
+		if in.Name != "" && in.Name != t.meta().Name && c.isNameTaken(s, in.Name) {
+			return uniquenessError("name")
+		}
+		if a, wrong := rejectInvalidLabels(in.Labels); wrong {
+			return a
+		}
+		if in.Name != "" {
+			t.meta().Name = in.Name
+		}
+		if in.Labels != nil {
+			t.meta().Labels = cloneLabels(*in.Labels)
+		}
+		return okResponse(map[string]any{s.singular: t.view(cl.projectServers(c))})
+	})
+}
+
+func (cl *Cloud) deleteResourceHandler(s resourceKind) func(*cloudCall) response {
+	return cl.withResource(s, func(c *cloudCall, t resource) response {
+		if f, isFirewall := t.(*cloudFirewall); isFirewall && slices.ContainsFunc(cl.projectServers(c), f.appliesTo) {
+			return cloudError(http.StatusUnprocessableEntity, "resource_in_use", "firewall is still in use")
+		}
+		for _, v := range cl.projectServers(c) { // deleting a network or a group detaches its servers
+			v.networks = slices.DeleteFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == t.meta().ID })
+			if v.placementGroupID == t.meta().ID {
+				v.placementGroupID = 0
+			}
+		}
+		c.resources[s.plural] = slices.DeleteFunc(c.resources[s.plural], func(o resource) bool { return o == t })
+		return response{status: http.StatusNoContent}
+	})
+}
+
+// newSSHKey requires a unique fingerprint as well as a unique name.
+func newSSHKey(c *cloudCall, h resourceMeta) (resource, response) {
+	in, errResp, good := decodeBody[schema.SSHKeyCreateRequest](c)
+	if !good {
+		return nil, errResp
+	}
+	public := parseKey(in.PublicKey)
+	if public == nil {
+		return nil, invalidField("public_key", "is not a valid SSH public key")
+	}
+	k := &sshKey{resourceMeta: h, Fingerprint: ssh.FingerprintLegacyMD5(public), PublicKey: strings.TrimSpace(in.PublicKey), public: public}
+	if slices.ContainsFunc(c.resources["ssh_keys"], func(t resource) bool { return t.(*sshKey).Fingerprint == k.Fingerprint }) {
+		return nil, uniquenessError("fingerprint")
+	}
+	return k, response{}
+}
+
+func newNetwork(c *cloudCall, h resourceMeta) (resource, response) {
+	in, errResp, good := decodeBody[schema.NetworkCreateRequest](c)
+	if !good {
+		return nil, errResp
+	}
+	whole, err := netip.ParsePrefix(in.IPRange)
+	if err != nil {
+		return nil, invalidField("ip_range", "is not a network")
+	}
+	n := &network{resourceMeta: h, request: in, Subnets: []subnet{}}
+	for _, s := range in.Subnets {
+		r, err := netip.ParsePrefix(s.IPRange)
+		if err != nil || !whole.Contains(r.Addr()) {
+			return nil, invalidField("subnets", "is not inside of the network")
+		}
+		s.Gateway = whole.Masked().Addr().Next().String() // the whole network's gateway
+		next := subnet{NetworkSubnet: s}
+		if s.VSwitchID != 0 {
+			next.VSwitchID = &s.VSwitchID
+		}
+		n.Subnets = append(n.Subnets, next)
+	}
+	return n, response{}
+}
+
+// findFreeIP returns the wanted address if it is free or, without one, the first free address in a subnet. A subnet's first two
+// addresses are reserved.
+func (n *network) findFreeIP(want *string, used map[string]bool) (string, bool) {
+	for _, s := range n.Subnets {
+		r, err := netip.ParsePrefix(s.IPRange)
+		if err != nil {
+			continue
+		}
+		if want != nil && *want != "" {
+			if a, err := netip.ParseAddr(*want); err == nil && r.Contains(a) && !used[*want] {
+				return *want, true
+			}
+			continue
+		}
+		for a := r.Masked().Addr().Next().Next(); r.Contains(a); a = a.Next() {
+			if !used[a.String()] {
+				return a.String(), true
+			}
+		}
+	}
+	return "", false
+}
+
+func newCloudFirewall(c *cloudCall, h resourceMeta) (resource, response) {
+	in, errResp, good := decodeBody[schema.FirewallCreateRequest](c)
+	if !good {
+		return nil, errResp
+	}
+	if len(in.Rules) > 50 {
+		return nil, invalidField("rules", "too many rules")
+	}
+	f := &cloudFirewall{resourceMeta: h, Rules: []schema.FirewallRule{}}
+	for _, r := range in.Rules {
+		r.SourceIPs, r.DestinationIPs = append([]string{}, r.SourceIPs...), append([]string{}, r.DestinationIPs...)
+		f.Rules = append(f.Rules, schema.FirewallRule(r))
+	}
+	return f, response{}
+}
+
+func newPlacementGroup(c *cloudCall, h resourceMeta) (resource, response) {
+	in, errResp, good := decodeBody[schema.PlacementGroupCreateRequest](c)
+	switch {
+	case !good:
+		return nil, errResp
+	case in.Type != "spread":
+		return nil, invalidField("type", "must be spread")
+	}
+	return &placementGroup{resourceMeta: h}, response{}
+}
